@@ -305,6 +305,14 @@ exits 1 grep -rq secret own out err
 only_user_key_remains() { [ "$(redis KEYS '*')" = job-1 ]; }
 await only_user_key_remains
 
+begin_step "--node explains unsuitable nodes before the run"
+exits 69 harness run --node "redis://127.0.0.1:$port/2" --mode strict --max-ttl 1m --out unused short.json
+printed "not initialized for strict mode"
+only_user_key_remains
+redis ACL SETUSER tester -set >/dev/null
+exits 69 harness run --node "redis://tester:secret@127.0.0.1:$port/2" --out unused short.json
+printed "before any fault: .*NOPERM"
+
 begin_step "a client that cannot start"
 for client in /bin/false /nosuch/client; do
     exits 2 run_locally --out "${client##*/}" --client "$client" short.json

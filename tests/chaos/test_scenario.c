@@ -205,6 +205,7 @@ static const struct scenario_overrides builtin_overrides[] = {
     {.nodes = 31, .workers = 64},
     {.ttl_ms = 100},
     {.ttl_ms = 600000},
+    {.max_ttl_ms = 2000},
     {.max_ttl_ms = 60000},
     {.mode = MODE_STANDARD},
     {.mode = MODE_STRICT},

@@ -24,10 +24,15 @@ struct comparison {
     unsigned cost_rounds;
 };
 
+static int64_t get_ttl_ms(const struct args *args)
+{
+    return args->overrides.ttl_ms != 0 ? args->overrides.ttl_ms : MIN_TTL_MS;
+}
+
 static bool add_cell(struct comparison *comparison, const json_t *fault, const json_t *deployment)
 {
     const struct scenario_overrides *overrides = &comparison->args->overrides;
-    int64_t ttl_ms = overrides->ttl_ms != 0 ? overrides->ttl_ms : MIN_TTL_MS;
+    int64_t ttl_ms = get_ttl_ms(comparison->args);
     json_t *document = plan_build_scenario(comparison->plan, fault, deployment, ttl_ms);
     char *text = json_dumps(document, 0);
     char error[SCENARIO_ERROR_SIZE] = "out of memory";
@@ -106,9 +111,14 @@ static void complete_report(void *context, json_t *report, const char *directory
 
 int compare_run(const struct args *args)
 {
-    if (args->overrides.ttl_ms != 0 && args->overrides.ttl_ms < MIN_TTL_MS) {
+    if (get_ttl_ms(args) < MIN_TTL_MS) {
         warnx("a lock could expire before the fault is complete; use --ttl %ds or more",
               MIN_TTL_MS / 1000);
+        return EX_USAGE;
+    }
+
+    if (args->overrides.max_ttl_ms != 0 && args->overrides.max_ttl_ms < get_ttl_ms(args)) {
+        warnx("--max-ttl is below the TTL of %lldms; raise it", (long long)get_ttl_ms(args));
         return EX_USAGE;
     }
 

@@ -90,34 +90,83 @@ const char *string_field(const json_t *object, const char *field)
     return text != NULL ? text : "";
 }
 
-/* Do the equivalent of `redlock init` on fresh nodes. Returns false after printing an error. */
-static bool initialize_nodes(const struct run *run)
+/* Create a client that bypasses the proxy. Returns the result of redlock_client_new(). */
+static int connect_client(const struct run *run, int64_t max_ttl_ms, redlock_client **client,
+                          redlock_error *error)
 {
     const char *uris[SCENARIO_MAX_NODES];
-    redlock_error error = REDLOCK_ERROR_INIT;
     redlock_options options;
-    redlock_client *client;
-    int64_t wait_ms;
-    int rc;
 
     for (unsigned i = 0; i < run->scenario->nodes; i++)
         uris[i] = db_uri(run->db, i + 1);
     redlock_options_init(&options);
     options.nodes = uris;
     options.node_count = run->scenario->nodes;
-    options.max_ttl_ms = run->scenario->max_ttl_ms;
+    options.max_ttl_ms = max_ttl_ms;
     options.connect_timeout_ms = options.node_timeout_ms = SETUP_TIMEOUT_MS;
-    rc = redlock_client_new(NULL, &options, &client, &error);
-    if (rc == REDLOCK_OK) {
-        rc = redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, &error);
-        redlock_client_free(client);
-    }
+    return redlock_client_new(NULL, &options, client, error);
+}
+
+/* Do the equivalent of `redlock init` on fresh nodes. Returns false after printing an error. */
+static bool initialize_nodes(const struct run *run)
+{
+    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_client *client = NULL;
+    int rc = connect_client(run, run->scenario->max_ttl_ms, &client, &error);
+
+    if (rc == REDLOCK_OK)
+        rc = redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, &error);
+    redlock_client_free(client);
     if (rc != REDLOCK_OK)
         warnx("%s: cannot initialize the nodes: %s", run->scenario->name, error.message);
     return rc == REDLOCK_OK;
 }
 
-static bool prepare_servers(const struct run *run)
+/* Check that the user's nodes grant a lock, and that they use the scenario's mode. Workers adopt
+ * the mode of initialized nodes, so a mismatch would make the report wrong. Returns false after
+ * printing an error. */
+static bool check_external_nodes(const struct run *run)
+{
+    redlock_membership membership = {.size = sizeof membership};
+    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_client *client = NULL;
+    redlock_lock *lock;
+    int rc = connect_client(run, 0, &client, &error);
+
+    if (rc == REDLOCK_OK)
+        rc = redlock_wait_ready(client, SETUP_TIMEOUT_MS, &error);
+    if (rc == REDLOCK_OK)
+        rc = redlock_acquire(client, run->key_prefix, run->scenario->ttl_ms, NULL, &lock, &error);
+    if (rc == REDLOCK_OK)
+        rc = redlock_release(lock, &error);
+    if (rc == REDLOCK_OK)
+        rc = redlock_membership_get(client, &membership);
+    redlock_client_free(client);
+
+    if (rc != REDLOCK_OK)
+        warnx("cannot lock %s before any fault: %s", run->key_prefix, error.message);
+    else if (membership.max_ttl_ms == run->scenario->max_ttl_ms)
+        return true;
+    else if (membership.max_ttl_ms == 0)
+        warnx("the nodes are not initialized for strict mode; remove --mode strict, or run "
+              "`redlock init`");
+    else
+        warnx("the nodes are initialized for strict mode; use --mode strict --max-ttl %" PRId64
+              "ms",
+              membership.max_ttl_ms);
+    return false;
+}
+
+/* Choose a prefix that ignores the seed, because concurrent runs must not share keys. */
+static void choose_key_prefix(struct run *run)
+{
+    struct rng rng = {(uint64_t)clock_read_ns(CLOCK_REALTIME) ^ (uint64_t)getpid() << 40};
+
+    (void)snprintf(run->key_prefix, sizeof run->key_prefix, "redlock-chaos:%012" PRIx64 ":",
+                   rng_next(&rng) >> 16);
+}
+
+static bool prepare_servers(struct run *run)
 {
     const struct scenario *scenario = run->scenario;
     int rc = db_reset_first(run->db, scenario->nodes + scenario->replicas, scenario->persistence);
@@ -129,7 +178,10 @@ static bool prepare_servers(const struct run *run)
             warnx("%s: %s", scenario->name, db_error(run->db));
         return false;
     }
-    return !scenario->strict || db_kind(run->db) == DB_EXTERNAL || initialize_nodes(run);
+    if (db_kind(run->db) != DB_EXTERNAL)
+        return !scenario->strict || initialize_nodes(run);
+    choose_key_prefix(run);
+    return run->options->client != NULL || check_external_nodes(run);
 }
 
 static json_t *describe_client(char *const *argv)
@@ -207,13 +259,6 @@ static bool set_up(struct run *run)
 {
     bool external = db_kind(run->db) == DB_EXTERNAL;
 
-    if (external) {
-        /* The prefix ignores the seed, because concurrent runs must not share keys. */
-        struct rng rng = {(uint64_t)clock_read_ns(CLOCK_REALTIME) ^ (uint64_t)getpid() << 40};
-
-        (void)snprintf(run->key_prefix, sizeof run->key_prefix, "redlock-chaos:%012" PRIx64 ":",
-                       rng_next(&rng) >> 16);
-    }
     run->last_holders = json_object();
     history_listen(run->history, processes_track, run);
     record_settings(run);

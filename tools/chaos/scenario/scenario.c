@@ -224,7 +224,10 @@ static void read_lock(struct parser *parser, const struct section *root)
     max_ttl_ms = override_ms(
         read_duration(parser, &section, "max_ttl", SCENARIO_MIN_TTL_MS, scenario->ttl_ms),
         overrides->max_ttl_ms);
-    if (max_ttl_ms < scenario->ttl_ms)
+    if (max_ttl_ms < scenario->ttl_ms && overrides->max_ttl_ms != 0)
+        skip(parser, "its TTL of %lldms exceeds --max-ttl; lower it with --ttl",
+             (long long)scenario->ttl_ms);
+    else if (max_ttl_ms < scenario->ttl_ms)
         section_fail(&section, "max_ttl",
                      "%lldms is below the TTL of %lldms; raise it or lower the TTL",
                      (long long)max_ttl_ms, (long long)scenario->ttl_ms);
@@ -302,6 +305,7 @@ static void read_client(struct parser *parser, const struct section *clients, co
     struct section section = section_child(clients, name);
     struct group *group = add_group(parser, clients, name, name);
     const json_t *list = section_get(&section, "node_list");
+    bool exceeds_max_ttl;
 
     if (group == NULL)
         return;
@@ -309,7 +313,11 @@ static void read_client(struct parser *parser, const struct section *clients, co
     group->scripted = true;
     group->reaches = read_nodes(parser, &section, "reaches", 0);
     group->ttl_ms = read_duration(parser, &section, "ttl", SCENARIO_MIN_TTL_MS, group->ttl_ms);
-    if (scenario->strict && group->ttl_ms > scenario->max_ttl_ms)
+    exceeds_max_ttl = scenario->strict && group->ttl_ms > scenario->max_ttl_ms;
+    if (exceeds_max_ttl && parser->overrides.max_ttl_ms != 0)
+        skip(parser, "%s has a TTL of %lldms, which exceeds --max-ttl", section.path,
+             (long long)group->ttl_ms);
+    else if (exceeds_max_ttl)
         section_fail(&section, "ttl", "it exceeds the maximum TTL of %lldms; raise lock.max_ttl",
                      (long long)scenario->max_ttl_ms);
     group->wait_replicas =
@@ -318,8 +326,6 @@ static void read_client(struct parser *parser, const struct section *clients, co
     group->direct = section_bool(&section, "direct", false);
     if (group->direct && group->reaches != FIRST_NODES(scenario->nodes))
         section_fail(&section, "reaches", "this needs the proxy; remove \"direct\"");
-    if (group->direct && parser->overrides.external_servers)
-        skip(parser, "%s bypasses the proxy, which --node does not allow", section.path);
     if (list == NULL)
         return;
     if (json_array_size(list) == 0 || json_array_size(list) > parser->file_nodes) {

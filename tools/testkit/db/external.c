@@ -5,6 +5,7 @@
 #include "testkit/db/tunnel.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/un.h>
 
@@ -61,6 +62,7 @@ static int open_tunnel(struct db *db, unsigned node, const struct db_options *op
 {
     struct db_node *server = &db->nodes[node];
     struct redlock__endpoint *endpoint = &server->endpoint;
+    size_t size = 3 * strlen(server->uri) + sizeof "127.0.0.1:65535"; /* allows for %XX escapes */
 
     if (!options->allow_tunnels)
         return db_fail(db,
@@ -72,6 +74,10 @@ static int open_tunnel(struct db *db, unsigned node, const struct db_options *op
         return db_fail(db, "cannot start a TLS tunnel to node %u: %s", node, strerror(errno));
     (void)snprintf(endpoint->host, sizeof endpoint->host, "127.0.0.1");
     endpoint->port = (uint16_t)tunnel_port(server->tunnel);
+    free(server->uri);
+    server->uri = malloc(size);
+    if (server->uri == NULL || db_uri_via(db, node, endpoint->port, server->uri, size) != 0)
+        return db_fail(db, "out of memory");
     return 0;
 }
 
