@@ -27,7 +27,8 @@ function followLink(selector) {
 }
 
 function checkScenarios() {
-  expectOnFirstScreen('h1', '1 of 2');
+  expectOnFirstScreen('h1', '1 of 2 fault scenarios passed, 1 skipped');
+  expectText('#omitted', 'strict-only was skipped');
   expectOnFirstScreen('#tested', report.runs[0].settings.server);
   expectOnFirstScreen('#controls', 'on purpose');
   expectOnFirstScreen('#runs tbody tr:first-child .bad', 'fail');

@@ -30,6 +30,7 @@ SCENARIOS = {
         ],
         "expect": {"violations": ["mutex"], "allow": ["all"]},
     },
+    "strict-only": {"requires": "strict", "steps": [{}]},
     "unmet": {
         "workload": False,
         "clients": {"a": {}},
@@ -45,7 +46,7 @@ def skip(reason):
 
 
 def run_scenarios(chaos, work):
-    """Return the HTML report of one passing negative control and one failing scenario."""
+    """Return the HTML report of a passing negative control, a skipped scenario and a failing one."""
     for name, scenario in SCENARIOS.items():
         (work / f"{name}.json").write_text(json.dumps({**COMMON, **scenario}))
     result = subprocess.run([chaos, "run", "--quiet", "--runtime", "process", "--out", work / "out",

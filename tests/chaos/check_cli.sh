@@ -298,7 +298,7 @@ redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' '%R~libredlock:*' \
 exits 0 harness run --quick --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" --out own \
     partition-majority pause-holder script-flush
 printed "^skipped: script-flush"
-printed "2 of 2 passed"
+printed "2 of 2 passed, 1 skipped"
 [ -z "$(redis ACL LOG)" ] || { redis ACL LOG; false; }
 [ "$(redis GET job-1)" = precious ]
 exits 1 grep -rq secret own out err
@@ -328,6 +328,7 @@ kill -INT "$pid"
 exits 130 wait "$pid"
 nothing_left
 printed "^short +pass"
+printed "1 of 1 passed, 1 unfinished"
 [ -s interrupted/report.html ]
 [ "$(find interrupted -name '*.jsonl')" = interrupted/01-short.jsonl ]
 

@@ -58,7 +58,7 @@ static json_t *add_run(enum verdict verdict)
 
 static int finish(const char *out)
 {
-    return report_finish(json_incref(report), out, false);
+    return report_finish(report, out, false);
 }
 
 static const char *get_summary(void)
@@ -104,6 +104,17 @@ START_TEST(status_is_the_worst_verdict)
         add_run(VERDICT_PASS);
         ck_assert_int_eq(finish(NULL), order[i]);
     }
+}
+END_TEST
+
+START_TEST(scenarios_without_a_result_are_counted)
+{
+    add_run(VERDICT_PASS);
+    report_add_skipped(report, "first", "it needs five nodes");
+    ck_assert_int_eq(finish(NULL), VERDICT_PASS);
+    report_add_unfinished(report, "second");
+    ck_assert_int_eq(finish(NULL), VERDICT_INCONCLUSIVE);
+    assert_contains(get_summary(), "1 of 1 passed, 1 skipped, 1 unfinished.");
 }
 END_TEST
 
@@ -257,6 +268,7 @@ int main(void)
 
     tcase_add_checked_fixture(tests, setup, teardown);
     tcase_add_test(tests, status_is_the_worst_verdict);
+    tcase_add_test(tests, scenarios_without_a_result_are_counted);
     tcase_add_test(tests, summary_explains_a_failure);
     tcase_add_test(tests, violations_of_a_passing_run_are_labelled);
     tcase_add_test(tests, availability_is_not_rounded_up);

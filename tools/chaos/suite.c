@@ -39,7 +39,8 @@ enum job_state {
     JOB_WAITING,
     JOB_RUNNING,
     JOB_FINISHED,
-    JOB_SKIPPED
+    JOB_CANNOT_DROP, /* It needs drop-packets, which the runtime does not support. */
+    JOB_ABORTED
 };
 
 struct job {
@@ -95,10 +96,11 @@ static void clear_progress(void)
         (void)fputs("\x1b[K", stderr);
 }
 
-static void print_skipped(const struct scenario *scenario, const char *reason)
+static void report_skipped(struct suite *suite, const struct scenario *scenario, const char *reason)
 {
     clear_progress();
     (void)fprintf(stderr, "skipped: %s: %s\n", scenario->name, reason);
+    report_add_skipped(suite->report, scenario->name, reason);
 }
 
 /* ---- Runner processes ---- */
@@ -143,8 +145,7 @@ static int run_job(struct job *job, struct run_options options)
     int status;
 
     if (scenario_uses_action(scenario, ACTION_DROP_PACKETS) && !db_can_drop(options.db)) {
-        print_skipped(scenario, "drop-packets needs --runtime process, root and iptables");
-        job->state = JOB_SKIPPED;
+        job->state = JOB_CANNOT_DROP;
         return 0;
     }
     options.history_path = job->history_path;
@@ -152,7 +153,7 @@ static int run_job(struct job *job, struct run_options options)
     job->begin_ms = clock_now_ms();
     job->state = JOB_RUNNING;
     status = run_scenario(scenario, &options);
-    job->state = status == 0 ? JOB_FINISHED : JOB_SKIPPED;
+    job->state = status == 0 ? JOB_FINISHED : JOB_ABORTED;
     return status;
 }
 
@@ -234,6 +235,7 @@ static void report_job(struct suite *suite, const struct job *job)
     clear_progress();
     if (analysis == NULL) {
         warnx("%s: %s", job->history_path, error);
+        report_add_unfinished(suite->report, job->entry->scenario->name);
         suite->error = EX_SOFTWARE;
         return;
     }
@@ -256,7 +258,12 @@ static void report_finished_jobs(struct suite *suite)
 
         if (state == JOB_FINISHED)
             report_job(suite, job);
-        else if (state != JOB_SKIPPED && suite->running > 0)
+        else if (state == JOB_CANNOT_DROP)
+            report_skipped(suite, job->entry->scenario,
+                           "drop-packets needs --runtime process, root and iptables");
+        else if (state == JOB_ABORTED || suite->running == 0)
+            report_add_unfinished(suite->report, job->entry->scenario->name);
+        else
             break;
     }
 }
@@ -328,15 +335,13 @@ static void supervise_runners(struct suite *suite)
     clear_progress();
 }
 
-/* Write and free the report. Returns the exit status of the command. */
+/* Write the report. Returns the exit status of the command. */
 static int finish_report(struct suite *suite)
 {
     int status = EX_UNAVAILABLE;
 
     if (suite->reported > 0)
         status = report_finish(suite->report, suite->out, suite->args->json);
-    else
-        json_decref(suite->report);
     if (interrupted) {
         warnx("interrupted; the servers and workers have been stopped");
         return EXIT_SIGNAL_BASE + interrupted;
@@ -374,7 +379,6 @@ static int run_queue(struct suite *suite)
         warnx("%s is not an empty directory; choose another --out", suite->out);
         return EX_USAGE;
     }
-    suite->report = report_new(suite->args->argc, suite->args->argv);
     install_signal_handlers();
     if (suite->queue->count > 0) {
         (void)db_clean_up_dead_runs(stderr);
@@ -419,15 +423,17 @@ int suite_run_catalog(const struct args *args, const struct catalog *catalog,
         warn("cannot allocate the job queue");
         return EX_SOFTWARE;
     }
+    suite.report = report_new(args->argc, args->argv);
     for (size_t i = 0; i < catalog->count; i++) {
         const struct scenario *scenario = catalog->entries[i].scenario;
 
         if (scenario->skip_reason[0] != '\0')
-            print_skipped(scenario, scenario->skip_reason);
+            report_skipped(&suite, scenario, scenario->skip_reason);
         else
             add_job(&suite, &catalog->entries[i]);
     }
     status = run_queue(&suite);
+    json_decref(suite.report);
     (void)munmap(suite.queue, size);
     return status;
 }
@@ -464,5 +470,6 @@ int suite_check(const struct args *args)
         analysis_free(analysis);
     }
     status = report_finish(report, NULL, args->json);
+    json_decref(report);
     return status < 0 ? EX_SOFTWARE : status;
 }

@@ -57,7 +57,22 @@ json_t *report_new(int argc, char **argv)
     add_command(report, argc, argv);
     add_environment(report);
     doc_set(report, "runs", json_array());
+    doc_set(report, "skipped", json_array());
+    doc_set(report, "unfinished", json_array());
     return report;
+}
+
+void report_add_skipped(json_t *report, const char *scenario, const char *reason)
+{
+    json_t *entry = doc_append(json_object_get(report, "skipped"), json_object());
+
+    doc_set(entry, "scenario", doc_format("%s", scenario));
+    doc_set(entry, "reason", doc_format("%s", reason));
+}
+
+void report_add_unfinished(json_t *report, const char *scenario)
+{
+    doc_append(json_object_get(report, "unfinished"), doc_format("%s", scenario));
 }
 
 static enum verdict find_worst_verdict(const json_t *report)
@@ -72,6 +87,8 @@ static enum verdict find_worst_verdict(const json_t *report)
             if (strcmp(doc_get_text(json_array_get(runs, i), "verdict"), name) == 0)
                 return worst_first[k];
     }
+    if (json_array_size(json_object_get(report, "unfinished")) > 0)
+        return VERDICT_INCONCLUSIVE;
     return VERDICT_PASS;
 }
 
@@ -147,7 +164,6 @@ int report_finish(json_t *report, const char *directory, bool json)
     else
         report_print(report, stdout);
     (void)fflush(stdout);
-    json_decref(report);
 
     if (saved)
         (void)fprintf(stderr, "Report: %s/report.%s\n", directory, has_page ? "html" : "json");

@@ -21,6 +21,12 @@ json_t *report_new(int argc, char **argv);
 json_t *report_add_run(json_t *report, const struct analysis *analysis, const char *history,
                        const char *replay);
 
+/* Record a scenario that cannot run with the given options. */
+void report_add_skipped(json_t *report, const char *scenario, const char *reason);
+
+/* Record a scenario that has no result because of a signal or an error. The report cannot pass. */
+void report_add_unfinished(json_t *report, const char *scenario);
+
 /* Print the verdict of one run on one line. */
 void report_print_run(const json_t *run, FILE *stream);
 
@@ -28,7 +34,7 @@ void report_print_run(const json_t *run, FILE *stream);
 void report_print(const json_t *report, FILE *stream);
 
 /* Write report.json and report.html to `directory` unless it is NULL. Then print the summary or the
- * JSON document to stdout, and free the report. Returns the worst verdict, or -1 after printing
+ * JSON document to stdout. Returns the worst verdict, or -1 after printing
  * why a file could not be written. No partial file is left behind. */
 int report_finish(json_t *report, const char *directory, bool json);
 

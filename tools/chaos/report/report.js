@@ -295,8 +295,14 @@ function renderSummary() {
     cell.append('span').attr('class', 'note').text(` ${describeSettings(run.settings)}`);
     cell.append('div').text(run.title);
   };
+  const omitted = ['skipped', 'unfinished'].filter(list => report[list].length > 0)
+      .map(list => `, ${report[list].length} ${list}`).join('');
 
-  d3.select('h1').text(`${passed} of ${formatCount(runs.length, 'fault scenario')} passed`);
+  d3.select('h1').text(`${passed} of ${formatCount(runs.length, 'fault scenario')} passed${omitted}`);
+  appendEach(d3.select('#omitted'), 'li', [
+    ...report.skipped.map(({scenario, reason}) => `${scenario} was skipped: ${reason}.`),
+    ...report.unfinished.map(scenario => `${scenario} did not finish.`),
+  ]);
   d3.select('#summary').property('hidden', false);
   d3.select('#controls').property('hidden', !runs.some(run => run.negative_control));
   renderTable(d3.select('#runs'), runs, [
@@ -385,7 +391,7 @@ function renderComparison({conclusion, caption, faults, deployments, settings}) 
 // ---- Page ----
 
 function renderHeaderAndFooter() {
-  const RUNTIMES = {docker: 'Docker containers', process: 'local processes'};
+  const RUNTIMES = {docker: 'Docker containers', process: 'local processes', external: 'existing servers'};
   const {version, kernel, machine, cpus} = report.environment;
   const list = describe => unique(report.runs.map(run => describe(run.settings))).join(', ');
   const clients = list(({client}) => client || 'libredlock');

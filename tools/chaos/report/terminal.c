@@ -96,8 +96,18 @@ static void print_failures(const json_t *runs, FILE *stream)
     }
 }
 
-static void print_scenarios(const json_t *runs, FILE *stream)
+/* Print the length and name of one of the report's lists, unless it is empty. */
+static void print_count(const json_t *report, const char *list, FILE *stream)
 {
+    size_t count = json_array_size(json_object_get(report, list));
+
+    if (count > 0)
+        (void)fprintf(stream, ", %zu %s", count, list);
+}
+
+static void print_scenarios(const json_t *report, FILE *stream)
+{
+    const json_t *runs = json_object_get(report, "runs");
     size_t count = json_array_size(runs), passed = 0;
     bool has_controls = false;
 
@@ -110,7 +120,10 @@ static void print_scenarios(const json_t *runs, FILE *stream)
         passed += has_passed(run);
         has_controls = has_controls || doc_get_flag(run, "negative_control");
     }
-    (void)fprintf(stream, "\n%zu of %zu passed.%s\n", passed, count,
+    (void)fprintf(stream, "\n%zu of %zu passed", passed, count);
+    print_count(report, "skipped", stream);
+    print_count(report, "unfinished", stream);
+    (void)fprintf(stream, ".%s\n",
                   has_controls ? " A negative control passes if the harness detects the damage."
                                : "");
 }
@@ -225,6 +238,6 @@ void report_print(const json_t *report, FILE *stream)
     if (comparison != NULL)
         print_comparison(comparison, stream);
     else
-        print_scenarios(runs, stream);
+        print_scenarios(report, stream);
     print_failures(runs, stream);
 }
