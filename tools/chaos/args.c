@@ -297,8 +297,7 @@ static bool resolve_runtime(struct args *args)
 static bool has_tls_node(const struct args *args)
 {
     for (unsigned i = 0; i < args->uri_count; i++)
-        if (strncasecmp(args->uris[i], "rediss:", strlen("rediss:")) == 0 ||
-            strncasecmp(args->uris[i], "valkeys:", strlen("valkeys:")) == 0)
+        if (strncasecmp(args->uris[i], "rediss:", strlen("rediss:")) == 0)
             return true;
     return false;
 }
