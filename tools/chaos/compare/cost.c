@@ -35,7 +35,7 @@ struct subject {
 };
 
 /* One thread that acquires and releases a key of its own. */
-struct locker {
+struct worker {
     const struct subject *subject;
     pthread_t thread;
     char key[16];
@@ -110,31 +110,31 @@ static void connect_client(struct subject *subject, const json_t *deployment)
         fail(subject, error.message);
 }
 
-static void init_locker(struct locker *locker, const struct subject *subject, unsigned number)
+static void init_worker(struct worker *worker, const struct subject *subject, unsigned number)
 {
-    *locker = (struct locker){.subject = subject,
+    *worker = (struct worker){.subject = subject,
                               .end_ns = clock_now_ns() + clock_ms_to_ns(SLICE_MS),
                               .error = REDLOCK_ERROR_INIT};
-    (void)snprintf(locker->key, sizeof locker->key, "cost-%u", number);
+    (void)snprintf(worker->key, sizeof worker->key, "cost-%u", number);
 }
 
 /* Acquire and release once. Returns false after an error or at the end of the measurement. */
-static bool lock_once(struct locker *locker)
+static bool lock_once(struct worker *worker)
 {
-    const struct subject *subject = locker->subject;
+    const struct subject *subject = worker->subject;
     redlock_lock *lock;
 
-    locker->rc = redlock_acquire(subject->client, locker->key, TTL_MS, &subject->lock_options,
-                                 &lock, &locker->error);
-    if (locker->rc == REDLOCK_OK)
-        locker->rc = redlock_release(lock, &locker->error);
-    locker->locks++;
-    return locker->rc == REDLOCK_OK && clock_now_ns() < locker->end_ns;
+    worker->rc = redlock_acquire(subject->client, worker->key, TTL_MS, &subject->lock_options,
+                                 &lock, &worker->error);
+    if (worker->rc == REDLOCK_OK)
+        worker->rc = redlock_release(lock, &worker->error);
+    worker->locks++;
+    return worker->rc == REDLOCK_OK && clock_now_ns() < worker->end_ns;
 }
 
-static void *lock_repeatedly(void *locker)
+static void *lock_repeatedly(void *worker)
 {
-    while (lock_once(locker))
+    while (lock_once(worker))
         continue;
     return NULL;
 }
@@ -149,41 +149,41 @@ static int64_t measure_latency_ns(struct subject *subject)
 {
     int64_t samples[MAX_SAMPLES];
     size_t count = 0;
-    struct locker locker;
+    struct worker worker;
     bool running;
 
-    init_locker(&locker, subject, 0);
+    init_worker(&worker, subject, 0);
     do {
         int64_t begin_ns = clock_now_ns();
 
-        running = lock_once(&locker);
+        running = lock_once(&worker);
         samples[count++] = clock_now_ns() - begin_ns;
     } while (running && count < MAX_SAMPLES);
-    if (locker.rc != REDLOCK_OK)
-        fail(subject, locker.error.message);
+    if (worker.rc != REDLOCK_OK)
+        fail(subject, worker.error.message);
     return find_median(samples, count);
 }
 
 static int64_t measure_locks_per_s(struct subject *subject)
 {
-    struct locker lockers[COST_THREADS];
+    struct worker workers[COST_THREADS];
     int64_t begin_ns = clock_now_ns(), locks = 0;
     unsigned started;
 
     for (started = 0; started < COST_THREADS; started++) {
-        struct locker *locker = &lockers[started];
+        struct worker *worker = &workers[started];
 
-        init_locker(locker, subject, started);
-        if (pthread_create(&locker->thread, NULL, lock_repeatedly, locker) != 0) {
+        init_worker(worker, subject, started);
+        if (pthread_create(&worker->thread, NULL, lock_repeatedly, worker) != 0) {
             fail(subject, "cannot start a thread");
             break;
         }
     }
     for (unsigned i = 0; i < started; i++) {
-        (void)pthread_join(lockers[i].thread, NULL);
-        locks += lockers[i].locks;
-        if (lockers[i].rc != REDLOCK_OK)
-            fail(subject, lockers[i].error.message);
+        (void)pthread_join(workers[i].thread, NULL);
+        locks += workers[i].locks;
+        if (workers[i].rc != REDLOCK_OK)
+            fail(subject, workers[i].error.message);
     }
     return locks * clock_ms_to_ns(1000) / (clock_now_ns() - begin_ns);
 }
@@ -205,6 +205,7 @@ static void add_cost(json_t *deployment, struct subject *subject, unsigned round
         return;
     }
     (void)redlock_stats_get(subject->client, &stats);
+    doc_set(cost, "server", doc_format("%s", db_version(subject->db)));
     doc_set(cost, "latency_us", doc_round((double)find_median(subject->latency_ns, rounds) / 1000));
     doc_set(cost, "locks_per_s", json_integer(find_median(subject->locks_per_s, rounds)));
     doc_set(cost, "noisy", json_boolean(is_noisy(subject->latency_ns, rounds)));

@@ -245,6 +245,9 @@ static json_t *build_conclusion(const json_t *rows, const json_t *columns,
                                           missing));
     else if (intact.text[0] != '\0')
         doc_append(conclusion, doc_format("Never accepted a stale write: %s.", intact.text));
+    doc_append(
+        conclusion,
+        json_string("The counts are not a score: on one node, several faults are the same event."));
     if (noisy)
         doc_append(conclusion, json_string("Latency varied widely between rounds. Measure the "
                                            "costs again on an idle machine."));

@@ -374,6 +374,7 @@ function renderComparison({conclusion, caption, faults, deployments, settings}) 
   renderTable(d3.select('#matrix'), faults, [{title: 'Fault', text: ({title}) => title}, ...columns]);
   renderTable(d3.select('#cost'), deployments, [
     {title: 'Deployment', text: ({title}) => title},
+    {title: 'Server', text: ({cost}) => cost.server},
     {title: 'Latency (µs)', number: ({cost}) => cost.latency_us?.toFixed(0)},
     {title: 'Relative latency', text: describeRatio},
     {

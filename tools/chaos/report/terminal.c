@@ -197,7 +197,7 @@ static void print_cost(const json_t *deployment, FILE *stream)
 {
     const json_t *cost = json_object_get(deployment, "cost");
 
-    (void)fprintf(stream, "%-9s %-27s", doc_get_text(deployment, "name"),
+    (void)fprintf(stream, "%-9s %-30s", doc_get_text(deployment, "name"),
                   doc_get_text(deployment, "title"));
     if (json_object_get(cost, "error") != NULL) {
         print_field(cost, "error", stream);
@@ -221,7 +221,7 @@ static void print_comparison(const json_t *comparison, FILE *stream)
                  faults, format_safety, stream);
     print_matrix("Outage in seconds (repair: it lasts until the fault is repaired)", faults,
                  format_outage, stream);
-    (void)fprintf(stream, "\n%s\n\n%-37s %8s %9s %9s\n", doc_get_text(comparison, "caption"),
+    (void)fprintf(stream, "\n%s\n\n%-40s %8s %9s %9s\n", doc_get_text(comparison, "caption"),
                   "Uncontended acquire and release", "Locks/s", "Commands", "Latency");
     for (size_t i = 0; i < json_array_size(deployments); i++)
         print_cost(json_array_get(deployments, i), stream);
