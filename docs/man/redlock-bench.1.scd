@@ -15,8 +15,8 @@ workloads, or all of them. Each round measures the library and a baseline one
 after the other. The output shows the medians over the rounds, and the median,
 minimum and maximum of the ratios. *--help* lists the workloads.
 
-A cycle is one acquire and one release. Thresholds apply only with the default
-numbers of nodes and workers.
+A cycle is one acquire and one release. Thresholds for speed apply only with the
+default numbers of nodes and workers.
 
 # OPTIONS
 

@@ -126,13 +126,10 @@ END_TEST
 
 START_TEST(test_check_fails_when_a_threshold_is_missed)
 {
-    servers_start(5);
-    START(THREE_NODES, "--node", servers_uri(3), "--node", servers_uri(4), "leases", "--leases=2",
-          "--ttl=4s", "--check");
-    for (int i = 0; i < 5; i++)
-        AWAIT(strcmp(servers_command(i, "DBSIZE", NULL), "2") == 0);
-    for (int i = 0; i < 5; i++)
-        (void)servers_command(i, "ACL", "SETUSER", "default", "resetkeys", NULL);
+    servers_start(1);
+    START("--node", servers_uri(0), "leases", "--leases=2", "--ttl=4s", "--check");
+    AWAIT(strcmp(servers_command(0, "DBSIZE", NULL), "2") == 0);
+    (void)servers_command(0, "ACL", "SETUSER", "default", "resetkeys", NULL);
     finish_with(1);
     assert_contains(bench.output, "MISSED");
 }

@@ -229,7 +229,10 @@ static void run_leases(struct bench *bench)
     record_value(bench, "CPU (% of one core)", hold_leases(bench));
     for (unsigned i = 0; i < count; i++)
         kept += redlock_release(locks[i], NULL) == REDLOCK_OK;
-    record_sample(bench, (struct sample){"locks kept", kept, count, .at_least = 1});
+    /* Unlike a ratio of speeds, this threshold holds for any number of nodes. */
+    if (!bench_is_stopping(bench))
+        results_add(bench->results, bench->workload,
+                    (struct sample){"locks kept", kept, count, .at_least = 1});
     redlock_client_free(client);
     free(locks);
 }
