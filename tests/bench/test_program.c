@@ -124,6 +124,24 @@ START_TEST(test_initialized_servers_are_compared_with_one_node)
 }
 END_TEST
 
+START_TEST(test_baseline_prefers_a_native_release)
+{
+    servers_start(1);
+    if (strcmp(servers_command(0, "DELIFEQ", "key", "value", NULL), "0") == 0)
+        SKIP("needs a server without DELIFEQ");
+    servers_stop();
+
+    /* UNLINK deletes the key and replies like DELIFEQ, which older servers lack. */
+    servers_start_with(1, SUBPROCESS_ARGS("--rename-command", "UNLINK", "DELIFEQ"));
+    START("--node", servers_uri(0), "cycle");
+    finish_with(0);
+
+    const char *stats = servers_command(0, "INFO", "commandstats", NULL);
+    assert_contains(stats, "cmdstat_unlink:");
+    ck_assert_ptr_null(strstr(stats, "cmdstat_unlink:calls=1,"));
+}
+END_TEST
+
 START_TEST(test_check_fails_when_a_threshold_is_missed)
 {
     servers_start(1);
@@ -205,6 +223,7 @@ int main(void)
     tcase_add_test(tcase, test_all_workloads_run_on_temporary_servers);
     tcase_add_test(tcase, test_own_servers_keep_their_data);
     tcase_add_test(tcase, test_initialized_servers_are_compared_with_one_node);
+    tcase_add_test(tcase, test_baseline_prefers_a_native_release);
     tcase_add_test(tcase, test_check_fails_when_a_threshold_is_missed);
     tcase_add_test(tcase, test_interrupt_releases_locks_and_prints_finished_rounds);
     tcase_add_test(tcase, test_unusable_servers_are_reported);

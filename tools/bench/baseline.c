@@ -49,6 +49,31 @@ static bool append_command(struct batch *batch, const char *format, ...)
     return true;
 }
 
+/* Return true if every node accepts a release command. */
+static bool nodes_accept(const struct baseline *baseline, const char *format, const char *key)
+{
+    bool accepted = true;
+
+    for (unsigned i = 0; accepted && i < baseline->nodes; i++) {
+        redisReply *reply = redisCommand(baseline->connections[i], format, key, value);
+
+        accepted = reply != NULL && reply->type == REDIS_REPLY_INTEGER;
+        freeReplyObject(reply);
+    }
+    return accepted;
+}
+
+/* Append the cheapest release that the nodes support. The library also prefers native commands. */
+static bool append_release(struct baseline *baseline, const char *key)
+{
+    static const char *const native[] = {"DELIFEQ %s %s", "DELEX %s IFEQ %s"};
+
+    for (size_t i = 0; i < sizeof native / sizeof native[0]; i++)
+        if (nodes_accept(baseline, native[i], key))
+            return append_command(&baseline->release, native[i], key, value);
+    return append_command(&baseline->release, "EVAL %s 1 %s %s", release_script, key, value);
+}
+
 static bool prepare_commands(struct baseline *baseline, unsigned first_key)
 {
     long long ttl_ms = baseline->bench->options.ttl_ms;
@@ -58,7 +83,7 @@ static bool prepare_commands(struct baseline *baseline, unsigned first_key)
 
         bench_format_key(baseline->bench, first_key + i, key);
         if (!append_command(&baseline->acquire, "SET %s %s NX PX %lld", key, value, ttl_ms) ||
-            !append_command(&baseline->release, "EVAL %s 1 %s %s", release_script, key, value))
+            !append_release(baseline, key))
             return bench_fail(baseline->bench, "out of memory");
     }
     return true;
@@ -152,7 +177,7 @@ struct baseline *baseline_new(struct bench *bench, unsigned nodes, unsigned firs
     }
     baseline->bench = bench;
     baseline->key_count = key_count;
-    if (prepare_commands(baseline, first_key) && connect_nodes(baseline, nodes))
+    if (connect_nodes(baseline, nodes) && prepare_commands(baseline, first_key))
         return baseline;
     baseline_free(baseline);
     return NULL;
