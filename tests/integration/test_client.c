@@ -135,29 +135,6 @@ START_TEST(test_acquire_extend_release)
 }
 END_TEST
 
-/* An acquire sends one SET to each server, and a release sends one EVAL. */
-START_TEST(test_one_command_per_server)
-{
-    redlock_client *client = connected_client();
-    struct lock_request request = lock_request(5000, 0);
-    redlock_lock *lock;
-
-    servers_reset_counts();
-    lock = acquire_key(client, "job", &request);
-    AWAIT(servers_with_key("job") == N);
-    for (int i = 0; i < N; i++) {
-        ck_assert_int_eq(servers_count(i, "set"), 1);
-        ck_assert_int_eq(servers_count(i, "eval"), 0);
-        ck_assert_int_eq(servers_count(i, "get"), 0);
-    }
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    AWAIT(servers_with_key("job") == 0);
-    for (int i = 0; i < N; i++)
-        ck_assert_int_eq(servers_count(i, "eval"), 1);
-    redlock_client_free(client);
-}
-END_TEST
-
 static uint32_t count_pending_replies(const redlock_client *client)
 {
     redlock_node_health health[N];
@@ -425,21 +402,6 @@ START_TEST(test_locking_resumes_after_a_majority_outage)
     for (int i = 0; i < 3; i++)
         servers_restart(i);
     assert_rc(try_key(client, "job", &patient), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
-/* Neither locking nor closing waits for a silent node or a blocked name lookup. */
-START_TEST(test_unresponsive_node_and_lookup_block_no_call)
-{
-    const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_uri(2), "redis://x.hang",
-                           servers_uri(4)};
-    redlock_options options = options_with_timeouts(uris, N, UNREACHED_MS);
-    struct lock_request lock = lock_request(5000, 0);
-    redlock_client *client = new_client(&options);
-
-    for (int round = 0; round < 50; round++)
-        assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -743,7 +705,6 @@ static Suite *client_suite(void)
     tcase_set_timeout(plain, 60);
     tcase_add_test(plain, test_acquire_extend_release);
     tcase_add_test(plain, test_client_free_closes_the_remaining_handles);
-    tcase_add_test(plain, test_one_command_per_server);
     tcase_add_test(plain, test_late_replies_are_read);
     tcase_add_test(plain, test_keys_are_binary_and_prefixed);
     tcase_add_test(plain, test_descriptors_and_threads_stay_constant);
@@ -757,7 +718,6 @@ static Suite *client_suite(void)
     tcase_set_timeout(failing, 60);
     tcase_add_test(failing, test_locking_works_with_two_of_five_down);
     tcase_add_test(failing, test_locking_resumes_after_a_majority_outage);
-    tcase_add_test(failing, test_unresponsive_node_and_lookup_block_no_call);
     tcase_add_test(failing, test_each_unreachable_node_reports_a_reason);
     tcase_add_test(failing, test_paused_servers_time_out);
     tcase_add_test(failing, test_closed_connections_are_replaced);

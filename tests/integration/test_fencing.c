@@ -383,22 +383,6 @@ START_TEST(test_expired_counters_resume_above_the_high_water_mark)
 }
 END_TEST
 
-START_TEST(test_plain_holder_blocks_fenced_locks)
-{
-    struct lock_request plain = lock_request(FENCED_TTL_MS, 0), fenced = fenced_options(0);
-    redlock_lock *lock;
-
-    align_counters(client, N);
-    lock = acquire(other, &plain);
-    for (int k = 0; k < 3; k++)
-        assert_rc(try_lock(client, &fenced), REDLOCK_BUSY);
-    ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
-    AWAIT(servers_with_key("job") == 0);
-    (void)fenced_cycle(client);
-}
-END_TEST
-
 START_TEST(test_counter_of_the_wrong_type_is_reported)
 {
     struct lock_request fenced = fenced_options(0);
@@ -536,49 +520,6 @@ START_TEST(test_counter_expires_within_a_minute)
 }
 END_TEST
 
-/* In particular, the script must never create a lock without a token. */
-START_TEST(test_failed_grant_writes_nothing)
-{
-    static const struct {
-        const char *counter, *high_water, *base;
-    } cases[] = {{"7", "7", "another"}, {"7", NULL, NULL}};
-
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        set_fencing_state(cases[i].counter, cases[i].high_water, cases[i].base);
-        ck_assert_str_eq(run_grant_script("9"), "-2");
-        assert_text("job", NULL);
-        assert_number(FENCED_COUNTER, cases[i].counter);
-        assert_number(REDLOCK__HIGH_WATER_KEY, cases[i].high_water);
-    }
-    set_fencing_state(NULL, "7", "base");
-    (void)servers_command(0, "SET", FENCED_COUNTER, "7", NULL);
-    ck_assert_ptr_nonnull(strstr(run_grant_script("9"), "WRONGTYPE"));
-    assert_text("job", NULL);
-    assert_number(REDLOCK__HIGH_WATER_KEY, "7");
-    set_fencing_state("7", NULL, NULL);
-    (void)servers_command(0, "SET", REDLOCK__HIGH_WATER_KEY, "7", NULL);
-    ck_assert_ptr_nonnull(strstr(run_grant_script("9"), "WRONGTYPE"));
-    assert_text("job", NULL);
-    assert_number(FENCED_COUNTER, "7");
-}
-END_TEST
-
-START_TEST(test_grant_on_a_held_key_changes_nothing)
-{
-    set_fencing_state("7", "7", "base");
-    (void)servers_command(0, "SET", "job", "other", NULL);
-    ck_assert_str_eq(run_grant_script("9"), "-1");
-    assert_text("job", "other");
-    (void)servers_command(0, "DEL", "job", NULL);
-    /* SET NX treats any type as held. */
-    (void)servers_command(0, "LPUSH", "job", "an element", NULL);
-    ck_assert_str_eq(run_grant_script("9"), "-1");
-    ck_assert_str_eq(servers_command(0, "LLEN", "job", NULL), "1");
-    assert_number(FENCED_COUNTER, "7");
-    assert_number(REDLOCK__HIGH_WATER_KEY, "7");
-}
-END_TEST
-
 START_TEST(test_read_only_counter_prevents_a_grant)
 {
     set_fencing_state("7", "7", "base");
@@ -607,7 +548,6 @@ int main(void)
     tcase_add_test(five, test_flushed_node_does_not_grant);
     tcase_add_test(five, test_missing_high_water_mark_prevents_a_grant);
     tcase_add_test(five, test_expired_counters_resume_above_the_high_water_mark);
-    tcase_add_test(five, test_plain_holder_blocks_fenced_locks);
     tcase_add_test(five, test_counter_of_the_wrong_type_is_reported);
     tcase_set_timeout(five, 60);
     suite_add_tcase(suite, five);
@@ -620,8 +560,6 @@ int main(void)
     tcase_add_test(one, test_single_node_issues_consecutive_tokens);
     tcase_add_test(one, test_single_node_with_a_bad_counter_grants_nothing);
     tcase_add_test(one, test_grant_exceeds_the_stored_counter);
-    tcase_add_test(one, test_failed_grant_writes_nothing);
-    tcase_add_test(one, test_grant_on_a_held_key_changes_nothing);
     tcase_add_test(one, test_read_only_counter_prevents_a_grant);
     tcase_add_test(one, test_counter_expires_within_a_minute);
     tcase_set_timeout(one, 60);

@@ -12,7 +12,6 @@
 #include "locking.h"
 #include "proto/command.h"
 #include "proto/fence.h"
-#include "proto/record.h"
 #include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
@@ -392,62 +391,6 @@ START_TEST(test_stale_client_does_not_reset_a_flushed_node)
 }
 END_TEST
 
-static const char *run_recover_script(const char *old, const char *epoch, const char *number,
-                                      const char *record)
-{
-    return servers_command(0, "EVAL", redlock__fence_recover_script, "2", REDLOCK__HIGH_WATER_KEY,
-                           REDLOCK__RECORD_KEY, old, epoch, number, record, NULL);
-}
-
-START_TEST(test_recover_script_requires_an_unchanged_record)
-{
-    static const struct {
-        const char *stored, *read; /* membership records; NULL if absent */
-        bool written;
-    } cases[] = {{"a", "a", true},
-                 {NULL, "", true},
-                 {NULL, "a", false},
-                 {"b", "a", false},
-                 {"a", "", false}};
-
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const char *reply;
-
-        (void)servers_command(0, "FLUSHALL", NULL);
-        if (cases[i].stored != NULL)
-            (void)servers_command(0, "SET", REDLOCK__RECORD_KEY, cases[i].stored, NULL);
-        reply = run_recover_script("", "new", "7", cases[i].read);
-        ck_assert_str_eq(reply, cases[i].written ? "new\n7\n" : "");
-        ck_assert_int_eq(fenced_score(0, REDLOCK__HIGH_WATER_KEY), cases[i].written ? 7 : -1);
-    }
-}
-END_TEST
-
-/* The script also never lowers the high-water mark. */
-START_TEST(test_recover_script_requires_an_unchanged_epoch)
-{
-    static const struct {
-        const char *high_water, *read, *number, *reply;
-    } cases[] = {{"5", "old", "7", "new\n7\n"},
-                 {"9", "old", "7", "new\n9\n"},
-                 {"10", "old", "9", "new\n10\n"},
-                 {"5", "", "7", "old\n5\n"},
-                 {"5", "another", "7", "old\n5\n"}};
-
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        (void)servers_command(0, "FLUSHALL", NULL);
-        (void)servers_command(0, "ZADD", REDLOCK__HIGH_WATER_KEY, cases[i].high_water, "old", NULL);
-        ck_assert_str_eq(run_recover_script(cases[i].read, "new", cases[i].number, ""),
-                         cases[i].reply);
-        ck_assert_str_eq(
-            servers_command(0, "ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", "WITHSCORES", NULL),
-            cases[i].reply);
-    }
-    (void)servers_command(0, "ZADD", REDLOCK__HIGH_WATER_KEY, "8", "second", NULL);
-    ck_assert_str_eq(run_recover_script("old", "new", "7", ""), "old\n5\nsecond\n8\n");
-}
-END_TEST
-
 static void add_case(Suite *suite, const char *name, void (*fixture)(void),
                      const TTest *const *tests)
 {
@@ -470,8 +413,6 @@ int main(void)
                                   test_majority_data_loss_needs_manual_recovery,
                                   test_init_after_total_data_loss_starts_from_the_clock,
                                   test_missing_fencing_state_is_misconfigured,
-                                  test_recover_script_requires_an_unchanged_record,
-                                  test_recover_script_requires_an_unchanged_epoch,
                                   NULL};
     const TTest *const bare[] = {test_stale_client_does_not_reset_a_flushed_node, NULL};
     const TTest *const files[] = {test_node_with_stale_data_recovers_from_the_others, NULL};

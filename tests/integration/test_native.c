@@ -18,7 +18,6 @@
 enum {
     QUORUM = 3,
     STATES = 243, /* 3 to the 5th */
-    CALLS = 400
 };
 enum {
     OURS,
@@ -348,78 +347,6 @@ START_TEST(test_denied_native_command_falls_back_to_a_script)
 }
 END_TEST
 
-/* ---- server CPU time ----------------------------------------------------- */
-
-static double cost_us(const char *command)
-{
-    double sum = 0;
-
-    for (int i = 0; i < N; i++) {
-        char wanted[64];
-        const char *stats = servers_command(i, "INFO", "commandstats", NULL), *at;
-
-        (void)snprintf(wanted, sizeof wanted, "cmdstat_%s:", command);
-        at = strstr(stats, wanted);
-        at = at == NULL ? NULL : strstr(at, "usec_per_call=");
-        sum += at == NULL ? 0 : strtod(at + sizeof "usec_per_call=" - 1, NULL) / N;
-    }
-    return sum;
-}
-
-static double cost_of_releases(const char *acl_rule, const char *command)
-{
-    struct lock_request request = lock_request(5000, 0);
-    redlock_client *client = client_without(acl_rule);
-
-    servers_reset_counts();
-    for (int i = 0; i < CALLS; i++) {
-        assert_rc(redlock_release(acquire(client, &request), test_error()), REDLOCK_OK);
-        AWAIT(is_idle_with_nodes(client, N));
-    }
-    redlock_client_free(client);
-    return cost_us(command);
-}
-
-/* Return the server time of `command` per extend, in microseconds. A TTL below 20 s uses a
- * script. */
-static double cost_of_extends(int64_t ttl_ms, const char *command)
-{
-    redlock_client *client = client_without("+@all");
-    redlock_lock *lock = hold_on_all_nodes(client, 20000);
-
-    servers_reset_counts();
-    for (int i = 0; i < CALLS; i++) {
-        assert_rc(redlock_extend(lock, ttl_ms, test_error()), REDLOCK_OK);
-        AWAIT(is_idle_with_nodes(client, N));
-    }
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-    return cost_us(command);
-}
-
-/* A measurement without thresholds. It runs only if REDLOCK_TEST_COSTS is set. */
-START_TEST(test_print_server_cpu_time)
-{
-    const struct flavour *flavour = &flavours[_i];
-    char acl_rule[16];
-    double native, script;
-
-    if (!start(flavour) || !flavour->extend)
-        return;
-    native = cost_of_extends(20000, "set");
-    script = cost_of_extends(19000, "eval");
-    (void)printf("%s: an extend costs the server %.2f us, by script %.2f us: 1 to %.1f\n",
-                 flavour->name, native, script, native > 0 ? script / native : 0);
-    if (flavour->release == NULL)
-        return;
-    (void)snprintf(acl_rule, sizeof acl_rule, "-%s", flavour->release);
-    native = cost_of_releases("+@all", flavour->release);
-    script = cost_of_releases(acl_rule, "eval");
-    (void)printf("%s: a release costs the server %.2f us, by script %.2f us: 1 to %.1f\n",
-                 flavour->name, native, script, native > 0 ? script / native : 0);
-}
-END_TEST
-
 static Suite *native_suite(void)
 {
     Suite *suite = suite_create("native");
@@ -436,8 +363,6 @@ static Suite *native_suite(void)
     tcase_add_loop_test(cases, test_extend_never_shortens_the_key_ttl, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_denied_scripting_leaves_only_native_commands, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_denied_native_command_falls_back_to_a_script, 0, FLAVOURS);
-    if (getenv("REDLOCK_TEST_COSTS") != NULL)
-        tcase_add_loop_test(cases, test_print_server_cpu_time, 0, FLAVOURS);
     suite_add_tcase(suite, cases);
     return suite;
 }

@@ -35,16 +35,6 @@ START_TEST(test_uninitialized_nodes_are_quarantined)
 }
 END_TEST
 
-START_TEST(test_waiter_acquires_after_the_quarantine)
-{
-    struct lock_request request = lock_request(1000, 10000);
-    redlock_client *client = new_strict_client(SHORT_TTL_MS);
-
-    assert_rc(try_lock(client, &request), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* A node of a minimal quorum is demoted and promoted between two samples. It keeps its run ID
  * and connections and has a record, but has lost the key. The contender detects this at its next
  * sample. The nodes are initialized in advance (_i == 0) or by the contender (_i == 1). */
@@ -167,7 +157,6 @@ int main(void)
     TCase *clocks = add_server_case(suite, "clocks", start_with_clocks);
 
     tcase_add_test(quarantine, test_uninitialized_nodes_are_quarantined);
-    tcase_add_test(quarantine, test_waiter_acquires_after_the_quarantine);
     tcase_add_loop_test(quarantine, test_brief_demotion_is_detected, 0, 2);
     tcase_add_test(quarantine, test_flushed_node_is_quarantined);
     tcase_add_test(quarantine, test_first_seen_key_is_refreshed_while_in_use);

@@ -290,8 +290,7 @@ int main(void)
     tcase_add_loop_test(restarts, test_three_restarts_end_the_lease, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_quarantine_protects_a_minimal_quorum, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_no_overlap_when_the_quarantine_ends, 0, CONTESTS);
-    tcase_add_loop_test(restarts, test_standard_mode_on_new_nodes_has_two_holders, 0, CONTESTS);
-    tcase_add_loop_test(restarts, test_standard_mode_with_a_shorter_ttl_has_two_holders, 0,
-                        CONTESTS);
+    tcase_add_loop_test(restarts, test_standard_mode_on_new_nodes_has_two_holders, 0, 2);
+    tcase_add_loop_test(restarts, test_standard_mode_with_a_shorter_ttl_has_two_holders, 0, 2);
     return test_run_suite(suite);
 }

@@ -219,6 +219,7 @@ START_TEST(test_failed_acquire_writes_nothing)
     ck_assert_str_eq(run_acquire(N2, "other epoch"), "-2");
     ck_assert_str_eq(COMMAND("SET", "lock", "theirs", "NX"), "OK");
     ck_assert_str_eq(run_acquire(N2, "epoch"), "-1");
+    ck_assert_str_eq(COMMAND("GET", "lock"), "theirs");
     set_wrong_type("lock");
     ck_assert_str_eq(run_acquire(N2, "epoch"), "-1");
     assert_fence_state(initial_state);
@@ -228,6 +229,9 @@ START_TEST(test_failed_acquire_writes_nothing)
         set_wrong_type(i == 0 ? "counter" : "high-water");
         ck_assert(is_type_error(run_acquire(N2, "epoch")));
         ck_assert_ptr_null(COMMAND("GET", "lock"));
+        ck_assert_str_eq(i == 0 ? COMMAND("ZSCORE", "high-water", "epoch")
+                                : COMMAND("ZSCORE", "counter", "n"),
+                         N1);
     }
 }
 END_TEST
@@ -276,7 +280,10 @@ START_TEST(test_recovery_never_lowers_the_high_water_mark)
 {
     static const struct {
         const char *number, *state;
-    } cases[] = {{N1, "new\n" N2 "\n"}, {N2, "new\n" N2 "\n"}, {N3, "new\n" N3 "\n"}};
+    } cases[] = {{"9", "new\n" N2 "\n"}, /* compared as numbers, not as text */
+                 {N1, "new\n" N2 "\n"},
+                 {N2, "new\n" N2 "\n"},
+                 {N3, "new\n" N3 "\n"}};
 
     ck_assert_str_eq(run_recover("", N1, ""), "new\n" N1 "\n");
     for (size_t i = 0; i < LENGTH(cases); i++) {
@@ -297,6 +304,8 @@ START_TEST(test_recovery_requires_unchanged_records)
     set_fence_state(initial_state);
     COMMAND("SET", "record", "current");
     ck_assert_str_eq(run_recover("epoch", N3, ""), "");
+    ck_assert_str_eq(run_recover("epoch", N3, "outdated"), "");
+    ck_assert_str_eq(run_recover("other epoch", N3, "current"), "epoch\n" N1 "\n");
     ck_assert_str_eq(run_recover("", N3, "current"), "epoch\n" N1 "\n");
     COMMAND("ZADD", "high-water", N2, "second");
     ck_assert_str_eq(run_recover("epoch", N3, "current"), "epoch\n" N1 "\nsecond\n" N2 "\n");
