@@ -10,11 +10,6 @@
 #include "strict_mode.h"
 #include "support.h"
 
-void start_five_servers(void)
-{
-    servers_start(N);
-}
-
 void start_durable(void)
 {
     servers_start_durable(N + 1);
@@ -92,14 +87,6 @@ bool is_untouched(int i)
     return strcmp(servers_command(i, "EXISTS", "libredlock:nodes", "job", NULL), "0") == 0;
 }
 
-redlock_node_health node_health(const redlock_client *client, int i)
-{
-    redlock_node_health health[N];
-
-    ck_assert_int_lt(i, (int)redlock_health(client, health, N));
-    return health[i];
-}
-
 bool node_can_vote(const redlock_client *client, int i)
 {
     redlock_node_health health = node_health(client, i);
@@ -134,10 +121,8 @@ void assert_node_result(int i, redlock_vote vote, const char *words)
 int try_lock_key(redlock_client *client, const char *key)
 {
     struct lock_request request = lock_request(1000, 0);
-    redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, request.ttl_ms, &request.options, &lock, test_error());
 
-    return rc == 0 ? redlock_release(lock, test_error()) : rc;
+    return try_key(client, key, &request);
 }
 
 void set_other_owner(int i)
@@ -145,7 +130,7 @@ void set_other_owner(int i)
     ck_assert_str_eq(servers_command(i, "SET", "job", "other", NULL), "OK");
 }
 
-void clear_other_owner(int i)
+static void clear_other_owner(int i)
 {
     ck_assert_str_eq(servers_command(i, "DEL", "job", NULL), "1");
 }

@@ -17,9 +17,6 @@ enum {
     NODE_MS = 1000 /* node timeout, long enough for a loaded machine */
 };
 
-/* Start N servers without persistence. */
-void start_five_servers(void);
-
 /* Start N durable servers, and a spare one to use as a replica. */
 void start_durable(void);
 
@@ -50,9 +47,6 @@ bool record_is_current(int i);
 /* Return whether server `i` has neither a membership record nor the key "job". */
 bool is_untouched(int i);
 
-/* Return the client's health report for node `i`. */
-redlock_node_health node_health(const redlock_client *client, int i);
-
 /* Return whether node `i` is connected and can vote. */
 bool node_can_vote(const redlock_client *client, int i);
 
@@ -70,9 +64,6 @@ int try_lock_key(redlock_client *client, const char *key);
 
 /* Set the key "job" on server `i` to another owner's value. */
 void set_other_owner(int i);
-
-/* Delete the key that set_other_owner() created on server `i`. */
-void clear_other_owner(int i);
 
 /* Acquire "job" on nodes 0 to 2 and leave it free on the others. The caller releases the lock. */
 redlock_lock *hold_three(redlock_client *client, int64_t ttl_ms);

@@ -32,21 +32,10 @@ enum {
 
 static redlock_client *client;
 
-/* Return a request without renewal or callbacks. */
-static struct lock_request plain_options(int64_t ttl_ms, int64_t wait_ms)
-{
-    struct lock_request request;
-
-    redlock_lock_options_init(&request.options);
-    request.ttl_ms = ttl_ms;
-    request.options.wait_ms = wait_ms;
-    return request;
-}
-
 /* Return a request that renews every `period_ms` and allows a renewal to be twice that late. */
-static struct lock_request renewing_options(int64_t period_ms)
+static struct lock_request renewing_request(int64_t period_ms)
 {
-    struct lock_request request = plain_options(3 * period_ms, 0);
+    struct lock_request request = lock_request(3 * period_ms, 0);
 
     request.options.renew = 1;
     return request;
@@ -54,12 +43,7 @@ static struct lock_request renewing_options(int64_t period_ms)
 
 static redlock_options long_timeout_options(void)
 {
-    redlock_options options = options_for(servers_uris(), N);
-
-    options.node_timeout_ms = LONG_MS;
-    options.connect_timeout_ms = LONG_MS;
-    options.response_timeout_ms = LONG_MS;
-    return options;
+    return options_with_timeouts(servers_uris(), N, LONG_MS);
 }
 
 static void start(void)
@@ -94,7 +78,7 @@ static void release_if_lost(void *context, redlock_lock *lock, redlock_event eve
 /* Acquire `key` repeatedly with a tiny TTL, and leave each lock for its callback to release. */
 static void *lose_locks(void *key)
 {
-    struct lock_request request = plain_options(SHORT_TTL_MS, 0);
+    struct lock_request request = lock_request(SHORT_TTL_MS, 0);
     redlock_lock *lock;
     int held = 0;
 
@@ -162,9 +146,7 @@ static redlock_lock *acquire_blocked(redlock_client *owner, const char *key,
 
     request.options.on_event = block_on_done;
     request.options.event_context = blocker;
-    ck_assert_int_eq(
-        redlock_start_acquire(owner, key, request.ttl_ms, &request.options, &lock, test_error()),
-        0);
+    lock = start_acquire(owner, key, &request);
     AWAIT(atomic_load(&blocker->entered));
     ck_assert_int_eq(redlock_poll_result(lock, NULL), 0);
     return lock;
@@ -196,7 +178,7 @@ static void use_closed_handle(redlock_lock *lock)
 START_TEST(test_release_and_detach_do_not_wait_for_a_callback)
 {
     struct blocker blocker = {.action = use_closed_handle};
-    struct lock_request request = plain_options(LONG_MS, 0), plain = request;
+    struct lock_request request = lock_request(LONG_MS, 0), plain = request;
     char token[REDLOCK_TOKEN_LEN];
     redlock_lock *lock, *next;
 
@@ -228,7 +210,7 @@ static void extend_until_cancelled(redlock_lock *lock)
 START_TEST(test_release_cancels_an_extend_in_a_callback)
 {
     struct blocker blocker = {.action = extend_until_cancelled};
-    redlock_lock *lock = acquire_blocked(client, "job", &blocker, plain_options(LONG_MS, 0));
+    redlock_lock *lock = acquire_blocked(client, "job", &blocker, lock_request(LONG_MS, 0));
 
     for (int i = 0; i < N; i++)
         servers_suspend(i);
@@ -255,8 +237,8 @@ START_TEST(test_callbacks_release_each_others_locks)
     redlock_options options = long_timeout_options();
     redlock_client *other = new_client(&options);
 
-    pair[0] = acquire_blocked(client, "first", &first, plain_options(LONG_MS, 0));
-    pair[1] = acquire_blocked(other, "second", &second, plain_options(LONG_MS, 0));
+    pair[0] = acquire_blocked(client, "first", &first, lock_request(LONG_MS, 0));
+    pair[1] = acquire_blocked(other, "second", &second, lock_request(LONG_MS, 0));
     atomic_store(&first.resume, true);
     resume_until_closed(&second);
     resume_until_closed(&first);
@@ -274,7 +256,7 @@ START_TEST(test_a_blocked_log_callback_does_not_stop_renewal)
 {
     struct blocker blocker = {0};
     redlock_options options = long_timeout_options();
-    struct lock_request renewing = renewing_options(1000);
+    struct lock_request renewing = renewing_request(1000);
     redlock_client *logging;
     redlock_lock *lock;
     int64_t later_ns;
@@ -297,7 +279,7 @@ END_TEST
 
 static void *wait_for_taken(void *cancel)
 {
-    struct lock_request request = plain_options(5000, REDLOCK_WAIT_FOREVER);
+    struct lock_request request = lock_request(5000, REDLOCK_WAIT_FOREVER);
     redlock_lock *lock;
 
     request.options.cancel = cancel;
@@ -317,15 +299,13 @@ static void *extend_repeatedly(void *lock)
 /* A third thread waits for another lock and polls the sockets for both extending threads. */
 START_TEST(test_concurrent_extends_all_return)
 {
-    struct lock_request request = plain_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = acquire(client, &request), *taken;
     redlock_cancel_handle *cancel;
     pthread_t waiter, extenders[2];
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    ck_assert_int_eq(
-        redlock_acquire(client, "taken", request.ttl_ms, &request.options, &taken, test_error()),
-        0);
+    taken = acquire_key(client, "taken", &request);
     ck_assert_int_eq(pthread_create(&waiter, NULL, wait_for_taken, cancel), 0);
     for (int i = 0; i < 2; i++)
         ck_assert_int_eq(pthread_create(&extenders[i], NULL, extend_repeatedly, lock), 0);
@@ -348,7 +328,7 @@ static void extend_when_renewed(void *context, redlock_lock *lock, redlock_event
 
 static void *detach_when_renewed(void *key)
 {
-    struct lock_request request = renewing_options(20), imported = plain_options(60, 0);
+    struct lock_request request = renewing_request(20), imported = lock_request(60, 0);
     char token[REDLOCK_TOKEN_LEN];
     redlock_lock *lock;
 
@@ -416,7 +396,7 @@ START_TEST(test_stalled_poller_does_not_block_other_locks)
 {
     static atomic_int events[REDLOCK_EVENT_CLOSED + 1];
     struct sigaction action = {.sa_handler = stall_in_handler}, usual;
-    struct lock_request request = plain_options(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_cancel_handle *cancel;
     redlock_lock *taken, *renewed, *other;
     pthread_t waiter;
@@ -425,10 +405,8 @@ START_TEST(test_stalled_poller_does_not_block_other_locks)
     ck_assert_int_eq(pipe(stall_pipe), 0);
     (void)sigaction(SIGUSR1, &action, &usual);
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    ck_assert_int_eq(
-        redlock_acquire(client, "taken", request.ttl_ms, &request.options, &taken, test_error()),
-        0);
-    request = renewing_options(1000);
+    taken = acquire_key(client, "taken", &request);
+    request = renewing_request(1000);
     request.options.on_event = count_event;
     request.options.event_context = events;
     renewed = acquire(client, &request);
@@ -455,7 +433,7 @@ START_TEST(test_client_free_delivers_every_closed_event)
 {
     atomic_int events[REDLOCK_EVENT_CLOSED + 1] = {0};
     redlock_options options = long_timeout_options();
-    struct lock_request counted = plain_options(LONG_MS, 0);
+    struct lock_request counted = lock_request(LONG_MS, 0);
     redlock_client *owner;
     redlock_lock *lock, *refused_lock;
 
@@ -465,9 +443,7 @@ START_TEST(test_client_free_delivers_every_closed_event)
     counted.options.event_context = events;
     counted.options.key_len = sizeof(int);
     for (int i = 0; i < HELD; i++) {
-        ck_assert_int_eq(redlock_start_acquire(owner, (const char *)&i, counted.ttl_ms,
-                                               &counted.options, &lock, test_error()),
-                         0);
+        lock = start_acquire(owner, (const char *)&i, &counted);
         /* A call that returns no handle must not produce an event. */
         ck_assert_int_lt(redlock_acquire(owner, (const char *)&i, counted.ttl_ms, &counted.options,
                                          &refused_lock, test_error()),
@@ -500,15 +476,13 @@ static bool is_awaiting_reply(const redlock_lock *lock)
 
 START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
 {
-    struct lock_request request = renewing_options(1000);
+    struct lock_request request = renewing_request(1000);
     char token[REDLOCK_TOKEN_LEN];
     redlock_lock *lock;
     int rc = REDLOCK_PENDING;
 
     switch_to_external_loop();
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-        0);
+    lock = start_acquire(client, "job", &request);
     AWAIT(redlock_process(client) == 0 && redlock_poll_result(lock, NULL) == 0);
     AWAIT(redlock_process(client) == 0 && is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++)
@@ -541,18 +515,14 @@ static void retry_when_done(void *options, redlock_lock *lock, redlock_event eve
 START_TEST(test_process_returns_although_callbacks_keep_raising_events)
 {
     static struct lock_request request; /* The context outlives this function. */
-    redlock_lock *holder, *lock;
+    redlock_lock *holder;
 
     switch_to_external_loop();
-    request = plain_options(LONG_MS, 0);
-    ck_assert_int_eq(redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &holder,
-                                           test_error()),
-                     0);
+    request = lock_request(LONG_MS, 0);
+    holder = start_acquire(client, "job", &request);
     request.options.on_event = retry_when_done;
     request.options.event_context = &request;
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-        0);
+    (void)start_acquire(client, "job", &request);
     for (int turn = 1; turn <= HELD; turn++) {
         struct pollfd descriptor = {.fd = redlock_fd(client), .events = POLLIN};
 
@@ -597,7 +567,7 @@ START_TEST(test_client_free_finishes_an_asynchronous_release)
 {
     atomic_int events[REDLOCK_EVENT_CLOSED + 1] = {0}, result = REDLOCK_PENDING;
     redlock_options options = long_timeout_options();
-    struct lock_request request = plain_options(LONG_MS, LONG_MS);
+    struct lock_request request = lock_request(LONG_MS, LONG_MS);
     bool waiting = (_i & 2) != 0;
     redlock_client *owner;
     redlock_lock *lock;

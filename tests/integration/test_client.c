@@ -51,67 +51,17 @@ static redlock_options long_timeout_options(const char *const *uris, size_t n)
     return options_with_timeouts(uris, n, TOLERANT_MS);
 }
 
-static redlock_lock *acquire_key(redlock_client *client, const char *key,
-                                 const struct lock_request *request)
-{
-    redlock_lock *lock = NULL;
-
-    assert_rc(redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error()),
-              REDLOCK_OK);
-    return lock;
-}
-
-static int try_key(redlock_client *client, const char *key, const struct lock_request *request)
-{
-    redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error());
-
-    ck_assert((rc == 0) == (lock != NULL));
-    return rc == 0 ? redlock_release(lock, test_error()) : rc;
-}
-
-static redlock_node_state state_of(const redlock_client *client, int i)
-{
-    redlock_node_health health[N];
-
-    ck_assert_uint_eq(redlock_health(client, health, N), N);
-    return health[i].state;
-}
-
-static int ready_nodes(const redlock_client *client)
-{
-    int ready = 0;
-
-    for (int i = 0; i < N; i++)
-        ready += state_of(client, i) == REDLOCK_NODE_READY;
-    return ready;
-}
-
 static redlock_client *client_of_all(void)
 {
     redlock_options options = long_timeout_options(servers_uris(), N);
     return new_client(&options);
 }
 
-/* Create a client and wait until it is connected, so that its locks reach every server. */
-static redlock_client *connected_client(void)
-{
-    redlock_client *client = client_of_all();
-
-    AWAIT(ready_nodes(client) == N);
-    return client;
-}
-
-static void start_five(void)
-{
-    servers_start(N);
-}
-
 /* ---- normal operation ---------------------------------------------------- */
 
 START_TEST(test_acquire_extend_release)
 {
-    redlock_client *client = connected_client();
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN];
@@ -171,7 +121,7 @@ START_TEST(test_keys_are_binary_and_prefixed)
 
     options.prefix = "app:";
     client = new_client(&options);
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     redlock_lock_options_init(&binary);
     binary.key_len = 4;
     assert_rc(redlock_acquire(client, "\0\r\n\xff", 10000, &binary, &lock, test_error()),
@@ -190,7 +140,7 @@ END_TEST
 
 START_TEST(test_descriptors_and_threads_stay_constant)
 {
-    redlock_client *client = connected_client();
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(5000, 0);
     int before[2] = {0, 0}, after[2] = {0, 0};
     static const char *const folders[] = {"/proc/self/fd", "/proc/self/task"};
@@ -236,7 +186,7 @@ END_TEST
 /* A huge value must not cause a disconnect, because other locks share the connections. */
 START_TEST(test_inspect_a_long_value)
 {
-    redlock_client *client = connected_client();
+    redlock_client *client = new_connected_client();
     redlock_stats stats = {.size = sizeof stats};
     redlock_inspection sum;
 
@@ -257,7 +207,7 @@ END_TEST
 
 START_TEST(test_inspect_reports_held_free_and_unknown)
 {
-    redlock_client *client = connected_client();
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     redlock_inspection sum;
@@ -280,7 +230,7 @@ START_TEST(test_inspect_reports_held_free_and_unknown)
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_NONE);
     for (int i = 0; i < 3; i++)
         servers_kill(i);
-    AWAIT(ready_nodes(client) == 2);
+    AWAIT(count_ready_nodes(client) == 2);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_UNKNOWN);
     (void)redlock_release(lock, test_error());
@@ -298,7 +248,7 @@ static void keep_handle_alive(void *checked, const redlock_lock *lock, int resul
 /* The lock reads as not held from the start of its release, before any node has replied. */
 START_TEST(test_lock_is_not_held_during_its_release)
 {
-    redlock_client *client = connected_client();
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN] = "untouched";
@@ -371,7 +321,7 @@ START_TEST(test_locking_works_with_two_of_five_down)
     servers_kill(4);
     for (int round = 0; round < 20; round++) {
         redlock_lock *lock;
-        AWAIT(ready_nodes(client) == 3);
+        AWAIT(count_ready_nodes(client) == 3);
         lock = acquire_key(client, "job", &request);
         ck_assert_int_eq(results[1].vote, REDLOCK_VOTE_DOWN);
         ck_assert_str_ne(results[1].text, "");
@@ -432,7 +382,7 @@ START_TEST(test_paused_servers_time_out)
     struct lock_request request = lock_request(5000, 0);
 
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     for (int i = 0; i < 3; i++)
         servers_suspend(i);
     assert_rc(try_key(client, "job", &request), REDLOCK_NO_QUORUM);
@@ -454,7 +404,7 @@ START_TEST(test_closed_connections_are_replaced)
     redlock_node_health health[N];
 
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "CLIENT", "KILL", "TYPE", "normal", NULL);
     for (int i = 0; i < N; i++)
@@ -470,16 +420,16 @@ START_TEST(test_second_address_of_a_host_is_tried)
     char uri[64];
     const char *const uris[] = {uri};
     redlock_options options = long_timeout_options(uris, 1);
-    struct lock_request lock = lock_request(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client;
 
     (void)snprintf(uri, sizeof uri, "redis://pair.test:%d", servers_port(0));
     client = new_client(&options);
-    assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     servers_kill(0);
     servers_restart(0);
-    lock.options.wait_ms = WAIT_MS;
-    assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
+    request.options.wait_ms = WAIT_MS;
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -491,7 +441,7 @@ START_TEST(test_unix_socket_password_and_database)
     char right[128], wrong[128];
     const char *uris[] = {right};
     redlock_options options = long_timeout_options(uris, 1);
-    struct lock_request lock = lock_request(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client;
 
     (void)snprintf(path, sizeof path, "/tmp/redlock-test-%ld.sock", (long)getpid());
@@ -499,11 +449,11 @@ START_TEST(test_unix_socket_password_and_database)
     (void)snprintf(right, sizeof right, "unix://:s3cret@%s?db=3", path);
     (void)snprintf(wrong, sizeof wrong, "unix://:wr0ng@%s", path);
     client = new_client(&options);
-    assert_rc(try_key(client, "job", &lock), REDLOCK_OK);
+    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     redlock_client_free(client);
     uris[0] = wrong;
     client = new_client(&options);
-    assert_rc(try_key(client, "job", &lock), REDLOCK_ERR_AUTH);
+    assert_rc(try_key(client, "job", &request), REDLOCK_ERR_AUTH);
     ck_assert_ptr_nonnull(strstr(results[0].text, "WRONGPASS"));
     ck_assert_ptr_null(strstr(results[0].text, "wr0ng"));
     redlock_client_free(client);
@@ -564,7 +514,7 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
 
 START_TEST(test_calls_in_a_child_fail_without_affecting_the_parent)
 {
-    redlock_client *client = connected_client();
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(5000, 0);
     redlock_cancel_handle *cancel = NULL;
     redlock_lock *lock;
@@ -583,7 +533,7 @@ START_TEST(test_calls_in_a_child_fail_without_affecting_the_parent)
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(servers_with_key("job"), N);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(ready_nodes(client), N);
+    ck_assert_uint_eq(count_ready_nodes(client), N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
     redlock_cancel_free(cancel);
@@ -617,7 +567,7 @@ static long connections_at(int i)
 
 START_TEST(test_child_keeps_no_connection_open)
 {
-    redlock_client *client = connected_client();
+    redlock_client *client = new_connected_client();
     pid_t child = idle_child();
 
     for (int i = 0; i < N; i++)
@@ -652,27 +602,25 @@ START_TEST(test_child_keeps_no_late_set_alive)
     };
     redlock_lock *locks[LOCKS];
     redlock_options options = long_timeout_options(servers_uris(), N);
-    struct lock_request lock = lock_request(60000, 0);
+    struct lock_request request = lock_request(60000, 0);
     char key[REDLOCK_MAX_KEY_LEN + 1];
     redlock_client *client;
     pid_t child;
 
     client = new_client(&options);
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     child = idle_child();
     servers_suspend(0);
     /* Pipeline the requests, so that the socket fills long before the response timeout. */
     for (int i = 0; i < LOCKS; i++) {
         (void)snprintf(key, sizeof key, "%0*d", REDLOCK_MAX_KEY_LEN, i);
-        ck_assert_int_eq(
-            redlock_start_acquire(client, key, lock.ttl_ms, &lock.options, &locks[i], test_error()),
-            0);
+        locks[i] = start_acquire(client, key, &request);
     }
     AWAIT(unsent_to(servers_port(0)) > 0);
-    AWAIT(state_of(client, 0) != REDLOCK_NODE_READY);
+    AWAIT(node_health(client, 0).state != REDLOCK_NODE_READY);
     AWAIT(unsent_to(servers_port(0)) == 0);
     servers_resume(0);
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     release_all(locks, LOCKS, LOCKS);
     end_child(child);
     redlock_client_free(client);
@@ -695,13 +643,13 @@ START_TEST(test_client_free_closes_the_remaining_handles)
 }
 END_TEST
 
-static Suite *client_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("client");
     TCase *plain = tcase_create("plain"), *failing = tcase_create("failing");
     TCase *child = tcase_create("child");
 
-    tcase_add_checked_fixture(plain, start_five, servers_stop);
+    tcase_add_checked_fixture(plain, start_five_servers, servers_stop);
     tcase_set_timeout(plain, 60);
     tcase_add_test(plain, test_acquire_extend_release);
     tcase_add_test(plain, test_client_free_closes_the_remaining_handles);
@@ -714,7 +662,7 @@ static Suite *client_suite(void)
     tcase_add_test(plain, test_lock_is_not_held_during_its_release);
     tcase_add_test(plain, test_detached_lock_can_be_imported);
     suite_add_tcase(suite, plain);
-    tcase_add_checked_fixture(failing, start_five, servers_stop);
+    tcase_add_checked_fixture(failing, start_five_servers, servers_stop);
     tcase_set_timeout(failing, 60);
     tcase_add_test(failing, test_locking_works_with_two_of_five_down);
     tcase_add_test(failing, test_locking_resumes_after_a_majority_outage);
@@ -725,16 +673,11 @@ static Suite *client_suite(void)
     tcase_add_test(failing, test_unix_socket_password_and_database);
     tcase_add_test(failing, test_idle_client_with_unreachable_nodes_does_not_spin);
     suite_add_tcase(suite, failing);
-    tcase_add_checked_fixture(child, start_five, servers_stop);
+    tcase_add_checked_fixture(child, start_five_servers, servers_stop);
     tcase_set_timeout(child, 60);
     tcase_add_test(child, test_calls_in_a_child_fail_without_affecting_the_parent);
     tcase_add_test(child, test_child_keeps_no_connection_open);
     tcase_add_test(child, test_child_keeps_no_late_set_alive);
     suite_add_tcase(suite, child);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(client_suite());
+    return test_run_suite(suite);
 }

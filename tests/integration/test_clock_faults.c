@@ -336,11 +336,11 @@ START_TEST(test_promoted_replicas_have_the_key)
 }
 END_TEST
 
-static Suite *clock_faults_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("clock_faults");
     TCase *clocks = tcase_create("clocks"), *library = tcase_create("library");
-    TCase *kept = tcase_create("kept");
+    TCase *persistence = tcase_create("persistence");
 
     tcase_add_checked_fixture(clocks, start_one, servers_stop);
     tcase_set_timeout(clocks, 60);
@@ -355,16 +355,11 @@ static Suite *clock_faults_suite(void)
     suite_add_tcase(suite, clocks);
     tcase_add_test(library, test_other_clocks_have_offsets);
     suite_add_tcase(suite, library);
-    tcase_add_checked_fixture(kept, NULL, servers_stop);
-    tcase_set_timeout(kept, 60);
-    tcase_add_test(kept, test_durable_servers_keep_data_until_erased);
-    tcase_add_test(kept, test_plain_servers_keep_nothing);
-    tcase_add_loop_test(kept, test_promoted_replicas_have_the_key, 0, 2);
-    suite_add_tcase(suite, kept);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(clock_faults_suite());
+    tcase_add_checked_fixture(persistence, NULL, servers_stop);
+    tcase_set_timeout(persistence, 60);
+    tcase_add_test(persistence, test_durable_servers_keep_data_until_erased);
+    tcase_add_test(persistence, test_plain_servers_keep_nothing);
+    tcase_add_loop_test(persistence, test_promoted_replicas_have_the_key, 0, 2);
+    suite_add_tcase(suite, persistence);
+    return test_run_suite(suite);
 }

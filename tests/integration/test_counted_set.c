@@ -87,11 +87,6 @@ static void start_three(void)
     servers_start(3);
 }
 
-static void start_five(void)
-{
-    servers_start(N);
-}
-
 /* ---- a vanished key on five nodes ---------------------------------------- */
 
 static struct proxy *others[2];
@@ -510,7 +505,7 @@ START_TEST(test_failed_extend_keeps_the_lease)
 }
 END_TEST
 
-static Suite *counted_set_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("counted_set");
     TCase *three = tcase_create("three"), *five = tcase_create("five");
@@ -521,7 +516,7 @@ static Suite *counted_set_suite(void)
     tcase_add_loop_test(three, test_late_grant_is_counted, 0, 2);
     tcase_add_test(three, test_key_is_not_restored_while_a_set_may_be_in_flight);
     suite_add_tcase(suite, three);
-    tcase_add_checked_fixture(five, start_five, servers_stop);
+    tcase_add_checked_fixture(five, start_five_servers, servers_stop);
     tcase_set_timeout(five, 60);
     tcase_add_test(five, test_extend_after_a_vanished_key_is_lost);
     tcase_add_test(five, test_renewal_after_a_vanished_key_reports_loss);
@@ -532,10 +527,5 @@ static Suite *counted_set_suite(void)
     tcase_add_test(five, test_lock_survives_a_rolling_restart);
     tcase_add_test(five, test_failed_extend_keeps_the_lease);
     suite_add_tcase(suite, five);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(counted_set_suite());
+    return test_run_suite(suite);
 }

@@ -96,8 +96,7 @@ START_TEST(test_waiting_connections_use_the_new_credentials)
     }
     assert_rc(redlock_set_credentials(client, REDLOCK_ALL_NODES, "alice", "secret", NULL),
               REDLOCK_OK);
-    assert_rc(redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL),
-              REDLOCK_OK);
+    lock = start_acquire(client, "job", &request);
     AWAIT(is_logged_in_anywhere("alice"));
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "job", NULL);

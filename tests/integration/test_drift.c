@@ -13,6 +13,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/clock.h"
 #include "locking.h"
 #include "redlock.h"
 #include "redlock_admin.h"
@@ -50,20 +51,12 @@ static void start_initialized(void)
     redlock_client_free(client);
 }
 
-static redlock_node_health health_of(const redlock_client *client, int i)
-{
-    redlock_node_health health[N];
-
-    ck_assert_uint_eq(redlock_health(client, health, N), N);
-    return health[i];
-}
-
 static int count_voters(const redlock_client *client)
 {
     int count = 0;
 
     for (int i = 0; i < N; i++)
-        count += health_of(client, i).can_vote;
+        count += node_health(client, i).can_vote;
     return count;
 }
 
@@ -72,18 +65,8 @@ static int count_jumped_clocks(const redlock_client *client)
     int count = 0;
 
     for (int i = 0; i < N; i++)
-        count += health_of(client, i).clock_jump_age_ms >= 0;
+        count += node_health(client, i).clock_jump_age_ms >= 0;
     return count;
-}
-
-static redlock_lock *acquire_key(redlock_client *client, const char *key,
-                                 const struct lock_request *request)
-{
-    redlock_lock *lock = NULL;
-
-    assert_rc(redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error()),
-              REDLOCK_OK);
-    return lock;
 }
 
 /* Acquire `key` with renewal, and wait until all five nodes are in the counted set. */
@@ -114,14 +97,6 @@ static redlock_lock *hold_without(redlock_client *client, const char *key, int64
     return lock;
 }
 
-static int64_t now_ns(void)
-{
-    struct timespec now;
-
-    ck_assert_int_eq(clock_gettime(CLOCK_BOOTTIME, &now), 0);
-    return now.tv_sec * INT64_C(1000000000) + now.tv_nsec;
-}
-
 /* ---- clock jumps --------------------------------------------------------- */
 
 START_TEST(test_forward_jump_quarantines_the_node)
@@ -137,8 +112,8 @@ START_TEST(test_forward_jump_quarantines_the_node)
     redlock_node_health health;
 
     servers_clock_step(0, 30000);
-    AWAIT(!health_of(client, 0).can_vote);
-    health = health_of(client, 0);
+    AWAIT(!node_health(client, 0).can_vote);
+    health = node_health(client, 0);
     ck_assert_msg(strstr(health.eligibility_text, "its clock jumped by +") != NULL, "%s",
                   health.eligibility_text);
     ck_assert_int_gt(health.can_vote_in_ms, 50000); /* a full quarantine */
@@ -167,13 +142,14 @@ START_TEST(test_forward_jump_quarantines_the_node)
 END_TEST
 
 /* Wait for a clock jump on node `i`. Returns the health after it, and the health before in
- * `was`. */
-static redlock_node_health await_step(const redlock_client *client, int i, redlock_node_health *was)
+ * `previous`. */
+static redlock_node_health await_clock_jump(const redlock_client *client, int i,
+                                            redlock_node_health *previous)
 {
     redlock_node_health health;
 
-    *was = health_of(client, i);
-    AWAIT((health = health_of(client, i)).clock_jump_age_ms >= 0 || (*was = health, false));
+    *previous = node_health(client, i);
+    AWAIT((health = node_health(client, i)).clock_jump_age_ms >= 0 || (*previous = health, false));
     return health;
 }
 
@@ -183,14 +159,14 @@ START_TEST(test_backward_jump_keeps_the_vote)
     redlock_lock *five = hold_five(client, "five", 20000);
     redlock_lock *three = hold_without(client, "three", 20000, 3, 4);
     int64_t deadline_ns = redlock_deadline_ns(three), error_us;
-    redlock_node_health was, health;
+    redlock_node_health previous, health;
 
     servers_clock_step(1, -30000);
-    health = await_step(client, 1, &was);
+    health = await_clock_jump(client, 1, &previous);
     error_us = llabs(health.clock_jump_us + 30000000);
-    ck_assert_int_le(error_us, was.offset_bound_us + health.offset_bound_us + 1);
-    ck_assert_int_le(llabs(health.offset_us - was.offset_us + 30000000),
-                     was.offset_bound_us + health.offset_bound_us + 1);
+    ck_assert_int_le(error_us, previous.offset_bound_us + health.offset_bound_us + 1);
+    ck_assert_int_le(llabs(health.offset_us - previous.offset_us + 30000000),
+                     previous.offset_bound_us + health.offset_bound_us + 1);
     ck_assert_int_eq(count_voters(client), N);
     ck_assert_int_eq(redlock_margin(five), 2);
     ck_assert_int_eq(redlock_deadline_ns(three), deadline_ns);
@@ -267,7 +243,7 @@ static const int64_t rates_ppm[N] = {5000, 20000, 50000, -20000, 0};
 static bool rates_within(const redlock_client *client, int bound_ppm)
 {
     for (int i = 0; i < N; i++) {
-        int32_t bound = health_of(client, i).rate_bound_ppm;
+        int32_t bound = node_health(client, i).rate_bound_ppm;
 
         if (bound < 0 || bound >= bound_ppm)
             return false;
@@ -297,7 +273,7 @@ static int64_t earliest_end(int i, const char *key, int64_t ppm)
     int64_t best = 0;
 
     for (int k = 0; k < 50; k++) {
-        int64_t sent_ns = now_ns(), end_ns;
+        int64_t sent_ns = clock_now_ns(), end_ns;
         int64_t pttl_ms = strtoll(servers_command(i, "PTTL", key, NULL), NULL, 10);
 
         end_ns = sent_ns + life_ns(pttl_ms - 1, ppm);
@@ -322,7 +298,7 @@ START_TEST(test_rates_are_measured_and_allowed_for)
     five = hold_five(client, "five", 20000);
     await_rates(client);
     for (int i = 0; i < N; i++) {
-        redlock_node_health health = health_of(client, i);
+        redlock_node_health health = node_health(client, i);
 
         ck_assert_msg(llabs(health.rate_ppm - rates_ppm[i]) <= health.rate_bound_ppm,
                       "%d: %d +- %d ppm", i, health.rate_ppm, health.rate_bound_ppm);
@@ -334,9 +310,9 @@ START_TEST(test_rates_are_measured_and_allowed_for)
 
     ck_assert_str_eq(servers_command(0, "SET", "lock", "other", NULL), "OK");
     ck_assert_str_eq(servers_command(3, "SET", "lock", "other", NULL), "OK");
-    start_ns = now_ns();
+    start_ns = clock_now_ns();
     lock = acquire_key(client, "lock", &request);
-    acquired_ns = now_ns();
+    acquired_ns = clock_now_ns();
     deadline_ns = redlock_deadline_ns(lock);
     slack_ns = ttl_ms * 2 * 1000; /* twice the uncertainty of the rate */
     ck_assert_int_ge(deadline_ns, start_ns + ttl_ms * ms * 95 / 100 - 3 * ms);
@@ -354,26 +330,21 @@ START_TEST(test_rates_are_measured_and_allowed_for)
 }
 END_TEST
 
-static Suite *drift_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("drift");
-    TCase *steps = tcase_create("steps"), *rates = tcase_create("rates");
+    TCase *jumps = tcase_create("jumps"), *rates = tcase_create("rates");
 
-    tcase_add_checked_fixture(steps, start_initialized, servers_stop);
-    tcase_set_timeout(steps, 60);
-    tcase_add_test(steps, test_forward_jump_quarantines_the_node);
-    tcase_add_test(steps, test_backward_jump_keeps_the_vote);
-    tcase_add_test(steps, test_equal_jumps_are_treated_as_a_local_stall);
-    tcase_add_loop_test(steps, test_partial_or_unequal_jumps_cause_quarantine, 0, 2);
-    suite_add_tcase(suite, steps);
+    tcase_add_checked_fixture(jumps, start_initialized, servers_stop);
+    tcase_set_timeout(jumps, 60);
+    tcase_add_test(jumps, test_forward_jump_quarantines_the_node);
+    tcase_add_test(jumps, test_backward_jump_keeps_the_vote);
+    tcase_add_test(jumps, test_equal_jumps_are_treated_as_a_local_stall);
+    tcase_add_loop_test(jumps, test_partial_or_unequal_jumps_cause_quarantine, 0, 2);
+    suite_add_tcase(suite, jumps);
     tcase_add_checked_fixture(rates, start_initialized, servers_stop);
     tcase_set_timeout(rates, 90);
     tcase_add_test(rates, test_rates_are_measured_and_allowed_for);
     suite_add_tcase(suite, rates);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(drift_suite());
+    return test_run_suite(suite);
 }

@@ -69,7 +69,7 @@ START_TEST(test_promoted_replica_is_quarantined)
     const char *uris[N] = {servers_uri(N), servers_uri(1), servers_uri(2), servers_uri(3),
                            servers_uri(4)};
     redlock_options options = strict_options(uris, N, LONG_TTL_MS);
-    struct lock_request lock = lock_request(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client, *other;
     redlock_lock *held, *second;
     const char *offset;
@@ -85,7 +85,7 @@ START_TEST(test_promoted_replica_is_quarantined)
     other = new_client(&options);
     AWAIT(is_ineligible(other, 0, "may have lost a lock"));
     ck_assert_int_gt(node_health(other, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
-    assert_rc(try_lock(other, &lock), REDLOCK_BUSY);
+    assert_rc(try_lock(other, &request), REDLOCK_BUSY);
     assert_node_result(0, REDLOCK_VOTE_INELIGIBLE, "may have lost a lock");
     redlock_client_free(other);
     /* Negative control: a record forged to match the replica leads to two holders. */
@@ -98,7 +98,7 @@ START_TEST(test_promoted_replica_is_quarantined)
     other = new_client(&options);
     AWAIT(all_can_vote(other));
     AWAIT(servers_with_key("job") == 3);
-    second = acquire(other, &lock);
+    second = acquire(other, &request);
     ck_assert_int_eq(redlock_is_held(held) && redlock_is_held(second), 1);
     (void)redlock_release(second, test_error());
     redlock_client_free(other);

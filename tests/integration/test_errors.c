@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "async.h"
 #include "locking.h"
 #include "redlock_admin.h"
 #include "servers.h"
@@ -225,12 +226,8 @@ END_TEST
 /* Run the external loop until the lock raises REDLOCK_EVENT_DONE, and return the result. */
 static int process_until_done(redlock_lock *lock)
 {
-    struct pollfd ready = {.fd = redlock_fd(client), .events = POLLIN};
-
-    while (redlock_next_event(lock) != REDLOCK_EVENT_DONE) {
-        (void)poll(&ready, 1, (int)redlock_next_timeout_ms(client));
-        ck_assert_int_eq(redlock_process(client), 0);
-    }
+    while (redlock_next_event(lock) != REDLOCK_EVENT_DONE)
+        run_loop_once(client);
     return redlock_poll_result(lock, &error);
 }
 

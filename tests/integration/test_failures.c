@@ -41,14 +41,6 @@ static void assert_other_owner(int i)
     ck_assert_msg(value != NULL && strcmp(value, "other") == 0, "server %d", i);
 }
 
-static redlock_stats stats_of(const redlock_client *client)
-{
-    redlock_stats stats = {.size = sizeof stats};
-
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    return stats;
-}
-
 /* A blocking call in its own thread. It extends or releases `lock`. If `lock` is NULL, it
  * acquires and releases "job". */
 struct call {
@@ -106,11 +98,6 @@ static void free_all(redlock_client *client)
     redlock_client_free(client);
     for (int i = 0; i < N; i++)
         proxy_free(proxies[i]);
-}
-
-static void start_five(void)
-{
-    servers_start(N);
 }
 
 /* ---- partial failures, and lost or late replies -------------------------- */
@@ -240,7 +227,7 @@ END_TEST
 START_TEST(test_sets_queued_at_a_paused_server_are_released)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, 2000);
-    struct lock_request lock = lock_request(30000, 0);
+    struct lock_request request = lock_request(30000, 0);
     redlock_client *client;
 
     client = new_client(&options);
@@ -249,7 +236,7 @@ START_TEST(test_sets_queued_at_a_paused_server_are_released)
     servers_suspend(0);
     servers_suspend(4);
     for (int round = 0; round < 5; round++)
-        assert_rc(try_lock(client, &lock), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(stats_of(client).disconnects == 2);
     servers_resume(0);
     servers_resume(4);
@@ -794,13 +781,13 @@ START_TEST(test_paused_holder_sees_expiry)
 }
 END_TEST
 
-static Suite *failures_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("failures");
-    TCase *partial = tcase_create("partial"), *refusing = tcase_create("refusing");
-    TCase *going = tcase_create("going");
+    TCase *partial = tcase_create("partial"), *errors = tcase_create("errors");
+    TCase *reconnects = tcase_create("reconnects");
 
-    tcase_add_checked_fixture(partial, start_five, servers_stop);
+    tcase_add_checked_fixture(partial, start_five_servers, servers_stop);
     tcase_set_timeout(partial, 120);
     tcase_add_test(partial, test_quorum_is_based_on_configured_nodes);
     tcase_add_loop_test(partial, test_lost_reply_leaves_no_key, 0, 2);
@@ -814,23 +801,18 @@ static Suite *failures_suite(void)
     tcase_add_loop_test(partial, test_every_combination_of_replies, 0, 2);
     tcase_add_loop_test(partial, test_every_combination_with_timeouts, 0, 2);
     suite_add_tcase(suite, partial);
-    tcase_set_timeout(refusing, 60);
-    tcase_add_loop_test(refusing, test_server_errors_are_reported_per_node, 0,
+    tcase_set_timeout(errors, 60);
+    tcase_add_loop_test(errors, test_server_errors_are_reported_per_node, 0,
                         (int)(sizeof refusals / sizeof refusals[0]));
-    suite_add_tcase(suite, refusing);
-    tcase_add_checked_fixture(going, start_five, servers_stop);
-    tcase_set_timeout(going, 60);
-    tcase_add_test(going, test_denied_scripting_fails_extend_and_release);
-    tcase_add_test(going, test_key_of_the_wrong_type_is_reported_and_kept);
-    tcase_add_test(going, test_script_flush_and_minority_restart_are_tolerated);
-    tcase_add_loop_test(going, test_extend_and_release_wait_for_reconnects, 0, 2);
-    tcase_add_test(going, test_dead_peers_raise_no_signal);
-    tcase_add_test(going, test_paused_holder_sees_expiry);
-    suite_add_tcase(suite, going);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(failures_suite());
+    suite_add_tcase(suite, errors);
+    tcase_add_checked_fixture(reconnects, start_five_servers, servers_stop);
+    tcase_set_timeout(reconnects, 60);
+    tcase_add_test(reconnects, test_denied_scripting_fails_extend_and_release);
+    tcase_add_test(reconnects, test_key_of_the_wrong_type_is_reported_and_kept);
+    tcase_add_test(reconnects, test_script_flush_and_minority_restart_are_tolerated);
+    tcase_add_loop_test(reconnects, test_extend_and_release_wait_for_reconnects, 0, 2);
+    tcase_add_test(reconnects, test_dead_peers_raise_no_signal);
+    tcase_add_test(reconnects, test_paused_holder_sees_expiry);
+    suite_add_tcase(suite, reconnects);
+    return test_run_suite(suite);
 }

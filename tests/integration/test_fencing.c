@@ -423,17 +423,17 @@ END_TEST
 static const char *run_grant_script(const char *number)
 {
     return servers_command(0, "EVAL", redlock__fence_acquire_script, "3", "job", FENCED_COUNTER,
-                           REDLOCK__HIGH_WATER_KEY, "me", "5000", number, "base", NULL);
+                           REDLOCK__HIGH_WATER_KEY, "me", "5000", number, "epoch", NULL);
 }
 
 /* Flush server 0, then set its counter and its high-water mark. NULL omits a key. */
-static void set_fencing_state(const char *counter, const char *high_water, const char *base)
+static void set_fencing_state(const char *counter, const char *high_water, const char *epoch)
 {
     (void)servers_command(0, "FLUSHALL", NULL);
     if (counter != NULL)
         (void)servers_command(0, "ZADD", FENCED_COUNTER, counter, REDLOCK__COUNTER_MEMBER, NULL);
     if (high_water != NULL)
-        (void)servers_command(0, "ZADD", REDLOCK__HIGH_WATER_KEY, high_water, base, NULL);
+        (void)servers_command(0, "ZADD", REDLOCK__HIGH_WATER_KEY, high_water, epoch, NULL);
 }
 
 /* Assert the score stored in `key` on server 0. NULL expects no score. */
@@ -478,7 +478,7 @@ START_TEST(test_grant_exceeds_the_stored_counter)
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        set_fencing_state(cases[i].counter, cases[i].high_water, "base");
+        set_fencing_state(cases[i].counter, cases[i].high_water, "epoch");
         ck_assert_str_eq(run_grant_script(cases[i].number), cases[i].granted);
         assert_number(FENCED_COUNTER, cases[i].granted);
         assert_number(REDLOCK__HIGH_WATER_KEY, cases[i].high_water_after);
@@ -503,7 +503,7 @@ START_TEST(test_counter_expires_within_a_minute)
 {
     static const char token[] = "1798765432109879";
 
-    set_fencing_state(NULL, "1798765432109876", "base");
+    set_fencing_state(NULL, "1798765432109876", "epoch");
     ck_assert_str_eq(run_grant_script("1"), "1798765432109877");
     assert_only_the_counter_expires();
 
@@ -511,7 +511,7 @@ START_TEST(test_counter_expires_within_a_minute)
     (void)servers_command(0, "SET", "job", "me", NULL);
     (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
     ck_assert_str_eq(servers_command(0, "EVAL", redlock__fence_commit_script, "3", "job",
-                                     FENCED_COUNTER, REDLOCK__HIGH_WATER_KEY, "me", token, "base",
+                                     FENCED_COUNTER, REDLOCK__HIGH_WATER_KEY, "me", token, "epoch",
                                      NULL),
                      "1");
     assert_only_the_counter_expires();
@@ -522,7 +522,7 @@ END_TEST
 
 START_TEST(test_read_only_counter_prevents_a_grant)
 {
-    set_fencing_state("7", "7", "base");
+    set_fencing_state("7", "7", "epoch");
     ck_assert_str_eq(servers_command(0, "ACL", "SETUSER", "default", "resetkeys", "~job",
                                      "%R~libredlock:*", NULL),
                      "OK");

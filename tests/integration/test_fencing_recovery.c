@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/fs.h"
 #include "fenced.h"
 #include "locking.h"
 #include "proto/command.h"
@@ -82,12 +83,12 @@ static int64_t count_connects(int i)
 static int count_voters(void)
 {
     redlock_node_health health[N];
-    int counts = 0;
+    int voters = 0;
 
     (void)redlock_health(client, health, N);
     for (int i = 0; i < N; i++)
-        counts += health[i].state == REDLOCK_NODE_READY && health[i].can_vote;
-    return counts;
+        voters += health[i].state == REDLOCK_NODE_READY && health[i].can_vote;
+    return voters;
 }
 
 static void pause_all_except(int a, int b, int c)
@@ -156,20 +157,19 @@ END_TEST
 
 START_TEST(test_node_with_stale_data_recovers_from_the_others)
 {
-    char copy[256], command[1024];
+    char copy[256];
     int64_t old, before, token;
 
     (void)snprintf(copy, sizeof copy, "%s.copy", servers_directory(0));
-    (void)snprintf(command, sizeof command, "cp -a '%s' '%s'", servers_directory(0), copy);
-    ck_assert_int_eq(system(command), 0);
+    ck_assert_int_eq(fs_make(copy, 0700), 0);
+    ck_assert_int_eq(fs_copy(servers_directory(0), copy), 0);
     old = fenced_last();
     for (int k = 0; k < 10; k++)
         (void)fenced_cycle(client);
     before = count_connects(0);
     servers_kill(0);
     servers_erase_data(0);
-    (void)snprintf(command, sizeof command, "cp -a '%s'/. '%s'", copy, servers_directory(0));
-    ck_assert_int_eq(system(command), 0);
+    ck_assert_int_eq(fs_copy(copy, servers_directory(0)), 0);
     servers_restart(0);
     ck_assert_int_eq(fenced_score(0, FENCED_COUNTER), old);
     AWAIT(count_connects(0) > before);

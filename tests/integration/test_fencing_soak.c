@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/stats.h"
 #include "fenced.h"
 #include "locking.h"
 #include "servers.h"
@@ -22,7 +23,7 @@ enum {
 };
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
-static int64_t wanted, *tokens, largest, stored;
+static int64_t wanted, *tokens, largest;
 static size_t count;
 static int failed;
 static char failure[256];
@@ -55,9 +56,8 @@ static void record_token(const redlock_lock *lock, int64_t before)
     (void)pthread_mutex_lock(&mutex);
     if (token <= before)
         record_failure("a token did not increase", token, before);
-    if (token < stored && redlock_remaining_ms(lock) > FENCED_TTL_MS / 2)
-        record_failure("a holder was refused", token, stored);
-    stored = token > stored ? token : stored;
+    if (token < largest && redlock_remaining_ms(lock) > FENCED_TTL_MS / 2)
+        record_failure("a holder was refused", token, largest);
     largest = token > largest ? token : largest;
     if (count < (size_t)wanted)
         tokens[count++] = token;
@@ -100,13 +100,6 @@ static void await_more(size_t more)
     }
 }
 
-static int by_value(const void *a, const void *b)
-{
-    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-
-    return x < y ? -1 : x > y;
-}
-
 START_TEST(test_tokens_increase_while_nodes_crash)
 {
     pthread_t threads[THREADS];
@@ -137,7 +130,7 @@ START_TEST(test_tokens_increase_while_nodes_crash)
     servers_stop();
     ck_assert_msg(failed == 0, "%d times, first %s", failed, failure);
     ck_assert_int_gt(crashes, (int)(wanted / (UP_ACQUISITIONS + DOWN_ACQUISITIONS) / 10));
-    qsort(tokens, count, sizeof *tokens, by_value);
+    stats_sort(tokens, count);
     for (size_t i = 1; i < count; i++)
         ck_assert_msg(tokens[i] > tokens[i - 1], "%lld twice", (long long)tokens[i]);
     (void)fprintf(stderr, "%zu acquisitions, %d crashes, tokens up to %lld\n", count, crashes,

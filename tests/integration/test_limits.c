@@ -56,34 +56,12 @@ static redlock_client *tolerant_client(const char *const *uris, size_t n)
     return new_client(&options);
 }
 
-static int try_key(redlock_client *client, const void *key, size_t len)
+static int try_binary_key(redlock_client *client, const void *key, size_t len)
 {
     struct lock_request request = lock_request(10000, 0);
-    redlock_lock *lock = NULL;
-    int rc;
 
     request.options.key_len = len;
-    rc = redlock_acquire(client, key, request.ttl_ms, &request.options, &lock, test_error());
-
-    return rc == 0 ? redlock_release(lock, test_error()) : rc;
-}
-
-static size_t ready_nodes(const redlock_client *client)
-{
-    redlock_node_health health[N];
-    size_t n = redlock_health(client, health, N), ready = 0;
-
-    for (size_t i = 0; i < n && i < N; i++)
-        ready += health[i].state == REDLOCK_NODE_READY;
-    return ready;
-}
-
-static redlock_stats stats_of(const redlock_client *client)
-{
-    redlock_stats stats = {.size = sizeof stats};
-
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    return stats;
+    return try_key(client, key, &request);
 }
 
 static int64_t now_us(void)
@@ -92,11 +70,6 @@ static int64_t now_us(void)
 
     (void)clock_gettime(CLOCK_MONOTONIC, &now);
     return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
-}
-
-static void start_five(void)
-{
-    servers_start(N);
 }
 
 /* ---- timeouts ------------------------------------------------------------ */
@@ -134,7 +107,7 @@ START_TEST(test_two_paused_nodes_do_not_block)
 {
     redlock_client *client = client_without_timeouts(servers_uris());
 
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     servers_suspend(1);
     servers_suspend(3);
     run_cycles(client);
@@ -214,14 +187,14 @@ END_TEST
 START_TEST(test_long_ttl_has_a_short_node_timeout)
 {
     redlock_options options = options_for(servers_uris(), N);
-    struct lock_request lock = lock_request(36000000, 0);
+    struct lock_request request = lock_request(36000000, 0);
     redlock_client *client;
 
     client = new_client(&options);
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     for (int i = 0; i < 3; i++)
         servers_suspend(i);
-    assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_ptr_nonnull(strstr(results[0].text, "500 ms"));
     redlock_client_free(client);
 }
@@ -330,11 +303,11 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
     static const int64_t bad_ttls[] = {0, -1, INT64_MIN, 2, REDLOCK_MAX_TTL_MS + 1, INT64_MAX};
     redlock_lock *lock = NULL;
 
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     servers_reset_counts();
-    ck_assert_int_eq(try_key(client, key, sizeof key), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_key(client, "", 0), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_key(client, "libredlock:seen", 15), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_binary_key(client, key, sizeof key), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_binary_key(client, "", 0), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_binary_key(client, "libredlock:seen", 15), REDLOCK_ERR_KEY);
     for (size_t i = 0; i < sizeof bad_ttls / sizeof bad_ttls[0]; i++) {
         request = lock_request(bad_ttls[i], 0);
         ck_assert_int_eq(
@@ -369,13 +342,15 @@ START_TEST(test_shortest_and_longest_keys_work)
     options.prefix = prefix;
     prefixed = new_client(&options);
     for (size_t len = 1; len <= sizeof key; len += sizeof key - 1)
-        ck_assert_int_eq(try_key(client, key, len), REDLOCK_OK);
-    ck_assert_int_eq(try_key(prefixed, key, sizeof key - sizeof prefix + 1), REDLOCK_OK);
-    ck_assert_int_eq(try_key(prefixed, key, sizeof key - sizeof prefix + 2), REDLOCK_ERR_KEY);
+        ck_assert_int_eq(try_binary_key(client, key, len), REDLOCK_OK);
+    ck_assert_int_eq(try_binary_key(prefixed, key, sizeof key - sizeof prefix + 1), REDLOCK_OK);
+    ck_assert_int_eq(try_binary_key(prefixed, key, sizeof key - sizeof prefix + 2),
+                     REDLOCK_ERR_KEY);
     redlock_lock_options_init(&binary);
     binary.key_len = 1;
     ck_assert_int_eq(redlock_acquire(client, key, 10000, &binary, &lock, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(try_key(client, key, 2), REDLOCK_OK); /* the key is not truncated at a NUL */
+    ck_assert_int_eq(try_binary_key(client, key, 2),
+                     REDLOCK_OK); /* the key is not truncated at a NUL */
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(prefixed);
     redlock_client_free(client);
@@ -387,7 +362,7 @@ START_TEST(test_thousands_of_locks_use_one_connection_each)
     redlock_client *client = tolerant_client(servers_uris(), N);
     struct lock_request request = lock_request(10000, 0);
 
-    AWAIT(ready_nodes(client) == N);
+    AWAIT(count_ready_nodes(client) == N);
     for (int i = 0; i < 2000; i++)
         assert_rc(try_lock(client, &request), REDLOCK_OK);
     ck_assert_uint_eq(stats_of(client).connects, N);
@@ -423,7 +398,7 @@ END_TEST
 /* An even split is not a quorum, and a configured quorum must be at least a majority. */
 START_TEST(test_even_splits_and_explicit_quorums)
 {
-    struct lock_request lock = lock_request(10000, 0);
+    struct lock_request request = lock_request(10000, 0);
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     redlock_client *client = NULL;
 
@@ -431,7 +406,7 @@ START_TEST(test_even_splits_and_explicit_quorums)
         for (int i = 0; i < (int)n / 2; i++)
             (void)servers_command(i, "SET", "job", "other", NULL);
         client = tolerant_client(servers_uris(), n);
-        assert_rc(try_lock(client, &lock), REDLOCK_BUSY);
+        assert_rc(try_lock(client, &request), REDLOCK_BUSY);
         AWAIT(servers_with_key("job") == (int)n / 2);
         redlock_client_free(client);
     }
@@ -443,9 +418,9 @@ START_TEST(test_even_splits_and_explicit_quorums)
     ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_QUORUM);
     options.quorum = 5;
     client = new_client(&options);
-    assert_rc(try_lock(client, &lock), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     (void)servers_command(0, "SET", "job", "other", NULL);
-    assert_rc(try_lock(client, &lock), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     AWAIT(servers_with_key("job") == 1);
     redlock_client_free(client);
 }
@@ -473,9 +448,7 @@ START_TEST(test_release_while_a_renewal_fires)
     for (int round = 0; round < rounds; round++) {
         for (uint32_t i = 0; i < LOCKS; i++) {
             due_us[i] = now_us() + 3000000 - 1000 + rand_r(&seed) % 2000;
-            assert_rc(redlock_acquire(client, (const char *)&i, request.ttl_ms, &request.options,
-                                      &locks[i], test_error()),
-                      REDLOCK_OK);
+            locks[i] = acquire_key(client, (const char *)&i, &request);
         }
         for (uint32_t i = 0; i < LOCKS; i++) {
             while (now_us() < due_us[i])
@@ -580,13 +553,13 @@ START_TEST(test_names_are_resolved_again)
 }
 END_TEST
 
-static Suite *limits_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("limits");
     TCase *time = tcase_create("time"), *number = tcase_create("number");
     TCase *endpoints = tcase_create("endpoints");
 
-    tcase_add_checked_fixture(time, start_five, servers_stop);
+    tcase_add_checked_fixture(time, start_five_servers, servers_stop);
     tcase_set_timeout(time, 60);
     tcase_add_test(time, test_two_unreachable_nodes_do_not_block);
     tcase_add_test(time, test_two_paused_nodes_do_not_block);
@@ -597,7 +570,7 @@ static Suite *limits_suite(void)
     tcase_add_test(time, test_wait_ending_mid_attempt_reports_the_previous_cause);
     tcase_add_test(time, test_max_hold_ends_renewal);
     suite_add_tcase(suite, time);
-    tcase_add_checked_fixture(number, start_five, servers_stop);
+    tcase_add_checked_fixture(number, start_five_servers, servers_stop);
     tcase_set_timeout(number, 120);
     tcase_add_test(number, test_bad_arguments_are_refused_before_anything_is_sent);
     tcase_add_test(number, test_shortest_and_longest_keys_work);
@@ -606,16 +579,11 @@ static Suite *limits_suite(void)
     tcase_add_test(number, test_even_splits_and_explicit_quorums);
     tcase_add_test(number, test_release_while_a_renewal_fires);
     suite_add_tcase(suite, number);
-    tcase_add_checked_fixture(endpoints, start_five, servers_stop);
+    tcase_add_checked_fixture(endpoints, start_five_servers, servers_stop);
     tcase_set_timeout(endpoints, 60);
     tcase_add_test(endpoints, test_user_password_and_database);
     tcase_add_test(endpoints, test_ipv6_and_unix_socket);
     tcase_add_test(endpoints, test_names_are_resolved_again);
     suite_add_tcase(suite, endpoints);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(limits_suite());
+    return test_run_suite(suite);
 }

@@ -19,19 +19,6 @@ enum {
     STACK = 256 * 1024
 };
 
-static redlock_stats stats_of(const redlock_client *client)
-{
-    redlock_stats stats = {.size = sizeof stats};
-
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    return stats;
-}
-
-static void start_five(void)
-{
-    servers_start(N);
-}
-
 /* Every lease is renewed twice, at a third of its TTL each time. */
 START_TEST(test_many_leases_are_renewed)
 {
@@ -131,7 +118,7 @@ int main(void)
     Suite *suite = suite_create("many");
     TCase *tcase = tcase_create("many");
 
-    tcase_add_checked_fixture(tcase, start_five, servers_stop);
+    tcase_add_checked_fixture(tcase, start_five_servers, servers_stop);
     tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, test_many_leases_are_renewed);
     tcase_add_test(tcase, test_a_thousand_threads_share_a_client);

@@ -124,12 +124,12 @@ END_TEST
 /* Assert that acquiring and initializing both fail, and that node `i` reports `words`. */
 static void assert_misconfigured(const redlock_options *options, int i, const char *words)
 {
-    struct lock_request lock = lock_request(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client = new_client(options);
 
     AWAIT(is_idle_with_nodes(client, options->node_count));
     memset(results, 0, sizeof results);
-    assert_rc(try_lock(client, &lock), REDLOCK_ERR_MISCONFIGURED);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
     assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, words);
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_ERR_MISCONFIGURED);
     assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, words);
@@ -164,7 +164,7 @@ END_TEST
 START_TEST(test_unset_options_come_from_the_record)
 {
     redlock_options options = strict_options(servers_uris(), N, 120000);
-    struct lock_request lock = lock_request(90000, 0);
+    struct lock_request request = lock_request(90000, 0);
     redlock_client *client;
 
     options.quorum = 4;
@@ -172,18 +172,18 @@ START_TEST(test_unset_options_come_from_the_record)
     options = strict_options(servers_uris(), N, 0);
     client = new_client(&options);
     AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(try_lock(client, &lock), REDLOCK_OK);
-    lock.ttl_ms = 120000;
-    assert_rc(try_lock(client, &lock), REDLOCK_OK);
-    lock.ttl_ms = 121000;
-    assert_rc(try_lock(client, &lock), REDLOCK_ERR_TTL_TOO_LONG);
-    lock.ttl_ms = 90000;
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    request.ttl_ms = 120000;
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    request.ttl_ms = 121000;
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_TTL_TOO_LONG);
+    request.ttl_ms = 90000;
     AWAIT(servers_with_key("job") == 0);
     set_other_owner(0);
-    assert_rc(try_lock(client, &lock), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 1);
     set_other_owner(1); /* three votes are below the quorum of four */
-    assert_rc(try_lock(client, &lock), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     redlock_client_free(client);
 }
 END_TEST
@@ -236,9 +236,7 @@ START_TEST(test_demoted_node_loses_its_vote)
     AWAIT(redlock_margin(held) == 1);
     ck_assert_int_eq(redlock_is_held(held), 1);
     ck_assert(is_ineligible(client, 4, "a replica of another server"));
-    assert_rc(
-        redlock_acquire(client, "other", request.ttl_ms, &request.options, &other, test_error()),
-        REDLOCK_OK);
+    other = acquire_key(client, "other", &request);
     assert_node_result(4, REDLOCK_VOTE_INELIGIBLE, "a replica of another server");
     assert_rc(redlock_release(other, test_error()), REDLOCK_OK);
     promoted_ms = servers_now_ms();

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "async.h"
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
@@ -57,27 +58,19 @@ static void set_up(void)
     dns_state = DNS_WORKS;
 }
 
-static uint64_t count_connects(const redlock_client *client)
-{
-    redlock_stats stats = {.size = sizeof stats};
-
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    return stats.connects;
-}
-
 static redlock_client *connect_client(void)
 {
     redlock_options options = options_with_timeouts(uris, 1, UNREACHED_MS);
     redlock_client *client = new_client(&options);
 
-    AWAIT(count_connects(client) == 1);
+    AWAIT(stats_of(client).connects == 1);
     return client;
 }
 
 static void force_reconnect(const redlock_client *client)
 {
     (void)servers_command(OLD_PRIMARY, "CLIENT", "KILL", "TYPE", "normal", NULL);
-    AWAIT(count_connects(client) >= 2);
+    AWAIT(stats_of(client).connects >= 2);
 }
 
 static void expect_lock_on_new_primary(redlock_client *client)
@@ -137,18 +130,10 @@ START_TEST(test_slow_lookup_replaces_an_outdated_address)
     force_reconnect(client);
     target_port = servers_port(NEW_PRIMARY);
     dns_state = DNS_WORKS;
-    AWAIT(count_connects(client) == 3);
+    AWAIT(stats_of(client).connects == 3);
     expect_lock_on_new_primary(client);
 }
 END_TEST
-
-static void run_loop_once(redlock_client *client)
-{
-    struct pollfd watched = {.fd = redlock_fd(client), .events = POLLIN};
-
-    (void)poll(&watched, 1, (int)redlock_next_timeout_ms(client));
-    ck_assert_int_eq(redlock_process(client), 0);
-}
 
 START_TEST(test_lookup_wakes_an_external_loop)
 {
@@ -162,12 +147,10 @@ START_TEST(test_lookup_wakes_an_external_loop)
     /* Let the short timers expire, so that only the descriptor can wake the loop. */
     AWAIT(redlock_process(client) == 0 && redlock_next_timeout_ms(client) > UNREACHED_MS / 2);
     dns_state = DNS_WORKS;
-    while (count_connects(client) == 0)
+    while (stats_of(client).connects == 0)
         run_loop_once(client);
     assert_rc(redlock_start_acquire(client, "job", TTL_MS, NULL, &lock, test_error()), 0);
-    while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING)
-        run_loop_once(client);
-    assert_rc(redlock_poll_result(lock, test_error()), REDLOCK_OK);
+    assert_rc(run_until_done(client, lock), REDLOCK_OK);
     (void)redlock_release(lock, NULL);
     redlock_client_free(client);
 }

@@ -93,15 +93,6 @@ static redlock_lock *hold_on_all_nodes(redlock_client *client, int64_t ttl_ms)
     return lock;
 }
 
-static long count_calls(const char *command)
-{
-    long sum = 0;
-
-    for (int i = 0; i < N; i++)
-        sum += servers_count(i, command);
-    return sum;
-}
-
 /* ---- every state ----------------------------------------------------------- */
 
 /* Return the key state of node `i`. `mask` has one base-3 digit per node. */
@@ -196,11 +187,11 @@ START_TEST(test_every_state_has_its_result)
         release_in(client, mask);
     }
     if (flavour->extend && flavour->release != NULL) /* one node checks for waiters */
-        ck_assert_int_le(count_calls("eval"), 2 * tested);
+        ck_assert_int_le(servers_count_all("eval"), 2 * tested);
     else
-        ck_assert_int_gt(count_calls("eval"), N * tested);
+        ck_assert_int_gt(servers_count_all("eval"), N * tested);
     if (flavour->release != NULL)
-        ck_assert_int_gt(count_calls(flavour->release), (N - 1) * tested);
+        ck_assert_int_gt(servers_count_all(flavour->release), (N - 1) * tested);
     redlock_client_free(client);
 }
 END_TEST
@@ -209,8 +200,8 @@ END_TEST
 
 static void assert_counts(const char *command, long wanted)
 {
-    if (command != NULL && count_calls(command) != wanted)
-        ck_abort_msg("%s: %ld times, not %ld", command, count_calls(command), wanted);
+    if (command != NULL && servers_count_all(command) != wanted)
+        ck_abort_msg("%s: %ld times, not %ld", command, servers_count_all(command), wanted);
 }
 
 START_TEST(test_native_commands_are_used_when_available)
@@ -342,12 +333,12 @@ START_TEST(test_denied_native_command_falls_back_to_a_script)
     servers_reset_counts();
     exercise_lock(client);
     assert_counts(flavour->release, 0);
-    ck_assert_int_ge(count_calls("eval"), 2 * N);
+    ck_assert_int_ge(servers_count_all("eval"), 2 * N);
     redlock_client_free(client);
 }
 END_TEST
 
-static Suite *native_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("native");
     TCase *states = tcase_create("states"), *cases = tcase_create("cases");
@@ -364,10 +355,5 @@ static Suite *native_suite(void)
     tcase_add_loop_test(cases, test_denied_scripting_leaves_only_native_commands, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_denied_native_command_falls_back_to_a_script, 0, FLAVOURS);
     suite_add_tcase(suite, cases);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(native_suite());
+    return test_run_suite(suite);
 }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/info.h"
 #include "locking.h"
 #include "proxy.h"
 #include "redlock.h"
@@ -216,9 +217,7 @@ START_TEST(test_extra_acknowledgements_are_accepted)
     AWAIT(is_idle_with_nodes(client, 1));
     for (int i = REPLICA; i < 4; i++)
         servers_suspend(i);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-        0);
+    lock = start_acquire(client, "job", &request);
     AWAIT(strstr(servers_command(PRIMARY, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
     servers_suspend(PRIMARY);
     for (int i = REPLICA; i < 4; i++) {
@@ -358,6 +357,12 @@ START_TEST(test_wait_does_not_block_release_or_inspect)
 }
 END_TEST
 
+static int64_t count_connections(void)
+{
+    return info_get_number(servers_command(PRIMARY, "INFO", "stats", NULL),
+                           "total_connections_received");
+}
+
 START_TEST(test_callers_share_eight_auxiliary_connections)
 {
     enum {
@@ -366,12 +371,10 @@ START_TEST(test_callers_share_eight_auxiliary_connections)
     redlock_client *client = client_at(PRIMARY, 1, 1500);
     struct caller callers[CALLERS];
     pthread_t ids[CALLERS];
-    long before;
+    int64_t before;
 
     AWAIT(is_idle_with_nodes(client, 1));
-    before = atol(
-        strstr(servers_command(PRIMARY, "INFO", "stats", NULL), "total_connections_received:") +
-        27);
+    before = count_connections();
     for (int round = 0; round < 2; round++) {
         if (round == 1)
             servers_suspend(REPLICA);
@@ -385,11 +388,8 @@ START_TEST(test_callers_share_eight_auxiliary_connections)
             ck_assert_int_eq(callers[i].rc, round == 0 ? REDLOCK_OK : REDLOCK_NO_QUORUM);
         }
     }
-    before = atol(strstr(servers_command(PRIMARY, "INFO", "stats", NULL),
-                         "total_connections_received:") +
-                  27) -
-             before;
-    ck_assert_int_le(before, 8 + 4); /* allows for the test's own connections */
+    ck_assert_int_le(count_connections() - before,
+                     8 + 4); /* allows for the test's own connections */
     for (int i = 0; i < CALLERS; i++)
         AWAIT(strcmp(servers_command(PRIMARY, "EXISTS", callers[i].key, NULL), "0") == 0);
     servers_resume(REPLICA);
@@ -406,16 +406,12 @@ START_TEST(test_cancelled_while_waiting_for_a_replica)
 
     AWAIT(is_idle_with_nodes(client, 1));
     servers_suspend(REPLICA);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-        0);
+    lock = start_acquire(client, "job", &request);
     AWAIT(has_key(PRIMARY));
     (void)redlock_release(lock, test_error());
     AWAIT(!has_key(PRIMARY));
     servers_suspend(PRIMARY);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-        0);
+    lock = start_acquire(client, "job", &request);
     (void)redlock_release(lock, test_error());
     servers_resume(PRIMARY);
     servers_resume(REPLICA);

@@ -54,14 +54,6 @@ static void start_five(void)
     servers_start(N);
 }
 
-static redlock_stats stats_of(const redlock_client *client)
-{
-    redlock_stats stats = {.size = sizeof stats};
-
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    return stats;
-}
-
 static redlock_client *connected_client(void)
 {
     redlock_client *client = client_of(servers_uris(), N, NODE_MS);
@@ -163,9 +155,7 @@ START_TEST(test_setting_the_wall_clock_changes_nothing)
 
     renewing.options.renew = 1;
     renewed = acquire(client, &renewing);
-    assert_rc(
-        redlock_acquire(client, "short", options.ttl_ms, &options.options, &lock, test_error()),
-        REDLOCK_OK);
+    lock = acquire_key(client, "short", &options);
     deadline_ns = redlock_deadline_ns(lock);
     extended = stats_of(client).extended;
     set_wall_clock(_i == 0 ? HOUR_S : -HOUR_S);
@@ -248,9 +238,7 @@ START_TEST(test_renewal_creates_no_threads)
     request.options.key_len = sizeof(uint32_t);
     request.options.renew = 1;
     for (uint32_t i = 0; i < LOCKS; i++)
-        assert_rc(redlock_acquire(client, (const char *)&i, request.ttl_ms, &request.options,
-                                  &locks[i], test_error()),
-                  REDLOCK_OK);
+        locks[i] = acquire_key(client, (const char *)&i, &request);
     ck_assert_int_eq(count_threads(), before);
     AWAIT(stats_of(client).extended >= 2 * LOCKS);
     ck_assert_int_eq(count_threads(), before);
@@ -343,7 +331,7 @@ END_TEST
 START_TEST(test_node_that_may_evict_locks_is_rejected)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    struct lock_request lock_options_now = lock_request(1000, 0);
+    struct lock_request request = lock_request(1000, 0);
     redlock_client *client;
     redlock_lock *lock;
 
@@ -352,8 +340,7 @@ START_TEST(test_node_that_may_evict_locks_is_rejected)
     options.max_ttl_ms = 60000;
     client = new_client(&options);
     AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(redlock_acquire(client, "job", lock_options_now.ttl_ms, &lock_options_now.options,
-                              &lock, test_error()),
+    assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
               REDLOCK_ERR_MISCONFIGURED);
     ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_INELIGIBLE);
     ck_assert_ptr_nonnull(strstr(results[2].text, "volatile-lru may evict locks"));
@@ -362,14 +349,14 @@ START_TEST(test_node_that_may_evict_locks_is_rejected)
     options.max_ttl_ms = 0;
     client = new_client(&options);
     AWAIT(is_idle_with_nodes(client, N));
-    lock = acquire(client, &lock_options_now);
+    lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
 
-static Suite *cases_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cases");
     TCase *five = tcase_create("five");
@@ -390,10 +377,5 @@ static Suite *cases_suite(void)
     tcase_set_timeout(recovery, 60);
     tcase_add_test(recovery, test_node_votes_after_a_busy_handshake);
     suite_add_tcase(suite, recovery);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(cases_suite());
+    return test_run_suite(suite);
 }

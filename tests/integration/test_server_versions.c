@@ -150,7 +150,7 @@ START_TEST(test_unknown_version_keeps_the_system_server)
 }
 END_TEST
 
-static Suite *flavours_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("server_versions");
     TCase *cases = tcase_create("cases");
@@ -161,10 +161,5 @@ static Suite *flavours_suite(void)
     tcase_add_loop_test(cases, test_acquire_extend_release, 0, FLAVOURS);
     tcase_add_test(cases, test_unknown_version_keeps_the_system_server);
     suite_add_tcase(suite, cases);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(flavours_suite());
+    return test_run_suite(suite);
 }

@@ -70,21 +70,13 @@ static void occupy_key(const char *key)
         servers_command(i, "SET", key, "other owner", NULL);
 }
 
-static redlock_stats get_stats(void)
-{
-    redlock_stats stats = {.size = sizeof stats};
-
-    assert_rc(redlock_stats_get(client, &stats), REDLOCK_OK);
-    return stats;
-}
-
 START_TEST(test_invalid_sets_send_nothing)
 {
     assert_rc(acquire_pair((const char *[]){"a", "a"}), REDLOCK_ERR_KEY);
     assert_rc(acquire_pair((const char *[]){"a", "libredlock:b"}), REDLOCK_ERR_KEY);
     assert_rc(acquire_pair((const char *[]){"a", NULL}), REDLOCK_ERR_ARGUMENT);
     assert_rc(acquire_pair(NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_uint_eq(get_stats().attempts, 0);
+    ck_assert_uint_eq(stats_of(client).attempts, 0);
 }
 END_TEST
 
@@ -120,12 +112,12 @@ START_TEST(test_rollback_ignores_the_minimum_hold_and_runs_no_callback)
     request.options.on_event = count_event;
     assert_rc(acquire_pair(reversed), REDLOCK_BUSY);
     ck_assert_ptr_nonnull(strstr(test_error()->message, "key \"b\": the lock is held"));
-    ck_assert_uint_eq(get_stats().acquired, 1);
+    ck_assert_uint_eq(stats_of(client).acquired, 1);
     request.options.wait_ms = 50;
     assert_rc(acquire_pair(reversed), REDLOCK_TIMED_OUT);
     AWAIT(servers_with_key("a") == 0);
     ck_assert(locks[0] == NULL && locks[1] == NULL);
-    ck_assert_uint_eq(get_stats().leases, 0);
+    ck_assert_uint_eq(stats_of(client).leases, 0);
     ck_assert_int_eq(events, 0);
 }
 END_TEST
@@ -138,15 +130,15 @@ START_TEST(test_earlier_key_is_renewed_and_reacquired_during_the_wait)
     occupy_key("b");
     request = lock_request(TOLERANT_MS, REDLOCK_WAIT_FOREVER);
     ck_assert_int_eq(pthread_create(&thread, NULL, acquire_in_thread, &result), 0);
-    AWAIT(get_stats().extended > 0);
+    AWAIT(stats_of(client).extended > 0);
     occupy_key("a");
-    AWAIT(get_stats().lost > 0);
+    AWAIT(stats_of(client).lost > 0);
     for (int i = 0; i < NODES; i++)
         servers_command(i, "DEL", "a", "b", NULL);
     ck_assert_int_eq(pthread_join(thread, NULL), 0);
     assert_rc(result, REDLOCK_OK);
     assert_rc(redlock_verify(locks[1], test_error()), REDLOCK_OK);
-    AWAIT(get_stats().lost == 3); /* Renewal ended with the wait, so both keys expire. */
+    AWAIT(stats_of(client).lost == 3); /* Renewal ended with the wait, so both keys expire. */
     assert_rc(redlock_release_all(locks, 2, test_error()), REDLOCK_EXPIRED);
 }
 END_TEST

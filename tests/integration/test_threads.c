@@ -20,12 +20,12 @@
 
 #include "api/client.h"
 #include "async.h"
+#include "locking.h"
 #include "redlock.h"
 #include "servers.h"
 #include "support.h"
 
 enum {
-    N = 5,
     LONG_TIMEOUT_MS = 20000, /* a timeout that an overloaded machine does not reach */
     RENEWING_TTL_MS = 3000,  /* renewed every second, with two seconds to spare */
     MAX_WORKERS = 16
@@ -42,87 +42,26 @@ static int scale_rounds(int rounds)
 /* Return the number of connected nodes, after one turn if the client has an external loop. */
 static size_t count_ready(redlock_client *client)
 {
-    redlock_node_health health[N];
-    size_t count, ready = 0;
-
     if (!client->driver.threaded)
         ck_assert_int_eq(redlock_process(client), 0);
-    count = redlock_health(client, health, N);
-    for (size_t i = 0; i < count; i++)
-        ready += health[i].state == REDLOCK_NODE_READY;
-    return ready;
+    return count_ready_nodes(client);
 }
 
-static redlock_client *new_client_of(uint32_t n, int external_loop, int64_t node_timeout_ms)
+static redlock_client *connect_client_to(uint32_t n, int external_loop, int64_t node_timeout_ms)
 {
-    redlock_options options;
-    redlock_client *client = NULL;
-    redlock_error error = REDLOCK_ERROR_INIT;
-    int rc;
+    redlock_options options = options_with_timeouts(servers_uris(), n, LONG_TIMEOUT_MS);
+    redlock_client *client;
 
-    redlock_options_init(&options);
-    options.nodes = servers_uris();
-    options.node_count = n;
     options.external_loop = external_loop;
     options.node_timeout_ms = node_timeout_ms;
-    options.connect_timeout_ms = LONG_TIMEOUT_MS;
-    options.response_timeout_ms = LONG_TIMEOUT_MS;
-    rc = redlock_client_new(NULL, &options, &client, &error);
-    ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), error.message);
+    client = new_client(&options);
     AWAIT(count_ready(client) == n);
     return client;
 }
 
-static redlock_client *new_client(int external_loop)
+static redlock_client *connect_client(int external_loop)
 {
-    return new_client_of(N, external_loop, LONG_TIMEOUT_MS);
-}
-
-/* The TTL and options of an acquire. */
-struct lock_request {
-    int64_t ttl_ms;
-    redlock_lock_options options;
-};
-
-static struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms)
-{
-    struct lock_request request;
-
-    redlock_lock_options_init(&request.options);
-    request.ttl_ms = ttl_ms;
-    request.options.wait_ms = wait_ms;
-    return request;
-}
-
-static redlock_lock *acquire(redlock_client *client, const char *key,
-                             const struct lock_request *request)
-{
-    redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, NULL);
-
-    ck_assert_msg(rc == 0, "%s", redlock_strerror(rc));
-    return lock;
-}
-
-static int try_key(redlock_client *client, const char *key, const struct lock_request *request)
-{
-    redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, NULL);
-
-    return rc == 0 ? redlock_release(lock, NULL) : rc;
-}
-
-static uint64_t leases_of(const redlock_client *client)
-{
-    redlock_stats stats = {.size = sizeof stats};
-
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    return stats.leases;
-}
-
-static void start_five(void)
-{
-    servers_start(N);
+    return connect_client_to(N, external_loop, LONG_TIMEOUT_MS);
 }
 
 static bool is_readable(int fd)
@@ -152,7 +91,7 @@ static void maybe_delay(void)
 /* The client that check_unsent_requests() monitors, or NULL. */
 static _Atomic(redlock_client *) watched;
 static atomic_bool forgotten;
-static atomic_int left; /* unlocks that left requests for another thread to send */
+static atomic_int deferred_sends; /* unlocks that left requests for another thread to send */
 
 /* Set `forgotten` if the monitored client is unlocked with unsent requests and no thread is
  * about to send them. The background thread would hide this bug by sending them late. */
@@ -161,7 +100,7 @@ static void check_unsent_requests(pthread_mutex_t *mutex)
     redlock_client *client = atomic_load(&watched);
 
     if (client != NULL && mutex == &client->driver.mutex)
-        atomic_fetch_add(&left, client->driver.batch.deferred);
+        atomic_fetch_add(&deferred_sends, client->driver.batch.deferred);
     if (client == NULL || mutex != &client->driver.mutex ||
         !redlock__io_needs_flush(client->driver.io) || atomic_load(&client->driver.arriving) > 0 ||
         client->driver.woken > 0)
@@ -203,7 +142,7 @@ int ppoll(struct pollfd *fds, nfds_t n, const struct timespec *timeout, const si
 }
 #else
 static atomic_bool delays_enabled, forgotten;
-static atomic_int left;
+static atomic_int deferred_sends;
 static _Atomic(redlock_client *) watched;
 #endif
 
@@ -290,7 +229,7 @@ static void make_busy(redlock_client *client)
 /* Run `threads` workers on `key_count` keys. Check mutual exclusion, results and key cleanup. */
 static void run_workers(int threads, int key_count, bool busy, uint32_t seed)
 {
-    struct workload workload = {.client = new_client(0), .key_count = key_count};
+    struct workload workload = {.client = connect_client(0), .key_count = key_count};
     struct worker workers[MAX_WORKERS];
     pthread_t ids[MAX_WORKERS];
 
@@ -361,20 +300,21 @@ START_TEST(test_long_waiter_does_not_cause_batching)
     enum {
         TIMES = 80
     };
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct lock_request request = lock_request(30000, 0);
-    redlock_lock *lock = acquire(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 1};
     pthread_t id;
 
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(leases_of(client) == 2);
+    AWAIT(stats_of(client).leases == 2);
     make_busy(client);
     atomic_store(&watched, client);
     for (int i = 0; i < TIMES; i++)
         ck_assert_int_eq(try_key(client, "other", &request), 0);
     atomic_store(&watched, NULL);
-    ck_assert_int_lt(atomic_load(&left), TIMES / 4); /* allows for the waiter's own requests */
+    ck_assert_int_lt(atomic_load(&deferred_sends),
+                     TIMES / 4); /* allows for the waiter's own requests */
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, 0);
@@ -384,7 +324,7 @@ END_TEST
 
 START_TEST(test_calls_return_while_servers_fail)
 {
-    struct workload workload = {.client = new_client_of(N, 0, 1000), .key_count = 4};
+    struct workload workload = {.client = connect_client_to(N, 0, 1000), .key_count = 4};
     struct worker workers[8];
     pthread_t ids[8];
 
@@ -410,9 +350,9 @@ END_TEST
 
 START_TEST(test_cancel_wakes_waiters)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct lock_request request = lock_request(30000, 0);
-    redlock_lock *lock = acquire(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     redlock_cancel_handle *cancel = NULL;
     struct waiter waiters[4];
     pthread_t ids[4];
@@ -423,7 +363,7 @@ START_TEST(test_cancel_wakes_waiters)
         waiters[i].request.options.cancel = cancel;
         ck_assert_int_eq(pthread_create(&ids[i], NULL, run_waiter, &waiters[i]), 0);
     }
-    AWAIT(leases_of(client) == 5);
+    AWAIT(stats_of(client).leases == 5);
     redlock_cancel(cancel);
     for (int i = 0; i < 4; i++) {
         (void)pthread_join(ids[i], NULL);
@@ -444,9 +384,9 @@ END_TEST
 /* Poll timeouts are disabled, so only a wake-up can end the call. */
 START_TEST(test_cancel_wakes_the_polling_thread)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct lock_request request = lock_request(60000, 0);
-    redlock_lock *lock = acquire(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
 
     atomic_store(&timers_disabled, true);
     for (int round = 0; round < 20; round++) {
@@ -454,7 +394,7 @@ START_TEST(test_cancel_wakes_the_polling_thread)
         pthread_t id;
         ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
         ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-        AWAIT(leases_of(client) == 2);
+        AWAIT(stats_of(client).leases == 2);
         redlock_cancel(waiter.request.options.cancel);
         (void)pthread_join(id, NULL);
         ck_assert_int_eq(waiter.rc, REDLOCK_CANCELLED);
@@ -468,14 +408,14 @@ END_TEST
 
 START_TEST(test_cancelled_release_does_not_wait)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct lock_request request = lock_request(60000, 0);
     redlock_cancel_handle *cancel = NULL;
     redlock_lock *lock;
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     request.options.cancel = cancel;
-    lock = acquire(client, "job", &request);
+    lock = acquire(client, &request);
     redlock_cancel(cancel);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(redlock_extend(lock, 0, NULL), REDLOCK_CANCELLED);
@@ -488,16 +428,16 @@ END_TEST
 
 START_TEST(test_inspect_works_while_another_thread_polls)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct lock_request request = lock_request(60000, 0);
-    redlock_lock *lock = acquire(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 0};
     redlock_inspection sum;
     pthread_t id;
 
     ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(leases_of(client) == 2);
+    AWAIT(stats_of(client).leases == 2);
     for (int round = 0; round < scale_rounds(20); round++) {
         ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), 0);
         ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
@@ -513,7 +453,7 @@ END_TEST
 /* Another client holds the key. PTTL is denied, so the waiter has to retry with SET. */
 START_TEST(test_cancel_leaves_no_key)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     redlock_cancel_handle *cancel = NULL;
     struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 0};
     pthread_t id;
@@ -538,9 +478,9 @@ END_TEST
 /* A thread that is cancelled by pthread_cancel() finishes its call first. */
 START_TEST(test_pthread_cancel_is_deferred)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct lock_request request = lock_request(30000, 0);
-    redlock_lock *lock = acquire(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {client, lock_request(30000, 200), 1};
     pthread_t id;
 
@@ -593,10 +533,10 @@ static struct lock_request recording_request(struct recorder *recorder, int64_t 
 
 START_TEST(test_renewal_outlives_the_ttl)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct recorder recorder = {0};
     struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
-    redlock_lock *lock = acquire(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     int64_t first_deadline_ns = redlock_deadline_ns(lock);
 
     AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) >= 3);
@@ -606,7 +546,7 @@ START_TEST(test_renewal_outlives_the_ttl)
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
     AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_CLOSED]) == 1);
     AWAIT(servers_with_key("job") == 0);
-    ck_assert_uint_eq(leases_of(client), 0);
+    ck_assert_uint_eq(stats_of(client).leases, 0);
     ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_LOST]), 0);
     redlock_client_free(client);
 }
@@ -614,10 +554,10 @@ END_TEST
 
 START_TEST(test_loss_is_reported_by_callback_and_descriptor)
 {
-    redlock_client *client = new_client_of(N, 0, RENEWING_TTL_MS / 3);
+    redlock_client *client = connect_client_to(N, 0, RENEWING_TTL_MS / 3);
     struct recorder recorder = {0};
     struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
-    redlock_lock *lock = acquire(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     int fd = redlock_event_fd(lock);
 
     ck_assert_int_ge(fd, 0);
@@ -646,10 +586,10 @@ END_TEST
 /* If the thread stayed marked as late, it would keep waking a hundred times per second. */
 START_TEST(test_a_background_thread_that_was_late_sleeps_again)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct recorder recorder = {0};
     struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
-    redlock_lock *lock = acquire(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     int64_t deadline_ns;
     bool late;
 
@@ -669,11 +609,11 @@ END_TEST
 
 START_TEST(test_release_inside_its_own_callback)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct recorder recorder = {.release = true, .release_result = 1};
     struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
 
-    (void)acquire(client, "job", &request);
+    (void)acquire(client, &request);
     ck_assert_int_eq(sem_wait(&recorder.entered), 0);
     ck_assert_int_eq(atomic_load(&recorder.release_result), 0);
     AWAIT(servers_with_key("job") == 0);
@@ -684,7 +624,7 @@ END_TEST
 /* The race must neither leave a key nor report the lock as lost. */
 START_TEST(test_release_races_with_renewal)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
 
     for (int round = 0; round < scale_rounds(30); round++) {
         struct recorder recorder = {0};
@@ -693,7 +633,7 @@ START_TEST(test_release_races_with_renewal)
         int rc;
 
         request.options.wait_ms = LONG_TIMEOUT_MS; /* retry if the short TTL expires */
-        lock = acquire(client, "job", &request);
+        lock = acquire(client, &request);
         (void)poll(NULL, 0, 32 + round % 4); /* a third of the ttl */
         rc = redlock_release(lock, NULL);
         ck_assert_msg(rc == 0 || rc == REDLOCK_EXPIRED, "%s", redlock_strerror(rc));
@@ -708,13 +648,12 @@ END_TEST
 
 START_TEST(test_async_operations_with_a_background_thread)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
     int fd;
 
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
+    lock = start_acquire(client, "job", &request);
     fd = redlock_event_fd(lock);
     AWAIT(is_readable(fd));
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_DONE);
@@ -726,8 +665,7 @@ START_TEST(test_async_operations_with_a_background_thread)
     ck_assert_int_gt(redlock_remaining_ms(lock), 30000);
     ck_assert_int_eq(release_async(client, lock), 0);
     AWAIT(servers_with_key("job") == 0);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
+    lock = start_acquire(client, "job", &request);
     (void)redlock_release(lock, NULL); /* aborts the pending acquire */
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_eq(redlock_fd(client), REDLOCK_ERR_STATE);
@@ -739,9 +677,9 @@ END_TEST
 /* The cancelling thread must wake the dispatcher thread. */
 START_TEST(test_cancelled_async_acquire_is_reported_immediately)
 {
-    redlock_client *client = new_client(0);
+    redlock_client *client = connect_client(0);
     struct lock_request plain = lock_request(60000, 0);
-    redlock_lock *lock = acquire(client, "job", &plain);
+    redlock_lock *lock = acquire(client, &plain);
 
     atomic_store(&timers_disabled, true);
     for (int round = 0; round < 20; round++) {
@@ -750,9 +688,7 @@ START_TEST(test_cancelled_async_acquire_is_reported_immediately)
         redlock_lock *second = NULL;
         request.options.wait_ms = REDLOCK_WAIT_FOREVER;
         ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
-        ck_assert_int_eq(
-            redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &second, NULL),
-            0);
+        second = start_acquire(client, "job", &request);
         (void)poll(NULL, 0, 10); /* the background thread falls asleep */
         redlock_cancel(request.options.cancel);
         AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_DONE]) == 1);
@@ -766,32 +702,9 @@ START_TEST(test_cancelled_async_acquire_is_reported_immediately)
 }
 END_TEST
 
-/* Run one iteration of an external event loop. */
-static void run_loop_once(redlock_client *client)
-{
-    struct pollfd poll_fd = {.fd = redlock_fd(client), .events = POLLIN};
-    int64_t timeout_ms = redlock_next_timeout_ms(client);
-
-    ck_assert_int_ge(poll_fd.fd, 0);
-    (void)poll(&poll_fd, 1, timeout_ms < 0 || timeout_ms > 1000 ? 1000 : (int)timeout_ms);
-    ck_assert_int_eq(redlock_process(client), 0);
-}
-
-/* Run the external loop until the lock's operation completes, and return its result. */
-static int run_until_done(redlock_client *client, redlock_lock *lock)
-{
-    int64_t give_up_ms = servers_now_ms() + 10000;
-
-    while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING) {
-        ck_assert_int_lt(servers_now_ms(), give_up_ms);
-        run_loop_once(client);
-    }
-    return redlock_poll_result(lock, NULL);
-}
-
 START_TEST(test_external_loop)
 {
-    redlock_client *client = new_client(1);
+    redlock_client *client = connect_client(1);
     struct recorder recorder = {0};
     struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
     redlock_lock *lock = NULL, *second = NULL;
@@ -801,15 +714,13 @@ START_TEST(test_external_loop)
     ck_assert_int_eq(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL),
                      REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
+    lock = start_acquire(client, "job", &request);
     ck_assert_int_eq(run_until_done(client, lock), 0);
     while (atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) < 1)
         run_loop_once(client);
     ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_DONE]), 1);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", plain.ttl_ms, &plain.options, &second, NULL), 0);
+    second = start_acquire(client, "job", &plain);
     ck_assert_int_eq(run_until_done(client, second), REDLOCK_BUSY);
     ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_BUSY);
     servers_kill(0);
@@ -826,14 +737,13 @@ END_TEST
  * readable. */
 START_TEST(test_descriptor_is_not_readable_after_processing)
 {
-    redlock_client *client = new_client_of(1, 1, LONG_TIMEOUT_MS);
+    redlock_client *client = connect_client_to(1, 1, LONG_TIMEOUT_MS);
     struct recorder recorder = {0};
     struct lock_request request = recording_request(&recorder, 60000);
     redlock_lock *lock = NULL;
     int readable = 0, turns = 20;
 
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
+    lock = start_acquire(client, "job", &request);
     ck_assert_int_eq(run_until_done(client, lock), 0);
     for (int i = 0; i < turns; i++) {
         struct pollfd poll_fd = {.fd = redlock_fd(client), .events = POLLIN};
@@ -854,14 +764,6 @@ static void count_refusals(void *context, int level, const char *line)
     *(int *)context += strstr(line, "refused") != NULL;
 }
 
-static bool is_connecting(const redlock_client *client, size_t node)
-{
-    redlock_node_health health[N];
-
-    return redlock_health(client, health, N) > node &&
-           health[node].state == REDLOCK_NODE_CONNECTING;
-}
-
 /* Acquire a lock while the third node refuses connections. If the requests and a reconnect leave in
  * the same turn, stall the loop beyond the node timeout and return true. */
 static bool acquire_with_a_stalled_loop(void)
@@ -875,7 +777,7 @@ static bool acquire_with_a_stalled_loop(void)
     struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
     redlock_stats stats = {.size = sizeof stats};
-    bool met = false;
+    bool stalled = false;
 
     redlock_options_init(&client_options);
     client_options.nodes = servers_uris();
@@ -889,20 +791,19 @@ static bool acquire_with_a_stalled_loop(void)
         run_loop_once(client);
     while (redlock_next_timeout_ms(client) != 0) /* wait until a reconnect is due */
         (void)poll(NULL, 0, 1);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL), 0);
+    lock = start_acquire(client, "job", &request);
     ck_assert_int_eq(redlock_process(client), 0);
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    if (stats.attempts == 1 && is_connecting(client, 2)) {
+    if (stats.attempts == 1 && node_health(client, 2).state == REDLOCK_NODE_CONNECTING) {
         AWAIT(servers_with_key("job") == 2); /* Both replies have been sent. */
         (void)poll(NULL, 0, TIMEOUT_MS + 10);
         run_loop_once(client);
-        met = true;
+        stalled = true;
     }
     ck_assert_int_eq(run_until_done(client, lock), 0);
     ck_assert_int_eq(release_async(client, lock), 0);
     redlock_client_free(client);
-    return met;
+    return stalled;
 }
 
 /* Buffered replies are read before timeouts fire, even if the same iteration has another event. */
@@ -926,7 +827,7 @@ static void *run_cancel(void *argument)
 /* Another thread cancels while the loop is blocked in poll(). */
 START_TEST(test_cancel_wakes_an_external_loop)
 {
-    redlock_client *client = new_client(1);
+    redlock_client *client = connect_client(1);
     struct lock_request plain = lock_request(60000, 0);
     struct lock_request patient = lock_request(60000, REDLOCK_WAIT_FOREVER);
     redlock_lock *lock = NULL, *second = NULL;
@@ -935,31 +836,27 @@ START_TEST(test_cancel_wakes_an_external_loop)
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     patient.options.cancel = cancel;
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", plain.ttl_ms, &plain.options, &lock, NULL), 0);
+    lock = start_acquire(client, "job", &plain);
     ck_assert_int_eq(run_until_done(client, lock), 0);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", patient.ttl_ms, &patient.options, &second, NULL), 0);
+    second = start_acquire(client, "job", &patient);
     ck_assert_int_eq(pthread_create(&id, NULL, run_cancel, cancel), 0);
     ck_assert_int_eq(run_until_done(client, second), REDLOCK_CANCELLED);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_CANCELLED);
     ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_PENDING); /* the loop completes it */
-    for (int i = 0; i < 100 && servers_with_key("job") > 0; i++)
-        run_loop_once(client);
-    ck_assert_int_eq(servers_with_key("job"), 0);
+    AWAIT(redlock_process(client) == 0 && servers_with_key("job") == 0);
     redlock_client_free(client);
     redlock_cancel_free(cancel);
 }
 END_TEST
 
-static Suite *threads_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("threads");
     TCase *contention = tcase_create("contention"), *cancels = tcase_create("cancels");
     TCase *events = tcase_create("events"), *loops = tcase_create("loops");
 
-    tcase_add_checked_fixture(contention, start_five, servers_stop);
+    tcase_add_checked_fixture(contention, start_five_servers, servers_stop);
     tcase_set_timeout(contention, 120);
     tcase_add_loop_test(contention, test_threads_contend_for_one_key, 0, 5);
     tcase_add_loop_test(contention, test_threads_contend_for_many_keys, 0, 5);
@@ -967,7 +864,7 @@ static Suite *threads_suite(void)
     tcase_add_test(contention, test_long_waiter_does_not_cause_batching);
     tcase_add_test(contention, test_calls_return_while_servers_fail);
     suite_add_tcase(suite, contention);
-    tcase_add_checked_fixture(cancels, start_five, servers_stop);
+    tcase_add_checked_fixture(cancels, start_five_servers, servers_stop);
     tcase_set_timeout(cancels, 60);
     tcase_add_test(cancels, test_cancel_wakes_waiters);
     tcase_add_test(cancels, test_cancel_wakes_the_polling_thread);
@@ -976,7 +873,7 @@ static Suite *threads_suite(void)
     tcase_add_test(cancels, test_cancel_leaves_no_key);
     tcase_add_test(cancels, test_pthread_cancel_is_deferred);
     suite_add_tcase(suite, cancels);
-    tcase_add_checked_fixture(events, start_five, servers_stop);
+    tcase_add_checked_fixture(events, start_five_servers, servers_stop);
     tcase_set_timeout(events, 60);
     tcase_add_test(events, test_renewal_outlives_the_ttl);
     tcase_add_test(events, test_loss_is_reported_by_callback_and_descriptor);
@@ -984,7 +881,7 @@ static Suite *threads_suite(void)
     tcase_add_test(events, test_release_inside_its_own_callback);
     tcase_add_test(events, test_release_races_with_renewal);
     suite_add_tcase(suite, events);
-    tcase_add_checked_fixture(loops, start_five, servers_stop);
+    tcase_add_checked_fixture(loops, start_five_servers, servers_stop);
     tcase_set_timeout(loops, 60);
     tcase_add_test(loops, test_async_operations_with_a_background_thread);
     tcase_add_test(loops, test_cancelled_async_acquire_is_reported_immediately);
@@ -993,10 +890,5 @@ static Suite *threads_suite(void)
     tcase_add_test(loops, test_replies_received_during_a_stall_are_counted);
     tcase_add_test(loops, test_cancel_wakes_an_external_loop);
     suite_add_tcase(suite, loops);
-    return suite;
-}
-
-int main(void)
-{
-    return test_run_suite(threads_suite());
+    return test_run_suite(suite);
 }

@@ -105,11 +105,11 @@ START_TEST(test_names_and_mixed_lists)
     const char *uris[N] = {tls_uri_by_name(0), tls_uri_by_name(1), tls_uri(2), tls_uri(3),
                            servers_uri(4)};
     redlock_options options = tls_options(uris, N);
-    struct lock_request lock = lock_request(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client = new_client(&options);
 
     AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(try_lock(client, &lock), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
     options.tls_min = 13;
     client = new_client(&options);
@@ -215,7 +215,7 @@ START_TEST(test_partial_writes_are_resumed)
     static char key[REDLOCK_MAX_KEY_LEN];
     static redlock_lock *locks[MANY];
     redlock_options options = tls_options(tls_uris(), 1);
-    struct lock_request lock = lock_request(3600000, REDLOCK_WAIT_FOREVER);
+    struct lock_request request = lock_request(3600000, REDLOCK_WAIT_FOREVER);
     redlock_client *client;
     redlock_stats stats = {.size = sizeof stats};
 
@@ -224,13 +224,11 @@ START_TEST(test_partial_writes_are_resumed)
     client = new_client(&options);
     AWAIT(is_idle_with_nodes(client, 1));
     memset(key, 'k', sizeof key);
-    lock.options.key_len = sizeof key;
+    request.options.key_len = sizeof key;
     servers_suspend(0);
     for (int i = 0; i < MANY; i++) {
         (void)snprintf(key, 16, "%015d", i);
-        ck_assert_int_eq(
-            redlock_start_acquire(client, key, lock.ttl_ms, &lock.options, &locks[i], test_error()),
-            0);
+        locks[i] = start_acquire(client, key, &request);
     }
     servers_resume(0);
     for (int i = 0; i < MANY; i++) {
@@ -265,10 +263,10 @@ static void assert_health_contains(const redlock_client *client, const char *par
 /* Assert that a client with `options` cannot use any node, and that each error contains `part`. */
 static void assert_all_fail_with(const redlock_options *options, const char *part)
 {
-    struct lock_request lock = lock_request(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client = new_client(options);
 
-    assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
     assert_health_contains(client, part);
@@ -278,11 +276,11 @@ static void assert_all_fail_with(const redlock_options *options, const char *par
 
 static void assert_works(const redlock_options *options)
 {
-    struct lock_request lock = lock_request(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client = new_client(options);
 
     AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(try_lock(client, &lock), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 
@@ -474,12 +472,12 @@ START_TEST(test_stalled_handshake_times_out)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
-    struct lock_request lock = lock_request(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client;
 
     options.connect_timeout_ms = 1500;
     client = new_client(&options);
-    assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
     assert_health_contains(client, "no connection within 1500 ms: no reply to the TLS handshake");
     redlock_client_free(client);
@@ -500,7 +498,7 @@ START_TEST(test_stalled_handshake_does_not_spin)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
-    struct lock_request lock = lock_request(5000, CPU_WAIT_MS);
+    struct lock_request request = lock_request(5000, CPU_WAIT_MS);
     redlock_node_health health;
     redlock_client *client;
     int64_t begun_us;
@@ -515,7 +513,7 @@ START_TEST(test_stalled_handshake_does_not_spin)
     if (_i == 0)
         (void)poll(NULL, 0, CPU_WAIT_MS);
     else
-        (void)try_lock(client, &lock);
+        (void)try_lock(client, &request);
     ck_assert_int_lt(cpu_us() - begun_us, CPU_WAIT_MS * 1000 / 100);
     redlock_client_free(client);
 }
@@ -526,9 +524,9 @@ START_TEST(test_two_failed_handshakes_are_tolerated)
     const char *uris[N] = {tls_uri_of(servers_black_hole()), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_uri(4))};
     redlock_options options = tls_options(uris, N);
-    struct lock_request lock_for = lock_request(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client = new_client(&options);
-    redlock_lock *lock = acquire(client, &lock_for);
+    redlock_lock *lock = acquire(client, &request);
 
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
@@ -595,7 +593,7 @@ START_TEST(test_invalid_handshake_replies_are_reported)
     char uri[64];
     const char *uris[] = {uri};
     redlock_options options = tls_options(uris, 1);
-    struct lock_request lock = lock_request(5000, 0);
+    struct lock_request request = lock_request(5000, 0);
     redlock_client *client;
     pthread_t thread;
 
@@ -606,7 +604,7 @@ START_TEST(test_invalid_handshake_replies_are_reported)
     (void)snprintf(uri, sizeof uri, "rediss://127.0.0.1:%d", ntohs(address.sin_port));
     ck_assert_int_eq(pthread_create(&thread, NULL, serve_bad_reply, &bad_peer), 0);
     client = new_client(&options);
-    assert_rc(try_lock(client, &lock), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
     assert_health_contains(client, reasons[_i]);
     redlock_client_free(client);
@@ -617,21 +615,6 @@ START_TEST(test_invalid_handshake_replies_are_reported)
 END_TEST
 
 /* ---- external loops and fork --------------------------------------------- */
-
-/* Run the external loop until the lock's operation completes, and return its result. */
-static int run_until_done(redlock_client *client, redlock_lock *lock)
-{
-    int64_t give_up_ms = servers_now_ms() + 10000;
-
-    while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING) {
-        struct pollfd fd = {.fd = redlock_fd(client), .events = POLLIN};
-        int64_t timeout_ms = redlock_next_timeout_ms(client);
-        ck_assert_int_lt(servers_now_ms(), give_up_ms);
-        (void)poll(&fd, 1, timeout_ms < 0 || timeout_ms > 1000 ? 1000 : (int)timeout_ms);
-        ck_assert_int_eq(redlock_process(client), 0);
-    }
-    return redlock_poll_result(lock, NULL);
-}
 
 START_TEST(test_external_loop)
 {
@@ -644,9 +627,7 @@ START_TEST(test_external_loop)
 
     options.external_loop = 1;
     client = new_client(&options);
-    ck_assert_int_eq(
-        redlock_start_acquire(client, "job", wanted.ttl_ms, &wanted.options, &lock, test_error()),
-        0);
+    lock = start_acquire(client, "job", &wanted);
     assert_rc(run_until_done(client, lock), REDLOCK_OK);
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
     assert_rc(run_until_done(client, lock), REDLOCK_OK);

@@ -63,9 +63,7 @@ static redlock_client *connect_client_to(const char *const *uris, redlock_log_fn
 /* Return a request with a long TTL that waits for `wait_ms`. */
 static struct lock_request waiting_request(int64_t wait_ms)
 {
-    struct lock_request request = lock_request(30000, wait_ms);
-
-    return request;
+    return lock_request(30000, wait_ms);
 }
 
 static redlock_client *connect_client(void)
@@ -172,10 +170,7 @@ START_TEST(test_sixteen_processes_take_turns)
            (double)shared->overtaken / (double)shared->acquired, PROCESSES - 1);
     ck_assert_int_le(shared->failed, 4 * shared->acquired);
     ck_assert_int_le(shared->overtaken, 8 * shared->acquired); /* a random order averages 7.5 */
-    ck_assert_int_gt(servers_count(0, "lpush") + servers_count(1, "lpush") +
-                         servers_count(2, "lpush") + servers_count(3, "lpush") +
-                         servers_count(4, "lpush"),
-                     0);
+    ck_assert_int_gt(servers_count_all("lpush"), 0);
 }
 END_TEST
 
@@ -265,15 +260,6 @@ static void *run_waiter(void *argument)
     return NULL;
 }
 
-static long count_all(const char *command)
-{
-    long sum = 0;
-
-    for (int i = 0; i < N; i++)
-        sum += servers_count(i, command);
-    return sum;
-}
-
 /* The other client uses plain SET NX PX and DEL, and sends no notification. */
 START_TEST(test_release_by_another_library_is_found_by_polling)
 {
@@ -284,7 +270,7 @@ START_TEST(test_release_by_another_library_is_found_by_polling)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "SET", "job", "other", "NX", "PX", "60000", NULL);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") >= 1);
+    AWAIT(servers_count_all("blpop") >= 1);
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "job", NULL);
     (void)pthread_join(id, NULL);
@@ -352,7 +338,7 @@ START_TEST(test_release_works_without_access_to_internal_keys)
     limited = connect_client_to(list, NULL);
     lock = acquire(limited, &plain);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") >= 1);
+    AWAIT(servers_count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
@@ -385,7 +371,7 @@ START_TEST(test_documented_permissions_allow_wake_ups)
     waiter.request.options.retry_base_ms = waiter.request.options.retry_cap_ms = 600000;
     lock = acquire(client, &request);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") >= 1);
+    AWAIT(servers_count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
@@ -413,10 +399,10 @@ START_TEST(test_waiting_costs_little)
     pthread_t id;
 
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") >= 1);
+    AWAIT(servers_count_all("blpop") >= 1);
     (void)redlock_stats_get(other, &before);
     cpu = cpu_ms();
-    AWAIT(count_all("blpop") >= 3); /* about six seconds */
+    AWAIT(servers_count_all("blpop") >= 3); /* about six seconds */
     cpu = cpu_ms() - cpu;
     (void)redlock_stats_get(other, &after);
     printf("waiting through two renewals: %lu requests to %d nodes, %ld ms of CPU\n",
@@ -443,11 +429,11 @@ START_TEST(test_async_release_wakes_a_waiter)
 
     waiter.request.options.retry_base_ms = waiter.request.options.retry_cap_ms = 60000;
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_all("blpop") >= 1);
+    AWAIT(servers_count_all("blpop") >= 1);
     ck_assert_int_eq(release_async(client, lock), 0);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
-    ck_assert_int_ge(count_all("lpush"), 1); /* the waiter's release may also notify */
+    ck_assert_int_ge(servers_count_all("lpush"), 1); /* the waiter's release may also notify */
     redlock_client_free(other);
     redlock_client_free(client);
 }

@@ -1,13 +1,36 @@
 /*
- * Helpers for tests of redlock_start_release().
+ * Helpers for tests of asynchronous calls and external event loops.
  */
 #ifndef TESTS_ASYNC_H
 #define TESTS_ASYNC_H
 
+#include <poll.h>
 #include <stdatomic.h>
 
 #include "redlock.h"
 #include "servers.h"
+
+/* Run one iteration of an external event loop. */
+static inline void run_loop_once(redlock_client *client)
+{
+    struct pollfd watched = {.fd = redlock_fd(client), .events = POLLIN};
+
+    ck_assert_int_ge(watched.fd, 0);
+    (void)poll(&watched, 1, (int)redlock_next_timeout_ms(client));
+    ck_assert_int_eq(redlock_process(client), 0);
+}
+
+/* Run the external loop until the lock's operation completes, and return its result. */
+static inline int run_until_done(redlock_client *client, redlock_lock *lock)
+{
+    int64_t give_up_ms = servers_now_ms() + 10000;
+
+    while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING) {
+        run_loop_once(client);
+        ck_assert_int_lt(servers_now_ms(), give_up_ms);
+    }
+    return redlock_poll_result(lock, NULL);
+}
 
 /* A release callback whose context is an atomic_int. */
 static inline void store_release_result(void *context, const redlock_lock *lock, int result)

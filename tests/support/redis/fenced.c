@@ -83,18 +83,18 @@ int64_t fenced_score(int i, const char *key)
 
 int64_t fenced_epoch(int i)
 {
-    struct redlock__epoch base;
+    struct redlock__epoch epoch;
     char text[REDLOCK__EPOCH_LEN];
     const char *run_id;
 
     (void)snprintf(text, sizeof text, "%s",
                    servers_command(i, "ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", NULL));
     text[strcspn(text, "\n")] = '\0';
-    if (!redlock__epoch_parse(text, &base))
+    if (!redlock__epoch_parse(text, &epoch))
         return -1;
     run_id = strstr(servers_command(i, "INFO", "server", NULL), "run_id:");
     ck_assert_ptr_nonnull(run_id);
-    return strncmp(run_id + strlen("run_id:"), base.run_id, 40) == 0 ? base.number : -1;
+    return strncmp(run_id + strlen("run_id:"), epoch.run_id, 40) == 0 ? epoch.number : -1;
 }
 
 int fenced_counters_agree(const redlock_client *client, size_t n)

@@ -75,30 +75,51 @@ void assert_rc(int rc, int wanted)
     char text[N * (REDLOCK_TEXT_LEN + 32)] = "";
     size_t used = 0;
 
-    for (int i = 0; i < N; i++)
+    for (int i = 0; rc != wanted && i < N; i++)
         used += (size_t)snprintf(text + used, sizeof text - used, "; %s %s",
                                  redlock_vote_name(results[i].vote), results[i].text);
     ck_assert_msg(rc == wanted, "'%s', not '%s'%s", redlock_strerror(rc), redlock_strerror(wanted),
                   text);
 }
 
-redlock_lock *acquire(redlock_client *client, const struct lock_request *request)
+redlock_lock *acquire_key(redlock_client *client, const char *key,
+                          const struct lock_request *request)
+{
+    redlock_lock *lock = NULL;
+
+    assert_rc(redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error()),
+              REDLOCK_OK);
+    return lock;
+}
+
+redlock_lock *start_acquire(redlock_client *client, const char *key,
+                            const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
 
     assert_rc(
-        redlock_acquire(client, "job", request->ttl_ms, &request->options, &lock, test_error()),
+        redlock_start_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error()),
         REDLOCK_OK);
     return lock;
 }
 
-int try_lock(redlock_client *client, const struct lock_request *request)
+int try_key(redlock_client *client, const char *key, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
-    int rc =
-        redlock_acquire(client, "job", request->ttl_ms, &request->options, &lock, test_error());
+    int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error());
 
+    ck_assert((rc == 0) == (lock != NULL));
     return rc == 0 ? redlock_release(lock, test_error()) : rc;
+}
+
+redlock_lock *acquire(redlock_client *client, const struct lock_request *request)
+{
+    return acquire_key(client, "job", request);
+}
+
+int try_lock(redlock_client *client, const struct lock_request *request)
+{
+    return try_key(client, "job", request);
 }
 
 int has_key(int i)
@@ -117,6 +138,37 @@ int is_idle_with_nodes(const redlock_client *client, size_t n)
         pending += health[i].pending;
     }
     return pending == 0 && ready == n;
+}
+
+size_t count_ready_nodes(const redlock_client *client)
+{
+    redlock_node_health health[N];
+    size_t count = redlock_health(client, health, N), ready = 0;
+
+    for (size_t i = 0; i < count; i++)
+        ready += health[i].state == REDLOCK_NODE_READY;
+    return ready;
+}
+
+redlock_node_health node_health(const redlock_client *client, int i)
+{
+    redlock_node_health health[N];
+
+    ck_assert_int_lt(i, (int)redlock_health(client, health, N));
+    return health[i];
+}
+
+redlock_stats stats_of(const redlock_client *client)
+{
+    redlock_stats stats = {.size = sizeof stats};
+
+    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
+    return stats;
+}
+
+void start_five_servers(void)
+{
+    servers_start(N);
 }
 
 redlock_client *new_connected_client(void)

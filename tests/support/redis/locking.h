@@ -40,9 +40,16 @@ redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeou
 struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms);
 /* Assert that `rc` equals `wanted`. A failure prints the per-node `results`. */
 void assert_rc(int rc, int wanted);
-/* Acquire "job" or fail the test. The caller releases the lock. */
+/* Acquire `key` or fail the test. The caller releases the lock. */
+redlock_lock *acquire_key(redlock_client *client, const char *key,
+                          const struct lock_request *request);
+/* Start to acquire `key` asynchronously, or fail the test. The caller releases the lock. */
+redlock_lock *start_acquire(redlock_client *client, const char *key,
+                            const struct lock_request *request);
+/* Acquire and release `key`. Returns the first failure, or REDLOCK_OK. */
+int try_key(redlock_client *client, const char *key, const struct lock_request *request);
+/* Call acquire_key() or try_key() with the key "job". */
 redlock_lock *acquire(redlock_client *client, const struct lock_request *request);
-/* Acquire and release "job". Returns the first failure, or REDLOCK_OK. */
 int try_lock(redlock_client *client, const struct lock_request *request);
 /* Return whether the key "job" exists on server `i`. */
 int has_key(int i);
@@ -56,5 +63,15 @@ void release_all(redlock_lock **locks, uint32_t count, uint32_t at_once);
 redlock_client *new_connected_client(void);
 /* Return whether the client is connected to exactly `n` nodes and has no pending requests. */
 int is_idle_with_nodes(const redlock_client *client, size_t n);
+
+/* Return the number of nodes to which the client is connected. */
+size_t count_ready_nodes(const redlock_client *client);
+/* Return the client's health report for node `i`. */
+redlock_node_health node_health(const redlock_client *client, int i);
+/* Return the client's counters. */
+redlock_stats stats_of(const redlock_client *client);
+
+/* Start N servers without persistence. */
+void start_five_servers(void);
 
 #endif

@@ -317,6 +317,15 @@ long servers_count(int i, const char *command)
     return strtol(value + strlen("calls="), NULL, 10);
 }
 
+long servers_count_all(const char *command)
+{
+    long sum = 0;
+
+    for (int i = 0; i < count; i++)
+        sum += servers_count(i, command);
+    return sum;
+}
+
 void servers_reset_counts(void)
 {
     for (int i = 0; i < count; i++)

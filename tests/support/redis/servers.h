@@ -91,6 +91,8 @@ __attribute__((sentinel)) const char *servers_command(int i, const char *first, 
 
 /* Return how often a server has executed `command` (lower case). */
 long servers_count(int i, const char *command);
+/* Return the sum of servers_count() over all servers. */
+long servers_count_all(const char *command);
 /* Reset the command statistics of all servers. */
 void servers_reset_counts(void);
 
