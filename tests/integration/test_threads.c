@@ -621,25 +621,30 @@ START_TEST(test_release_inside_its_own_callback)
 }
 END_TEST
 
-/* The race must neither leave a key nor report the lock as lost. */
-START_TEST(test_release_races_with_renewal)
+/* The release must neither leave a key nor report the lock as lost. Node 0 has no key, so a
+ * renewal that completed would restore it. */
+START_TEST(test_release_during_a_renewal)
 {
     redlock_client *client = connect_client(0);
+    struct recorder recorder = {0};
+    struct lock_request request = recording_request(&recorder, 12000);
+    redlock_lock *lock = acquire(client, &request);
+    atomic_int result = REDLOCK_PENDING;
 
-    for (int round = 0; round < scale_rounds(30); round++) {
-        struct recorder recorder = {0};
-        struct lock_request request = recording_request(&recorder, 100);
-        redlock_lock *lock;
-        int rc;
+    AWAIT(is_idle_with_nodes(client, N));
+    (void)servers_command(0, "DEL", "job", NULL);
+    for (int i = 2; i < N; i++)
+        servers_suspend(i);
+    AWAIT(redlock_node_results(lock, results, N) == N && results[0].vote == REDLOCK_VOTE_FREE);
+    ck_assert_int_eq(redlock_start_release(lock, store_release_result, &result), 0);
+    for (int i = 2; i < N; i++)
+        servers_resume(i);
 
-        request.options.wait_ms = LONG_TIMEOUT_MS; /* retry if the short TTL expires */
-        lock = acquire(client, &request);
-        (void)poll(NULL, 0, 32 + round % 4); /* a third of the ttl */
-        rc = redlock_release(lock, NULL);
-        ck_assert_msg(rc == 0 || rc == REDLOCK_EXPIRED, "%s", redlock_strerror(rc));
-        AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_CLOSED]) == 1);
-    }
-    AWAIT(servers_with_key("job") == 0);
+    AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_CLOSED]) == 1);
+    ck_assert_int_eq(atomic_load(&result), REDLOCK_OK);
+    ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_LOST]), 0);
+    AWAIT(is_idle_with_nodes(client, N));
+    ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -879,7 +884,7 @@ int main(void)
     tcase_add_test(events, test_loss_is_reported_by_callback_and_descriptor);
     tcase_add_test(events, test_a_background_thread_that_was_late_sleeps_again);
     tcase_add_test(events, test_release_inside_its_own_callback);
-    tcase_add_test(events, test_release_races_with_renewal);
+    tcase_add_test(events, test_release_during_a_renewal);
     suite_add_tcase(suite, events);
     tcase_add_checked_fixture(loops, start_five_servers, servers_stop);
     tcase_set_timeout(loops, 60);
