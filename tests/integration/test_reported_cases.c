@@ -17,6 +17,7 @@
 
 #include "locking.h"
 #include "redlock.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
 
@@ -331,7 +332,7 @@ END_TEST
 START_TEST(test_node_that_may_evict_locks_is_rejected)
 {
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(60000, 0);
     redlock_client *client;
     redlock_lock *lock;
 
@@ -346,8 +347,9 @@ START_TEST(test_node_that_may_evict_locks_is_rejected)
     ck_assert_ptr_nonnull(strstr(results[2].text, "volatile-lru may evict locks"));
     redlock_client_free(client);
     (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* disables eviction */
-    options.max_ttl_ms = 0;
     client = new_client(&options);
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, test_error()),
+              REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == N);

@@ -289,8 +289,13 @@ struct waiter {
 static void *run_waiter(void *argument)
 {
     struct waiter *waiter = argument;
+    redlock_lock *lock;
 
-    waiter->rc = try_key(waiter->client, "job", &waiter->request);
+    /* An assertion is a cancellation point, so this thread cannot use try_lock(). */
+    waiter->rc = redlock_acquire(waiter->client, "job", waiter->request.ttl_ms,
+                                 &waiter->request.options, &lock, NULL);
+    if (waiter->rc == REDLOCK_OK)
+        waiter->rc = redlock_release(lock, NULL);
     return NULL;
 }
 
@@ -487,7 +492,7 @@ START_TEST(test_pthread_cancel_is_deferred)
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     (void)pthread_cancel(id);
     (void)pthread_join(id, NULL);
-    ck_assert(waiter.rc == 1 || waiter.rc == REDLOCK_BUSY || waiter.rc == REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(waiter.rc, REDLOCK_TIMED_OUT);
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
     ck_assert_int_eq(try_key(client, "job", &request), 0);
     redlock_client_free(client);
@@ -824,12 +829,11 @@ END_TEST
 
 static void *run_cancel(void *argument)
 {
-    (void)poll(NULL, 0, 20);
     redlock_cancel(argument);
     return NULL;
 }
 
-/* Another thread cancels while the loop is blocked in poll(). */
+/* Cancelling in another thread makes the descriptor of an idle loop readable. */
 START_TEST(test_cancel_wakes_an_external_loop)
 {
     redlock_client *client = connect_client(1);
@@ -844,9 +848,12 @@ START_TEST(test_cancel_wakes_an_external_loop)
     lock = start_acquire(client, "job", &plain);
     ck_assert_int_eq(run_until_done(client, lock), 0);
     second = start_acquire(client, "job", &patient);
+    AWAIT(redlock_process(client) == 0 && is_idle_with_nodes(client, N) &&
+          !is_readable(redlock_fd(client)));
     ck_assert_int_eq(pthread_create(&id, NULL, run_cancel, cancel), 0);
-    ck_assert_int_eq(run_until_done(client, second), REDLOCK_CANCELLED);
     (void)pthread_join(id, NULL);
+    ck_assert(is_readable(redlock_fd(client)));
+    ck_assert_int_eq(run_until_done(client, second), REDLOCK_CANCELLED);
     ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_CANCELLED);
     ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_PENDING); /* the loop completes it */
     AWAIT(redlock_process(client) == 0 && servers_with_key("job") == 0);

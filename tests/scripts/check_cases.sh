@@ -41,10 +41,10 @@ expect_problem() { # expect_problem WORDS ROW: a page with ROW must produce a pr
         exit 1
     }
 }
-expect_problem 'has no test missing_test' '| a | `unit/test_round.c: missing_test` |'
+expect_problem 'has no test missing_test' '| a | `unit/lock/test_round.c: missing_test` |'
 expect_problem 'has no test x' '| a | `unit/test_no_such_file.c: x` |'
 expect_problem 'no test in the row' '| a | |'
-expect_problem 'not understood' '| a | `unit/test_round.c`: test_even_split_is_busy |'
+expect_problem 'not understood' '| a | `unit/lock/test_round.c`: test_even_split_is_busy |'
 
 list_problems "$root/docs/cases.md" >"$work/problems"
 count=$(grep -o "$span" "$root/docs/cases.md" | sort -u | wc -l)
