@@ -156,6 +156,8 @@ START_TEST(test_descriptors_and_threads_stay_constant)
     }
     ck_assert_int_eq(before[0], after[0]);
     ck_assert_int_eq(before[1], after[1]);
+    ck_assert_uint_eq(stats_of(client).connects, N);
+    ck_assert_uint_eq(stats_of(client).disconnects, 0);
     redlock_client_free(client);
 }
 END_TEST

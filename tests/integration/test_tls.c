@@ -235,8 +235,7 @@ START_TEST(test_partial_writes_are_resumed)
         AWAIT(redlock_poll_result(locks[i], NULL) != REDLOCK_PENDING);
         ck_assert_int_eq(redlock_poll_result(locks[i], NULL), REDLOCK_OK);
     }
-    for (int i = 0; i < MANY; i++)
-        ck_assert_int_eq(redlock_release(locks[i], test_error()), REDLOCK_OK);
+    release_all(locks, MANY, 100);
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
     ck_assert_uint_eq(stats.disconnects, 0);
     ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "0");
@@ -499,15 +498,12 @@ START_TEST(test_stalled_handshake_does_not_spin)
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
     struct lock_request request = lock_request(5000, CPU_WAIT_MS);
-    redlock_node_health health;
     redlock_client *client;
     int64_t begun_us;
 
     options.connect_timeout_ms = 60000;
     client = new_client(&options);
-    do
-        (void)redlock_health(client, &health, 1);
-    while (health.state != REDLOCK_NODE_CONNECTING);
+    AWAIT(node_health(client, 0).state == REDLOCK_NODE_CONNECTING);
     (void)poll(NULL, 0, 50);
     begun_us = cpu_us();
     if (_i == 0)
@@ -669,6 +665,7 @@ static Suite *tls_suite(void)
     Suite *suite = suite_create("tls");
     TCase *plain = tcase_create("plain"), *concurrency = tcase_create("concurrency");
     TCase *refusals = tcase_create("refusals"), *peers = tcase_create("peers");
+    TCase *no_servers = tcase_create("no servers");
 
     tcase_add_checked_fixture(plain, start_five, servers_stop);
     tcase_set_timeout(plain, 60);
@@ -690,17 +687,20 @@ static Suite *tls_suite(void)
     tcase_add_test(refusals, test_pinned_certificate);
     tcase_add_test(refusals, test_server_name_is_verified);
     tcase_add_loop_test(refusals, test_client_certificates, 0, 2);
-    tcase_add_test(refusals, test_unusable_files_are_reported);
     suite_add_tcase(suite, refusals);
     tcase_add_checked_fixture(peers, start_five, servers_stop);
     tcase_set_timeout(peers, 60);
     tcase_add_test(peers, test_wrong_uri_scheme_is_reported);
-    tcase_add_test(peers, test_stalled_handshake_times_out);
-    tcase_add_loop_test(peers, test_stalled_handshake_does_not_spin, 0, 2);
     tcase_add_test(peers, test_two_failed_handshakes_are_tolerated);
-    tcase_add_loop_test(peers, test_invalid_handshake_replies_are_reported, 0,
-                        (int)(sizeof bad_replies / sizeof bad_replies[0]));
     suite_add_tcase(suite, peers);
+    tcase_add_checked_fixture(no_servers, NULL, servers_stop);
+    tcase_set_timeout(no_servers, 60);
+    tcase_add_test(no_servers, test_stalled_handshake_times_out);
+    tcase_add_loop_test(no_servers, test_stalled_handshake_does_not_spin, 0, 2);
+    tcase_add_loop_test(no_servers, test_invalid_handshake_replies_are_reported, 0,
+                        (int)(sizeof bad_replies / sizeof bad_replies[0]));
+    tcase_add_test(no_servers, test_unusable_files_are_reported);
+    suite_add_tcase(suite, no_servers);
     return suite;
 }
 

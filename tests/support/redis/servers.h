@@ -31,7 +31,7 @@ enum {
 
 /* Return the monotonic time in milliseconds. */
 int64_t servers_now_ms(void);
-/* Sleep between two checks of a condition. The pause doubles on each call, up to 5 ms. */
+/* Sleep between two checks of a condition. The pause doubles on each call, up to 20 ms. */
 void servers_backoff(int64_t *pause_ns);
 
 /* Select the server version for later starts: a name from tools/scripts/fetch-servers.sh, or NULL
