@@ -1,14 +1,21 @@
 /* Fixture for the tests of strict mode on real servers. */
 #include <check.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "locking.h"
 #include "redlock_admin.h"
 #include "servers.h"
 #include "strict_mode.h"
 #include "support.h"
+
+void start_with_clocks(void)
+{
+    servers_start_with_clocks(N);
+}
 
 void start_durable(void)
 {
@@ -27,17 +34,16 @@ TCase *add_server_case(Suite *suite, const char *name, void start(void))
 
 redlock_options strict_options(const char *const *uris, size_t n, int64_t max_ttl_ms)
 {
-    redlock_options options = options_for(uris, n);
+    redlock_options options = options_with_timeouts(uris, n, UNREACHED_MS);
 
     options.max_ttl_ms = max_ttl_ms;
-    options.node_timeout_ms = NODE_MS;
-    options.connect_timeout_ms = TOLERANT_MS;
+    options.node_timeout_ms = TOLERANT_MS;
     return options;
 }
 
-redlock_client *new_strict_client(int64_t max_ttl_ms)
+redlock_client *new_strict_client(void)
 {
-    redlock_options options = strict_options(servers_uris(), N, max_ttl_ms);
+    redlock_options options = strict_options(servers_uris(), N, MAX_TTL_MS);
 
     return new_client(&options);
 }
@@ -57,9 +63,9 @@ void initialize_with(const redlock_options *options)
     redlock_client_free(client);
 }
 
-void initialize_all(int64_t max_ttl_ms)
+void initialize_all(void)
 {
-    redlock_options options = strict_options(servers_uris(), N, max_ttl_ms);
+    redlock_options options = strict_options(servers_uris(), N, MAX_TTL_MS);
 
     initialize_with(&options);
 }
@@ -120,7 +126,7 @@ void assert_node_result(int i, redlock_vote vote, const char *words)
 
 int try_lock_key(redlock_client *client, const char *key)
 {
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
 
     return try_key(client, key, &request);
 }
@@ -135,15 +141,16 @@ static void clear_other_owner(int i)
     ck_assert_str_eq(servers_command(i, "DEL", "job", NULL), "1");
 }
 
-redlock_lock *hold_three(redlock_client *client, int64_t ttl_ms)
+redlock_lock *hold_three(redlock_client *client)
 {
-    struct lock_request request = lock_request(ttl_ms, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_lock *lock;
 
     AWAIT(is_idle_with_nodes(client, N));
     set_other_owner(3);
     set_other_owner(4);
     lock = acquire(client, &request);
+    AWAIT(is_idle_with_nodes(client, N));
     clear_other_owner(3);
     clear_other_owner(4);
     ck_assert_int_eq(servers_with_key("job"), 3);
@@ -151,9 +158,9 @@ redlock_lock *hold_three(redlock_client *client, int64_t ttl_ms)
     return lock;
 }
 
-redlock_lock *hold_five(redlock_client *client, int64_t ttl_ms)
+redlock_lock *hold_five(redlock_client *client)
 {
-    struct lock_request request = lock_request(ttl_ms, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_lock *lock;
 
     AWAIT(is_idle_with_nodes(client, N));
@@ -167,4 +174,57 @@ void crash_and_restart(int i)
 {
     servers_kill(i);
     servers_restart(i);
+}
+
+/* ---- skipping time ------------------------------------------------------- */
+
+static _Atomic int64_t skipped_ns;
+
+/* The linker redirects the library's clock reads to this wrapper. */
+int64_t __real_redlock__clock_ns(void);
+int64_t __wrap_redlock__clock_ns(void);
+
+int64_t __wrap_redlock__clock_ns(void)
+{
+    return __real_redlock__clock_ns() + skipped_ns;
+}
+
+int64_t lease_clock_ms(void)
+{
+    return __wrap_redlock__clock_ns() / CLOCK_NS_PER_MS;
+}
+
+void skip_time(int64_t ms)
+{
+    /* A sample that saw only one side's clock move would look like a clock jump. */
+    for (int i = 0; i < N; i++) {
+        servers_suspend(i);
+        servers_clock_step(i, ms);
+    }
+    skipped_ns += ms * CLOCK_NS_PER_MS;
+    for (int i = 0; i < N; i++)
+        servers_resume(i);
+}
+
+void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms)
+{
+    enum {
+        STEP_MS = MAX_TTL_MS / 2
+    };
+
+    for (; ms > 0; ms -= STEP_MS) {
+        AWAIT(is_idle_with_nodes(client, N));
+        skip_time(ms < STEP_MS ? ms : STEP_MS);
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    }
+}
+
+void await_quarantine_start(int i)
+{
+    AWAIT(strcmp(servers_command(i, "KEYS", "libredlock:seen:*", NULL), "") != 0);
+}
+
+void restore_margin(redlock_lock *lock)
+{
+    AWAIT(redlock_extend(lock, 0, NULL) == REDLOCK_OK && redlock_margin(lock) == N / 2);
 }

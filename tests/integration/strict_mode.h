@@ -1,6 +1,6 @@
 /*
- * Fixture for the tests of strict mode on real servers. Tests that wait for a quarantine to end
- * use SHORT_TTL_MS. Tests in which it must not end use LONG_TTL_MS, which outlasts AWAIT.
+ * Fixture for the tests of strict mode on real servers. The maximum TTL outlasts AWAIT, so the
+ * speed of the machine ends neither a lease nor a quarantine. Tests skip time to end them.
  */
 #ifndef STRICT_MODE_H
 #define STRICT_MODE_H
@@ -11,12 +11,15 @@
 #include "redlock.h"
 
 enum {
-    SHORT_TTL_MS = 1500,
-    QUARANTINE_MS = SHORT_TTL_MS + 15 + 2 + 1000, /* the quarantine for that maximum TTL */
-    LONG_TTL_MS = 60000,
-    NODE_MS = 1000 /* node timeout, long enough for a loaded machine */
+    MAX_TTL_MS = 60000,
+    QUARANTINE_MS = MAX_TTL_MS + 600 + 2 + 1000,
+    /* A test that checks when a period ends skips all but this much of it. Clients take up to a
+     * second to notice a skip. */
+    UNSKIPPED_MS = 1500
 };
 
+/* Start N servers on which time can be skipped. */
+void start_with_clocks(void);
 /* Start N durable servers, and a spare one to use as a replica. */
 void start_durable(void);
 
@@ -27,7 +30,7 @@ TCase *add_server_case(Suite *suite, const char *name, void start(void));
 redlock_options strict_options(const char *const *uris, size_t n, int64_t max_ttl_ms);
 
 /* Create a strict-mode client for all N servers. The caller frees it. */
-redlock_client *new_strict_client(int64_t max_ttl_ms);
+redlock_client *new_strict_client(void);
 
 /* Call redlock_initialize_nodes() and return its result. Fills `results`. */
 int initialize_nodes(redlock_client *client, int no_leases_out, int64_t *wait_ms);
@@ -35,8 +38,8 @@ int initialize_nodes(redlock_client *client, int no_leases_out, int64_t *wait_ms
 /* Initialize the nodes in `options` immediately, using a temporary client. */
 void initialize_with(const redlock_options *options);
 
-/* Initialize all N servers immediately with the given maximum TTL. */
-void initialize_all(int64_t max_ttl_ms);
+/* Initialize all N servers immediately with a maximum TTL of MAX_TTL_MS. */
+void initialize_all(void);
 
 /* Return the membership record of server `i`, or "". Valid until the next servers_command(). */
 const char *membership_record(int i);
@@ -66,12 +69,23 @@ int try_lock_key(redlock_client *client, const char *key);
 void set_other_owner(int i);
 
 /* Acquire "job" on nodes 0 to 2 and leave it free on the others. The caller releases the lock. */
-redlock_lock *hold_three(redlock_client *client, int64_t ttl_ms);
+redlock_lock *hold_three(redlock_client *client);
 
 /* Acquire "job" on all five nodes, with automatic renewal. The caller releases the lock. */
-redlock_lock *hold_five(redlock_client *client, int64_t ttl_ms);
+redlock_lock *hold_five(redlock_client *client);
 
 /* Kill server `i` and start it again on the same port. */
 void crash_and_restart(int i);
+
+/* Return the time on the library's clock, which includes skipped time. */
+int64_t lease_clock_ms(void);
+/* Advance the clocks of all clients and of N running servers, as if the machine were suspended. */
+void skip_time(int64_t ms);
+/* Skip time in steps, and extend the client's lock after each step. */
+void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms);
+/* Wait until a client has recorded the start of a quarantine on server `i`. */
+void await_quarantine_start(int i);
+/* Extend the lock until all N nodes are in its counted set. */
+void restore_margin(redlock_lock *lock);
 
 #endif

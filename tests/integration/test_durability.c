@@ -17,10 +17,10 @@ START_TEST(test_durable_node_votes_right_after_restart)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all(LONG_TTL_MS); /* a quarantine would outlast AWAIT */
+    initialize_all(); /* a quarantine would outlast AWAIT */
     ck_assert_ptr_nonnull(strstr(membership_record(0), " durable=1 "));
-    client = new_strict_client(LONG_TTL_MS);
-    lock = hold_three(client, LONG_TTL_MS);
+    client = new_strict_client();
+    lock = hold_three(client);
     crash_and_restart(0);
     AWAIT(node_can_vote(client, 0) && node_health(client, 0).connects == 2);
     AWAIT(record_is_current(0));
@@ -28,12 +28,12 @@ START_TEST(test_durable_node_votes_right_after_restart)
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* needs the vote of node 0 */
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
-    lock = hold_three(client, LONG_TTL_MS);
+    lock = hold_three(client);
     servers_kill(0);
     servers_erase_data(0);
     servers_restart(0);
     AWAIT(is_ineligible(client, 0, "has no membership record"));
-    ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
+    ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     redlock_client_free(client);
@@ -42,12 +42,17 @@ END_TEST
 
 START_TEST(test_margin_recovers_after_restarts)
 {
+    /* The margin falls when the keys on the stopped nodes expire. */
+    struct lock_request request = lock_request(6000, 0);
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all(LONG_TTL_MS);
-    client = new_strict_client(LONG_TTL_MS);
-    lock = hold_five(client, 3000);
+    initialize_all();
+    client = new_strict_client();
+    AWAIT(is_idle_with_nodes(client, N));
+    request.options.renew = 1;
+    lock = acquire(client, &request);
+    AWAIT(redlock_margin(lock) == 2);
     servers_kill(1);
     servers_kill(3);
     AWAIT(redlock_margin(lock) == 0);
@@ -68,23 +73,23 @@ START_TEST(test_promoted_replica_is_quarantined)
 {
     const char *uris[N] = {servers_uri(N), servers_uri(1), servers_uri(2), servers_uri(3),
                            servers_uri(4)};
-    redlock_options options = strict_options(uris, N, LONG_TTL_MS);
-    struct lock_request request = lock_request(1000, 0);
+    redlock_options options = strict_options(uris, N, MAX_TTL_MS);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client, *other;
     redlock_lock *held, *second;
     const char *offset;
     char text[300], run[41];
 
-    initialize_all(LONG_TTL_MS);
+    initialize_all();
     servers_replicate(N, 0);
     servers_promote(N);
     (void)snprintf(text, sizeof text, "%s", membership_record(0));
     ck_assert_str_eq(membership_record(N), text);
-    client = new_strict_client(LONG_TTL_MS);
-    held = hold_three(client, LONG_TTL_MS);
+    client = new_strict_client();
+    held = hold_three(client);
     other = new_client(&options);
     AWAIT(is_ineligible(other, 0, "may have lost a lock"));
-    ck_assert_int_gt(node_health(other, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
+    ck_assert_int_gt(node_health(other, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
     assert_rc(try_lock(other, &request), REDLOCK_BUSY);
     assert_node_result(0, REDLOCK_VOTE_INELIGIBLE, "may have lost a lock");
     redlock_client_free(other);
@@ -113,9 +118,9 @@ START_TEST(test_node_with_a_replica_is_not_durable)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all(LONG_TTL_MS);
-    client = new_strict_client(LONG_TTL_MS);
-    lock = hold_five(client, 3000);
+    initialize_all();
+    client = new_strict_client();
+    lock = hold_five(client);
     servers_replicate(N, 0);
     AWAIT(strstr(membership_record(0), " durable=0 "));
     ck_assert(node_can_vote(client, 0));
@@ -134,13 +139,13 @@ START_TEST(test_disabling_aof_removes_the_vote)
     redlock_client *client, *later;
     redlock_lock *lock;
 
-    initialize_all(LONG_TTL_MS);
-    client = new_strict_client(LONG_TTL_MS);
-    lock = hold_five(client, LONG_TTL_MS);
+    initialize_all();
+    client = new_strict_client();
+    lock = hold_five(client);
     ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendonly", "no", NULL), "OK");
     AWAIT(is_ineligible(client, 0, "appendonly is off"));
     ck_assert_int_eq(redlock_margin(lock), 1);
-    later = new_strict_client(LONG_TTL_MS);
+    later = new_strict_client();
     AWAIT(is_ineligible(later, 0, "appendonly is off"));
     assert_rc(try_lock_key(later, "other"), REDLOCK_OK); /* the other nodes form a quorum */
     redlock_client_free(later);
@@ -157,9 +162,9 @@ START_TEST(test_relaxed_fsync_is_not_durable)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all(LONG_TTL_MS);
-    client = new_strict_client(LONG_TTL_MS);
-    lock = hold_five(client, LONG_TTL_MS);
+    initialize_all();
+    client = new_strict_client();
+    lock = hold_five(client);
     ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendfsync", "everysec", NULL), "OK");
     AWAIT(strstr(membership_record(0), " durable=0 "));
     ck_assert(node_can_vote(client, 0));

@@ -299,6 +299,7 @@ START_TEST(test_resource_rejects_a_stale_holder)
     redlock_lock *stale, *next;
     int64_t old;
 
+    request.ttl_ms = 900;
     stale = acquire(client, &request);
     old = redlock_fencing_token(stale);
     ck_assert_int_eq(write_value(&resource, old, 1), 1);

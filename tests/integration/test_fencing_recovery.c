@@ -15,6 +15,7 @@
 #include "proto/fence.h"
 #include "redlock_admin.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 static redlock_client *client;
@@ -31,14 +32,14 @@ static void initialize_and_issue_tokens(void)
 
 static void set_up(void)
 {
-    servers_start(N);
+    servers_start_with_clocks(N);
     initialize_and_issue_tokens();
 }
 
 /* Start servers whose data survives a restart, but which are not recorded as durable. */
 static void set_up_with_files(void)
 {
-    servers_start_durable(N);
+    servers_start_durable_with_clocks(N);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "CONFIG", "SET", "appendfsync", "no", NULL), "OK");
     initialize_and_issue_tokens();
@@ -54,12 +55,6 @@ static void tear_down(void)
 {
     redlock_client_free(client);
     servers_stop();
-}
-
-static void restart_empty(int i)
-{
-    servers_kill(i);
-    servers_restart(i);
 }
 
 /* Kill the first n nodes before restarting any, so that none can recover from the others. */
@@ -131,9 +126,12 @@ static void await_grant_of(redlock_client *by, int i)
 
 /* ---- data loss on a minority --------------------------------------------- */
 
-/* Wait until node `i` has an epoch of at least `min_epoch`, then use it in a minimal quorum. */
+/* Skip the quarantine of node `i`, wait for an epoch of at least `min_epoch`, and use the node in a
+ * minimal quorum. */
 static void assert_recovers(int i, int64_t min_epoch)
 {
+    await_quarantine_start(i);
+    skip_time(QUARANTINE_MS);
     AWAIT(fenced_epoch(i) >= min_epoch && is_idle_with_nodes(client, N));
     ck_assert_int_ge(fenced_score(i, "libredlock:epoch"), 0);
     pause_all_except(i, 3, 4);
@@ -146,7 +144,7 @@ START_TEST(test_empty_node_recovers_from_the_others)
 {
     int64_t before = count_connects(0), token;
 
-    restart_empty(0);
+    crash_and_restart(0);
     AWAIT(count_connects(0) > before);
     token = fenced_cycle(client); /* the other nodes form a quorum */
     ck_assert_int_eq(fenced_epoch(0), -1);
@@ -238,8 +236,10 @@ START_TEST(test_epoch_written_by_another_client_is_used)
     int64_t before = count_connects(0);
 
     AWAIT(is_idle_with_nodes(other, N));
-    restart_empty(0);
+    crash_and_restart(0);
     AWAIT(count_connects(0) > before && is_idle_with_nodes(other, N));
+    await_quarantine_start(0);
+    skip_time(QUARANTINE_MS);
     AWAIT(fenced_epoch(0) >= fenced_last());
     await_grant_of(client, 0);
     await_grant_of(other, 0);
@@ -296,6 +296,9 @@ START_TEST(test_majority_data_loss_needs_manual_recovery)
     struct lock_request fenced = fenced_options(0), plain = lock_request(FENCED_TTL_MS, 0);
 
     restart_together(3);
+    for (int i = 0; i < 3; i++)
+        await_quarantine_start(i);
+    skip_time(QUARANTINE_MS);
     AWAIT(count_voters() == N);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
@@ -358,7 +361,7 @@ static redlock_client *old_client(void)
     redlock_options options = options_for(servers_uris(), N);
     redlock_client *old;
 
-    options.node_timeout_ms = 500;
+    options.node_timeout_ms = TOLERANT_MS;
     old = new_client(&options);
     AWAIT(is_idle_with_nodes(old, N));
     return old;
@@ -376,7 +379,7 @@ START_TEST(test_stale_client_does_not_reset_a_flushed_node)
     redlock_client *old;
     int64_t token;
 
-    servers_start(N);
+    servers_start_with_clocks(N);
     old = old_client();
     initialize_and_issue_tokens();
     token = fenced_cycle(client);

@@ -17,6 +17,7 @@
 
 enum {
     THREADS = 4,
+    TTL_MS = 900, /* keys that a crash leaves behind must expire soon */
     DEFAULT = 3000,
     UP_ACQUISITIONS = 100, /* acquisitions with all nodes up */
     DOWN_ACQUISITIONS = 20 /* acquisitions with one node down */
@@ -56,7 +57,7 @@ static void record_token(const redlock_lock *lock, int64_t before)
     (void)pthread_mutex_lock(&mutex);
     if (token <= before)
         record_failure("a token did not increase", token, before);
-    if (token < largest && redlock_remaining_ms(lock) > FENCED_TTL_MS / 2)
+    if (token < largest && redlock_remaining_ms(lock) > TTL_MS / 2)
         record_failure("a holder was refused", token, largest);
     largest = token > largest ? token : largest;
     if (count < (size_t)wanted)
@@ -69,6 +70,7 @@ static void *run_worker(void *context)
     redlock_client *client = context;
     struct lock_request request = fenced_options(10000);
 
+    request.ttl_ms = TTL_MS;
     request.options.retry_base_ms = 1;
     request.options.retry_cap_ms = 5;
     while (get_progress() < (size_t)wanted) {

@@ -13,7 +13,7 @@
 
 START_TEST(test_init_is_idempotent)
 {
-    redlock_client *client = new_strict_client(SHORT_TTL_MS);
+    redlock_client *client = new_strict_client();
     char before[N][300];
 
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
@@ -21,14 +21,14 @@ START_TEST(test_init_is_idempotent)
         assert_node_result(i, REDLOCK_VOTE_OURS, "initialized");
         ck_assert(record_is_current(i));
         (void)snprintf(before[i], sizeof before[i], "%s", membership_record(i));
-        ck_assert_ptr_nonnull(strstr(before[i], " n=5 quorum=3 max_ttl_ms=1500 durable=0 "));
+        ck_assert_ptr_nonnull(strstr(before[i], " n=5 quorum=3 max_ttl_ms=60000 durable=0 "));
         ck_assert_int_eq(strncmp(before[i], before[0], strlen("redlock=1 group=0123456789abcdef")),
                          0);
         ck_assert(node_can_vote(client, i));
     }
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
     redlock_client_free(client);
-    client = new_strict_client(SHORT_TTL_MS);
+    client = new_strict_client();
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
     assert_rc(initialize_nodes(client, 0, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++) {
@@ -42,19 +42,22 @@ END_TEST
 
 START_TEST(test_init_waits_for_the_quarantine)
 {
-    int64_t wait_ms = 0, begun_ms = servers_now_ms(), called_ms;
-    redlock_client *client = new_strict_client(SHORT_TTL_MS);
+    int64_t wait_ms = 0, begun_ms = lease_clock_ms(), called_ms;
+    redlock_client *client = new_strict_client();
 
     AWAIT(is_idle_with_nodes(client, N));
-    called_ms = servers_now_ms();
+    called_ms = lease_clock_ms();
     assert_rc(initialize_nodes(client, 0, &wait_ms), REDLOCK_PENDING);
     ck_assert_int_gt(wait_ms, 0);
     ck_assert_int_le(wait_ms, QUARANTINE_MS);
     for (int i = 0; i < N; i++)
         ck_assert(is_untouched(i));
+    for (int i = 0; i < N; i++)
+        await_quarantine_start(i);
+    skip_time(wait_ms - UNSKIPPED_MS);
     AWAIT(initialize_nodes(client, 0, NULL) != REDLOCK_PENDING);
-    ck_assert_int_ge(servers_now_ms() - called_ms, wait_ms - 1);
-    ck_assert_int_ge(servers_now_ms() - begun_ms, QUARANTINE_MS - 1);
+    ck_assert_int_ge(lease_clock_ms() - called_ms, wait_ms - 1);
+    ck_assert_int_ge(lease_clock_ms() - begun_ms, QUARANTINE_MS - 1);
     assert_rc(initialize_nodes(client, 0, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++)
         ck_assert(record_is_current(i));
@@ -67,7 +70,7 @@ START_TEST(test_init_requires_every_node)
     redlock_client *client;
 
     servers_kill(2);
-    client = new_strict_client(SHORT_TTL_MS);
+    client = new_strict_client();
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_NO_QUORUM);
     assert_node_result(2, REDLOCK_VOTE_DOWN, "refused");
     for (int i = 0; i < N; i++)
@@ -88,13 +91,13 @@ START_TEST(test_strict_mode_sends_no_extra_commands)
         "set:calls=1,", "eval:calls=1,",           "info:calls=3,", "config|get:calls=1,",
         "get:calls=",   "client|setname:calls=1,", "time:calls=1,", "config|resetstat:calls=1,",
         "del:calls=1,", "zrange:calls=1,"};
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     long gets = 0;
 
-    initialize_all(SHORT_TTL_MS);
+    initialize_all();
     servers_reset_counts();
-    client = new_strict_client(SHORT_TTL_MS);
+    client = new_strict_client();
     AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N) && servers_with_key("job") == 0);
@@ -124,7 +127,7 @@ END_TEST
 /* Assert that acquiring and initializing both fail, and that node `i` reports `words`. */
 static void assert_misconfigured(const redlock_options *options, int i, const char *words)
 {
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client = new_client(options);
 
     AWAIT(is_idle_with_nodes(client, options->node_count));
@@ -139,19 +142,19 @@ static void assert_misconfigured(const redlock_options *options, int i, const ch
 
 START_TEST(test_mismatch_with_the_record_is_rejected)
 {
-    redlock_options options = strict_options(servers_uris(), N, SHORT_TTL_MS);
+    redlock_options options = strict_options(servers_uris(), N, MAX_TTL_MS);
     char text[300], *digit;
 
-    initialize_all(SHORT_TTL_MS);
+    initialize_all();
     options.quorum = 4;
     assert_misconfigured(&options, 4, "initialized for a quorum of 3, but this client asks for 4");
-    options = strict_options(servers_uris(), 3, SHORT_TTL_MS);
+    options = strict_options(servers_uris(), 3, MAX_TTL_MS);
     assert_misconfigured(&options, 1, "initialized as one of 5 nodes, but this list has 3");
     (void)snprintf(text, sizeof text, "%s", membership_record(2));
     digit = text + strlen("redlock=1 group=");
     *digit = *digit == '1' ? '2' : '1';
     (void)servers_command(2, "SET", "libredlock:nodes", text, NULL);
-    options = strict_options(servers_uris(), N, SHORT_TTL_MS);
+    options = strict_options(servers_uris(), N, MAX_TTL_MS);
     assert_misconfigured(&options, 2,
                          *digit == '1' ? "belongs to membership 1" : "belongs to membership 2");
     ck_assert_ptr_nonnull(strstr(results[2].text, servers_uri(0) + strlen("redis://")));
@@ -192,7 +195,7 @@ START_TEST(test_duplicate_server_is_rejected)
 {
     const char *uris[N] = {servers_uri(0), NULL, servers_uri(1), servers_uri(2), servers_uri(3)};
     char local[64];
-    redlock_options options = strict_options(uris, N, SHORT_TTL_MS);
+    redlock_options options = strict_options(uris, N, MAX_TTL_MS);
 
     (void)snprintf(local, sizeof local, "redis://localhost:%d", servers_port(0));
     uris[1] = local;
@@ -208,7 +211,7 @@ END_TEST
 
 START_TEST(test_replica_in_the_list_is_rejected)
 {
-    redlock_options options = strict_options(servers_uris(), N, SHORT_TTL_MS);
+    redlock_options options = strict_options(servers_uris(), N, MAX_TTL_MS);
 
     servers_replicate(4, 0);
     assert_misconfigured(&options, 4, "a replica of another server");
@@ -217,33 +220,34 @@ START_TEST(test_replica_in_the_list_is_rejected)
 }
 END_TEST
 
-/* A demoted node keeps its connections and run ID, but its data is replaced. It needs a full
+/* A demoted node keeps its run ID, but its data is replaced. It needs a full
  * quarantine after promotion, however long the client observed it before. */
 START_TEST(test_demoted_node_loses_its_vote)
 {
     redlock_client *client;
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_lock *held, *other = NULL;
-    int64_t watched_ms, promoted_ms;
+    int64_t promoted_ms;
 
-    initialize_all(SHORT_TTL_MS);
-    client = new_strict_client(SHORT_TTL_MS);
+    initialize_all();
+    client = new_strict_client();
     AWAIT(is_idle_with_nodes(client, N));
-    watched_ms = servers_now_ms() + QUARANTINE_MS;
-    AWAIT(servers_now_ms() > watched_ms);
-    held = hold_five(client, SHORT_TTL_MS);
+    skip_time(QUARANTINE_MS);
+    held = hold_five(client);
     servers_replicate(4, 0);
     AWAIT(redlock_margin(held) == 1);
     ck_assert_int_eq(redlock_is_held(held), 1);
-    ck_assert(is_ineligible(client, 4, "a replica of another server"));
+    AWAIT(is_ineligible(client, 4, "a replica of another server")); /* after a reconnect */
     other = acquire_key(client, "other", &request);
     assert_node_result(4, REDLOCK_VOTE_INELIGIBLE, "a replica of another server");
     assert_rc(redlock_release(other, test_error()), REDLOCK_OK);
-    promoted_ms = servers_now_ms();
+    promoted_ms = lease_clock_ms();
     servers_promote(4);
+    await_quarantine_start(4);
+    skip_time_holding(client, held, QUARANTINE_MS - UNSKIPPED_MS);
     AWAIT(node_can_vote(client, 4));
-    ck_assert_int_ge(servers_now_ms() - promoted_ms, QUARANTINE_MS);
-    AWAIT(redlock_margin(held) == 2);
+    ck_assert_int_ge(lease_clock_ms() - promoted_ms, QUARANTINE_MS);
+    restore_margin(held);
     AWAIT(record_is_current(4));
     assert_rc(redlock_release(held, test_error()), REDLOCK_OK);
     redlock_client_free(client);
@@ -259,10 +263,10 @@ START_TEST(test_backlog_expiry_keeps_the_vote)
 
     servers_replicate(0, 1);
     servers_promote(0);
-    initialize_all(LONG_TTL_MS);
+    initialize_all();
     ck_assert_ptr_null(strstr(membership_record(0), " offset=-1"));
-    client = new_strict_client(LONG_TTL_MS);
-    lock = hold_five(client, LONG_TTL_MS);
+    client = new_strict_client();
+    lock = hold_five(client);
     (void)servers_command(0, "CONFIG", "SET", "repl-backlog-ttl", "1", NULL);
     AWAIT(strstr(servers_command(0, "INFO", "replication", NULL), "second_repl_offset:-1") != NULL);
     samples = servers_count(0, "time");
@@ -277,7 +281,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("membership");
-    TCase *membership = add_server_case(suite, "membership", start_five_servers);
+    TCase *membership = add_server_case(suite, "membership", start_with_clocks);
 
     tcase_add_test(membership, test_init_is_idempotent);
     tcase_add_test(membership, test_init_waits_for_the_quarantine);

@@ -30,10 +30,10 @@ static void grant_permissions(int i, const char *except)
 static char user_uris[N][96];
 
 /* Create a client that authenticates as "u" and uses the prefix "app:". The caller frees it. */
-static redlock_client *user_client(int64_t max_ttl_ms)
+static redlock_client *user_client(void)
 {
     const char *uris[N] = {NULL};
-    redlock_options options = strict_options(uris, N, max_ttl_ms);
+    redlock_options options = strict_options(uris, N, MAX_TTL_MS);
 
     for (int i = 0; i < N; i++) {
         (void)snprintf(user_uris[i], sizeof user_uris[i], "redis://u:pw@127.0.0.1:%d",
@@ -53,27 +53,30 @@ static void grant_all(const char *except)
 
 START_TEST(test_required_permissions_are_sufficient)
 {
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock;
     int64_t deadline_ns;
 
     grant_all(NULL);
-    client = user_client(SHORT_TTL_MS);
+    client = user_client();
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
     lock = acquire(client, &request);
     ck_assert_int_ge(servers_with_key("app:job"), 3);
-    assert_rc(redlock_extend(lock, SHORT_TTL_MS, test_error()), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, MAX_TTL_MS, test_error()), REDLOCK_OK);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    lock = hold_five(client, SHORT_TTL_MS);
+    lock = hold_five(client);
     deadline_ns = redlock_deadline_ns(lock);
+    skip_time(MAX_TTL_MS / 3);
     AWAIT(redlock_deadline_ns(lock) > deadline_ns);
     ck_assert_int_ge(node_health(client, 0).offset_bound_us, 0);
     crash_and_restart(0);
     grant_permissions(0, NULL);
     AWAIT(is_ineligible(client, 0, "has no membership record"));
+    await_quarantine_start(0);
+    skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(node_can_vote(client, 0) && record_is_current(0));
-    AWAIT(redlock_margin(lock) == 2);
+    restore_margin(lock);
     for (int i = 0; i < N; i++) { /* no command or key was denied */
         const char *log = servers_command(i, "ACL", "LOG", NULL);
 
@@ -87,11 +90,11 @@ END_TEST
 
 START_TEST(test_denied_info_removes_the_vote)
 {
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
 
     grant_all("+info");
-    client = user_client(SHORT_TTL_MS);
+    client = user_client();
     AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
@@ -105,14 +108,14 @@ END_TEST
 
 START_TEST(test_unreadable_record_removes_the_vote)
 {
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
 
     grant_all(NULL);
-    initialize_all(SHORT_TTL_MS);
+    initialize_all();
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "ACL", "SETUSER", "u", "resetkeys", "~app:*", NULL);
-    client = user_client(SHORT_TTL_MS);
+    client = user_client();
     AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
@@ -123,19 +126,20 @@ END_TEST
 
 START_TEST(test_unwritable_record_is_reported)
 {
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
 
     grant_all("+set");
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "u", "(+set +get +del ~app:*)", NULL),
                          "OK");
-    client = user_client(SHORT_TTL_MS);
+    client = user_client();
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++) {
         assert_node_result(i, REDLOCK_VOTE_ERROR, "grant +eval +set +get +del ~libredlock:*");
         ck_assert(is_untouched(i));
     }
+    skip_time(QUARANTINE_MS);
     AWAIT(all_can_vote(client)); /* nodes without a record vote after the quarantine */
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
@@ -145,19 +149,22 @@ END_TEST
 START_TEST(test_optional_permissions_can_be_denied)
 {
     static const char *const permissions[] = {"+client|setname", "+time", "+config|get", "+select"};
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock;
 
     grant_all(permissions[_i]);
-    client = user_client(SHORT_TTL_MS);
+    client = user_client();
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
-    lock = hold_five(client, SHORT_TTL_MS);
+    lock = hold_five(client);
     ck_assert_int_eq(node_health(client, 0).offset_bound_us == -1, _i == 1);
     crash_and_restart(0);
     grant_permissions(0, permissions[_i]);
     AWAIT(is_ineligible(client, 0, "has no membership record"));
+    if (_i != 1) /* The first-seen key requires TIME. */
+        await_quarantine_start(0);
+    skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(node_can_vote(client, 0) && record_is_current(0));
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -170,14 +177,14 @@ START_TEST(test_denied_config_is_not_durable)
     redlock_client *client;
 
     grant_all("+config|get");
-    client = user_client(LONG_TTL_MS);
+    client = user_client();
     assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++)
         ck_assert_ptr_nonnull(strstr(membership_record(i), " durable=0 "));
     crash_and_restart(0);
     grant_permissions(0, "+config|get");
     AWAIT(is_ineligible(client, 0, "may have lost a lock"));
-    ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, LONG_TTL_MS - 10000);
+    ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
     redlock_client_free(client);
 }
 END_TEST
@@ -186,7 +193,7 @@ int main(void)
 {
     Suite *suite = suite_create("permissions");
     TCase *durable = add_server_case(suite, "durable", start_durable);
-    TCase *permissions = add_server_case(suite, "permissions", start_five_servers);
+    TCase *permissions = add_server_case(suite, "permissions", start_with_clocks);
 
     tcase_add_test(durable, test_denied_config_is_not_durable);
     tcase_add_test(permissions, test_required_permissions_are_sufficient);

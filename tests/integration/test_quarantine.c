@@ -2,7 +2,6 @@
  * Tests of the events that start and end the quarantine of a node.
  */
 #include <check.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,20 +13,22 @@
 
 START_TEST(test_uninitialized_nodes_are_quarantined)
 {
-    struct lock_request request = lock_request(1000, 0);
-    redlock_client *client = new_strict_client(SHORT_TTL_MS), *second;
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
+    redlock_client *client = new_strict_client(), *second;
 
     assert_rc(try_lock(client, &request), REDLOCK_QUARANTINED);
     for (int i = 0; i < N; i++) {
         assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, " s; if no lock is held, run redlock init");
         ck_assert_ptr_nonnull(strstr(results[i].text, "can vote in"));
         ck_assert(is_untouched(i));
+        await_quarantine_start(i);
     }
+    skip_time(QUARANTINE_MS);
     AWAIT(all_can_vote(client));
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     for (int i = 0; i < N; i++)
         ck_assert(strstr(node_health(client, i).eligibility_text, "quarantine has ended") != NULL);
-    second = new_strict_client(SHORT_TTL_MS);
+    second = new_strict_client();
     AWAIT(all_can_vote(second));
     assert_rc(try_lock(second, &request), REDLOCK_OK);
     redlock_client_free(second);
@@ -40,34 +41,30 @@ END_TEST
  * sample. The nodes are initialized in advance (_i == 0) or by the contender (_i == 1). */
 START_TEST(test_brief_demotion_is_detected)
 {
-    enum {
-        TTL_MS = 4000,
-        LONG_QUARANTINE_MS = TTL_MS + 42 + 1000
-    };
     redlock_client *holder, *contender;
-    struct lock_request request = lock_request(1000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_lock *held;
-    int64_t watched_ms;
+    int64_t deadline_ms;
 
     if (_i == 0)
-        initialize_all(TTL_MS);
-    holder = new_strict_client(TTL_MS);
-    contender = new_strict_client(TTL_MS);
+        initialize_all();
+    holder = new_strict_client();
+    contender = new_strict_client();
     AWAIT(is_idle_with_nodes(contender, N) && is_idle_with_nodes(holder, N));
-    watched_ms = servers_now_ms() + LONG_QUARANTINE_MS;
-    AWAIT(servers_now_ms() > watched_ms);
+    for (int i = 0; _i == 1 && i < N; i++)
+        await_quarantine_start(i);
+    skip_time(QUARANTINE_MS);
     AWAIT(all_can_vote(contender) && all_can_vote(holder));
     assert_rc(initialize_nodes(contender, 0, NULL),
               REDLOCK_OK); /* no effect if already initialized */
-    held = hold_three(holder, TTL_MS);
+    held = hold_three(holder);
+    deadline_ms = redlock_deadline_ns(held) / 1000000;
     servers_replicate(0, 3);
     servers_promote(0);
     AWAIT(try_lock_key(contender, "other") == 0 &&
           is_ineligible(contender, 0, "may have lost a lock"));
-    while (redlock_is_held(held)) {
-        ck_assert_int_ne(try_lock(contender, &request) == 0 && redlock_is_held(held), 1);
-        (void)poll(NULL, 0, 1);
-    }
+    assert_rc(try_lock(contender, &request), REDLOCK_BUSY);
+    ck_assert_int_gt(node_health(contender, 0).can_vote_in_ms, deadline_ms - lease_clock_ms());
     (void)redlock_release(held, test_error());
     redlock_client_free(holder);
     redlock_client_free(contender);
@@ -79,18 +76,22 @@ START_TEST(test_flushed_node_is_quarantined)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all(SHORT_TTL_MS);
-    client = new_strict_client(SHORT_TTL_MS);
-    lock = hold_five(client, SHORT_TTL_MS);
+    initialize_all();
+    client = new_strict_client();
+    lock = hold_five(client);
     (void)servers_command(1, "FLUSHALL", NULL);
     AWAIT(is_ineligible(client, 1, "has no membership record"));
     ck_assert_int_eq(redlock_margin(lock), 1);
     ck_assert_int_eq(redlock_is_held(lock), 1);
+    await_quarantine_start(1);
+    skip_time_holding(client, lock, QUARANTINE_MS / 2);
     AWAIT(node_health(client, 1).can_vote_in_ms < QUARANTINE_MS / 2);
     (void)servers_command(1, "FLUSHALL", NULL);
     AWAIT(node_health(client, 1).can_vote_in_ms >
-          QUARANTINE_MS - 500); /* the quarantine restarts */
-    AWAIT(node_can_vote(client, 1) && redlock_margin(lock) == 2);
+          QUARANTINE_MS - 10000); /* the quarantine restarts */
+    skip_time_holding(client, lock, QUARANTINE_MS);
+    AWAIT(node_can_vote(client, 1));
+    restore_margin(lock);
     AWAIT(record_is_current(1));
     ck_assert_int_eq(servers_with_key("job"), N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -110,7 +111,7 @@ static void format_first_seen_key(char key[64])
 /* First-seen keys have a TTL so that a server does not accumulate one for every restart. */
 START_TEST(test_first_seen_key_is_refreshed_while_in_use)
 {
-    redlock_client *client = new_strict_client(LONG_TTL_MS);
+    redlock_client *client = new_strict_client();
     char key[64], value[32];
 
     format_first_seen_key(key);
@@ -124,27 +125,22 @@ START_TEST(test_first_seen_key_is_refreshed_while_in_use)
 }
 END_TEST
 
-static void start_with_clocks(void)
-{
-    servers_start_with_clocks(N);
-}
-
 START_TEST(test_clock_jump_does_not_shorten_the_quarantine)
 {
     redlock_client *client, *later;
     const char *value;
     char key[64];
 
-    initialize_all(LONG_TTL_MS);
+    initialize_all();
     crash_and_restart(0);
-    client = new_strict_client(LONG_TTL_MS);
+    client = new_strict_client();
     format_first_seen_key(key);
     AWAIT(servers_command(0, "GET", key, NULL) != NULL);
     servers_clock_step(0, 300000);
     AWAIT((value = servers_command(0, "GET", key, NULL)) != NULL && strchr(value, ' ') != NULL);
-    later = new_strict_client(LONG_TTL_MS);
+    later = new_strict_client();
     AWAIT(is_ineligible(later, 0, "has no membership record"));
-    AWAIT(node_health(later, 0).can_vote_in_ms > LONG_TTL_MS - 10000);
+    AWAIT(node_health(later, 0).can_vote_in_ms > MAX_TTL_MS - 10000);
     redlock_client_free(later);
     redlock_client_free(client);
 }
@@ -153,13 +149,12 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("quarantine");
-    TCase *quarantine = add_server_case(suite, "quarantine", start_five_servers);
-    TCase *clocks = add_server_case(suite, "clocks", start_with_clocks);
+    TCase *quarantine = add_server_case(suite, "quarantine", start_with_clocks);
 
     tcase_add_test(quarantine, test_uninitialized_nodes_are_quarantined);
     tcase_add_loop_test(quarantine, test_brief_demotion_is_detected, 0, 2);
     tcase_add_test(quarantine, test_flushed_node_is_quarantined);
     tcase_add_test(quarantine, test_first_seen_key_is_refreshed_while_in_use);
-    tcase_add_test(clocks, test_clock_jump_does_not_shorten_the_quarantine);
+    tcase_add_test(quarantine, test_clock_jump_does_not_shorten_the_quarantine);
     return test_run_suite(suite);
 }

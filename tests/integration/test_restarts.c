@@ -14,7 +14,7 @@
 #include "strict_mode.h"
 #include "support.h"
 
-/* A thread that tries to acquire "job" every millisecond while another client holds it. */
+/* A thread that tries to acquire "job" every 10 ms while another client holds it. */
 struct contender {
     pthread_t thread;
     redlock_options options;
@@ -30,18 +30,16 @@ struct contender {
 /* Try to acquire "job" once, release it, and update the contender's counters. */
 static void attempt_acquire(struct contender *contender, redlock_client *client)
 {
-    struct lock_request request;
+    struct lock_request request = lock_request(contender->ttl_ms, 0);
     redlock_lock *lock = NULL;
     int rc;
 
-    redlock_lock_options_init(&request.options);
-    request.ttl_ms = contender->ttl_ms;
     rc = redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error());
     if (rc == 0) {
         /* Our lock was acquired before the first check, so both were held at that moment. */
         contender->overlaps += redlock_is_held(contender->held) && redlock_is_held(lock);
         if (contender->acquired++ == 0)
-            contender->first_ms = servers_now_ms();
+            contender->first_ms = lease_clock_ms();
         (void)redlock_release(lock, test_error());
     } else if (!redlock_is_outcome(rc)) {
         contender->error = rc;
@@ -63,7 +61,7 @@ static void *run_contender(void *argument)
             redlock_client_free(client);
             client = NULL;
         }
-        (void)poll(NULL, 0, 1);
+        (void)poll(NULL, 0, 10);
     }
     redlock_client_free(client);
     return NULL;
@@ -86,12 +84,9 @@ static void stop_contender(struct contender *contender)
 }
 
 static const struct contest {
-    int64_t holder_ttl_ms, contender_ttl_ms;
+    int64_t contender_ttl_ms;
     bool short_lived;
-} contests[] = {{SHORT_TTL_MS, SHORT_TTL_MS, false},
-                {SHORT_TTL_MS, SHORT_TTL_MS, true},
-                {SHORT_TTL_MS, 300, false},
-                {SHORT_TTL_MS, 300, true}};
+} contests[] = {{MAX_TTL_MS, false}, {MAX_TTL_MS, true}, {300, false}, {300, true}};
 
 enum {
     CONTESTS = (int)(sizeof contests / sizeof contests[0])
@@ -100,7 +95,7 @@ enum {
 /* Return a contender, not yet started, with the parameters of `contest`. */
 static struct contender make_contender(const struct contest *contest)
 {
-    return (struct contender){.options = strict_options(servers_uris(), N, SHORT_TTL_MS),
+    return (struct contender){.options = strict_options(servers_uris(), N, MAX_TTL_MS),
                               .ttl_ms = contest->contender_ttl_ms,
                               .short_lived = contest->short_lived};
 }
@@ -113,47 +108,31 @@ START_TEST(test_holder_outlives_two_restarts)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all(SHORT_TTL_MS);
-    client = new_strict_client(SHORT_TTL_MS);
-    lock = hold_five(client, contest->holder_ttl_ms);
+    initialize_all();
+    client = new_strict_client();
+    lock = hold_five(client);
     start_contender(&contender, lock);
     crash_and_restart(0);
     AWAIT(is_ineligible(client, 0, "has no membership record"));
     AWAIT(redlock_margin(lock) == 1);
     crash_and_restart(1);
     AWAIT(redlock_margin(lock) == 0);
+    await_quarantine_start(0);
+    await_quarantine_start(1);
+    skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(all_can_vote(client));
     AWAIT(record_is_current(0) && record_is_current(1));
     stop_contender(&contender);
     ck_assert_int_eq(contender.acquired, 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    AWAIT(redlock_margin(lock) == 2);
+    restore_margin(lock);
     ck_assert_int_eq(servers_with_key("job"), N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
 
-/* With a long TTL, the client always sees the third restart before the deadline. */
-START_TEST(test_three_restarts_are_reported_as_lost)
-{
-    redlock_client *client;
-    redlock_lock *lock;
-
-    initialize_all(LONG_TTL_MS);
-    client = new_strict_client(LONG_TTL_MS);
-    lock = hold_five(client, LONG_TTL_MS);
-    for (int i = 0; i < 3; i++)
-        crash_and_restart(i);
-    AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
-    redlock_client_free(client);
-}
-END_TEST
-
-/* No other client acquires before the quarantine ends. The short lease can reach its deadline while
- * the third node is still down, so either reason is correct, but the reason must not change. */
+/* No other client acquires before the quarantine ends. */
 START_TEST(test_three_restarts_end_the_lease)
 {
     const struct contest *contest = &contests[_i];
@@ -162,22 +141,24 @@ START_TEST(test_three_restarts_end_the_lease)
     redlock_lock *lock;
     int64_t first_ms;
 
-    initialize_all(SHORT_TTL_MS);
-    client = new_strict_client(SHORT_TTL_MS);
-    lock = hold_five(client, contest->holder_ttl_ms);
+    initialize_all();
+    client = new_strict_client();
+    lock = hold_five(client);
     start_contender(&contender, lock);
-    first_ms = servers_now_ms();
+    first_ms = lease_clock_ms();
     for (int i = 0; i < 3; i++)
         crash_and_restart(i);
     AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
-    int reason = redlock_extend(lock, 0, NULL);
-    ck_assert(reason == REDLOCK_LOST || reason == REDLOCK_EXPIRED);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
+    for (int i = 0; i < 3; i++)
+        await_quarantine_start(i);
+    skip_time(first_ms + QUARANTINE_MS - UNSKIPPED_MS - lease_clock_ms());
     AWAIT(contender.acquired > 0);
     stop_contender(&contender);
     ck_assert_int_eq(contender.overlaps, 0);
     ck_assert_int_ge(contender.first_ms - first_ms, QUARANTINE_MS);
-    ck_assert_int_eq(redlock_release(lock, test_error()), reason);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     redlock_client_free(client);
 }
 END_TEST
@@ -194,20 +175,20 @@ struct scenario {
 /* Acquire on three nodes, start the contender, then partition node 0 and restart it. A
  * `max_ttl_ms` of 0 selects standard mode. */
 static void begin_scenario(struct scenario *scenario, struct contender *contender,
-                           int64_t max_ttl_ms, int64_t holder_ttl_ms)
+                           int64_t max_ttl_ms)
 {
     const char *uris[N] = {NULL};
     redlock_options options = strict_options(uris, N, max_ttl_ms);
 
     if (max_ttl_ms != 0)
-        initialize_all(max_ttl_ms);
+        initialize_all();
     contender->options.max_ttl_ms = max_ttl_ms;
     scenario->proxy = proxy_new(servers_port(0));
     uris[0] = proxy_uri(scenario->proxy);
     for (int i = 1; i < N; i++)
         uris[i] = servers_uri(i);
     scenario->client = new_client(&options);
-    scenario->lock = hold_three(scenario->client, holder_ttl_ms);
+    scenario->lock = hold_three(scenario->client);
     start_contender(contender, scenario->lock);
     ck_assert_int_eq(contender->acquired, 0);
     proxy_refuse(scenario->proxy, 1);
@@ -218,6 +199,7 @@ static void begin_scenario(struct scenario *scenario, struct contender *contende
 static void end_scenario(struct scenario *scenario, struct contender *contender)
 {
     stop_contender(contender);
+    proxy_refuse(scenario->proxy, 0);
     (void)redlock_release(scenario->lock, test_error());
     redlock_client_free(scenario->client);
     proxy_free(scenario->proxy);
@@ -229,7 +211,7 @@ START_TEST(test_quarantine_protects_a_minimal_quorum)
     struct scenario scenario;
     int enough;
 
-    begin_scenario(&scenario, &contender, LONG_TTL_MS, LONG_TTL_MS);
+    begin_scenario(&scenario, &contender, MAX_TTL_MS);
     enough = contender.attempts + 50;
     AWAIT(contender.attempts >= enough);
     ck_assert_int_eq(redlock_is_held(scenario.lock), 1);
@@ -241,12 +223,14 @@ END_TEST
 START_TEST(test_no_overlap_when_the_quarantine_ends)
 {
     struct contender contender = make_contender(&contests[_i]);
-    redlock_options options = strict_options(servers_uris(), N, SHORT_TTL_MS);
+    redlock_options options = strict_options(servers_uris(), N, MAX_TTL_MS);
     redlock_client *watcher;
     struct scenario scenario;
 
-    begin_scenario(&scenario, &contender, SHORT_TTL_MS, contests[_i].holder_ttl_ms);
+    begin_scenario(&scenario, &contender, MAX_TTL_MS);
     watcher = new_client(&options);
+    await_quarantine_start(0);
+    skip_time(redlock_remaining_ms(scenario.lock) - UNSKIPPED_MS);
     AWAIT(contender.acquired > 0);
     AWAIT(all_can_vote(watcher));
     end_scenario(&scenario, &contender);
@@ -261,8 +245,8 @@ START_TEST(test_standard_mode_on_new_nodes_has_two_holders)
     struct contender contender = make_contender(&contests[_i]);
     struct scenario scenario;
 
-    contender.ttl_ms = LONG_TTL_MS; /* every node is young */
-    begin_scenario(&scenario, &contender, 0, LONG_TTL_MS);
+    contender.ttl_ms = MAX_TTL_MS; /* every node is young */
+    begin_scenario(&scenario, &contender, 0);
     AWAIT(contender.overlaps > 0);
     end_scenario(&scenario, &contender);
 }
@@ -274,7 +258,7 @@ START_TEST(test_standard_mode_with_a_shorter_ttl_has_two_holders)
     struct scenario scenario;
 
     contender.ttl_ms = 500;
-    begin_scenario(&scenario, &contender, 0, LONG_TTL_MS);
+    begin_scenario(&scenario, &contender, 0);
     AWAIT(contender.overlaps > 0);
     end_scenario(&scenario, &contender);
 }
@@ -283,10 +267,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("restarts");
-    TCase *restarts = add_server_case(suite, "restarts", start_five_servers);
+    TCase *restarts = add_server_case(suite, "restarts", start_with_clocks);
 
     tcase_add_loop_test(restarts, test_holder_outlives_two_restarts, 0, CONTESTS);
-    tcase_add_test(restarts, test_three_restarts_are_reported_as_lost);
     tcase_add_loop_test(restarts, test_three_restarts_end_the_lease, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_quarantine_protects_a_minimal_quorum, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_no_overlap_when_the_quarantine_ends, 0, CONTESTS);

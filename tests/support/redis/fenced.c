@@ -19,8 +19,7 @@ redlock_client *fenced_client(const char *const *uris, size_t n)
     redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
 
     options.max_ttl_ms = FENCED_MAX_TTL_MS;
-    options.node_timeout_ms = FENCED_MAX_TTL_MS; /* a later grant would have expired */
-    options.response_timeout_ms = 60000;
+    options.response_timeout_ms = UNREACHED_MS;
     return new_client(&options);
 }
 

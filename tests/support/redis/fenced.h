@@ -1,6 +1,6 @@
 /*
- * Fixture for tests of fencing tokens on real servers. The maximum TTL is one second, so a
- * quarantine lasts about two. The fixture checks that the tokens of the key "job" increase.
+ * Fixture for tests of fencing tokens on real servers. The fixture checks that the tokens of the
+ * key "job" increase.
  */
 #ifndef TESTS_FENCED_H
 #define TESTS_FENCED_H
@@ -11,8 +11,8 @@
 #include "locking.h"
 
 enum {
-    FENCED_MAX_TTL_MS = 1000,
-    FENCED_TTL_MS = 900
+    FENCED_MAX_TTL_MS = 60000,
+    FENCED_TTL_MS = 50000
 };
 
 #define FENCED_COUNTER "libredlock:fence:{job}"

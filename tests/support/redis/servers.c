@@ -134,6 +134,11 @@ void servers_start_with_clocks(int n)
     start_servers(n, (struct db_options){0}, PERSIST_NONE);
 }
 
+void servers_start_durable_with_clocks(int n)
+{
+    start_servers(n, (struct db_options){0}, PERSIST_ALWAYS);
+}
+
 /* Return the endpoint's URI, binding its socket on first use. */
 static const char *open_endpoint(struct endpoint *endpoint, bool listening)
 {

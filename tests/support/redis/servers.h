@@ -52,6 +52,8 @@ const struct db *servers_start_with_tls(int n, const char *const *arguments);
 void servers_start_durable(int n);
 /* Start `n` servers with individually adjustable wall clocks, initially set to the real time. */
 void servers_start_with_clocks(int n);
+/* Start `n` durable servers with adjustable wall clocks. */
+void servers_start_durable_with_clocks(int n);
 /* Kill all servers, in any state, and delete their files. */
 void servers_stop(void);
 
