@@ -1,4 +1,4 @@
-/* The least program that uses the installed library. */
+/* A minimal program that uses the installed library. */
 #include <redlock.h>
 #include <stdio.h>
 #include <string.h>

@@ -86,12 +86,12 @@ static void assert_requests(int n, long each)
 }
 
 /* Acquire and release the lock until the counters of all n nodes agree. */
-static void align_counters(redlock_client *by, int n)
+static void align_counters(redlock_client *holder, int n)
 {
     for (int k = 0; k < 100; k++) {
-        (void)fenced_cycle(by);
-        AWAIT(is_idle_with_nodes(by, (size_t)n));
-        if (fenced_counters_agree(by, (size_t)n))
+        (void)fenced_cycle(holder);
+        AWAIT(is_idle_with_nodes(holder, (size_t)n));
+        if (fenced_counters_agree(holder, (size_t)n))
             return;
     }
     ck_abort_msg("the counters never agree");

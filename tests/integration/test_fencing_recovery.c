@@ -107,19 +107,19 @@ static const redlock_node_result *node_result_of(const redlock_lock *lock, int i
     return &now[i];
 }
 
-/* Acquire and release until node `i` grants a fenced lock to the client `by`. */
-static void await_grant_of(redlock_client *by, int i)
+/* Acquire and release until node `i` grants a fenced lock to the client `holder`. */
+static void await_grant_of(redlock_client *holder, int i)
 {
     redlock_vote vote = REDLOCK_VOTE_NONE;
     int64_t give_up_ms = servers_now_ms() + 10000;
 
     while (vote != REDLOCK_VOTE_OURS) {
-        redlock_lock *lock = fenced_acquire(by);
+        redlock_lock *lock = fenced_acquire(holder);
 
         AWAIT(node_result_of(lock, i)->vote != REDLOCK_VOTE_NONE);
         vote = node_result_of(lock, i)->vote;
         ck_assert_int_eq(redlock_release(lock, test_error()), 0);
-        AWAIT(is_idle_with_nodes(by, N));
+        AWAIT(is_idle_with_nodes(holder, N));
         ck_assert_int_lt(servers_now_ms(), give_up_ms);
     }
 }
@@ -281,14 +281,14 @@ static int64_t now_us(void)
     return strtoll(seconds, NULL, 10) * 1000000;
 }
 
-static void init_until_done(redlock_client *with, int recover)
+static void init_until_done(bool recover)
 {
     int64_t wait_ms = 0;
 
     if (recover)
-        AWAIT(redlock_recover_fencing(with, &wait_ms, test_error()) == 0);
+        AWAIT(redlock_recover_fencing(client, &wait_ms, test_error()) == 0);
     else
-        AWAIT(redlock_initialize_nodes(with, 0, &wait_ms, test_error()) == 0);
+        AWAIT(redlock_initialize_nodes(client, 0, &wait_ms, test_error()) == 0);
 }
 
 START_TEST(test_majority_data_loss_needs_manual_recovery)
@@ -306,9 +306,9 @@ START_TEST(test_majority_data_loss_needs_manual_recovery)
         ck_assert_ptr_nonnull(strstr(results[i].text, "redlock init --recover-fencing"));
     }
     assert_rc(try_lock(client, &plain), 0);
-    init_until_done(client, 0);
+    init_until_done(false);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
-    init_until_done(client, 1);
+    init_until_done(true);
     ck_assert_ptr_nonnull(strstr(results[0].text, "fencing tokens continue above "));
     ck_assert_int_eq(results[4].vote, REDLOCK_VOTE_OURS);
     AWAIT(servers_with_key("job") == 0);
@@ -345,7 +345,7 @@ START_TEST(test_missing_fencing_state_is_misconfigured)
     client = fenced_client(servers_uris(), N);
     assert_rc(try_lock(client, &fenced), REDLOCK_ERR_MISCONFIGURED);
     ck_assert_str_eq(results[0].text, "fencing is not initialized: run 'redlock init'");
-    init_until_done(client, 0);
+    init_until_done(false);
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(fenced_epoch(i), fenced_last());
     (void)fenced_cycle(client);
@@ -367,13 +367,6 @@ static redlock_client *old_client(void)
     return old;
 }
 
-static int init_by(redlock_client *by)
-{
-    int64_t wait_ms;
-
-    return redlock_initialize_nodes(by, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error());
-}
-
 START_TEST(test_stale_client_does_not_reset_a_flushed_node)
 {
     redlock_client *old;
@@ -385,7 +378,7 @@ START_TEST(test_stale_client_does_not_reset_a_flushed_node)
     token = fenced_cycle(client);
     AWAIT(fenced_counters_agree(client, N));
     (void)servers_command(0, "FLUSHALL", NULL);
-    ck_assert_int_eq(init_by(old), REDLOCK_PENDING);
+    ck_assert_int_eq(initialize_nodes(old, 1, NULL), REDLOCK_PENDING);
     ck_assert_ptr_null(servers_command(0, "GET", "libredlock:nodes", NULL));
     ck_assert_int_eq(fenced_epoch(0), -1);
     redlock_client_free(old);

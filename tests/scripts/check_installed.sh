@@ -8,7 +8,7 @@ case ${1-} in
     cat <<'USAGE'
 usage: REDLOCK_BUILD_DIR=build/dev check_installed.sh
 Installs REDLOCK_BUILD_DIR (already built) into a temporary prefix and builds consumers of it.
-Exit 0: all of them build, run and print the version. 1: the last lines say which does not.
+Exit 0: all of them build, run and print the version. Exit 1: the last lines name the failure.
 USAGE
     exit 0
     ;;
@@ -23,7 +23,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 prefix=$work/prefix
 step=setup
-say() {
+begin_step() {
     step=$*
     echo "check_installed: $step"
 }
@@ -32,9 +32,9 @@ fail() {
     exit 1
 }
 
-say "install"
+begin_step "install"
 [ -f "$build/cmake_install.cmake" ] ||
-    fail "$build is no build directory; run: cmake --preset dev && cmake --build --preset dev"
+    fail "$build is not a build directory; run: cmake --preset dev && cmake --build --preset dev"
 if ! cmake --install "$build" --prefix "$prefix" >"$work/log" 2>&1; then
     cat "$work/log"
     fail "cmake --install failed"
@@ -44,21 +44,21 @@ generator=$(sed -n 's/^CMAKE_GENERATOR:INTERNAL=//p' "$build/CMakeCache.txt")
 version=$(sed -nE 's/^project\(redlock VERSION ([0-9.]+).*/\1/p' "$root/CMakeLists.txt")
 export PKG_CONFIG_PATH="$libdir/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}"
 [ "$(find "$prefix/include" -type f | wc -l)" -eq 3 ] || fail "only redlock.h, redlock.hpp and redlock_admin.h may be installed"
-[ "$(pkg-config --modversion redlock)" = "$version" ] || fail "redlock.pc does not say version $version"
+[ "$(pkg-config --modversion redlock)" = "$version" ] || fail "redlock.pc does not have version $version"
 
 expect_version() { # expect_version COMMAND...: must print the project's version
-    seen=$("$@") || fail "$* did not run"
-    [ "$seen" = "$version" ] || fail "$1 printed '$seen', not '$version'"
+    output=$("$@") || fail "$* did not run"
+    [ "$output" = "$version" ] || fail "$1 printed '$output', not '$version'"
 }
 
 # shellcheck disable=SC2086,SC2046 # flags are lists of words
 {
-    say "shared library by pkg-config"
+    begin_step "shared library by pkg-config"
     $cc -std=c11 $strict "$root/tests/consumer/main.c" -o "$work/shared" $(pkg-config --cflags --libs redlock)
     expect_version env LD_LIBRARY_PATH="$libdir" "$work/shared"
-    readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.0\]' || fail "libredlock.so.0 is not what it needs"
+    readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.0\]' || fail "the program does not link to libredlock.so.0"
 
-    say "static library by pkg-config --static"
+    begin_step "static library by pkg-config --static"
     mkdir "$work/static"
     cp -r "$prefix" "$work/static/prefix" # moved, and without the shared library
     rm "$work/static/prefix/${libdir#"$prefix"/}"/libredlock.so*
@@ -66,7 +66,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
         $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig" pkg-config --static --cflags --libs redlock)
     expect_version "$work/static/main"
 
-    say "CMake package"
+    begin_step "CMake package"
     if ! { cmake -S "$root/tests/consumer" -B "$work/cmake" -G "$generator" -DCMAKE_PREFIX_PATH="$prefix" -DCMAKE_C_COMPILER="$cc" &&
         cmake --build "$work/cmake"; } >"$work/log" 2>&1; then
         cat "$work/log"
@@ -75,23 +75,23 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     expect_version "$work/cmake/consumer"
     expect_version "$work/cmake/consumer_static"
 
-    say "header as C++17"
+    begin_step "header as C++17"
     printf '#include <redlock.hpp>\n#include <redlock_admin.h>\nint main() { return redlock_version() == nullptr; }\n' >"$work/main.cpp"
     $cxx -std=c++17 $strict "$work/main.cpp" -o "$work/cpp" $(pkg-config --cflags --libs redlock)
     LD_LIBRARY_PATH="$libdir" "$work/cpp" || fail "the C++ program did not run"
 
-    say "header as strict C11, twice, first of all"
+    begin_step "header as strict C11, included first and twice"
     printf '#include <redlock.h>\n#include <redlock.h>\n' >"$work/header.c"
     $cc -std=c11 $strict -Wstrict-prototypes -Wconversion -fsyntax-only "$work/header.c" $(pkg-config --cflags redlock)
 }
 
 if [ -x "$prefix/bin/redlock-chaos" ]; then
-    say "fault-injection harness"
+    begin_step "fault-injection harness"
     for file in docker-compose.yml adapters/redis_py.py; do
         [ -f "$prefix/share/redlock/$file" ] || fail "there is no share/redlock/$file"
     done
     [ -x "$prefix/libexec/redlock/redlock-chaos-mutant" ] || fail "there is no redlock-chaos-mutant"
-    [ -f "$libdir/redlock/libredlock_clock_preload.so" ] || fail "there is no library for clocks"
+    [ -f "$libdir/redlock/libredlock_clock_preload.so" ] || fail "the clock library is missing"
     # The harness must find its helper files after the prefix has been moved.
     mkdir "$work/moved"
     cp -r "$prefix" "$work/moved/prefix"
@@ -104,7 +104,7 @@ if [ -x "$prefix/bin/redlock-chaos" ]; then
     fi
 fi
 
-say "exported symbols"
+begin_step "exported symbols"
 nm -D --defined-only "$libdir/libredlock.so" | awk '$2 != "A" { sub(/@.*/, "", $3); print $3 }' | sort -u >"$work/exported"
 # Preprocess the headers to remove comments and macros, then find the exported declarations.
 $cc -E -P "$prefix/include/redlock_admin.h" | tr '\n' ' ' | tr ';' '\n' | grep 'visibility("default")' |
@@ -117,4 +117,4 @@ fi
 bad=$(grep -vE '^redlock_[a-z]' "$work/exported" || :)
 [ -z "$bad" ] || fail "internal names are exported: $bad"
 
-echo "check_installed: all well, $(wc -l <"$work/exported") exported functions, version $version"
+echo "check_installed: passed, $(wc -l <"$work/exported") exported functions, version $version"

@@ -108,8 +108,7 @@ struct sim_entry *sim_server_add(struct sim_server *server, uint32_t database, c
                             .value = copy_bytes(value, value_len),
                             .key_len = key_len,
                             .database = database,
-                            .when_ms = INT64_MAX,
-                            .written_ns = now_ns};
+                            .when_ms = INT64_MAX};
     return e;
 }
 

@@ -94,8 +94,7 @@ struct sim_entry {
     char *key, *value; /* keys are binary; values are NUL-terminated */
     size_t key_len;
     uint32_t database;
-    int64_t when_ms; /* expiry by the wall clock, or INT64_MAX */
-    int64_t written_ns;
+    int64_t when_ms;   /* expiry by the wall clock, or INT64_MAX */
     bool other_type;   /* a list or sorted set: GET fails with WRONGTYPE */
     bool sorted;       /* a sorted set whose only member is `value` */
     int64_t score;     /* score of the sorted set's member */

@@ -66,10 +66,10 @@ void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *counter = arg_entry(server, peer, args, 4, now_ns), *lock;
-    int64_t top = score_of(server, peer, args, 5, 9, now_ns), number;
+    int64_t high_water = score_of(server, peer, args, 5, 9, now_ns), number;
     char epoch[100];
 
-    if (top < 0) {
+    if (high_water < 0) {
         sim_reply_integer(reply, -2);
         return;
     }
@@ -77,7 +77,7 @@ void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
         sim_reply_integer(reply, -1);
         return;
     }
-    number = server->commit_mode == SIM_COMMIT_NO_HIGH_WATER ? 0 : top;
+    number = server->commit_mode == SIM_COMMIT_NO_HIGH_WATER ? 0 : high_water;
     if (counter != NULL)
         number = counter->score;
     number = max_of(number + 1, sim_arg_integer(args, 8));
@@ -88,7 +88,7 @@ void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
     lock->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 7);
     lock->late = peer->late;
     write_score(server, peer, args, 4, "n", number, now_ns);
-    write_score(server, peer, args, 5, epoch, max_of(top, number), now_ns);
+    write_score(server, peer, args, 5, epoch, max_of(high_water, number), now_ns);
     sim_reply_integer(reply, number);
 }
 
@@ -98,15 +98,15 @@ void sim_execute_commit(struct sim_server *server, struct sim_peer *peer,
 {
     struct sim_entry *counter = arg_entry(server, peer, args, 4, now_ns);
     struct sim_entry *lock = arg_entry(server, peer, args, 3, now_ns);
-    int64_t top = score_of(server, peer, args, 5, 8, now_ns);
+    int64_t high_water = score_of(server, peer, args, 5, 8, now_ns);
     int64_t token = sim_arg_integer(args, 7), number;
     bool ours = lock != NULL && sim_arg_equals(args, 6, lock->value);
 
-    if (top < 0 || (!ours && server->commit_mode != SIM_COMMIT_NO_OWNER_CHECK)) {
+    if (high_water < 0 || (!ours && server->commit_mode != SIM_COMMIT_NO_OWNER_CHECK)) {
         sim_reply_integer(reply, 0);
         return;
     }
-    number = counter != NULL ? counter->score : top;
+    number = counter != NULL ? counter->score : high_water;
     if (number > token && server->commit_mode != SIM_COMMIT_LOWERS &&
         server->commit_mode != SIM_COMMIT_NO_WRITE) {
         sim_reply_integer(reply, -1);
@@ -114,7 +114,8 @@ void sim_execute_commit(struct sim_server *server, struct sim_peer *peer,
     }
     if (server->commit_mode != SIM_COMMIT_NO_WRITE) {
         write_score(server, peer, args, 4, "n", token, now_ns);
-        write_score(server, peer, args, 5, "", max_of(top, token), now_ns); /* the set exists */
+        write_score(server, peer, args, 5, "", max_of(high_water, token),
+                    now_ns); /* the set exists */
     }
     sim_reply_integer(reply, 1);
 }

@@ -50,7 +50,7 @@ struct clock_plan {
 };
 
 _Static_assert(sizeof(struct clock_plan) <= CLOCK_PLAN_SIZE, "a plan is one page");
-_Static_assert(sizeof(time_t) == 8 && sizeof(long) == 8, "times are the kernel's 64 bit ones");
+_Static_assert(sizeof(time_t) == 8 && sizeof(long) == 8, "raw clock calls need a 64-bit timespec");
 
 /* Create a new file with correct clocks. Return the plan, or NULL with errno set. */
 struct clock_plan *clock_plan_create(const char *path);
