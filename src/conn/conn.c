@@ -504,6 +504,10 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
     event->written = event->timed_out = false;
     consume_reply(conn, request, reply, now_ns, &event->reply);
     redlock__pending_pop(&conn->queue);
+    /* The node works. If its connections are often reset, a long backoff would leave the client
+     * with a bare quorum, where every further reset fails a call. */
+    if (event->reply.vote != REDLOCK_VOTE_ERROR)
+        conn->backoff_ms = redlock__min(conn->backoff_ms, REDLOCK__RECONNECT_INTERVAL_MS);
     return true;
 }
 

@@ -338,6 +338,20 @@ START_TEST(test_short_lived_connection_does_not_reset_backoff)
 }
 END_TEST
 
+START_TEST(test_only_a_successful_reply_shortens_the_backoff)
+{
+    for (int64_t backoff = 20; backoff < 1000; backoff *= 2)
+        fail_to_connect(backoff);
+    make_ready();
+    queue_request(REDLOCK__CMD_SET, 1, 50);
+    send_all();
+    receive(_i == 0 ? "+OK\r\n" : "-ERR refused\r\n");
+    pull_all();
+    redlock__conn_fail(conn, "closed by the server", now);
+    assert_backoff(_i == 0 ? REDLOCK__RECONNECT_INTERVAL_MS : REDLOCK__BACKOFF_CAP_MS);
+}
+END_TEST
+
 START_TEST(test_jitter_differs_by_seed)
 {
     struct redlock__conn_config config = default_config;
@@ -521,6 +535,7 @@ static Suite *failures_suite(void)
     tcase_add_checked_fixture(backoffs, setup, teardown);
     tcase_add_test(backoffs, test_backoff_doubles_up_to_a_cap);
     tcase_add_test(backoffs, test_short_lived_connection_does_not_reset_backoff);
+    tcase_add_loop_test(backoffs, test_only_a_successful_reply_shortens_the_backoff, 0, 2);
     tcase_add_test(backoffs, test_reconnect_now_is_rate_limited);
     suite_add_tcase(suite, backoffs);
 
