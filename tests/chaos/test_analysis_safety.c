@@ -284,12 +284,24 @@ START_TEST(value_may_be_reused_across_retries)
 }
 END_TEST
 
-START_TEST(client_that_uses_one_node_passes_with_a_note)
+START_TEST(lease_seen_on_too_few_nodes_passes_with_a_note)
 {
     begin_sampled(0x1);
     finish_passing();
     assert_metric("validity.unmeasured", 1);
     assert_contains(analysis->checkers[CHECKER_VALIDITY].note, "TTL only");
+}
+END_TEST
+
+START_TEST(client_that_uses_a_minority_is_measured_by_its_last_key)
+{
+    begin_with(5, "external");
+    acquire("w1", 1, 0, 5, 0);
+    sample(0x1, 10, "w1-1", 500);
+    sample(0x2, 10, "w1-1", _i == 0 ? 1990 : 990);
+    sample(0x1c, 9, NULL, 0);
+    finish_with(_i == 0 ? VERDICT_PASS : VERDICT_UNSAFE, "");
+    assert_metric("validity.margin_min_ms", 23 - 1000 * _i);
 }
 END_TEST
 
@@ -461,14 +473,14 @@ END_TEST
 
 /* Fenced writes */
 
-/* Add a write, which is fenced if it has a token. w1 is the stale writer. */
+/* Add a write, which is fenced if it has a token. w1 is stale once w2 has written at 201 ms. */
 static void write_resource(const char *worker, int ms, int token, bool accepted)
 {
     record("write", ms,
            "'worker':'%s','try':1,'key':'a','fenced':%s,'fence':%d,'sequence':%d,"
            "'accepted':%s,'stale':%s",
            worker, json_bool_text(token > 0), token, ms, json_bool_text(accepted),
-           json_bool_text(strcmp(worker, "w1") == 0));
+           json_bool_text(strcmp(worker, "w1") == 0 && ms > 201));
 }
 
 static void begin_with_tokens(int first, int second)
@@ -499,6 +511,17 @@ START_TEST(accepted_stale_write_is_unsafe_whatever_its_token)
     write_resource("w1", 202, 1 + _i, true);
     write_resource("w2", 201, 2, true);
     finish_with(VERDICT_UNSAFE, "accepted after a later holder");
+}
+END_TEST
+
+START_TEST(concurrent_writes_may_be_numbered_out_of_order)
+{
+    begin_with_tokens(1, 2);
+    hold_briefly("w3", 300, 3);
+    write_resource("w1", 101, 1, true);
+    write_resource("w3", 302, 3, true);
+    write_resource("w2", _i == 0 ? 303 : 301, 2, _i == 0);
+    finish_passing();
 }
 END_TEST
 
@@ -543,7 +566,8 @@ int main(void)
     tcase_add_test(tests, overstated_extension_is_unsafe_even_if_superseded);
     tcase_add_loop_test(tests, short_lived_keys_are_found_despite_prefix_and_missing_value, 0, 4);
     tcase_add_test(tests, value_may_be_reused_across_retries);
-    tcase_add_test(tests, client_that_uses_one_node_passes_with_a_note);
+    tcase_add_test(tests, lease_seen_on_too_few_nodes_passes_with_a_note);
+    tcase_add_loop_test(tests, client_that_uses_a_minority_is_measured_by_its_last_key, 0, 2);
     tcase_add_loop_test(tests, grants_must_form_a_quorum_unless_renewal_replaced_them, 0, 2);
     tcase_add_loop_test(tests, lease_ends_when_a_quorum_of_nodes_is_free, 0, 5);
     tcase_add_loop_test(tests, clock_jump_matters_only_on_a_quorum, 0, 2);
@@ -565,6 +589,7 @@ int main(void)
     tests = add_case(suite, "fenced_writes");
     tcase_add_test(tests, rejected_stale_write_passes);
     tcase_add_loop_test(tests, accepted_stale_write_is_unsafe_whatever_its_token, 0, 3);
+    tcase_add_loop_test(tests, concurrent_writes_may_be_numbered_out_of_order, 0, 2);
     tcase_add_test(tests, random_tokens_that_lock_out_the_holder_are_unsafe);
     return test_run_suite(suite);
 }

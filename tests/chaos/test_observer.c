@@ -104,6 +104,16 @@ START_TEST(prefixed_key_with_a_binary_value_is_checked)
 }
 END_TEST
 
+START_TEST(lock_stored_as_a_hash_is_checked)
+{
+    servers_command(0, "HSET", "run:job", "owner", "1", NULL);
+    servers_command(0, "EXPIRE", "run:job", "100", NULL);
+    observer = observer_new(db, 1, NULL, history);
+    AWAIT(servers_count(0, "pttl") > 0);
+    finish_with(VERDICT_UNSAFE);
+}
+END_TEST
+
 START_TEST(denied_read_is_reported_by_the_checkers)
 {
     servers_command(0, "ACL", "SETUSER", "default", "-pttl", NULL);
@@ -152,6 +162,7 @@ int main(void)
     suite_add_tcase(suite, tests);
     tcase_add_test(tests, user_server_gets_only_reads_of_the_runs_keys);
     tcase_add_test(tests, prefixed_key_with_a_binary_value_is_checked);
+    tcase_add_test(tests, lock_stored_as_a_hash_is_checked);
     tcase_add_test(tests, denied_read_is_reported_by_the_checkers);
     tcase_add_test(tests, stopped_process_is_recorded_as_a_stall);
     tcase_add_loop_test(tests, sampling_resumes_after_a_restart_or_failover, 0, 2);

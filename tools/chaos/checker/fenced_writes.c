@@ -17,7 +17,8 @@ static bool acquired_before(const struct hold *first, const struct hold *second)
     return first != NULL && second != NULL && first->lease.acquired_ns < second->lease.invoked_ns;
 }
 
-/* Check a write against the last one that the resource accepted. */
+/* Check a write against the last one that the resource accepted. A write gets its sequence number
+ * after it takes effect, so the numbers alone do not prove the order of concurrent writes. */
 static void check_write(struct analyzer *analyzer, const struct resource_write *write,
                         const struct resource_write *last)
 {
@@ -25,8 +26,8 @@ static void check_write(struct analyzer *analyzer, const struct resource_write *
     const struct hold *writer = model_find_hold(model, &write->at);
     const struct hold *last_writer = model_find_hold(model, &last->at);
     bool wrong = write->accepted
-                     ? write->fence < last->fence || acquired_before(writer, last_writer)
-                     : acquired_before(last_writer, writer);
+                     ? write->stale
+                     : write->fence < last->fence && acquired_before(last_writer, writer);
 
     if (wrong)
         add_violation(analyzer,

@@ -31,6 +31,19 @@ static uint64_t find_reset_nodes(const struct model *model, const struct lease *
     return nodes;
 }
 
+/* Return the nodes that were sampled and never had any lock key. */
+static uint64_t find_unused_nodes(const struct model *model)
+{
+    uint64_t sampled = 0, used = 0;
+
+    TABLE_FOREACH (sample, model->samples) {
+        sampled |= NODE_BIT(sample->node);
+        if (sample->keys.count > 0)
+            used |= NODE_BIT(sample->node);
+    }
+    return sampled & ~used;
+}
+
 /* Return the latest time at which the lease's key can expire, or 0 if the sample lacks the key.
  * The client may have added a prefix. If it reports no value, any value counts as its own. */
 static int64_t find_expiry(const struct sample *sample, const struct lease *lease)
@@ -62,11 +75,11 @@ static bool may_have_given_up(const struct model *model, const struct hold *hold
 /* Return the time from which other clients could reach a quorum, or INT64_MIN if it is unknown.
  * `first_sample` is the first sample that started after the acquisition. */
 static int64_t measure_actual_end(const struct model *model, const struct hold *hold,
-                                  size_t first_sample)
+                                  size_t first_sample, uint64_t unused_nodes)
 {
     const struct lease *lease = &hold->lease;
     uint64_t reset_nodes = find_reset_nodes(model, lease), seen_nodes = 0;
-    int64_t first_seen_ns = NEVER;
+    int64_t first_seen_ns = NEVER, end_ns = INT64_MIN;
     int64_t free_ns[MAX_NODES];
 
     for (unsigned i = 0; i < MAX_NODES; i++)
@@ -91,11 +104,16 @@ static int64_t measure_actual_end(const struct model *model, const struct hold *
         else if (sample->since_ns >= first_seen_ns && !may_have_given_up(model, hold, sample->t))
             *node_free_ns = MIN(*node_free_ns, sample->t);
     }
-    /* A client that uses only some of the nodes has a quorum of its own. */
-    if (__builtin_popcountll(seen_nodes) < (int)model->quorum)
-        return INT64_MIN;
-    stats_sort(free_ns, model->nodes);
-    return free_ns[model->quorum - 1] != NEVER ? free_ns[model->quorum - 1] : INT64_MIN;
+    if (__builtin_popcountll(seen_nodes) >= (int)model->quorum) {
+        stats_sort(free_ns, model->nodes);
+        end_ns = free_ns[model->quorum - 1];
+    } else if (seen_nodes != 0 && model->external_client) {
+        /* The client may have a smaller quorum, but no lock outlasts its last key. */
+        for (unsigned node = 1; node <= model->nodes; node++)
+            if ((unused_nodes & NODE_BIT(node)) == 0)
+                end_ns = MAX(end_ns, free_ns[node - 1]);
+    }
+    return end_ns != NEVER ? end_ns : INT64_MIN;
 }
 
 static void check_lease(struct analyzer *analyzer, const struct hold *hold)
@@ -147,22 +165,23 @@ static void measure_margins(struct analyzer *analyzer, const char *phase)
 void check_validity(struct analyzer *analyzer)
 {
     struct model *model = &analyzer->model;
+    uint64_t unused_nodes = find_unused_nodes(model);
     size_t sample = 0, unmeasured = 0;
 
     TABLE_FOREACH (hold, model->holds) {
         while (sample < model->samples.count &&
                model->samples.rows[sample].since_ns < hold->lease.acquired_ns)
             sample++;
-        hold->lease.actual_end_ns = measure_actual_end(model, hold, sample);
+        hold->lease.actual_end_ns = measure_actual_end(model, hold, sample, unused_nodes);
         unmeasured += hold->lease.actual_end_ns == INT64_MIN;
         analyzer->checker->checked++;
         check_lease(analyzer, hold);
     }
     if (unmeasured > 0 && unmeasured == model->holds.count)
-        analyzer->checker->note = model_format(model, "compared with the TTL only (%s)",
-                                               model->observer_error != NULL
-                                                   ? model->observer_error
-                                                   : "no lease was sampled on a quorum of nodes");
+        analyzer->checker->note =
+            model_format(model, "compared with the TTL only (%s)",
+                         model->observer_error != NULL ? model->observer_error
+                                                       : "no lease was sampled on enough nodes");
     add_metric(analyzer, "validity.unmeasured", "", (double)unmeasured);
     TABLE_FOREACH (scope, analyzer->scopes)
         measure_margins(analyzer, *scope);

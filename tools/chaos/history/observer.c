@@ -168,10 +168,12 @@ static bool read_key(struct sampler *sampler, json_t *name, json_t *found)
     redisReply *ttl = read_reply(sampler);
     bool ok = value != NULL && ttl != NULL;
 
-    if (ok && value->type == REDIS_REPLY_STRING && ttl->integer >= -1) {
-        char owner[OWNER_LENGTH + 1];
+    if (ok && value->type != REDIS_REPLY_NIL && ttl->integer >= -1) {
+        char owner[OWNER_LENGTH + 1] = "";
 
-        copy_printable(owner, sizeof owner, value->str, value->len);
+        /* Some clients store a lock as a hash, which has a TTL but no single value. */
+        if (value->type == REDIS_REPLY_STRING)
+            copy_printable(owner, sizeof owner, value->str, value->len);
         (void)json_array_append_new(found, json_pack("[O, s, I]", name, owner, ttl->integer));
     }
     freeReplyObject(value);
