@@ -46,6 +46,14 @@ START_TEST(history_without_end_is_inconclusive)
 }
 END_TEST
 
+START_TEST(history_with_a_missing_record_is_inconclusive)
+{
+    begin_held();
+    record_count++;
+    finish_with(VERDICT_INCONCLUSIVE, "has 9 records, but 10 were written");
+}
+END_TEST
+
 START_TEST(malformed_lines_are_rejected)
 {
     begin();
@@ -302,6 +310,7 @@ int main(void)
     tcase_add_test(tests, empty_file_is_rejected);
     tcase_add_test(tests, truncated_history_is_inconclusive);
     tcase_add_test(tests, history_without_end_is_inconclusive);
+    tcase_add_test(tests, history_with_a_missing_record_is_inconclusive);
     tcase_add_test(tests, malformed_lines_are_rejected);
     tcase_add_test(tests, errors_name_the_line_and_field);
     tcase_add_test(tests, worker_that_never_started_is_ignored);

@@ -151,6 +151,15 @@ START_TEST(checkers_without_input_explain_why_they_did_not_run)
 }
 END_TEST
 
+START_TEST(locks_without_validity_prove_nothing)
+{
+    begin();
+    invoke("w1", 1, "acquire", 0);
+    grant("w1", 1, 5, 0, "'owner':''");
+    finish_with(VERDICT_INCONCLUSIVE, "every lock had expired");
+}
+END_TEST
+
 START_TEST(many_allowed_violations_do_not_hide_another)
 {
     begin();
@@ -334,6 +343,7 @@ int main(void)
     tcase_add_loop_test(tests, repeated_measurement_must_always_hold, 0, 2);
     tcase_add_test(tests, inconclusive_ranks_between_fail_and_unsafe);
     tcase_add_test(tests, checkers_without_input_explain_why_they_did_not_run);
+    tcase_add_test(tests, locks_without_validity_prove_nothing);
     tcase_add_test(tests, many_allowed_violations_do_not_hide_another);
 
     tests = add_case(suite, "metrics");

@@ -68,6 +68,16 @@ START_TEST(holder_extends_the_locks_of_an_external_client)
 }
 END_TEST
 
+START_TEST(probe_fails_if_its_lock_has_no_validity)
+{
+    (void)fixture_start(create_spec("{'role': 'prober'}",
+                                    HANDSHAKE "while read op id rest; do echo ok $id 0; done"));
+    AWAIT(fixture_count("{'op': 'release'}") > 0);
+    ck_assert_int_eq(fixture_count("{'result': 'ok'}"), 0);
+    ck_assert_int_gt(fixture_count("{'result': 'failed'}"), 0);
+}
+END_TEST
+
 START_TEST(usage_includes_the_children_of_the_adapter)
 {
     struct worker *worker = fixture_start(create_spec(
@@ -123,6 +133,7 @@ static const struct {
     const char *script, *message;
 } protocol_errors[] = {
     {HANDSHAKE "read c", "client sh exited"},
+    {HANDSHAKE "read c; head -c 70000 /dev/zero", "without a newline"},
     {HANDSHAKE "read c; echo", "invalid reply"},
     {HANDSHAKE "read c; echo ok", "invalid reply"},
     {HANDSHAKE "read c; echo ok 2 100", "invalid reply"},
@@ -157,6 +168,7 @@ static Suite *create_suite(void)
     tcase_add_test(tcase, commands_follow_the_protocol);
     tcase_add_test(tcase, replies_determine_the_lease);
     tcase_add_test(tcase, holder_extends_the_locks_of_an_external_client);
+    tcase_add_test(tcase, probe_fails_if_its_lock_has_no_validity);
     tcase_add_test(tcase, usage_includes_the_children_of_the_adapter);
     tcase_add_test(tcase, signals_reach_the_children_of_the_adapter);
     tcase_add_test(tcase, missing_reply_fails_the_worker);

@@ -114,16 +114,23 @@ static const char *describe_unmet(struct model *model, const struct expectation 
 static const char *find_run_problem(struct model *model)
 {
     if (model->harness_error != NULL)
-        return model_format(model, "harness error: %s", model->harness_error);
+        return model_format(model, "the run was aborted: %s", model->harness_error);
     if (model->truncated)
         return model_format(model, "the history is truncated in line %zu", model->records + 1);
     if (!model->ended || model->interrupted)
         return "the run was interrupted";
+    if ((int64_t)model->records != model->highest_record + 1)
+        return model_format(model, "the history has %zu records, but %" PRId64 " were written",
+                            model->records, model->highest_record + 1);
     TABLE_FOREACH (fault, model->faults)
         if (!fault->verified)
             return model_format(model, "fault %" PRId64 " (%s) did not take effect", fault->number,
                                 fault->action);
-    return model->holds.count == 0 ? "no lock was acquired during the run" : NULL;
+    TABLE_FOREACH (hold, model->holds)
+        if (hold->lease.deadline_ns > hold->lease.acquired_ns)
+            return NULL;
+    return model->holds.count == 0 ? "no lock was acquired during the run"
+                                   : "every lock had expired when its acquire returned";
 }
 
 /* Add one finding for each checker with undeclared violations. */

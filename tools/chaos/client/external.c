@@ -102,6 +102,11 @@ static struct call_result read_reply(struct external_client *client, const char 
     const char *status, *id_text;
     int64_t reply_id;
 
+    if (line == NULL && client->output.end - client->output.start == LINES_BUFFER_SIZE)
+        return fail_client(client,
+                           "replied to \"%s\" with %d bytes without a newline. "
+                           "Write logs to standard error.",
+                           command, LINES_BUFFER_SIZE);
     if (line == NULL && client->output.closed)
         return fail_client(client, "exited without replying to \"%s\"", command);
     if (line == NULL)

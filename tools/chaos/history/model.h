@@ -158,6 +158,7 @@ struct model {
 
     int64_t begin_ns, end_ns;
     size_t records;
+    int64_t highest_record; /* The highest record number. */
     bool ended, interrupted, truncated;
     const char *harness_error;  /* The first one, or NULL. */
     const char *observer_error; /* The first one, or NULL. */

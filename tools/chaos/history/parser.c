@@ -568,6 +568,7 @@ static void parse_record(struct parser *parser)
     parser->t = get_unsigned(parser, "t");
     model->begin_ns = model->records == 0 ? parser->t : MIN(model->begin_ns, parser->t);
     model->end_ns = MAX(model->end_ns, parser->t);
+    model->highest_record = MAX(model->highest_record, parser->record);
     model->records++;
     for (size_t i = 0; i < sizeof record_types / sizeof record_types[0]; i++) {
         if (strcmp(parser->type, record_types[i].type) == 0) {

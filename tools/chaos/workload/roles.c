@@ -110,7 +110,7 @@ void prober_run(struct worker_state *self)
         } else if (!running) {
             break;
         } else if (op_acquire(self, request, &handle, NULL)) {
-            record_probe(self, scheduled_ns, "ok");
+            record_probe(self, scheduled_ns, op_check(&handle, false).held ? "ok" : "failed");
             op_release(&handle, NULL);
         } else {
             record_probe(self, scheduled_ns, "failed");
