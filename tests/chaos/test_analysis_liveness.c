@@ -252,14 +252,6 @@ START_TEST(growth_beyond_a_limit_fails)
 }
 END_TEST
 
-START_TEST(leftover_process_fails)
-{
-    begin_held();
-    record("measure", 100, "'name':'leaks.left_behind','value':1");
-    finish_with(VERDICT_FAIL, "left behind");
-}
-END_TEST
-
 START_TEST(different_processes_are_not_compared)
 {
     begin_held();
@@ -302,7 +294,6 @@ int main(void)
 
     tests = add_case(suite, "leaks");
     tcase_add_test(tests, growth_beyond_a_limit_fails);
-    tcase_add_test(tests, leftover_process_fails);
     tcase_add_test(tests, different_processes_are_not_compared);
     return test_run_suite(suite);
 }

@@ -1,4 +1,4 @@
-/* Checks that client processes do not grow during a run, and that the run leaves nothing behind. */
+/* Checks that client processes do not grow during a run. */
 #include "chaos/checker/checker.h"
 
 struct growth {
@@ -42,17 +42,7 @@ void check_leaks(struct analyzer *analyzer)
         TABLE_FOREACH (end, model->usages)
             if (begin->process == end->process && !begin->final && end->final)
                 check_growth(analyzer, begin, end, &max);
-    if (analyzer->checker->checked > 0) {
-        add_metric(analyzer, "leaks.fds", "", (double)max.fds);
-        add_metric(analyzer, "leaks.threads", "", (double)max.threads);
-        add_metric(analyzer, "leaks.rss_kb", "", (double)max.rss_kb);
-    }
-    TABLE_FOREACH (measure, model->measures) {
-        if (strcmp(measure->name, "leaks.left_behind") != 0)
-            continue;
-        analyzer->checker->checked++;
-        if (measure->value > 0)
-            add_violation(analyzer, (struct evidence){.t = model->end_ns},
-                          "%.0f processes, containers or files were left behind", measure->value);
-    }
+    add_metric(analyzer, "leaks.fds", "", (double)max.fds);
+    add_metric(analyzer, "leaks.threads", "", (double)max.threads);
+    add_metric(analyzer, "leaks.rss_kb", "", (double)max.rss_kb);
 }

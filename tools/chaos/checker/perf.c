@@ -62,8 +62,7 @@ static void measure_availability(struct analyzer *analyzer, const char *phase)
     add_metric(analyzer, "probe.outage_ms", phase, to_ms(stats.longest_outage_ns));
 }
 
-/* Return the duration of an acquire, counted from the end of the previous lease if that is later.
- */
+/* Return the duration of an acquire, excluding the wait for the previous lease to end. */
 static int64_t acquire_latency_ns(const struct hold *hold)
 {
     int64_t start_ns = hold->lease.invoked_ns;
@@ -140,8 +139,7 @@ static void measure_throughput(struct analyzer *analyzer, const char *phase)
     free(shares);
 }
 
-/* Add to a counter of the phase that is being measured, whose metrics are at the end of the table.
- */
+/* Add to a counter of the current phase, whose metrics are at the end of the table. */
 static void add_to_counter(struct analyzer *analyzer, const char *name, const char *phase,
                            double amount)
 {

@@ -1,5 +1,4 @@
-/* Checks that every prober acquires its lock in the phase "recovery", after the faults have ended.
- */
+/* Checks that every prober acquires its lock in the phase "recovery", after the faults. */
 #include "chaos/checker/checker.h"
 
 /* Return when the worker first acquired a lock with a call made in the phase, or NEVER. */
