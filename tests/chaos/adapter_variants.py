@@ -35,6 +35,16 @@ class ShortenedTtl(PrefixedKeys):
         return reply
 
 
+class WrongValue(ShortenedTtl):
+    """Hides its keys from the validity checker."""
+
+    def acquire(self, *arguments):
+        reply = super().acquire(*arguments)
+        if reply[0] == "ok":
+            reply[2] = "wrong"
+        return reply
+
+
 class LeakedDescriptors(Adapter):
     def acquire(self, *arguments):
         os.pipe()

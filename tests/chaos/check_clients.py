@@ -17,7 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ADAPTERS = HERE.parents[1] / "tools/chaos/adapters"
-EXIT_STATUS = {"pass": 0, "unsafe": 1, "fail": 3}
+EXIT_STATUS = {"pass": 0, "unsafe": 1, "inconclusive": 2, "fail": 3}
 
 # No lock expires and no request times out, even on a busy machine.
 LOCK = {"mode": "standard", "ttl": "60s", "node_timeout": "5s"}
@@ -37,6 +37,11 @@ NO_FAULTS = {
     "steps": [{"phase": "load", "sleep": "100ms"}],
 }
 CONTENTION = {**NO_FAULTS, "workload": {"workers": 2, "probes": 1, "keys": 1}}
+FIRST_NODE_DOWN = {
+    **NO_FAULTS,
+    "steps": [{"do": "refuse", "nodes": 1, "for": "500ms", "expect": {"available": True}}],
+}
+FIRST_NODE_DOWN["lock"] = {**LOCK, "ttl": "2s"}  # A key that the fault strands delays the recovery.
 REPEATED_LOCKS = scripted(*[acquire("a"), {"do": "release", "client": "a"}] * 15)
 EMPTY_RESTART = scripted(
     acquire("a"),
@@ -54,13 +59,16 @@ LATE_RELEASE = scripted(
 LATE_RELEASE["clients"]["a"] = {"ttl": "1s"}
 
 # `checker` must have examined the run, and must report violations unless the verdict is "pass".
+# It is None if the verdict comes from an unmet expectation.
 Case = namedtuple("Case", "name client nodes scenario verdict checker")
 CASES = [
     Case("redis-py", "redis-py", 3, CONTENTION, "pass", "mutex"),
     Case("redis-py-late-release", "redis-py", 1, LATE_RELEASE, "pass", "mutex"),
     Case("prefixed-keys", "PrefixedKeys", 1, NO_FAULTS, "pass", "validity"),
     Case("overstated-validity", "OverstatedValidity", 1, REPEATED_LOCKS, "unsafe", "validity"),
-    Case("shortened-ttl", "ShortenedTtl", 1, NO_FAULTS, "unsafe", "validity"),
+    Case("shortened-ttl", "ShortenedTtl", 3, NO_FAULTS, "unsafe", "validity"),
+    Case("wrong-value", "WrongValue", 1, NO_FAULTS, "inconclusive", None),
+    Case("unavailable", "redis-py", 3, FIRST_NODE_DOWN, "fail", None),
     Case("leaked-descriptors", "LeakedDescriptors", 1, REPEATED_LOCKS, "fail", "leaks"),
     Case("random-tokens", "RandomTokens", 1, REPEATED_LOCKS, "unsafe", "fencing_order"),
     Case("unconditional-release", "UnconditionalRelease", 1, LATE_RELEASE, "unsafe", "mutex"),
@@ -106,10 +114,12 @@ def check_case(chaos, case, directory):
     assert process.stdout, f"no report, exit status {process.returncode}"
 
     (run,) = json.loads(process.stdout)["runs"]
-    (checker,) = (entry for entry in run["checkers"] if entry["name"] == case.checker)
     print(f"{case.name}: {run['verdict']} after {run['locks']} locks ({run['outcome']})")
     assert run["verdict"] == case.verdict, f"expected the verdict {case.verdict}"
     assert process.returncode == EXIT_STATUS[case.verdict], f"exit status {process.returncode}"
+    if case.checker is None:
+        return
+    (checker,) = (entry for entry in run["checkers"] if entry["name"] == case.checker)
     assert checker["checked"] > 0, checker
     assert (checker["violations"] == 0) == (case.verdict == "pass"), checker
 

@@ -3,6 +3,7 @@
 #define CHAOS_RUN_INTERNAL_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "chaos/history/history.h"
 #include "chaos/run/run.h"
@@ -35,7 +36,7 @@ struct run {
     struct observer *observer;
     struct nemesis *nemesis;
     char key_prefix[40]; /* Empty unless the servers are the user's. */
-    bool failed;         /* The harness failed, so the run is inconclusive. */
+    atomic_bool failed;  /* An error makes the run inconclusive. Any thread may set this. */
     bool step_failed;    /* A step had an unexpected result, so later steps are meaningless. */
 
     const char *phase;  /* The last phase that was named, never "transition". */

@@ -184,6 +184,8 @@ void processes_track(void *context, const json_t *record)
     struct run *run = context;
     const char *name = string_field(record, "worker");
 
+    if (strcmp(string_field(record, "type"), "error") == 0)
+        run->failed = true;
     if (strcmp(string_field(record, "op"), "acquire") != 0)
         return;
     pthread_mutex_lock(&run->mutex);

@@ -110,16 +110,11 @@ static bool needs_overtime(struct run *run, const struct step *step, int64_t exp
 static void check_availability(struct run *run, const struct step *step)
 {
     const struct expect *expect = &step->expect;
-    bool external = run->options->client != NULL;
     int64_t begin_ns = history_now();
 
-    while (needs_overtime(run, step, begin_ns) &&
-           run_keep_waiting(run, begin_ns, external ? SHORT_OVERTIME_MS : MAX_OVERTIME_MS))
+    while (needs_overtime(run, step, begin_ns) && run_keep_waiting(run, begin_ns, MAX_OVERTIME_MS))
         continue;
 
-    /* An external client may use any subset of the nodes, so faults have no known effect on it. */
-    if (external && run->last_fault_ns != 0)
-        return;
     if (expect->availability > 0)
         expect_at_least(run, "probe.high", run->phase, expect->availability, false,
                         "the lock must be available");
@@ -130,7 +125,7 @@ static void check_availability(struct run *run, const struct step *step)
         run_check(run, step, !processes_acquired(run, expect->blocked_groups, run->phase_begin_ns),
                   "no %sworker may acquire a lock in phase %s",
                   expect->active_groups != 0 ? "other " : "", run->phase);
-    if (needs_handovers(run->scenario, step) && !external)
+    if (needs_handovers(run->scenario, step))
         expect_at_least(run, "acquire.handovers", run->phase, MIN_HANDOVERS, false,
                         "the lock must change hands");
 }
@@ -213,9 +208,9 @@ static void await_probes(struct run *run)
 /* Make the run inconclusive if a checker that applies to it has nothing to check. */
 static void require_evidence(struct run *run)
 {
-    if (run->options->client == NULL && db_kind(run->db) != DB_EXTERNAL &&
-        run->scenario->workers > 0)
-        expect_at_least(run, "validity.leases", "", 1, true, "locks must be seen on the nodes");
+    if (db_kind(run->db) != DB_EXTERNAL && run->scenario->workers > 0)
+        expect_at_least(run, "validity.leases", "", 1, true,
+                        "locks must be seen on the nodes, with a TTL and the reported value");
     if (run->scenario->fencing && run->scenario->workers > 0)
         expect_at_least(run, "fencing_order.tokens", "", 1, true, "fencing tokens must be issued");
 }
