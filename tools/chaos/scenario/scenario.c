@@ -296,7 +296,7 @@ static void read_workload(struct parser *parser, const struct section *root)
     /* Every group needs a prober. */
     scenario->probes = section_count(&section, "probes", scenario->group_count, MAX_PROBES,
                                      scenario->group_count > 4 ? scenario->group_count : 4);
-    scenario->probe_interval_ms = read_duration(parser, &section, "probe_interval", 1, 400);
+    scenario->probe_interval_ms = read_duration(parser, &section, "probe_interval", 1, 100);
 }
 
 static void read_client(struct parser *parser, const struct section *clients, const char *name)
