@@ -162,7 +162,7 @@ END_TEST
 START_TEST(invalid_spec_is_rejected)
 {
     fixture_expect_start_error(fixture_spec("a", "{'role': 'idler'}"), "role");
-    fixture_expect_start_error(fixture_spec("b", "{'quorum': 1}"), "quorum");
+    fixture_expect_start_error(fixture_spec("b", "{'drift_ppm': 2000000}"), "drift");
     fixture_expect_start_error(fixture_spec("c", "{'nodes': []}"), "nodes");
     fixture_expect_start_error(fixture_spec("d", "{'mutant': 'unknown'}"), "exited");
     fixture_stop(start_worker("e", "{}"));
@@ -183,7 +183,6 @@ START_TEST(scripted_worker_executes_commands)
     fixture_call(worker, ENTER, "{'ok': true}");
     fixture_call(worker, WRITE, "{'plain': {'accepted': true}, 'fenced': {'accepted': true}}");
     fixture_call(worker, "{'op': 'extend', 'lock': 1}", OK);
-    fixture_call(worker, "{'op': 'leave', 'lock': 1}", "{'ok': true, 'lost_update': false}");
     fixture_call(worker, "{'op': 'dance', 'lock': 1}", "{'error': 'unknown command'}");
     fixture_call(worker, RELEASE, OK);
     fixture_call(worker, CHECK, "{'error': 'no such lock'}");

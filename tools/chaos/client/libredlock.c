@@ -254,12 +254,11 @@ static json_t *get_health(struct client *base)
     for (size_t i = 0; i < count; i++) {
         const redlock_node_health *node = &nodes[i];
         json_int_t jump_ms = node->clock_jump_us / 1000;
-        json_int_t rate_ppm = node->rate_bound_ppm >= 0 ? node->rate_ppm : 0;
 
-        (void)json_array_append_new(
-            list, json_pack("{s:b, s:b, s:s, s:I, s:I}", "ready", node->state == REDLOCK_NODE_READY,
-                            "can_vote", node->can_vote, "text", node->eligibility_text,
-                            "clock_jump_ms", jump_ms, "rate_ppm", rate_ppm));
+        (void)json_array_append_new(list, json_pack("{s:b, s:b, s:s, s:I}", "ready",
+                                                    node->state == REDLOCK_NODE_READY, "can_vote",
+                                                    node->can_vote, "text", node->eligibility_text,
+                                                    "clock_jump_ms", jump_ms));
     }
     return json_pack("{s:o}", "nodes", list);
 }
@@ -306,7 +305,6 @@ struct client *libredlock_client_new(const struct worker_spec *spec, client_even
     redlock_options_init(&options);
     options.nodes = spec->nodes.items;
     options.node_count = spec->nodes.count;
-    options.quorum = (uint32_t)spec->quorum;
     options.max_ttl_ms = spec->max_ttl_ms;
     options.drift_ppm = (uint32_t)spec->drift_ppm;
     options.node_timeout_ms = spec->node_timeout_ms;

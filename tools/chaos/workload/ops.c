@@ -99,13 +99,26 @@ bool op_extend(struct lock_handle *handle, int64_t ttl_ms, json_t **reply)
     return strcmp(result.rc, "ok") == 0;
 }
 
+/* Leave the critical section, and update its counter if the lock is still held. */
+static void leave_critical_section(struct lock_handle *handle)
+{
+    bool ok, lost_update = false;
+
+    if (op_check(handle, false).held)
+        lost_update = !resource_update_counter(handle->resource, handle->counter);
+    ok = resource_leave(handle->resource, handle->worker->spec.number);
+    handle->inside = false;
+    record_event(handle, "leave", json_pack("{s:b, s:b}", "ok", ok, "lost_update", lost_update),
+                 NULL);
+}
+
 void op_release(struct lock_handle *handle, json_t **reply)
 {
     struct lock_request request = {.fence = handle->lock->fence > 0};
     struct call_result result;
 
     if (handle->inside)
-        op_leave(handle, false, NULL);
+        leave_critical_section(handle);
     record_invoke(handle, "release", &request);
     result = handle->lock->client->ops->release(handle->lock);
     handle->lock = NULL;
@@ -135,18 +148,6 @@ void op_enter(struct lock_handle *handle, json_t **reply)
     handle->counter = resource_read_counter(handle->resource);
     record_event(handle, "enter",
                  json_pack("{s:b, s:I}", "ok", other == 0, "other", (json_int_t)other), reply);
-}
-
-void op_leave(struct lock_handle *handle, bool unchecked, json_t **reply)
-{
-    bool ok, lost_update = false;
-
-    if (unchecked || op_check(handle, false).held)
-        lost_update = !resource_update_counter(handle->resource, handle->counter);
-    ok = resource_leave(handle->resource, handle->worker->spec.number);
-    handle->inside = false;
-    record_event(handle, "leave", json_pack("{s:b, s:b}", "ok", ok, "lost_update", lost_update),
-                 reply);
 }
 
 void op_write(struct lock_handle *handle, bool fenced, bool unchecked, json_t **reply)

@@ -38,9 +38,6 @@ struct lock_status op_check(struct lock_handle *handle, bool always_record);
 /* Enter the critical section and read the counter. */
 void op_enter(struct lock_handle *handle, json_t **reply);
 
-/* Leave the critical section. Updates the counter if the lock is held or `unchecked` is set. */
-void op_leave(struct lock_handle *handle, bool unchecked, json_t **reply);
-
 /* Write to a register if the lock is held or `unchecked` is set. A fenced write also needs a
  * fencing token. Leaves *reply unchanged if nothing was written. */
 void op_write(struct lock_handle *handle, bool fenced, bool unchecked, json_t **reply);

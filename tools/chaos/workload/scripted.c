@@ -79,10 +79,6 @@ static json_t *execute_on_lock(struct lock_handle *handle, const char *op, const
         if (handle->inside)
             return create_error("already in the critical section");
         op_enter(handle, &reply);
-    } else if (strcmp(op, "leave") == 0) {
-        if (!handle->inside)
-            return create_error("not in the critical section");
-        op_leave(handle, unchecked, &reply);
     } else {
         reply = create_error("unknown command");
     }

@@ -93,7 +93,6 @@ const char *spec_parse(json_t *json, struct worker_spec *spec)
         .fence = !json_is_false(json_object_get(json, "fence")),
         .mutant = get_string(json, "mutant", NULL),
         .drift_ppm = spec_get_integer(json, "drift_ppm", 10000),
-        .quorum = spec_get_integer(json, "quorum", 0),
         .replicas = spec_get_integer(json, "replicas", 0),
         .group = get_string(json, "group", ""),
         .max_fds = spec_get_integer(json, "max_fds", 0),

@@ -45,7 +45,7 @@ struct worker_spec {
     struct spec_list client; /* the command line of an adapter, or empty for libredlock */
     const char *mutant;      /* a name from client/mutants.c, or NULL */
     int64_t max_ttl_ms;      /* 0 selects standard mode */
-    int64_t node_timeout_ms, drift_ppm, quorum, replicas;
+    int64_t node_timeout_ms, drift_ppm, replicas;
 
     /* The process. The JSON field "clock" may also name a clock plan, which the pool applies. */
     const char *group; /* a label for the history */

@@ -11,10 +11,8 @@
  *   {op: extend, lock, ttl_ms}, {op: release, lock}     the return record
  *   {op: check, lock}                                   {held, remaining_ms, deadline_ns}
  *   {op: enter, lock}                                   the enter record
- *   {op: leave, lock, unchecked}                        the leave record
  *   {op: write, lock, unchecked}                        {plain, fenced}: write records, or null
- *   {op: health}                           {nodes: [{ready, can_vote, text, clock_jump_ms,
- *                                                    rate_ppm}]}
+ *   {op: health}                                {nodes: [{ready, can_vote, text, clock_jump_ms}]}
  *
  * "unchecked" writes to the resource even if the client no longer holds the lock. Only libredlock
  * supports "renew" and "health". A reply may arrive before its records reach the history.
