@@ -24,13 +24,14 @@ static void check_canonical_address(const struct redlock__endpoint *endpoint)
     fuzz_reached_goal = true;
 }
 
-/* Return true if the word "secret" occurs exactly once in `uris`, as a password. */
+/* Return true if the word "secret" is the password of the first node and occurs nowhere else. */
 static bool has_secret_password(const char *uris)
 {
-    const char *password = strstr(uris, ":secret@");
+    int end = 0;
 
-    return password != NULL && strcasestr(uris, "secret") == password + 1 &&
-           strcasestr(password + 2, "secret") == NULL;
+    (void)sscanf(uris, "%*[a-z]://user:secret@%n", &end);
+    return end > 0 && strstr(uris, "secret") == uris + end - strlen("secret@") &&
+           strcasestr(uris + end, "secret") == NULL && strchr(uris + end, '%') == NULL;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
