@@ -142,8 +142,10 @@ START_TEST(violation_names_the_active_faults)
     begin_held();
     fault("delay", 50, 70, "'nodes':[1]");
     fault("kill", 80, 200, "'nodes':[1]");
+    fault("kill", 80, 200, "'nodes':[2]");
+    fault("pause", 90, 200, "'nodes':[3]");
     hold_briefly("w2", 100, 0);
-    finish_with(VERDICT_UNSAFE, "10.000 ms, during kill");
+    finish_with(VERDICT_UNSAFE, "10.000 ms, during kill, pause");
 }
 END_TEST
 

@@ -162,13 +162,23 @@ static bool match_declarations(struct model *model, enum checker_id id,
     return declared;
 }
 
+/* Return the first fault with this action that is active at time t, or NULL. */
+static const struct fault *find_active_fault(const struct model *model, const char *action,
+                                             int64_t t)
+{
+    TABLE_FOREACH (fault, model->faults)
+        if (fault->action == action && fault->begin_ns <= t && t <= fault->end_ns)
+            return fault;
+    return NULL;
+}
+
 static const char *append_active_faults(struct model *model, const char *message, int64_t t)
 {
     const char *text = model_format(model, "%s", message);
     const char *separator = ", during ";
 
     TABLE_FOREACH (fault, model->faults) {
-        if (fault->begin_ns <= t && t <= fault->end_ns) {
+        if (fault == find_active_fault(model, fault->action, t)) {
             text = model_format(model, "%s%s%s", text, separator, fault->action);
             separator = ", ";
         }
