@@ -237,6 +237,9 @@ diff summary out
 exits 0 harness check --json "$history"
 printed '"verdict": ?"pass"'
 
+begin_step "a low soft limit on descriptors"
+(ulimit -Sn 24 && exits 0 run_locally --nodes 3 --out descriptors short.json)
+
 begin_step "damaged histories"
 rejects "nosuch.jsonl: No such file or directory" check nosuch.jsonl
 sed '5s/.*/garbage/' "$history" >broken

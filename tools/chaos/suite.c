@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <sysexits.h>
@@ -31,6 +32,7 @@ enum {
     POLL_MS = 50,
     TERMINAL_PROGRESS_MS = 500,
     LOG_PROGRESS_MS = 2000,
+    MAX_DESCRIPTORS = 16384,
     ERROR_SIZE = 1024,
     EXIT_SIGNAL_BASE = 128
 };
@@ -88,6 +90,17 @@ static void install_signal_handlers(void)
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGXFSZ, SIG_IGN);
     (void)signal(SIGCHLD, SIG_DFL);
+}
+
+/* The proxy needs two descriptors per worker and node, which can exceed the usual soft limit. */
+static void raise_descriptor_limit(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= MAX_DESCRIPTORS)
+        return;
+    limit.rlim_cur = limit.rlim_max < MAX_DESCRIPTORS ? limit.rlim_max : MAX_DESCRIPTORS;
+    (void)setrlimit(RLIMIT_NOFILE, &limit);
 }
 
 static void clear_progress(void)
@@ -380,6 +393,7 @@ static int run_queue(struct suite *suite)
         return EX_USAGE;
     }
     install_signal_handlers();
+    raise_descriptor_limit();
     if (suite->queue->count > 0) {
         (void)db_clean_up_dead_runs(stderr);
         supervise_runners(suite);
