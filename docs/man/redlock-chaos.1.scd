@@ -30,7 +30,8 @@ call in a history, checks the history and writes a report.
 	Apply the same faults to one node, one node with replicas, and three and
 	five nodes. Names select rows and columns, and an unknown name lists them.
 	*--quick* runs a subset of the faults. The defaults are *--runtime process*,
-	*--jobs 6* and *--ttl 3s*, which is also the minimum. *--nodes*, *--mode*,
+	*--jobs 6* and *--ttl 3s*, which is also the minimum. With Docker they are
+	*--jobs 1* and *--ttl 20s*, so select only a few cells. *--nodes*, *--mode*,
 	*--workers*, *--duration*, *--node* and *--client* do not apply.
 
 *list*

@@ -331,7 +331,7 @@ static bool check_compare_options(struct args *args)
         overrides->duration_ms != 0 || overrides->external_client || args->uri_count > 0)
         return reject("compare sets its own deployments and workload; remove --nodes, --mode, "
                       "--workers, --duration, --node and --client");
-    /* Restarting a container can take longer than the TTL, so Docker is not the default. */
+    /* Containers restart slowly and need a much longer TTL, so Docker is not the default. */
     if (args->runtime == DB_AUTO)
         args->runtime = DB_PROCESS;
     if (args->jobs == 0 && args->runtime == DB_PROCESS)

@@ -12,7 +12,8 @@
 #include "chaos/suite.h"
 
 enum {
-    MIN_TTL_MS = 3000, /* Also the default. A failover must finish while the lock is valid. */
+    MIN_TTL_MS = 3000,     /* Also the default. A failover must finish while the lock is valid. */
+    DOCKER_TTL_MS = 20000, /* The default for containers, which take seconds to restart. */
     QUICK_COST_ROUNDS = 7
 };
 
@@ -26,7 +27,9 @@ struct comparison {
 
 static int64_t get_ttl_ms(const struct args *args)
 {
-    return args->overrides.ttl_ms != 0 ? args->overrides.ttl_ms : MIN_TTL_MS;
+    if (args->overrides.ttl_ms != 0)
+        return args->overrides.ttl_ms;
+    return args->runtime == DB_DOCKER ? DOCKER_TTL_MS : MIN_TTL_MS;
 }
 
 static bool add_cell(struct comparison *comparison, const json_t *fault, const json_t *deployment)

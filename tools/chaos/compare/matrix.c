@@ -240,9 +240,10 @@ static json_t *build_conclusion(const json_t *rows, const json_t *columns,
 
     size_t missing = summarize_rows(conclusion, rows);
     if (missing > 0)
-        doc_append(conclusion, doc_format("The comparison is incomplete. Cells without a result, "
-                                          "which are not counted: %zu.",
-                                          missing));
+        doc_append(conclusion,
+                   doc_format("The comparison is incomplete. Cells without a result, "
+                              "which are not counted: %zu. A slow machine needs a longer --ttl.",
+                              missing));
     else if (intact.text[0] != '\0')
         doc_append(conclusion, doc_format("Never accepted a stale write: %s.", intact.text));
     doc_append(
