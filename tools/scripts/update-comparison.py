@@ -109,7 +109,7 @@ def take_picture(directory):
     with tempfile.TemporaryDirectory() as profile:
         subprocess.run(["chromium", "--headless", "--no-sandbox", "--hide-scrollbars",
                         "--disable-lcd-text", "--host-resolver-rules=MAP * ~NOTFOUND",
-                        f"--user-data-dir={profile}", "--window-size=1240,800",
+                        f"--user-data-dir={profile}", "--window-size=1240,830",
                         f"--screenshot={PICTURE}", (directory / "report.html").resolve().as_uri()],
                        check=True, capture_output=True)
 
