@@ -36,6 +36,7 @@ function checkScenarios() {
   expectOnFirstScreen('#runs tbody tr:last-child', '1 node, standard mode, TTL 60 s');
   expect(findAll('#runs .control').length === 1, 'an ordinary scenario is labelled as a control');
   expectText('#run .expectations .bad', 'not met');
+  expectText('#run .expectations', 'acquire of job by a must return');
 
   followLink('#runs tbody tr:last-child a');
   expectText('#run .description', report.runs[0].title);

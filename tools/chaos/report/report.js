@@ -236,6 +236,7 @@ function renderRunTables(section, run) {
   ]);
   renderTable(section.select('.expectations table'), run.expectations, [
     {title: 'Condition', text: ({metric, op, value}) => `${metric} ${OPERATORS[op]} ${value}`},
+    {title: 'Meaning', text: ({text}) => text},
     {title: 'Phase', text: ({phase}) => phase || 'whole run'},
     {title: 'Measured', number: ({actual}) => formatNumber(actual)},
     {

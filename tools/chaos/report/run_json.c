@@ -101,6 +101,7 @@ static void add_expectations(json_t *run, const struct analysis *analysis)
 
         set_text(object, "metric", expectation->metric);
         set_text(object, "phase", expectation->phase);
+        set_text(object, "text", expectation->text);
         set_text(object, "op", expectation->op);
         doc_set(object, "value", json_real(expectation->value));
         doc_set(object, "actual",
