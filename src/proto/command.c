@@ -359,12 +359,14 @@ struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const 
 }
 
 struct redlock__bytes *redlock__encode_scan(struct redlock__bytes *bytes, const void *pattern,
-                                            size_t pattern_len, int64_t cursor)
+                                            size_t pattern_len, uint64_t cursor)
 {
+    char cursor_text[MAX_NUMBER_LEN];
     struct args args;
 
+    (void)snprintf(cursor_text, sizeof cursor_text, "%" PRIu64, cursor);
     begin_script(&args, redlock__scan_script, 0);
-    add_number(&args, cursor);
+    add_text(&args, cursor_text);
     add_bytes(&args, pattern, pattern_len);
     add_number(&args, REDLOCK_MAX_KEY_LEN);
     add_number(&args, REDLOCK_OWNER_LEN - 1);

@@ -168,7 +168,7 @@ struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const 
 /* Encode scan.lua, which returns the next page of locks that match `pattern`.
  * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_scan(struct redlock__bytes *bytes, const void *pattern,
-                                            size_t pattern_len, int64_t cursor);
+                                            size_t pattern_len, uint64_t cursor);
 
 /* Encode GET, which reads the key's value.
  * Return `bytes`, which is empty on failure and which the caller frees. */

@@ -25,6 +25,26 @@ static bool read_number(const char **text, int64_t min, int64_t max, int64_t *nu
     return true;
 }
 
+/* Read a SCAN cursor, which may use all 64 bits, and the space that ends it, and advance `*text`.
+ * Return false if it is malformed. */
+static bool read_cursor(const char **text, uint64_t *cursor)
+{
+    size_t digits = strspn(*text, "0123456789");
+
+    if (digits == 0 || (*text)[digits] != ' ')
+        return false;
+    *cursor = 0;
+    for (size_t i = 0; i < digits; i++) {
+        uint64_t digit = (uint64_t)((*text)[i] - '0');
+
+        if (*cursor > (UINT64_MAX - digit) / 10)
+            return false;
+        *cursor = *cursor * 10 + digit;
+    }
+    *text += digits + 1;
+    return true;
+}
+
 /* Append `entry` with a copy of `key`. Return NULL, or the reason for a failure. */
 static const char *add_entry(struct redlock__scan *scan, struct redlock__scan_entry entry,
                              const char *key)
@@ -59,7 +79,7 @@ const char *redlock__scan_add_page(struct redlock__scan *scan, uint32_t node, co
 
     if (++scan->nodes[node].pages > REDLOCK__MAX_SCAN_PAGES)
         return "the scan did not end within a billion keys";
-    if (!read_number(&page, 0, INT64_MAX, &scan->nodes[node].cursor))
+    if (!read_cursor(&page, &scan->nodes[node].cursor))
         return malformed;
     while (page < end && failure == NULL) {
         struct redlock__scan_entry entry = {.node = node};

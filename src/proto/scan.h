@@ -28,7 +28,7 @@ struct redlock__scan {
     struct redlock__scan_entry *entries; /* may contain duplicates, as SCAN allows */
     size_t count, capacity;
     struct {
-        int64_t cursor; /* for the next request; 0 at the start and at the end */
+        uint64_t cursor; /* for the next request; 0 at the start and at the end */
         size_t pages, bytes;
     } nodes[REDLOCK_MAX_NODES];
 };

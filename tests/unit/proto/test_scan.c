@@ -3,6 +3,7 @@
  */
 #include <string.h>
 
+#include "proto/command.h"
 #include "proto/scan.h"
 #include "support.h"
 
@@ -15,7 +16,7 @@ START_TEST(test_page_yields_binary_keys_and_printable_values)
     struct redlock__scan scan = {0};
 
     ck_assert_ptr_null(redlock__scan_add_page(&scan, 2, page, sizeof page - 1));
-    ck_assert_int_eq(scan.nodes[2].cursor, 17);
+    ck_assert_uint_eq(scan.nodes[2].cursor, 17);
     ck_assert_uint_eq(scan.count, 1);
     ck_assert_mem_eq(scan.entries[0].key, "a\0b", 4);
     ck_assert_str_eq(scan.entries[0].owner, VALUE ":?");
@@ -27,7 +28,8 @@ END_TEST
 START_TEST(test_malformed_pages_are_refused)
 {
     static const char *const pages[] = {
-        "", "0", "-1 ", "0 x", "0 5 -1 1 ", "0 5 2 2 abc", "0 5 1 9223372036854775807 k"};
+        "",    "0",         "-1 ",         "18446744073709551616 ",
+        "0 x", "0 5 -1 1 ", "0 5 2 2 abc", "0 5 1 9223372036854775807 k"};
     struct redlock__scan scan = {0};
 
     for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++)
@@ -46,6 +48,19 @@ START_TEST(test_endless_scan_reaches_a_limit)
 }
 END_TEST
 
+START_TEST(test_cursor_has_64_unsigned_bits)
+{
+    static const char page[] = "18446744073709551615 ";
+    struct redlock__scan scan = {0};
+    struct redlock__bytes request;
+
+    ck_assert_ptr_null(redlock__scan_add_page(&scan, 0, page, strlen(page)));
+    redlock__encode_scan(&request, "*", 1, scan.nodes[0].cursor);
+    ck_assert_ptr_nonnull(strstr(request.data, "\r\n18446744073709551615\r\n"));
+    redlock__bytes_free(&request);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("scan");
@@ -54,6 +69,7 @@ int main(void)
     tcase_add_test(tcase, test_page_yields_binary_keys_and_printable_values);
     tcase_add_test(tcase, test_malformed_pages_are_refused);
     tcase_add_test(tcase, test_endless_scan_reaches_a_limit);
+    tcase_add_test(tcase, test_cursor_has_64_unsigned_bits);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
