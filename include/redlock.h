@@ -630,7 +630,10 @@ typedef struct redlock_lock_options {
      */
     int renew;
 
-    /** Renewal stops and the lock is lost after this total time. The default, 0, sets no limit. */
+    /**
+     * Renewal stops and the lock is lost after this total time, which must exceed
+     * `min_validity_ms`. The default, 0, sets no limit.
+     */
     int64_t max_hold_ms;
 
     /** Event callback. Default: NULL. */

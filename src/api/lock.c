@@ -529,9 +529,6 @@ static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl
         set->members[i].len = set->request.key.len - set->client->settings->prefix_len;
         set->members[i].output = &locks[i];
     }
-    if (config->max_hold_ms != 0 && config->max_hold_ms <= config->min_validity_ms)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "max_hold_ms must exceed min_validity_ms");
     qsort(set->members, set->count, sizeof set->members[0], compare_members);
     for (size_t i = 1; i < set->count; i++) {
         if (compare_members(&set->members[i - 1], &set->members[i]) == 0) {

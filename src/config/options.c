@@ -465,6 +465,13 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
         !check_range("min_hold_ms", checked->min_hold_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
         !check_range("max_hold_ms", checked->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, text, size))
         return REDLOCK_ERR_ARGUMENT;
+    if (checked->max_hold_ms != 0 && checked->max_hold_ms <= checked->min_validity_ms) {
+        format_message(text, size,
+                       "max_hold_ms is %" PRId64
+                       "; it must be 0 or exceed min_validity_ms, which is %" PRId64,
+                       checked->max_hold_ms, checked->min_validity_ms);
+        return REDLOCK_ERR_ARGUMENT;
+    }
     if (checked->fence && settings->replicas != 0) {
         format_message(
             text, size,

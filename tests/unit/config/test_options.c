@@ -681,6 +681,18 @@ START_TEST(test_every_result_code_has_a_message)
 }
 END_TEST
 
+START_TEST(test_max_hold_must_leave_validity)
+{
+    redlock_lock_options options, checked;
+
+    redlock_lock_options_init(&options);
+    options.min_validity_ms = options.max_hold_ms = 1000;
+    ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_ARGUMENT);
+    options.max_hold_ms = 1100;
+    ck_assert_int_eq(check_lock(&options, &checked), 0);
+}
+END_TEST
+
 #define LENGTH(array) ((int)(sizeof(array) / sizeof(array)[0]))
 
 static Suite *options_suite(void)
@@ -716,6 +728,7 @@ static Suite *options_suite(void)
     tcase_add_test(locks, test_fingerprint_ignores_passwords);
     suite_add_tcase(suite, locks);
     tcase_add_test(results, test_every_result_code_has_a_message);
+    tcase_add_test(results, test_max_hold_must_leave_validity);
     suite_add_tcase(suite, results);
     return suite;
 }
