@@ -457,7 +457,8 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     lease->start_deadline_ns =
         redlock__min(lease->start_deadline_ns, latest_attempt_start(engine, lease, now_ns));
     if (config->wait_ms == 0 && (lease->key->owner != NULL || lease->key->tail != NULL))
-        redlock__lease_stop(lease, REDLOCK_BUSY);
+        redlock__lease_stop(lease, redlock__queue_inherit_outage(lease) ? REDLOCK_NO_QUORUM
+                                                                        : REDLOCK_BUSY);
     redlock__lease_table_schedule(&engine->leases, lease);
     run_until_idle(engine, now_ns);
     *created = lease;

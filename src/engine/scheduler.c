@@ -563,17 +563,20 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
 }
 
 /* Record REDLOCK_NO_QUORUM and per-node reasons for an acquire that times out before its first
- * attempt while too few nodes can vote. Does nothing if it waited behind another local lease. */
+ * attempt while too few nodes can vote, or behind a local acquire that finds no quorum. */
 static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
     uint32_t voters = redlock__monitor_voters(scheduler->monitor);
 
-    if (lease->state != REDLOCK__LEASE_WAITING || lease->last_reason != REDLOCK_PENDING ||
-        lease->key->owner != NULL || redlock__queue_head(lease->key) != lease ||
-        redlock__count_nodes(voters) >= scheduler->monitor->membership.quorum)
+    if (lease->state != REDLOCK__LEASE_WAITING || lease->last_reason != REDLOCK_PENDING)
         return;
-    lease->last_reason = REDLOCK_NO_QUORUM;
-    record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
+    if (lease->key->owner == NULL &&
+        redlock__count_nodes(voters) < scheduler->monitor->membership.quorum) {
+        record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
+        lease->last_reason = REDLOCK_NO_QUORUM;
+    } else if (redlock__queue_inherit_outage(lease)) {
+        lease->last_reason = REDLOCK_NO_QUORUM;
+    }
 }
 
 /* Let an automatic renewal wait for connections until one node timeout from now. If a manual extend

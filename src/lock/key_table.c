@@ -249,6 +249,22 @@ void redlock__queue_join(struct redlock__lease *lease, bool at_head)
         enqueue_lease(lease, at_head);
 }
 
+bool redlock__queue_inherit_outage(struct redlock__lease *lease)
+{
+    const struct redlock__key *key = lease->key;
+    const struct redlock__lease *ahead = key->owner != NULL ? key->owner : redlock__queue_head(key);
+
+    if (ahead == NULL || ahead == lease || ahead->op != REDLOCK__OP_ACQUIRE ||
+        ahead->last_reason != REDLOCK_NO_QUORUM)
+        return false;
+    for (uint32_t i = 0; i < lease->node_count; i++) {
+        redlock__lease_record_vote(lease, UINT32_C(1) << i, ahead->nodes[i].vote,
+                                   redlock__lease_vote_text(ahead, i), 0);
+        lease->nodes[i].elapsed_us = ahead->nodes[i].elapsed_us;
+    }
+    return true;
+}
+
 int64_t redlock__queue_next_attempt(const struct redlock__key *key)
 {
     if (key->owner != NULL || key->tail == NULL)

@@ -291,6 +291,26 @@ START_TEST(test_no_client_starves_under_contention)
 }
 END_TEST
 
+/* The second acquire has no wait, or one that ends before the first acquire tries again. */
+START_TEST(test_outage_is_not_reported_as_busy_behind_a_local_waiter)
+{
+    struct sim *sim = scenario_new(1, 1, 1);
+    struct redlock__lease_config config = sim_lock_config(10000);
+    struct sim_lock *second;
+
+    sim_set_error(sim, 0, SIM_SET, "OOM command not allowed");
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.retry_base_ms = config.retry_cap_ms = 1000;
+    (void)sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, 10 * SIM_MS);
+    config.wait_ms = 100 * _i;
+    second = sim_acquire(sim, 0, "k", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, second), REDLOCK_NO_QUORUM);
+    ck_assert_str_eq(redlock__lease_vote_text(second->lease, 0), "OOM command not allowed");
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("waiting");
@@ -308,5 +328,6 @@ int main(void)
     tcase_add_loop_test(t, test_lock_of_a_dead_holder_is_acquired_at_its_expiry, 0, 10);
     tcase_add_test(t, test_single_attempt_sends_no_pttl);
     tcase_add_loop_test(t, test_no_client_starves_under_contention, 0, 5);
+    tcase_add_loop_test(t, test_outage_is_not_reported_as_busy_behind_a_local_waiter, 0, 2);
     return scenario_main(suite);
 }
