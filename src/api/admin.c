@@ -14,13 +14,10 @@
 static int check_request(const redlock_client *client, const struct redlock__admin_config *config,
                          redlock_error *error)
 {
-    if (client == NULL)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "the client is NULL");
-    if (redlock__is_forked(&client->driver))
-        return redlock__result(error, REDLOCK_ERR_FORKED);
-    if (!client->driver.threaded)
-        return redlock__fail(error, REDLOCK_ERR_STATE,
-                             "administration needs a client without external_loop");
+    int rc = redlock__client_check_blocking(client, error);
+
+    if (rc != 0)
+        return rc;
     if (config->operation == REDLOCK__CHANGE_MAX_TTL && client->settings->max_ttl_ms == 0)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "the client has no max_ttl_ms; set it to the new maximum TTL");

@@ -227,6 +227,15 @@ void redlock_client_free(redlock_client *client)
     (void)pthread_setcancelstate(cancel_state, NULL);
 }
 
+int redlock__client_check_blocking(const redlock_client *client, redlock_error *error)
+{
+    if (client == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client must not be NULL");
+    if (redlock__is_forked(&client->driver))
+        return redlock__result(error, REDLOCK_ERR_FORKED);
+    return client->driver.threaded ? 0 : redlock__fail_blocking(error);
+}
+
 /* Return the client's mutex, which queries lock even though the client is const. */
 static pthread_mutex_t *get_mutex(const redlock_client *client)
 {
@@ -385,7 +394,7 @@ int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error
     if (redlock__is_forked(&client->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
     if (!client->driver.threaded && timeout_ms != 0)
-        return redlock__result(error, REDLOCK_ERR_STATE);
+        return redlock__fail_blocking(error);
     cancel_state = redlock__enter(&client->driver);
     if (timeout_ms != REDLOCK_WAIT_FOREVER)
         call.ready_by_ns =

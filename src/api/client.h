@@ -14,4 +14,8 @@ struct redlock_client {
     struct redlock__dispatcher dispatcher;
 };
 
+/* Return 0 if this process can make blocking calls on `client`. Otherwise return ERR_ARGUMENT,
+ * ERR_FORKED or ERR_STATE, which is explained in `error`. */
+int redlock__client_check_blocking(const redlock_client *client, redlock_error *error);
+
 #endif

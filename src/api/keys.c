@@ -15,16 +15,6 @@ enum {
     MAX_PATTERN_LEN = REDLOCK_MAX_KEY_LEN - 2 * REDLOCK_MAX_PREFIX_LEN
 };
 
-/* Return 0 if this process can make blocking calls on the client, or else the reason. */
-static int check_client(const redlock_client *client)
-{
-    if (client == NULL)
-        return REDLOCK_ERR_ARGUMENT;
-    if (redlock__is_forked(&client->driver))
-        return REDLOCK_ERR_FORKED;
-    return client->driver.threaded ? 0 : REDLOCK_ERR_STATE;
-}
-
 /* Read a key from all nodes and wait for the replies. Return 0 with an inspection that the caller
  * frees, ERR_KEY or ERR_MEMORY. */
 static int inspect_locked(redlock_client *client, const void *key, size_t key_len,
@@ -71,11 +61,12 @@ int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_le
                           redlock_error *error, size_t inspection_size, size_t node_size)
 {
     struct redlock__inspection *inspection;
-    int cancel_state,
-        rc = key == NULL || result == NULL ? REDLOCK_ERR_ARGUMENT : check_client(client);
+    int cancel_state, rc = redlock__client_check_blocking(client, error);
 
     if (rc != 0)
-        return redlock__result(error, rc);
+        return rc;
+    if (key == NULL || result == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "key and inspection must not be NULL");
     cancel_state = redlock__enter(&client->driver);
     rc = inspect_locked(client, key, key_len, &inspection);
     if (rc == 0) {
@@ -174,10 +165,12 @@ static int list_locked(redlock_client *client, const char *pattern, redlock_list
 int redlock_list(redlock_client *client, const char *pattern, redlock_list_fn *on_lock,
                  void *context, redlock_error *error)
 {
-    int cancel_state, rc = on_lock == NULL ? REDLOCK_ERR_ARGUMENT : check_client(client);
+    int cancel_state, rc = redlock__client_check_blocking(client, error);
 
     if (rc != 0)
-        return redlock__result(error, rc);
+        return rc;
+    if (on_lock == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "on_lock must not be NULL");
     if (pattern != NULL && strlen(pattern) > MAX_PATTERN_LEN)
         return redlock__fail(error, REDLOCK_ERR_KEY,
                              "the pattern has %zu bytes, and the limit is %d", strlen(pattern),
@@ -278,10 +271,12 @@ int redlock_force_release_sized(redlock_client *client, const void *key, size_t 
 {
     struct redlock__inspection *inspection;
     redlock_inspection target = {0};
-    int cancel_state, rc = key == NULL ? REDLOCK_ERR_ARGUMENT : check_client(client);
+    int cancel_state, rc = redlock__client_check_blocking(client, error);
 
     if (rc != 0)
-        return redlock__result(error, rc);
+        return rc;
+    if (key == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "key must not be NULL");
     if (value != NULL && !redlock__is_printable(value, REDLOCK_OWNER_LEN - 1))
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "the value must consist of at most %d printable ASCII characters",

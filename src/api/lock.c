@@ -156,7 +156,7 @@ static void continue_async_locked(redlock_lock *lock)
 
 /* Create the lease of a new handle by importing or acquiring it. Return the result of a blocking
  * acquire, or else 0 once the lease exists. An acquire fails without starting if it is already
- * cancelled or would block an external event loop. */
+ * cancelled. */
 static int start_lease_locked(redlock_lock *lock, const struct request *request)
 {
     struct redlock__driver *driver = lock->driver;
@@ -167,8 +167,6 @@ static int start_lease_locked(redlock_lock *lock, const struct request *request)
     if (request->token != NULL)
         rc = redlock__engine_import(driver->engine, request->key.text, request->key.len,
                                     request->token, &request->config, driver->now_ns, &lock->lease);
-    else if (request->blocking && !driver->threaded)
-        rc = REDLOCK_ERR_STATE;
     else if (is_cancelled(lock))
         rc = REDLOCK_CANCELLED;
     else
@@ -189,10 +187,13 @@ static int start_lease_locked(redlock_lock *lock, const struct request *request)
 static int create_lock(redlock_client *client, const struct request *request, redlock_lock **lock,
                        redlock_error *error)
 {
-    redlock_lock *created = redlock__handle_new(client->settings, &client->driver,
-                                                &client->dispatcher, &request->options);
+    redlock_lock *created;
     int cancel_state, rc;
 
+    if (request->blocking && !client->driver.threaded)
+        return redlock__fail_blocking(error);
+    created = redlock__handle_new(client->settings, &client->driver, &client->dispatcher,
+                                  &request->options);
     if (created == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);
     cancel_state = redlock__enter(&client->driver);
@@ -264,6 +265,8 @@ static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_er
     if (rc != 0)
         return redlock__result(error, rc);
     driver = lock->driver;
+    if (wait && !driver->threaded)
+        return redlock__fail_blocking(error);
     cancel_state = redlock__enter(driver);
     /* The previous operation counts as running until its result has been delivered. Otherwise its
      * DONE event would be attributed to this one. */
@@ -275,8 +278,6 @@ static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_er
     if (ttl_ms != 0 &&
         redlock__ttl_check(lock->settings, ttl_ms, lock->lease->min_validity_ms) != 0) {
         rc = REDLOCK_ERR_TTL;
-    } else if (wait && !driver->threaded) {
-        rc = REDLOCK_ERR_STATE;
     } else if (is_cancelled(lock)) {
         rc = REDLOCK_CANCELLED;
     } else {
@@ -399,6 +400,18 @@ static int check_handover(const redlock_lock *lock)
     return check_held(lock->lease);
 }
 
+/* Return 0 if `token` can hold an exported lock, or else ERR_ARGUMENT, explained in `error`. */
+static int check_token_buffer(const char *token, size_t token_size, redlock_error *error)
+{
+    if (token == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "token must not be NULL");
+    if (token_size < REDLOCK_TOKEN_LEN)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "token_size is %zu; it must be at least REDLOCK_TOKEN_LEN (%d)",
+                             token_size, REDLOCK_TOKEN_LEN);
+    return 0;
+}
+
 /* Write the text with which another process can import the lock to `token`, a buffer of
  * REDLOCK_TOKEN_LEN bytes, and mark the lock as shared, so that this client no longer shortens its
  * TTL or deletes its keys after a loss. */
@@ -455,13 +468,14 @@ static int detach_locked(redlock_lock *lock, char *token)
 int redlock_detach(redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
 {
     struct redlock__driver *driver;
-    int cancel_state, rc;
+    int cancel_state, rc = check_token_buffer(token, token_size, error);
 
-    if (lock == NULL || token == NULL || token_size < REDLOCK_TOKEN_LEN)
-        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
+    if (rc != 0)
+        return rc;
+    rc = check_handle(lock);
+    if (rc != 0)
+        return redlock__result(error, rc);
     driver = lock->driver;
-    if (redlock__is_forked(driver))
-        return redlock__result(error, REDLOCK_ERR_FORKED);
     cancel_state = redlock__enter(driver);
     rc = detach_locked(lock, token);
     if (rc == 0)
@@ -782,11 +796,10 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
     return rc;
 }
 
-/* Return ERR_STATE if the handle is not open or the client uses an external event loop, and
- * otherwise the result of check_held(). */
+/* Return ERR_STATE if the handle is not open, and otherwise the result of check_held(). */
 static int check_verifiable_locked(const redlock_lock *lock)
 {
-    if (lock->phase != REDLOCK__HANDLE_OPEN || !lock->driver->threaded)
+    if (lock->phase != REDLOCK__HANDLE_OPEN)
         return REDLOCK_ERR_STATE;
     return check_held(lock->lease);
 }
@@ -827,6 +840,8 @@ int redlock_verify(const redlock_lock *lock, redlock_error *error)
     if (rc != 0)
         return redlock__result(error, rc);
     driver = lock->driver;
+    if (!driver->threaded)
+        return redlock__fail_blocking(error);
     cancel_state = redlock__enter(driver);
     rc = verify_locked(lock, error);
     redlock__leave(driver, cancel_state);
@@ -835,9 +850,11 @@ int redlock_verify(const redlock_lock *lock, redlock_error *error)
 
 int redlock_export(redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
 {
-    int rc =
-        token == NULL || token_size < REDLOCK_TOKEN_LEN ? REDLOCK_ERR_ARGUMENT : lock_lease(lock);
+    int rc = check_token_buffer(token, token_size, error);
 
+    if (rc != 0)
+        return rc;
+    rc = lock_lease(lock);
     if (rc != 0)
         return redlock__result(error, rc);
     if (may_be_held(lock->lease))

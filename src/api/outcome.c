@@ -28,6 +28,14 @@ int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms)
                          ttl_ms);
 }
 
+int redlock__fail_blocking(redlock_error *error)
+{
+    return redlock__fail(
+        error, REDLOCK_ERR_STATE,
+        "this call would block a client with external_loop. Use its "
+        "redlock_start_*() form if it has one, or a client without external_loop.");
+}
+
 int redlock__fail_min_hold(redlock_error *error, int64_t min_hold_ms, int64_t max_ttl_ms)
 {
     return redlock__fail(error, REDLOCK_ERR_TTL_TOO_LONG,

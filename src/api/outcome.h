@@ -44,6 +44,9 @@ bool redlock__failed_authentication(const redlock_node_result *result);
  * nonzero `max_ttl_ms`. Otherwise it is too short: return ERR_TTL. */
 int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms);
 
+/* Explain in `error` that a client with external_loop cannot block. Return ERR_STATE. */
+int redlock__fail_blocking(redlock_error *error);
+
 /* Explain in `error` that a minimum hold exceeds the maximum TTL. Return ERR_TTL_TOO_LONG. */
 int redlock__fail_min_hold(redlock_error *error, int64_t min_hold_ms, int64_t max_ttl_ms);
 

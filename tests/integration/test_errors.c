@@ -344,6 +344,36 @@ START_TEST(test_symlink_loop_in_a_socket_path_is_named)
 }
 END_TEST
 
+START_TEST(test_misuse_is_explained)
+{
+    char token[REDLOCK_TOKEN_LEN];
+    redlock_inspection inspection;
+    redlock_lock *lock;
+
+    options.external_loop = 1;
+    connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_wait_ready(client, 1, &error), REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_inspect(client, "job", 0, &inspection, NULL, 0, &error),
+                     REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+
+    ck_assert_int_eq(redlock_start_acquire(client, "job", TTL_MS, NULL, &lock, &error), 0);
+    ck_assert_int_eq(process_until_done(lock), 0);
+    ck_assert_int_eq(redlock_extend(lock, 0, &error), REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_verify(lock, &error), REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_export(lock, token, 100, &error), REDLOCK_ERR_ARGUMENT);
+    ASSERT_MESSAGE("token_size is 100");
+    ck_assert_int_eq(redlock_detach(lock, token, 100, &error), REDLOCK_ERR_ARGUMENT);
+    ASSERT_MESSAGE("token_size is 100");
+    (void)redlock_release(lock, NULL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("errors");
@@ -365,6 +395,7 @@ int main(void)
     tcase_add_test(tcase, test_extend_is_refused_until_the_previous_result_is_delivered);
     tcase_add_test(tcase, test_client_creation_reports_out_of_memory);
     tcase_add_test(tcase, test_symlink_loop_in_a_socket_path_is_named);
+    tcase_add_test(tcase, test_misuse_is_explained);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

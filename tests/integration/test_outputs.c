@@ -149,12 +149,15 @@ START_TEST(test_results_in_an_external_loop)
     ck_assert_int_eq(
         redlock_acquire(external, "job", request.ttl_ms, &request.options, &lock, test_error()),
         REDLOCK_ERR_STATE);
-    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_uint_eq(test_error()->node_count, 0);
+    ASSERT_UNTOUCHED(results);
     lock = start_acquire(external, "job", &request);
     AWAIT(redlock_process(external) == 0 && redlock_poll_result(lock, NULL) == 0 &&
           is_idle_with_nodes(external, N));
+    FILL(results);
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_uint_eq(test_error()->node_count, 0);
+    ASSERT_UNTOUCHED(results);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_PENDING);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
     redlock_client_free(external);
