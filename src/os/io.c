@@ -822,8 +822,8 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     return rc;
 }
 
-/* Close every connection at shutdown and fail its pending requests. Use a TCP reset where a SET may
- * still be in the socket's send buffer. */
+/* Close every connection at shutdown. Use a TCP reset where a SET may still be in the socket's send
+ * buffer. The engine must not run here, because its timers can free an auxiliary connection. */
 static void close_all_connections(struct redlock__io *io)
 {
     for (uint32_t i = 0; i < redlock__engine_conn_count(io->engine); i++) {
@@ -832,7 +832,7 @@ static void close_all_connections(struct redlock__io *io)
         enum redlock__conn_task task;
         if (conn == NULL)
             continue;
-        redlock__engine_conn_failed(io->engine, i, "the client is closed", now_ns);
+        redlock__conn_shut_down(conn, now_ns);
         task = redlock__conn_take_task(conn, now_ns);
         if (task == REDLOCK__TASK_CLOSE || task == REDLOCK__TASK_ABORT)
             close_connection(io, &io->transports[i], task == REDLOCK__TASK_ABORT);

@@ -42,9 +42,9 @@ struct redlock__io;
  * or else ERR_SYSTEM, ERR_URI or ERR_ARGUMENT (a bad TLS file) with a message in `text`. */
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
                     struct redlock__io **io, char *text, size_t text_size);
-/* Close all connections, failing their pending requests, and free `io`, which may be NULL. A forked
- * child passes false: it closes its descriptors without affecting the parent's connections, and
- * leaks the TLS and name lookup state. */
+/* Close all connections, dropping their pending requests, and free `io`, which may be NULL. A
+ * forked child passes false: it closes its descriptors without affecting the parent's connections,
+ * and leaks the TLS and name lookup state. */
 void redlock__io_free(struct redlock__io *io, bool same_process);
 
 /* Send as much queued output as possible without blocking, run due connects and closes, and update
