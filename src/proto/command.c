@@ -15,6 +15,7 @@
 #include "proto/fence.h"
 #include "proto/record.h"
 #include "proto/value.h"
+#include "util/arith.h"
 
 enum {
     MAX_ARGS = 12,
@@ -420,34 +421,15 @@ static void add_fencing_keys(struct args *args, const void *key, size_t key_len)
     add_text(args, REDLOCK__HIGH_WATER_KEY);
 }
 
-/* Return the trailing number N of a node's fencing record, "run=ID base=N", or -1 if N is missing
- * or too large. The rest is not checked. The node issues only tokens above N. */
-static int64_t parse_epoch_number(const char *epoch_text)
-{
-    size_t end = strlen(epoch_text), at = end;
-    int64_t number = 0;
-
-    while (at > 0 && epoch_text[at - 1] >= '0' && epoch_text[at - 1] <= '9')
-        at--;
-    if (at == end)
-        return -1;
-    for (; at < end; at++) {
-        number = number * 10 + (epoch_text[at] - '0');
-        if (number > REDLOCK__FENCE_MAX)
-            return -1;
-    }
-    return number;
-}
-
 /* Return the lowest fencing token that exceeds both `highest_token` and the base number in
  * `epoch_text` ("run=ID base=N"), or 0 if that text is malformed. */
 static int64_t min_fencing_token(int64_t highest_token, const char *epoch_text)
 {
-    int64_t number = parse_epoch_number(epoch_text);
+    struct redlock__epoch epoch;
 
-    if (number < 0)
+    if (!redlock__epoch_parse(epoch_text, &epoch))
         return 0;
-    return (highest_token > number ? highest_token : number) + 1;
+    return redlock__max(highest_token, epoch.number) + 1;
 }
 
 struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *bytes, const void *key,

@@ -276,7 +276,7 @@ START_TEST(test_counter_key_embeds_any_lock_key)
     static const char counter[] = "$25\r\nlibredlock:fence:{a\0}\r\n{}\r\n";
     bool found = false;
 
-    redlock__encode_fence_acquire(&request, key, 6, "t", 1, 0, "base=0");
+    redlock__encode_fence_acquire(&request, key, 6, "t", 1, 0, "run=a base=0");
     ck_assert_uint_ne(request.len, 0);
     for (size_t i = 0; i + sizeof(counter) - 1 <= request.len; i++)
         found = found || memcmp(request.data + i, counter, sizeof(counter) - 1) == 0;
@@ -286,7 +286,8 @@ START_TEST(test_counter_key_embeds_any_lock_key)
     ck_assert_uint_gt(request.len, 2 * REDLOCK_MAX_KEY_LEN);
     redlock__bytes_free(&request);
     ck_assert_uint_eq(
-        redlock__encode_fence_acquire(&request, key, sizeof(key), "t", 1, 0, "base=0")->len, 0);
+        redlock__encode_fence_acquire(&request, key, sizeof(key), "t", 1, 0, "run=a base=0")->len,
+        0);
     ck_assert_uint_eq(redlock__encode_fence_commit(&request, key, sizeof(key), "t", 1, "b")->len,
                       0);
 }
