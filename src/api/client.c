@@ -54,13 +54,6 @@ static struct redlock__engine *create_engine(const redlock_client *client)
     return redlock__engine_new(&config, redlock__clock_ns());
 }
 
-/* Copy `message` to the buffer `text`, which may be NULL, truncating it if necessary. */
-static void copy_message(char *text, size_t text_size, const char *message)
-{
-    if (text != NULL)
-        (void)snprintf(text, text_size, "%s", message);
-}
-
 /* Unregister, close and free the lock handles that the application left open, without releasing
  * their locks or running callbacks. */
 static void free_open_handles(const struct redlock__engine *engine)
@@ -118,13 +111,13 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
     }
     client->driver.engine = create_engine(client);
     if (client->driver.engine == NULL) {
-        copy_message(text, text_size, "out of memory");
+        (void)snprintf(text, text_size, "out of memory");
         return REDLOCK_ERR_MEMORY;
     }
     rc = redlock__io_new(client->settings, client->driver.engine, &client->driver.io, text,
                          text_size);
     if (rc == REDLOCK_ERR_MEMORY)
-        copy_message(text, text_size, "out of memory");
+        (void)snprintf(text, text_size, "out of memory");
     if (rc != 0)
         return rc;
     if (client->settings->external_loop) {
@@ -133,7 +126,7 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
     }
     client->driver.threaded = true;
     if (start_threads(client) != 0) {
-        copy_message(text, text_size, "cannot start a thread");
+        (void)snprintf(text, text_size, "cannot start a thread");
         return REDLOCK_ERR_SYSTEM;
     }
     return 0;
@@ -277,7 +270,7 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
         health.pending = redlock__conn_pending_count(node);
         health.connects = redlock__conn_connects(node);
         memcpy(health.address, client->settings->endpoints[i].address, sizeof health.address);
-        copy_message(health.text, sizeof health.text, redlock__conn_last_error(node));
+        (void)snprintf(health.text, sizeof health.text, "%s", redlock__conn_last_error(node));
         if (health.offset_bound_us >= 0)
             health.offset_us -= (wall_ns - now_ns) / 1000;
         redlock__copy_out((char *)nodes + i * node_size, node_size, &health, sizeof health);

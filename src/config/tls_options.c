@@ -90,11 +90,7 @@ static int check_options(const redlock_options *options, bool enabled, char *tex
 /* Duplicate a string that may be NULL. Return false if out of memory. */
 static bool copy_string(char **to, const char *from)
 {
-    size_t size = from == NULL ? 0 : strlen(from) + 1;
-
-    *to = from == NULL ? NULL : malloc(size);
-    if (*to != NULL)
-        memcpy(*to, from, size);
+    *to = from == NULL ? NULL : strdup(from);
     return from == NULL || *to != NULL;
 }
 

@@ -66,7 +66,7 @@ enum redlock__conn_phase {
 /* A socket operation that the driver must perform. */
 enum redlock__conn_task {
     REDLOCK__TASK_NONE,
-    REDLOCK__TASK_CONNECT, /* connect, then call redlock__conn_connected() or _fail() */
+    REDLOCK__TASK_CONNECT, /* connect, then report success or failure */
     REDLOCK__TASK_CLOSE,   /* close the socket normally */
     REDLOCK__TASK_ABORT    /* reset the socket, to discard a SET in its send buffer */
 };

@@ -201,8 +201,7 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
                          struct redlock__scan *scan, int64_t now_ns,
                          struct redlock__inspection **inspection);
 
-/* Give up a query of a key's owner and TTL. It is freed as soon as no pending request refers to
- * it. */
+/* Give up an inspection. It is freed as soon as no pending request refers to it. */
 void redlock__engine_free_inspection(struct redlock__engine *engine,
                                      struct redlock__inspection *inspection);
 /* Check from a finished inspection that a quorum still stores a held or imported lease's value, and

@@ -49,24 +49,23 @@ struct redlock__inspector {
     struct redlock__inspection *inspections;
 };
 
-/* Free all queries of a key's owner and TTL, including unfinished ones, without dropping their key
- * references. */
+/* Free all inspections, including unfinished ones, without dropping their key references. */
 void redlock__inspector_destroy(struct redlock__inspector *inspector);
 
-/* Unlink and free a query of a key's owner and TTL, and drop its key reference, if the caller has
+/* Unlink and free an inspection, and drop its key reference, if the caller has
  * given it up and none of its requests is pending. */
 void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
                                      struct redlock__inspection *inspection);
 
-/* Create a query of the owner and TTL of `key` in *created, reconnecting at once if a quorum
- * requires it. The query starts once the handshakes finish or a timeout passes. The inspector owns
+/* Create an inspection of `key` in *created, reconnecting at once if a quorum
+ * requires it. It starts once the handshakes finish or a timeout passes. The inspector owns
  * it. If `scan` is not NULL, `key` is a pattern, and the matching locks are added to `scan`.
  * Returns REDLOCK_OK or REDLOCK_ERR_MEMORY. */
 int redlock__inspector_add(struct redlock__inspector *inspector, const void *key, size_t key_len,
                            struct redlock__scan *scan, int64_t now_ns,
                            struct redlock__inspection **created);
 
-/* Queue GET and PTTL for the key inspections that no longer need to wait for connections, and
+/* Queue the first requests of the inspections that no longer need to wait for connections, and
  * re-arm the timer for the others. */
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns);
 

@@ -29,8 +29,8 @@ void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uin
                               int64_t now_ns);
 
 /* Move the retry earlier, to a random 1 to retry_base_ms milliseconds after another owner's key
- * expires in pttl_ms (at once for -2, no key). Does nothing if the lease is not WAITING, the retry
- * is already earlier, or pttl_ms is -1 (no expiry). */
+ * expires in pttl_ms (counted as 0 if it is -2, no key). Does nothing if the lease is not WAITING,
+ * the retry is already earlier, or pttl_ms is -1 (no expiry). */
 void redlock__backoff_limit_to_ttl(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
                                    int64_t now_ns);
 

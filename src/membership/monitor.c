@@ -295,8 +295,7 @@ const char *redlock__monitor_explain_fencing_error(const struct redlock__monitor
         sources += i != node && redlock__monitor_has_fencing_state(monitor, i);
     if (sources < monitor->membership.quorum)
         return "its fencing state is lost and too few other nodes have theirs; if this persists, "
-               "run "
-               "redlock init --recover-fencing";
+               "run redlock init --recover-fencing";
     return "its fencing state is lost and is being restored from the other nodes";
 }
 

@@ -14,7 +14,7 @@
 /* Return the monotonic time in nanoseconds. Where CLOCK_BOOTTIME exists, use it to include time
  * spent in system suspend. */
 int64_t redlock__clock_ns(void);
-/* Return the Unix time in nanoseconds. Use it only for diagnostics. */
+/* Return the Unix time in nanoseconds. It can jump, so validity must never depend on it. */
 int64_t redlock__wall_ns(void);
 
 /* ---- this process, and entropy ------------------------------------------ */
