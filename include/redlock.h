@@ -17,8 +17,7 @@
  * @par Limits
  * - A lock expires even if its holder is paused, for example by SIGSTOP, swapping or a VM
  *   migration. The library cannot stop your code. Check redlock_is_held() before important steps,
- *   and set `min_validity_ms` to the time that your work needs to stop plus the longest likely
- * stall.
+ *   and set `min_validity_ms` to the time that your work needs to stop plus the longest stall.
  * - A write that is in flight when the lock expires still arrives. If two holders could corrupt
  *   data, have the resource check redlock_fencing_token().
  * - A node that restarts without its data can grant a lock twice. Standard mode, the default,
@@ -665,7 +664,9 @@ typedef struct redlock_lock_options {
      * only one host. An earlier release does not wait: it sets the key to expire after the
      * remainder, and until then no client can acquire the lock, including this one. The minimum may
      * exceed the lock's TTL, but not the maximum TTL of strict mode. It adds no validity, and the
-     * key of a holder that crashes still expires with its TTL. Default: 0.
+     * key of a holder that crashes still expires with its TTL. Hosts that start together can split
+     * the vote and all skip the job, so also set a short `wait_ms`, well below the minimum.
+     * Default: 0.
      */
     int64_t min_hold_ms;
 } redlock_lock_options;
@@ -778,7 +779,8 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * in the background, regardless of `min_hold_ms`, and no callback runs.
  *
  * Each key has an ordinary handle with its own deadline, fencing token and events. The set is valid
- * only while all of them are held; see redlock_remaining_all_ms().
+ * only while all of them are held; see redlock_remaining_all_ms(). The validity of an earlier key
+ * counts from its last renewal, so it can be well below `ttl_ms` when the call returns.
  *
  * Thread-safe. Blocks for at most `wait_ms`, plus one redlock_acquire() without a wait per key.
  * Not available with `external_loop`.
@@ -788,9 +790,11 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * @param count    Number of keys, at least 1.
  * @param ttl_ms   The TTL of each key in milliseconds.
  * @param options  Options for every key, or NULL. `wait_ms` covers the whole call. `min_hold_ms`
- * and `max_hold_ms` count from its success.
+ *                 and `max_hold_ms` count from its success. A nonzero `key_len` is the length of
+ *                 every key.
  * @param locks    Receives `count` handles in the order of `keys`. The caller must release them.
- * @param error    Receives the details of a failure, including the key that failed. May be NULL.
+ * @param error    Receives the details of a failure, and with several keys the one that could not
+ *                 be acquired. May be NULL.
  * @return A result of redlock_acquire(). REDLOCK_ERR_KEY if a key is listed twice.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_all(redlock_client *client,
@@ -1159,7 +1163,7 @@ REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *err
  *
  * @param client  A client.
  * @return A descriptor that the client owns; REDLOCK_ERR_STATE without `external_loop`; or
- *         REDLOCK_ERR_UNSUPPORTED if the system has neither epoll nor kqueue.
+ *         REDLOCK_ERR_UNSUPPORTED if the system has no epoll.
  */
 REDLOCK_API int redlock_fd(const redlock_client *client);
 

@@ -122,7 +122,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_recover_fencing(redlock_client *client,
                                                          redlock_error *error);
 
 /**
- * Receive one lock from redlock_list(), on the calling thread. The callback may use the client.
+ * Receive one lock from redlock_list(), on the calling thread. The callback may use the client, but
+ * must not free it.
  *
  * @param context The argument of redlock_list().
  * @param key The key without the client's prefix, followed by a NUL. It may contain any byte, so
@@ -143,7 +144,8 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * `+eval +scan +getrange +pttl`. Keys that the user may not read are skipped.
  *
  * Thread-safe. Blocks for a time proportional to the number of keys on the nodes. A node that stops
- * replying is given up after `response_timeout_ms`. Not available with `external_loop`.
+ * replying is given up after `response_timeout_ms`, and one whose locks need more than 256 MiB
+ * (about a million locks) counts as failed. Not available with `external_loop`.
  *
  * @param client A client.
  * @param pattern A Redis glob pattern for the key without the prefix, or NULL for all keys.
@@ -173,7 +175,8 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
  * first, or rely on fencing tokens, which keep increasing.
  *
  * The call reads the key, and then deletes it from every node that still has the same value. A lock
- * that was acquired in between is not affected. A minimum hold does not apply.
+ * that was acquired in between is not affected. A minimum hold does not apply. If the deletion
+ * misses a node, the client retries it in the background, even after REDLOCK_NO_QUORUM.
  *
  * Thread-safe. Blocks for at most two connect timeouts plus two node timeouts. Not available with
  * `external_loop`.
