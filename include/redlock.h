@@ -933,9 +933,10 @@ REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owne
 REDLOCK_API const char *redlock_owner_label(const char *owner);
 
 /**
- * Count how many of the nodes that store a lock can fail before it loses its quorum.
+ * Count how many of the nodes that store a lock can lose the key before the quorum is lost.
  *
- * Renewal raises the margin again when nodes come back.
+ * An unreachable node counts until its copy expires, so check redlock_health() as well to learn
+ * whether a renewal can succeed. Renewal raises the margin again when nodes come back.
  *
  * Thread-safe. Does not block.
  *
