@@ -136,6 +136,7 @@ int ppoll(struct pollfd *fds, nfds_t n, const struct timespec *timeout, const si
         (timeout->tv_sec > 0 || timeout->tv_nsec > 0))
         timeout = NULL;
     maybe_delay();
+    pthread_testcancel(); /* The real ppoll() is a cancellation point. */
     rc = (int)syscall(SYS_ppoll, fds, n, timeout, mask, _NSIG / 8);
     maybe_delay();
     return rc;
