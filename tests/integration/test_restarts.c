@@ -67,12 +67,21 @@ static void *run_contender(void *argument)
     return NULL;
 }
 
+/* Wait for `count` more attempts. Each has its own timeout, so their rate does not matter. */
+static void await_attempts(const struct contender *contender, int count)
+{
+    int first = contender->attempts;
+
+    for (int i = 0; i < count; i++)
+        AWAIT(contender->attempts > first + i);
+}
+
 /* Start competing for the lock `held`, and wait for the first two attempts. */
 static void start_contender(struct contender *contender, redlock_lock *held)
 {
     contender->held = held;
     ck_assert_int_eq(pthread_create(&contender->thread, NULL, run_contender, contender), 0);
-    AWAIT(contender->attempts >= 2);
+    await_attempts(contender, 2);
 }
 
 /* Join the thread and assert that it saw no unexpected error. */
@@ -209,11 +218,9 @@ START_TEST(test_quarantine_protects_a_minimal_quorum)
 {
     struct contender contender = make_contender(&contests[_i]);
     struct scenario scenario;
-    int enough;
 
     begin_scenario(&scenario, &contender, MAX_TTL_MS);
-    enough = contender.attempts + 50;
-    AWAIT(contender.attempts >= enough);
+    await_attempts(&contender, 50);
     ck_assert_int_eq(redlock_is_held(scenario.lock), 1);
     ck_assert_int_eq(contender.acquired, 0);
     end_scenario(&scenario, &contender);
