@@ -128,11 +128,14 @@ step_mutation() { tests/mutation/run.py && record passed; }
 
 # Measures the default tier. Assertions cannot fail in a passing run, so their branches are left out.
 step_coverage() {
+    local status=0
+
     [ ! -d build/coverage ] || find build/coverage -name '*.gcda' -delete
-    build_and_test default || return
+    build_and_test default || status=1
     mkdir -p build/coverage/html
     gcovr --filter src/ --exclude-branches-by-pattern '\s*assert\(.*' --print-summary \
-        --html-details build/coverage/html/index.html build/coverage/CMakeFiles/redlock_objects.dir
+        --html-details build/coverage/html/index.html build/coverage/CMakeFiles/redlock_objects.dir || return
+    return "$status"
 }
 
 install_dependencies
