@@ -59,6 +59,21 @@ START_TEST(test_extend_needs_a_quorum_of_the_counted_set)
 }
 END_TEST
 
+START_TEST(test_extend_fails_when_the_grant_that_it_awaits_is_late)
+{
+    struct redlock__lease_vote grant = {
+        .nodes = 1 << 3, .command = REDLOCK__CMD_SET, .vote = REDLOCK_VOTE_OURS, .text = ""};
+
+    hold("ooo.x");
+    grant.round_no = lease->round_no;
+    extend(TTL_MS, 1);
+    replies("oos.x", 1);
+    ck_assert_int_eq(lease->result, REDLOCK_PENDING);
+    redlock__lease_handle_vote(lease, &grant, at(NODE_TIMEOUT_MS + 1));
+    ck_assert_int_eq(lease->result, REDLOCK_NO_QUORUM);
+}
+END_TEST
+
 START_TEST(test_newly_confirmed_node_joins_in_the_next_round)
 {
     hold("ooo");
@@ -193,6 +208,17 @@ START_TEST(test_renewal_interval_excludes_the_minimum_validity)
 }
 END_TEST
 
+START_TEST(test_retry_is_delayed_even_if_the_ttl_leaves_no_validity)
+{
+    lease->renews = true;
+    lease->min_validity_ms = 400;
+    hold("ooo");
+    extend(400, 10);
+    replies("eeeee", 10);
+    ck_assert_int_eq(lease->renew_ns, at(10) + REDLOCK__MS / 10);
+}
+END_TEST
+
 START_TEST(test_failing_and_lost_are_each_reported_once)
 {
     uint32_t events = 0, failing = 0, lost = 0;
@@ -286,6 +312,17 @@ START_TEST(test_detach_stops_renewal)
 }
 END_TEST
 
+START_TEST(test_detach_before_the_lock_is_held_arms_no_timer)
+{
+    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    attempt(0);
+    redlock__lease_start_detach(lease);
+    replies("ooo", 1);
+    ck_assert_int_eq(redlock__lease_next_deadline(lease),
+                     redlock__held_until(lease->deadline_ns, 0));
+}
+END_TEST
+
 /* ---- imported ---- */
 
 /* Turn the lease into an imported one with the given counted set. */
@@ -347,6 +384,17 @@ START_TEST(test_imported_lease_survives_a_failed_extend)
 }
 END_TEST
 
+/* An imported lease has no deadline yet, so no timer ends it before the replies. */
+START_TEST(test_first_extend_that_uses_up_its_validity_fails_as_expired)
+{
+    import_lease(0x7);
+    extend(TTL_MS, 10);
+    replies("ooo", 10 + TTL_MS);
+    ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
+    ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
+}
+END_TEST
+
 /* ---- main ---- */
 
 static void add_extending(TCase *t)
@@ -355,6 +403,7 @@ static void add_extending(TCase *t)
     tcase_add_test(t, test_shorter_ttl_lowers_the_deadline_before_sending);
     tcase_add_test(t, test_failed_extend_keeps_the_deadline_and_keys);
     tcase_add_test(t, test_extend_needs_a_quorum_of_the_counted_set);
+    tcase_add_test(t, test_extend_fails_when_the_grant_that_it_awaits_is_late);
     tcase_add_test(t, test_newly_confirmed_node_joins_in_the_next_round);
     tcase_add_test(t, test_node_without_the_key_leaves_the_counted_set);
     tcase_add_loop_test(t, test_counted_set_below_quorum_loses_the_lease, 0, 2);
@@ -368,12 +417,14 @@ static void add_renewing(TCase *t)
 {
     tcase_add_test(t, test_renewal_is_due_after_a_third_of_the_ttl);
     tcase_add_test(t, test_renewal_interval_excludes_the_minimum_validity);
+    tcase_add_test(t, test_retry_is_delayed_even_if_the_ttl_leaves_no_validity);
     tcase_add_test(t, test_renewal_due_soon_joins_a_batch);
     tcase_add_test(t, test_failing_and_lost_are_each_reported_once);
     tcase_add_test(t, test_successful_renewal_clears_the_failure);
     tcase_add_test(t, test_max_hold_ends_renewal_and_the_lease);
     tcase_add_test(t, test_manual_extend_waits_for_the_open_renewal);
     tcase_add_test(t, test_detach_stops_renewal);
+    tcase_add_test(t, test_detach_before_the_lock_is_held_arms_no_timer);
 }
 
 static void add_imported(TCase *t)
@@ -382,6 +433,7 @@ static void add_imported(TCase *t)
     tcase_add_test(t, test_imported_lease_never_refills);
     tcase_add_loop_test(t, test_imported_lease_distinguishes_expired_from_lost, 0, 2);
     tcase_add_test(t, test_imported_lease_survives_a_failed_extend);
+    tcase_add_test(t, test_first_extend_that_uses_up_its_validity_fails_as_expired);
 }
 
 int main(void)

@@ -78,6 +78,20 @@ START_TEST(test_removal_keeps_the_order_of_the_other_leases)
 }
 END_TEST
 
+START_TEST(test_only_acquires_and_releases_are_open_rounds)
+{
+    static const enum redlock__lease_state states[LEASES] = {
+        REDLOCK__LEASE_ACQUIRING, REDLOCK__LEASE_HELD, REDLOCK__LEASE_RENEWING,
+        REDLOCK__LEASE_RELEASING};
+
+    for (int i = 0; i < LEASES; i++) {
+        leases[i]->state = states[i];
+        redlock__lease_table_update_counters(&table, leases[i]);
+    }
+    ck_assert_uint_eq(table.open_rounds, 2);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease table");
@@ -86,6 +100,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, test_lease_is_listed_once_and_can_return);
     tcase_add_loop_test(tcase, test_removal_keeps_the_order_of_the_other_leases, 0, LEASES - 1);
+    tcase_add_test(tcase, test_only_acquires_and_releases_are_open_rounds);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

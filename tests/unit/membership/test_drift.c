@@ -165,6 +165,16 @@ START_TEST(test_reset_discards_all_measurements)
 }
 END_TEST
 
+START_TEST(test_jump_is_detected_after_any_number_of_samples)
+{
+    take_sample(0, 0);
+    drift.samples = UINT32_MAX;
+    take_sample(0, 0);
+    server.server_ns += MS(30000);
+    ck_assert(take_sample(0, 0));
+}
+END_TEST
+
 /* ---- drift -------------------------------------------------------------- */
 
 static const double rates[] = {0, 5000, -5000, 20000, -20000, 50000, -50000, 90000, -90000};
@@ -338,6 +348,7 @@ int main(void)
     tcase_add_test(t, test_change_within_network_delay_is_not_a_jump);
     tcase_add_test(t, test_jump_restarts_the_drift_estimate);
     tcase_add_test(t, test_reset_discards_all_measurements);
+    tcase_add_test(t, test_jump_is_detected_after_any_number_of_samples);
     tcase_add_loop_test(t, test_drift_is_measured_after_one_window, 0, LENGTH(rates));
     tcase_add_test(t, test_only_a_fast_clock_has_proven_drift);
     tcase_add_test(t, test_longer_window_narrows_the_estimate);
