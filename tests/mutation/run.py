@@ -239,8 +239,7 @@ def main():
 
     update_copy()
     subprocess.run(["cmake", "--preset", "dev", "-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_TOOLS=OFF",
-                    "-DCMAKE_SUPPRESS_REGENERATION=ON", "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s"],
-                   cwd=COPY, stdout=subprocess.DEVNULL, check=True)
+                    "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s"], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
     tests = sorted({test for mutant in sample for test in list_tests(mutant)})
     build(*tests)
     seconds = {test: save_baseline(test) for test in tests}
