@@ -190,6 +190,23 @@ START_TEST(test_local_clock_stall_beyond_the_ttl_ends_the_lock)
 }
 END_TEST
 
+/* The steady clocks have only been read in the handshake, and their next replies arrive last. */
+START_TEST(test_jump_of_the_fastest_majority_is_not_a_local_stall)
+{
+    struct sim *sim = create_initialized(5, 1, 7450);
+
+    for (int node = 0; node < 3; node++)
+        sim_server_jump_clock(&sim->servers[node], 3 * SIM_S);
+    for (int node = 3; node < 5; node++)
+        sim_latency(sim, 0, node, 5 * SIM_MS, 5 * SIM_MS);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 20000), REDLOCK_NO_QUORUM);
+    sim_run(sim, 100 * SIM_MS);
+    ck_assert_uint_eq(count_voters(sim, 0), 2);
+    scenario_end(sim);
+}
+END_TEST
+
 /* ---- rates -------------------------------------------------------------- */
 
 static const int64_t rates[] = {-90000, -20000, -5000, 5000, 20000, 50000, 90000};
@@ -311,6 +328,7 @@ int main(void)
     tcase_add_loop_test(t, test_forward_jump_ends_a_lock_with_a_bare_quorum, 0, 20);
     tcase_add_loop_test(t, test_local_clock_stall_shortens_validity_and_keeps_votes, 0, 50);
     tcase_add_loop_test(t, test_local_clock_stall_beyond_the_ttl_ends_the_lock, 0, 20);
+    tcase_add_test(t, test_jump_of_the_fastest_majority_is_not_a_local_stall);
 
     t = scenario_case(suite, "rates", 30);
     tcase_add_loop_test(t, test_drift_is_measured_and_not_mistaken_for_a_jump, 0,

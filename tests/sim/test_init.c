@@ -419,6 +419,25 @@ START_TEST(test_retired_node_without_fencing_state_is_not_polled)
 }
 END_TEST
 
+START_TEST(test_idle_client_repeats_a_failed_epoch_write)
+{
+    struct sim_config config = sim_defaults(3, 1, scenario_seed(1));
+
+    config.max_ttl_ms = 1000;
+    struct sim *sim = sim_new(&config);
+    sim_write_record(sim, 0, false);
+    sim_init_fencing(sim, 1, 5);
+    sim_init_fencing(sim, 2, 5);
+    sim_set_error(sim, 0, SIM_RECOVER, "OOM command not allowed");
+    sim_run(sim, 5 * SIM_S);
+    ck_assert_uint_gt(sim_count(sim, 0, SIM_RECOVER), 0);
+    sim_set_error(sim, 0, SIM_RECOVER, NULL);
+    sim_run(sim, 3 * SIM_S);
+    ck_assert_ptr_nonnull(sim_value(sim, 0, REDLOCK__HIGH_WATER_KEY));
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_denied_record_write_is_not_repeated)
 {
     struct sim *sim = create_uninitialized(0);
@@ -513,6 +532,7 @@ int main(void)
     tcase_add_test(t, test_transient_read_error_is_reported_and_nothing_is_written);
     tcase_add_test(t, test_new_nodes_wait_for_their_quarantine);
     tcase_add_test(t, test_retired_node_without_fencing_state_is_not_polled);
+    tcase_add_test(t, test_idle_client_repeats_a_failed_epoch_write);
     tcase_add_test(t, test_denied_record_write_is_not_repeated);
     tcase_add_test(t, test_unconfirmed_record_fails_the_call);
     tcase_add_loop_test(t, test_node_flushed_after_its_quarantine_gets_no_record, 0, 2);
