@@ -239,6 +239,7 @@ START_TEST(test_no_overlap_when_the_quarantine_ends)
     await_quarantine_start(0);
     skip_time(redlock_remaining_ms(scenario.lock) - UNSKIPPED_MS);
     AWAIT(contender.acquired > 0);
+    skip_time(QUARANTINE_MS); /* It outlasts the lease by however long the restart took. */
     AWAIT(all_can_vote(watcher));
     end_scenario(&scenario, &contender);
     ck_assert_int_eq(contender.overlaps, 0);
