@@ -299,7 +299,7 @@ static void *extend_repeatedly(void *lock)
 /* A third thread waits for another lock and polls the sockets for both extending threads. */
 START_TEST(test_concurrent_extends_all_return)
 {
-    struct lock_request request = lock_request(30000, 0);
+    struct lock_request request = lock_request(UNREACHED_MS, 0);
     redlock_lock *lock = acquire(client, &request), *taken;
     redlock_cancel_handle *cancel;
     pthread_t waiter, extenders[2];
@@ -396,7 +396,7 @@ START_TEST(test_stalled_poller_does_not_block_other_locks)
 {
     static atomic_int events[REDLOCK_EVENT_CLOSED + 1];
     struct sigaction action = {.sa_handler = stall_in_handler}, usual;
-    struct lock_request request = lock_request(30000, 0);
+    struct lock_request request = lock_request(UNREACHED_MS, 0);
     redlock_cancel_handle *cancel;
     redlock_lock *taken, *renewed, *other;
     pthread_t waiter;

@@ -188,9 +188,11 @@ END_TEST
 /* A huge value must not cause a disconnect, because other locks share the connections. */
 START_TEST(test_inspect_a_long_value)
 {
-    redlock_client *client = new_connected_client();
+    redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
     redlock_stats stats = {.size = sizeof stats};
     redlock_inspection sum;
+
+    AWAIT(is_idle_with_nodes(client, N));
 
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "SETRANGE", "long", "3000000", "x", NULL), "3000001");

@@ -228,7 +228,7 @@ START_TEST(test_uncontended_lock_sends_no_extra_commands)
         CYCLES = 200
     };
     redlock_client *client = connect_client();
-    struct lock_request request = lock_request(30000, 1000);
+    struct lock_request request = waiting_request(UNREACHED_MS);
 
     AWAIT(is_idle_with_nodes(client, N));
     servers_reset_counts();
