@@ -7,3 +7,5 @@ redlock_tests(unit TIMEOUT 600)
 # Inject allocation failures.
 target_link_options(test_unit_conn_failures PRIVATE
     "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
+# Count freed leases.
+target_link_options(test_unit_lease_table PRIVATE "LINKER:--wrap=redlock__lease_free")

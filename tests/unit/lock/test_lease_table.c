@@ -1,5 +1,5 @@
 /*
- * Tests the order of the work and event lists while leases are added and removed.
+ * Tests the work list, event list and counters while leases are added and removed.
  */
 #include <check.h>
 
@@ -12,12 +12,23 @@ enum {
 
 static struct redlock__lease_table table;
 static struct redlock__lease *leases[LEASES];
+static int freed_leases;
+
+void __real_redlock__lease_free(struct redlock__lease *lease);
+void __wrap_redlock__lease_free(struct redlock__lease *lease);
+
+void __wrap_redlock__lease_free(struct redlock__lease *lease)
+{
+    freed_leases++;
+    __real_redlock__lease_free(lease);
+}
 
 static void setup(void)
 {
     static const uint32_t node_ppm[1];
     const struct redlock__lease_config config = {.ttl_ms = 1000};
 
+    freed_leases = 0;
     table = (struct redlock__lease_table){.max_locks = LEASES};
     for (int i = 0; i < LEASES; i++) {
         ck_assert_int_eq(redlock__lease_table_add(&table, "k", 1, &config, 1, node_ppm, &leases[i]),
@@ -29,6 +40,7 @@ static void setup(void)
 static void teardown(void)
 {
     redlock__lease_table_destroy(&table);
+    ck_assert_int_eq(freed_leases, LEASES);
 }
 
 /* Put a lease on both lists. */
