@@ -272,6 +272,16 @@ START_TEST(test_no_grace_period_after_expiry)
 }
 END_TEST
 
+/* Wait until the CLI has read node i's reply to a renewal. The end of a connection follows its
+ * replies, so the CLI reconnects only after it has handled them. */
+static void await_renewal_reply(int i)
+{
+    WAIT_UNTIL(servers_count(i, "eval") > 0);
+    servers_command(i, "CLIENT", "KILL", "TYPE", "normal", NULL);
+    WAIT_UNTIL(servers_count(i, "client|setname") > 0);
+}
+
+/* The deadline is still minutes away, so only the failed renewal can prevent the start. */
 START_TEST(test_lock_lost_before_the_command_starts)
 {
     virtual_time_hold_start(1);
@@ -280,10 +290,14 @@ START_TEST(test_lock_lost_before_the_command_starts)
     driver_expect(&driver, "\"event\":\"acquired\"");
     for (int i = 0; i < QUORUM; i++)
         servers_command(i, "DEL", "k", NULL);
-    virtual_time_advance(11 * MINUTE_NS);
+    servers_reset_counts();
+    virtual_time_advance(4 * MINUTE_NS);
+    for (int i = 0; i < QUORUM; i++)
+        await_renewal_reply(i);
     virtual_time_hold_start(0);
 
     ck_assert_int_eq(driver_wait(&driver), 73);
+    driver_assert_output(&driver, "\"result\":\"lost\"");
     driver_assert_output(&driver, "\"event\":\"lost\"");
     ck_assert_int_eq(driver_count(driver.err.bytes, "\"event\":\"started\""), 0);
     ck_assert_str_eq(driver.out.bytes, "");
