@@ -436,6 +436,15 @@ START_TEST(test_background_process_survives_without_the_lock)
 }
 END_TEST
 
+START_TEST(test_orphan_is_reaped_while_the_command_runs)
+{
+    ck_assert_int_eq(RUN(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "sh", "-ec",
+                         "orphan=$(sleep 100 >&- & echo $!); kill $orphan; "
+                         "while test -e /proc/$orphan; do sleep 0.01; done"),
+                     0);
+}
+END_TEST
+
 START_TEST(test_max_hold_ends_the_command)
 {
     START(&driver, "run", "--ttl", VIRTUAL_TTL, "--max-hold", "5m", "k", "--", worker_program(),
@@ -547,6 +556,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_acquire_honors_the_wait_option);
     tcase_add_test(tests, test_conflict_exit_code);
     tcase_add_test(tests, test_background_process_survives_without_the_lock);
+    tcase_add_test(tests, test_orphan_is_reaped_while_the_command_runs);
     tcase_add_test(tests, test_max_hold_ends_the_command);
     tcase_add_test(tests, test_events_are_printed_in_order);
     tcase_add_test(tests, test_verbose_prints_each_vote);

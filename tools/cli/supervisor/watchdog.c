@@ -157,6 +157,20 @@ static void check_command(struct watchdog *watchdog)
     watchdog->status = info.si_code == CLD_EXITED ? info.si_status : -info.si_status;
 }
 
+/* Reap the adopted descendants that have exited, but not the command. Its zombie can hide other
+ * ones, which then wait for check_descendants() or for the end of the watchdog. */
+static void reap_orphans(const struct watchdog *watchdog)
+{
+    for (;;) {
+        siginfo_t info = {0};
+
+        if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == 0 ||
+            info.si_pid == watchdog->command)
+            return;
+        waitpid(info.si_pid, NULL, 0);
+    }
+}
+
 /* Check whether the process tree has exited, and repeat SIGKILL if it is due. */
 static void check_descendants(struct watchdog *watchdog)
 {
@@ -245,8 +259,7 @@ static int64_t wait_for_events(struct watchdog *watchdog)
     if (fds[2].revents && watchdog->exec_fd >= 0)
         check_exec(watchdog);
     while (self_pipe_next(&watchdog->events, &event))
-        if (watchdog->command > 0)
-            process_tree_signal(&watchdog->tree, watchdog->command, 0); /* reaps */
+        reap_orphans(watchdog);
     return now_ns;
 }
 
