@@ -219,12 +219,14 @@ typedef struct redlock_error {
     size_t node_size;
     /** Number of entries written. It may be 0 if the call involved no node. */
     size_t node_count;
+    /** After redlock_acquire_all(), the index of the key that `message` names. Otherwise 0. */
+    size_t key_index;
 } redlock_error;
 
 /** Initializer for a ::redlock_error that also stores up to `capacity` results in `array`. */
 #define REDLOCK_ERROR_WITH_NODES(array, capacity)                                                  \
     {                                                                                              \
-        sizeof(redlock_error), 0, 0, "", (array), (capacity), sizeof(redlock_node_result), 0       \
+        sizeof(redlock_error), 0, 0, "", (array), (capacity), sizeof(redlock_node_result), 0, 0    \
     }
 
 /** Initializer for a ::redlock_error. */

@@ -490,8 +490,8 @@ int redlock_detach(redlock_lock *lock, char *token, size_t token_size, redlock_e
 struct set_member {
     const char *key;
     size_t len;
-    redlock_lock *lock;    /* provisional handle, or NULL */
-    redlock_lock **output; /* the entry in the caller's array */
+    redlock_lock *lock; /* provisional handle, or NULL */
+    size_t index;       /* position in the caller's arrays */
 };
 
 /* The state of one redlock_acquire_all(). */
@@ -500,6 +500,7 @@ struct key_set {
     struct request request; /* reused for each key */
     int64_t wait_until_ns;
     struct set_member *members; /* sorted by key */
+    redlock_lock **locks;       /* the caller's array */
     size_t count;
 };
 
@@ -512,7 +513,7 @@ static int compare_members(const void *left, const void *right)
     return order != 0 ? order : (a->len > b->len) - (a->len < b->len);
 }
 
-/* Insert the member's key at the start of the message in `error`, and return `rc`. */
+/* Store the member's index in `error`, start the message with its key, and return `rc`. */
 static int name_failed_key(const struct set_member *member, int rc, redlock_error *error)
 {
     char key[REDLOCK_TEXT_LEN], reason[REDLOCK_MESSAGE_LEN];
@@ -523,25 +524,26 @@ static int name_failed_key(const struct set_member *member, int rc, redlock_erro
     memcpy(reason, error->message, sizeof reason);
     error->message[0] = '\0';
     redlock__error_append(error, "key \"%s\": %s", key, reason);
+    error->key_index = member->index;
     return rc;
 }
 
 /* Validate the arguments of redlock_acquire_all(), and fill the request and the sorted members of
  * `set`. Return 0, or an error that is explained in `error`. */
 static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl_ms,
-                       const redlock_lock_options *options, redlock_lock **locks,
-                       redlock_error *error)
+                       const redlock_lock_options *options, redlock_error *error)
 {
     struct redlock__lease_config *config = &set->request.config;
 
     for (size_t i = 0; i < set->count; i++) {
-        int rc = check_request(set->client, keys[i], ttl_ms, options, locks, &set->request, error);
+        int rc =
+            check_request(set->client, keys[i], ttl_ms, options, set->locks, &set->request, error);
 
         if (rc != 0)
             return rc;
         set->members[i].key = keys[i];
         set->members[i].len = set->request.key.len - set->client->settings->prefix_len;
-        set->members[i].output = &locks[i];
+        set->members[i].index = i;
     }
     qsort(set->members, set->count, sizeof set->members[0], compare_members);
     for (size_t i = 1; i < set->count; i++) {
@@ -608,7 +610,7 @@ static bool publish_members(struct key_set *set)
         lock->unread.count = 0;
         if (lock->extras != NULL)
             lock->extras->undelivered.count = 0;
-        *set->members[i].output = lock;
+        set->locks[set->members[i].index] = lock;
         open_handle_locked(lock);
     }
     redlock__leave(driver, cancel_state);
@@ -653,7 +655,7 @@ int redlock_acquire_all(redlock_client *client, const char *const *keys, size_t 
                         int64_t ttl_ms, const redlock_lock_options *options, redlock_lock **locks,
                         redlock_error *error)
 {
-    struct key_set set = {.client = client, .count = count};
+    struct key_set set = {.client = client, .locks = locks, .count = count};
     int rc;
 
     if (keys == NULL || count == 0)
@@ -663,7 +665,7 @@ int redlock_acquire_all(redlock_client *client, const char *const *keys, size_t 
     set.members = calloc(count, sizeof set.members[0]);
     if (set.members == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);
-    rc = prepare_set(&set, keys, ttl_ms, options, locks, error);
+    rc = prepare_set(&set, keys, ttl_ms, options, error);
     if (rc == 0)
         rc = acquire_set(&set, error);
     free(set.members);

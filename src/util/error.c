@@ -84,6 +84,7 @@ int redlock__fail(redlock_error *error, int code, const char *format, ...)
     error->code = code;
     error->cause = code;
     error->node_count = 0;
+    error->key_index = 0;
     va_start(arguments, format);
     (void)vsnprintf(error->message, sizeof error->message, format, arguments);
     va_end(arguments);

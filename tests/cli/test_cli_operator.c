@@ -236,6 +236,16 @@ START_TEST(test_busy_key_is_named_and_the_others_are_released)
 }
 END_TEST
 
+START_TEST(test_refused_key_is_named)
+{
+    for (int i = 0; i < N; i++)
+        servers_command(i, "ACL", "SETUSER", "default", "resetkeys", "~[ac]", "~libredlock:*",
+                        NULL);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--key", "c", "--key", "a", "--key", "b"), 69);
+    driver_assert_output(&driver, "no quorum for 'b'");
+}
+END_TEST
+
 static void start_job_with_two_keys(void)
 {
     START(&driver, "run", "-v", "--ttl", VIRTUAL_TTL, "--key", "a", "--key", "b", "sleep", "100");
@@ -286,6 +296,7 @@ static Suite *operator_suite(void)
     tcase_add_test(tests, test_split_vote_is_retried_and_reported);
     tcase_add_test(tests, test_tokens_follow_the_order_of_the_keys);
     tcase_add_test(tests, test_busy_key_is_named_and_the_others_are_released);
+    tcase_add_test(tests, test_refused_key_is_named);
     tcase_add_test(tests, test_losing_one_key_kills_the_command);
     tcase_add_test(tests, test_earliest_deadline_applies);
     suite_add_tcase(suite, tests);

@@ -11,6 +11,7 @@
 
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "cli/node_status.h"
 #include "cli/password_file.h"
 #include "cli/supervisor/signals.h"
 #include "cli/trust_store.h"
@@ -240,6 +241,39 @@ void client_await_grants(struct client *client, redlock_lock *const *locks, size
     for (size_t i = 0; i < count && clock_now_ns() < end_ns; i++)
         client_await_replies(client, locks[i], client->results,
                              (end_ns - clock_now_ns()) / CLOCK_NS_PER_MS);
+}
+
+/* Return the reason why an inspected key cannot be a lock, or NULL if it can. */
+static const char *find_key_problem(const redlock_node_result *node)
+{
+    if (node->vote == REDLOCK_VOTE_ERROR && strncmp(node->text, "WRONGTYPE", 9) == 0)
+        return "the key is not a string (WRONGTYPE)";
+    if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms < 0)
+        return "the key has no TTL and will never expire";
+    return NULL;
+}
+
+void client_check_key_data(struct client *client, const redlock_node_result *nodes)
+{
+    size_t quorum = node_status_quorum(client), usable = 0, blocked = 0;
+
+    for (size_t i = 0; i < client->node_count; i++) {
+        if (find_key_problem(&nodes[i]))
+            blocked++;
+        else if (nodes[i].vote == REDLOCK_VOTE_FREE || nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
+            usable++;
+    }
+    client->not_a_lock = usable < quorum && usable + blocked >= quorum;
+    for (size_t i = 0; client->not_a_lock && i < client->node_count; i++) {
+        const char *problem = find_key_problem(&nodes[i]);
+        redlock_node_result *result = &client->results[i];
+
+        *result = nodes[i];
+        if (problem) {
+            result->vote = REDLOCK_VOTE_ERROR;
+            snprintf(result->text, sizeof result->text, "%s", problem);
+        }
+    }
 }
 
 int client_lacks_quorum(int rc)

@@ -16,7 +16,7 @@ struct client {
     redlock_error error;                            /* of the last operation; fills `results` */
     size_t node_count;
     redlock_inspection conflict; /* the state of `key` after REDLOCK_BUSY */
-    int not_a_lock;              /* the acquire failed because the key holds other data */
+    int not_a_lock;              /* the operation failed because the key holds other data */
     int nested;                  /* redlock_acquire() was not called: an outer run has the lock */
 };
 
@@ -38,6 +38,11 @@ void client_await_replies(const struct client *client, const redlock_lock *lock,
  * the key. A node that does not reply ends its wait at the node timeout. */
 void client_await_grants(struct client *client, redlock_lock *const *locks, size_t count,
                          int64_t timeout_ms);
+
+/* Set client->not_a_lock if the inspected `nodes` show that other data at the key prevents a
+ * quorum, and then describe that data in client->results. SET NX cannot tell it from a held lock.
+ */
+void client_check_key_data(struct client *client, const redlock_node_result *nodes);
 
 /* Sleep until until_ns and return 0, or return the number of an earlier terminating signal.
  * Requires signals_catch(). */

@@ -36,65 +36,19 @@ struct attempt {
     const redlock_lock_options *options;
     const struct self_pipe *events;
     redlock_lock **locks;
-    const char *blocked_key; /* the key that caused the last conflict */
     pthread_mutex_t mutex;
     redlock_node_result refusals[REDLOCK_MAX_NODES]; /* of the last slice; guarded by the mutex */
 };
 
-/* Return the reason why an inspected key cannot be a lock, or NULL if it can. */
-static const char *find_key_problem(const redlock_node_result *node)
+/* Find the holder of `key` after REDLOCK_BUSY, or the other data that blocks it. */
+static void inspect_conflict(struct client *client, const char *key)
 {
-    if (node->vote == REDLOCK_VOTE_ERROR && strncmp(node->text, "WRONGTYPE", 9) == 0)
-        return "the key is not a string (WRONGTYPE)";
-    if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms < 0)
-        return "the key has no TTL and will never expire";
-    return NULL;
-}
-
-/* Return 1 if other data at the lock key prevents a quorum, and describe it in client->results.
- * SET NX gives the same reply for such data as for a held lock. */
-static int key_has_other_data(struct client *client, redlock_node_result *nodes)
-{
-    size_t quorum = node_status_quorum(client), usable = 0, blocked = 0;
-
-    for (size_t i = 0; i < client->node_count; i++) {
-        const char *problem = find_key_problem(&nodes[i]);
-
-        if (problem) {
-            nodes[i].vote = REDLOCK_VOTE_ERROR;
-            snprintf(nodes[i].text, sizeof nodes[i].text, "%s", problem);
-            blocked++;
-        } else if (nodes[i].vote == REDLOCK_VOTE_FREE ||
-                   nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER) {
-            usable++;
-        }
-    }
-    if (usable >= quorum || usable + blocked < quorum)
-        return 0;
-    memcpy(client->results, nodes, client->node_count * sizeof nodes[0]);
-    return 1;
-}
-
-/* Inspect the keys after REDLOCK_BUSY, and record the one that other clients hold most widely. */
-static void inspect_conflict(struct attempt *attempt)
-{
-    struct client *client = attempt->client;
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
 
     client->conflict = (redlock_inspection){0};
-    for (size_t i = 0; i < client->args->key_count && !client->not_a_lock; i++) {
-        const char *key = client->args->keys[i];
-        redlock_node_result nodes[REDLOCK_MAX_NODES];
-        redlock_inspection found;
-
-        if (redlock_inspect(client->handle, key, 0, &found, nodes, client->node_count, NULL) !=
-            REDLOCK_OK)
-            continue;
-        client->not_a_lock = key_has_other_data(client, nodes);
-        if (client->not_a_lock || found.votes > client->conflict.votes) {
-            client->conflict = found;
-            attempt->blocked_key = key;
-        }
-    }
+    if (redlock_inspect(client->handle, key, 0, &client->conflict, nodes, client->node_count,
+                        NULL) == REDLOCK_OK)
+        client_check_key_data(client, nodes);
 }
 
 /* Acquire all keys, and report other data at a key as a misconfiguration. */
@@ -108,7 +62,7 @@ static int acquire_keys(struct attempt *attempt, const redlock_lock_options *opt
     if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes a holder from an outage. */
         rc = client->error.cause;
     if (rc == REDLOCK_BUSY)
-        inspect_conflict(attempt);
+        inspect_conflict(client, args->keys[client->error.key_index]);
     return client->not_a_lock ? REDLOCK_ERR_MISCONFIGURED : rc;
 }
 
@@ -412,11 +366,8 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
                              const struct self_pipe *events, redlock_lock **locks,
                              int *signal_number)
 {
-    struct attempt attempt = {.client = client,
-                              .options = options,
-                              .events = events,
-                              .locks = locks,
-                              .blocked_key = client->key};
+    struct attempt attempt = {
+        .client = client, .options = options, .events = events, .locks = locks};
     pthread_t thread;
     int rc;
 
@@ -440,7 +391,7 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
     rc = await_attempt(&attempt, signal_number);
     pthread_join(thread, NULL);
     pthread_mutex_destroy(&attempt.mutex);
-    client->key = attempt.blocked_key;
+    client->key = client->args->keys[client->error.key_index];
     return rc;
 }
 
