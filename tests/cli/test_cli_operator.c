@@ -154,9 +154,37 @@ START_TEST(test_forced_release_of_other_data_needs_its_value)
     ck_assert_int_eq(RUN(&driver, "release", "--force", "k"), 78);
     driver_assert_output(&driver, "release --force KEY VALUE");
     ck_assert_int_eq(RUN(&driver, "release", "--force", "k", "wrong"), 75);
+    ck_assert_int_eq(RUN(&driver, "release", "--force", "k", "\x01"), 64);
+    driver_assert_output(&driver, "printable ASCII");
     ck_assert_int_eq(servers_with_key("k"), N);
     ck_assert_int_eq(RUN(&driver, "release", "--force", "--json", "k", "redsync-value"), 0);
     driver_assert_output(&driver, "\"result\":\"ok\"");
+    ck_assert_int_eq(servers_with_key("k"), 0);
+}
+END_TEST
+
+START_TEST(test_key_of_another_type_is_explained)
+{
+    const char *const *const commands[] = {ARGS("show", "k"), ARGS("release", "--force", "k"),
+                                           ARGS("release", "--force", "--json", "k", "value")};
+
+    for (int i = 0; i < N; i++)
+        servers_command(i, "HSET", "k", "field", "value", NULL);
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        ck_assert_int_eq(driver_run(&driver, commands[i]), 78);
+        driver_assert_output(&driver, "holds data that is not a");
+    }
+    ck_assert_int_eq(servers_with_key("k"), N);
+}
+END_TEST
+
+START_TEST(test_forced_release_reports_the_rest_of_a_split_vote)
+{
+    set_on_all_nodes("k", LOCK_VALUE "web1");
+    servers_command(0, "SET", "k", LOCK_VALUE "web2", "EX", "600", NULL);
+    ck_assert_int_eq(RUN(&driver, "release", "--force", "k"), 0);
+    driver_assert_output(&driver, "'k' is now held by web2 on 1 of 3 nodes");
+    ck_assert_int_eq(RUN(&driver, "release", "--force", "k"), 0);
     ck_assert_int_eq(servers_with_key("k"), 0);
 }
 END_TEST
@@ -291,6 +319,8 @@ static Suite *operator_suite(void)
     tcase_add_test(tests, test_list_shows_only_matching_locks);
     tcase_add_test(tests, test_forced_release_warns_and_keeps_fencing_state);
     tcase_add_test(tests, test_forced_release_of_other_data_needs_its_value);
+    tcase_add_test(tests, test_key_of_another_type_is_explained);
+    tcase_add_test(tests, test_forced_release_reports_the_rest_of_a_split_vote);
     tcase_add_test(tests, test_min_hold_runs_a_job_once);
     tcase_add_test(tests, test_min_hold_travels_in_the_token);
     tcase_add_test(tests, test_split_vote_is_retried_and_reported);

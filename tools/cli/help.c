@@ -116,7 +116,7 @@ static const char show_page[] =
     "Usage: redlock show [OPTION...] [KEY]\n"
     "Show the holder and remaining time of the lock KEY. With -v or without KEY,\n"
     "show the state of each node.\n"
-    "Exit status with KEY: 0 held, 1 not held, 69 too few nodes replied.\n"
+    "Exit status with KEY: 0 held, 1 not held, 69 no quorum, 78 not a lock.\n"
     "Without KEY: 0 a quorum can vote, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"
     "  redlock show\n"

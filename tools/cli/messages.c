@@ -335,6 +335,16 @@ void message_ttl_too_long(const struct cli_args *args, int64_t max_ttl_ms)
         ttl, duration_argument(max_ttl_ms, max_ttl), ttl, ttl);
 }
 
+/* Print the library's explanation of `rc`. A usage error is printed even with --quiet. */
+static void report_library_error(const struct client *client, const char *key, int rc)
+{
+    const char *reason = client->error.code == rc ? client->error.message : redlock_strerror(rc);
+    char text[FORMAT_QUOTED_LEN];
+
+    if (!client->args->quiet || client_exit_status(client, rc) == CLI_USAGE)
+        message_print_always("%s: %s", key, format_escape(reason, strlen(reason), text));
+}
+
 void message_failure(const struct client *client, int rc)
 {
     const struct cli_args *args = client->args;
@@ -382,10 +392,7 @@ void message_failure(const struct client *client, int rc)
     case REDLOCK_CANCELLED:
         break;
     default:
-        if (client_exit_status(client, rc) == CLI_USAGE) /* also with --quiet */
-            message_print_always("%s: %s", key, redlock_strerror(rc));
-        else
-            message_print(args, "%s: %s", key, redlock_strerror(rc));
+        report_library_error(client, key, rc);
         break;
     }
 }
@@ -407,7 +414,9 @@ void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)
 void message_add_result(json_t **json, const struct client *client, int rc, int status)
 {
     format_set_text(json, "result", message_result_name(rc));
-    format_set_text(json, "text", redlock_strerror(rc));
+    format_set_text(json, "text",
+                    client->not_a_lock ? "the key holds data that is not a libredlock lock"
+                                       : redlock_strerror(rc));
     format_set(json, "status", json_integer(status));
     if (rc == REDLOCK_BUSY && client->conflict.holder == REDLOCK_HOLDER_ONE)
         message_add_owner(json, client->conflict.owner, client->conflict.remaining_ms);

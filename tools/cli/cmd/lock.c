@@ -254,6 +254,37 @@ static void warn_about_holder(const char *key, const redlock_inspection *found)
                              owner);
 }
 
+/* Report a value that outlasted a forced release, such as another part of a split vote. */
+static void report_next_holder(const struct client *client, const char *key)
+{
+    char holder[MESSAGE_HOLDER_LEN];
+    redlock_inspection found;
+
+    if (redlock_inspect(client->handle, client->key, 0, &found, NULL, 0, NULL) == REDLOCK_OK &&
+        found.votes > 0)
+        message_print(client->args, "%s is now %s", key,
+                      message_format_holder(client, &found, holder));
+}
+
+/* Explain why a forced release refused the key, and return the exit status. */
+static int report_refused_key(struct client *client, const char *key)
+{
+    redlock_inspection found;
+    int rc = redlock_inspect(client->handle, client->key, 0, &found, client->results,
+                             client->node_count, NULL);
+
+    if (rc != REDLOCK_OK)
+        return command_fail(client, rc);
+    client->not_a_lock = 1;
+    if (found.votes == 0 || client->args->json) /* Only a string can be released by its value. */
+        return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
+    message_print(client->args,
+                  "%s is not a libredlock lock and was not deleted. For another library's "
+                  "lock, pass its value: redlock release --force KEY VALUE",
+                  key);
+    return CLI_MISCONFIGURED;
+}
+
 /* Delete another client's lock, and return the exit status. `value` may be NULL. */
 static int force_release(struct client *client, const char *value)
 {
@@ -263,24 +294,22 @@ static int force_release(struct client *client, const char *value)
     int rc = redlock_force_release(client->handle, client->key, 0, value, &found, &client->error);
 
     format_quote(client->key, key);
-    if (rc == REDLOCK_OK && !args->quiet)
+    if (rc == REDLOCK_ERR_KEY)
+        return report_refused_key(client, key);
+    if (rc == REDLOCK_OK && !args->quiet) {
         warn_about_holder(key, &found);
-    if (rc == REDLOCK_EXPIRED) {
-        message_print(args, "%s is not locked", key);
-    } else if (rc == REDLOCK_BUSY) {
-        message_print(
-            args, "%s was not released, because it has another value; see 'redlock show -v KEY'",
-            key);
-    } else if (rc == REDLOCK_ERR_KEY) {
-        message_print(args,
-                      "%s is not a libredlock lock and was not deleted. For another library's "
-                      "lock, pass its value: redlock release --force KEY VALUE",
-                      key);
-        rc = REDLOCK_ERR_MISCONFIGURED;
-    } else {
-        return report_release(client, rc);
+        report_next_holder(client, key);
     }
-    return args->json ? command_fail(client, rc) : client_exit_status(client, rc);
+    if (args->json || (rc != REDLOCK_EXPIRED && rc != REDLOCK_BUSY))
+        return report_release(client, rc);
+    if (rc == REDLOCK_EXPIRED)
+        message_print(args, "%s is not locked", key);
+    else
+        message_print(
+            args, "%s was not released, because it has another value; %s", key,
+            value ? "pass the output of 'redis-cli GET KEY', or no VALUE for a libredlock lock"
+                  : "see 'redlock show -v KEY'");
+    return client_exit_status(client, rc);
 }
 
 /* Extend or release every key, even after a failure. Return the status of the first failure. */
@@ -293,6 +322,8 @@ static int update_locks(struct client *client, struct cli_args *args)
         int status;
 
         client->key = args->keys[i];
+        client->not_a_lock = 0;
+        memset(client->results, 0, sizeof client->results);
         args->ttl_ms = ttl_ms;
         if (args->command == COMMAND_EXTEND)
             status = extend_lock(client, args, args->tokens[i]);

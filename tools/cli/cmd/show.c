@@ -113,6 +113,10 @@ static int show_key(struct client *client)
                          client->node_count, NULL);
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
+    if (found.holder == REDLOCK_HOLDER_UNKNOWN)
+        client_check_key_data(client, nodes);
+    if (client->not_a_lock)
+        return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
     if (args->json)
         node_status_wait(client, &health);
     if (!args->json && !args->quiet)
