@@ -81,12 +81,13 @@ START_TEST(test_hostile_labels_and_keys_are_escaped)
                                            ARGS("release", "--force", "k")};
 
     set_on_all_nodes("k", LOCK_VALUE "evil\x1b[2J\r\x9b");
-    set_on_all_nodes("key\x1b[2J\r\x9b", LOCK_VALUE "redis://:" DRIVER_PASSWORD "@host");
+    set_on_all_nodes("key\x1b[2J\r\x9b\xe2\x80\xae\xe2\x80\xac\xe2\x81\xa7\xe2\x81\xa9",
+                     LOCK_VALUE "redis://:" DRIVER_PASSWORD "@host");
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         driver_run(&driver, commands[i]);
         ck_assert_uint_gt(driver.out.length + driver.err.length, 0);
-        ck_assert_ptr_null(strpbrk(driver.out.bytes, "\x1b\r\x9b"));
-        ck_assert_ptr_null(strpbrk(driver.err.bytes, "\x1b\r\x9b"));
+        ck_assert_ptr_null(strpbrk(driver.out.bytes, "\x1b\r\x9b\xe2"));
+        ck_assert_ptr_null(strpbrk(driver.err.bytes, "\x1b\r\x9b\xe2"));
         driver_expect_secret_kept(&driver);
     }
 }

@@ -52,11 +52,17 @@ static size_t utf8_length(const unsigned char *at, size_t left)
     return length;
 }
 
-/* Return 1 for a C0 or C1 control character, which a terminal would interpret. */
+/* Return 1 for a character that a terminal would interpret: a C0 or C1 control, or a line separator
+ * or change of text direction (U+2028 to U+202E and U+2066 to U+2069). */
 static int is_control(const unsigned char *at, size_t length)
 {
-    return (length == 1 && (at[0] < 0x20 || at[0] == 0x7f)) ||
-           (length == 2 && at[0] == 0xc2 && at[1] < 0xa0);
+    if (length == 1)
+        return at[0] < 0x20 || at[0] == 0x7f;
+    if (at[0] == 0xe2 && at[1] == 0x80)
+        return at[2] >= 0xa8 && at[2] <= 0xae;
+    if (at[0] == 0xe2 && at[1] == 0x81)
+        return at[2] >= 0xa6 && at[2] <= 0xa9;
+    return at[0] == 0xc2 && at[1] < 0xa0;
 }
 
 const char *format_escape(const char *bytes, size_t length, char out[FORMAT_QUOTED_LEN])
