@@ -142,17 +142,15 @@ START_TEST(test_lock_is_released_if_the_token_cannot_be_printed)
 }
 END_TEST
 
-static const char *const printing[] = {"show k",    "show --json k", "--help",
-                                       "--version", "acquire k",     "acquire --json k"};
+static const char *const printing[] = {"show k",          "show --json k", "--help",
+                                       "--version",       "acquire free",  "acquire --json free",
+                                       "acquire --json k"};
 
 START_TEST(test_write_error_is_reported)
 {
     char script[1024];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    if (_i >= 4)
-        for (int i = 0; i < N; i++)
-            servers_command(i, "DEL", "k", NULL);
     snprintf(script, sizeof script, "%s %s >/dev/full", REDLOCK_CLI_PATH, printing[_i]);
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 70);
@@ -444,7 +442,8 @@ static Suite *commands_suite(void)
     tcase_add_test(five, test_token_of_other_nodes_is_misconfigured);
     tcase_add_test(five, test_extend_without_a_quorum_leaves_the_keys);
     tcase_add_test(five, test_lock_is_released_if_the_token_cannot_be_printed);
-    tcase_add_loop_test(five, test_write_error_is_reported, 0, 6);
+    tcase_add_loop_test(five, test_write_error_is_reported, 0,
+                        sizeof printing / sizeof printing[0]);
     tcase_add_test(five, test_token_includes_every_granting_node);
     tcase_add_loop_test(five, test_extend_with_any_two_of_five_killed, 0, N);
     tcase_add_test(five, test_signal_ends_a_waiting_acquire);

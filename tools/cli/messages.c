@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/exit_codes.h"
 #include "cli/node_status.h"
@@ -109,6 +110,14 @@ void message_output_failed(const struct cli_args *args, const char *more)
     if (!args->quiet)
         message_print_always("cannot write to standard output: %s%s%s", reason, more ? ": " : "",
                              more ? more : "");
+}
+
+int message_print_json(const struct cli_args *args, json_t *json, int status)
+{
+    if (format_print_json(json, STDOUT_FILENO) == 0)
+        return status;
+    message_output_failed(args, NULL);
+    return CLI_INTERNAL;
 }
 
 void message_print(const struct cli_args *args, const char *format, ...)

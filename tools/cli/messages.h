@@ -29,6 +29,10 @@ void message_print_always(const char *format, ...) __attribute__((format(printf,
 /* Report errno after a failed write to standard output. `more` is a consequence, or NULL. */
 void message_output_failed(const struct cli_args *args, const char *more);
 
+/* Print a command's JSON result on standard output and free it. Return `status`, or CLI_INTERNAL
+ * after reporting a write error. */
+int message_print_json(const struct cli_args *args, json_t *json, int status);
+
 /* Explain why a lock operation failed with `rc`. An outage is printed even with --quiet. */
 void message_failure(const struct client *client, int rc);
 
@@ -39,8 +43,7 @@ void message_votes(const struct client *client);
 const char *message_result_name(int rc);
 const char *message_holder_name(redlock_holder holder);
 
-/* Format the escaped label in a lock's value, or the start of a value without one. Return `text`.
- */
+/* Format the escaped label of a lock's value, or else the value's start. Return `text`. */
 const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN]);
 
 /* Format "held by web1:4242 on 3 of 5 nodes, 7.9 s left". Return `text`. */

@@ -5,18 +5,15 @@
  * fencing and waking a second client.
  */
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cli/cmd/commands.h"
 #include "cli/cmd/doctor_probe.h"
 #include "cli/cmd/doctor_rules.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
-#include "common/clock.h"
 #include "common/duration.h"
 
 #define LATENCY_SAMPLES 7 /* requests for the median latency */
@@ -104,7 +101,7 @@ static void try_lock(struct probe *probe, struct doctor_data *data)
     redlock_release(lock, NULL);
 }
 
-/* Tries a fenced lock on a fixed key. BUSY only means that another doctor is running. */
+/* Try a fenced lock on a fixed key. BUSY only means that another doctor is running. */
 static void try_fence(struct probe *probe, struct doctor_data *data)
 {
     redlock_lock_options options;
@@ -354,7 +351,7 @@ static int print_report_json(const struct doctor_data *data, const struct findin
         format_append(&finding_array, entry);
     }
     format_set(&json, "findings", finding_array);
-    return format_print_json(json, STDOUT_FILENO);
+    return message_print_json(data->args, json, status);
 }
 
 static int choose_exit_status(const struct client *client, const struct doctor_data *data,
@@ -378,12 +375,10 @@ static int report_findings(const struct client *client, const struct doctor_data
     }
     doctor_evaluate(data, findings);
     status = choose_exit_status(client, data, findings);
-    if (data->args->json && print_report_json(data, findings, status) != 0) {
-        message_output_failed(data->args, NULL);
-        status = CLI_INTERNAL;
-    } else if (!data->args->json && !data->args->quiet) {
+    if (data->args->json)
+        status = print_report_json(data, findings, status);
+    else if (!data->args->quiet)
         print_report(data, findings);
-    }
     free(findings);
     return status;
 }

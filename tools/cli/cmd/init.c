@@ -209,7 +209,7 @@ static int print_json(const struct step *step, int rc, int status, const char *l
         format_append(&node_array, entry);
     }
     format_set(&json, "nodes", node_array);
-    return format_print_json(json, STDOUT_FILENO);
+    return message_print_json(step->args, json, status);
 }
 
 /* Print the result of the command and return its exit status. `list` is the new node list or "". */
@@ -218,13 +218,11 @@ static int report_step(const struct step *step, int rc, const char *list)
     int status = step->signal_number != 0 ? CLI_SIGNAL_BASE + step->signal_number
                                           : client_exit_status(&step->client, rc);
 
-    if (step->args->json && print_json(step, rc, status, list) != 0) {
-        message_output_failed(step->args, NULL);
-        return CLI_INTERNAL;
-    }
+    if (step->args->json)
+        return print_json(step, rc, status, list);
     if (rc != REDLOCK_OK)
         print_failure(&step->client, rc);
-    else if (!step->args->json && !step->args->quiet)
+    else if (!step->args->quiet)
         print_success(step, list);
     return status;
 }

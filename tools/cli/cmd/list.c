@@ -1,6 +1,5 @@
 /* The list command: print the locks whose keys match a pattern. */
 #include <stdio.h>
-#include <unistd.h>
 
 #include "cli/cmd/commands.h"
 #include "cli/exit_codes.h"
@@ -55,10 +54,7 @@ static int list_as_json(struct client *client)
     message_add_result(&json, client, rc, status);
     format_set(&json, "locks", listing.locks);
     message_add_nodes(&json, client->results, client->node_count);
-    if (format_print_json(json, STDOUT_FILENO) == 0)
-        return status;
-    message_output_failed(client->args, NULL);
-    return CLI_INTERNAL;
+    return message_print_json(client->args, json, status);
 }
 
 static int list_as_table(struct client *client)

@@ -26,7 +26,9 @@ struct grant {
     int64_t deadline_ns;
 };
 
-static int print_object(const struct client *client, int rc, int status, const struct grant *grant)
+/* Return a new JSON object with the result of an operation. `grant` may be NULL. */
+static json_t *new_result(const struct client *client, int rc, int status,
+                          const struct grant *grant)
 {
     json_t *json = json_object();
 
@@ -43,7 +45,7 @@ static int print_object(const struct client *client, int rc, int status, const s
         format_set_text(&json, "clock", clock_name());
     }
     message_add_nodes(&json, client->results, client->node_count);
-    return format_print_json(json, STDOUT_FILENO);
+    return json;
 }
 
 static int print_grant(const struct client *client, const struct grant *grant)
@@ -52,7 +54,7 @@ static int print_grant(const struct client *client, const struct grant *grant)
     int length;
 
     if (client->args->json)
-        return print_object(client, REDLOCK_OK, CLI_OK, grant);
+        return format_print_json(new_result(client, REDLOCK_OK, CLI_OK, grant), STDOUT_FILENO);
     length = snprintf(lines, sizeof lines, "%s\n", grant->token);
     if (client->args->fence)
         length +=
@@ -65,9 +67,8 @@ int command_fail(const struct client *client, int rc)
     int status = client_exit_status(client, rc);
 
     if (client->args->json)
-        print_object(client, rc, status, NULL);
-    else
-        message_failure(client, rc);
+        return message_print_json(client->args, new_result(client, rc, status, NULL), status);
+    message_failure(client, rc);
     return status;
 }
 
@@ -222,10 +223,8 @@ static int report_release(const struct client *client, int rc)
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
     message_votes(client);
-    if (client->args->json && print_object(client, rc, CLI_OK, NULL) != 0) {
-        message_output_failed(client->args, NULL);
-        return CLI_INTERNAL;
-    }
+    if (client->args->json)
+        return message_print_json(client->args, new_result(client, rc, CLI_OK, NULL), CLI_OK);
     return CLI_OK;
 }
 

@@ -7,7 +7,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cli/cmd/commands.h"
 #include "cli/cmd/doctor_probe.h"
@@ -72,15 +71,18 @@ static void print_holder(const struct client *client, const redlock_inspection *
 }
 
 static int print_holder_json(const struct client *client, const redlock_inspection *found,
-                             const redlock_node_result *nodes, const struct node_status *health)
+                             const redlock_node_result *nodes)
 {
+    int status = holder_status(client, found);
+    struct node_status health;
     json_t *node_array = json_array();
     json_t *json = json_object();
 
+    node_status_wait(client, &health);
     format_set_text(&json, "command", client->args->name);
     message_add_key(&json, client);
     format_set_text(&json, "holder", message_holder_name(found->holder));
-    format_set(&json, "status", json_integer(holder_status(client, found)));
+    format_set(&json, "status", json_integer(status));
     format_set(&json, "votes", json_integer(found->votes));
     if (found->holder == REDLOCK_HOLDER_ONE)
         message_add_owner(&json, found->owner, found->remaining_ms);
@@ -92,11 +94,11 @@ static int print_holder_json(const struct client *client, const redlock_inspecti
         if (nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             message_add_owner(&entry, nodes[i].owner, nodes[i].remaining_ms);
         format_set_text(&entry, "text", nodes[i].text);
-        node_status_add_json(&entry, &health->nodes[i]);
+        node_status_add_json(&entry, &health.nodes[i]);
         format_append(&node_array, entry);
     }
     format_set(&json, "nodes", node_array);
-    return format_print_json(json, STDOUT_FILENO);
+    return message_print_json(client->args, json, status);
 }
 
 static int show_key(struct client *client)
@@ -104,7 +106,6 @@ static int show_key(struct client *client)
     const struct cli_args *args = client->args;
     redlock_inspection found;
     redlock_node_result nodes[REDLOCK_MAX_NODES];
-    struct node_status health;
     int rc;
 
     memset(&found, 0, sizeof found);
@@ -118,13 +119,9 @@ static int show_key(struct client *client)
     if (client->not_a_lock)
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
     if (args->json)
-        node_status_wait(client, &health);
-    if (!args->json && !args->quiet)
+        return print_holder_json(client, &found, nodes);
+    if (!args->quiet)
         print_holder(client, &found, nodes);
-    if (args->json && print_holder_json(client, &found, nodes, &health) != 0) {
-        message_output_failed(args, NULL);
-        return CLI_INTERNAL;
-    }
     return holder_status(client, &found);
 }
 
@@ -177,7 +174,7 @@ static int print_nodes_json(const struct client *client, const struct node_statu
         format_append(&node_array, entry);
     }
     format_set(&json, "nodes", node_array);
-    return format_print_json(json, STDOUT_FILENO);
+    return message_print_json(client->args, json, status);
 }
 
 static int show_nodes(const struct client *client)
@@ -191,12 +188,10 @@ static int show_nodes(const struct client *client)
         status = CLI_MISCONFIGURED;
     else if (node_status_count_voters(&health) < node_status_quorum(client))
         status = client_outage_status(client);
-    if (!args->json && !args->quiet)
+    if (args->json)
+        return print_nodes_json(client, &health, status);
+    if (!args->quiet)
         print_nodes(client, &health);
-    if (args->json && print_nodes_json(client, &health, status) != 0) {
-        message_output_failed(args, NULL);
-        return CLI_INTERNAL;
-    }
     return status;
 }
 
