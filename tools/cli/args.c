@@ -111,8 +111,8 @@ struct command_spec {
 static const struct command_spec commands[] = {
     {"run", COMMAND_RUN, "a KEY, or --key for each key"},
     {"acquire", COMMAND_ACQUIRE, "a KEY, or --key for each key"},
-    {"extend", COMMAND_EXTEND, "a KEY and a TOKEN"},
-    {"release", COMMAND_RELEASE, "a KEY and a TOKEN"},
+    {"extend", COMMAND_EXTEND, "a KEY and a TOKEN, or --key and a TOKEN for each key"},
+    {"release", COMMAND_RELEASE, "a KEY and a TOKEN, or --key and a TOKEN for each key"},
     {"show", COMMAND_SHOW, "an optional KEY"},
     {"list", COMMAND_LIST, "an optional PATTERN; quote it for the shell"},
     {"init", COMMAND_INIT, "only a URI, with --replace N"},
@@ -445,6 +445,7 @@ static int check_times(const struct parser *parser)
 static int check_grace(const struct parser *parser)
 {
     const struct cli_args *args = parser->args;
+
     if (args->command == COMMAND_RUN &&
         args->ttl_ms - drift_ms(args, args->ttl_ms) - 1 - args->grace_ms <= args->ttl_ms / 3)
         return usage_error(
@@ -654,8 +655,8 @@ int args_parse(int argc, char **argv, struct cli_args *args)
         rc = collect_nodes(&parser);
     if (rc == CLI_CONTINUE)
         rc = collect_password(&parser);
-    if (args->command == COMMAND_INIT)
-        return rc == CLI_CONTINUE ? collect_replacement(&parser) : rc;
+    if (rc == CLI_CONTINUE && args->command == COMMAND_INIT)
+        rc = collect_replacement(&parser);
     return rc;
 }
 

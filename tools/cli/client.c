@@ -17,6 +17,8 @@
 #include "cli/trust_store.h"
 #include "common/clock.h"
 
+#define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
+
 static void log_line(void *context, int level, const char *line)
 {
     const struct cli_args *args = context;
@@ -207,6 +209,13 @@ int client_exit_status(const struct client *client, int rc)
     default:
         return CLI_INTERNAL;
     }
+}
+
+int64_t client_reply_timeout_ms(const struct client *client)
+{
+    int64_t timeout_ms = client->args->node_timeout_ms;
+
+    return timeout_ms > REPLY_TIMEOUT_MS ? timeout_ms : REPLY_TIMEOUT_MS;
 }
 
 /* REDLOCK_VOTE_NONE also marks a node that was sent no request, and that will never reply. */

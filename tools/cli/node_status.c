@@ -8,7 +8,6 @@
 #include "common/clock.h"
 #include "common/duration.h"
 
-#define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
 #define POLL_MS 2
 #define INDENT "      "
 
@@ -19,25 +18,23 @@ void node_status_read(const struct client *client, struct node_status *health)
 }
 
 /* Return 1 if the node has replied to all requests or its connection has failed. */
-static int is_settled(const redlock_node_health *node)
+static int has_replied_or_failed(const redlock_node_health *node)
 {
     return node->state == REDLOCK_NODE_READY ? node->pending == 0 : node->text[0] != '\0';
 }
 
 void node_status_wait(const struct client *client, struct node_status *health)
 {
-    int64_t reply_ms = REPLY_TIMEOUT_MS, end_ns;
+    int64_t timeout_ms = client->args->connect_timeout_ms + client_reply_timeout_ms(client);
+    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(timeout_ms);
 
-    if (client->args->node_timeout_ms > reply_ms)
-        reply_ms = client->args->node_timeout_ms;
-    end_ns = clock_now_ns() + clock_ms_to_ns(client->args->connect_timeout_ms + reply_ms);
     for (;;) {
-        size_t settled = 0;
+        size_t finished = 0;
 
         node_status_read(client, health);
         for (size_t i = 0; i < health->count; i++)
-            settled += (size_t)is_settled(&health->nodes[i]);
-        if (settled == health->count || clock_now_ns() >= end_ns)
+            finished += (size_t)has_replied_or_failed(&health->nodes[i]);
+        if (finished == health->count || clock_now_ns() >= end_ns)
             return;
         poll(NULL, 0, POLL_MS);
     }

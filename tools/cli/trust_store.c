@@ -1,5 +1,4 @@
-/* Parsing the system CA bundle can take a third of a call's time, so the CLI avoids it if it can.
- */
+/* Parsing the system CA bundle can take a third of a call's time, so the CLI avoids it. */
 #include "cli/trust_store.h"
 
 #ifdef CLI_HAS_OPENSSL

@@ -14,8 +14,7 @@
 
 #define TTL_MS 10000
 #define MIN_TTL_MS 20
-#define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
-#define AFTER_FAILURE_MS 5   /* the library records few replies after a failure */
+#define AFTER_FAILURE_MS 5 /* the library records few replies after a failure */
 
 int probe_begin(struct probe *probe, struct client *client)
 {
@@ -64,9 +63,7 @@ int probe_finish(struct probe *probe, const redlock_lock *lock,
     while ((rc = redlock_poll_result(lock, NULL)) == REDLOCK_PENDING)
         probe_sleep(probe, 1);
     if (rc == REDLOCK_OK)
-        timeout_ms = client->args->node_timeout_ms > REPLY_TIMEOUT_MS
-                         ? client->args->node_timeout_ms
-                         : REPLY_TIMEOUT_MS;
+        timeout_ms = client_reply_timeout_ms(client);
     client_await_replies(client, lock, results, timeout_ms);
     return rc;
 }

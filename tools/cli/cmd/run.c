@@ -246,6 +246,6 @@ int command_run(const struct cli_args *args)
     client_close(&client);
     self_pipe_close(&events);
     if (signal_number != 0)
-        signals_die(signal_number, 1);
+        signals_die(signal_number);
     return status;
 }

@@ -141,7 +141,7 @@ void signals_stop(int number, int whole_group)
     sigaction(number, &before, NULL);
 }
 
-void signals_die(int number, int whole_group)
+void signals_die(int number)
 {
     struct rlimit no_core = {0, 0};
     sigset_t only;
@@ -150,6 +150,6 @@ void signals_die(int number, int whole_group)
     set_handler(number, SIG_DFL);
     sigemptyset(&only);
     sigaddset(&only, number);
-    kill(whole_group ? 0 : getpid(), number);
+    kill(0, number);
     pthread_sigmask(SIG_UNBLOCK, &only, NULL);
 }

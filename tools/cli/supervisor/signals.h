@@ -40,8 +40,8 @@ int signals_is_terminating(int number);
  * stops its process group, except with SIGSTOP. The kernel does not stop an orphaned group. */
 void signals_stop(int number, int whole_group);
 
-/* Terminate this process, and optionally its group, with a signal. A shell leaves a loop only if
+/* Terminate this process and its group with a signal. A shell leaves a loop only if
  * its child died of SIGINT, so an exit status is no substitute. */
-void signals_die(int number, int whole_group);
+void signals_die(int number);
 
 #endif

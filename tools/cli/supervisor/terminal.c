@@ -25,14 +25,14 @@ void terminal_close(struct terminal *terminal)
     terminal->fd = -1;
 }
 
-int terminal_is_ours(const struct terminal *terminal)
+static int is_in_foreground(const struct terminal *terminal)
 {
     return terminal->fd >= 0 && tcgetpgrp(terminal->fd) == getpgrp();
 }
 
 int terminal_give(struct terminal *terminal, pid_t group)
 {
-    if (!terminal_is_ours(terminal))
+    if (!is_in_foreground(terminal))
         return -1;
     if (!terminal->modes_saved)
         terminal->modes_saved = tcgetattr(terminal->fd, &terminal->modes) == 0;

@@ -16,9 +16,6 @@ struct terminal {
 void terminal_open(struct terminal *terminal);
 void terminal_close(struct terminal *terminal);
 
-/* Return 1 if this process is in the foreground. */
-int terminal_is_ours(const struct terminal *terminal);
-
 /* Move `group` to the foreground. Return 0, or -1 if this process is in the background. */
 int terminal_give(struct terminal *terminal, pid_t group);
 
