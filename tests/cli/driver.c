@@ -281,6 +281,14 @@ int driver_run(struct driver *driver, const char *const *args)
     return driver_wait(driver);
 }
 
+void driver_copy_token(const struct driver *driver, char token[REDLOCK_TOKEN_LEN])
+{
+    ck_assert_int_eq(driver_count(driver->out.bytes, "\n"), 1);
+    ck_assert_uint_lt(driver->out.length, REDLOCK_TOKEN_LEN);
+    memcpy(token, driver->out.bytes, driver->out.length);
+    token[driver->out.length - 1] = '\0';
+}
+
 void driver_type(const struct driver *driver, const char *keys)
 {
     ck_assert_int_eq(write(driver->out.fd, keys, strlen(keys)), (ssize_t)strlen(keys));

@@ -68,6 +68,9 @@ int driver_run(struct driver *driver, const char *const *args);
 #define START(driver, ...) driver_start(driver, ARGS(__VA_ARGS__))
 #define RUN(driver, ...) driver_run(driver, ARGS(__VA_ARGS__))
 
+/* Copy the token from standard output, which must have exactly one line. */
+void driver_copy_token(const struct driver *driver, char token[REDLOCK_TOKEN_LEN]);
+
 /* A password that must never be printed. */
 #define DRIVER_PASSWORD "Xyzzy-plugh-42"
 
@@ -83,9 +86,10 @@ void driver_type(const struct driver *driver, const char *keys);
 /* Read any pending output. Return the number after the last `"name":` on standard error, or -1. */
 int64_t driver_last_number(struct driver *driver, const char *name);
 
+/* Return the number of times that `part` occurs in `text`. */
 int driver_count(const char *text, const char *part);
 
-/* Waits until the condition is true. */
+/* Wait until the condition is true. */
 #define WAIT_UNTIL(condition)                                                                      \
     do {                                                                                           \
         int64_t wait_end_ = clock_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);                 \

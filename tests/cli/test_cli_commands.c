@@ -30,26 +30,6 @@ static void tear_down(void)
     servers_stop();
 }
 
-/* Return the number of nodes that have the key. */
-static int count_keys(const char *key)
-{
-    int count = 0;
-
-    for (int i = 0; i < N; i++)
-        count += strcmp(servers_command(i, "EXISTS", key, NULL), "1") == 0;
-    return count;
-}
-
-/* Copy the token that acquire or extend printed. */
-static const char *take_token(char token[REDLOCK_TOKEN_LEN])
-{
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
-    ck_assert_uint_lt(driver.out.length, REDLOCK_TOKEN_LEN);
-    memcpy(token, driver.out.bytes, driver.out.length);
-    token[driver.out.length - 1] = '\0';
-    return token;
-}
-
 static void expect_out(const char *text)
 {
     ck_assert_msg(strstr(driver.out.bytes, text) != NULL, "no %s in: %s", text, driver.out.bytes);
@@ -62,14 +42,14 @@ START_TEST(test_token_of_acquire_extends_and_releases)
     char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "20s", "k"), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_str_eq(driver.err.bytes, "");
-    ck_assert_int_ge(count_keys("k"), 3);
+    ck_assert_int_ge(servers_with_key("k"), 3);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 75);
     ck_assert_str_eq(driver.out.bytes, "");
 
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "50s", "k", token), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
     ck_assert_int_gt(strtol(strstr(driver.out.bytes, "\"remaining_ms\":") + 15, NULL, 10), 21000);
 
@@ -87,7 +67,7 @@ START_TEST(test_stale_token_leaves_the_new_owner_alone)
     char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     for (int i = 0; i < N; i++)
         servers_command(i, "SET", "k", "another owner", NULL);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), 73);
@@ -103,7 +83,7 @@ START_TEST(test_token_of_other_nodes_is_misconfigured)
     char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     driver_set_nodes(servers_uris(), 3);
     ck_assert_int_eq(RUN(&driver, "release", "k", token), 78);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), 78);
@@ -115,7 +95,7 @@ START_TEST(test_extend_without_a_quorum_leaves_the_keys)
     char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "50s", "k"), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     for (int i = 2; i < N; i++)
         servers_suspend(i);
     ck_assert_int_eq(
@@ -123,7 +103,7 @@ START_TEST(test_extend_without_a_quorum_leaves_the_keys)
         69);
     for (int i = 2; i < N; i++)
         servers_resume(i);
-    ck_assert_int_ge(count_keys("k"), 3);
+    ck_assert_int_ge(servers_with_key("k"), 3);
 }
 END_TEST
 
@@ -167,9 +147,9 @@ START_TEST(test_token_includes_every_granting_node)
 
     virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     servers_kill(0);
     servers_kill(1);
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
@@ -182,11 +162,11 @@ START_TEST(test_extend_with_any_two_of_five_killed)
 
     virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     servers_kill(_i);
     servers_kill((_i + 1) % N);
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
 }
 END_TEST
@@ -205,7 +185,7 @@ END_TEST
 START_TEST(test_prefix_is_part_of_the_key)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "k"), 0);
-    ck_assert_int_ge(count_keys("app:k"), 3);
+    ck_assert_int_ge(servers_with_key("app:k"), 3);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "app:k"), 75);
 }
@@ -220,10 +200,10 @@ START_TEST(test_two_of_five_killed_works)
     servers_kill(3);
     servers_kill(4);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "release", "k", token), 0);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 6"), 6);
 }
@@ -322,7 +302,7 @@ START_TEST(test_show_prints_holder_and_time)
     ck_assert_int_eq(RUN(&driver, "show", "k"), 1);
     expect_out("'k': free");
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "show", "-v", "k"), 0);
     expect_out("'k': held by ");
     expect_out(" s left");
@@ -387,7 +367,7 @@ START_TEST(test_keys_of_any_bytes)
         ck_assert_int_eq(RUN(&driver, "acquire", "--json", keys[i].key), 0);
         expect_out(keys[i].json);
         ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
-        ck_assert_int_ge(count_keys(keys[i].key), 3);
+        ck_assert_int_ge(servers_with_key(keys[i].key), 3);
         ck_assert_int_eq(RUN(&driver, "show", keys[i].key), 0);
         for (size_t j = 0; j < driver.out.length; j++) { /* no control characters */
             unsigned char c = (unsigned char)driver.out.bytes[j];
@@ -415,7 +395,7 @@ START_TEST(test_key_with_other_data_is_not_a_conflict)
 
     /* Follow the remedy. The keys that remain on a minority are harmless. */
     servers_command(0, "DEL", "k", NULL);
-    WAIT_UNTIL(count_keys("k") == N / 2);
+    WAIT_UNTIL(servers_with_key("k") == N / 2);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "50s", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 75);
 }

@@ -62,7 +62,7 @@ static long long number_after(const char *text, const char *name)
     return strtoll(at + strlen(name), NULL, 10);
 }
 
-/* Returns the number above which node 0 issues tokens. */
+/* Return the number above which node 0 issues tokens. */
 static long long epoch(void)
 {
     return number_after(servers_command(0, "ZRANGE", "libredlock:epoch", "0", "-1", NULL),

@@ -253,7 +253,6 @@ START_TEST(test_duplicate_node_is_misconfigured)
 
     snprintf(name, sizeof name, "redis://localhost:%d", servers_port(0));
     driver_set_nodes((const char *const[]){servers_uri(0), name, servers_uri(2)}, 3);
-    snprintf(name, sizeof name, "redis://localhost:%d", servers_port(0));
     expect_misconfigured(NULL, "the same server as 127.0.0.1", name + strlen("redis://"));
     ck_assert_int_eq(count_records(), 0);
 }

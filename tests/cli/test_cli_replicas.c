@@ -41,12 +41,6 @@ static void tear_down(void)
     servers_stop();
 }
 
-static void take_line(char token[REDLOCK_TOKEN_LEN])
-{
-    (void)snprintf(token, REDLOCK_TOKEN_LEN, "%.*s", (int)strcspn(driver.out.bytes, "\n"),
-                   driver.out.bytes);
-}
-
 START_TEST(test_acknowledged_lock_is_on_the_replica)
 {
     char token[REDLOCK_TOKEN_LEN];
@@ -55,7 +49,7 @@ START_TEST(test_acknowledged_lock_is_on_the_replica)
     ck_assert_int_eq(
         RUN(&driver, "acquire", "--ttl", "20s", "--replicas", "1", "--replica-timeout", "10s", "k"),
         0);
-    take_line(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(strncmp(token, value_at(REPLICA, "k"), 32), 0); /* without waiting */
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "50s", "--replicas", "1", "--replica-timeout",
                          "10s", "k", token),
@@ -74,7 +68,7 @@ START_TEST(test_a_lock_outlives_its_primary)
     ck_assert_int_eq(
         RUN(&driver, "acquire", "--ttl", "30s", "--replicas", "1", "--replica-timeout", "10s", "k"),
         0);
-    take_line(token);
+    driver_copy_token(&driver, token);
     servers_kill(PRIMARY);
     servers_promote(REPLICA);
     /* Use standard mode, because strict mode would quarantine the promoted replica. */

@@ -22,12 +22,9 @@ static const char *const *const configurations[] = {
     ARGS(EVICTING, DISABLE("CONFIG"), DISABLE("INFO"), DISABLE("TIME"), DISABLE("CLIENT")),
 };
 
-/* The timeouts are the only options that differ from the defaults. They allow for a slow machine.
- */
 static void run_job(const char *key)
 {
-    int status = RUN(&driver, "run", "-n", "--ttl", "1h", "--node-timeout", "5s",
-                     "--connect-timeout", "5s", key, "--", "true");
+    int status = RUN(&driver, "run", "-n", "--ttl", "1h", key, "--", "true");
 
     ck_assert_msg(status == 0, "exit status %d: %s", status, driver.err.bytes);
 }

@@ -59,7 +59,7 @@ static void advance_clocks(int count, int64_t ms)
         servers_clock_step(i, ms);
 }
 
-START_TEST(init_needs_a_maximum_and_prints_the_client_setting)
+START_TEST(test_init_needs_a_maximum_and_prints_the_client_setting)
 {
     expect_run(0, "standard mode, no maximum TTL\n", ARGS("show"));
     expect_no_finding("not_initialized");
@@ -75,7 +75,7 @@ START_TEST(init_needs_a_maximum_and_prints_the_client_setting)
 }
 END_TEST
 
-START_TEST(an_invalid_environment_setting_is_refused)
+START_TEST(test_an_invalid_environment_setting_is_refused)
 {
     setenv("REDLOCK_MAX_TTL", "0", 1);
     expect_run(USAGE, "REDLOCK_MAX_TTL must be", ARGS("show"));
@@ -84,7 +84,7 @@ START_TEST(an_invalid_environment_setting_is_refused)
 }
 END_TEST
 
-START_TEST(raising_the_maximum_allows_a_longer_ttl)
+START_TEST(test_raising_the_maximum_allows_a_longer_ttl)
 {
     const char *const *job = ARGS("run", "-n", "--ttl", "10m", "k", "--", "true");
 
@@ -105,7 +105,7 @@ START_TEST(raising_the_maximum_allows_a_longer_ttl)
 }
 END_TEST
 
-START_TEST(an_interrupted_reduction_keeps_the_long_quarantine)
+START_TEST(test_an_interrupted_reduction_keeps_the_long_quarantine)
 {
     initialize_nodes("1h");
     START(&driver, "init", "--max-ttl", "1m");
@@ -118,7 +118,7 @@ START_TEST(an_interrupted_reduction_keeps_the_long_quarantine)
 }
 END_TEST
 
-START_TEST(the_maximum_survives_the_loss_of_all_reachable_records)
+START_TEST(test_the_maximum_survives_the_loss_of_all_reachable_records)
 {
     initialize_nodes("1h");
     expect_run(0, "", ARGS("acquire", "--ttl", "1h", "k"));
@@ -132,7 +132,7 @@ START_TEST(the_maximum_survives_the_loss_of_all_reachable_records)
 }
 END_TEST
 
-START_TEST(eviction_is_a_warning_unless_the_mode_is_strict)
+START_TEST(test_eviction_is_a_warning_unless_the_mode_is_strict)
 {
     servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
@@ -147,7 +147,7 @@ START_TEST(eviction_is_a_warning_unless_the_mode_is_strict)
 }
 END_TEST
 
-START_TEST(only_nonblocking_run_waits_for_a_quarantine)
+START_TEST(test_only_nonblocking_run_waits_for_a_quarantine)
 {
     initialize_nodes("1h");
     restart_nodes(2);
@@ -163,7 +163,7 @@ START_TEST(only_nonblocking_run_waits_for_a_quarantine)
 }
 END_TEST
 
-START_TEST(nonblocking_run_tries_once_after_the_quarantine)
+START_TEST(test_nonblocking_run_tries_once_after_the_quarantine)
 {
     int held = _i;
 
@@ -177,7 +177,7 @@ START_TEST(nonblocking_run_tries_once_after_the_quarantine)
 }
 END_TEST
 
-START_TEST(doctor_warns_if_fencing_cannot_recover_automatically)
+START_TEST(test_doctor_warns_if_fencing_cannot_recover_automatically)
 {
     servers_stop();
     servers_start_durable(2);
@@ -204,15 +204,15 @@ static Suite *strict_suite(void)
 
     tcase_add_checked_fixture(tests, set_up, servers_stop);
     tcase_set_timeout(tests, 120);
-    tcase_add_test(tests, init_needs_a_maximum_and_prints_the_client_setting);
-    tcase_add_test(tests, an_invalid_environment_setting_is_refused);
-    tcase_add_test(tests, raising_the_maximum_allows_a_longer_ttl);
-    tcase_add_test(tests, an_interrupted_reduction_keeps_the_long_quarantine);
-    tcase_add_test(tests, the_maximum_survives_the_loss_of_all_reachable_records);
-    tcase_add_test(tests, eviction_is_a_warning_unless_the_mode_is_strict);
-    tcase_add_test(tests, only_nonblocking_run_waits_for_a_quarantine);
-    tcase_add_loop_test(tests, nonblocking_run_tries_once_after_the_quarantine, 0, 2);
-    tcase_add_test(tests, doctor_warns_if_fencing_cannot_recover_automatically);
+    tcase_add_test(tests, test_init_needs_a_maximum_and_prints_the_client_setting);
+    tcase_add_test(tests, test_an_invalid_environment_setting_is_refused);
+    tcase_add_test(tests, test_raising_the_maximum_allows_a_longer_ttl);
+    tcase_add_test(tests, test_an_interrupted_reduction_keeps_the_long_quarantine);
+    tcase_add_test(tests, test_the_maximum_survives_the_loss_of_all_reachable_records);
+    tcase_add_test(tests, test_eviction_is_a_warning_unless_the_mode_is_strict);
+    tcase_add_test(tests, test_only_nonblocking_run_waits_for_a_quarantine);
+    tcase_add_loop_test(tests, test_nonblocking_run_tries_once_after_the_quarantine, 0, 2);
+    tcase_add_test(tests, test_doctor_warns_if_fencing_cannot_recover_automatically);
     suite_add_tcase(suite, tests);
     return suite;
 }

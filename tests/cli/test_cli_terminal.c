@@ -384,8 +384,6 @@ static Suite *terminal_suite(void)
     Suite *suite = suite_create("cli terminal");
     TCase *tests = tcase_create("terminal");
 
-    if (access("/bin/bash", X_OK) != 0)
-        return suite;
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_shell_owns_the_terminal);

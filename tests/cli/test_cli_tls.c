@@ -31,15 +31,6 @@ static void expect_err(const char *text)
     ck_assert_msg(strstr(driver.err.bytes, text) != NULL, "no '%s' in: %s", text, driver.err.bytes);
 }
 
-/* Copy the token that the CLI printed. */
-static void take_token(char token[REDLOCK_TOKEN_LEN])
-{
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
-    ck_assert_uint_lt(driver.out.length, REDLOCK_TOKEN_LEN);
-    memcpy(token, driver.out.bytes, driver.out.length);
-    token[driver.out.length - 1] = '\0';
-}
-
 /* ---- valid options ------------------------------------------------------- */
 
 START_TEST(test_acquire_extend_release_and_run)
@@ -50,10 +41,10 @@ START_TEST(test_acquire_extend_release_and_run)
     ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--cacert", ca), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), 0);
     ck_assert_str_eq(driver.err.bytes, "");
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "show", "--cacert", ca, "k"), 0);
     ck_assert_int_eq(RUN(&driver, "extend", "--cacert", ca, "k", token), 0);
-    take_token(token);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "release", "--cacert", ca, "k", token), 0);
     ck_assert_int_eq(servers_with_key("k"), 0);
     ck_assert_int_eq(RUN(&driver, "run", "--cacert", ca, "k", "--", "sh", "-c", "exit 7"), 7);
