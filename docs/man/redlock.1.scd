@@ -70,7 +70,7 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or
 
 *-w*, *--wait*, *--timeout* _duration_
 	Maximum wait for the lock. A plain number means seconds. The default is *forever* for *run* and
-	0 for *acquire*. The wait continues through an outage.
+	0 for *acquire*. The wait continues through an outage. A nonzero wait includes the time to connect.
 
 *-n*, *--nonblock*
 	Do not wait for another holder. A vote that simultaneous clients have split is retried up to five
@@ -83,14 +83,16 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or
 *--key* _key_
 	Use instead of the _key_ operand. Repeat it to lock up to 32 keys, all or none. They are acquired
 	in sorted order, and the earliest deadline applies. *acquire* prints one token per key in the
-	order given, and *extend* and *release* accept the same options followed by those tokens.
+	order given, and *extend* and *release* accept the same options followed by those tokens. These
+	two continue after a key fails, and exit with the status of the first failure.
 
 *--label* _text_
 	Name of the holder, up to 80 printable ASCII characters (default: HOST:PID).
 
 *--min-hold* _duration_
 	Keep the key at least this long after the acquire. An earlier release does not wait, but sets the
-	key to expire after the remainder. In strict mode the limit is the maximum TTL.
+	key to expire after the remainder, even if the command failed or could not be started. A lock that
+	is never released expires with its TTL. In strict mode the limit is the maximum TTL.
 
 *--fence*
 	Request a fencing token. *acquire* prints it on the line after each token.
