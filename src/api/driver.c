@@ -338,6 +338,18 @@ void redlock__leave(struct redlock__driver *driver, int cancel_state)
     (void)pthread_setcancelstate(cancel_state, NULL);
 }
 
+void redlock__read_late_replies(struct redlock__driver *driver)
+{
+    int cancel_state;
+
+    if (!driver->threaded)
+        return;
+    cancel_state = redlock__enter(driver);
+    if (driver->leader == NULL && redlock__engine_has_pending(driver->engine))
+        redlock__io_read_now(driver->io);
+    redlock__leave(driver, cancel_state);
+}
+
 /* ---- the background thread ---------------------------------------------- */
 
 /* Return true if the same blocked call has been polling the sockets since the previous check and is

@@ -101,6 +101,11 @@ int redlock__enter(struct redlock__driver *driver);
  * cancellation state. */
 void redlock__leave(struct redlock__driver *driver, int cancel_state);
 
+/* Process the replies that have arrived since the last blocking call returned, without waiting. The
+ * background thread would read them only after several milliseconds. The client's mutex must not be
+ * held. Does nothing with an external event loop. */
+void redlock__read_late_replies(struct redlock__driver *driver);
+
 /* Release the client's mutex, then wake the sleeping callers whose wakeups were queued under it. */
 void redlock__unlock(struct redlock__driver *driver);
 

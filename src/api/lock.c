@@ -856,6 +856,8 @@ int redlock_export(redlock_lock *lock, char *token, size_t token_size, redlock_e
 
     if (rc != 0)
         return rc;
+    if (check_handle(lock) == 0)
+        redlock__read_late_replies(lock->driver);
     rc = lock_lease(lock);
     if (rc != 0)
         return redlock__result(error, rc);
@@ -872,6 +874,7 @@ size_t redlock_node_results_sized(const redlock_lock *lock, redlock_node_result 
 {
     if (check_handle(lock) != 0)
         return 0;
+    redlock__read_late_replies(lock->driver);
     (void)pthread_mutex_lock(&lock->driver->mutex);
     for (uint32_t i = 0; results != NULL && i < lock->settings->node_count && i < count; i++) {
         redlock_node_result result = redlock__node_result_locked(lock, lock->lease, i);

@@ -112,6 +112,30 @@ START_TEST(test_late_replies_are_read)
 }
 END_TEST
 
+START_TEST(test_queries_see_a_late_grant_as_soon_as_it_has_arrived)
+{
+    redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
+    struct lock_request request = lock_request(60000, 0);
+    char token[REDLOCK_TOKEN_LEN];
+    redlock_lock *lock;
+
+    AWAIT(is_idle_with_nodes(client, N));
+    servers_suspend(0);
+    lock = acquire(client, &request);
+    servers_resume(0);
+    AWAIT(servers_with_key("job") == N);
+    for (int i = 0; i < N; i++) /* A server sends all earlier replies before it handles this. */
+        (void)servers_command(i, "PING", NULL);
+    if (_i == 0)
+        ck_assert_uint_eq(redlock_node_results(lock, results, N), N);
+    else
+        assert_rc(redlock_export(lock, token, sizeof token, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(redlock_margin(lock), N / 2);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    redlock_client_free(client);
+}
+END_TEST
+
 START_TEST(test_keys_are_binary_and_prefixed)
 {
     redlock_lock_options binary;
@@ -658,6 +682,7 @@ int main(void)
     tcase_add_test(plain, test_acquire_extend_release);
     tcase_add_test(plain, test_client_free_closes_the_remaining_handles);
     tcase_add_test(plain, test_late_replies_are_read);
+    tcase_add_loop_test(plain, test_queries_see_a_late_grant_as_soon_as_it_has_arrived, 0, 2);
     tcase_add_test(plain, test_keys_are_binary_and_prefixed);
     tcase_add_test(plain, test_descriptors_and_threads_stay_constant);
     tcase_add_test(plain, test_plain_set_nx_clients_interoperate);

@@ -18,6 +18,7 @@
 #include "common/clock.h"
 
 #define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
+#define REPLY_POLL_NS 200000 /* about one round trip in a local network */
 
 static void log_line(void *context, int level, const char *line)
 {
@@ -238,7 +239,7 @@ void client_await_replies(const struct client *client, const redlock_lock *lock,
             pending += (size_t)reply_is_pending(&results[i]);
         if (pending == 0 || clock_now_ns() >= end_ns)
             return;
-        poll(NULL, 0, 1);
+        clock_sleep_ns(REPLY_POLL_NS);
     }
 }
 
