@@ -21,6 +21,7 @@
 
 enum {
     PROCESSES = 16,
+    BLPOP_TIMEOUT_MS = 3000,
     ROUNDS = 40,
     THREADS = 16,
     TURNS = 1200
@@ -91,14 +92,20 @@ static void hold_briefly(redlock_client *client, const struct lock_request *requ
         atomic_store(&shared->wrong, 1);
 }
 
-/* Wait for `count` children, and assert that there were no errors and no overlapping holders. */
-static void finish_children(int count)
+/* Wait until `count` children have exited with status 0. */
+static void await_children(int count)
 {
     for (int i = 0; i < count; i++) {
         int status = 1;
         ck_assert_int_gt(wait(&status), 0);
         ck_assert_int_eq(status, 0);
     }
+}
+
+/* Wait for `count` children, and assert that there were no errors and no overlapping holders. */
+static void finish_children(int count)
+{
+    await_children(count);
     ck_assert_int_eq(shared->wrong, 0);
     ck_assert_int_eq(shared->max_holders, 1);
 }
@@ -171,6 +178,50 @@ START_TEST(test_sixteen_processes_take_turns)
     ck_assert_int_le(shared->failed, 4 * shared->acquired);
     ck_assert_int_le(shared->overtaken, 8 * shared->acquired); /* a random order averages 7.5 */
     ck_assert_int_gt(servers_count_all("lpush"), 0);
+}
+END_TEST
+
+/* Take the lock once, on one node and without polling, as process number `self` in the queue. */
+static void wait_for_one_turn(int self)
+{
+    redlock_client *client = client_of(servers_uris(), 1, UNREACHED_MS);
+    struct lock_request request = lock_request(30000, REDLOCK_WAIT_FOREVER);
+    redlock_stats stats = {.size = sizeof stats};
+    redlock_lock *lock;
+
+    request.options.retry_base_ms = request.options.retry_cap_ms = REDLOCK_MAX_WAIT_MS;
+    lock = acquire(client, &request);
+    if (atomic_fetch_add(&shared->acquired, 1) != self)
+        atomic_fetch_add(&shared->overtaken, 1);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    (void)redlock_stats_get(client, &stats);
+    atomic_fetch_add(&shared->failed, (long)(stats.attempts - stats.acquired));
+    redlock_client_free(client);
+}
+
+/* With several nodes, a wake-up can overtake the release. With one node, the order is exact. */
+START_TEST(test_sixteen_processes_are_woken_in_order)
+{
+    int64_t start_ms = servers_now_ms();
+
+    (void)servers_command(0, "SET", "job", "other", NULL);
+    for (int k = 0; k < PROCESSES; k++) {
+        char blocked[32];
+
+        if (fork() == 0) {
+            wait_for_one_turn(k);
+            _exit(0);
+        }
+        (void)snprintf(blocked, sizeof blocked, "blocked_clients:%d\r", k + 1);
+        AWAIT(strstr(servers_command(0, "INFO", "clients", NULL), blocked) != NULL);
+    }
+    (void)servers_command(0, "DEL", "job", NULL);
+    (void)servers_command(0, "LPUSH", "libredlock:wake:job", "1", NULL);
+    await_children(PROCESSES);
+    if (servers_count(0, "blpop") > PROCESSES && servers_now_ms() - start_ms >= BLPOP_TIMEOUT_MS)
+        SKIP("the machine was so slow that a BLPOP timed out, which changes the order");
+    ck_assert_int_eq(shared->overtaken, 0);
+    ck_assert_int_eq(shared->failed, PROCESSES); /* one attempt each before joining the queue */
 }
 END_TEST
 
@@ -447,6 +498,7 @@ int main(void)
     tcase_add_checked_fixture(contention, start, stop);
     tcase_set_timeout(contention, 120);
     tcase_add_test(contention, test_sixteen_processes_take_turns);
+    tcase_add_test(contention, test_sixteen_processes_are_woken_in_order);
     tcase_add_test(contention, test_a_process_gets_its_share_against_sixteen_threads);
     suite_add_tcase(suite, contention);
     tcase_add_checked_fixture(plain, start, stop);
