@@ -10,12 +10,13 @@
 
 #define PROMPT "ready> "
 #define CTRL_A "\x01"
-#define SET_UP "redlock() { \"$CLI\" \"$@\"; }; unset HISTFILE; "
+#define SET_UP "redlock() { \"$CLI\" \"$@\"; }; unset HISTFILE; HOME=$CLI_DIRECTORY; "
 
 static const struct {
     const char *typed, *completed;
 } cases[] = {
     {"redlock li", "[list]"},
+    {"~/redlock doc", "[doctor]"},
     {"redlock run --min-", "[--min-hold"},
     {"redlock release --f", "[--force]"},
     {"redlock acquire k --f", "[--fence]"},
@@ -34,6 +35,7 @@ static void check_shell(const char *const *shell, const char *set_up)
     setenv("INPUTRC", "/dev/null", 1);
     setenv("PS1", PROMPT, 1);
     setenv("CLI", REDLOCK_CLI_PATH, 1);
+    setenv("CLI_DIRECTORY", CLI_DIRECTORY, 1);
     setenv("SCRIPTS", COMPLETION_DIRECTORY, 1);
     driver_start_program(&driver, shell, 1);
     driver_expect(&driver, PROMPT);

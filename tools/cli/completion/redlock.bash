@@ -1,7 +1,12 @@
 # shellcheck shell=bash
 # Bash completion for redlock(1). Commands and options are read from the program's --help.
 
-# _redlock_options [COMMAND]: prints one "OPTION [PLACEHOLDER]" line per short or long option.
+# _redlock_help [COMMAND]: prints the help of the program being completed, which may start with ~/.
+_redlock_help() {
+    "${COMP_WORDS[0]/#\~\//"$HOME"/}" "$@" --help 2>/dev/null
+}
+
+# _redlock_options COMMAND: prints one "OPTION [PLACEHOLDER]" line per short or long option.
 _redlock_options() {
     local line pattern='^  ((-.), |    )(--[a-z-]+)( [A-Z]+)?'
 
@@ -9,7 +14,7 @@ _redlock_options() {
         [[ $line =~ $pattern ]] || continue
         printf '%s\n' "${BASH_REMATCH[3]}${BASH_REMATCH[4]}"
         [[ -z ${BASH_REMATCH[2]} ]] || printf '%s\n' "${BASH_REMATCH[2]}${BASH_REMATCH[4]}"
-    done < <("${COMP_WORDS[0]}" "$1" --help 2>/dev/null)
+    done < <(_redlock_help "$1")
 }
 
 # _redlock_offer COMPGEN_OPTION...: offers the matches for the word under the cursor.
@@ -23,7 +28,7 @@ _redlock() {
 
     COMPREPLY=()
     if ((COMP_CWORD == 1)); then
-        names=$("${COMP_WORDS[0]}" --help 2>/dev/null | sed -n 's/^  redlock \([a-z-]*\) .*/\1/p')
+        names=$(_redlock_help | sed -n 's/^  redlock \([a-z-]*\) .*/\1/p')
         _redlock_offer -W "$names --help"
         return
     fi
