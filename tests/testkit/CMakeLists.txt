@@ -1,4 +1,4 @@
-redlock_tests(testkit TIMEOUT 600 THREADED "^proxy" LIBRARIES test_redis)
+redlock_tests(testkit TIMEOUT 600 THREADED "^proxy" LIBRARIES test_redis ${CMAKE_DL_LIBS})
 
 # The first test that needs the Docker image may have to build it.
 if(TEST testkit.db)
