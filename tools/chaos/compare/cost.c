@@ -31,7 +31,7 @@ struct subject {
     redlock_lock_options lock_options;
     int64_t latency_ns[COST_MAX_ROUNDS];
     int64_t locks_per_s[COST_MAX_ROUNDS];
-    char error[1024]; /* Empty unless something failed. */
+    char error[REDLOCK_MESSAGE_LEN]; /* Empty unless something failed. */
 };
 
 /* One thread that acquires and releases a key of its own. */
