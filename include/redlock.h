@@ -708,8 +708,7 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
  * @param lock     Receives the handle on success. The caller must release or detach it.
  * @param error    Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK                   The lock is held.
- * @retval REDLOCK_BUSY                 Another owner holds the lock, simultaneous attempts split
- * the vote, or an earlier call of this client is acquiring it.
+ * @retval REDLOCK_BUSY                 Another owner holds the lock or is acquiring it.
  * @retval REDLOCK_NO_QUORUM            Too few nodes gave a usable reply.
  * @retval REDLOCK_QUARANTINED          A quorum is possible once a quarantine has ended.
  * @retval REDLOCK_EXPIRED              The quorum replied after the validity was used up.
