@@ -26,7 +26,16 @@ function followLink(selector) {
   window.dispatchEvent(new Event('hashchange'));
 }
 
+function checkSimultaneousFaults() {
+  const pause = (text, begin_ms, end_ms) => ({action: 'pause', nodes: [], text, begin_ms, end_ms});
+  const faults = [pause('a', 0, 500), pause('b', 1, 501), pause('c', 600, 900)];
+  const captions = buildFaultBars({faults, duration_ms: 1000}).map(bar => bar.caption).join('; ');
+
+  expect(captions === 'a, b; c', `the fault bars are labelled "${captions}"`);
+}
+
 function checkScenarios() {
+  checkSimultaneousFaults();
   expectOnFirstScreen('h1', '1 of 2 fault scenarios passed, 1 skipped');
   expectText('#omitted', 'strict-only was skipped');
   expectOnFirstScreen('#tested', report.runs[0].settings.server);

@@ -195,7 +195,7 @@ static json_t *create_records(void)
     record("probe", 5, "'worker':'p1','result':'missed'");
     record("node", 41, "'node':4,'state':'down'");
     record("clock", 10, "'node':2,'rate_ppb':1000");
-    fault("pause-worker", 3, 4, "'nodes':[2],'params':{'worker':'w1'}");
+    fault("pause-client", 3, 4, "'nodes':[2],'params':{'worker':'w1'}");
     stall(1, 30);
     fail_acquire(60, 4, "ineligible", "restarted");
     kill_worker("w1", 90);

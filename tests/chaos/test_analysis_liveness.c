@@ -129,7 +129,8 @@ END_TEST
 START_TEST(pause_excuses_only_the_paused_worker)
 {
     begin_held();
-    fault("pause-worker", 100, 6100, "'params':{'worker':'w2'}");
+    fault("pause-client", 100, 3100, "'params':{'worker':'w2'}");
+    fault("suspend-client", 3100, 6100, "'params':{'worker':'w2'}");
     add_slow_call("w2", 6000 + LIMIT_MS);
     add_slow_call("w3", 6000 + LIMIT_MS);
     finish_with(VERDICT_FAIL, "w3");

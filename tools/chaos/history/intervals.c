@@ -86,7 +86,8 @@ static void close_faults(struct model *model)
 {
     TABLE_FOREACH (fault, model->faults) {
         fault->end_ns = MIN(fault->end_ns, model->end_ns);
-        if (strcmp(fault->action, "pause-worker") == 0)
+        if (strcmp(fault->action, "pause-client") == 0 ||
+            strcmp(fault->action, "suspend-client") == 0)
             *TABLE_ADD(model->stalls) =
                 (struct stall){fault->worker, fault->begin_ns, fault->end_ns};
     }

@@ -40,8 +40,6 @@ static json_t *describe_fault(const struct run *run, const struct active_fault *
 static void record_fault(struct run *run, const struct active_fault *fault, const char *state,
                          bool verified)
 {
-    enum action action = fault->step.action;
-    bool pauses = action == ACTION_PAUSE_CLIENT || action == ACTION_SUSPEND_CLIENT;
     uint32_t affected = fault->step.nodes & FIRST_NODES(run->scenario->nodes);
     json_t *nodes = json_array();
 
@@ -50,9 +48,9 @@ static void record_fault(struct run *run, const struct active_fault *fault, cons
         (void)json_array_append_new(nodes, json_integer(node));
     }
     run_record(run, "fault", "{s:i, s:s, s:s, s:o, s:{s:s*}, s:b, s:o}", "fault", fault->number,
-               "action", pauses ? "pause-worker" : actions[action].name, "state", state, "nodes",
-               nodes, "params", "worker", fault->process != NULL ? fault->process->name : NULL,
-               "verified", verified, "text", describe_fault(run, fault));
+               "action", actions[fault->step.action].name, "state", state, "nodes", nodes, "params",
+               "worker", fault->process != NULL ? fault->process->name : NULL, "verified", verified,
+               "text", describe_fault(run, fault));
 }
 
 static bool fault_lasts(const struct step *step)

@@ -118,11 +118,34 @@ function groupIntoLanes(bars, getLabel) {
   return d3.nest().key(getLabel).entries(bars).map(({key, values}) => ({label: key, bars: values}));
 }
 
+function labelFault({action, nodes}) {
+  return `${action} ${nodes}`;
+}
+
+// Returns a bar for each fault. Faults that would hide each other, such as the pauses of a group's
+// processes, share one bar.
+function buildFaultBars({faults, duration_ms}) {
+  const isNear = (a, b) => Math.abs(a - b) < duration_ms / 100;
+  const coincide = (a, b) => labelFault(a) === labelFault(b) && b.begin_ms < a.end_ms &&
+      isNear(a.begin_ms, b.begin_ms) && isNear(a.end_ms, b.end_ms);
+  const bars = [];
+
+  for (const fault of faults) {
+    const shared = bars.find(bar => coincide(bar, fault));
+    if (shared) {
+      shared.caption += `, ${fault.text}`;
+    } else {
+      bars.push({...fault, kind: 'fault', caption: fault.text});
+    }
+  }
+  return bars;
+}
+
 // Labels a fault with its nodes, unless a long run would need too many lanes for that.
-function buildFaultLanes(faults) {
+function buildFaultLanes(run) {
   const MAX_LANES = 12;
-  const bars = faults.map(fault => ({...fault, kind: 'fault', caption: fault.text}));
-  const lanes = groupIntoLanes(bars, fault => `${fault.action} ${fault.nodes}`);
+  const bars = buildFaultBars(run);
+  const lanes = groupIntoLanes(bars, labelFault);
 
   return lanes.length <= MAX_LANES ? lanes : groupIntoLanes(bars, fault => fault.action);
 }
@@ -136,7 +159,7 @@ function drawTimeline(parent, run) {
   }));
   const lanes = [
     {label: 'phase', bars: phases},
-    ...buildFaultLanes(run.faults),
+    ...buildFaultLanes(run),
     ...groupIntoLanes(states.sort((a, b) => a.node - b.node), span => `node ${span.node}`),
     ...holders,
   ];
