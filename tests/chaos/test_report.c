@@ -136,8 +136,18 @@ START_TEST(violations_of_a_passing_run_are_labelled)
     ck_assert(!doc_get_flag(add_run(VERDICT_PASS), "negative_control"));
     assert_contains(get_summary(), "3 (allowed)");
     analysis.checkers[CHECKER_MUTEX].expected = true;
-    ck_assert_str_eq(doc_get_text(add_run(VERDICT_PASS), "outcome"), "expected violations: mutex");
+    ck_assert_str_eq(doc_get_text(add_run(VERDICT_PASS), "outcome"),
+                     "detected the expected violations: mutex");
     assert_contains(get_summary(), "3 (negative control)");
+}
+END_TEST
+
+START_TEST(expected_outage_is_labelled)
+{
+    ck_assert_str_eq(doc_get_text(add_run(VERDICT_PASS), "outcome"), "no violations");
+    doc_set(analysis.run, "expects_outage", json_true());
+    ck_assert_str_eq(doc_get_text(add_run(VERDICT_PASS), "outcome"),
+                     "no violations; an outage was expected");
 }
 END_TEST
 
@@ -271,6 +281,7 @@ int main(void)
     tcase_add_test(tests, scenarios_without_a_result_are_counted);
     tcase_add_test(tests, summary_explains_a_failure);
     tcase_add_test(tests, violations_of_a_passing_run_are_labelled);
+    tcase_add_test(tests, expected_outage_is_labelled);
     tcase_add_test(tests, availability_is_not_rounded_up);
     tcase_add_test(tests, unexpected_violation_is_listed_after_many_allowed_ones);
     tcase_add_test(tests, availability_and_latency_come_only_from_probes);

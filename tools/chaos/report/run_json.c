@@ -65,11 +65,16 @@ static void add_verdict(json_t *run, const struct analysis *analysis)
     doc_set(run, "negative_control", json_boolean(control));
     if (analysis->verdict != VERDICT_PASS)
         set_text(run, "outcome", analysis->reason);
-    else if (length == 0)
-        set_text(run, "outcome", control ? "the expected damage occurred" : "no violations");
+    else if (length > 0)
+        doc_set(
+            run, "outcome",
+            doc_format("detected %s violations: %s", control ? "the expected" : "allowed", names));
+    else if (control)
+        set_text(run, "outcome", "detected the expected damage");
+    else if (doc_get_flag(analysis->run, "expects_outage"))
+        set_text(run, "outcome", "no violations; an outage was expected");
     else
-        doc_set(run, "outcome",
-                doc_format("%s violations: %s", control ? "expected" : "allowed", names));
+        set_text(run, "outcome", "no violations");
 }
 
 static void add_checkers(json_t *run, const struct analysis *analysis)

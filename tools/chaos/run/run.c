@@ -197,6 +197,15 @@ static json_t *describe_client(char *const *argv)
     return text;
 }
 
+/* Return true if a step expects the lock to be unavailable to some of the workload. */
+static bool expects_outage(const struct scenario *scenario)
+{
+    for (size_t i = 0; i < scenario->step_count; i++)
+        if (scenario->steps[i].expect.blocked_groups != 0)
+            return true;
+    return false;
+}
+
 static void record_settings(struct run *run)
 {
     const struct scenario *scenario = run->scenario;
@@ -219,6 +228,7 @@ static void record_settings(struct run *run)
     (void)json_object_set_new(record, "drift_ppm", json_integer(scenario->drift_ppm));
     (void)json_object_set_new(record, "fenced", json_boolean(scenario->fencing));
     (void)json_object_set_new(record, "control", json_boolean(scenario->control));
+    (void)json_object_set_new(record, "expects_outage", json_boolean(expects_outage(scenario)));
     if (scenario->strict)
         (void)json_object_set_new(record, "max_ttl_ms", json_integer(scenario->max_ttl_ms));
     if (scenario->mutant != NULL)
