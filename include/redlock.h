@@ -698,14 +698,29 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
  * allowance. After a failure, any keys that were set are deleted in the background.
  *
  * Thread-safe. Blocks for at most `wait_ms`. Without a wait, blocks for at most the connect timeout
- * plus one node timeout, or two with `fence`. Not available with `external_loop`.
+ * plus one node timeout. The `fence` option can add a second node timeout, because storing the
+ * fencing token may take another round of requests. Not available with `external_loop`.
+ *
+ * @code
+ * redlock_error error = REDLOCK_ERROR_INIT;
+ * redlock_lock *lock;
+ * int rc = redlock_acquire(client, "job", 30000, NULL, &lock, &error);
+ *
+ * if (rc == REDLOCK_OK) {
+ *     run_job();
+ *     rc = redlock_release(lock, &error);
+ * }
+ * if (rc != REDLOCK_OK)
+ *     fprintf(stderr, "%s\n", error.message);
+ * @endcode
  *
  * @param client   A client.
  * @param key      The key, which is copied. It must not start with "libredlock:". For a binary key,
  *                 set the `key_len` option.
  * @param ttl_ms   Milliseconds until the nodes delete the key, unless the lock is extended.
  * @param options  Options, or NULL for one attempt without renewal. They are copied.
- * @param lock     Receives the handle on success. The caller must release or detach it.
+ * @param lock     Receives the handle on success. The caller must pass it to redlock_release() or
+ *                 redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK                   The lock is held.
  * @retval REDLOCK_BUSY                 Another owner holds the lock or is acquiring it.
@@ -1009,7 +1024,8 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  *
  * Thread-safe. Does not block.
  *
- * @param lock        A held or imported lock. The caller must still release or detach it.
+ * @param lock        A held or imported lock. The caller must still pass it to redlock_release() or
+ *                    redlock_detach().
  * @param token       Receives a printable, NUL-terminated string.
  * @param token_size  Size of `token` in bytes, at least REDLOCK_TOKEN_LEN.
  * @param error       Receives the details of a failure. May be NULL.
@@ -1058,7 +1074,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token,
  * @param token    The token. It is not retained.
  * @param options  Lock options, or NULL for the defaults. `wait_ms`, `fence` and `min_hold_ms`
  *                 have no effect.
- * @param lock     Receives the handle, which the caller must release or detach.
+ * @param lock     Receives the handle. The caller must pass it to redlock_release() or
+ *                 redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_ERR_TOKEN if the token is malformed; REDLOCK_ERR_NODE_LIST if it
  *         belongs to other nodes; or an argument or resource error of redlock_acquire().
@@ -1084,7 +1101,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
  *                 set the `key_len` option.
  * @param ttl_ms   Milliseconds until the nodes delete the key, unless the lock is extended.
  * @param options  Options, or NULL for one attempt without renewal. They are copied.
- * @param lock     Receives the handle on success. The caller must release or detach it.
+ * @param lock     Receives the handle on success. The caller must pass it to redlock_release() or
+ *                 redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK if the operation has started, which does not mean that the lock is held.
  *         Otherwise REDLOCK_CANCELLED, or an argument or resource error of redlock_acquire().

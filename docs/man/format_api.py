@@ -20,9 +20,13 @@ def text(element, path="."):
     return "" if found is None else " ".join("".join(found.itertext()).split())
 
 
+def escape_characters(string):
+    return string.replace("\\", r"\e").replace("-", r"\-")
+
+
 def escape(string):
     """Return `string` as a part of one roff text line."""
-    string = re.sub(r"\s+", " ", string or "").replace("\\", r"\e").replace("-", r"\-")
+    string = escape_characters(re.sub(r"\s+", " ", string or ""))
     return r"\&" + string if string.lstrip().startswith((".", "'")) else string
 
 
@@ -41,10 +45,10 @@ def format_content(element):
 def format_markup(element):
     """Convert one element of a comment to roff. Unknown markup keeps its text."""
     kind = element.get("kind")
-    if element.tag == "parameterlist" or kind == "return":
+    if element.tag in ("parameterlist", "programlisting") or kind == "return":
         return ""  # These have their own sections.
     if element.tag in ("ref", "computeroutput"):
-        return bold(text(element))
+        return bold(text(element).replace("::", "."))  # Doxygen links to a field as type::field.
     if element.tag == "ulink":
         return format_content(element).replace("/", r"/\:")  # Allow line breaks in a long URL.
     if element.tag == "title":
@@ -70,6 +74,17 @@ def format_results(member):
     parts = [format_parameters(member, "retval")]
     parts += map(format_content, member.iterfind(".//simplesect[@kind='return']"))
     return "\n.PP\n".join(filter(None, parts))
+
+
+def format_examples(member):
+    """Format the @code blocks of a comment."""
+    for space in member.iter("sp"):
+        space.text = " "
+    blocks = []
+    for listing in member.iter("programlisting"):
+        lines = (r"\&" + escape_characters("".join(line.itertext())) for line in listing)
+        blocks.append("\n".join([".nf", *lines, ".fi"]))
+    return "\n.PP\n".join(blocks)
 
 
 def format_members(members):
@@ -152,6 +167,7 @@ class Manual:
         }
         for options in re.findall(r"redlock_\w*options\b", text(member, "argsstring")):
             sections["OPTIONS"] = format_comment(self.members[options], "") + format_members(self.fields[options])
+        sections["EXAMPLES"] = format_examples(member)
 
         mentioned = re.findall(r"redlock_\w+", " ".join(map(text, [member, *fields])))
         related = ["redlock", header, *(word for word in mentioned if word in self.members)]

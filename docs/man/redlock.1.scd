@@ -74,7 +74,8 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or
 
 *-n*, *--nonblock*
 	Do not wait for another holder. A vote that simultaneous clients have split is retried up to five
-	times. *run* still waits for one quarantine; use *-w 0* to fail instead.
+	times. If too few nodes can vote because some may have lost their data, *run* still waits once
+	for them (see *STRICT MODE*). Use *-w 0* to fail instead.
 
 *-E*, *--conflict-exit-code* _number_
 	Exit status if the lock is held (default: 75). With 0, a held lock is skipped silently. An outage

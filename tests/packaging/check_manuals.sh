@@ -27,7 +27,7 @@ words() {
 
 # Print each line of the documentation comments, without commands and parameter names.
 comment_lines() {
-    sed -nE 's,^.*/\*\*<? |^ +\* ,,p' "$@" | sed -E 's/@(param|retval)[^ ]* +[^ ]+|@(return|par|file)//'
+    sed -nE 's,^.*/\*\*<? |^ +\* ,,p' "$@" | sed -E 's/@(param|retval)[^ ]* +[^ ]+|@(return|par|file|code|endcode)//'
 }
 
 work=$(mktemp -d)
@@ -46,6 +46,7 @@ grep -ohE '\bredlock_[a-z0-9_]+\(' "$root"/include/*.h | tr -d '(' | sort -u >fu
 while read -r name; do
     grep -qF "$name(" "man/man3/$name.3" || fail "$name has no page"
 done <functions
+! grep '[a-z]::[a-z]' man/man3/*.3 || fail "a page uses C++ notation"
 
 groff -man -Tascii -P-cbou -ww man/man3/*.3 2>log | words >rendered
 [ ! -s log ] || fail "groff reported: $(cat log)"
