@@ -214,21 +214,21 @@ static const char *durable_text(const redlock_node_health *node)
 static void print_node(const struct doctor_data *data, size_t i, int width)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    char latency[DURATION_TEXT_LEN] = "", clock[48] = "", rate[48] = "";
+    char latency[48] = "", clock[64] = "", rate[48] = "";
 
     if (node->state != REDLOCK_NODE_READY) {
         printf("  %-*s  down\n", width, node->address);
         return;
     }
     if (data->latency_us[i] >= 0)
-        snprintf(latency, sizeof latency, "%.2f ms", (double)data->latency_us[i] / 1000);
+        snprintf(latency, sizeof latency, "latency %.2f ms", (double)data->latency_us[i] / 1000);
     if (node->offset_bound_us >= 0)
-        snprintf(clock, sizeof clock, "clock %+.1f +-%.1f ms", (double)node->offset_us / 1000,
-                 (double)node->offset_bound_us / 1000);
+        snprintf(clock, sizeof clock, "clock offset %+.1f +-%.1f ms",
+                 (double)node->offset_us / 1000, (double)node->offset_bound_us / 1000);
     if (node->rate_bound_ppm >= 0)
         snprintf(rate, sizeof rate, ", rate %+" PRId32 " +-%" PRId32 " ppm", node->rate_ppm,
                  node->rate_bound_ppm);
-    printf("  %-*s  %-11s  %-14s  %9s  %-11s  %s%s\n", width, node->address,
+    printf("  %-*s  %-11s  %-14s  %-16s  %-11s  %s%s\n", width, node->address,
            node->can_vote ? "can vote" : "cannot vote", node->server, latency, durable_text(node),
            clock, rate);
 }
