@@ -294,15 +294,14 @@ START_TEST(test_disabled_eval_is_not_blamed_on_permissions)
 {
     if (servers_command(PRIMARY, "SET", "k", "a", "IFEQ", "b", NULL) == NULL)
         SKIP("this server does not need EVAL");
-    write_config("bind 127.0.0.1\n"
-                 "port %s\n"
-                 "rename-command EVAL \"\"\n",
-                 port_text(SERVICE));
-    start_service(ARGS("redis-server", config_path));
+    servers_start_with(1, ARGS("--rename-command", "EVAL", ""));
+    use_node(PRIMARY, "");
     ck_assert_int_ne(RUN(&driver, "doctor", "--sample", "1ms"), 0);
     driver_assert_output(&driver, "ERR unknown command");
     driver_assert_output(&driver, "; enable EVAL");
     expect_no_output("grant +");
+
+    servers_start(1);
     use_node(PRIMARY, "");
     (void)RUN(&driver, "doctor", "--sample", "1ms");
     expect_no_output("EVAL");
