@@ -14,6 +14,10 @@
 #include "net.h"
 #include "sim.h"
 
+enum {
+    NO_ACTION = -1
+};
+
 struct sim_segment {
     struct sim_segment *next;
     int64_t due_ns;
@@ -234,23 +238,24 @@ void sim_net_close(struct sim *sim, struct sim_conn *conn, bool abort_it)
 
 /* ---- triggers ----------------------------------------------------------- */
 
-/* Match a request or reply against the triggers. Return the action plus 1, or 0 if none fires. */
+/* Match a request or reply against the triggers. Return the action that fires, or NO_ACTION. */
 static int match_trigger(struct sim_link *link, enum sim_command command, bool reply)
 {
     for (size_t i = 0; i < SIM_MAX_TRIGGERS; i++) {
-        struct sim_trigger *t = &link->triggers[i];
-        bool at_reply = t->action == SIM_DELAY_REPLY || t->action == SIM_DROP_REPLY ||
-                        t->action == SIM_CUT_AT_REPLY;
-        if (!t->armed || at_reply != reply || (t->command != SIM_ANY && t->command != command))
+        struct sim_trigger *trigger = &link->triggers[i];
+        bool at_reply = trigger->action == SIM_DELAY_REPLY || trigger->action == SIM_DROP_REPLY ||
+                        trigger->action == SIM_CUT_AT_REPLY;
+        if (!trigger->armed || at_reply != reply ||
+            (trigger->command != SIM_ANY && trigger->command != command))
             continue;
-        if (t->skip > 0) {
-            t->skip--;
+        if (trigger->skip > 0) {
+            trigger->skip--;
             continue;
         }
-        t->armed = false;
-        return (int)t->action + 1;
+        trigger->armed = false;
+        return (int)trigger->action;
     }
-    return 0;
+    return NO_ACTION;
 }
 
 /* Reset the client's end of the connection whose ID is `context`. */
@@ -314,7 +319,7 @@ void sim_net_open(struct sim *sim, struct sim_conn *conn)
 static void queue_command(struct sim *sim, struct sim_conn *conn, const char *data, size_t len,
                           enum sim_command command)
 {
-    int action = match_trigger(link_of(sim, conn), command, false) - 1;
+    int action = match_trigger(link_of(sim, conn), command, false);
     void *id = (void *)(uintptr_t)conn->id;
     if (action == (int)SIM_DROP_REQUEST)
         conn->up.dropping = true;
@@ -336,7 +341,7 @@ static void queue_reply(struct sim *sim, struct sim_conn *conn, const struct sim
                         enum sim_command command)
 {
     struct sim_link *link = link_of(sim, conn);
-    int action = match_trigger(link, command, true) - 1;
+    int action = match_trigger(link, command, true);
     size_t cut = 0;
     if (!conn->client_open)
         return;
@@ -391,10 +396,10 @@ static void unblock_conn(struct sim *sim, struct sim_conn *conn, const struct si
 /* Reply with nil to the BLPOP whose ID is `context`, if it is still blocked. */
 static void on_block_timeout(struct sim *sim, void *context)
 {
-    struct sim_reply nothing = {.len = 5, .data = "*-1\r\n"};
+    struct sim_reply nil = {.len = 5, .data = "*-1\r\n"};
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         if (conn->server_open && conn->blocked == (uint64_t)(uintptr_t)context) {
-            unblock_conn(sim, conn, &nothing);
+            unblock_conn(sim, conn, &nil);
             break;
         }
     sim_net_reap(sim);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "server.h"
+#include "util/arith.h"
 
 /* Return the entry whose key is argument `i`, or NULL. */
 static struct sim_entry *arg_entry(struct sim_server *server, const struct sim_peer *peer,
@@ -39,11 +40,6 @@ static int64_t score_of(struct sim_server *server, const struct sim_peer *peer,
     return set != NULL && set->sorted && sim_arg_equals(args, member, set->value) ? set->score : -1;
 }
 
-static int64_t max_of(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
-
 void sim_reply_scores(const struct sim_entry *entry, struct sim_reply *reply)
 {
     char score[24];
@@ -66,7 +62,7 @@ void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *counter = arg_entry(server, peer, args, 4, now_ns), *lock;
-    int64_t high_water = score_of(server, peer, args, 5, 9, now_ns), number;
+    int64_t high_water = score_of(server, peer, args, 5, 9, now_ns), proposal;
     char epoch[100];
 
     if (high_water < 0) {
@@ -77,19 +73,19 @@ void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
         sim_reply_integer(reply, -1);
         return;
     }
-    number = server->commit_mode == SIM_COMMIT_NO_HIGH_WATER ? 0 : high_water;
+    proposal = server->commit_mode == SIM_COMMIT_NO_HIGH_WATER ? 0 : high_water;
     if (counter != NULL)
-        number = counter->score;
-    number = max_of(number + 1, sim_arg_integer(args, 8));
+        proposal = counter->score;
+    proposal = redlock__max(proposal + 1, sim_arg_integer(args, 8));
     (void)snprintf(epoch, sizeof(epoch), "%.*s", (int)args->len[9], args->data[9]);
     sim_server_remove(server, args->data[3], args->len[3]);
     lock = sim_server_add(server, peer->database, args->data[3], args->len[3], args->data[6],
                           args->len[6], now_ns);
     lock->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 7);
     lock->late = peer->late;
-    write_score(server, peer, args, 4, "n", number, now_ns);
-    write_score(server, peer, args, 5, epoch, max_of(high_water, number), now_ns);
-    sim_reply_integer(reply, number);
+    write_score(server, peer, args, 4, "n", proposal, now_ns);
+    write_score(server, peer, args, 5, epoch, redlock__max(high_water, proposal), now_ns);
+    sim_reply_integer(reply, proposal);
 }
 
 /* Keys: 3 lock, 4 counter, 5 high-water mark. Arguments: 6 value, 7 token, 8 epoch. */
@@ -99,22 +95,22 @@ void sim_execute_commit(struct sim_server *server, struct sim_peer *peer,
     struct sim_entry *counter = arg_entry(server, peer, args, 4, now_ns);
     struct sim_entry *lock = arg_entry(server, peer, args, 3, now_ns);
     int64_t high_water = score_of(server, peer, args, 5, 8, now_ns);
-    int64_t token = sim_arg_integer(args, 7), number;
+    int64_t token = sim_arg_integer(args, 7), current;
     bool ours = lock != NULL && sim_arg_equals(args, 6, lock->value);
 
     if (high_water < 0 || (!ours && server->commit_mode != SIM_COMMIT_NO_OWNER_CHECK)) {
         sim_reply_integer(reply, 0);
         return;
     }
-    number = counter != NULL ? counter->score : high_water;
-    if (number > token && server->commit_mode != SIM_COMMIT_LOWERS &&
+    current = counter != NULL ? counter->score : high_water;
+    if (current > token && server->commit_mode != SIM_COMMIT_LOWERS &&
         server->commit_mode != SIM_COMMIT_NO_WRITE) {
         sim_reply_integer(reply, -1);
         return;
     }
     if (server->commit_mode != SIM_COMMIT_NO_WRITE) {
         write_score(server, peer, args, 4, "n", token, now_ns);
-        write_score(server, peer, args, 5, "", max_of(high_water, token),
+        write_score(server, peer, args, 5, "", redlock__max(high_water, token),
                     now_ns); /* the set exists */
     }
     sim_reply_integer(reply, 1);
@@ -129,7 +125,7 @@ void sim_execute_recover(struct sim_server *server, struct sim_peer *peer,
 {
     struct sim_entry *stored = arg_entry(server, peer, args, 3, now_ns);
     struct sim_entry *record = arg_entry(server, peer, args, 4, now_ns);
-    int64_t high_water = max_of(stored == NULL ? 0 : stored->score, sim_arg_integer(args, 7));
+    int64_t high_water = redlock__max(stored == NULL ? 0 : stored->score, sim_arg_integer(args, 7));
     char epoch[100];
 
     if (!sim_arg_equals(args, 8, record == NULL ? "" : record->value)) {

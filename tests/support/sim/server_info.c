@@ -75,30 +75,34 @@ void sim_reply_config(const struct sim_server *server, struct sim_reply *reply)
                          aof);
 }
 
+/* Keys: 3 first-seen record. Arguments: 4 TTL, 5 earliest acceptable time. */
 void sim_execute_first_seen(struct sim_server *server, struct sim_peer *peer,
                             const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     char now[24], text[80];
     const char *since;
-    struct sim_entry *e =
+    struct sim_entry *entry =
         sim_server_find(server, peer->database, args->data[3], args->len[3], now_ns);
 
     (void)snprintf(now, sizeof(now), "%" PRId64, wall_us(server, now_ns));
-    if (e == NULL)
-        e = sim_server_add(server, peer->database, args->data[3], args->len[3], now, strlen(now),
-                           now_ns);
-    since = strrchr(e->value, ' ');
-    if (strtoll(since == NULL ? e->value : since, NULL, 10) < sim_arg_integer(args, 5)) {
-        (void)snprintf(text, sizeof(text), "%.*s %s", (int)strcspn(e->value, " "), e->value, now);
+    if (entry == NULL)
+        entry = sim_server_add(server, peer->database, args->data[3], args->len[3], now,
+                               strlen(now), now_ns);
+    since = strrchr(entry->value, ' ');
+    if (strtoll(since == NULL ? entry->value : since, NULL, 10) < sim_arg_integer(args, 5)) {
+        (void)snprintf(text, sizeof(text), "%.*s %s", (int)strcspn(entry->value, " "), entry->value,
+                       now);
         sim_server_remove(server, args->data[3], args->len[3]);
-        e = sim_server_add(server, peer->database, args->data[3], args->len[3], text, strlen(text),
-                           now_ns);
+        entry = sim_server_add(server, peer->database, args->data[3], args->len[3], text,
+                               strlen(text), now_ns);
     }
-    e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 4);
-    (void)snprintf(text, sizeof(text), "%.40s %s", e->value, now);
+    entry->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 4);
+    (void)snprintf(text, sizeof(text), "%.40s %s", entry->value, now);
     sim_reply_bulk(reply, text);
 }
 
+/* Keys: 3 membership record, 4 first-seen record. Arguments: 5 and 6 their expected values, 7 new
+ * membership record. */
 void sim_execute_write_record(struct sim_server *server, struct sim_peer *peer,
                               const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
