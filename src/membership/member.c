@@ -323,11 +323,11 @@ static struct redlock__eligibility describe_local_quarantine(const struct redloc
     const char *refusal = member->info.errors[REDLOCK__INFO_FIRST_SEEN];
     char error[REDLOCK_TEXT_LEN];
 
-    return make_eligibility(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-                            "may have lost a lock; must be observed by this client for %" PRId64
-                            " s more: %s",
-                            ceil_seconds(end_ns - now_ns),
-                            redlock__explain_error(error, refusal, "+eval +set ~libredlock:*"));
+    return make_eligibility(
+        REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
+        "may have lost a lock; must be observed by this client for %" PRId64 " s more: %s",
+        ceil_seconds(end_ns - now_ns),
+        redlock__explain_error(error, refusal, "+eval +set +time ~libredlock:*"));
 }
 
 /* Return whether and when a node can vote in strict mode (a maximum TTL is set). It can if its

@@ -161,9 +161,12 @@ START_TEST(test_optional_permissions_can_be_denied)
     ck_assert_int_eq(node_health(client, 0).offset_bound_us == -1, _i == 1);
     crash_and_restart(0);
     grant_permissions(0, permissions[_i]);
-    AWAIT(is_ineligible(client, 0, "has no membership record"));
-    if (_i != 1) /* The first-seen key requires TIME. */
+    if (_i == 1) { /* The first-seen key requires TIME. */
+        AWAIT(is_ineligible(client, 0, "grant +eval +set +time ~libredlock:*"));
+    } else {
+        AWAIT(is_ineligible(client, 0, "has no membership record"));
         await_quarantine_start(0);
+    }
     skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(node_can_vote(client, 0) && record_is_current(0));
     ck_assert_int_eq(redlock_is_held(lock), 1);

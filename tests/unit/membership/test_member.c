@@ -404,7 +404,7 @@ START_TEST(test_record_confirms_quarantine_if_first_seen_key_is_refused)
     assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
     ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
     assert_reason(0, "may have lost a lock; must be observed by this client for 62 s more: "
-                     "NOPERM this user may not; grant +eval +set ~libredlock:*");
+                     "NOPERM this user may not; grant +eval +set +time ~libredlock:*");
     (void)snprintf(info.errors[REDLOCK__INFO_FIRST_SEEN], REDLOCK_TEXT_LEN,
                    "MISCONF its disk is full");
     deliver_reply(REDLOCK__CMD_FIRST_SEEN);
