@@ -58,6 +58,7 @@ if [ "$purpose" = image ]; then
     want debootstrap command -v debootstrap
 else
     want cmake command -v cmake
+    want make command -v make # the default generator of CMake
     want ninja-build command -v ninja
     want pkg-config command -v pkg-config
     want "gcc libc6-dev" has_libc cc
@@ -120,11 +121,11 @@ missing=${missing# }
 
 if ! command -v apt-get >/dev/null; then
     if command -v dnf >/dev/null; then
-        echo "Type: sudo dnf install cmake ninja-build pkgconf-pkg-config gcc gcc-c++ hiredis-devel openssl-devel openssl jansson-devel check-devel redis valgrind clang clang-tools-extra cppcheck ShellCheck"
+        echo "Type: sudo dnf install cmake make ninja-build pkgconf-pkg-config gcc gcc-c++ hiredis-devel openssl-devel openssl jansson-devel check-devel redis valgrind clang clang-tools-extra cppcheck ShellCheck"
     elif command -v pacman >/dev/null; then
-        echo "Type: sudo pacman -S --needed cmake ninja pkgconf gcc hiredis openssl jansson check redis valgrind clang cppcheck shellcheck"
+        echo "Type: sudo pacman -S --needed cmake make ninja pkgconf gcc hiredis openssl jansson check redis valgrind clang cppcheck shellcheck"
     elif command -v apk >/dev/null; then
-        echo "Type: sudo apk add cmake ninja pkgconf gcc g++ musl-dev hiredis-dev openssl-dev openssl jansson-dev check-dev redis valgrind clang clang-extra-tools cppcheck shellcheck"
+        echo "Type: sudo apk add cmake make ninja pkgconf gcc g++ musl-dev hiredis-dev openssl-dev openssl jansson-dev check-dev redis valgrind clang clang-extra-tools cppcheck shellcheck"
     else
         echo "Install these with your package manager (Debian's names): $missing"
     fi >&2
