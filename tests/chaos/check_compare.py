@@ -41,6 +41,15 @@ def check_cells(report):
     assert strict["needs_repair"] or strict["default_outage_ms"] > strict["outage_ms"], strict
 
 
+def check_repairs_are_not_measured(history):
+    records = [json.loads(line) for line in history.read_text("utf-8").splitlines()]
+    last_repair = max(record["t"] for record in records
+                      if record["type"] == "fault" and record["state"] == "stop")
+    phases = [record["name"] for record in records
+              if record["type"] == "phase" and record["t"] <= last_repair]
+    assert phases[-2:] == ["settled", "transition"], phases
+
+
 def check_costs(report):
     costs = {item["name"]: item["cost"] for item in report["comparison"]["deployments"]}
     for name, nodes in ("1", 1), ("3", 3):
@@ -70,6 +79,7 @@ def main():
 
     report = json.loads((out / "report.json").read_text("utf-8"))
     check_cells(report)
+    check_repairs_are_not_measured(next(out.glob("*restart-1-on-1.jsonl")))
     check_costs(report)
     shutil.rmtree(out)
 

@@ -231,7 +231,8 @@ void run_steps(struct run *run)
         run_step(run, &scenario->steps[i]);
     }
 
-    end_expired_phase(run);
+    /* Repairs take time, and their effects must not count towards the last fault phase. */
+    begin_phase(run, "transition");
     nemesis_undo_all(run);
     if (scenario->workload_groups > 0 && run_is_active(run)) {
         begin_phase(run, "recovery");
