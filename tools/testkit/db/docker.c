@@ -71,9 +71,9 @@ static int choose_image(struct db *db, const char *requested)
     script.show_errors = true; /* progress messages */
     if (subprocess_finish(&script, IMAGE_TIMEOUT_MS, false) != 0)
         return db_fail(db,
-                       "no Redis image is available (%.300s); select one with --image, or use "
-                       "--runtime process",
-                       script.errors);
+                       "%.100s is not available (%.300s); select another image with --image, or "
+                       "use --runtime process",
+                       requested != NULL ? requested : "the default Redis image", script.errors);
     (void)snprintf(db->image, sizeof db->image, "%.*s", (int)strcspn(script.output, "\n"),
                    script.output);
     return 0;
