@@ -50,8 +50,8 @@ def run_scenarios(chaos, work):
     for name, scenario in SCENARIOS.items():
         (work / f"{name}.json").write_text(json.dumps({**COMMON, **scenario}))
     result = subprocess.run([chaos, "run", "--quiet", "--runtime", "process", "--out", work / "out",
-                             *sorted(work.glob("*.json"))], check=False)
-    assert result.returncode == 3, f"redlock-chaos exited with status {result.returncode}"
+                             *sorted(work.glob("*.json"))], capture_output=True, text=True, check=False)
+    assert result.returncode == 3, result
     if not (work / "out/report.html").exists():
         skip("redlock-chaos was built without d3")
     return (work / "out/report.html").read_text("utf-8")
