@@ -102,9 +102,10 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
                              const struct redlock__lease_config *config, int *rc)
 {
     struct redlock__lease *lease = NULL;
-    sim_trace(sim, "client %u %s: acquire, TTL %lld ms, wait %lld ms%s%s", client, key,
+    sim_trace(sim, "client %u %s: acquire, TTL %lld ms, wait %lld ms%s%s%s", client, key,
               (long long)config->ttl_ms, (long long)config->wait_ms,
-              config->renew ? ", renewed" : "", config->fence ? ", fenced" : "");
+              config->renew ? ", renewed" : "", config->fence ? ", fenced" : "",
+              config->provisional ? ", provisional" : "");
     int result = redlock__engine_acquire(sim->clients[client].engine, key, strlen(key), config,
                                          clock_of(sim, client), &lease);
     if (rc != NULL)
@@ -119,6 +120,13 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
                                           : blocking_bound_ms(sim, config->ttl_ms, config->fence));
     sim_drive(sim, client);
     return lock;
+}
+
+void sim_confirm(struct sim *sim, struct sim_lock *lock, bool renew)
+{
+    sim_trace(sim, "client %u %s: confirm %.8s", lock->client, lock->key, sim_lock_value(lock));
+    redlock__engine_confirm(sim->clients[lock->client].engine, lock->lease, renew,
+                            clock_of(sim, lock->client));
 }
 
 struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock)

@@ -326,6 +326,10 @@ struct redlock__lease_config sim_lock_config(int64_t ttl_ms);
 struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
                              const struct redlock__lease_config *config, int *rc);
 
+/* Hand a held, provisional lock to the application, as redlock_acquire_all() does at its end. The
+ * caller then drives the client. */
+void sim_confirm(struct sim *sim, struct sim_lock *lock, bool renew);
+
 /* Export a lock and return its token. */
 struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock);
 

@@ -94,6 +94,7 @@ struct swarm_worker {
     uint32_t client;
     struct sim_lock *lock;
     bool detaching;
+    bool renews; /* a provisional lock is renewed after its confirmation too */
 };
 
 /* One scheduled fault. */
@@ -128,7 +129,7 @@ struct swarm {
     /* swarm_workload.c */
     struct swarm_worker workers[SWARM_MAX_WORKERS];
     uint32_t worker_count;
-    uint32_t fence_percent, share_percent, exit_percent, release_percent;
+    uint32_t fence_percent, share_percent, exit_percent, release_percent, force_percent;
     struct redlock__token token; /* the latest exported lock */
     const char *token_key;       /* NULL before the first export */
     bool operator_busy;
@@ -181,6 +182,9 @@ void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operat
 /* Draw the kinds of fault and schedule them. All faults end by `end_ns`. */
 void swarm_schedule_faults(struct swarm *swarm);
 
+/* Record that a lock is about to be released by force, which breaks assumption A4. */
+void swarm_record_forced_release(struct swarm *swarm, struct swarm_value *value);
+
 /* Begin the fault that waits for a node to execute `command`, if any. */
 void swarm_trigger_fault(struct swarm *swarm, const struct sim_conn *conn,
                          enum sim_command command);
@@ -194,6 +198,9 @@ void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim
 
 /* Record a lock event in the history and check it. The lock's `user` becomes its swarm_value. */
 void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_event event);
+
+/* Record that the application has learned a lock's current deadline. */
+void swarm_record_deadline(struct swarm *swarm, const struct sim_lock *lock);
 
 /* Record that the application is about to release a lock. */
 void swarm_record_release(struct swarm *swarm, const struct sim_lock *lock);

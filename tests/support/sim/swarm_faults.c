@@ -52,6 +52,18 @@ static void waive_exclusion(struct swarm *swarm, struct swarm_value *value, int6
     swarm->result.waived |= SIM_CHECK_EXCLUSIVE;
 }
 
+/* "Extension and the counted set": no key of a lock may disappear while its grants still count. */
+static void waive_early_continuity(struct swarm *swarm, struct swarm_value *value)
+{
+    struct sim *sim = swarm->sim;
+
+    if (sim->now_ns - value->exposure.started_ns >
+        client_duration_ns(sim, sim_node_timeout_ms(sim, value->ttl_ms)))
+        return;
+    value->continuity_waived = true;
+    swarm->result.waived |= SIM_CHECK_CONTINUITY;
+}
+
 /* Record that a fault is about to remove or shorten the lock keys on a node. */
 static void record_key_loss(struct swarm *swarm, uint32_t node, int64_t unprotected_until_ns)
 {
@@ -67,13 +79,15 @@ static void record_key_loss(struct swarm *swarm, uint32_t node, int64_t unprotec
             continue;
         value->exposure.lost_nodes |= UINT32_C(1) << node;
         waive_exclusion(swarm, value, unprotected_until_ns);
-        /* "Extension and the counted set": no key may disappear while grants still count. */
-        if (sim->now_ns - value->exposure.started_ns <=
-            client_duration_ns(sim, sim_node_timeout_ms(sim, value->ttl_ms))) {
-            value->continuity_waived = true;
-            swarm->result.waived |= SIM_CHECK_CONTINUITY;
-        }
+        waive_early_continuity(swarm, value);
     }
+}
+
+void swarm_record_forced_release(struct swarm *swarm, struct swarm_value *value)
+{
+    value->exposure.released = true;
+    swarm->result.waived |= SIM_CHECK_EXCLUSIVE;
+    waive_early_continuity(swarm, value);
 }
 
 /*

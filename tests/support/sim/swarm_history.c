@@ -191,17 +191,30 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
                     lock->client, value->key, value->text, healthy);
 }
 
+/* Return the simulation time at which a lock's validity ends. */
+static int64_t get_deadline_ns(const struct sim *sim, const struct sim_lock *lock)
+{
+    return sim_instant(&sim->clients[lock->client], lock->lease->deadline_ns);
+}
+
+void swarm_record_deadline(struct swarm *swarm, const struct sim_lock *lock)
+{
+    struct swarm_value *value = lock->user;
+
+    value->promised_ns = redlock__max(value->promised_ns, get_deadline_ns(swarm->sim, lock));
+}
+
 /* Record and check a successful acquire, extend or renewal. */
 static void record_success(struct swarm *swarm, struct sim_lock *lock)
 {
     struct sim *sim = swarm->sim;
     struct swarm_value *value = swarm_find_value(swarm, sim_lock_value(lock));
-    int64_t deadline_ns = sim_instant(&sim->clients[lock->client], lock->lease->deadline_ns);
 
     lock->user = value;
     lock->exposure = &value->exposure;
-    value->promised_ns = redlock__max(value->promised_ns, deadline_ns);
-    sim_check_validity(sim, lock, deadline_ns - 1);
+    if (!lock->lease->provisional)
+        swarm_record_deadline(swarm, lock);
+    sim_check_validity(sim, lock, get_deadline_ns(sim, lock) - 1);
     if (value->acquired_ns == 0) {
         swarm->result.acquired++;
         value->acquired_ns = sim->now_ns;

@@ -1,6 +1,8 @@
 /*
  * The swarm's applications and its operator. Both act at random, but use the library as documented.
  */
+#include <string.h>
+
 #include "lock/validity.h"
 #include "swarm.h"
 
@@ -44,6 +46,8 @@ static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
 
     worker->detaching = false;
     if (!imports) {
+        worker->renews = config.renew;
+        config.provisional = swarm_chance(swarm, 10);
         worker->lock = sim_acquire(swarm->sim, worker->client, swarm_chance(swarm, 85) ? "a" : "b",
                                    &config, NULL);
         return;
@@ -58,6 +62,23 @@ static void release_lock(struct swarm *swarm, struct sim_lock *lock)
 {
     swarm_record_release(swarm, lock);
     (void)sim_release(swarm->sim, lock);
+}
+
+/* Start to delete the lock that one node reports, as redlock_force_release() does. */
+static void force_release(struct swarm *swarm, struct swarm_worker *worker)
+{
+    struct sim *sim = swarm->sim;
+    const char *text = sim_value(sim, swarm_pick(swarm, sim->config.n), "a");
+    struct swarm_value *value = text != NULL ? swarm_find_value(swarm, text) : NULL;
+    struct redlock__token token = {.ttl_ms = 10000, .counted = sim_key_nodes(sim, "a")};
+
+    if (value == NULL)
+        return;
+    sim_trace(sim, "client %u a: forced release", worker->client);
+    swarm_record_forced_release(swarm, value);
+    memcpy(token.value, value->text, sizeof token.value);
+    worker->lock = sim_import(sim, worker->client, "a", &token, token.ttl_ms);
+    release_lock(swarm, worker->lock);
 }
 
 static void free_lock(struct swarm *swarm, struct swarm_worker *worker, bool leave_keys)
@@ -108,13 +129,29 @@ static void interrupt_operation(struct swarm *swarm, struct swarm_worker *worker
         release_lock(swarm, lock);
 }
 
+/* Play redlock_acquire_all() for one of its keys: wait for the others, confirm, or roll back. */
+static void use_provisional_lock(struct swarm *swarm, struct swarm_worker *worker)
+{
+    struct sim_lock *lock = worker->lock;
+
+    if (!sim_held(swarm->sim, lock) || swarm_chance(swarm, 10)) {
+        free_lock(swarm, worker, false);
+    } else if (swarm_chance(swarm, 40)) {
+        sim_confirm(swarm->sim, lock, worker->renews);
+        swarm_record_deadline(swarm, lock);
+        sim_drive(swarm->sim, worker->client);
+    }
+}
+
 /* Extend, share, release, free or keep a lock that has no running operation. */
 static void use_lock(struct swarm *swarm, struct swarm_worker *worker)
 {
     struct sim_lock *lock = worker->lock;
     bool held = sim_held(swarm->sim, lock);
 
-    if (lock->lease->state == REDLOCK__LEASE_ENDED || swarm_chance(swarm, held ? 3 : 30))
+    if (lock->lease->provisional)
+        use_provisional_lock(swarm, worker);
+    else if (lock->lease->state == REDLOCK__LEASE_ENDED || swarm_chance(swarm, held ? 3 : 30))
         free_lock(swarm, worker, false);
     else if (held && (worker->detaching || swarm_chance(swarm, swarm->share_percent / 3)))
         detach_lock(swarm, worker);
@@ -175,7 +212,9 @@ static void step_worker(struct sim *sim, void *context)
             return;
         }
     }
-    if (worker->lock == NULL)
+    if (worker->lock == NULL && swarm_chance(swarm, swarm->force_percent))
+        force_release(swarm, worker);
+    else if (worker->lock == NULL)
         open_lock(swarm, worker);
     else if (worker->lock->running)
         interrupt_operation(swarm, worker);
@@ -189,7 +228,8 @@ static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event
     struct swarm *swarm = sim->user;
 
     swarm_record_event(swarm, lock, event);
-    if (sim->now_ns >= swarm->end_ns || lock->running || !swarm_chance(swarm, 25))
+    if (sim->now_ns >= swarm->end_ns || lock->running || lock->lease->provisional ||
+        !swarm_chance(swarm, 25))
         return;
     for (uint32_t i = 0; i < swarm->worker_count; i++)
         if (swarm->workers[i].lock == lock) {
@@ -203,6 +243,7 @@ void swarm_start_workers(struct swarm *swarm)
     swarm->sim->on_event = on_event;
     swarm->share_percent = swarm_chance(swarm, 40) ? 35 : 0;
     swarm->exit_percent = swarm_chance(swarm, 25) ? 40 : 0;
+    swarm->force_percent = swarm_chance(swarm, 10) ? 15 : 0;
     swarm->release_percent = 5 + swarm_pick(swarm, 50);
     for (uint32_t i = 0; i < swarm->worker_count; i++) {
         swarm->workers[i].client = i % swarm->clients;
