@@ -71,8 +71,8 @@ void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at
         return;
     sim->applied |= SIM_CHECK_VALIDITY;
     for (uint32_t i = 0; i < sim->config.n && count < quorum; i++) {
-        const struct sim_entry *e =
-            sim_server_find(&sim->servers[i], sim->config.database, lock->key, key_len, at_ns);
+        const struct sim_entry *e = sim_server_find(
+            sim_server_of(sim, lock->client, i), sim->config.database, lock->key, key_len, at_ns);
         count += (lost_nodes >> i & 1) != 0 || (e != NULL && strcmp(e->value, value) == 0);
     }
     if (count < quorum)

@@ -18,7 +18,7 @@ void sim_resume_server(struct sim *sim, uint32_t node)
 {
     sim->servers[node].paused = false;
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
-        if (conn->node == node)
+        if (conn->server == &sim->servers[node])
             sim_net_serve(sim, conn);
     sim_net_reap(sim);
 }
@@ -28,7 +28,7 @@ void sim_stop_server(struct sim *sim, uint32_t node)
     sim->servers[node].down = true;
     sim->servers[node].paused = false;
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
-        if (conn->node == node)
+        if (conn->server == &sim->servers[node])
             sim_net_end_server_side(sim, conn);
     sim_net_reap(sim);
 }
@@ -47,11 +47,27 @@ void sim_restart_server(struct sim *sim, uint32_t node, bool keep_data)
     sim_start_server(sim, node, keep_data);
 }
 
+void sim_swap_standby(struct sim *sim)
+{
+    struct sim_server *listed = &sim->servers[sim->standby_node];
+    struct sim_server outgoing = *listed;
+
+    *listed = sim->standby;
+    sim->standby = outgoing;
+    for (uint32_t c = 0; c < sim->config.clients; c++)
+        sim->clients[c].lists_standby = !sim->clients[c].lists_standby;
+    for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
+        if (conn->node == sim->standby_node)
+            conn->server = conn->server == listed ? &sim->standby : listed;
+}
+
 void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text)
 {
     for (int i = 0; i < (int)SIM_COMMANDS; i++)
         if (command == SIM_ANY || (int)command == i)
             sim->servers[node].error[i] = text;
+    if (node == sim->standby_node)
+        memcpy(sim->standby.error, sim->servers[node].error, sizeof sim->standby.error);
 }
 
 /* ---- link faults -------------------------------------------------------- */

@@ -169,6 +169,7 @@ void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link_no)
     conn->id = ++sim->next_id;
     conn->client = client;
     conn->node = node;
+    conn->server = sim_server_of(sim, client, node);
     conn->link = link_no;
     conn->client_open = true;
     conn->up.held = link->hold_up;
@@ -190,7 +191,7 @@ static void complete_connect(struct sim *sim, struct sim_conn *conn)
         return;
     if (link->hold_up || link->hold_down) /* the TCP handshake is delayed too */
         return;
-    if (sim->servers[conn->node].down || link->refuse) {
+    if (conn->server->down || link->refuse) {
         conn->end_at_client = true;
     } else {
         conn->server_open = true;
@@ -416,14 +417,13 @@ static void block_conn(struct sim *sim, struct sim_conn *conn, const struct sim_
 }
 
 /* Give list elements to blocked connections, longest-waiting first. */
-static void serve_blocked(struct sim *sim, uint32_t node)
+static void serve_blocked(struct sim *sim, struct sim_server *server)
 {
-    struct sim_server *server = &sim->servers[node];
     struct sim_reply reply = {0};
     for (;;) {
         struct sim_conn *first = NULL;
         for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
-            if (conn->node == node && conn->server_open && conn->blocked != 0 &&
+            if (conn->server == server && conn->server_open && conn->blocked != 0 &&
                 (first == NULL || conn->blocked < first->blocked) &&
                 sim_server_find(server, conn->peer.database, conn->blocked_on.data,
                                 conn->blocked_on.len, sim->now_ns) != NULL)
@@ -437,7 +437,7 @@ static void serve_blocked(struct sim *sim, uint32_t node)
 
 void sim_net_serve(struct sim *sim, struct sim_conn *conn)
 {
-    struct sim_server *server = &sim->servers[conn->node];
+    struct sim_server *server = conn->server;
     while (conn->server_open && !server->paused && conn->blocked == 0 && conn->at_server.len > 0) {
         struct sim_args args;
         struct sim_reply reply = {0};
@@ -459,7 +459,7 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
         if (!reply.blocks)
             queue_reply(sim, conn, &reply, command);
         if (command == SIM_LPUSH)
-            serve_blocked(sim, conn->node);
+            serve_blocked(sim, server);
     }
 }
 

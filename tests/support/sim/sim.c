@@ -108,6 +108,8 @@ struct sim *sim_new(const struct sim_config *config)
         sim->servers[i].password = config->password;
         sim->servers[i].wall_ns += sim_between(&sim->random, -SIM_S, SIM_S);
     }
+    sim->standby = sim->servers[0];
+    sim->standby.number = config->n;
     for (uint32_t c = 0; c < config->clients; c++) {
         make_client(sim, c);
         for (uint32_t i = 0; i < config->n; i++) {
@@ -128,6 +130,7 @@ void sim_free(struct sim *sim)
     sim_net_free(sim);
     for (uint32_t i = 0; i < sim->config.n; i++)
         sim_server_destroy(&sim->servers[i]);
+    sim_server_destroy(&sim->standby);
     free(sim->heap.events);
     free(sim);
 }
@@ -235,12 +238,19 @@ void sim_trace_command(struct sim *sim, const struct sim_conn *conn, const struc
         sim_buffer_add(&line, " ", 1);
         sim_buffer_add(&line, text, strlen(text));
     }
-    sim_trace(sim, "client %u node %u: %.*s%s", conn->client, conn->node, (int)line.len, line.data,
+    sim_trace(sim, "client %u node %u%s: %.*s%s", conn->client, conn->node,
+              conn->server->number == conn->node ? "" : " (new server)", (int)line.len, line.data,
               conn->client_open ? "" : " (on a closed connection)");
     free(line.data);
 }
 
 /* ---- inspection --------------------------------------------------------- */
+
+struct sim_server *sim_server_of(struct sim *sim, uint32_t client, uint32_t node)
+{
+    return sim->clients[client].lists_standby && node == sim->standby_node ? &sim->standby
+                                                                           : &sim->servers[node];
+}
 
 static struct sim_entry *find_entry(struct sim *sim, uint32_t node, const char *key)
 {

@@ -108,6 +108,7 @@ struct sim_conn {
     struct sim_conn *next;
     uint64_t id;
     uint32_t client, link, node;  /* `link` is the engine's connection index */
+    struct sim_server *server;    /* the server that the client lists as `node` */
     uint64_t blocked;             /* arrival order of a blocked BLPOP, or 0 */
     struct sim_buffer blocked_on; /* key of the blocked BLPOP */
     bool connected;
@@ -193,6 +194,7 @@ struct sim_client {
     int64_t clock_ns, rate_ppm;                 /* clock at simulation time 0, and its rate error */
     struct sim_conn *conns[REDLOCK__MAX_CONNS]; /* open connections by index */
     bool paused, closing;
+    bool lists_standby; /* the client's node list has the standby server; see sim_swap_standby() */
     int64_t close_by_ns;
     struct sim_random entropy, random;
     uint64_t wake; /* ID of the armed timer, or 0 */
@@ -254,6 +256,8 @@ struct sim {
     struct sim_random random;
     struct sim_client clients[SIM_MAX_CLIENTS];
     struct sim_server servers[SIM_MAX_NODES];
+    struct sim_server standby; /* a server outside the current node list */
+    uint32_t standby_node;     /* its position in the lists that have it */
     struct sim_link links[SIM_MAX_CLIENTS][SIM_MAX_NODES];
     struct sim_conn *conns;
     uint64_t next_id;
@@ -420,6 +424,13 @@ void sim_start_server(struct sim *sim, uint32_t node, bool keep_data);
 /* Stop a node and start it again immediately. */
 void sim_restart_server(struct sim *sim, uint32_t node, bool keep_data);
 
+/*
+ * Exchange servers[standby_node] and the standby server. Clients keep their node lists and
+ * connections. Link faults and sim_set_error() affect both servers, but other node faults do not
+ * affect the standby server.
+ */
+void sim_swap_standby(struct sim *sim);
+
 /* Make a node fail `command` with `text`, which is not copied. NULL clears the error. */
 void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text);
 
@@ -455,6 +466,9 @@ void sim_disarm(struct sim *sim, int client, int node);
 void sim_heal(struct sim *sim);
 
 /* ---- inspection --------------------------------------------------------- */
+
+/* Return the server that a client lists at position `node`. */
+struct sim_server *sim_server_of(struct sim *sim, uint32_t client, uint32_t node);
 
 /* Return the value of `key` on a node, or NULL if it is missing. */
 const char *sim_value(struct sim *sim, uint32_t node, const char *key);
