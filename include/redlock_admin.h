@@ -80,6 +80,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_change_max_ttl(redlock_client *client, 
 /**
  * Stop a node from voting for any client, as the first step of replacing it.
  *
+ * The server must then keep its data or stay off for as long as any client has the old node list.
+ *
  * @param client A client with the old node list, which must have at least two nodes.
  * @param index The position of the old node in the list, starting at 0.
  * @param[out] error The message and per-node results. May be NULL.
@@ -91,9 +93,13 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_retire_node(redlock_client *client, siz
 /**
  * Initialize a replacement node after one quarantine, or reinstate a retired node.
  *
- * The settings stored on that node (its membership record) are overwritten. The quarantine lasts a
- * little longer than the maximum TTL. It starts when the client connects, so create the client only
- * after the old node was retired or permanently stopped.
+ * The settings stored on that node (its membership record) are overwritten, and clients restore its
+ * fencing state from the other nodes. The node is retired during the quarantine, even if it was
+ * already initialized, so the operation must be repeated until it returns REDLOCK_OK. No other
+ * client may use a list with a new address before then.
+ *
+ * The quarantine lasts a little longer than the maximum TTL. It can start as soon as the client
+ * connects, so create the client only after the old node was retired or permanently stopped.
  *
  * @param client A client with the new node list, which must have at least two nodes.
  * @param index The position of the new node in the list, starting at 0.

@@ -275,13 +275,15 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
 }
 
 /* Pass a node's vote to a lease, rejecting the grant of a node that became ineligible after the
- * request was sent. If a grant arrives after the maximum TTL was lowered below the lease's TTL,
- * fail the acquire with REDLOCK_ERR_TTL instead. */
+ * request was sent, and the extend of a node that may be retired. If a grant arrives after the
+ * maximum TTL was lowered below the lease's TTL, fail the acquire with REDLOCK_ERR_TTL instead. */
 static void report_vote(const struct redlock__claim_table *claims, struct redlock__lease *lease,
                         struct redlock__lease_vote vote, int64_t now_ns)
 {
     bool granted = vote.vote == REDLOCK_VOTE_OURS &&
                    (vote.command == REDLOCK__CMD_SET || vote.command == REDLOCK__CMD_FENCE_ACQUIRE);
+    bool extended = vote.vote == REDLOCK_VOTE_OURS && vote.command == REDLOCK__CMD_EXTEND;
+    uint32_t node = redlock__first_node(vote.nodes);
 
     /* The same sample may have revealed that the maximum TTL was lowered. */
     if (granted && lease->op == REDLOCK__OP_ACQUIRE &&
@@ -289,9 +291,10 @@ static void report_vote(const struct redlock__claim_table *claims, struct redloc
         redlock__lease_stop(lease, REDLOCK_ERR_TTL);
         return;
     }
-    if (granted && (vote.nodes & claims->monitor->eligible) == 0) {
+    if ((granted && (vote.nodes & claims->monitor->eligible) == 0) ||
+        (extended && redlock__monitor_may_be_retired(claims->monitor, node))) {
         vote.vote = REDLOCK_VOTE_INELIGIBLE;
-        vote.text = claims->monitor->eligibility[redlock__first_node(vote.nodes)].text;
+        vote.text = claims->monitor->eligibility[node].text;
     }
     redlock__lease_handle_vote(lease, &vote, now_ns);
 }

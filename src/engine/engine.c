@@ -663,6 +663,9 @@ int redlock__engine_verify(const struct redlock__engine *engine, const struct re
 
     if (lease->imported)
         counted &= ~redlock__monitor_restarted_nodes(&engine->monitor, lease);
+    for (uint32_t i = 0; i < engine->conns.node_count; i++)
+        if (redlock__member_is_retired(&engine->monitor.members[i]))
+            counted &= ~(UINT32_C(1) << i);
     return redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).text, counted,
                                       engine->monitor.membership.quorum);
 }

@@ -205,8 +205,9 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
 void redlock__engine_free_inspection(struct redlock__engine *engine,
                                      struct redlock__inspection *inspection);
 /* Check from a finished inspection that a quorum still stores a held or imported lease's value, and
- * mark those nodes in inspection->nodes. Nodes that granted the lock late or have restarted do not
- * count. Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. */
+ * mark those nodes in inspection->nodes. Nodes that granted the lock late, have restarted or are
+ * retired do not count. Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied
+ * to decide. */
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
                            struct redlock__inspection *inspection);
 

@@ -261,6 +261,9 @@ static void start_inspection(struct redlock__inspector *inspector,
     }
     inspection->started = true;
     inspection->start_ns = now_ns;
+    /* redlock_verify() must not count a node that was retired while this client was idle. */
+    redlock__monitor_sample_if_overdue(inspector->monitor, now_ns);
+    ready = redlock__conn_set_ready(inspector->conns);
     for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 

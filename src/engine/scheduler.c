@@ -237,7 +237,7 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
 static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                          int64_t now_ns)
 {
-    uint32_t ready = redlock__conn_set_ready(scheduler->conns), sent;
+    uint32_t ready, sent;
 
     lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
     if (lease->op == REDLOCK__OP_EXTEND &&
@@ -252,13 +252,13 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
     redlock__lease_table_update_counters(scheduler->leases, lease);
     if (lease->imported)
         lease->claim->distrusted |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
-    ready &= ~lease->claim->distrusted;
+    redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
+    ready = redlock__conn_set_ready(scheduler->conns) & ~lease->claim->distrusted;
     ready &= ~redlock__claim_capped_nodes(lease->claim, lease->extend_ttl_ms);
     if (redlock__count_nodes(ready & lease->round.counted) < scheduler->monitor->membership.quorum)
         ready = 0;
     sent =
         send_extend(scheduler, lease->claim, lease->round_no, ready, lease->extend_ttl_ms, now_ns);
-    redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     if (sent != 0)
         redlock__claim_extend_sent(lease->claim, lease->extend_ttl_ms, now_ns);
     report_distrusted(scheduler, lease, now_ns);

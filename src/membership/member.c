@@ -51,6 +51,11 @@ bool redlock__member_has_current_record(const struct redlock__member *member)
            strcmp(member->record.run_id, member->info.run_id) == 0;
 }
 
+bool redlock__member_is_retired(const struct redlock__member *member)
+{
+    return member->has_record && member->record.retired;
+}
+
 /* A promoted replica may lack recent locks, and INFO stops showing the promotion after a restart.
  * Replication seen at any earlier time therefore also rules out durability. */
 bool redlock__member_is_durable(const struct redlock__member *member)
@@ -447,7 +452,7 @@ static bool check_configuration(const struct redlock__member *member,
                              "maxmemory-policy %s may evict locks: set noeviction, or use "
                              "allow_eviction (--allow-eviction)",
                              info->eviction_policy);
-    else if (member->has_record && member->record.retired)
+    else if (redlock__member_is_retired(member))
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_RETIRED, false, REDLOCK__NEVER,
                                         "retired by 'redlock init': list its replacement instead");
     else if (!info->known[REDLOCK__INFO_SERVER])

@@ -134,6 +134,9 @@ bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_
  * that vouches for it, so the node must stop voting. */
 bool redlock__member_lost_durability(const struct redlock__member *member);
 
+/* Return true if the node's membership record says that an administrator has retired it. */
+bool redlock__member_is_retired(const struct redlock__member *member);
+
 /* Return true if the node has a membership record, is not retired, and has neither restarted nor
  * been a replica since the record was written. Return false if its replication info is unknown. */
 bool redlock__member_has_current_record(const struct redlock__member *member);

@@ -152,17 +152,17 @@ static void sample_nodes(struct redlock__monitor *monitor, uint32_t forced, int6
 
 bool redlock__monitor_write_record(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__record *record, const char *first_seen,
-                                   int64_t now_ns)
+                                   bool reset_fencing, int64_t now_ns)
 {
     const struct redlock__server_info *info = &monitor->members[node].info;
     char text[REDLOCK__RECORD_LEN];
     struct redlock__bytes bytes;
 
     redlock__record_format(record, text);
-    if (!send_request(
-            monitor, node, REDLOCK__CMD_WRITE_RECORD,
-            redlock__encode_write_record(&bytes, info->run_id, info->record_text, first_seen, text),
-            now_ns))
+    if (!send_request(monitor, node, REDLOCK__CMD_WRITE_RECORD,
+                      redlock__encode_write_record(&bytes, info->run_id, info->record_text,
+                                                   first_seen, text, reset_fencing),
+                      now_ns))
         return false;
     monitor->records_pending |= node_bit(node);
     return true;
@@ -452,7 +452,7 @@ static void restore_record(struct redlock__monitor *monitor, uint32_t node, int6
     monitor->next_record_write_ns[node] =
         redlock__add_saturating(now_ns, SAMPLE_PERIOD_MS * REDLOCK__MS);
     (void)redlock__monitor_write_record(
-        monitor, node, &record, member->quarantine_waived ? "" : member->first_seen, now_ns);
+        monitor, node, &record, member->quarantine_waived ? "" : member->first_seen, false, now_ns);
 }
 
 /* Log a warning once if the nodes store a maximum TTL but the client's options set none. Restart
@@ -713,6 +713,14 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
 uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor)
 {
     return monitor->conns->summary.ready & monitor->eligible;
+}
+
+bool redlock__monitor_may_be_retired(const struct redlock__monitor *monitor, uint32_t node)
+{
+    const struct redlock__member *member = &monitor->members[node];
+
+    return redlock__member_is_retired(member) ||
+           (monitor->membership.strict && !member->info.known[REDLOCK__INFO_RECORD]);
 }
 
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,

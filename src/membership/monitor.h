@@ -63,10 +63,11 @@ void redlock__monitor_destroy(struct redlock__monitor *monitor);
 
 /* Queue a write of the node's membership record. It takes effect only if the stored record is
  * unchanged and the key that holds the node's quarantine start equals `first_seen` ("" skips that
- * check). Return false if the request was not queued. */
+ * check). With `reset_fencing`, it also deletes the node's fencing state. Return false if the
+ * request was not queued. */
 bool redlock__monitor_write_record(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__record *record, const char *first_seen,
-                                   int64_t now_ns);
+                                   bool reset_fencing, int64_t now_ns);
 
 /* Return true if the node's fencing state is intact, so it can grant fenced locks. */
 bool redlock__monitor_has_fencing_state(const struct redlock__monitor *monitor, uint32_t node);
@@ -113,8 +114,8 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
 
 /* If any connected node was last sampled at least a second ago, queue reads of the clock,
  * membership record and server info on each connected node that is overdue or has no query
- * pending. Call this before queuing an acquire: replies arrive in order, so a node that lost its
- * record to FLUSHALL loses its vote before its grant is read. */
+ * pending. Call this before queuing a request that votes: replies arrive in order, so a node that
+ * was flushed or retired loses its vote before its reply is read. */
 void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns);
 
 /* Schedule a poll of the nodes' clocks and server info in one second, unless one is scheduled.
@@ -138,6 +139,10 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
 
 /* Return the mask of nodes that are connected and can vote for new locks. */
 uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor);
+
+/* Return true if the node is retired, or if strict mode cannot read its membership record. A
+ * retired node keeps its keys, but they do not exclude clients that list its replacement. */
+bool redlock__monitor_may_be_retired(const struct redlock__monitor *monitor, uint32_t node);
 
 /* Skip the reconnect backoff of all nodes if fewer than a quorum of `nodes` are connected. */
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,

@@ -25,6 +25,7 @@ enum {
 };
 
 static const char timed_out[] = "the node did not reply within the node timeout";
+static const char in_quarantine[] = "the quarantine of the new node has not ended";
 
 /* Return true if the mask `nodes` contains `node`. */
 static bool has_node(uint32_t nodes, uint32_t node)
@@ -215,6 +216,18 @@ static void require_wait(struct redlock__admin_call *call, int64_t wait_ns)
     call->wait_ms = redlock__max(call->wait_ms, (wait_ns - 1) / REDLOCK__MS + 1);
 }
 
+/* Return true if the admin call takes the node out of service. A replacement is retired for its
+ * quarantine. Otherwise it could vote too early, because it was in a node list before. */
+static bool should_retire(const struct redlock__provision *provision,
+                          const struct redlock__admin_call *call, uint32_t node)
+{
+    const struct redlock__member *member = &provision->monitor->members[node];
+
+    return is_target(call, REDLOCK__RETIRE_NODE, node) ||
+           (is_target(call, REDLOCK__REPLACE_NODE, node) && !call->config.no_leases_out &&
+            !redlock__member_is_retired(member));
+}
+
 /* Set the admin call's provisional result for the node. Return true if its membership record should
  * be written now, to initialize, replace or retire it. If locks that the node may have lost must
  * expire first, make the call return REDLOCK_PENDING. no_leases_out skips that wait only in a first
@@ -232,7 +245,13 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
     set_result(call, node, REDLOCK_VOTE_OURS, eligibility.text);
     if (call->config.operation == REDLOCK__RETIRE_NODE)
         return call->config.node == node;
-    if (redlock__member_has_current_record(member) && member->mismatch[0] == '\0') {
+    if (should_retire(provision, call, node)) {
+        set_result(call, node, REDLOCK_VOTE_INELIGIBLE, in_quarantine);
+        require_wait(call, provision->monitor->membership.quarantine_ns);
+        return true;
+    }
+    if (redlock__member_has_current_record(member) && member->mismatch[0] == '\0' &&
+        !is_target(call, REDLOCK__REPLACE_NODE, node)) {
         if (eligibility.can_vote)
             set_result(call, node, REDLOCK_VOTE_OURS, "already initialized");
         return false;
@@ -241,8 +260,7 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
         is_target(call, REDLOCK__REPLACE_NODE, node)) {
         if (call->config.no_leases_out || now_ns >= quarantine_end_ns)
             return true;
-        set_result(call, node, REDLOCK_VOTE_INELIGIBLE,
-                   "the quarantine of the new node has not ended");
+        set_result(call, node, REDLOCK_VOTE_INELIGIBLE, in_quarantine);
         require_wait(call, quarantine_end_ns - now_ns);
     } else if (eligibility.kind != REDLOCK_ELIGIBILITY_RETIRED) {
         call->results[node].vote = REDLOCK_VOTE_INELIGIBLE;
@@ -267,8 +285,13 @@ static void write_record(struct redlock__provision *provision, struct redlock__a
     /* On a node without a record, only the first-seen key reveals a flush since the quarantine. */
     const char *first_seen =
         call->config.no_leases_out ? "" : provision->monitor->members[node].first_seen;
+    /* A replacement has missed the tokens that its predecessor issued. If every node is needed for
+     * a quorum, the others have seen them all, and could not restore its fencing state. */
+    bool reset_fencing = is_target(call, REDLOCK__REPLACE_NODE, node) && !record->retired &&
+                         record->quorum < record->node_count;
 
-    if (redlock__monitor_write_record(provision->monitor, node, record, first_seen, now_ns)) {
+    if (redlock__monitor_write_record(provision->monitor, node, record, first_seen, reset_fencing,
+                                      now_ns)) {
         call->records_sent |= UINT32_C(1) << node;
         return;
     }
@@ -425,7 +448,10 @@ static void write_records(struct redlock__provision *provision, struct redlock__
     for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         struct redlock__record record = make_record(provision, i);
 
-        record.retired = is_target(call, REDLOCK__RETIRE_NODE, i);
+        record.retired = should_retire(provision, call, i);
+        /* A replacement joins last, because repeating the call would retire it again. */
+        if (is_target(call, REDLOCK__REPLACE_NODE, i) && !record.retired && call->result != 0)
+            continue;
         if (has_node(writable, i))
             write_record(provision, call, i, &record, now_ns);
     }
@@ -509,11 +535,13 @@ static void report_records(struct redlock__provision *provision, struct redlock_
         else if (redlock__conn_phase(provision->conns->slots[i]) != REDLOCK__CONN_READY)
             set_result(call, i, REDLOCK_VOTE_DOWN,
                        redlock__conn_set_down_reason(provision->conns->slots[i]));
+        else if (call->results[i].vote == REDLOCK_VOTE_INELIGIBLE)
+            continue; /* A replacement was retired. The next call checks its record. */
         else if (change && has_new_max_ttl(provision, call, i))
             set_result(call, i, REDLOCK_VOTE_OURS, "maximum TTL changed");
         else if (change)
             set_result(call, i, REDLOCK_VOTE_ERROR, "the node did not confirm the new maximum TTL");
-        else if (retire && member->has_record && member->record.retired)
+        else if (retire && redlock__member_is_retired(member))
             set_result(call, i, REDLOCK_VOTE_OURS, "retired");
         else if (!retire && member->has_record && provision->monitor->eligibility[i].can_vote)
             set_result(call, i, REDLOCK_VOTE_OURS, "initialized");

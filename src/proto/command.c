@@ -502,13 +502,16 @@ struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, 
 
 struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
                                                     const char *run_id, const char *expected,
-                                                    const char *first_seen, const char *record)
+                                                    const char *first_seen, const char *record,
+                                                    bool reset_fencing)
 {
     struct args args;
 
-    begin_script(&args, redlock__write_record_script, 2);
+    begin_script(&args, redlock__write_record_script, reset_fencing ? 3 : 2);
     add_text(&args, REDLOCK__RECORD_KEY);
     add_first_seen_key(&args, run_id);
+    if (reset_fencing)
+        add_text(&args, REDLOCK__HIGH_WATER_KEY);
     add_text(&args, expected);
     add_text(&args, first_seen);
     add_text(&args, record);

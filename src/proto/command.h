@@ -205,11 +205,13 @@ struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, 
                                                   int64_t ttl_ms, int64_t clock_jump_us);
 /* Encode write_record.lua, which sets libredlock:nodes (the node's membership record) to `record`
  * if it holds `expected` ("" for none). Unless `first_seen` is "", it must match the key that
- * stores when the server process `run_id` was first seen. A successful write deletes that key.
+ * stores when the server process `run_id` was first seen. A successful write deletes that key,
+ * and with `reset_fencing` also the node's fencing state.
  * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
                                                     const char *run_id, const char *expected,
-                                                    const char *first_seen, const char *record);
+                                                    const char *first_seen, const char *record,
+                                                    bool reset_fencing);
 /* Encode fence_recover.lua, which restores a node's fencing state: it stores `epoch_text`
  * ("run=ID base=N") and raises the node's highest token to at least `number`. It writes only if the
  * stored text is `expected` and libredlock:nodes holds `record` ("" for none).

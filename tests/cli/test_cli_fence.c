@@ -346,6 +346,42 @@ START_TEST(test_replacing_the_only_node)
 }
 END_TEST
 
+/* Acquire a fenced lock on two servers of a list of three, and return its fencing token. */
+static long long take_fence_from(int first, int second)
+{
+    long long fence;
+
+    driver_set_nodes(
+        (const char *const[]){servers_uri(first), servers_uri(second), servers_refused()}, 3);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
+    fence = take_fence(NULL);
+    expire_lock();
+    return fence;
+}
+
+/* Put server `to` in place of server `from` in a list that continues with servers 1 and 2. */
+static void replace_first_node(int from, int to)
+{
+    driver_set_nodes((const char *const[]){servers_uri(from), servers_uri(1), servers_uri(2)}, 3);
+    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "1", servers_uri(to)), 0);
+    driver_set_nodes((const char *const[]){servers_uri(to), servers_uri(1), servers_uri(2)}, 3);
+    AWAIT(RUN(&driver, "show") == 0 &&
+          strcmp(servers_command(to, "EXISTS", "libredlock:epoch", NULL), "1") == 0);
+}
+
+START_TEST(test_tokens_increase_after_a_replaced_server_returns)
+{
+    long long missed;
+
+    driver_set_nodes(servers_uris(), 3);
+    driver_init_nodes();
+    replace_first_node(0, 3);
+    missed = take_fence_from(3, 1);
+    replace_first_node(3, 0);
+    ck_assert_int_gt(take_fence_from(0, 2), missed);
+}
+END_TEST
+
 START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_token)
 {
     char token[REDLOCK_TOKEN_LEN];
@@ -402,6 +438,7 @@ static Suite *fence_suite(void)
     tcase_add_test(uninitialized, test_minority_data_loss_recovers_automatically);
     tcase_add_test(uninitialized, test_fencing_does_not_start_without_the_time);
     tcase_add_test(uninitialized, test_replacing_the_only_node);
+    tcase_add_test(uninitialized, test_tokens_increase_after_a_replaced_server_returns);
     suite_add_tcase(suite, uninitialized);
     return suite;
 }

@@ -419,8 +419,7 @@ START_TEST(test_replace_retires_and_initializes)
     for (int again = 0; again < 2; again++) {
         ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", servers_uri(SPARE)), 0);
         driver_assert_output(&driver, ": retired");
-        if (!again)
-            driver_assert_output(&driver, "observing 1 node for ");
+        driver_assert_output(&driver, "observing 1 node for ");
         driver_assert_output(&driver, "export REDLOCK_NODES=\"");
         driver_assert_output(&driver, servers_uri(SPARE));
         ck_assert_ptr_null(strstr(driver.out.bytes, servers_address(1)));

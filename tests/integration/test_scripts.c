@@ -370,6 +370,18 @@ START_TEST(test_record_is_written_only_if_both_keys_match)
 }
 END_TEST
 
+START_TEST(test_fencing_state_is_deleted_only_if_the_record_is_written)
+{
+    COMMAND("ZADD", "epoch", N1, "old");
+    ck_assert_str_eq(run_write_record("", "", "a"), "a");
+    for (int matches = 0; matches <= 1; matches++) {
+        COMMAND("EVAL", redlock__write_record_script, "3", "record", "first-seen", "epoch",
+                matches ? "a" : "b", "", "c");
+        ck_assert_str_eq(COMMAND("EXISTS", "epoch"), matches ? "0" : "1");
+    }
+}
+END_TEST
+
 START_TEST(test_only_a_later_clock_jump_restarts_the_quarantine)
 {
     check_first_seen("0", "", true);
@@ -408,6 +420,7 @@ int main(void)
     tcase_add_test(tcase, test_recovery_never_lowers_the_high_water_mark);
     tcase_add_test(tcase, test_recovery_requires_unchanged_records);
     tcase_add_test(tcase, test_record_is_written_only_if_both_keys_match);
+    tcase_add_test(tcase, test_fencing_state_is_deleted_only_if_the_record_is_written);
     tcase_add_test(tcase, test_only_a_later_clock_jump_restarts_the_quarantine);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

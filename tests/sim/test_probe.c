@@ -392,6 +392,7 @@ START_TEST(test_probe_tracks_the_expiry_of_a_dead_holder)
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_le(sim->now_ns - since_ns, (left_ms + 50) * SIM_MS);
     ck_assert_uint_le(sim_stats(sim, 1).attempts, attempts + 3);
+    sim_run(sim, 3 * SIM_S); /* A last renewal may have reached only a minority of the nodes. */
     release_and_end(sim, lock);
 }
 END_TEST

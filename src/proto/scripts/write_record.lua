@@ -2,6 +2,7 @@
 --
 -- KEYS[1]  membership record
 -- KEYS[2]  libredlock:seen:RUN_ID (see first_seen.lua), which is deleted on success
+-- KEYS[3]  optional: epoch record and high-water mark, which is deleted on success
 -- ARGV[1]  expected membership record, or '' for none
 -- ARGV[2]  expected value of KEYS[2], or '' to skip this check
 -- ARGV[3]  new membership record
@@ -18,4 +19,7 @@ end
 
 redis.call('SET', KEYS[1], ARGV[3])
 redis.call('DEL', KEYS[2])
+if KEYS[3] then
+    redis.call('DEL', KEYS[3])
+end
 return ARGV[3]

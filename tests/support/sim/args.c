@@ -117,7 +117,8 @@ enum sim_command sim_classify(const struct sim_args *args)
         sim_arg_equals(args, 1, redlock__first_seen_script) && args->count == 6)
         return SIM_FIRST_SEEN;
     if (sim_arg_is_keyword(args, 0, "EVAL") &&
-        sim_arg_equals(args, 1, redlock__write_record_script) && args->count == 8)
+        sim_arg_equals(args, 1, redlock__write_record_script) &&
+        args->count == 6 + (size_t)sim_arg_integer(args, 2))
         return SIM_WRITE_RECORD;
     if (sim_arg_is_keyword(args, 0, "EVAL") &&
         sim_arg_equals(args, 1, redlock__fence_recover_script) && args->count == 9)

@@ -111,16 +111,17 @@ void sim_execute_write_record(struct sim_server *server, struct sim_peer *peer,
     struct sim_entry *first_seen =
         sim_server_find(server, peer->database, args->data[4], args->len[4], now_ns);
     const char *stored = record == NULL ? "" : record->value;
+    size_t argv = args->count - 3; /* index of ARGV[1] */
 
-    if (!sim_arg_equals(args, 5, stored) ||
-        (args->len[6] != 0 &&
-         (first_seen == NULL || !sim_arg_equals(args, 6, first_seen->value)))) {
+    if (!sim_arg_equals(args, argv, stored) ||
+        (args->len[argv + 1] != 0 &&
+         (first_seen == NULL || !sim_arg_equals(args, argv + 1, first_seen->value)))) {
         sim_reply_bulk(reply, stored);
         return;
     }
-    sim_server_remove(server, args->data[3], args->len[3]);
-    sim_server_remove(server, args->data[4], args->len[4]);
-    record = sim_server_add(server, peer->database, args->data[3], args->len[3], args->data[7],
-                            args->len[7], now_ns);
+    for (size_t key = 3; key < argv; key++)
+        sim_server_remove(server, args->data[key], args->len[key]);
+    record = sim_server_add(server, peer->database, args->data[3], args->len[3],
+                            args->data[argv + 2], args->len[argv + 2], now_ns);
     sim_reply_bulk(reply, record->value);
 }

@@ -185,7 +185,8 @@ START_TEST(test_scripts_match_the_simulated_versions)
         "local current = redis.call('GET', KEYS[1]) or '' "
         "if current ~= ARGV[1] then return current end "
         "if ARGV[2] ~= '' and redis.call('GET', KEYS[2]) ~= ARGV[2] then return current end "
-        "redis.call('SET', KEYS[1], ARGV[3]) redis.call('DEL', KEYS[2]) return ARGV[3]");
+        "redis.call('SET', KEYS[1], ARGV[3]) redis.call('DEL', KEYS[2]) "
+        "if KEYS[3] then redis.call('DEL', KEYS[3]) end return ARGV[3]");
 }
 END_TEST
 
@@ -232,9 +233,9 @@ START_TEST(test_record_write_sends_the_expected_values)
             "$56\r\nlibredlock:seen:" RUN_ID "\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n$3\r\nnew\r\n",
             strlen(redlock__write_record_script), redlock__write_record_script,
             strlen(cases[i].old), cases[i].old, strlen(cases[i].seen), cases[i].seen);
-        assert_wire(
-            redlock__encode_write_record(&request, RUN_ID, cases[i].old, cases[i].seen, "new"),
-            expected, (size_t)len);
+        assert_wire(redlock__encode_write_record(&request, RUN_ID, cases[i].old, cases[i].seen,
+                                                 "new", false),
+                    expected, (size_t)len);
     }
 }
 END_TEST
