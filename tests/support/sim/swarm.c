@@ -141,9 +141,24 @@ static void initialize_nodes(struct swarm *swarm)
         sim_init_fencing(sim, i, 0);
         outdated |= sim->servers[i].durable && sim->servers[i].replicas != 0;
     }
+    if (swarm_chance(swarm, 50)) { /* A client with the future node list has set up the server. */
+        sim_swap_standby(sim);
+        sim_init_fencing(sim, sim->standby_node, 0);
+        sim_swap_standby(sim);
+    }
     sim->config.max_ttl_ms = clients_max_ttl_ms;
     if (outdated) /* "Quarantine": a client must see a replica before it is promoted */
         sim_run(sim, 50 * SIM_MS);
+}
+
+/* Choose the node that the operator may replace, and give the standby server the same settings. */
+static void draw_standby(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+
+    sim->standby_node = swarm_pick(swarm, sim->config.n);
+    sim->standby = sim->servers[sim->standby_node];
+    sim->standby.number = sim->config.n;
 }
 
 static void trace_setup(const struct swarm *swarm)
@@ -293,6 +308,7 @@ static void finish_run(struct swarm *swarm)
     sim_run(sim, SIM_S);
     if (!await_operator(swarm))
         return;
+    swarm_distribute_node_list(swarm);
     reinstate_nodes(swarm);
     repair_fencing(swarm);
     if (sim->clients[0].engine == NULL)
@@ -309,12 +325,6 @@ static void on_command(struct sim *sim, const struct sim_conn *conn, enum sim_co
     swarm_record_command(sim, conn, command, args, reply);
     if (reply != NULL)
         swarm_trigger_fault(sim->user, conn, command);
-}
-
-static bool has_violation(struct sim *sim, void *context)
-{
-    (void)context;
-    return sim_violation(sim) != NULL;
 }
 
 static void destroy_swarm(struct swarm *swarm)
@@ -348,6 +358,7 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
     sim_kill_client(sim, swarm.clients); /* the operator's client runs only during a procedure */
     draw_nodes(&swarm);
     draw_clock_rates(&swarm);
+    draw_standby(&swarm);
     trace_setup(&swarm);
     if (swarm.mode == SWARM_UNINITIALIZED) { /* skip most of the first quarantine */
         if (swarm.fence_percent != 0)
@@ -360,8 +371,9 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
     swarm.end_ns = sim->now_ns + ACTIONS * swarm.think_ns / 2 / swarm.worker_count;
     swarm_start_workers(&swarm);
     swarm_schedule_faults(&swarm);
-    if (!sim_run_until(sim, has_violation, NULL, swarm.end_ns - sim->now_ns) &&
-        (sim->checks & (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS)) != 0)
+    while (sim_violation(sim) == NULL && sim_step(sim, swarm.end_ns))
+        continue;
+    if (sim_violation(sim) == NULL && (sim->checks & (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS)) != 0)
         finish_run(&swarm);
 
     memcpy(swarm.result.violation, sim->first_violation, sizeof swarm.result.violation);

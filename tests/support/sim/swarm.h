@@ -1,9 +1,10 @@
 /*
  * The swarm: one seed draws the mode, the options, a workload and a mix of faults.
  *
- * swarm.c sets up a run and checks the recovery at its end. swarm_workload.c plays the applications
- * and the operator. swarm_faults.c injects faults and records which assumptions of docs/safety.md
- * they break. swarm_history.c and check.c verify every guarantee whose assumptions still hold.
+ * swarm.c sets up a run and checks the recovery at its end. swarm_workload.c plays the
+ * applications, and swarm_operator.c the operator. swarm_faults.c injects faults and records which
+ * assumptions of docs/safety.md they break. swarm_history.c and check.c verify every guarantee
+ * whose assumptions still hold.
  */
 #ifndef SIM_SWARM_H
 #define SIM_SWARM_H
@@ -38,7 +39,8 @@ enum swarm_fault {
     SWARM_EVICTION,
     SWARM_COUNTER_EXPIRY,
     SWARM_CLOCK_JUMP,
-    SWARM_MEMBERSHIP, /* the operator starts a procedure from redlock_admin.h */
+    SWARM_MEMBERSHIP,  /* the operator starts a procedure from redlock_admin.h */
+    SWARM_REPLACEMENT, /* the operator replaces a running node with a server at another address */
     SWARM_FAULT_KINDS
 };
 
@@ -108,7 +110,7 @@ struct swarm_injection {
 
 /* A data loss that strict mode must answer with a quarantine. */
 struct swarm_loss {
-    uint32_t node;
+    uint32_t node, server_number;
     int64_t at_ns;
     int64_t noticed_ns; /* attempts that start after this time must not count the node */
     int64_t max_ttl_ms;
@@ -132,7 +134,11 @@ struct swarm {
     uint32_t fence_percent, share_percent, exit_percent, release_percent, force_percent;
     struct redlock__token token; /* the latest exported lock */
     const char *token_key;       /* NULL before the first export */
+    uint32_t token_list;         /* identifies the node list of its exporter */
+
+    /* swarm_operator.c */
     bool operator_busy;
+    bool replacing; /* the new node list must not be used yet */
     int64_t operator_max_ttl_ms;
     struct redlock__admin_config admin;
     struct redlock__admin_call *admin_call;
@@ -178,6 +184,13 @@ void swarm_restart_client(struct swarm *swarm, uint32_t client);
 
 /* Start a procedure, which the operator repeats until it succeeds. The operator must be idle. */
 void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operation, uint32_t node);
+
+/* Retire the node at `standby_node` and initialize the standby server in its place. The operator
+ * must be idle. */
+void swarm_start_replacement(struct swarm *swarm);
+
+/* Restart the clients that still have the node list from before a replacement. */
+void swarm_distribute_node_list(struct swarm *swarm);
 
 /* Draw the kinds of fault and schedule them. All faults end by `end_ns`. */
 void swarm_schedule_faults(struct swarm *swarm);

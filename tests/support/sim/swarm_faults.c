@@ -102,8 +102,8 @@ static void record_data_loss(struct swarm *swarm, uint32_t node, int64_t noticed
         noticed_ns = INT64_MAX;
     record_key_loss(swarm, node, noticed_ns > sim->now_ns ? noticed_ns : 0);
     swarm->fencing_lost |= UINT32_C(1) << node;
-    swarm->losses[swarm->loss_count++] =
-        (struct swarm_loss){node, sim->now_ns, noticed_ns, swarm->max_ttl_ms};
+    swarm->losses[swarm->loss_count++] = (struct swarm_loss){
+        node, sim->servers[node].number, sim->now_ns, noticed_ns, swarm->max_ttl_ms};
 }
 
 /* Record a fault that can hide a node's earlier data loss or end its quarantine early. */
@@ -468,14 +468,36 @@ static void change_membership(struct swarm *swarm, const struct swarm_injection 
         (enum redlock__admin_operation)swarm_pick(swarm, REDLOCK__RECOVER_FENCING + 1);
     bool replaces = operation == REDLOCK__RETIRE_NODE || operation == REDLOCK__REPLACE_NODE;
 
-    if (swarm->mode == SWARM_STANDARD || swarm->operator_busy ||
+    if (swarm->mode == SWARM_STANDARD || swarm->operator_busy || swarm->replacing ||
         (replaces && swarm->sim->config.n == 1))
         return;
     if (operation == REDLOCK__REPLACE_NODE) { /* a new server takes over the address */
         stop_and_empty_node(swarm, fault);
         start_node(swarm, fault);
     }
+    if (replaces)
+        swarm->fencing_lost |= UINT32_C(1) << fault->node;
     swarm_start_admin(swarm, operation, fault->node);
+}
+
+/* Replace a running node. "Replacing a node" assumes that the old server keeps its record. */
+static void replace_server(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+    struct sim_server *server = &sim->servers[fault->node];
+
+    if (swarm->mode == SWARM_STANDARD || swarm->operator_busy || swarm->replacing ||
+        sim->config.n == 1 || server->down || server->paused)
+        return;
+    swarm->fencing_lost |= UINT32_C(1) << fault->node;
+    swarm->clock_set_back |= sim->standby.wall_ns < server->wall_ns;
+    swarm_start_replacement(swarm);
+    /* Keep the workload running beyond the new node's quarantine, unless that takes many steps. */
+    if (swarm->think_ns > 40 * SIM_MS)
+        swarm->end_ns =
+            redlock__max(swarm->end_ns, sim->now_ns + (2 * swarm->max_ttl_ms + 2000) * SIM_MS);
+    if (swarm->snapshots[fault->node] != NULL)
+        sim_server_copy_keys(swarm->snapshots[fault->node], server);
 }
 
 /* ---- scheduling --------------------------------------------------------- */
@@ -513,6 +535,7 @@ static const struct {
     [SWARM_COUNTER_EXPIRY] = {"fencing counter expiry", NODE, expire_counter, NULL, false},
     [SWARM_CLOCK_JUMP] = {"clock jump", NODE, jump_clock, NULL, true},
     [SWARM_MEMBERSHIP] = {"membership change", NODE, change_membership, NULL, true},
+    [SWARM_REPLACEMENT] = {"replacement", NODE, replace_server, NULL, true},
 };
 
 static void trace_fault(struct sim *sim, const char *prefix, const struct swarm_injection *fault)
@@ -548,6 +571,8 @@ static void begin_fault(struct sim *sim, void *context)
     swarm->result.faults++;
     fault->begun = true;
     fault->begin_ns = sim->now_ns;
+    if (fault->kind == SWARM_REPLACEMENT)
+        fault->node = sim->standby_node;
     fault->clients = fault->clients == SIM_ALL ? SIM_ALL : (int)fault->client;
     fault->nodes = fault->nodes == SIM_ALL ? SIM_ALL : (int)fault->node;
     trace_fault(sim, "fault", fault);

@@ -128,7 +128,8 @@ static void check_quarantine(struct swarm *swarm, const struct sim_lock *lock)
         const struct swarm_loss *loss = &swarm->losses[i];
         int64_t age_ms = (sim->now_ns - loss->at_ns) / SIM_MS;
 
-        if (lock->exposure->started_ns <= loss->noticed_ns ||
+        if (sim_server_of(sim, lock->client, loss->node)->number != loss->server_number ||
+            lock->exposure->started_ns <= loss->noticed_ns ||
             age_ms > redlock__min(loss->max_ttl_ms, swarm->max_ttl_ms))
             continue;
         sim->applied |= SIM_CHECK_QUARANTINE;

@@ -1,12 +1,10 @@
 /*
- * The swarm's applications and its operator. Both act at random, but use the library as documented.
+ * The swarm's applications. They act at random, but use the library as documented.
  */
 #include <string.h>
 
 #include "lock/validity.h"
 #include "swarm.h"
-
-/* ---- applications ------------------------------------------------------- */
 
 static int64_t draw_ttl_ms(struct swarm *swarm)
 {
@@ -37,10 +35,18 @@ static struct redlock__lease_config draw_lock_options(struct swarm *swarm, int64
     return config;
 }
 
+/* Return a number that distinguishes the node lists before and after a replacement. */
+static uint32_t identify_node_list(struct sim *sim, uint32_t client)
+{
+    return sim_server_of(sim, client, sim->standby_node)->number;
+}
+
 /* Start an acquire, or import the latest token, which may be stale. */
 static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
 {
-    bool imports = swarm->token_key != NULL && swarm_chance(swarm, swarm->share_percent);
+    bool imports = swarm->token_key != NULL &&
+                   swarm->token_list == identify_node_list(swarm->sim, worker->client) &&
+                   swarm_chance(swarm, swarm->share_percent);
     struct redlock__lease_config config =
         draw_lock_options(swarm, imports ? swarm->token.ttl_ms : draw_ttl_ms(swarm));
 
@@ -98,6 +104,7 @@ static void export_lock(struct swarm *swarm, const struct sim_lock *lock)
     value->exported = value->may_remain = true;
     swarm->token = sim_export(swarm->sim, lock);
     swarm->token_key = value->key;
+    swarm->token_list = identify_node_list(swarm->sim, lock->client);
 }
 
 /* Begin or continue a handover, as redlock_detach() does with an external loop. */
@@ -256,82 +263,4 @@ void swarm_stop_workers(struct swarm *swarm)
     for (uint32_t i = 0; i < swarm->worker_count; i++)
         if (swarm->workers[i].lock != NULL)
             free_lock(swarm, &swarm->workers[i], false);
-}
-
-/* ---- the operator ------------------------------------------------------- */
-
-static void call_admin(struct sim *sim, void *context);
-
-/* Restart every application with the operator's maximum TTL, unless they state none. */
-static void reconfigure_clients(struct swarm *swarm)
-{
-    swarm->max_ttl_ms = swarm->operator_max_ttl_ms;
-    if (swarm->mode == SWARM_FOLLOWING)
-        return;
-    swarm->sim->config.max_ttl_ms = swarm->max_ttl_ms;
-    for (uint32_t c = 0; c < swarm->clients; c++)
-        swarm_restart_client(swarm, c);
-}
-
-/* End the operator's client, and continue a successful procedure that has another step. */
-static void finish_admin(struct swarm *swarm, bool succeeded)
-{
-    sim_kill_client(swarm->sim, swarm->clients);
-    swarm->operator_busy = false;
-    if (succeeded && swarm->operator_max_ttl_ms < swarm->max_ttl_ms)
-        reconfigure_clients(swarm);
-    if (succeeded && swarm->admin.operation == REDLOCK__RETIRE_NODE)
-        swarm_start_admin(swarm, REDLOCK__REPLACE_NODE, (uint32_t)swarm->admin.node);
-}
-
-/* Collect the result of the operator's call, and repeat a call that is pending or failed. */
-static void poll_admin(struct sim *sim, void *context)
-{
-    struct swarm *swarm = context;
-    int result = swarm->admin_call->result;
-    int64_t wait_ms = result == REDLOCK_PENDING ? swarm->admin_call->wait_ms : 500;
-
-    if (!swarm->admin_call->done) {
-        sim_at(sim, 20 * SIM_MS, poll_admin, swarm);
-        return;
-    }
-    sim_trace(sim, "operator: result: %s", redlock_strerror(result));
-    redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->admin_call);
-    if (result == REDLOCK_OK || result == REDLOCK_ERR_NOT_INITIALIZED)
-        finish_admin(swarm, result == REDLOCK_OK);
-    else
-        sim_at(sim, wait_ms * SIM_MS, call_admin, swarm);
-}
-
-static void call_admin(struct sim *sim, void *context)
-{
-    static const char *const names[] = {"initialize", "change the maximum TTL", "retire", "replace",
-                                        "recover fencing"};
-    struct swarm *swarm = context;
-
-    sim_trace(sim, "operator (client %u): %s, node %zu, maximum TTL %lld ms", swarm->clients,
-              names[swarm->admin.operation], swarm->admin.node,
-              (long long)swarm->operator_max_ttl_ms);
-    swarm->admin_call = sim_start_admin(sim, swarm->clients, swarm->admin);
-    sim_at(sim, 0, poll_admin, swarm);
-}
-
-void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operation, uint32_t node)
-{
-    struct sim *sim = swarm->sim;
-    int64_t clients_max_ttl_ms;
-
-    swarm->operator_busy = true;
-    swarm->admin = (struct redlock__admin_config){.operation = operation, .node = node};
-    swarm->operator_max_ttl_ms = swarm->max_ttl_ms;
-    if (operation == REDLOCK__CHANGE_MAX_TTL)
-        swarm->operator_max_ttl_ms = swarm_between(swarm, 100, 3000);
-    if (swarm->operator_max_ttl_ms > swarm->max_ttl_ms)
-        reconfigure_clients(swarm);
-
-    clients_max_ttl_ms = sim->config.max_ttl_ms;
-    sim->config.max_ttl_ms = swarm->operator_max_ttl_ms;
-    sim_start_client(sim, swarm->clients);
-    sim->config.max_ttl_ms = clients_max_ttl_ms;
-    call_admin(sim, swarm);
 }
