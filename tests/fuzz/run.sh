@@ -6,8 +6,9 @@ cd "$(dirname "$0")/../.."
 usage() {
     cat <<'USAGE'
 usage: tests/fuzz/run.sh SECONDS [replies|uri|token|scenario]...
-Fuzzes the named targets (default: all) for SECONDS each. Needs clang and libFuzzer, which
-tools/scripts/install-deps.sh --for full installs. The corpus grows in build/fuzz/corpus.
+Fuzzes the named targets (default: all) for SECONDS each, and reports the CPU time that each got.
+Needs clang and libFuzzer, which tools/scripts/install-deps.sh --for full installs.
+The corpus grows in build/fuzz/corpus.
 A failing input is saved in build/fuzz. After the fix, add it to tests/fuzz/corpus.
 USAGE
 }
@@ -26,6 +27,7 @@ for target; do
     mkdir -p "build/fuzz/corpus/$target"
     corpora=("build/fuzz/corpus/$target" "tests/fuzz/corpus/$target")
     [ "$target" != scenario ] || corpora+=(tools/chaos/scenarios)
-    "build/fuzz/tests/fuzz_$target" -max_total_time="$seconds" -timeout=60 -verbosity=0 -print_final_stats=1 \
-        -dict=tests/fuzz/words.dict -artifact_prefix="build/fuzz/$target-" "${corpora[@]}"
+    TIMEFORMAT="$target: %0U s of user and %0S s of system CPU time"
+    time "build/fuzz/tests/fuzz_$target" -max_total_time="$seconds" -timeout=60 -verbosity=0 -print_funcs=0 \
+        -print_final_stats=1 -dict=tests/fuzz/words.dict -artifact_prefix="build/fuzz/$target-" "${corpora[@]}"
 done
