@@ -274,25 +274,33 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
     }
 }
 
-/* Pass a node's vote to a lease, rejecting the grant of a node that became ineligible after the
- * request was sent, and the extend of a node that may be retired. If a grant arrives after the
- * maximum TTL was lowered below the lease's TTL, fail the acquire with REDLOCK_ERR_TTL instead. */
+/* Return true if a node's successful reply to `command` must not count. An acquire needs a node
+ * that can still vote. An extend only needs a node that is still in service. */
+static bool is_success_rejected(const struct redlock__monitor *monitor, uint32_t node,
+                                enum redlock__command command)
+{
+    if (command == REDLOCK__CMD_EXTEND)
+        return redlock__monitor_may_be_retired(monitor, node);
+    return command != REDLOCK__CMD_RELEASE && (monitor->eligible >> node & 1) == 0;
+}
+
+/* Pass a node's vote to a lease, unless a sample that was read after the request was sent rules the
+ * node out. If a grant arrives after the maximum TTL was lowered below the lease's TTL, fail the
+ * acquire with REDLOCK_ERR_TTL instead. */
 static void report_vote(const struct redlock__claim_table *claims, struct redlock__lease *lease,
                         struct redlock__lease_vote vote, int64_t now_ns)
 {
+    uint32_t node = redlock__first_node(vote.nodes);
     bool granted = vote.vote == REDLOCK_VOTE_OURS &&
                    (vote.command == REDLOCK__CMD_SET || vote.command == REDLOCK__CMD_FENCE_ACQUIRE);
-    bool extended = vote.vote == REDLOCK_VOTE_OURS && vote.command == REDLOCK__CMD_EXTEND;
-    uint32_t node = redlock__first_node(vote.nodes);
 
-    /* The same sample may have revealed that the maximum TTL was lowered. */
     if (granted && lease->op == REDLOCK__OP_ACQUIRE &&
         lease->ttl_ms > claims->monitor->membership.max_ttl_ms) {
         redlock__lease_stop(lease, REDLOCK_ERR_TTL);
         return;
     }
-    if ((granted && (vote.nodes & claims->monitor->eligible) == 0) ||
-        (extended && redlock__monitor_may_be_retired(claims->monitor, node))) {
+    if (vote.vote == REDLOCK_VOTE_OURS &&
+        is_success_rejected(claims->monitor, node, vote.command)) {
         vote.vote = REDLOCK_VOTE_INELIGIBLE;
         vote.text = claims->monitor->eligibility[node].text;
     }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "proto/fence.h"
+#include "proto/record.h"
 #include "scenario.h"
 
 enum {
@@ -163,6 +164,30 @@ START_TEST(test_lost_request_or_reply_costs_one_vote)
 }
 END_TEST
 
+static void retire_node(uint32_t node)
+{
+    struct redlock__record record;
+    char text[REDLOCK__RECORD_LEN];
+
+    ck_assert(redlock__record_parse(sim_value(sim, node, REDLOCK__RECORD_KEY), &record));
+    record.retired = true;
+    redlock__record_format(&record, text);
+    sim_server_set(&sim->servers[node], REDLOCK__RECORD_KEY, text, 0, sim->now_ns);
+}
+
+/* An idle client learns of the retirement only after it has sent its acquire. If node 2 could
+ * commit, node 0 and the replacement of node 2 would form a quorum that lacks the token. */
+START_TEST(test_retired_node_does_not_commit_a_token)
+{
+    sim_server_set_score(&sim->servers[1], COUNTER, REDLOCK__COUNTER_MEMBER, 100, sim->now_ns);
+    retire_node(2);
+    sim_run(sim, 2 * SIM_S);
+    sim_trigger(sim, CLIENT, 0, SIM_COMMIT, 1, SIM_CUT_AT_REQUEST);
+    ck_assert_int_eq(sim_wait(sim, start_acquire(CLIENT)), REDLOCK_NO_QUORUM);
+    sim_run(sim, SIM_S);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("fenced_grants");
@@ -174,5 +199,6 @@ int main(void)
     tcase_add_test(t, test_unfenced_holder_blocks_a_fenced_acquire);
     tcase_add_test(t, test_error_reply_costs_one_vote);
     tcase_add_loop_test(t, test_lost_request_or_reply_costs_one_vote, 0, 5);
+    tcase_add_test(t, test_retired_node_does_not_commit_a_token);
     return scenario_main(suite);
 }
