@@ -111,35 +111,39 @@ static void update_epoch(struct redlock__member *member)
 }
 
 /* Record whether the node has ever been a primary or used replication. If it is a replica, or has
- * been one since `before`, its data was replaced: stop trusting its persistence, restart its
- * quarantine and return true. Do nothing if its role is unknown. */
-static bool update_replication(struct redlock__member *member,
-                               const struct redlock__server_info *before, int64_t now_ns)
+ * been one since its role was last read, its data was replaced: stop trusting its persistence,
+ * restart its quarantine and return true. Do nothing if its role is unknown. */
+static bool update_replication(struct redlock__member *member, int64_t now_ns)
 {
     const struct redlock__server_info *info = &member->info;
+    bool promoted;
 
     if (!info->known[REDLOCK__INFO_REPLICATION])
         return false;
+    promoted = member->has_offset && was_promoted_since(info, member->last_offset);
+    member->has_offset = true;
+    member->last_offset = info->second_offset;
     member->was_primary |= !info->replica;
     if (info->replicas != 0 || info->replica) /* an unknown count may hide replicas */
         member->replicas_seen = true;
-    if (!info->replica && (!before->known[REDLOCK__INFO_REPLICATION] ||
-                           !was_promoted_since(info, before->second_offset)))
+    if (!info->replica && !promoted)
         return false;
     member->started_durable = member->quarantine_waived = false;
     restart_observation(member, now_ns);
     return true;
 }
 
-/* Return true if the node's membership record (the key libredlock:nodes) differs from the text
- * `before` and is now missing, retired or out of date. Its locks may then be gone too, so stop
+/* Return true if the node's membership record (the key libredlock:nodes) has changed since it was
+ * last read, and is now missing, retired or out of date. Its locks may then be gone too, so stop
  * trusting its persistence and restart its quarantine (the wait before it can vote). */
-static bool detect_lost_record(struct redlock__member *member, const char *before, int64_t now_ns)
+static bool detect_lost_record(struct redlock__member *member, int64_t now_ns)
 {
     const struct redlock__server_info *info = &member->info;
 
-    if (!info->known[REDLOCK__INFO_RECORD] || strcmp(before, info->record_text) == 0 ||
-        redlock__member_has_current_record(member))
+    if (!info->known[REDLOCK__INFO_RECORD] || strcmp(member->last_record, info->record_text) == 0)
+        return false;
+    memcpy(member->last_record, info->record_text, sizeof member->last_record);
+    if (redlock__member_has_current_record(member))
         return false;
     member->started_durable = member->quarantine_waived = false;
     restart_observation(member, now_ns);
@@ -151,9 +155,8 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
 {
     bool new_run = strcmp(member->info.run_id, info->run_id) != 0;
     bool reconnected = member->handshake_done;
-    struct redlock__server_info before = member->info;
     bool had_fencing_state = redlock__member_has_fencing_state(member);
-    bool was_volatile = before.known[REDLOCK__INFO_SETTINGS] && !before.durable;
+    bool was_volatile = member->info.known[REDLOCK__INFO_SETTINGS] && !member->info.durable;
     bool data_replaced;
 
     member->info = *info;
@@ -161,11 +164,12 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
     member->first_seen_pending = false;
     update_record(member);
     update_epoch(member);
-    data_replaced = update_replication(member, &before, now_ns);
+    data_replaced = update_replication(member, now_ns);
     if (had_fencing_state && !redlock__member_has_fencing_state(member))
         member->fencing_lost_ns = now_ns;
     member->confirmed_ns = member->observed_since_ns;
     if (new_run || !reconnected) {
+        memcpy(member->last_record, info->record_text, sizeof member->last_record);
         member->started_durable =
             redlock__member_is_durable(member) && (member->has_record || !was_volatile);
         member->quarantine_waived = member->started_durable && member->has_record;
@@ -178,7 +182,7 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
         member->voter_since_ns = REDLOCK__NEVER;
         return reconnected && !member->quarantine_waived;
     }
-    return detect_lost_record(member, before.record_text, now_ns) || data_replaced;
+    return detect_lost_record(member, now_ns) || data_replaced;
 }
 
 /* Return true if two values of the key that stores a node's quarantine start have the same creation
@@ -224,8 +228,6 @@ static bool update_first_seen(struct redlock__member *member, int64_t now_ns)
 static bool update_info(struct redlock__member *member, enum redlock__command command,
                         const struct redlock__server_info *info, int64_t now_ns)
 {
-    struct redlock__server_info before = member->info;
-
     member->info = *info;
     switch (redlock__info_kind_of(command)) {
     case REDLOCK__INFO_RECORD:
@@ -234,7 +236,7 @@ static bool update_info(struct redlock__member *member, enum redlock__command co
             member->confirmed_ns = now_ns;
         break;
     case REDLOCK__INFO_REPLICATION:
-        return update_replication(member, &before, now_ns);
+        return update_replication(member, now_ns);
     case REDLOCK__INFO_FIRST_SEEN:
         return update_first_seen(member, now_ns);
     case REDLOCK__INFO_FENCE_STATE:
@@ -247,7 +249,7 @@ static bool update_info(struct redlock__member *member, enum redlock__command co
     case REDLOCK__INFO_KINDS:
         break;
     }
-    return detect_lost_record(member, before.record_text, now_ns);
+    return detect_lost_record(member, now_ns);
 }
 
 bool redlock__member_handle_reply(struct redlock__member *member, enum redlock__command command,

@@ -68,6 +68,11 @@ struct redlock__member {
     const struct redlock__member *duplicate_of; /* an earlier node with the same run ID, or NULL */
     char mismatch[REDLOCK_TEXT_LEN];            /* why the record is incompatible, or "" */
 
+    /* The last successful reads, which reveal a change even if a failed read came in between. */
+    char last_record[REDLOCK__RECORD_LEN]; /* text of the membership record, or "" */
+    int64_t last_offset;                   /* second_repl_offset; valid if has_offset is set */
+    bool has_offset;
+
     /* Quarantine. The first-seen key tells all clients when this run was first observed. */
     int64_t observed_since_ns;                /* start of the period without a restart or flush */
     int64_t confirmed_ns;                     /* when that period was last confirmed to continue */

@@ -744,6 +744,32 @@ START_TEST(test_flushed_durable_node_is_quarantined)
 }
 END_TEST
 
+START_TEST(test_flush_is_detected_after_a_handshake_without_the_record)
+{
+    prepare_durable_restart();
+    complete_handshake(0, &info);
+    update_membership();
+    info.known[REDLOCK__INFO_RECORD] = info.has_record = false;
+    info.record_text[0] = '\0';
+    ck_assert(!complete_handshake(0, &info));
+    ck_assert(reply_no_record());
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
+}
+END_TEST
+
+START_TEST(test_promotion_is_detected_after_a_failed_read_of_the_role)
+{
+    prepare_durable_restart();
+    complete_handshake(0, &info);
+    update_membership();
+    info.known[REDLOCK__INFO_REPLICATION] = false;
+    ck_assert(!deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
+    info.second_offset = 5000;
+    ck_assert(reply_replicas(0));
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
+}
+END_TEST
+
 /* ---- uninitialized nodes ------------------------------------------------ */
 
 START_TEST(test_only_strict_mode_needs_a_run_id)
@@ -1074,6 +1100,8 @@ static void add_durable(TCase *t)
     tcase_add_loop_test(t, test_durability_requires_every_condition, 0, LENGTH(breaks_durable));
     tcase_add_loop_test(t, test_durable_node_cannot_vote_with_appendonly_off, 0, 2);
     tcase_add_test(t, test_flushed_durable_node_is_quarantined);
+    tcase_add_test(t, test_flush_is_detected_after_a_handshake_without_the_record);
+    tcase_add_test(t, test_promotion_is_detected_after_a_failed_read_of_the_role);
 }
 
 static void add_others(TCase *t)
