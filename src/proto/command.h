@@ -282,7 +282,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
                            struct redlock__reply *decoded);
 
 /* Return true if the error means that the server lacks the command, rejects its syntax or denies it
- * to this user. A NOPERM error about a key does not count. */
+ * to this user, also inside a script. A NOPERM error about a key does not count. */
 bool redlock__error_rejects_command(const char *text);
 /* Return true if the server denies access to the command or its key, or lacks the command.
  * Only such an error may disable a feature for the rest of a connection. */

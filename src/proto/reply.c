@@ -56,7 +56,7 @@ bool redlock__error_rejects_command(const char *text)
                                            "ERR The user executing the script"};
 
     return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]) ||
-           (strncmp(text, "NOPERM", 6) == 0 && strstr(text, " to run the ") != NULL);
+           (redlock__error_is_acl(text) && strstr(text, " to run the ") != NULL);
 }
 
 bool redlock__error_is_permanent(const char *text)

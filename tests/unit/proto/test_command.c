@@ -541,13 +541,17 @@ START_TEST(test_key_errors_do_not_reject_the_command)
     static const char *const rejections[] = {
         "NOPERM this user has no permissions to run the 'eval' command",
         "NOPERM User u has no permissions to run the 'delex' command",
-        "ERR unknown command 'DELIFEQ', with args beginning with: 'k' 't' ", "ERR syntax error",
-        "ERR The user executing the script can't run this command or subcommand script: f"};
+        "ERR unknown command 'DELIFEQ', with args beginning with: 'k' 't' ",
+        "ERR syntax error",
+        "ERR The user executing the script can't run this command or subcommand script: f",
+        "ERR ACL failure in script: User u has no permissions to run the 'del' command script: f"};
     static const char *const others[] = {
         "NOPERM No permissions to access a key",
+        "ERR ACL failure in script: No permissions to access a key script: f",
         "NOPERM this user has no permissions to access one of the keys used as arguments",
         "WRONGTYPE Operation against a key holding the wrong kind of value",
-        "ERR max number of clients reached", ""};
+        "ERR max number of clients reached",
+        ""};
     for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++)
         ck_assert(redlock__error_rejects_command(rejections[i]));
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
