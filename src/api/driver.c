@@ -14,15 +14,15 @@
 
 enum {
     LATE_REPLY_MS = 10,     /* replies that no caller awaits are read within this time */
-    NO_MEMORY_SLEEP_MS = 1, /* polling interval of a follower that cannot allocate a waiter */
+    NO_MEMORY_SLEEP_MS = 1, /* polling interval of a follower that cannot allocate a sleeper */
     IDLE_MS = 50,   /* sockets unread for this long are checked for disconnects before use */
     CHECK_MS = 250, /* interval between checks that a long-running leader is responsive */
     STALL_MS = 20   /* a leader this late may be stopped by a signal handler or a debugger */
 };
 
 /* A follower's semaphore. The driver owns it, because sem_post() may outlast the call. */
-struct redlock__waiter {
-    struct redlock__waiter *next; /* in the free list */
+struct redlock__sleeper {
+    struct redlock__sleeper *next; /* in the free list */
     struct redlock__semaphore semaphore;
     bool signaled; /* a wakeup is queued or posted, and the thread has not resumed */
 };
@@ -44,27 +44,27 @@ static void post_wakeups_locked(struct redlock__driver *driver)
 
 void redlock__unlock(struct redlock__driver *driver)
 {
-    struct redlock__waiter *waiters[REDLOCK__MAX_WAKEUPS];
+    struct redlock__sleeper *sleepers[REDLOCK__MAX_WAKEUPS];
     uint32_t count = driver->wakeup_count;
 
     for (uint32_t i = 0; i < count; i++)
-        waiters[i] = driver->wakeups[i];
+        sleepers[i] = driver->wakeups[i];
     driver->wakeup_count = 0;
     (void)pthread_mutex_unlock(&driver->mutex);
     for (uint32_t i = 0; i < count; i++)
-        redlock__semaphore_post(&waiters[i]->semaphore);
+        redlock__semaphore_post(&sleepers[i]->semaphore);
 }
 
 /* Arrange to wake a sleeping caller once the mutex is released, unless it is already being woken.
  * If the wakeup queue is full, first wake the callers in it. */
-static void queue_wakeup_locked(struct redlock__driver *driver, struct redlock__waiter *waiter)
+static void queue_wakeup_locked(struct redlock__driver *driver, struct redlock__sleeper *sleeper)
 {
-    if (waiter->signaled)
+    if (sleeper->signaled)
         return;
-    waiter->signaled = true;
+    sleeper->signaled = true;
     if (driver->wakeup_count == REDLOCK__MAX_WAKEUPS)
         post_wakeups_locked(driver);
-    driver->wakeups[driver->wakeup_count++] = waiter;
+    driver->wakeups[driver->wakeup_count++] = sleeper;
 }
 
 /* Add the time that a call took to reach a quorum to the latency estimate for write batching. Skip
@@ -84,7 +84,7 @@ static void wake_call_locked(struct redlock__driver *driver, struct redlock__cal
         call->woken = true;
         driver->woken++;
         record_latency_locked(driver, call);
-        queue_wakeup_locked(driver, call->waiter);
+        queue_wakeup_locked(driver, call->sleeper);
     }
     if (call == driver->leader)
         redlock__wake_poller_locked(driver, REDLOCK__POLLER_LEADER, INT64_MIN);
@@ -205,7 +205,7 @@ static void hand_over_polling_locked(struct redlock__driver *driver)
     if (driver->leader != NULL)
         return;
     if (driver->followers_head != NULL)
-        queue_wakeup_locked(driver, driver->followers_head->waiter);
+        queue_wakeup_locked(driver, driver->followers_head->sleeper);
     else
         redlock__wake_poller_locked(driver, REDLOCK__POLLER_BACKGROUND,
                                     next_read_ns_locked(driver));
@@ -244,18 +244,18 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
 
 /* Return a semaphore for a blocked caller to sleep on, from the free list or newly allocated.
  * Return NULL if out of memory. */
-static struct redlock__waiter *take_waiter_locked(struct redlock__driver *driver)
+static struct redlock__sleeper *take_sleeper_locked(struct redlock__driver *driver)
 {
-    struct redlock__waiter *waiter = driver->free_waiters;
+    struct redlock__sleeper *sleeper = driver->free_sleepers;
 
-    if (waiter != NULL) {
-        driver->free_waiters = waiter->next;
-        return waiter;
+    if (sleeper != NULL) {
+        driver->free_sleepers = sleeper->next;
+        return sleeper;
     }
-    waiter = calloc(1, sizeof *waiter);
-    if (waiter != NULL)
-        redlock__semaphore_init(&waiter->semaphore);
-    return waiter;
+    sleeper = calloc(1, sizeof *sleeper);
+    if (sleeper != NULL)
+        redlock__semaphore_init(&sleeper->semaphore);
+    return sleeper;
 }
 
 /* Post queued wakeups, then sleep with the mutex released while another thread polls, until `call`
@@ -264,8 +264,8 @@ static struct redlock__waiter *take_waiter_locked(struct redlock__driver *driver
 static void sleep_as_follower_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     post_wakeups_locked(driver);
-    call->waiter = take_waiter_locked(driver);
-    if (call->waiter == NULL) { /* Out of memory: let the caller check again shortly. */
+    call->sleeper = take_sleeper_locked(driver);
+    if (call->sleeper == NULL) { /* Out of memory: let the caller check again shortly. */
         (void)pthread_mutex_unlock(&driver->mutex);
         redlock__poll(NULL, 0, redlock__ms_to_ns(NO_MEMORY_SLEEP_MS));
         (void)pthread_mutex_lock(&driver->mutex);
@@ -278,7 +278,7 @@ static void sleep_as_follower_locked(struct redlock__driver *driver, struct redl
     *(call->prev != NULL ? &call->prev->next : &driver->followers_head) = call;
     driver->followers_tail = call;
     (void)pthread_mutex_unlock(&driver->mutex);
-    redlock__semaphore_wait(&call->waiter->semaphore);
+    redlock__semaphore_wait(&call->sleeper->semaphore);
     (void)pthread_mutex_lock(&driver->mutex);
     driver->now_ns = redlock__clock_ns();
     *(call->prev != NULL ? &call->prev->next : &driver->followers_head) = call->next;
@@ -288,9 +288,9 @@ static void sleep_as_follower_locked(struct redlock__driver *driver, struct redl
     if (call->woken)
         driver->woken--;
     call->woken = false;
-    call->waiter->signaled = false;
-    call->waiter->next = driver->free_waiters;
-    driver->free_waiters = call->waiter;
+    call->sleeper->signaled = false;
+    call->sleeper->next = driver->free_sleepers;
+    driver->free_sleepers = call->sleeper;
 }
 
 void redlock__wait_locked(struct redlock__driver *driver, struct redlock__call *call)
@@ -443,12 +443,12 @@ void redlock__driver_destroy(struct redlock__driver *driver, bool forked)
         (void)pthread_mutex_destroy(&driver->mutex);
     }
     redlock__process_state_free(driver->process);
-    while (driver->free_waiters != NULL) {
-        struct redlock__waiter *waiter = driver->free_waiters;
+    while (driver->free_sleepers != NULL) {
+        struct redlock__sleeper *sleeper = driver->free_sleepers;
 
-        driver->free_waiters = waiter->next;
-        redlock__semaphore_destroy(&waiter->semaphore);
-        free(waiter);
+        driver->free_sleepers = sleeper->next;
+        redlock__semaphore_destroy(&sleeper->semaphore);
+        free(sleeper);
     }
 }
 

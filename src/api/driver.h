@@ -38,7 +38,7 @@ struct redlock__call {
     bool deferred;        /* its request was delayed for batching */
     int64_t won_round_ns; /* start of the successful round, or 0 */
     struct redlock__call *next, *prev;
-    struct redlock__waiter *waiter;
+    struct redlock__sleeper *sleeper;
 };
 
 struct redlock__driver {
@@ -64,8 +64,8 @@ struct redlock__driver {
     bool leader_stalled;          /* the leader missed a deadline and has not run since */
 
     struct redlock__call *followers_head, *followers_tail;
-    struct redlock__waiter *free_waiters;
-    struct redlock__waiter *wakeups[REDLOCK__MAX_WAKEUPS]; /* posted after unlocking */
+    struct redlock__sleeper *free_sleepers;
+    struct redlock__sleeper *wakeups[REDLOCK__MAX_WAKEUPS]; /* posted after unlocking */
     uint32_t wakeup_count;
     uint32_t woken;           /* followers that have their result but have not resumed */
     uint32_t eventless_calls; /* blocked calls that end without an engine event */
