@@ -248,7 +248,6 @@ static void copy_out_versioned(void *to, const void *all, size_t all_size)
 size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes, size_t count,
                             size_t node_size)
 {
-
     int64_t now_ns, wall_ns;
 
     if (client == NULL || redlock__is_forked(&client->driver))
@@ -281,7 +280,6 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
 
 int redlock_membership_get(const redlock_client *client, redlock_membership *membership)
 {
-
     redlock_membership all = {.size = sizeof all};
 
     if (client == NULL || membership == NULL || membership->size < sizeof membership->size)
@@ -297,7 +295,6 @@ int redlock_membership_get(const redlock_client *client, redlock_membership *mem
 
 int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
 {
-
     redlock_stats all = {.size = sizeof all};
 
     if (client == NULL || stats == NULL || stats->size < sizeof stats->size)
@@ -414,7 +411,6 @@ int redlock_fd(const redlock_client *client)
 
 int64_t redlock_next_timeout_ms(const redlock_client *client)
 {
-
     int64_t next_ns, left_ns, timeout_ms = -1;
 
     if (client == NULL || redlock__is_forked(&client->driver) || client->driver.threaded)

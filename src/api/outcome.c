@@ -190,7 +190,11 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
     }
 }
 
-int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_error *error)
+/* Return a lock operation's code for the application: TIMED_OUT if its wait ran out, or else the
+ * most specific cause, such as ERR_AUTH for NO_QUORUM. Fill `error`, which may be NULL, with the
+ * cause, a message with advice and the per-node results. A refused TTL gives ERR_TTL or
+ * ERR_TTL_TOO_LONG, with only a message. */
+static int report_outcome(const struct redlock__outcome *outcome, redlock_error *error)
 {
     int cause = find_cause(outcome);
     int code = wait_timed_out(outcome) ? REDLOCK_TIMED_OUT : cause;
@@ -237,7 +241,7 @@ int redlock__report_locked(const struct redlock__driver *driver,
     redlock__engine_membership(driver->engine, &outcome.membership);
     outcome.nodes = nodes;
     outcome.node_count = settings->node_count;
-    return redlock__outcome_report(&outcome, error);
+    return report_outcome(&outcome, error);
 }
 
 int redlock__report_nodes(const struct redlock__driver *driver,

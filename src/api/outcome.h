@@ -31,12 +31,6 @@ struct redlock__outcome {
     const struct redlock__node_outcome *nodes;
 };
 
-/* Return a lock operation's code for the application: TIMED_OUT if its wait ran out, or else the
- * most specific cause, such as ERR_AUTH for NO_QUORUM. Fill `error`, which may be NULL, with the
- * cause, a message with advice and the per-node results. A refused TTL gives ERR_TTL or
- * ERR_TTL_TOO_LONG, with only a message. */
-int redlock__outcome_report(const struct redlock__outcome *outcome, redlock_error *error);
-
 /* Return true if the node's error text shows missing or wrong credentials. */
 bool redlock__failed_authentication(const redlock_node_result *result);
 

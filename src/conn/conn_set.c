@@ -202,8 +202,7 @@ struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *c
         if (aux->conn != NULL)
             continue;
         config.skip_server_info = !votes; /* a vote requires the server's identity */
-        config.summary = &conns->summary;
-        config.node_bit = 0; /* the ready mask covers only main connections */
+        config.node_bit = 0;              /* the ready mask covers only main connections */
         config.read_timeout_ns = redlock__add_saturating(config.read_timeout_ns, extra_timeout_ns);
         config.seed += ++conns->aux_opened * UINT64_C(0xd1342543de82ef95);
         *aux = (struct redlock__aux_conn){.conn = redlock__conn_new(&config), .node = node};

@@ -92,7 +92,8 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
 {
     int64_t due_ns;
 
-    if (!claim->abandoned || claim->unreleased == 0) {
+    assert(claim->abandoned);
+    if (claim->unreleased == 0) {
         redlock__timers_stop(&claims->timers, &claim->timer);
         return;
     }
@@ -177,8 +178,7 @@ void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, i
         struct redlock__claim *claim = (struct redlock__claim *)timer;
 
         redlock__claim_handle_deadline(claim, now_ns);
-        if (claim->abandoned)
-            redlock__claim_table_send_due_releases(claims, claim, now_ns);
+        redlock__claim_table_send_due_releases(claims, claim, now_ns);
         redlock__claim_table_free_if_done(claims, claim);
     }
 }

@@ -695,10 +695,9 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
     health->can_vote = eligibility.can_vote;
     health->can_vote_in_ms = -1;
     if (eligibility.can_vote_at_ns != REDLOCK__NEVER)
-        health->can_vote_in_ms = redlock__max(
+        health->can_vote_in_ms =
             (redlock__max(eligibility.can_vote_at_ns, now_ns) - now_ns + REDLOCK__MS - 1) /
-                REDLOCK__MS,
-            0);
+            REDLOCK__MS;
     memcpy(health->eligibility_text, eligibility.text, sizeof health->eligibility_text);
     memcpy(health->run_id, info->run_id, sizeof health->run_id);
     memcpy(health->server, info->server, sizeof health->server);
