@@ -333,8 +333,8 @@ typedef struct redlock_options {
     int64_t connect_timeout_ms;
 
     /**
-     * A connection is closed and reopened if a request has had no reply for this long. A value
-     * below node_timeout_ms is raised to match it. Default: 2000.
+     * A connection is closed and reopened if it receives nothing for this long while a request is
+     * pending. A value below node_timeout_ms is raised to match it. Default: 2000.
      */
     int64_t response_timeout_ms;
 
@@ -748,7 +748,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
  *
  * Succeeds if the key is still on a quorum of the nodes that granted the lock in time or joined it
  * in a later extend. A failed extend never creates a key. A TTL below the remaining time lowers the
- * handle's deadline at once, even if the call fails.
+ * handle's deadline at once, even if the call fails, but does not make the keys expire earlier.
  *
  * Thread-safe, with one operation per lock at a time. Blocks for at most the connect timeout plus
  * one node timeout. Not available with `external_loop`.
@@ -898,8 +898,9 @@ REDLOCK_API int64_t redlock_ttl_ms(const redlock_lock *lock);
  * @param lock   A held or imported lock.
  * @param error  Receives the details of a failure and each node's reply. May be NULL.
  * @return REDLOCK_OK; REDLOCK_LOST if too few nodes store the lock; REDLOCK_EXPIRED if its deadline
- *         has passed; REDLOCK_NO_QUORUM if too few nodes replied to decide; REDLOCK_ERR_STATE,
- *         REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_FORKED.
+ *         has passed; REDLOCK_NO_QUORUM, REDLOCK_QUARANTINED or REDLOCK_ERR_AUTH if too few nodes
+ *         replied to decide; REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY or
+ *         REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redlock_error *error);
 
@@ -1073,7 +1074,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token,
  * @param key      The key of the exported lock.
  * @param token    The token. It is not retained.
  * @param options  Lock options, or NULL for the defaults. `wait_ms`, `fence` and `min_hold_ms`
- *                 have no effect.
+ *                 must be valid, but have no effect.
  * @param lock     Receives the handle. The caller must pass it to redlock_release() or
  *                 redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
@@ -1393,7 +1394,7 @@ REDLOCK_API int redlock_membership_get(const redlock_client *client,
 /** Counters since the client was created. */
 typedef struct redlock_stats {
     size_t size;            /**< Set this to `sizeof(redlock_stats)`. */
-    uint64_t attempts;      /**< Acquire attempts sent. */
+    uint64_t attempts;      /**< Acquire attempts, even if too few nodes could be asked. */
     uint64_t acquired;      /**< Attempts that succeeded. */
     uint64_t busy;          /**< Attempts that found another owner. */
     uint64_t no_quorum;     /**< Attempts without a quorum. */

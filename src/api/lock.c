@@ -413,8 +413,8 @@ static int check_token_buffer(const char *token, size_t token_size, redlock_erro
 }
 
 /* Write the text with which another process can import the lock to `token`, a buffer of
- * REDLOCK_TOKEN_LEN bytes, and mark the lock as shared, so that this client no longer shortens its
- * TTL or deletes its keys after a loss. */
+ * REDLOCK_TOKEN_LEN bytes, and mark the lock as shared, so that this client does not undo another
+ * holder's extend or delete the keys after a loss. */
 static void write_token(const redlock_lock *lock, char *token)
 {
     struct redlock__token exported;

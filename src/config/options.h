@@ -25,8 +25,8 @@ enum {
 
 /* A validated copy of redlock_options. It owns its strings, but not log_context. */
 struct redlock__settings {
-    uint32_t node_count, quorum,
-        drift_ppm;      /* a quorum of 0 selects the recorded one, or a majority */
+    uint32_t node_count, drift_ppm;
+    uint32_t quorum;    /* 0 selects the recorded one, or a majority */
     int64_t max_ttl_ms; /* nonzero turns strict mode on */
     bool allow_eviction;
     int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;

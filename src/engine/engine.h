@@ -166,7 +166,8 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
 bool redlock__engine_detach_pending(const struct redlock__lease *lease);
 
 /* Fill `token` with the state that another process needs to import the lease. Also mark the lock as
- * shared, so that this client does not shorten its TTL or delete its keys after a loss. */
+ * shared, so that this client does not undo another holder's extend or delete the keys after a
+ * loss. */
 void redlock__engine_export(const struct redlock__engine *engine,
                             const struct redlock__lease *lease, struct redlock__token *token);
 

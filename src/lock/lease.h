@@ -258,8 +258,8 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
 void redlock__lease_begin_commit(struct redlock__lease *lease);
 
 /* Limit the deadline and every node's expiry time to now_ns plus the next extend's TTL, minus
- * drift. Raises the SHORTENED event if the deadline moves. Call it before sending the extend, which
- * may shorten the keys' TTL even if it fails. */
+ * drift. Raises the SHORTENED event if the deadline moves. Call it before sending the extend, so
+ * that a shorter TTL applies even if the extend fails. The keys' TTL is never shortened. */
 void redlock__lease_apply_shorter_ttl(struct redlock__lease *lease, uint32_t drift_ppm,
                                       int64_t now_ns);
 
