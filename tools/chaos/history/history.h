@@ -15,14 +15,16 @@
  *   node         node state(up|down|paused|resumed|cut). "up" also follows a flush or a failover.
  *   clock        node rate_ppb. Written at the start and whenever the node's clock is changed.
  *   fault        fault(number) action state(start|stop) nodes[]? params{}? verified? text?
- *                "pause-client" and "suspend-client" apply to params.worker, or else to all
- * workers. link         A proxy event, for debugging. measure      name value phase?. A metric that
- * the scenario measured. violations   checker policy(expected|allowed) phase? text?. An expected
- * violation must occur and an allowed one may occur. Any other violation fails the run. A phase
- * covers the violations that occur in it and those of leases acquired in it. expect       metric
- * op(eq|ne|ge|le|gt|lt) value phase? precondition? text? expect_error node text phase?. A call must
- * report an error from the node that contains text. error        text. The harness or a client
- * failed, so the run is inconclusive. end          interrupted?
+ *                "pause-client" and "suspend-client" apply to params.worker.
+ *   link         A proxy event, for debugging.
+ *   measure      name value phase?. A metric that the scenario measured.
+ *   violations   checker policy(expected|allowed) phase? text?. An expected violation must occur
+ *                and an allowed one may occur. Any other violation fails the run. A phase covers
+ *                the violations that occur in it and those of leases acquired in it.
+ *   expect       metric op(eq|ne|ge|le|gt|lt) value phase? precondition? text?
+ *   expect_error node text phase?. A call must report an error from the node that contains text.
+ *   error        text. The harness or a client failed, so the run is inconclusive.
+ *   end          interrupted?
  *
  * Written by the workers:
  *   worker       worker role(contender|holder|prober|scripted)
