@@ -91,10 +91,16 @@ static inline bool analyze(void)
     return analysis != NULL;
 }
 
+static inline void end_run(double ms)
+{
+    (void)fprintf(history_file, "{\"i\":%d,\"type\":\"end\",\"t\":%" PRId64 "}\n", record_count++,
+                  AT(ms));
+}
+
 /* End the run after 20 seconds and analyze it. */
 static inline void finish(void)
 {
-    record("end", 20000, "'interrupted':false");
+    end_run(20000);
     ck_assert_msg(analyze(), "%s", analysis_error);
     for (size_t i = 0; i < analysis->metric_count; i++) {
         const char *name = analysis->metrics[i].name;

@@ -31,7 +31,6 @@ START_TEST(truncated_history_is_inconclusive)
     begin_held();
     (void)fputs("{\"i\":", history_file);
     ck_assert(analyze());
-    ck_assert(analysis->interrupted);
     ck_assert_int_eq(analysis->verdict, VERDICT_INCONCLUSIVE);
     assert_contains(analysis->reason, "truncated in line 9");
     ck_assert_uint_eq(analysis->lease_count, 1);
@@ -43,6 +42,7 @@ START_TEST(history_without_end_is_inconclusive)
     begin_held();
     ck_assert(analyze());
     ck_assert_int_eq(analysis->verdict, VERDICT_INCONCLUSIVE);
+    assert_contains(analysis->reason, "interrupted");
 }
 END_TEST
 
@@ -65,7 +65,7 @@ START_TEST(malformed_lines_are_rejected)
     assert_rejected("line 7: not an object");
 
     begin();
-    record("end", 1, "'interrupted':false");
+    end_run(1);
     (void)fputs("{\"i\":", history_file);
     assert_rejected("line 8: not JSON");
 }
@@ -115,12 +115,11 @@ START_TEST(phases_and_faults_have_ends)
     begin();
     phase("before", 0);
     phase("fault", 100);
-    phase("end", 500);
     fault("pause", 110, 160, "'nodes':[1,3],'params':{'ms':50,'how':'hard'}");
     finish();
     ck_assert_uint_eq(analysis->phase_count, 2);
     ck_assert_int_eq(analysis->phases[0].end_ns, AT(100));
-    ck_assert_int_eq(analysis->phases[1].end_ns, AT(500));
+    ck_assert_int_eq(analysis->phases[1].end_ns, AT(20000));
     ck_assert_uint_eq(analysis->fault_count, 1);
     ck_assert_uint_eq(analysis->faults[0].nodes, 0x5);
     ck_assert_int_eq(analysis->faults[0].end_ns, AT(160));
@@ -203,7 +202,7 @@ static json_t *create_records(void)
     record("measure", 1, "'name':'custom','value':0");
     record("expect", 1, "'metric':'custom','op':'eq','value':0");
     record("violations", 1, "'checker':'mutex','policy':'expected'");
-    record("end", 5000, "'interrupted':false");
+    end_run(5000);
     rewind(history_file);
     while (fgets(line, sizeof line, history_file) != NULL)
         ck_assert_int_eq(json_array_append_new(records, json_loads(line, 0, NULL)), 0);
@@ -294,7 +293,7 @@ START_TEST(history_can_be_truncated_anywhere_after_the_run_record)
         ck_assert_int_eq(fflush(history_file), 0);
         ck_assert_int_eq(ftruncate(fileno(history_file), length), 0);
         ck_assert_msg(analyze(), "%s", analysis_error);
-        ck_assert(analysis->interrupted);
+        ck_assert_int_ne(analysis->verdict, VERDICT_PASS);
     }
     json_decref(records);
 }

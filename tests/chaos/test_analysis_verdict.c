@@ -119,7 +119,6 @@ START_TEST(inconclusive_ranks_between_fail_and_unsafe)
         const char *type, *fields, *reason;
     } cases[] = {
         {"error", "'text':'no server'", "no server"},
-        {"end", "'interrupted':true", "interrupted"},
         {"fault", "'fault':7,'action':'pause','state':'start','verified':false", "fault 7 (pause)"},
         {"expect", "'metric':'acquire.ok','op':'ge','value':9,'precondition':true", "at least 9"},
     };

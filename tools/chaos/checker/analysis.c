@@ -267,9 +267,6 @@ static void publish_results(struct analyzer *analyzer)
     analysis->run = model->run;
     analysis->begin_ns = model->begin_ns;
     analysis->end_ns = model->end_ns;
-    analysis->interrupted = model->interrupted || !model->ended;
-    analysis->records = model->records;
-    analysis->node_count = model->highest_node;
 
     analysis->workers = allocate_array(model->workers.count, sizeof(const char *));
     analysis->roles = allocate_array(model->workers.count, sizeof(const char *));

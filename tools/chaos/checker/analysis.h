@@ -85,8 +85,7 @@ struct lease {
     unsigned worker; /* Index into analysis.workers. */
     const char *key;
     char owner[17];
-    int64_t number; /* The "try" field of its records. */
-    int64_t fence;  /* Fencing token, or 0. */
+    int64_t fence; /* Fencing token, or 0. */
     int64_t invoked_ns, acquired_ns;
     int64_t deadline_ns;   /* The last deadline that the client claimed. */
     int64_t end_ns;        /* The earliest of deadline, release, reported loss and worker exit. */
@@ -149,13 +148,10 @@ struct checker {
 struct analysis {
     json_t *run; /* The "run" record. */
     int64_t begin_ns, end_ns;
-    bool interrupted;
-    size_t records;
 
     const char **workers;
     const char **roles;
     size_t worker_count;
-    unsigned node_count;
 
     struct phase *phases;
     size_t phase_count;

@@ -117,7 +117,7 @@ static const char *find_run_problem(struct model *model)
         return model_format(model, "the run was aborted: %s", model->harness_error);
     if (model->truncated)
         return model_format(model, "the history is truncated in line %zu", model->records + 1);
-    if (!model->ended || model->interrupted)
+    if (!model->ended)
         return "the run was interrupted";
     if ((int64_t)model->records != model->highest_record + 1)
         return model_format(model, "the history has %zu records, but %" PRId64 " were written",

@@ -7,12 +7,12 @@
  * value. A question mark denotes an optional field. The analysis ignores additional fields.
  *
  * Written by the runner:
- *   run          nodes ttl_ms node_timeout_ms quorum? drift_ppm? client?
+ *   run          nodes ttl_ms node_timeout_ms drift_ppm? client?
  *                "nodes" counts the voting nodes and excludes replicas. "client" is "libredlock"
  *                or the command of an external client.
- *   phase        name. Lasts until the next phase. The name "end" closes the last one. Every
- *                prober must succeed during the phase named "recovery".
- *   node         node state(up|down|paused|resumed|cut). "up" also follows a flush or a failover.
+ *   phase        name. Lasts until the next phase. Every prober must succeed during the phase
+ *                named "recovery".
+ *   node         node state(up|down|paused|resumed). "up" also follows a flush or a failover.
  *   clock        node rate_ppb. Written at the start and whenever the node's clock is changed.
  *   fault        fault(number) action state(start|stop) nodes[]? params{}? verified? text?
  *                "pause-client" and "suspend-client" apply to params.worker.
@@ -24,7 +24,7 @@
  *   expect       metric op(eq|ne|ge|le|gt|lt) value phase? precondition? text?
  *   expect_error node text phase?. A call must report an error from the node that contains text.
  *   error        text. The harness or a client failed, so the run is inconclusive.
- *   end          interrupted?
+ *   end          The last record. A history without it is inconclusive.
  *
  * Written by the workers:
  *   worker       worker role(contender|holder|prober|scripted)

@@ -71,15 +71,10 @@ static bool pair_calls(struct model *model, char *error, size_t error_size)
 static void close_phases(struct model *model)
 {
     struct phase *phases = model->phases.rows;
-    size_t kept = 0;
 
     TABLE_SORT(model->phases, compare_phases);
-    for (size_t i = 0; i < model->phases.count; i++) {
+    for (size_t i = 0; i < model->phases.count; i++)
         phases[i].end_ns = i + 1 < model->phases.count ? phases[i + 1].begin_ns : model->end_ns;
-        if (strcmp(phases[i].name, "end") != 0)
-            phases[kept++] = phases[i];
-    }
-    model->phases.count = kept;
 }
 
 static void close_faults(struct model *model)
@@ -115,7 +110,7 @@ static void add_downtime_spans(struct model *model)
         if (strcmp(event->state, "down") != 0 && strcmp(event->state, "paused") != 0)
             continue;
         TABLE_FOREACH (next, model->node_events)
-            if (next->node == event->node && next->t > event->t && strcmp(next->state, "cut") != 0)
+            if (next->node == event->node && next->t > event->t)
                 span.end_ns = MIN(span.end_ns, next->t);
         *TABLE_ADD(model->spans) = span;
     }

@@ -10,7 +10,6 @@ static void add_hold(struct model *model, const struct call *call)
     struct lease lease = {
         .worker = call->at.worker,
         .key = call->key,
-        .number = call->at.number,
         .fence = call->result.fence,
         .invoked_ns = call->at.t,
         .acquired_ns = call->result.at.t,

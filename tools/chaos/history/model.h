@@ -152,14 +152,14 @@ struct declaration {
 struct model {
     json_t *strings; /* The member names are the interned strings. */
     json_t *run;
-    unsigned nodes, quorum, highest_node;
+    unsigned nodes, quorum;
     int64_t ttl_ms, node_timeout_ms, drift_ppm;
     bool external_client;
 
     int64_t begin_ns, end_ns;
     size_t records;
     int64_t highest_record; /* The highest record number. */
-    bool ended, interrupted, truncated;
+    bool ended, truncated;
     const char *harness_error;  /* The first one, or NULL. */
     const char *observer_error; /* The first one, or NULL. */
     uint64_t skewed_nodes;      /* Nodes with a clock fault at any time. */

@@ -136,10 +136,7 @@ static int get_choice(struct parser *parser, const char *field, const char *cons
 
 static unsigned get_node(struct parser *parser, const char *field)
 {
-    unsigned node = (unsigned)get_integer(parser, field, 1, MAX_NODES);
-
-    parser->model->highest_node = MAX(parser->model->highest_node, node);
-    return node;
+    return (unsigned)get_integer(parser, field, 1, MAX_NODES);
 }
 
 /* Return the index of the record's worker, adding the worker if it is new. */
@@ -174,9 +171,7 @@ static void parse_run(struct parser *parser)
     }
     model->run = json_incref(parser->object);
     model->nodes = get_node(parser, "nodes");
-    model->quorum = (unsigned)get_optional_integer(parser, "quorum", model->nodes);
-    if (model->quorum == 0)
-        model->quorum = model->nodes / 2 + 1;
+    model->quorum = model->nodes / 2 + 1;
     model->ttl_ms = get_integer(parser, "ttl_ms", 0, MAX_DURATION_MS);
     model->node_timeout_ms = get_integer(parser, "node_timeout_ms", 0, MAX_DURATION_MS);
     model->drift_ppm = get_optional_integer(parser, "drift_ppm", 1000000);
@@ -191,7 +186,7 @@ static void parse_phase(struct parser *parser)
 
 static void parse_node(struct parser *parser)
 {
-    static const char *const states[] = {"up", "down", "paused", "resumed", "cut", NULL};
+    static const char *const states[] = {"up", "down", "paused", "resumed", NULL};
 
     *TABLE_ADD(parser->model->node_events) = (struct node_event){
         .node = get_node(parser, "node"),
@@ -322,7 +317,6 @@ static void parse_error(struct parser *parser)
 static void parse_end(struct parser *parser)
 {
     parser->model->ended = true;
-    parser->model->interrupted |= get_optional_bool(parser, "interrupted");
 }
 
 /* Records of the workers */

@@ -443,7 +443,7 @@ static void read_timing(struct parser *parser, const struct section *section, st
     step->phase = section_name(
         section, "phase",
         step->for_ms > 0 && step->action != ACTION_NONE ? actions[step->action].name : NULL);
-    if (step->phase != NULL && find_word("recovery transition end", step->phase) >= 0)
+    if (step->phase != NULL && find_word("recovery transition", step->phase) >= 0)
         section_fail(section, "phase", "\"%s\" is reserved; choose another name", step->phase);
     if (step->for_ms == 0 || duration_is_relative(section_string(section, "for", "")))
         return;
