@@ -612,7 +612,7 @@ END_TEST
 static void on_alarm(int signal)
 {
     (void)signal;
-    db_interrupt();
+    subprocess_interrupt();
 }
 
 static int interrupted_child(void)

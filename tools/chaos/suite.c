@@ -27,6 +27,7 @@
 #include "chaos/run/run.h"
 #include "chaos/scenario/catalog.h"
 #include "common/clock.h"
+#include "common/subprocess.h"
 
 enum {
     POLL_MS = 50,
@@ -77,7 +78,7 @@ static volatile sig_atomic_t interrupted;
 static void handle_signal(int number)
 {
     interrupted = number;
-    db_interrupt();
+    subprocess_interrupt();
 }
 
 static void install_signal_handlers(void)

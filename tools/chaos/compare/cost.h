@@ -15,7 +15,7 @@ int64_t cost_estimate_ms(const json_t *deployments, unsigned rounds);
 
 /* Start local servers for all `deployments`, and add a "cost" object to each. The cost has only an
  * "error" field if it could not be measured. `server` is the server program, or NULL for the
- * default. Returns early after db_interrupt(). */
+ * default. Returns early after subprocess_interrupt(). */
 void cost_measure(json_t *deployments, const char *server, unsigned rounds);
 
 #endif

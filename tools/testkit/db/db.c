@@ -198,11 +198,6 @@ void db_free(struct db *db)
     free(db);
 }
 
-void db_interrupt(void)
-{
-    subprocess_interrupt();
-}
-
 const char *db_error(const struct db *db)
 {
     return db->error;

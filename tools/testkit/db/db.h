@@ -8,7 +8,7 @@
  * Nodes are numbered from 1. Functions that return a status return 0, or -1 with a message in
  * db_error(). Functions that take a const handle are thread-safe, except db_error() and db_pid().
  * The others must be called by one thread at a time. A local server is killed when the thread that
- * started it exits.
+ * started it exits. After subprocess_interrupt(), all waits fail except those of cleanup.
  */
 #ifndef TESTKIT_DB_DB_H
 #define TESTKIT_DB_DB_H
@@ -78,9 +78,6 @@ struct db *db_new(const struct db_options *options, char *error, size_t error_si
 void db_free(struct db *db);
 /* Stop the servers and return the number of processes, containers and networks that remain. */
 unsigned db_count_leftovers(struct db *db);
-/* Make all current and future waits in this process fail, except cleanup. Async-signal-safe. */
-void db_interrupt(void);
-
 /* Start or restart all nodes, empty and with correct clocks, and wait until they reply. Ports do
  * not change. External servers are only checked for a reply. */
 int db_reset(struct db *db, enum persistence persistence);
