@@ -486,5 +486,5 @@ int suite_check(const struct args *args)
     }
     status = report_finish(report, NULL, args->json);
     json_decref(report);
-    return status < 0 ? EX_SOFTWARE : status;
+    return status;
 }

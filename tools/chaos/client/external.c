@@ -17,6 +17,7 @@
 #include "chaos/history/history.h"
 #include "chaos/workload/lines.h"
 #include "common/clock.h"
+#include "common/duration.h"
 #include "common/subprocess.h"
 
 enum {
@@ -66,15 +67,6 @@ static const char *take_field(char **text)
     return field;
 }
 
-static bool parse_integer(const char *text, int64_t min, int64_t max, int64_t *value)
-{
-    char *end;
-
-    errno = 0;
-    *value = strtoll(text, &end, 10);
-    return errno == 0 && end != text && *end == '\0' && *value >= min && *value <= max;
-}
-
 /* Read a line as printable ASCII. Returns NULL if the adapter exits or the timeout expires. */
 static char *read_line(struct external_client *client, int64_t timeout_ms)
 {
@@ -119,7 +111,7 @@ static struct call_result read_reply(struct external_client *client, const char 
     for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++)
         if (strcmp(status, statuses[i]) == 0)
             result.rc = statuses[i];
-    if (result.rc == NULL || !parse_integer(id_text, id, id, &reply_id))
+    if (result.rc == NULL || number_parse(id_text, id, id, &reply_id) != 0)
         return fail_client(client,
                            "sent an invalid reply to \"%s\", starting with \"%.40s\". "
                            "Expected ok, busy, lost or error, followed by the ID %" PRId64 ".",
@@ -137,10 +129,10 @@ static struct call_result apply_grant(struct external_lock *lock, char *fields, 
     const char *fence = take_field(&fields);
     int64_t validity_ms;
 
-    if (!parse_integer(validity, 0, MAX_VALIDITY_MS, &validity_ms))
+    if (number_parse(validity, 0, MAX_VALIDITY_MS, &validity_ms) != 0)
         return fail_client(
             client, "sent the invalid validity \"%.40s\". Expected whole milliseconds.", validity);
-    if (fence[0] != '\0' && !parse_integer(fence, 1, INT64_MAX, &lock->base.fence))
+    if (fence[0] != '\0' && number_parse(fence, 1, INT64_MAX, &lock->base.fence) != 0)
         return fail_client(
             client, "sent the invalid fencing token \"%.40s\". Expected 1 to 2^63 - 1.", fence);
     if (value[0] != '\0')

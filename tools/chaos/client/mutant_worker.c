@@ -13,6 +13,7 @@
 
 #include "chaos/client/mutants.h"
 #include "chaos/workload/worker.h"
+#include "common/clock.h"
 #include "lock/claim.h"
 #include "lock/lease.h"
 #include "membership/member.h"
@@ -120,12 +121,9 @@ WRAPPED(void, redlock__lease_handle_vote,
 
 WRAPPED(int64_t, redlock__clock_ns, (void))
 {
-    struct timespec now = {0};
-
     if (mutant != MUTANT_IGNORE_SUSPEND)
         return __real_redlock__clock_ns();
-    (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return now.tv_sec * INT64_C(1000000000) + now.tv_nsec;
+    return clock_read_ns(CLOCK_MONOTONIC);
 }
 
 int main(int argc, char **argv)

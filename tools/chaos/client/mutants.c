@@ -21,8 +21,3 @@ enum mutant mutant_find(const char *name)
             return (enum mutant)i;
     return MUTANT_NONE;
 }
-
-bool mutant_exists(const char *name)
-{
-    return mutant_find(name) != MUTANT_NONE;
-}

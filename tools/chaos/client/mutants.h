@@ -5,8 +5,6 @@
 #ifndef CHAOS_CLIENT_MUTANTS_H
 #define CHAOS_CLIENT_MUTANTS_H
 
-#include <stdbool.h>
-
 enum mutant {
     MUTANT_NONE,
     MUTANT_MINORITY_QUORUM,        /* Needs one vote fewer than a majority. */
@@ -23,6 +21,5 @@ enum mutant {
 
 /* Return the mutant with this name, or MUTANT_NONE if the name is unknown or NULL. */
 enum mutant mutant_find(const char *name);
-bool mutant_exists(const char *name);
 
 #endif

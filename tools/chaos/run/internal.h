@@ -76,9 +76,6 @@ bool run_keep_waiting(struct run *run, int64_t begin_ns, int64_t timeout_ms);
 
 int64_t elapsed_ms(int64_t begin_ns);
 
-/* Return a string field of a JSON object, or "". */
-const char *string_field(const json_t *object, const char *field);
-
 /* ---- steps.c ---- */
 
 /* Start the workers, and run the warm-up, the steps and the recovery. */

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "chaos/report/document.h"
 #include "chaos/run/internal.h"
 #include "chaos/workload/worker.h"
 #include "testkit/faketime/clock_plan.h"
@@ -163,10 +164,10 @@ void processes_stop(struct run *run)
 
 static void track_result(struct run *run, struct process *process, const json_t *record)
 {
-    const char *key = string_field(record, "key");
-    const char *previous = string_field(run->last_holders, key);
+    const char *key = doc_get_text(record, "key");
+    const char *previous = doc_get_text(run->last_holders, key);
 
-    if (strcmp(string_field(record, "rc"), "ok") != 0) {
+    if (strcmp(doc_get_text(record, "rc"), "ok") != 0) {
         process->last_failure_ns = process->last_call_ns;
         return;
     }
@@ -182,11 +183,11 @@ static void track_result(struct run *run, struct process *process, const json_t 
 void processes_track(void *context, const json_t *record)
 {
     struct run *run = context;
-    const char *name = string_field(record, "worker");
+    const char *name = doc_get_text(record, "worker");
 
-    if (strcmp(string_field(record, "type"), "error") == 0)
+    if (strcmp(doc_get_text(record, "type"), "error") == 0)
         run->failed = true;
-    if (strcmp(string_field(record, "op"), "acquire") != 0)
+    if (strcmp(doc_get_text(record, "op"), "acquire") != 0)
         return;
     pthread_mutex_lock(&run->mutex);
     for (unsigned i = 0; i < run->process_count; i++) {
@@ -194,7 +195,7 @@ void processes_track(void *context, const json_t *record)
 
         if (strcmp(process->name, name) != 0)
             continue;
-        if (strcmp(string_field(record, "type"), "invoke") == 0)
+        if (strcmp(doc_get_text(record, "type"), "invoke") == 0)
             process->last_call_ns = json_integer_value(json_object_get(record, "t"));
         else
             track_result(run, process, record);

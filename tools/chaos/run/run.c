@@ -83,13 +83,6 @@ void run_sleep(struct run *run, int64_t ms)
         continue;
 }
 
-const char *string_field(const json_t *object, const char *field)
-{
-    const char *text = json_string_value(json_object_get(object, field));
-
-    return text != NULL ? text : "";
-}
-
 /* Create a client that bypasses the proxy. Returns the result of redlock_client_new(). */
 static int connect_client(const struct run *run, int64_t max_ttl_ms, redlock_client **client,
                           redlock_error *error)

@@ -1,6 +1,7 @@
 /* Steps in which a scripted client calls the lock API. */
 #include <string.h>
 
+#include "chaos/report/document.h"
 #include "chaos/run/internal.h"
 #include "chaos/workload/worker.h"
 
@@ -31,7 +32,7 @@ static json_t *receive_reply(struct run *run, const struct step *step)
     }
     if (json_object_get(reply, "error") == NULL)
         return reply;
-    run_fail(run, "%s: client %s: %s", step->path, client->name, string_field(reply, "error"));
+    run_fail(run, "%s: client %s: %s", step->path, client->name, doc_get_text(reply, "error"));
     json_decref(reply);
     return NULL;
 }
@@ -53,7 +54,7 @@ static json_t *call_with_lock(struct run *run, const struct step *step, const ch
 /* Compare a reply with the step's expected results, and free the reply. */
 static void check_result(struct run *run, const struct step *step, json_t *reply)
 {
-    const char *actual = reply != NULL ? string_field(reply, "rc") : "no lock";
+    const char *actual = reply != NULL ? doc_get_text(reply, "rc") : "no lock";
     bool matches = find_word(step->result, actual) >= 0 ||
                    (find_word(step->result, "fail") >= 0 && strcmp(actual, "ok") != 0);
 

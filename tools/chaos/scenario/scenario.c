@@ -240,7 +240,7 @@ static void read_lock(struct parser *parser, const struct section *root)
                                             overrides->node_timeout_ms);
 
     scenario->mutant = section_string(&section, "mutant", NULL);
-    if (scenario->mutant != NULL && !mutant_exists(scenario->mutant))
+    if (scenario->mutant != NULL && mutant_find(scenario->mutant) == MUTANT_NONE)
         section_fail(&section, "mutant", "unknown mutant \"%.64s\"; see docs/scenarios.md",
                      scenario->mutant);
     if (scenario->mutant != NULL && overrides->external_client)
