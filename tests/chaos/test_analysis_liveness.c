@@ -193,6 +193,16 @@ START_TEST(prober_that_never_recovers_fails)
 }
 END_TEST
 
+START_TEST(prober_that_has_exited_need_not_recover)
+{
+    begin();
+    record("exit", 100, "'worker':'p2','how':'%s'", _i == 0 ? "left" : "killed");
+    phase("recovery", 3000);
+    acquire("p1", 1, 3010, 3015, 0);
+    finish_passing();
+}
+END_TEST
+
 /* Errors */
 
 static void begin_with_node_error(void)
@@ -288,6 +298,7 @@ int main(void)
     tests = add_case(suite, "recovery");
     tcase_add_test(tests, recovery_time_is_that_of_the_last_prober);
     tcase_add_test(tests, prober_that_never_recovers_fails);
+    tcase_add_loop_test(tests, prober_that_has_exited_need_not_recover, 0, 2);
 
     tests = add_case(suite, "errors");
     tcase_add_test(tests, reported_error_passes);

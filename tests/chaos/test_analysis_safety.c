@@ -118,7 +118,6 @@ START_TEST(release_loss_or_exit_ends_a_lease)
     hold_briefly("w2", 100, 0);
     finish();
     assert_metric("mutex.violations", 0);
-    ck_assert_int_eq(analysis->leases[0].killed, _i == 5);
 
     begin_held();
     end_lease(_i, 105);

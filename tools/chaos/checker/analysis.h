@@ -90,7 +90,7 @@ struct lease {
     int64_t deadline_ns;   /* The last deadline that the client claimed. */
     int64_t end_ns;        /* The earliest of deadline, release, reported loss and worker exit. */
     int64_t actual_end_ns; /* When other clients could reach a quorum. INT64_MIN if unknown. */
-    bool released, lost, killed;
+    bool released, lost;
     int64_t record; /* Number of the acquire's "return" record. */
 };
 

@@ -1,4 +1,4 @@
-/* Checks that every prober acquires its lock in the phase "recovery", after the faults. */
+/* Checks that every prober that has not exited acquires its lock in the phase "recovery". */
 #include "chaos/checker/checker.h"
 
 /* Return when the worker first acquired a lock with a call made in the phase, or NEVER. */
@@ -27,8 +27,7 @@ void check_recovery(struct analyzer *analyzer)
         const struct worker_info *worker = &model->workers.rows[i];
         int64_t success_ns;
 
-        if (!model_has_role(model, i, "prober") ||
-            (worker->clean_exit && worker->exit_ns < recovery->begin_ns))
+        if (!model_has_role(model, i, "prober") || worker->exit_ns < recovery->begin_ns)
             continue;
         analyzer->checker->checked++;
         success_ns = find_first_success(model, i, recovery);

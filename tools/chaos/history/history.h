@@ -10,8 +10,8 @@
  *   run          nodes ttl_ms node_timeout_ms drift_ppm? client?
  *                "nodes" counts the voting nodes and excludes replicas. "client" is "libredlock"
  *                or the command of an external client.
- *   phase        name. Lasts until the next phase. Every prober must succeed during the phase
- *                named "recovery".
+ *   phase        name. Lasts until the next phase. Every prober that has not exited must succeed
+ *                during the phase named "recovery".
  *   node         node state(up|down|paused|resumed). "up" also follows a flush or a failover.
  *   clock        node rate_ppb. Written at the start and whenever the node's clock is changed.
  *   fault        fault(number) action state(start|stop) nodes[]? params{}? verified? text?

@@ -88,7 +88,6 @@ static void close_hold(struct hold *hold, const struct worker_info *worker)
     end_ns = MIN(end_ns, hold->lost_ns);
     lease->released = hold->release_ns != NEVER;
     lease->lost = hold->lost_ns != NEVER;
-    lease->killed = worker->exit_ns < end_ns && !worker->clean_exit;
     end_ns = MIN(end_ns, worker->exit_ns);
     /* A lease can expire before its acquire returns. */
     lease->end_ns = MAX(end_ns, lease->acquired_ns);

@@ -23,7 +23,6 @@ struct worker_info {
     const char *name;
     const char *role; /* NULL until its "worker" record has been read. */
     int64_t exit_ns;  /* NEVER if it did not exit. */
-    bool clean_exit;
 };
 
 enum call_op {

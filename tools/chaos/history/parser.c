@@ -335,16 +335,11 @@ static void parse_worker(struct parser *parser)
 /* A worker that fails to start exits without a "worker" record, and is left out of the model. */
 static void parse_exit(struct parser *parser)
 {
-    static const char *const causes[] = {"left", "killed", "failed", NULL};
     const char *name = get_string(parser, "worker");
-    bool clean = get_choice(parser, "how", causes) == 0;
 
-    TABLE_FOREACH (worker, parser->model->workers) {
-        if (worker->name == name) {
+    TABLE_FOREACH (worker, parser->model->workers)
+        if (worker->name == name)
             worker->exit_ns = parser->t;
-            worker->clean_exit = clean;
-        }
-    }
 }
 
 static void parse_invoke(struct parser *parser)
