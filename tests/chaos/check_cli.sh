@@ -274,6 +274,26 @@ printed "^precondition +inconclusive"
 printed "^failover +inconclusive .*no running replica"
 printed "^overlap +unsafe"
 
+begin_step "the end of a network fault leaves the link's other faults in effect"
+write_overlapping() { # write_overlapping NAME LASTING BRIEF: LASTING must hold a's request until the heal
+    write_scripted "$1" '{"client": "a", "nodes": 1, '"$2"'},
+        {"do": "acquire", "client": "a", "key": "held", "async": true, "sleep": "200ms"},
+        {"client": "a", "nodes": 1, '"$3"', "for": "10ms", "sleep": "200ms"},
+        {"do": "await-reply", "command": ["EXISTS", "held"], "reply": "0", "within": "0"},
+        {"do": "heal"}, {"do": "await-acquire", "client": "a", "key": "held"}'
+}
+write_overlapping other '"do": "partition"' '"do": "delay", "by": "1ms"'
+write_overlapping same '"do": "partition", "direction": "requests"' '"do": "partition"'
+write_overlapping trigger '"do": "intercept", "key": "held", "effect": "hold-request"' '"do": "partition"'
+write_scripted undone '{"do": "slice", "nodes": 1, "bytes": 8}, {"do": "refuse", "nodes": 1, "for": "1ms"},
+    {"do": "blackhole", "nodes": 1, "for": "1ms"}, {"do": "half-open", "nodes": 1, "for": "1ms"},
+    {"do": "partition", "nodes": 1, "for": "1ms"}, {"do": "discard", "nodes": 1, "for": "1ms"},
+    {"do": "reset", "nodes": 1, "probability": 1, "for": "1ms"}, {"do": "await-votes", "client": "b"},
+    {"do": "delay", "nodes": 1, "client": "b", "by": "1m", "for": "1ms"},
+    {"do": "intercept", "nodes": 1, "client": "b", "key": "free", "effect": "drop-request", "for": "1ms"},
+    {"do": "acquire", "client": "b", "key": "free"}'
+exits 0 run_locally --out overlapping {other,same,trigger,undone}.json
+
 begin_step "the examples in the guide"
 awk '/^```/ { file = "" } file { print >file } /^```json/ { file = "guide-" ++n ".json" }' "$root/docs/harness.md"
 exits 0 run_locally --node-timeout 10s --out guide-2 guide-2.json

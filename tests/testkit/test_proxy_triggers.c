@@ -234,6 +234,30 @@ START_TEST(test_trigger_is_replaced_or_healed)
 }
 END_TEST
 
+START_TEST(test_healing_a_trigger_leaves_other_faults)
+{
+    link_flow(link_, REPLIES, FLOW_HOLD);
+    arm_trigger((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_DROP_REQUEST});
+    link_heal_trigger(link_);
+    send_text(client, SET_A);
+    expect_text(server, SET_A);
+    send_text(server, OK);
+
+    arm_trigger((struct trigger){.command = "GET", .k = 1, .action = TRIGGER_HOLD_REQUEST});
+    send_text(client, GET_A);
+    AWAIT(link_trigger_fired(link_));
+    link_heal_trigger(link_);
+    expect_text(server, GET_A);
+    expect_no_data(client);
+
+    arm_trigger((struct trigger){.command = "SET", .k = 1, .action = TRIGGER_DROP_REQUEST});
+    send_text(client, SET_A);
+    AWAIT(link_trigger_fired(link_));
+    link_heal_trigger(link_);
+    expect_reset(client);
+}
+END_TEST
+
 /* Healing cancels a fault that is waiting for its reply. */
 START_TEST(test_heal_before_reply)
 {
@@ -310,6 +334,7 @@ int main(void)
     tcase_add_test(matching, test_key_of_script);
     tcase_add_test(matching, test_counts_over_connections);
     tcase_add_test(matching, test_trigger_is_replaced_or_healed);
+    tcase_add_test(matching, test_healing_a_trigger_leaves_other_faults);
     tcase_add_test(matching, test_heal_before_reply);
     tcase_add_test(matching, test_effects_apply_in_reply_order);
     tcase_add_test(matching, test_opaque);

@@ -51,6 +51,10 @@ void clock_record(struct run *run, unsigned server);
 
 void network_inject(const struct run *run, const struct step *step, struct link *link);
 
+/* End a fault on a link. The `others`, in order of injection, stay in effect on that link. */
+void network_undo(const struct step *step, struct link *link, const struct step *const *others,
+                  unsigned count);
+
 /* Return a counter that grows only when the step's fault affects traffic on its links. */
 uint64_t network_count_affected(const struct run *run, const struct step *step);
 

@@ -125,18 +125,16 @@ static void remove_ended_faults(struct run *run)
     nemesis->fault_count = kept;
 }
 
-/* Make a link reflect the faults that remain on it. The proxy can only clear all at once. */
-static void refresh_link(struct run *run, unsigned group, unsigned node)
+/* Undo a network fault on a link that has been removed from its targets. */
+static void undo_on_link(struct run *run, const struct step *step, unsigned group, unsigned node)
 {
-    struct link *link = run->links[group][node - 1];
+    const struct step *others[MAX_ACTIVE_FAULTS];
+    unsigned count = 0;
 
-    link_heal(link);
-    for (unsigned i = 0; i < run->nemesis->fault_count; i++) {
-        const struct active_fault *fault = &run->nemesis->faults[i];
-
-        if ((fault->links[group] & NODE(node)) != 0 && fault->step.action != ACTION_INTERCEPT)
-            network_inject(run, &fault->step, link);
-    }
+    for (unsigned i = 0; i < run->nemesis->fault_count; i++)
+        if ((run->nemesis->faults[i].links[group] & NODE(node)) != 0)
+            others[count++] = &run->nemesis->faults[i].step;
+    network_undo(step, run->links[group][node - 1], others, count);
 }
 
 /* Undo a fault on those of its targets that belong to the given nodes and groups. */
@@ -158,7 +156,7 @@ static void undo_fault(struct run *run, struct active_fault *fault, uint32_t nod
         fault->links[g] &= ~healed;
         FOR_EACH_NODE(node, healed)
         {
-            refresh_link(run, g, node);
+            undo_on_link(run, &fault->step, g, node);
         }
     }
     if (fault->process != NULL && (groups >> fault->process->group & 1) != 0) {

@@ -1,6 +1,11 @@
 /* Faults of the proxy link between a group of clients and a node. */
 #include "chaos/nemesis/internal.h"
 
+static bool affects_direction(const struct step *step, enum direction direction)
+{
+    return step->direction != (direction == REQUESTS ? DIRECTION_REPLIES : DIRECTION_REQUESTS);
+}
+
 static void inject_one_way(const struct step *step, struct link *link, enum direction direction)
 {
     switch (step->action) {
@@ -63,11 +68,76 @@ void network_inject(const struct run *run, const struct step *step, struct link 
         intercept_request(run, step, link);
         break;
     default:
-        if (step->direction != DIRECTION_REPLIES)
-            inject_one_way(step, link, REQUESTS);
-        if (step->direction != DIRECTION_REQUESTS)
-            inject_one_way(step, link, REPLIES);
+        for (enum direction direction = REQUESTS; direction <= REPLIES; direction++)
+            if (affects_direction(step, direction))
+                inject_one_way(step, link, direction);
         break;
+    }
+}
+
+static bool sets_flow(const struct step *step)
+{
+    return step->action == ACTION_PARTITION || step->action == ACTION_DISCARD;
+}
+
+/* Return the latest of the other faults that uses the same setting of a link, or NULL. */
+static const struct step *find_successor(const struct step *step, enum direction direction,
+                                         const struct step *const *others, unsigned count)
+{
+    for (unsigned i = count; i-- > 0;)
+        if ((others[i]->action == step->action || (sets_flow(others[i]) && sets_flow(step))) &&
+            affects_direction(others[i], direction))
+            return others[i];
+    return NULL;
+}
+
+/* Restore the setting that a fault has changed. Some settings cover both directions. */
+static void clear_setting(const struct step *step, struct link *link, enum direction direction)
+{
+    switch (step->action) {
+    case ACTION_PARTITION:
+    case ACTION_DISCARD:
+        link_flow(link, direction, FLOW_PASS);
+        break;
+    case ACTION_REFUSE:
+        link_refuse(link, false);
+        break;
+    case ACTION_BLACKHOLE:
+        link_blackhole(link, false);
+        break;
+    case ACTION_HALF_OPEN:
+        link_reset(link);
+        break;
+    case ACTION_RESET:
+        link_reset_chance(link, 0);
+        break;
+    case ACTION_INTERCEPT:
+        link_heal_trigger(link);
+        break;
+    default: /* A delay, slice or throttle of zero has no effect. */
+        inject_one_way(&(struct step){.action = step->action}, link, direction);
+        break;
+    }
+}
+
+void network_undo(const struct step *step, struct link *link, const struct step *const *others,
+                  unsigned count)
+{
+    if (count == 0) {
+        link_heal(link);
+        return;
+    }
+    for (enum direction direction = REQUESTS; direction <= REPLIES; direction++) {
+        const struct step *successor = find_successor(step, direction, others, count);
+
+        if (!affects_direction(step, direction))
+            continue;
+        if (successor == NULL)
+            clear_setting(step, link, direction);
+        else if (successor->action == ACTION_RESET)
+            link_reset_chance(link, successor->probability);
+        else
+            inject_one_way(successor, link, direction);
     }
 }
 

@@ -373,6 +373,28 @@ void link_flow_at(struct link *link, const char *command, long k, enum direction
     proxy_unlock(link->proxy);
 }
 
+static void clear_trigger_effects(struct connection *conn)
+{
+    for (enum direction direction = REQUESTS; direction <= REPLIES; direction++) {
+        struct stream *stream = &conn->streams[direction];
+
+        stream->hold_position = stream->reset_position = NO_POSITION;
+        if (stream->lost && !stream->lost_by_flow && conn->mode == CONN_NORMAL)
+            conn_reset_locked(conn);
+    }
+    conn->effects_count = 0;
+    conn_flush_locked(conn);
+}
+
+void link_heal_trigger(struct link *link)
+{
+    proxy_lock(link->proxy);
+    link->trigger.armed = false;
+    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next)
+        clear_trigger_effects(conn);
+    proxy_unlock(link->proxy);
+}
+
 bool link_trigger_fired(struct link *link)
 {
     bool done;

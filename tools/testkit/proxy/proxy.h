@@ -120,6 +120,9 @@ void link_trigger(struct link *link, const struct trigger *trigger);
 /* Arm a trigger that sets the flow of the whole link when the `k`-th `command` arrives. */
 void link_flow_at(struct link *link, const char *command, long k, enum direction direction,
                   enum flow flow);
+/* Disarm the trigger and undo its action, as link_heal() does, but leave the other faults. */
+void link_heal_trigger(struct link *link);
+
 /* Return true if the trigger has affected its request or reply. */
 bool link_trigger_fired(struct link *link);
 /* Deliver the data held by link_trigger() or link_disconnect_clients(). */
