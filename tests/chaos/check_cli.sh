@@ -294,6 +294,14 @@ write_scripted undone '{"do": "slice", "nodes": 1, "bytes": 8}, {"do": "refuse",
     {"do": "acquire", "client": "b", "key": "free"}'
 exits 0 run_locally --out overlapping {other,same,trigger,undone}.json
 
+begin_step "the end of a nested server fault leaves the earlier one in effect"
+write_scripted rates '{"do": "clock-rate", "nodes": 1, "ppm": 1}, {"do": "clock-rate", "nodes": 1, "ppm": 2, "for": "1ms"}'
+write_scripted cuts '{"do": "cut-replica"}, {"do": "cut-replica", "for": "1ms"},
+    {"do": "await-reply", "command": ["INFO", "replication"], "reply": "connected_slaves:0", "within": "10s"}'
+sed -i 's/"nodes": 1}/"nodes": 1, "replicas": 1}/' cuts.json
+exits 0 run_locally --out nested rates.json cuts.json
+[ "$(grep -o 'rate_ppb":[0-9]*' nested/01-rates.jsonl | cut -d: -f2 | xargs)" = "0 1000 2000 1000 0" ]
+
 begin_step "the examples in the guide"
 awk '/^```/ { file = "" } file { print >file } /^```json/ { file = "guide-" ++n ".json" }' "$root/docs/harness.md"
 exits 0 run_locally --node-timeout 10s --out guide-2 guide-2.json

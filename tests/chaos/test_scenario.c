@@ -72,6 +72,8 @@ static const struct {
     {"{'clients': {'a': {'direct': true}}, 'steps': [{'do': 'reset', 'nodes': 1, 'client': 'a'}]}",
      "steps[0].client: "},
     {SETTINGS("'clients': {'a': {'direct': true, 'reaches': 1}}"), "clients.a.reaches: "},
+    {STEPS("{'do': 'pause-client', 'client': 'a'}, {'do': 'suspend-client', 'client': 'a'}"),
+     "steps[1].client: \"a\" is paused"},
     {STEPS("{'do': 'pause-client', 'client': 'a'}, {'do': 'stop-client', 'client': 'a'}"),
      "steps[1].client: "},
     {STEPS("{'if': 'strict', 'sleep': '-1s'}"), "steps[0].sleep: "},

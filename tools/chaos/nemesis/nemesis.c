@@ -137,6 +137,32 @@ static void undo_on_link(struct run *run, const struct step *step, unsigned grou
     network_undo(step, run->links[group][node - 1], others, count);
 }
 
+/* Return the latest other fault that has the same action and still affects the server, or NULL. */
+static const struct step *find_same_fault(const struct run *run, const struct active_fault *fault,
+                                          unsigned server)
+{
+    for (unsigned i = run->nemesis->fault_count; i-- > 0;) {
+        const struct active_fault *other = &run->nemesis->faults[i];
+
+        if (other != fault && other->step.action == fault->step.action &&
+            (other->servers & NODE(server)) != 0)
+            return &other->step;
+    }
+    return NULL;
+}
+
+static void undo_on_server(struct run *run, const struct active_fault *fault, unsigned server)
+{
+    const struct step *step = &fault->step, *same = find_same_fault(run, fault, server);
+
+    if (step->action == ACTION_CLOCK_RATE && same != NULL)
+        clock_inject(run, same, server);
+    else if (actions[step->action].kind == KIND_CLOCK)
+        clock_undo(run, step, server);
+    else if (same == NULL || step->action == ACTION_COMMAND) /* Each command has its own undo. */
+        server_undo(run, step, server);
+}
+
 /* Undo a fault on those of its targets that belong to the given nodes and groups. */
 static void undo_fault(struct run *run, struct active_fault *fault, uint32_t nodes, uint32_t groups)
 {
@@ -144,10 +170,7 @@ static void undo_fault(struct run *run, struct active_fault *fault, uint32_t nod
         return;
     FOR_EACH_NODE(server, fault->servers & nodes)
     {
-        if (actions[fault->step.action].kind == KIND_CLOCK)
-            clock_undo(run, &fault->step, server);
-        else
-            server_undo(run, &fault->step, server);
+        undo_on_server(run, fault, server);
     }
     fault->servers &= ~nodes;
     for (unsigned g = 0; g < SCENARIO_MAX_GROUPS; g++) {

@@ -532,6 +532,7 @@ static void check_client_step(struct parser *parser, const struct section *secti
     struct group *group = &parser->scenario->groups[index];
     enum action action = step->action;
     bool is_call = actions[action].kind != KIND_PROCESS;
+    bool pauses = action == ACTION_PAUSE_CLIENT || action == ACTION_SUSPEND_CLIENT;
     bool acquiring = (parser->acquiring & step->groups) != 0;
 
     if ((is_call || action == ACTION_SUSPEND_CLIENT) && !group->scripted)
@@ -539,7 +540,7 @@ static void check_client_step(struct parser *parser, const struct section *secti
                      actions[action].name);
     if ((parser->exited & step->groups) != 0)
         section_fail(section, "client", "\"%s\" has exited in an earlier step", group->name);
-    if ((is_call || action == ACTION_STOP_CLIENT) && (parser->paused & step->groups) != 0)
+    if ((is_call || pauses || action == ACTION_STOP_CLIENT) && (parser->paused & step->groups) != 0)
         section_fail(section, "client", "\"%s\" is paused; add a resume-client step", group->name);
     if (is_call && acquiring != (action == ACTION_AWAIT_ACQUIRE))
         section_fail(section, "do", "an asynchronous acquire and await-acquire must come in pairs");
@@ -557,7 +558,7 @@ static void check_client_step(struct parser *parser, const struct section *secti
         parser->acquiring ^= step->groups;
     if (action == ACTION_KILL_CLIENT || action == ACTION_STOP_CLIENT)
         parser->exited |= step->groups;
-    if ((action == ACTION_PAUSE_CLIENT || action == ACTION_SUSPEND_CLIENT) && step->for_ms == 0)
+    if (pauses && step->for_ms == 0)
         parser->paused |= step->groups;
     if (action == ACTION_RESUME_CLIENT)
         parser->paused &= ~step->groups;
