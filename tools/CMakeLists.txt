@@ -36,7 +36,7 @@ if(NOT REDLOCK_BUILD_TOOLS)
     return()
 endif()
 
-pkg_check_modules(jansson REQUIRED IMPORTED_TARGET GLOBAL jansson>=2.10)
+pkg_check_modules(jansson REQUIRED IMPORTED_TARGET GLOBAL jansson>=2.13)
 add_subdirectory(cli)
 if(REDLOCK_TESTKIT_SUPPORTED)
     add_subdirectory(chaos)

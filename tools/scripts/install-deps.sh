@@ -64,7 +64,7 @@ else
     want "gcc libc6-dev" has_libc cc
     want libhiredis-dev pkg-config --exists "hiredis >= 0.14.1"
     want libssl-dev pkg-config --exists "openssl >= 1.1.1"
-    want libjansson-dev pkg-config --exists "jansson >= 2.10"
+    want libjansson-dev pkg-config --exists "jansson >= 2.13"
     if command -v apt-get >/dev/null; then # d3 is optional, and few other systems package it
         want libjs-d3 test -f /usr/share/javascript/d3/d3.min.js
     fi
