@@ -87,10 +87,23 @@ static void attach_replica(struct run *run, const struct step *step, unsigned se
         (void)check_db(run, step, server, db_replicate(run->db, server, run->primary));
 }
 
-static void attach_replicas(struct run *run, const struct step *step)
+/* Attach every replica that is not in the mask `excluded`. */
+static void attach_replicas(struct run *run, const struct step *step, uint32_t excluded)
 {
     for (unsigned server = 1; server <= 1 + run->scenario->replicas; server++)
-        attach_replica(run, step, server);
+        if ((excluded & NODE(server)) == 0)
+            attach_replica(run, step, server);
+}
+
+/* Return the mask of the replicas that a cut-replica fault still affects. */
+static uint32_t find_cut_replicas(const struct nemesis *nemesis)
+{
+    uint32_t servers = 0;
+
+    for (unsigned i = 0; i < nemesis->fault_count; i++)
+        if (nemesis->faults[i].step.action == ACTION_CUT_REPLICA)
+            servers |= nemesis->faults[i].servers;
+    return servers;
 }
 
 static void restart_server(struct run *run, const struct step *step, unsigned server)
@@ -105,7 +118,7 @@ static void restart_server(struct run *run, const struct step *step, unsigned se
         return;
     server_record_state(run, server, "up", data == RESTART_WITH_DATA);
     if (server == run->primary)
-        attach_replicas(run, step);
+        attach_replicas(run, step, find_cut_replicas(run->nemesis));
     else
         attach_replica(run, step, server);
 }
@@ -209,5 +222,5 @@ void server_fail_over(struct run *run, const struct step *step)
     observer_follow(run->observer, 1, server);
     for (unsigned g = 0; g < run->scenario->group_count; g++)
         link_target(run->links[g][0], db_port(run->db, server));
-    attach_replicas(run, step);
+    attach_replicas(run, step, 0);
 }
