@@ -210,7 +210,7 @@ START_TEST(test_documented_permissions_are_sufficient)
     }
     driver_set_nodes(list, N);
     driver_init_nodes();
-    ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "--fence", "k"), 0);
     ck_assert_int_eq(take_fence(token), epoch() + 1);
     ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", token), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--prefix", "app:", "k", token), 0);

@@ -178,7 +178,7 @@ START_TEST(test_misplaced_uri_is_redacted)
         ARGS("show", "unix:///socket?password=" PASSWORD),
         ARGS("run", "-vv", uri, "--", uri),
         ARGS("run", "--json", uri, "--", "true"),
-        ARGS("acquire", "-v", uri),
+        ARGS("acquire", "-v", "--ttl", "1m", uri),
         ARGS("release", uri, uri),
         ARGS("show", "--node redis://user:" PASSWORD "@host"),
         ARGS("show", "--password", PASSWORD),

@@ -87,8 +87,8 @@ START_TEST(test_run_replicates_before_the_command_starts)
     (void)snprintf(command, sizeof command,
                    "echo \"$REDLOCK_TOKEN inside\"; while [ -e %s ]; do sleep 0.02; done; exit 9",
                    path);
-    START(&driver, "run", "--replicas", "1", "--replica-timeout", "10s", "k", "--", "sh", "-c",
-          command);
+    START(&driver, "run", "--ttl", "1m", "--replicas", "1", "--replica-timeout", "10s", "k", "--",
+          "sh", "-c", command);
     driver_expect(&driver, " inside");
     ck_assert_ptr_nonnull(strstr(value_at(REPLICA, "k"), ":redlock"));
     ck_assert_int_eq(strncmp(driver.out.bytes, value_at(REPLICA, "k"), 32), 0);
@@ -100,8 +100,9 @@ END_TEST
 
 START_TEST(test_too_few_acknowledgments_fail)
 {
-    ck_assert_int_eq(RUN(&driver, "acquire", "--replicas", "2", "--replica-timeout", "50ms", "k"),
-                     NO_QUORUM);
+    ck_assert_int_eq(
+        RUN(&driver, "acquire", "--ttl", "1m", "--replicas", "2", "--replica-timeout", "50ms", "k"),
+        NO_QUORUM);
     ck_assert_str_eq(driver.out.bytes, "");
     driver_assert_output(&driver, "2 replicas required, ");
     driver_assert_output(&driver, " acknowledged within 50 ms");

@@ -62,22 +62,22 @@ static redlock_client *client_of_all(void)
 START_TEST(test_acquire_extend_release)
 {
     redlock_client *client = new_connected_client();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN];
     int64_t before_ns;
 
     ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_le(redlock_remaining_ms(lock), 5000 - 52);
+    ck_assert_int_le(redlock_remaining_ms(lock), LONG_TTL_MS - LONG_TTL_MS / 100 - 2);
     ck_assert_int_gt(redlock_remaining_ms(lock), 0);
     ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), 0);
     AWAIT(servers_with_key("job") == N);
     for (int i = 0; i < N; i++)
         ck_assert_mem_eq(servers_command(i, "GET", "job", NULL), token, 32);
     before_ns = redlock_deadline_ns(lock);
-    assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 2 * LONG_TTL_MS, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
-    ck_assert_int_gt(redlock_remaining_ms(lock), 5000);
+    ck_assert_int_gt(redlock_remaining_ms(lock), LONG_TTL_MS);
     assert_rc(redlock_extend(lock, REDLOCK_MAX_TTL_MS + 1, test_error()), REDLOCK_ERR_TTL_TOO_LONG);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
@@ -100,7 +100,7 @@ static uint32_t count_pending_replies(const redlock_client *client)
 START_TEST(test_late_replies_are_read)
 {
     redlock_options slow = options_with_timeouts(servers_uris(), N, UNREACHED_MS);
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
     client = new_client(&slow);
@@ -148,15 +148,16 @@ START_TEST(test_keys_are_binary_and_prefixed)
     AWAIT(count_ready_nodes(client) == N);
     redlock_lock_options_init(&binary);
     binary.key_len = 4;
-    assert_rc(redlock_acquire(client, "\0\r\n\xff", 10000, &binary, &lock, test_error()),
+    assert_rc(redlock_acquire(client, "\0\r\n\xff", LONG_TTL_MS, &binary, &lock, test_error()),
               REDLOCK_OK);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    assert_rc(redlock_acquire(client, "x", 10000, NULL, &lock, test_error()), REDLOCK_OK);
+    assert_rc(redlock_acquire(client, "x", LONG_TTL_MS, NULL, &lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("app:x") == N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(redlock_acquire(client, "libredlock:x", 10000, NULL, &lock, test_error()),
-                     REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock_acquire(client, "", 10000, NULL, &lock, test_error()),
+    ck_assert_int_eq(
+        redlock_acquire(client, "libredlock:x", LONG_TTL_MS, NULL, &lock, test_error()),
+        REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock_acquire(client, "", LONG_TTL_MS, NULL, &lock, test_error()),
                      REDLOCK_ERR_KEY);
     redlock_client_free(client);
 }
@@ -165,7 +166,7 @@ END_TEST
 START_TEST(test_descriptors_and_threads_stay_constant)
 {
     redlock_client *client = new_connected_client();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     int before[2] = {0, 0}, after[2] = {0, 0};
     static const char *const folders[] = {"/proc/self/fd", "/proc/self/task"};
 
@@ -189,7 +190,7 @@ END_TEST
 START_TEST(test_plain_set_nx_clients_interoperate)
 {
     redlock_client *client = client_of_all();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock;
     int refused = 0;
 
@@ -236,7 +237,7 @@ END_TEST
 START_TEST(test_inspect_reports_held_free_and_unknown)
 {
     redlock_client *client = new_connected_client();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     redlock_inspection sum;
     redlock_node_result nodes[N];
@@ -248,7 +249,7 @@ START_TEST(test_inspect_reports_held_free_and_unknown)
     ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
     ck_assert_uint_eq(sum.votes, N);
     ck_assert_int_gt(sum.remaining_ms, 0);
-    ck_assert_int_le(sum.remaining_ms, 5000);
+    ck_assert_int_le(sum.remaining_ms, LONG_TTL_MS);
     ck_assert_mem_eq(sum.owner, token, 32);
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(nodes[i].vote, REDLOCK_VOTE_OTHER_OWNER);
@@ -277,7 +278,7 @@ static void keep_handle_alive(void *checked, const redlock_lock *lock, int resul
 START_TEST(test_lock_is_not_held_during_its_release)
 {
     redlock_client *client = new_connected_client();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire_key(client, "job", &request);
     char token[REDLOCK_TOKEN_LEN] = "untouched";
     atomic_bool checked = false;
@@ -307,7 +308,7 @@ END_TEST
 START_TEST(test_detached_lock_can_be_imported)
 {
     redlock_client *client = client_of_all(), *other = client_of_all(), *mismatched;
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire_key(client, "job", &request), *imported = NULL;
     redlock_options fewer_nodes = long_timeout_options(servers_uris(), N - 2);
     char token[REDLOCK_TOKEN_LEN], again[REDLOCK_TOKEN_LEN];
@@ -342,7 +343,7 @@ END_TEST
 START_TEST(test_locking_works_with_two_of_five_down)
 {
     redlock_client *client = client_of_all();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
 
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     servers_kill(1);
@@ -363,7 +364,8 @@ END_TEST
 START_TEST(test_locking_resumes_after_a_majority_outage)
 {
     redlock_client *client = client_of_all();
-    struct lock_request request = lock_request(5000, 0), patient = lock_request(5000, WAIT_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0),
+                        patient = lock_request(LONG_TTL_MS, WAIT_MS);
     redlock_node_health health[N];
 
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
@@ -389,7 +391,8 @@ START_TEST(test_each_unreachable_node_reports_a_reason)
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_refused(),
                            "redis://x.hang", "redis://no.such.name.invalid"};
     redlock_options options = options_for(uris, N);
-    struct lock_request once = lock_request(5000, 0), short_wait = lock_request(5000, 200);
+    struct lock_request once = lock_request(LONG_TTL_MS, 0),
+                        short_wait = lock_request(LONG_TTL_MS, 200);
     redlock_client *client = new_client(&options);
     int rc = try_key(client, "job", &short_wait);
 
@@ -407,7 +410,7 @@ END_TEST
 START_TEST(test_paused_servers_time_out)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
 
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
     AWAIT(count_ready_nodes(client) == N);
@@ -428,7 +431,7 @@ END_TEST
 START_TEST(test_closed_connections_are_replaced)
 {
     redlock_client *client = client_of_all();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_node_health health[N];
 
     assert_rc(try_key(client, "job", &request), REDLOCK_OK);
@@ -448,7 +451,7 @@ START_TEST(test_second_address_of_a_host_is_tried)
     char uri[64];
     const char *const uris[] = {uri};
     redlock_options options = long_timeout_options(uris, 1);
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
     (void)snprintf(uri, sizeof uri, "redis://pair.test:%d", servers_port(0));
@@ -469,7 +472,7 @@ START_TEST(test_unix_socket_password_and_database)
     char right[128], wrong[128];
     const char *uris[] = {right};
     redlock_options options = long_timeout_options(uris, 1);
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
     (void)snprintf(path, sizeof path, "/tmp/redlock-test-%ld.sock", (long)getpid());
@@ -543,7 +546,7 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
 START_TEST(test_calls_in_a_child_fail_without_affecting_the_parent)
 {
     redlock_client *client = new_connected_client();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_cancel_handle *cancel = NULL;
     redlock_lock *lock;
     int status;

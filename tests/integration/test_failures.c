@@ -104,7 +104,7 @@ static void free_all(redlock_client *client)
 
 START_TEST(test_quorum_is_based_on_configured_nodes)
 {
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
     for (int i = 2; i < N; i++)

@@ -377,7 +377,7 @@ END_TEST
 /* An even split is not a quorum, and a configured quorum must be at least a majority. */
 START_TEST(test_even_splits_and_explicit_quorums)
 {
-    struct lock_request request = lock_request(10000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     redlock_client *client = NULL;
 

@@ -214,7 +214,7 @@ START_TEST(test_native_commands_are_used_when_available)
         return;
     client = client_at(servers_uris());
     servers_reset_counts();
-    lock = hold_on_all_nodes(client, 5000); /* one SET and one extend each */
+    lock = hold_on_all_nodes(client, LONG_TTL_MS); /* one SET and one extend each */
     assert_counts("set", flavour->extend ? 2 * N : N);
     assert_counts("eval", flavour->extend ? 0 : N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -239,17 +239,17 @@ START_TEST(test_extend_never_shortens_the_key_ttl)
     if (!start(&flavours[_i]))
         return;
     client = client_at(servers_uris());
-    lock = hold_on_all_nodes(client, 5000);
-    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
-    ck_assert_int_gt(redlock_remaining_ms(lock), 25000);
+    lock = hold_on_all_nodes(client, LONG_TTL_MS);
+    assert_rc(redlock_extend(lock, 10 * LONG_TTL_MS, test_error()), REDLOCK_OK);
+    ck_assert_int_gt(redlock_remaining_ms(lock), 9 * LONG_TTL_MS);
     AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++)
-        ck_assert_int_gt(pttl(i), 25000);
-    assert_rc(redlock_extend(lock, 2000, test_error()), REDLOCK_OK);
-    ck_assert_int_le(redlock_remaining_ms(lock), 2000);
+        ck_assert_int_gt(pttl(i), 9 * LONG_TTL_MS);
+    assert_rc(redlock_extend(lock, LONG_TTL_MS, test_error()), REDLOCK_OK);
+    ck_assert_int_le(redlock_remaining_ms(lock), LONG_TTL_MS);
     AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++)
-        ck_assert_int_gt(pttl(i), 20000);
+        ck_assert_int_gt(pttl(i), 9 * LONG_TTL_MS);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(servers_with_key("job"), 0);
@@ -263,10 +263,10 @@ END_TEST
 static void exercise_lock(redlock_client *client)
 {
     struct lock_request request = lock_request(2000, 0);
-    redlock_lock *lock = hold_on_all_nodes(client, 5000);
+    redlock_lock *lock = hold_on_all_nodes(client, LONG_TTL_MS);
 
-    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
-    assert_rc(redlock_extend(lock, 2000, test_error()), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 10 * LONG_TTL_MS, test_error()), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, LONG_TTL_MS / 2, test_error()), REDLOCK_OK);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N) && servers_with_key("job") == 0);
     request.options.renew = 1;
@@ -293,7 +293,7 @@ static void assert_errors_name_eval(void)
 START_TEST(test_denied_scripting_leaves_only_native_commands)
 {
     const struct flavour *flavour = &flavours[_i];
-    struct lock_request request = lock_request(2000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock;
 
@@ -312,7 +312,8 @@ START_TEST(test_denied_scripting_leaves_only_native_commands)
             assert_errors_name_eval();
         assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
         assert_errors_name_eval();
-        AWAIT(servers_with_key("job") == 0);
+        for (int i = 0; i < N; i++) /* the keys remain until they expire */
+            ck_assert_int_gt(pttl(i), 0);
     }
     redlock_client_free(client);
 }

@@ -14,8 +14,7 @@
 #include "support.h"
 
 enum {
-    THREE = 3,
-    NODE_MS = 1000
+    THREE = 3
 };
 
 struct flavour {
@@ -117,22 +116,22 @@ END_TEST
 
 START_TEST(test_acquire_extend_release)
 {
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client, *other;
     redlock_lock *lock;
 
     if (!start(&flavours[_i]))
         return;
-    client = client_of(servers_uris(), THREE, NODE_MS);
-    other = client_of(servers_uris(), THREE, NODE_MS);
+    client = client_of(servers_uris(), THREE, TOLERANT_MS);
+    other = client_of(servers_uris(), THREE, TOLERANT_MS);
     AWAIT(is_idle_with_nodes(client, THREE) && is_idle_with_nodes(other, THREE));
     lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == THREE);
     assert_rc(try_lock(other, &request), REDLOCK_BUSY);
-    assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
-    ck_assert_int_gt(redlock_remaining_ms(lock), 5000);
+    assert_rc(redlock_extend(lock, 2 * LONG_TTL_MS, test_error()), REDLOCK_OK);
+    ck_assert_int_gt(redlock_remaining_ms(lock), LONG_TTL_MS);
     for (int i = 0; i < THREE; i++)
-        AWAIT(strtol(servers_command(i, "PTTL", "job", NULL), NULL, 10) > 5000);
+        AWAIT(strtol(servers_command(i, "PTTL", "job", NULL), NULL, 10) > LONG_TTL_MS);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     assert_rc(try_lock(other, &request), REDLOCK_OK);

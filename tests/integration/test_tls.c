@@ -56,14 +56,14 @@ static redlock_client *tls_client(void)
 START_TEST(test_acquire_extend_release)
 {
     redlock_client *client = tls_client();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
     char token[REDLOCK_TOKEN_LEN];
 
     AWAIT(servers_with_key("job") == N);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
-    assert_rc(redlock_extend(lock, 20000, test_error()), REDLOCK_OK);
-    ck_assert_int_gt(redlock_remaining_ms(lock), 15000);
+    assert_rc(redlock_extend(lock, 2 * LONG_TTL_MS, test_error()), REDLOCK_OK);
+    ck_assert_int_gt(redlock_remaining_ms(lock), LONG_TTL_MS);
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
     assert_rc(redlock_import(client, "job", token, &request.options, &lock, test_error()),
               REDLOCK_OK);
@@ -105,7 +105,7 @@ START_TEST(test_names_and_mixed_lists)
     const char *uris[N] = {tls_uri_by_name(0), tls_uri_by_name(1), tls_uri(2), tls_uri(3),
                            servers_uri(4)};
     redlock_options options = tls_options(uris, N);
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client = new_client(&options);
 
     AWAIT(is_idle_with_nodes(client, N));
@@ -121,7 +121,7 @@ END_TEST
 START_TEST(test_client_reconnects_after_a_restart)
 {
     redlock_client *client = tls_client();
-    struct lock_request request = lock_request(10000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_node_health health[N];
     redlock_lock *lock;
 
@@ -262,7 +262,7 @@ static void assert_health_contains(const redlock_client *client, const char *par
 /* Assert that a client with `options` cannot use any node, and that each error contains `part`. */
 static void assert_all_fail_with(const redlock_options *options, const char *part)
 {
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client = new_client(options);
 
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
@@ -275,7 +275,7 @@ static void assert_all_fail_with(const redlock_options *options, const char *par
 
 static void assert_works(const redlock_options *options)
 {
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client = new_client(options);
 
     AWAIT(is_idle_with_nodes(client, N));
@@ -471,7 +471,7 @@ START_TEST(test_stalled_handshake_times_out)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
     options.connect_timeout_ms = 1500;
@@ -497,7 +497,7 @@ START_TEST(test_stalled_handshake_does_not_spin)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, 1);
-    struct lock_request request = lock_request(5000, CPU_WAIT_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, CPU_WAIT_MS);
     redlock_client *client;
     int64_t begun_us;
 
@@ -520,7 +520,7 @@ START_TEST(test_two_failed_handshakes_are_tolerated)
     const char *uris[N] = {tls_uri_of(servers_black_hole()), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_uri(4))};
     redlock_options options = tls_options(uris, N);
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client = new_client(&options);
     redlock_lock *lock = acquire(client, &request);
 
@@ -589,7 +589,7 @@ START_TEST(test_invalid_handshake_replies_are_reported)
     char uri[64];
     const char *uris[] = {uri};
     redlock_options options = tls_options(uris, 1);
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
     pthread_t thread;
 
@@ -617,7 +617,7 @@ START_TEST(test_external_loop)
     const char *uris[N] = {tls_uri(0), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, N);
-    struct lock_request wanted = lock_request(5000, 0);
+    struct lock_request wanted = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock = NULL;
 
@@ -637,7 +637,7 @@ END_TEST
 START_TEST(test_child_sends_no_close_notify)
 {
     redlock_client *client = tls_client();
-    struct lock_request request = lock_request(5000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_stats stats = {.size = sizeof stats};
     redlock_lock *lock = acquire(client, &request);
     int status;

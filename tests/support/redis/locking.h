@@ -11,7 +11,8 @@
 
 enum {
     N = 5,
-    TOLERANT_MS = 5000, /* a timeout that a healthy node meets on an overloaded machine */
+    TOLERANT_MS = 5000,  /* a timeout that a healthy node meets on an overloaded machine */
+    LONG_TTL_MS = 60000, /* outlasts AWAIT, so a key that disappears was deleted */
     UNREACHED_MS =
         600000 /* longer than any test: a call that waits for this timeout fails the test */
 };
