@@ -469,7 +469,8 @@ START_TEST(test_lock_survives_a_rolling_restart)
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(atomic_load(&lost), 0);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    AWAIT(servers_with_key("job") == 0);
+    AWAIT(is_idle_with_nodes(client, N));
+    ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
 }
 END_TEST

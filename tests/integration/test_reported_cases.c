@@ -170,7 +170,8 @@ START_TEST(test_setting_the_wall_clock_changes_nothing)
     ck_assert_int_eq(redlock_is_held(renewed), 1);
     ck_assert_uint_eq(stats_of(client).lost, 1); /* the lock that was not renewed */
     assert_rc(redlock_release(renewed, test_error()), REDLOCK_OK);
-    AWAIT(servers_with_key("job") == 0);
+    AWAIT(is_idle_with_nodes(client, N));
+    ck_assert_int_eq(servers_with_key("job"), 0);
     assert_rc(try_lock(other, &options), REDLOCK_OK);
     redlock_client_free(other);
     redlock_client_free(client);

@@ -551,7 +551,8 @@ START_TEST(test_renewal_outlives_the_ttl)
     ck_assert(!recorder.signals_open);
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
     AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_CLOSED]) == 1);
-    AWAIT(servers_with_key("job") == 0);
+    AWAIT(is_idle_with_nodes(client, N));
+    ck_assert_int_eq(servers_with_key("job"), 0);
     ck_assert_uint_eq(stats_of(client).leases, 0);
     ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_LOST]), 0);
     redlock_client_free(client);
@@ -622,7 +623,8 @@ START_TEST(test_release_inside_its_own_callback)
     (void)acquire(client, &request);
     ck_assert_int_eq(sem_wait(&recorder.entered), 0);
     ck_assert_int_eq(atomic_load(&recorder.release_result), 0);
-    AWAIT(servers_with_key("job") == 0);
+    AWAIT(is_idle_with_nodes(client, N));
+    ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -739,7 +741,7 @@ START_TEST(test_external_loop)
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
     ck_assert_int_eq(run_until_done(client, lock), 0);
     ck_assert_int_eq(release_async(client, lock), 0);
-    AWAIT(servers_with_key("job") == 0);
+    ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
 }
 END_TEST
