@@ -198,12 +198,14 @@ void skip_time(int64_t ms)
 {
     /* A sample that saw only one side's clock move would look like a clock jump. */
     for (int i = 0; i < N; i++) {
-        servers_suspend(i);
+        if (servers_is_running(i))
+            servers_suspend(i);
         servers_clock_step(i, ms);
     }
     skipped_ns += ms * CLOCK_NS_PER_MS;
     for (int i = 0; i < N; i++)
-        servers_resume(i);
+        if (servers_is_running(i))
+            servers_resume(i);
 }
 
 void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms)

@@ -79,7 +79,7 @@ void crash_and_restart(int i);
 
 /* Return the time on the library's clock, which includes skipped time. */
 int64_t lease_clock_ms(void);
-/* Advance the clocks of all clients and of N running servers, as if the machine were suspended. */
+/* Advance the clocks of all clients and of N servers, as if the machine were suspended. */
 void skip_time(int64_t ms);
 /* Skip time in steps, and extend the client's lock after each step. */
 void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms);

@@ -20,6 +20,7 @@
 #include "proxy.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -163,15 +164,13 @@ END_TEST
 START_TEST(test_renewal_after_a_vanished_key_reports_loss)
 {
     redlock_client *client;
-    struct lock_request request = lock_request(9000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock;
-    int64_t deadline_ms;
 
     request.options.renew = 1;
     lock = interpose_second_holder(&client, &request);
-    deadline_ms = servers_now_ms() + redlock_remaining_ms(lock);
+    skip_time(LONG_TTL_MS / 3); /* the renewal is due, and the deadline is far away */
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_LOST);
-    ck_assert_int_lt(servers_now_ms(), deadline_ms);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     AWAIT(servers_with_key("job") == 0);
@@ -352,7 +351,7 @@ END_TEST
 START_TEST(test_minimal_quorum_expires_after_a_node_failure)
 {
     redlock_client *client;
-    struct lock_request request = lock_request(6000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock;
     int64_t deadline_ns;
 
@@ -361,9 +360,11 @@ START_TEST(test_minimal_quorum_expires_after_a_node_failure)
     servers_reset_counts();
     servers_kill(0);
     deadline_ns = redlock_deadline_ns(lock);
+    skip_time(LONG_TTL_MS / 3);
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_RENEWAL_FAILING);
     ck_assert_int_eq(redlock_is_held(lock), 1); /* valid until the old deadline */
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
+    skip_time(redlock_remaining_ms(lock));
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     for (int i = 1; i < N; i++) {
@@ -517,7 +518,7 @@ int main(void)
     tcase_add_loop_test(three, test_late_grant_is_counted, 0, 2);
     tcase_add_test(three, test_key_is_not_restored_while_a_set_may_be_in_flight);
     suite_add_tcase(suite, three);
-    tcase_add_checked_fixture(five, start_five_servers, servers_stop);
+    tcase_add_checked_fixture(five, start_with_clocks, servers_stop);
     tcase_set_timeout(five, 60);
     tcase_add_test(five, test_extend_after_a_vanished_key_is_lost);
     tcase_add_test(five, test_renewal_after_a_vanished_key_reports_loss);

@@ -22,6 +22,7 @@
 #include "proxy.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -29,11 +30,6 @@ enum {
 };
 
 /* ---- helpers ------------------------------------------------------------ */
-
-static void set_other_owner(int i, const char *ttl_ms)
-{
-    ck_assert_str_eq(servers_command(i, "SET", "job", "other", "PX", ttl_ms, NULL), "OK");
-}
 
 static void assert_other_owner(int i)
 {
@@ -113,7 +109,7 @@ START_TEST(test_quorum_is_based_on_configured_nodes)
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 2; i < N; i++) {
         servers_restart(i);
-        set_other_owner(i, "60000");
+        set_other_owner(i);
     }
     AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
@@ -130,8 +126,8 @@ START_TEST(test_lost_reply_leaves_no_key)
     redlock_client *client = client_through(3, 1500);
     struct lock_request request = lock_request(30000, 0);
 
-    set_other_owner(3, "60000");
-    set_other_owner(4, "60000");
+    set_other_owner(3);
+    set_other_owner(4);
     servers_reset_counts();
     proxy_set_at(proxies[2], "SET", 1, PROXY_REPLIES, PROXY_SWALLOW);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
@@ -178,7 +174,7 @@ START_TEST(test_late_reply_is_not_matched_to_the_next_request)
     struct call call = {.client = client, .request = request};
     redlock_lock *lock = NULL;
 
-    set_other_owner(0, "60000");
+    set_other_owner(0);
     AWAIT(is_idle_with_nodes(client, 1));
     proxy_set(proxy, PROXY_REPLIES, PROXY_HOLD);
     ck_assert_int_eq(
@@ -278,14 +274,16 @@ END_TEST
 START_TEST(test_release_of_an_expired_lease)
 {
     redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
-    struct lock_request request = lock_request(1500, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock;
 
     AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);
+    AWAIT(is_idle_with_nodes(client, N));
     servers_reset_counts();
+    skip_time(LONG_TTL_MS);
     AWAIT(!redlock_is_held(lock) && servers_with_key("job") == 0);
-    set_other_owner(0, "60000");
+    set_other_owner(0);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     AWAIT(is_idle_with_nodes(client, N) && stats_of(client).cleanups == 0);
     for (int i = 0; i < N; i++)
@@ -353,7 +351,7 @@ static redlock_lock *hold_combination(redlock_client *client, const struct lock_
         if (states[i] == MISSING)
             (void)servers_command(at, "DEL", "job", NULL);
         if (states[i] == OTHER_OWNER)
-            set_other_owner(at, "60000");
+            set_other_owner(at);
         if (states[i] == TIMEOUT)
             proxy_set(proxies[at], PROXY_REQUESTS, PROXY_HOLD);
     }
@@ -588,8 +586,8 @@ END_TEST
 
 START_TEST(test_denied_scripting_fails_extend_and_release)
 {
-    redlock_client *client = client_of(servers_uris(), N, 2000);
-    struct lock_request request = lock_request(3000, 0);
+    redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock;
 
     for (int i = 0; i < 3; i++)
@@ -602,6 +600,8 @@ START_TEST(test_denied_scripting_fails_extend_and_release)
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_msg(nodes_failed_with(results, 3, "NOPERM"), "%s", results[0].text);
+    AWAIT(servers_with_key("job") == 3);
+    skip_time(LONG_TTL_MS);
     AWAIT(servers_with_key("job") == 0); /* the remaining keys expire */
     AWAIT(stats_of(client).cleanups == 0);
     redlock_client_free(client);
@@ -771,7 +771,7 @@ START_TEST(test_paused_holder_sees_expiry)
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     for (int i = 0; i < N; i++)
-        set_other_owner(i, "60000");
+        set_other_owner(i);
     ck_assert_int_eq(kill(holder, SIGCONT), 0);
     ck_assert_int_eq(waitpid(holder, &status, 0), holder);
     ck_assert_int_eq(WIFEXITED(status) ? WEXITSTATUS(status) : -1, 0);
@@ -787,7 +787,7 @@ int main(void)
     TCase *partial = tcase_create("partial"), *errors = tcase_create("errors");
     TCase *reconnects = tcase_create("reconnects");
 
-    tcase_add_checked_fixture(partial, start_five_servers, servers_stop);
+    tcase_add_checked_fixture(partial, start_with_clocks, servers_stop);
     tcase_set_timeout(partial, 120);
     tcase_add_test(partial, test_quorum_is_based_on_configured_nodes);
     tcase_add_loop_test(partial, test_lost_reply_leaves_no_key, 0, 2);
@@ -805,7 +805,7 @@ int main(void)
     tcase_add_loop_test(errors, test_server_errors_are_reported_per_node, 0,
                         (int)(sizeof refusals / sizeof refusals[0]));
     suite_add_tcase(suite, errors);
-    tcase_add_checked_fixture(reconnects, start_five_servers, servers_stop);
+    tcase_add_checked_fixture(reconnects, start_with_clocks, servers_stop);
     tcase_set_timeout(reconnects, 60);
     tcase_add_test(reconnects, test_denied_scripting_fails_extend_and_release);
     tcase_add_test(reconnects, test_key_of_the_wrong_type_is_reported_and_kept);

@@ -230,6 +230,11 @@ void servers_resume(int i)
         ASSERT_DB(db_resume(db, NODE(i)));
 }
 
+bool servers_is_running(int i)
+{
+    return db_pid(db, NODE(i)) != 0;
+}
+
 void servers_erase_data(int i)
 {
     ck_assert_int_eq(db_state(db, NODE(i)), NODE_DOWN);
@@ -342,7 +347,7 @@ int servers_with_key(const char *key)
     int found = 0;
 
     for (int i = 0; i < count; i++)
-        if (db_pid(db, NODE(i)) != 0)
+        if (servers_is_running(i))
             found += strcmp(servers_command(i, "EXISTS", key, NULL), "1") == 0;
     return found;
 }

@@ -71,6 +71,8 @@ void servers_restart(int i);
 void servers_suspend(int i);
 /* Resume a paused server. */
 void servers_resume(int i);
+/* Return whether a server has a process, which may be paused. */
+bool servers_is_running(int i);
 /* Return the data directory of a durable server. */
 const char *servers_directory(int i);
 /* Delete the data of a durable server that is not running. */
