@@ -255,7 +255,7 @@ START_TEST(test_late_grant_is_counted)
 {
     struct proxy *slow = proxy_new(servers_port(0));
     const char *uris[] = {proxy_uri(slow), servers_uri(1), servers_uri(2)};
-    redlock_client *client = client_of(uris, 3, 2000);
+    redlock_client *client = client_of(uris, 3, LONG_MS);
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 

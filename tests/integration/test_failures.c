@@ -610,7 +610,7 @@ END_TEST
 
 START_TEST(test_key_of_the_wrong_type_is_reported_and_kept)
 {
-    redlock_client *client = client_of(servers_uris(), N, 2000);
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(20000, 0);
     redlock_lock *lock = acquire(client, &request);
 
@@ -639,11 +639,10 @@ END_TEST
 /* Before each operation, all servers flush their scripts and two of them restart. */
 START_TEST(test_script_flush_and_minority_restart_are_tolerated)
 {
-    redlock_client *client = client_of(servers_uris(), N, 2000);
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(20000, 0);
     redlock_lock *lock = NULL;
 
-    AWAIT(is_idle_with_nodes(client, N));
     for (int step = 0; step < 3; step++) {
         for (int i = 0; i < N; i++) {
             ck_assert_str_eq(servers_command(i, "SCRIPT", "FLUSH", NULL), "OK");

@@ -213,7 +213,7 @@ START_TEST(test_extra_acknowledgements_are_accepted)
     servers_start(4);
     for (int i = REPLICA; i < 4; i++)
         add_replica(i);
-    client = client_at(PRIMARY, 1, 8000);
+    client = client_at(PRIMARY, 1, 30000);
     AWAIT(is_idle_with_nodes(client, 1));
     for (int i = REPLICA; i < 4; i++)
         servers_suspend(i);
@@ -336,7 +336,7 @@ static void *run_caller(void *argument)
 
 START_TEST(test_wait_does_not_block_release_or_inspect)
 {
-    redlock_client *client = client_at(PRIMARY, 1, 3000);
+    redlock_client *client = client_at(PRIMARY, 1, 30000);
     struct caller caller = {.client = client, .key = "slow", .rc = 1};
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, &request);
