@@ -4,7 +4,6 @@
  */
 #include <check.h>
 #include <poll.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -271,30 +270,8 @@ START_TEST(test_fenced_and_plain_locks_exclude_each_other)
 }
 END_TEST
 
-/* A protected resource that checks the fencing token and writes atomically. */
-struct resource {
-    pthread_mutex_t mutex;
-    int64_t fence, value;
-};
-
-/* Write `value` unless the resource has seen a token above `fence`. Returns 1 if it was written. */
-static int write_value(struct resource *resource, int64_t fence, int64_t value)
+START_TEST(test_expired_holder_keeps_its_lower_token)
 {
-    int accepted;
-
-    (void)pthread_mutex_lock(&resource->mutex);
-    accepted = resource->fence <= fence;
-    if (accepted) {
-        resource->fence = fence;
-        resource->value = value;
-    }
-    (void)pthread_mutex_unlock(&resource->mutex);
-    return accepted;
-}
-
-START_TEST(test_resource_rejects_a_stale_holder)
-{
-    struct resource resource = {.mutex = PTHREAD_MUTEX_INITIALIZER};
     struct lock_request request = fenced_options(5000);
     redlock_lock *stale, *next;
     int64_t old;
@@ -302,14 +279,9 @@ START_TEST(test_resource_rejects_a_stale_holder)
     request.ttl_ms = 900;
     stale = acquire(client, &request);
     old = redlock_fencing_token(stale);
-    ck_assert_int_eq(write_value(&resource, old, 1), 1);
     next = fenced_acquire(other); /* waits for the first lock to expire */
     ck_assert_int_gt(redlock_fencing_token(next), old);
     ck_assert_int_eq(redlock_fencing_token(stale), old);
-    ck_assert_int_eq(write_value(&resource, redlock_fencing_token(next), 2), 1);
-    ck_assert_int_eq(write_value(&resource, old, 3), 0);
-    ck_assert_int_eq(write_value(&resource, redlock_fencing_token(next), 4), 1);
-    ck_assert_int_eq(resource.value, 4);
     ck_assert_int_eq(redlock_release(next, test_error()), 0);
     ck_assert_int_ne(redlock_release(stale, test_error()), 0);
 }
@@ -545,7 +517,7 @@ int main(void)
     tcase_add_loop_test(five, test_skewed_counters_need_at_most_one_commit, 1, 4);
     tcase_add_test(five, test_extend_keeps_the_token);
     tcase_add_test(five, test_fenced_and_plain_locks_exclude_each_other);
-    tcase_add_test(five, test_resource_rejects_a_stale_holder);
+    tcase_add_test(five, test_expired_holder_keeps_its_lower_token);
     tcase_add_test(five, test_flushed_node_does_not_grant);
     tcase_add_test(five, test_missing_high_water_mark_prevents_a_grant);
     tcase_add_test(five, test_expired_counters_resume_above_the_high_water_mark);
