@@ -110,11 +110,7 @@ bool is_ineligible(const redlock_client *client, int i, const char *words)
 
 bool all_can_vote(const redlock_client *client)
 {
-    int voters = 0;
-
-    for (int i = 0; i < N; i++)
-        voters += node_can_vote(client, i);
-    return voters == N;
+    return count_voters(client) == N;
 }
 
 void assert_node_result(int i, redlock_vote vote, const char *words)

@@ -63,7 +63,7 @@ START_TEST(test_acquire_extend_release)
 {
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_lock *lock = acquire_key(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     char token[REDLOCK_TOKEN_LEN];
     int64_t before_ns;
 
@@ -85,17 +85,6 @@ START_TEST(test_acquire_extend_release)
 }
 END_TEST
 
-static uint32_t count_pending_replies(const redlock_client *client)
-{
-    redlock_node_health health[N];
-    uint32_t pending = 0;
-
-    ck_assert_uint_eq(redlock_health(client, health, N), N);
-    for (int i = 0; i < N; i++)
-        pending += health[i].pending;
-    return pending;
-}
-
 /* The background thread reads replies that arrive after a call has returned. */
 START_TEST(test_late_replies_are_read)
 {
@@ -105,8 +94,8 @@ START_TEST(test_late_replies_are_read)
 
     client = new_client(&slow);
     for (int round = 0; round < 30; round++) {
-        assert_rc(try_key(client, "job", &request), REDLOCK_OK);
-        AWAIT(count_pending_replies(client) == 0);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
+        AWAIT(is_idle_with_nodes(client, N));
     }
     redlock_client_free(client);
 }
@@ -171,7 +160,7 @@ START_TEST(test_descriptors_and_threads_stay_constant)
     static const char *const folders[] = {"/proc/self/fd", "/proc/self/task"};
 
     for (int round = 0; round < 1000; round++) {
-        assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
         for (int i = 0; i < 2 && (round == 100 || round == 999); i++) {
             DIR *folder = opendir(folders[i]);
             while (readdir(folder) != NULL)
@@ -196,7 +185,7 @@ START_TEST(test_plain_set_nx_clients_interoperate)
 
     for (int i = 0; i < 3; i++)
         (void)servers_command(i, "SET", "job", "other owner", "NX", "PX", "60000", NULL);
-    assert_rc(try_key(client, "job", &request), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     for (int i = 0; i < 3; i++)
         ck_assert_str_eq(servers_command(i, "GET", "job", NULL), "other owner");
     AWAIT(servers_with_key("job") == 3); /* the two partial grants are released */
@@ -214,7 +203,6 @@ END_TEST
 START_TEST(test_inspect_a_long_value)
 {
     redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
-    redlock_stats stats = {.size = sizeof stats};
     redlock_inspection sum;
 
     AWAIT(is_idle_with_nodes(client, N));
@@ -228,8 +216,7 @@ START_TEST(test_inspect_a_long_value)
         ck_assert_int_eq(sum.remaining_ms, -1);
         ck_assert_uint_eq(strspn(sum.owner, "?"), REDLOCK_OWNER_LEN - 1);
     }
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    ck_assert_uint_eq(stats.disconnects, 0);
+    ck_assert_uint_eq(stats_of(client).disconnects, 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -238,7 +225,7 @@ START_TEST(test_inspect_reports_held_free_and_unknown)
 {
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_lock *lock = acquire_key(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     redlock_inspection sum;
     redlock_node_result nodes[N];
     char token[REDLOCK_TOKEN_LEN];
@@ -279,7 +266,7 @@ START_TEST(test_lock_is_not_held_during_its_release)
 {
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_lock *lock = acquire_key(client, "job", &request);
+    redlock_lock *lock = acquire(client, &request);
     char token[REDLOCK_TOKEN_LEN] = "untouched";
     atomic_bool checked = false;
 
@@ -309,7 +296,7 @@ START_TEST(test_detached_lock_can_be_imported)
 {
     redlock_client *client = client_of_all(), *other = client_of_all(), *mismatched;
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_lock *lock = acquire_key(client, "job", &request), *imported = NULL;
+    redlock_lock *lock = acquire(client, &request), *imported = NULL;
     redlock_options fewer_nodes = long_timeout_options(servers_uris(), N - 2);
     char token[REDLOCK_TOKEN_LEN], again[REDLOCK_TOKEN_LEN];
 
@@ -325,7 +312,7 @@ START_TEST(test_detached_lock_can_be_imported)
     ck_assert_int_eq(redlock_import(other, "job", token, &request.options, &imported, test_error()),
                      0);
     ck_assert_int_eq(redlock_is_held(imported), 0);
-    assert_rc(try_key(client, "job", &request), REDLOCK_BUSY);
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     assert_rc(redlock_extend(imported, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_is_held(imported), 1);
     ck_assert_int_eq(redlock_export(imported, again, sizeof again, NULL), 0);
@@ -345,13 +332,13 @@ START_TEST(test_locking_works_with_two_of_five_down)
     redlock_client *client = client_of_all();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
 
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     servers_kill(1);
     servers_kill(4);
     for (int round = 0; round < 20; round++) {
         redlock_lock *lock;
         AWAIT(count_ready_nodes(client) == 3);
-        lock = acquire_key(client, "job", &request);
+        lock = acquire(client, &request);
         ck_assert_int_eq(results[1].vote, REDLOCK_VOTE_DOWN);
         ck_assert_str_ne(results[1].text, "");
         assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
@@ -368,12 +355,12 @@ START_TEST(test_locking_resumes_after_a_majority_outage)
                         patient = lock_request(LONG_TTL_MS, WAIT_MS);
     redlock_node_health health[N];
 
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     for (int i = 0; i < 3; i++)
         servers_kill(i);
     for (int i = 0; i < 3; i++)
         AWAIT(redlock_health(client, health, N) == N && strstr(health[i].text, "refused") != NULL);
-    assert_rc(try_key(client, "job", &request), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
         ck_assert_ptr_nonnull(strstr(results[i].text, "refused"));
@@ -381,7 +368,7 @@ START_TEST(test_locking_resumes_after_a_majority_outage)
     }
     for (int i = 0; i < 3; i++)
         servers_restart(i);
-    assert_rc(try_key(client, "job", &patient), REDLOCK_OK);
+    assert_rc(try_lock(client, &patient), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -394,10 +381,10 @@ START_TEST(test_each_unreachable_node_reports_a_reason)
     struct lock_request once = lock_request(LONG_TTL_MS, 0),
                         short_wait = lock_request(LONG_TTL_MS, 200);
     redlock_client *client = new_client(&options);
-    int rc = try_key(client, "job", &short_wait);
+    int rc = try_lock(client, &short_wait);
 
     assert_rc(rc, REDLOCK_TIMED_OUT);
-    assert_rc(try_key(client, "job", &once), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &once), REDLOCK_NO_QUORUM);
     for (int i = 1; i < N; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
         ck_assert_str_ne(results[i].text, "");
@@ -412,17 +399,17 @@ START_TEST(test_paused_servers_time_out)
     redlock_client *client = client_of(servers_uris(), N, 2000);
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
 
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(count_ready_nodes(client) == N);
     for (int i = 0; i < 3; i++)
         servers_suspend(i);
-    assert_rc(try_key(client, "job", &request), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_TIMEOUT);
         servers_resume(i);
     }
     AWAIT(servers_with_key("job") == 0); /* a release follows each queued SET */
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -434,14 +421,14 @@ START_TEST(test_closed_connections_are_replaced)
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_node_health health[N];
 
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(count_ready_nodes(client) == N);
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "CLIENT", "KILL", "TYPE", "normal", NULL);
     for (int i = 0; i < N; i++)
         AWAIT(redlock_health(client, health, N) == N && health[i].connects == 2 &&
               health[i].state == REDLOCK_NODE_READY);
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -456,11 +443,11 @@ START_TEST(test_second_address_of_a_host_is_tried)
 
     (void)snprintf(uri, sizeof uri, "redis://pair.test:%d", servers_port(0));
     client = new_client(&options);
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     servers_kill(0);
     servers_restart(0);
     request.options.wait_ms = WAIT_MS;
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -480,11 +467,11 @@ START_TEST(test_unix_socket_password_and_database)
     (void)snprintf(right, sizeof right, "unix://:s3cret@%s?db=3", path);
     (void)snprintf(wrong, sizeof wrong, "unix://:wr0ng@%s", path);
     client = new_client(&options);
-    assert_rc(try_key(client, "job", &request), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
     uris[0] = wrong;
     client = new_client(&options);
-    assert_rc(try_key(client, "job", &request), REDLOCK_ERR_AUTH);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_AUTH);
     ck_assert_ptr_nonnull(strstr(results[0].text, "WRONGPASS"));
     ck_assert_ptr_null(strstr(results[0].text, "wr0ng"));
     redlock_client_free(client);
@@ -554,7 +541,7 @@ START_TEST(test_calls_in_a_child_fail_without_affecting_the_parent)
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     request.options.cancel = cancel;
-    lock = acquire_key(client, "job", &request);
+    lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == N);
     child = fork();
     if (child == 0)

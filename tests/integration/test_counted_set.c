@@ -197,10 +197,8 @@ START_TEST(test_delayed_set_does_not_hide_another_holder)
     redlock_client *a = client_of(uris_a, 3, LONG_MS), *b = client_of(uris_b, 3, LONG_MS);
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_node_result now[3];
-    struct call extend = {0}, take = {.client = b};
+    struct call extend = {0}, take = {.client = b, .request = request};
 
-    redlock_lock_options_init(&take.request.options);
-    take.request.ttl_ms = LONG_MS;
     AWAIT(is_idle_with_nodes(a, 3) && is_idle_with_nodes(b, 3));
     /* A's SET to node 0 is delayed. A holds {1,2}. */
     proxy_set(a1, PROXY_REQUESTS, PROXY_HOLD);

@@ -51,15 +51,6 @@ static void start_initialized(void)
     redlock_client_free(client);
 }
 
-static int count_voters(const redlock_client *client)
-{
-    int count = 0;
-
-    for (int i = 0; i < N; i++)
-        count += node_health(client, i).can_vote;
-    return count;
-}
-
 static int count_jumped_clocks(const redlock_client *client)
 {
     int count = 0;
@@ -130,7 +121,7 @@ START_TEST(test_forward_jump_quarantines_the_node)
     ck_assert_int_eq(redlock_margin(five), 1);
     lock = acquire_key(client, "new", &request);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_INELIGIBLE);
-    ck_assert_str_eq(results[0].address, strstr(servers_uri(0), "//") + 2);
+    ck_assert_str_eq(results[0].address, servers_address(0));
     ck_assert_ptr_nonnull(strstr(results[0].text, "its clock jumped by +"));
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_release(brief, test_error()), REDLOCK_LOST);

@@ -522,15 +522,6 @@ static int nodes_failed_with(const redlock_node_result *nodes, int n, const char
     return matches == n;
 }
 
-/* Return true if the last connection to node i failed with an error that contains `text`. */
-static bool connection_failed_with(const redlock_client *client, int i, const char *text)
-{
-    redlock_node_health health[N];
-
-    (void)redlock_health(client, health, N);
-    return strstr(health[i].text, text) != NULL;
-}
-
 /* Locking works with up to two failing servers. With three, the result must not be REDLOCK_BUSY. */
 START_TEST(test_server_errors_are_reported_per_node)
 {
@@ -555,7 +546,7 @@ START_TEST(test_server_errors_are_reported_per_node)
             client = client_of(servers_uris(), N, 2000);
             AWAIT(is_idle_with_nodes(client, fails_handshake ? N - (size_t)bad : N));
             for (int i = 0; fails_handshake && i < bad; i++)
-                AWAIT(connection_failed_with(client, i, refusal->text));
+                AWAIT(strstr(node_health(client, i).text, refusal->text) != NULL);
         }
         for (int i = refusal->undo != NULL ? 0 : bad; i <= bad; i++)
             refusal->make(i);
@@ -646,10 +637,8 @@ START_TEST(test_script_flush_and_minority_restart_are_tolerated)
     for (int step = 0; step < 3; step++) {
         for (int i = 0; i < N; i++) {
             ck_assert_str_eq(servers_command(i, "SCRIPT", "FLUSH", NULL), "OK");
-            if (i != step && i != 3)
-                continue;
-            servers_kill(i);
-            servers_restart(i);
+            if (i == step || i == 3)
+                crash_and_restart(i);
         }
         if (step == 0)
             lock = acquire(client, &request);

@@ -69,21 +69,9 @@ static void restart_together(int n)
 /* Return how often the client has connected to node `i`, or 0 if it is not connected now. */
 static int64_t count_connects(int i)
 {
-    redlock_node_health health[N];
+    redlock_node_health health = node_health(client, i);
 
-    (void)redlock_health(client, health, N);
-    return health[i].state == REDLOCK_NODE_READY ? (int64_t)health[i].connects : 0;
-}
-
-static int count_voters(void)
-{
-    redlock_node_health health[N];
-    int voters = 0;
-
-    (void)redlock_health(client, health, N);
-    for (int i = 0; i < N; i++)
-        voters += health[i].state == REDLOCK_NODE_READY && health[i].can_vote;
-    return voters;
+    return health.state == REDLOCK_NODE_READY ? (int64_t)health.connects : 0;
 }
 
 static void pause_all_except(int a, int b, int c)
@@ -181,8 +169,7 @@ START_TEST(test_durable_node_resumes_immediately)
 {
     int64_t before = count_connects(0), epoch = fenced_epoch(0);
 
-    servers_kill(0);
-    servers_restart(0);
+    crash_and_restart(0);
     AWAIT(count_connects(0) > before);
     AWAIT(fenced_epoch(0) == epoch);      /* the same epoch with the new run ID */
     AWAIT(is_idle_with_nodes(client, N)); /* the client has read the reply too */
@@ -208,7 +195,7 @@ START_TEST(test_next_grant_detects_a_flush)
     ck_assert_str_eq(node_result_of(lock, 0)->text, "the node has just lost its fencing state");
     ck_assert_ptr_null(servers_command(0, "GET", "job", NULL));
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
-    AWAIT(count_voters() == N - 1);
+    AWAIT(count_voters(client) == N - 1);
     assert_recovers(0, token);
 }
 END_TEST
@@ -223,7 +210,7 @@ START_TEST(test_flush_detected_by_a_sample_starts_recovery)
     lock = acquire(client, &request);
     AWAIT(redlock_margin(lock) == 2); /* losing the lock would stop the sampling */
     (void)servers_command(0, "FLUSHALL", NULL);
-    AWAIT(count_voters() == N - 1);
+    AWAIT(count_voters(client) == N - 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     assert_recovers(0, fenced_last());
 }
@@ -299,7 +286,7 @@ START_TEST(test_majority_data_loss_needs_manual_recovery)
     for (int i = 0; i < 3; i++)
         await_quarantine_start(i);
     skip_time(QUARANTINE_MS);
-    AWAIT(count_voters() == N);
+    AWAIT(count_voters(client) == N);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_INELIGIBLE);

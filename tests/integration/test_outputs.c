@@ -38,10 +38,9 @@ static size_t longest_poison_run(const void *object, size_t size)
 
 static redlock_client *new_external_client(void)
 {
-    redlock_options options = options_for(servers_uris(), N);
+    redlock_options options = options_with_timeouts(servers_uris(), N, LONG_MS);
 
     options.external_loop = 1;
-    options.node_timeout_ms = options.connect_timeout_ms = options.response_timeout_ms = LONG_MS;
     return new_client(&options);
 }
 

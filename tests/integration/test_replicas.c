@@ -122,11 +122,9 @@ START_TEST(test_unreplicated_acquire_fails)
 {
     redlock_client *client = client_at(PRIMARY, 1, 50);
     struct lock_request request = lock_request(30000, 0);
-    redlock_lock *lock = NULL;
 
     cut_replication();
-    assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-              REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_str_eq(results[0].text, "1 replica required, 0 acknowledged within 50 ms");
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
@@ -191,10 +189,8 @@ START_TEST(test_too_few_replicas_fail_the_acquire)
 {
     redlock_client *client = client_at(PRIMARY, 2, 1000);
     struct lock_request request = lock_request(30000, 0);
-    redlock_lock *lock = NULL;
 
-    assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-              REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
     ck_assert_str_eq(results[0].text, "2 replicas required, 1 acknowledged within 1000 ms");
     AWAIT(!has_key(PRIMARY));
@@ -257,7 +253,6 @@ START_TEST(test_denied_wait_is_reported)
     const char *list[] = {uri};
     redlock_options client_options = options_with_timeouts(list, 1, TOLERANT_MS);
     struct lock_request request = lock_request(30000, 0);
-    redlock_lock *lock = NULL;
     redlock_client *client;
 
     (void)servers_command(PRIMARY, "ACL", "SETUSER", "limited", "on", ">pw", "~*", "+@all", "-wait",
@@ -266,8 +261,7 @@ START_TEST(test_denied_wait_is_reported)
     client_options.replicas = 1;
     client_options.replica_timeout_ms = 5000;
     client = new_client(&client_options);
-    assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-              REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_ptr_nonnull(strstr(results[0].text, "wait"));
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
@@ -318,19 +312,14 @@ struct caller {
     redlock_client *client;
     char key[16];
     _Atomic int rc;
-    redlock_node_result result;
 };
 
 static void *run_caller(void *argument)
 {
     struct caller *caller = argument;
     struct lock_request request = lock_request(60000, 0);
-    redlock_lock *lock = NULL;
 
-    int rc = redlock_acquire(caller->client, caller->key, request.ttl_ms, &request.options, &lock,
-                             test_error());
-    caller->rc = rc == 0 ? redlock_release(lock, test_error()) : rc;
-    caller->result = results[0];
+    caller->rc = try_key(caller->client, caller->key, &request);
     return NULL;
 }
 

@@ -785,29 +785,24 @@ static bool acquire_with_a_stalled_loop(void)
         TIMEOUT_MS = 1000
     };
     int refusals = 0;
-    redlock_options client_options;
-    redlock_client *client = NULL;
+    redlock_options options = options_for(servers_uris(), 3);
+    redlock_client *client;
     struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
-    redlock_stats stats = {.size = sizeof stats};
     bool stalled = false;
 
-    redlock_options_init(&client_options);
-    client_options.nodes = servers_uris();
-    client_options.node_count = 3;
-    client_options.external_loop = 1;
-    client_options.node_timeout_ms = TIMEOUT_MS;
-    client_options.log = count_refusals;
-    client_options.log_context = &refusals;
-    ck_assert_int_eq(redlock_client_new(NULL, &client_options, &client, NULL), 0);
+    options.external_loop = 1;
+    options.node_timeout_ms = TIMEOUT_MS;
+    options.log = count_refusals;
+    options.log_context = &refusals;
+    client = new_client(&options);
     while (refusals < 2 || count_ready(client) < 2)
         run_loop_once(client);
     while (redlock_next_timeout_ms(client) != 0) /* wait until a reconnect is due */
         (void)poll(NULL, 0, 1);
     lock = start_acquire(client, "job", &request);
     ck_assert_int_eq(redlock_process(client), 0);
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    if (stats.attempts == 1 && node_health(client, 2).state == REDLOCK_NODE_CONNECTING) {
+    if (stats_of(client).attempts == 1 && node_health(client, 2).state == REDLOCK_NODE_CONNECTING) {
         AWAIT(servers_with_key("job") == 2); /* Both replies have been sent. */
         (void)poll(NULL, 0, TIMEOUT_MS + 10);
         run_loop_once(client);

@@ -125,7 +125,6 @@ START_TEST(test_client_reconnects_after_a_restart)
     redlock_node_health health[N];
     redlock_lock *lock;
 
-    AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);
     AWAIT(servers_with_key("job") == N);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
@@ -156,13 +155,10 @@ struct worker {
 static void *hold_many(void *argument)
 {
     struct worker *worker = argument;
-    struct lock_request request;
+    struct lock_request request = lock_request(30000, 10000);
     redlock_lock *locks[LOCKS] = {0};
     char key[32];
 
-    redlock_lock_options_init(&request.options);
-    request.ttl_ms = 30000;
-    request.options.wait_ms = 10000;
     for (int i = 0; i < LOCKS; i++) {
         (void)snprintf(key, sizeof key, "job-%d-%d", worker->number, i);
         worker->failures += redlock_start_acquire(worker->client, key, request.ttl_ms,
@@ -185,7 +181,6 @@ START_TEST(test_threads_share_tls_connections)
     redlock_options options = tls_options(tls_uris(), N);
     struct worker workers[THREADS];
     redlock_client *client;
-    redlock_stats stats = {.size = sizeof stats};
 
     options.node_timeout_ms = 5000;
     options.response_timeout_ms = 60000;
@@ -199,9 +194,8 @@ START_TEST(test_threads_share_tls_connections)
         ck_assert_int_eq(pthread_join(workers[i].thread, NULL), 0);
         ck_assert_int_eq(workers[i].failures, 0);
     }
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    ck_assert_uint_eq(stats.acquired, THREADS * LOCKS);
-    ck_assert_uint_eq(stats.disconnects, 0);
+    ck_assert_uint_eq(stats_of(client).acquired, THREADS * LOCKS);
+    ck_assert_uint_eq(stats_of(client).disconnects, 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -217,7 +211,6 @@ START_TEST(test_partial_writes_are_resumed)
     redlock_options options = tls_options(tls_uris(), 1);
     struct lock_request request = lock_request(3600000, REDLOCK_WAIT_FOREVER);
     redlock_client *client;
-    redlock_stats stats = {.size = sizeof stats};
 
     options.node_timeout_ms = 60000;
     options.response_timeout_ms = 60000;
@@ -236,8 +229,7 @@ START_TEST(test_partial_writes_are_resumed)
         ck_assert_int_eq(redlock_poll_result(locks[i], NULL), REDLOCK_OK);
     }
     release_all(locks, MANY, 100);
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    ck_assert_uint_eq(stats.disconnects, 0);
+    ck_assert_uint_eq(stats_of(client).disconnects, 0);
     ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "0");
     redlock_client_free(client);
 }
@@ -297,12 +289,10 @@ START_TEST(test_untrusted_and_expired_certificates_are_rejected)
     assert_all_fail_with(&options, "TLS: certificate verify failed: self");
     options.ca_file = NULL; /* the system trust store lacks the test CA */
     assert_all_fail_with(&options, "TLS: certificate verify failed: self");
-    for (int i = 0; i < N; i++)
-        tls_servers_use(i, "foreign", "no");
+    use_certificate("foreign", "no");
     options.ca_file = tls_file("ca.crt");
     assert_all_fail_with(&options,
                          "TLS: certificate verify failed: unable to get local issuer certificate");
-    options.ca_file = tls_file("ca.crt");
     use_certificate("own", "no");
     assert_all_fail_with(&options, "TLS: certificate verify failed: self");
     options.ca_file = tls_file("own.crt");
@@ -638,7 +628,6 @@ START_TEST(test_child_sends_no_close_notify)
 {
     redlock_client *client = tls_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_stats stats = {.size = sizeof stats};
     redlock_lock *lock = acquire(client, &request);
     int status;
     pid_t child;
@@ -654,8 +643,7 @@ START_TEST(test_child_sends_no_close_notify)
     ck_assert_int_eq(status, 0);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
-    ck_assert_uint_eq(stats.disconnects, 0);
+    ck_assert_uint_eq(stats_of(client).disconnects, 0);
     redlock_client_free(client);
 }
 END_TEST

@@ -131,7 +131,6 @@ static void run_contender(int self)
     struct lock_request request = waiting_request(60000);
     redlock_stats stats = {.size = sizeof stats};
 
-    AWAIT(is_idle_with_nodes(client, N));
     atomic_fetch_add(&shared->ready, 1);
     AWAIT(atomic_load(&shared->go));
     for (int round = 0; round < ROUNDS; round++) {
@@ -248,7 +247,6 @@ START_TEST(test_a_process_gets_its_share_against_sixteen_threads)
     if (fork() == 0) {
         struct lock_request request = waiting_request(60000);
         client = connect_client();
-        AWAIT(is_idle_with_nodes(client, N));
         atomic_fetch_add(&shared->ready, 1);
         while (atomic_load(&shared->stop) == 0) {
             hold_briefly(client, &request);
@@ -258,7 +256,7 @@ START_TEST(test_a_process_gets_its_share_against_sixteen_threads)
         _exit(0);
     }
     client = connect_client();
-    AWAIT(is_idle_with_nodes(client, N) && atomic_load(&shared->ready) == 1);
+    AWAIT(atomic_load(&shared->ready) == 1);
     for (int i = 0; i < THREADS; i++)
         ck_assert_int_eq(pthread_create(&ids[i], NULL, run_thread, client), 0);
     for (int i = 0; i < THREADS; i++)
@@ -281,7 +279,6 @@ START_TEST(test_uncontended_lock_sends_no_extra_commands)
     redlock_client *client = connect_client();
     struct lock_request request = waiting_request(UNREACHED_MS);
 
-    AWAIT(is_idle_with_nodes(client, N));
     servers_reset_counts();
     for (int k = 0; k < CYCLES; k++)
         assert_rc(try_lock(client, &request), REDLOCK_OK);

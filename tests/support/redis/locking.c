@@ -150,6 +150,17 @@ size_t count_ready_nodes(const redlock_client *client)
     return ready;
 }
 
+int count_voters(const redlock_client *client)
+{
+    redlock_node_health health[N];
+    size_t count = redlock_health(client, health, N);
+    int voters = 0;
+
+    for (size_t i = 0; i < count; i++)
+        voters += health[i].state == REDLOCK_NODE_READY && health[i].can_vote;
+    return voters;
+}
+
 redlock_node_health node_health(const redlock_client *client, int i)
 {
     redlock_node_health health[N];

@@ -67,6 +67,8 @@ int is_idle_with_nodes(const redlock_client *client, size_t n);
 
 /* Return the number of nodes to which the client is connected. */
 size_t count_ready_nodes(const redlock_client *client);
+/* Return the number of connected nodes that can vote. */
+int count_voters(const redlock_client *client);
 /* Return the client's health report for node `i`. */
 redlock_node_health node_health(const redlock_client *client, int i);
 /* Return the client's counters. */
