@@ -15,6 +15,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "async.h"
 #include "locking.h"
 #include "redlock.h"
 #include "redlock_admin.h"
@@ -179,20 +180,6 @@ START_TEST(test_setting_the_wall_clock_changes_nothing)
 END_TEST
 
 /* ---- backoff ------------------------------------------------------------- */
-
-struct waiter {
-    redlock_client *client;
-    struct lock_request request;
-    int rc;
-};
-
-static void *run_waiter(void *argument)
-{
-    struct waiter *waiter = argument;
-
-    waiter->rc = try_lock(waiter->client, &waiter->request);
-    return NULL;
-}
 
 START_TEST(test_cancel_interrupts_the_backoff)
 {

@@ -281,25 +281,6 @@ START_TEST(test_batched_requests_are_always_sent)
 }
 END_TEST
 
-struct waiter {
-    redlock_client *client;
-    struct lock_request request;
-    int rc;
-};
-
-static void *run_waiter(void *argument)
-{
-    struct waiter *waiter = argument;
-    redlock_lock *lock;
-
-    /* An assertion is a cancellation point, so this thread cannot use try_lock(). */
-    waiter->rc = redlock_acquire(waiter->client, "job", waiter->request.ttl_ms,
-                                 &waiter->request.options, &lock, NULL);
-    if (waiter->rc == REDLOCK_OK)
-        waiter->rc = redlock_release(lock, NULL);
-    return NULL;
-}
-
 /* A thread that waits for a held lock expects no replies, so other threads must not defer to it. */
 START_TEST(test_long_waiter_does_not_cause_batching)
 {

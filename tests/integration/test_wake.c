@@ -294,20 +294,6 @@ START_TEST(test_uncontended_lock_sends_no_extra_commands)
 }
 END_TEST
 
-struct waiter {
-    redlock_client *client;
-    struct lock_request request;
-    int rc;
-};
-
-static void *run_waiter(void *argument)
-{
-    struct waiter *waiter = argument;
-
-    waiter->rc = try_lock(waiter->client, &waiter->request);
-    return NULL;
-}
-
 /* The other client uses plain SET NX PX and DEL, and sends no notification. */
 START_TEST(test_release_by_another_library_is_found_by_polling)
 {

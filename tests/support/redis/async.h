@@ -1,5 +1,5 @@
 /*
- * Helpers for tests of asynchronous calls and external event loops.
+ * Helpers for tests of asynchronous calls, waiting threads and external event loops.
  */
 #ifndef TESTS_ASYNC_H
 #define TESTS_ASYNC_H
@@ -7,6 +7,7 @@
 #include <poll.h>
 #include <stdatomic.h>
 
+#include "locking.h"
 #include "redlock.h"
 #include "servers.h"
 
@@ -47,6 +48,27 @@ static inline int release_async(redlock_client *client, redlock_lock *lock)
     ck_assert_int_eq(redlock_start_release(lock, store_release_result, &result), 0);
     AWAIT((redlock_process(client), atomic_load(&result) != REDLOCK_PENDING));
     return atomic_load(&result);
+}
+
+/* The arguments and the result of run_waiter(). */
+struct waiter {
+    redlock_client *client;
+    struct lock_request request;
+    int rc;
+};
+
+/* Acquire and release "job" for a struct waiter. This is a thread's entry point. */
+static inline void *run_waiter(void *argument)
+{
+    struct waiter *waiter = argument;
+    redlock_lock *lock;
+
+    /* An assertion is a cancellation point, so this thread cannot use try_lock(). */
+    waiter->rc = redlock_acquire(waiter->client, "job", waiter->request.ttl_ms,
+                                 &waiter->request.options, &lock, NULL);
+    if (waiter->rc == REDLOCK_OK)
+        waiter->rc = redlock_release(lock, NULL);
+    return NULL;
 }
 
 #endif
