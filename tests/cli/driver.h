@@ -20,6 +20,14 @@ enum {
     DRIVER_MAX_ARGS = 32
 };
 
+/* Exit statuses of the CLI. */
+enum {
+    USAGE = 64,
+    NO_QUORUM = 69,
+    BUSY = 75,
+    MISCONFIGURED = 78
+};
+
 struct driver_text {
     int fd; /* -1 after end of file */
     size_t length;

@@ -11,8 +11,6 @@
 #include "worker.h"
 
 #define DOWN_NODE "redis://127.0.0.1:1"
-#define USAGE 64
-#define NO_QUORUM 69
 
 static struct driver driver;
 
@@ -295,7 +293,7 @@ START_TEST(test_nodes_file)
     expect_with_file("", USAGE, "lists no nodes");
     expect_with_file(DOWN_NODE "\n" DOWN_NODE " " DOWN_NODE "\n", USAGE, "line 2: more than one");
     expect_with_file("# three\n" DOWN_NODE "\n\nhttp://h\n", USAGE, ", line 4: ");
-    expect_with_file("# three\n" DOWN_NODE "\n\n" DOWN_NODE "\n", 78, ", line 4: ");
+    expect_with_file("# three\n" DOWN_NODE "\n\n" DOWN_NODE "\n", MISCONFIGURED, ", line 4: ");
     expect_with_file("\xef\xbb\xbf" DOWN_NODE "\n", NO_QUORUM, "");
 }
 END_TEST
@@ -356,7 +354,7 @@ END_TEST
 
 START_TEST(test_duplicate_uri_is_misconfigured)
 {
-    expect(78, "twice", ARGS("show", "k", "--node", DOWN_NODE, "--node", DOWN_NODE));
+    expect(MISCONFIGURED, "twice", ARGS("show", "k", "--node", DOWN_NODE, "--node", DOWN_NODE));
 }
 END_TEST
 

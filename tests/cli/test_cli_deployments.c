@@ -23,13 +23,6 @@ enum {
     SERVER_COUNT
 };
 
-enum {
-    USAGE = 64,
-    NO_QUORUM = 69,
-    BUSY = 75,
-    MISCONFIGURED = 78
-};
-
 static struct driver driver, waiter, service;
 static char config_path[64], state_path[64];
 
@@ -147,13 +140,13 @@ END_TEST
 
 START_TEST(test_twemproxy_supports_every_lock_operation)
 {
-    char token[1024];
+    char token[REDLOCK_TOKEN_LEN];
 
     REQUIRE_PROGRAM("nutcracker");
     start_twemproxy();
     use_node(SERVICE, "?proxy=1");
     EXPECT_EXIT(0, "acquire", "--ttl", "10m", "k");
-    ck_assert_int_eq(sscanf(driver.out.bytes, "%1023s", token), 1);
+    driver_copy_token(&driver, token);
     EXPECT_EXIT(BUSY, "acquire", "-n", "k");
     EXPECT_EXIT(0, "extend", "--ttl", "1h", "k", token);
     ck_assert_int_gt(atol(servers_command(PRIMARY, "TTL", "k", NULL)), 600);

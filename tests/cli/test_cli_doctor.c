@@ -37,11 +37,6 @@ static void set_up_clocks(void)
     driver_init_nodes();
 }
 
-static void tear_down(void)
-{
-    servers_stop();
-}
-
 /* Expect the JSON output to contain a finding about node i. */
 static void expect_finding(const char *level, const char *id, int i)
 {
@@ -294,7 +289,7 @@ static void add_case(Suite *suite, const char *name, void (*fixture)(void),
 {
     TCase *tcase = tcase_create(name);
 
-    tcase_add_checked_fixture(tcase, fixture, tear_down);
+    tcase_add_checked_fixture(tcase, fixture, servers_stop);
     tcase_set_timeout(tcase, 60);
     for (; *tests != NULL; tests++)
         tcase_add_test(tcase, *tests);
@@ -317,12 +312,12 @@ static Suite *doctor_suite(void)
     add_case(suite, "clocks", set_up_clocks,
              (const TTest *const[]){test_clock_offset, test_a_clock_that_runs_too_fast,
                                     test_signal_interrupts_sampling, NULL});
-    tcase_add_checked_fixture(acl_case, set_up, tear_down);
+    tcase_add_checked_fixture(acl_case, set_up, servers_stop);
     tcase_add_loop_test(acl_case, test_missing_permission, 0,
                         (int)(sizeof permissions / sizeof permissions[0]));
     tcase_set_timeout(acl_case, 60);
     suite_add_tcase(suite, acl_case);
-    tcase_add_checked_fixture(count_case, set_up_uninitialized, tear_down);
+    tcase_add_checked_fixture(count_case, set_up_uninitialized, servers_stop);
     tcase_add_loop_test(count_case, test_node_count_warnings, 1, 5);
     tcase_set_timeout(count_case, 60);
     suite_add_tcase(suite, count_case);

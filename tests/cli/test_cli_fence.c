@@ -9,10 +9,7 @@
 #include "worker.h"
 
 enum {
-    N = 5,
-    USAGE = 64,
-    NO_QUORUM = 69,
-    MISCONFIGURED = 78
+    N = 5
 };
 
 #define PERMISSIONS                                                                                \
@@ -31,11 +28,6 @@ static void set_up(void)
 {
     set_up_uninitialized();
     driver_init_nodes();
-}
-
-static void tear_down(void)
-{
-    servers_stop();
 }
 
 /* Return the fencing token that acquire printed. Copy the lock's token unless `token` is NULL. */
@@ -100,7 +92,7 @@ START_TEST(test_acquire_prints_a_second_line)
     expire_lock();
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "fence"));
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "--json", "k"), 75);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "--json", "k"), BUSY);
     ck_assert_ptr_null(strstr(driver.out.bytes, "fence"));
 }
 END_TEST
@@ -403,9 +395,9 @@ START_TEST(test_extend_names_a_token_ttl_that_is_too_long)
     char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2h", "k"), 0);
-    ck_assert_int_eq(sscanf(driver.out.bytes, "%511s", token), 1);
+    driver_copy_token(&driver, token);
     ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1m", "--no-leases-out"), 0);
-    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 64);
+    ck_assert_int_eq(RUN(&driver, "extend", "k", token), USAGE);
     driver_assert_output(&driver, "TTL 2h");
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "1m", "k", token), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--max-ttl", "1m", "k", token), 0);
@@ -418,7 +410,7 @@ static Suite *fence_suite(void)
     TCase *initialized = tcase_create("initialized"),
           *uninitialized = tcase_create("uninitialized");
 
-    tcase_add_checked_fixture(initialized, set_up, tear_down);
+    tcase_add_checked_fixture(initialized, set_up, servers_stop);
     tcase_set_timeout(initialized, 60);
     tcase_add_test(initialized, test_acquire_prints_a_second_line);
     tcase_add_test(initialized, test_run_exports_the_fencing_token);
@@ -428,7 +420,7 @@ static Suite *fence_suite(void)
     tcase_add_test(initialized, test_missing_eval_permission_is_named);
     tcase_add_test(initialized, test_tokens_increase_after_total_data_loss);
     suite_add_tcase(suite, initialized);
-    tcase_add_checked_fixture(uninitialized, set_up_uninitialized, tear_down);
+    tcase_add_checked_fixture(uninitialized, set_up_uninitialized, servers_stop);
     tcase_set_timeout(uninitialized, 60);
     tcase_add_test(uninitialized, test_fencing_requires_initialized_nodes);
     tcase_add_test(uninitialized, test_extend_takes_ttl_and_fencing_token_from_the_token);

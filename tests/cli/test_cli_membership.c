@@ -39,11 +39,6 @@ static void set_up_durable(void)
     driver_init_nodes();
 }
 
-static void tear_down(void)
-{
-    servers_stop();
-}
-
 /* Return the membership record of node i, or "" if it has none. */
 static const char *read_record(int i, char text[TEXT_LEN])
 {
@@ -592,11 +587,11 @@ static Suite *membership_suite(void)
     TCase *membership = tcase_create("membership");
     TCase *durable = tcase_create("durable");
 
-    tcase_add_checked_fixture(membership, set_up, tear_down);
+    tcase_add_checked_fixture(membership, set_up, servers_stop);
     tcase_set_timeout(membership, 60);
     add_cases(membership);
     suite_add_tcase(suite, membership);
-    tcase_add_checked_fixture(durable, set_up_durable, tear_down);
+    tcase_add_checked_fixture(durable, set_up_durable, servers_stop);
     tcase_set_timeout(durable, 60);
     tcase_add_test(durable, test_durable_node_votes_after_a_restart);
     tcase_add_test(durable, test_promoted_replica_cannot_vote);

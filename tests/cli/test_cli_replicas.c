@@ -11,9 +11,7 @@
 
 enum {
     PRIMARY = 0,
-    REPLICA = 1,
-    NO_QUORUM = 69,
-    BUSY = 75
+    REPLICA = 1
 };
 
 static struct driver driver;
@@ -34,11 +32,6 @@ static void set_up(void)
     servers_replicate(REPLICA, PRIMARY);
     (void)servers_command(PRIMARY, "SET", "probe", "1", NULL); /* shows when replication is live */
     WAIT_UNTIL(strcmp(value_at(REPLICA, "probe"), "1") == 0);
-}
-
-static void tear_down(void)
-{
-    servers_stop();
 }
 
 START_TEST(test_acknowledged_lock_is_on_the_replica)
@@ -118,7 +111,7 @@ static Suite *replicas_suite(void)
     Suite *suite = suite_create("cli replicas");
     TCase *tcase = tcase_create("replicas");
 
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_checked_fixture(tcase, set_up, servers_stop);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_acknowledged_lock_is_on_the_replica);
     tcase_add_test(tcase, test_a_lock_outlives_its_primary);

@@ -9,11 +9,7 @@
 #include "worker.h"
 
 enum {
-    N = 3,
-    USAGE = 64,
-    NO_QUORUM = 69,
-    BUSY = 75,
-    MISCONFIGURED = 78
+    N = 3
 };
 
 static struct driver driver;

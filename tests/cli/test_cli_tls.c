@@ -13,9 +13,7 @@
 #include "worker.h"
 
 enum {
-    N = 3,
-    USAGE = 64,
-    NO_QUORUM = 69
+    N = 3
 };
 
 static struct driver driver;
