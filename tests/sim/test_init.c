@@ -93,11 +93,9 @@ static void assert_tokens_continue(struct sim *sim, int64_t issued)
 START_TEST(test_tokens_start_at_the_time_in_microseconds)
 {
     struct sim *sim = create_uninitialized(_i);
-    struct redlock__admin_call *init = start_init(sim, SLOW);
     struct redlock__epoch epoch;
 
-    sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_OK);
+    run_init(sim, SLOW);
     ck_assert(redlock__epoch_parse(flushed_epoch(sim), &epoch));
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(epoch.number,
@@ -115,16 +113,14 @@ END_TEST
 START_TEST(test_delayed_record_does_not_reset_tokens)
 {
     struct sim *sim = create_uninitialized(_i);
-    struct redlock__admin_call *slow, *other;
+    struct redlock__admin_call *slow;
     int64_t issued = 0;
 
     for (int i = 0; i < N; i++)
         sim_trigger(sim, SLOW, i, SIM_WRITE_RECORD, 1, SIM_DELAY_REQUEST);
     slow = start_init(sim, SLOW);
     sim_run(sim, 10 * SIM_MS);
-    other = start_init(sim, OTHER);
-    sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(finish_init(sim, OTHER, other), REDLOCK_OK);
+    run_init(sim, OTHER);
     for (int k = 0; k < 3; k++)
         issued = fenced_cycle(sim, OTHER);
     sim_server_flush(&sim->servers[FLUSHED]);
@@ -170,13 +166,11 @@ END_TEST
 START_TEST(test_stale_view_does_not_reset_tokens)
 {
     struct sim *sim = create_uninitialized(_i);
-    struct redlock__admin_call *slow, *other;
+    struct redlock__admin_call *slow;
     int64_t issued;
 
     sim_run(sim, 4 * SIM_S); /* the quarantine ends and the client stops polling */
-    other = start_init(sim, OTHER);
-    sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(finish_init(sim, OTHER, other), REDLOCK_OK);
+    run_init(sim, OTHER);
     issued = fenced_cycle(sim, OTHER);
     sim_server_flush(&sim->servers[FLUSHED]);
     slow = start_init(sim, SLOW);
@@ -232,9 +226,7 @@ START_TEST(test_clock_beyond_the_token_limit_is_refused)
     for (int i = 0; i < N; i++)
         sim_server_jump_clock(&sim->servers[i], -REDLOCK__FENCE_MAX * 1000);
     sim_run(sim, 10 * SIM_S);
-    init = start_init(sim, OTHER);
-    sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_OK);
+    run_init(sim, OTHER);
     ck_assert_int_gt(fenced_cycle(sim, OTHER), 0);
     scenario_end(sim);
 }
