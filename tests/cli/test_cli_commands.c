@@ -1,4 +1,4 @@
-/* The acquire, extend, release and show commands on healthy nodes. */
+/* The acquire, extend, release and show commands, and their behaviour during outages. */
 #include <check.h>
 #include <signal.h>
 #include <stdio.h>
@@ -213,8 +213,9 @@ START_TEST(test_three_of_five_killed_is_69_and_lists_each)
 {
     for (int i = 2; i < N; i++)
         servers_kill(i);
-    for (int use = 0; use < 2; use++) {
-        int rc = use ? RUN(&driver, "acquire", "k") : RUN(&driver, "run", "-n", "k", "--", "true");
+    for (int command = 0; command < 2; command++) {
+        int rc =
+            command ? RUN(&driver, "acquire", "k") : RUN(&driver, "run", "-n", "k", "--", "true");
 
         ck_assert_int_eq(rc, 69);
         ck_assert_ptr_nonnull(strstr(driver.err.bytes, "no quorum for 'k'"));

@@ -467,7 +467,7 @@ END_TEST
 START_TEST(test_watchdog_death_spares_unrelated_children)
 {
     char script[2048];
-    int64_t before;
+    pid_t unrelated;
 
     snprintf(script, sizeof script,
              "sleep 100 & echo $!; exec %s run --json k -- %s --worker %s s sd", REDLOCK_CLI_PATH,
@@ -475,13 +475,13 @@ START_TEST(test_watchdog_death_spares_unrelated_children)
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     worker_wait(board, 2);
     driver_expect(&driver, "\"started\"");
-    before = strtol(driver.out.bytes, NULL, 10);
-    ck_assert_int_gt(before, 0);
+    unrelated = (pid_t)strtol(driver.out.bytes, NULL, 10);
+    ck_assert_int_gt(unrelated, 0);
     kill(driver_parent_of(board->workers[0].pid), SIGKILL);
     ck_assert_int_eq(driver_wait(&driver), 70);
     worker_wait_dead(board);
-    ck_assert_int_eq(driver_is_alive((pid_t)before), 1);
-    kill((pid_t)before, SIGKILL);
+    ck_assert_int_eq(driver_is_alive(unrelated), 1);
+    kill(unrelated, SIGKILL);
 }
 END_TEST
 

@@ -16,7 +16,7 @@
 
 enum {
     N = 5,
-    SPARE = N, /* one more server, in no list at first */
+    SPARE = N, /* a server outside the initial node list */
     TEXT_LEN = 256
 };
 

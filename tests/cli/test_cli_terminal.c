@@ -127,7 +127,7 @@ START_TEST(test_shell_owns_the_terminal)
 }
 END_TEST
 
-START_TEST(test_ctrl_c_reaches_the_shell_s_child_and_not_the_shell)
+START_TEST(test_ctrl_c_reaches_the_job_and_not_the_shell)
 {
     start_shell_under_lock();
     type_worker("", "-");
@@ -268,7 +268,7 @@ START_TEST(test_a_job_left_stopped_ends_with_its_lease)
 }
 END_TEST
 
-/* The worker's output is a pipe: its reader is in our group, and stays in the foreground. */
+/* The reader of the pipe shares the CLI's process group, and must keep the terminal. */
 START_TEST(test_a_pipeline_stays_in_the_foreground)
 {
     char line[2048];
@@ -387,7 +387,7 @@ static Suite *terminal_suite(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_shell_owns_the_terminal);
-    tcase_add_test(tests, test_ctrl_c_reaches_the_shell_s_child_and_not_the_shell);
+    tcase_add_test(tests, test_ctrl_c_reaches_the_job_and_not_the_shell);
     tcase_add_test(tests, test_ctrl_z_and_fg_inside_the_shell);
     tcase_add_test(tests, test_shell_and_its_jobs_end_with_the_lease);
     tcase_add_test(tests, test_ctrl_c_ends_the_command);

@@ -88,11 +88,11 @@ END_TEST
 /* The background thread reads replies that arrive after a call has returned. */
 START_TEST(test_late_replies_are_read)
 {
-    redlock_options slow = options_with_timeouts(servers_uris(), N, UNREACHED_MS);
+    redlock_options options = options_with_timeouts(servers_uris(), N, UNREACHED_MS);
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
-    client = new_client(&slow);
+    client = new_client(&options);
     for (int round = 0; round < 30; round++) {
         assert_rc(try_lock(client, &request), REDLOCK_OK);
         AWAIT(is_idle_with_nodes(client, N));
@@ -152,24 +152,32 @@ START_TEST(test_keys_are_binary_and_prefixed)
 }
 END_TEST
 
+static int count_entries(const char *path)
+{
+    DIR *directory = opendir(path);
+    int count = 0;
+
+    ck_assert_ptr_nonnull(directory);
+    while (readdir(directory) != NULL)
+        count++;
+    (void)closedir(directory);
+    return count;
+}
+
 START_TEST(test_descriptors_and_threads_stay_constant)
 {
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    int before[2] = {0, 0}, after[2] = {0, 0};
-    static const char *const folders[] = {"/proc/self/fd", "/proc/self/task"};
+    int descriptors, threads;
 
-    for (int round = 0; round < 1000; round++) {
+    for (int round = 0; round < 100; round++)
         assert_rc(try_lock(client, &request), REDLOCK_OK);
-        for (int i = 0; i < 2 && (round == 100 || round == 999); i++) {
-            DIR *folder = opendir(folders[i]);
-            while (readdir(folder) != NULL)
-                ++*(round == 100 ? &before[i] : &after[i]);
-            (void)closedir(folder);
-        }
-    }
-    ck_assert_int_eq(before[0], after[0]);
-    ck_assert_int_eq(before[1], after[1]);
+    descriptors = count_entries("/proc/self/fd");
+    threads = count_entries("/proc/self/task");
+    for (int round = 0; round < 900; round++)
+        assert_rc(try_lock(client, &request), REDLOCK_OK);
+    ck_assert_int_eq(count_entries("/proc/self/fd"), descriptors);
+    ck_assert_int_eq(count_entries("/proc/self/task"), threads);
     ck_assert_uint_eq(stats_of(client).connects, N);
     ck_assert_uint_eq(stats_of(client).disconnects, 0);
     redlock_client_free(client);
@@ -203,18 +211,18 @@ END_TEST
 START_TEST(test_inspect_a_long_value)
 {
     redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
-    redlock_inspection sum;
+    redlock_inspection inspection;
 
     AWAIT(is_idle_with_nodes(client, N));
 
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "SETRANGE", "long", "3000000", "x", NULL), "3000001");
     for (int i = 0; i < 3; i++) {
-        ck_assert_int_eq(redlock_inspect(client, "long", 4, &sum, NULL, 0, NULL), 0);
-        ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
-        ck_assert_uint_eq(sum.votes, N);
-        ck_assert_int_eq(sum.remaining_ms, -1);
-        ck_assert_uint_eq(strspn(sum.owner, "?"), REDLOCK_OWNER_LEN - 1);
+        ck_assert_int_eq(redlock_inspect(client, "long", 4, &inspection, NULL, 0, NULL), 0);
+        ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
+        ck_assert_uint_eq(inspection.votes, N);
+        ck_assert_int_eq(inspection.remaining_ms, -1);
+        ck_assert_uint_eq(strspn(inspection.owner, "?"), REDLOCK_OWNER_LEN - 1);
     }
     ck_assert_uint_eq(stats_of(client).disconnects, 0);
     redlock_client_free(client);
@@ -226,29 +234,29 @@ START_TEST(test_inspect_reports_held_free_and_unknown)
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    redlock_inspection sum;
+    redlock_inspection inspection;
     redlock_node_result nodes[N];
     char token[REDLOCK_TOKEN_LEN];
 
     ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), 0);
     AWAIT(servers_with_key("job") == N);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
-    ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
-    ck_assert_uint_eq(sum.votes, N);
-    ck_assert_int_gt(sum.remaining_ms, 0);
-    ck_assert_int_le(sum.remaining_ms, LONG_TTL_MS);
-    ck_assert_mem_eq(sum.owner, token, 32);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
+    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
+    ck_assert_uint_eq(inspection.votes, N);
+    ck_assert_int_gt(inspection.remaining_ms, 0);
+    ck_assert_int_le(inspection.remaining_ms, LONG_TTL_MS);
+    ck_assert_mem_eq(inspection.owner, token, 32);
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(nodes[i].vote, REDLOCK_VOTE_OTHER_OWNER);
         ck_assert_ptr_nonnull(strstr(servers_uri(i), nodes[i].address));
     }
-    ck_assert_int_eq(redlock_inspect(client, "free", 4, &sum, NULL, 0, NULL), 0);
-    ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_NONE);
+    ck_assert_int_eq(redlock_inspect(client, "free", 4, &inspection, NULL, 0, NULL), 0);
+    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_NONE);
     for (int i = 0; i < 3; i++)
         servers_kill(i);
     AWAIT(count_ready_nodes(client) == 2);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
-    ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_UNKNOWN);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
+    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_UNKNOWN);
     (void)redlock_release(lock, test_error());
     redlock_client_free(client);
 }
@@ -352,7 +360,7 @@ START_TEST(test_locking_resumes_after_a_majority_outage)
 {
     redlock_client *client = client_of_all();
     struct lock_request request = lock_request(LONG_TTL_MS, 0),
-                        patient = lock_request(LONG_TTL_MS, WAIT_MS);
+                        waiting = lock_request(LONG_TTL_MS, WAIT_MS);
     redlock_node_health health[N];
 
     assert_rc(try_lock(client, &request), REDLOCK_OK);
@@ -368,7 +376,7 @@ START_TEST(test_locking_resumes_after_a_majority_outage)
     }
     for (int i = 0; i < 3; i++)
         servers_restart(i);
-    assert_rc(try_lock(client, &patient), REDLOCK_OK);
+    assert_rc(try_lock(client, &waiting), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
@@ -505,7 +513,7 @@ END_TEST
 /* Use inherited handles in a forked child. Returns 0, or the number of the first failed check. */
 static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_cancel_handle *cancel)
 {
-    redlock_inspection sum;
+    redlock_inspection inspection;
     redlock_lock *other = NULL;
     char token[REDLOCK_TOKEN_LEN];
     redlock_stats stats = {.size = sizeof stats};
@@ -518,7 +526,7 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
         return 3;
     if (redlock_detach(lock, token, sizeof token, NULL) != REDLOCK_ERR_FORKED)
         return 4;
-    if (redlock_inspect(client, "x", 1, &sum, NULL, 0, NULL) != REDLOCK_ERR_FORKED)
+    if (redlock_inspect(client, "x", 1, &inspection, NULL, 0, NULL) != REDLOCK_ERR_FORKED)
         return 5;
     if (redlock_stats_get(client, &stats) != REDLOCK_ERR_FORKED)
         return 6;
@@ -559,7 +567,7 @@ START_TEST(test_calls_in_a_child_fail_without_affecting_the_parent)
 END_TEST
 
 /* Fork a child that keeps all inherited descriptors open and sleeps. Returns its PID. */
-static pid_t idle_child(void)
+static pid_t fork_idle_child(void)
 {
     pid_t child = fork();
 
@@ -576,7 +584,7 @@ static void end_child(pid_t child)
 }
 
 /* Return the number of clients of server `i`, excluding the connection for this query. */
-static long connections_at(int i)
+static long count_connections(int i)
 {
     const char *info = servers_command(i, "INFO", "clients", NULL);
 
@@ -586,19 +594,19 @@ static long connections_at(int i)
 START_TEST(test_child_keeps_no_connection_open)
 {
     redlock_client *client = new_connected_client();
-    pid_t child = idle_child();
+    pid_t child = fork_idle_child();
 
     for (int i = 0; i < N; i++)
-        ck_assert_int_eq(connections_at(i), 1);
+        ck_assert_int_eq(count_connections(i), 1);
     redlock_client_free(client);
     for (int i = 0; i < N; i++)
-        AWAIT(connections_at(i) == 0);
+        AWAIT(count_connections(i) == 0);
     end_child(child);
 }
 END_TEST
 
 /* Return the number of bytes in the kernel's send queues for connections to `port`. */
-static unsigned long unsent_to(int port)
+static unsigned long count_unsent_bytes(int port)
 {
     FILE *file = fopen("/proc/net/tcp", "r");
     unsigned long sum = 0, to, waiting;
@@ -627,16 +635,16 @@ START_TEST(test_child_keeps_no_late_set_alive)
 
     client = new_client(&options);
     AWAIT(count_ready_nodes(client) == N);
-    child = idle_child();
+    child = fork_idle_child();
     servers_suspend(0);
     /* Pipeline the requests, so that the socket fills long before the response timeout. */
     for (int i = 0; i < LOCKS; i++) {
         (void)snprintf(key, sizeof key, "%0*d", REDLOCK_MAX_KEY_LEN, i);
         locks[i] = start_acquire(client, key, &request);
     }
-    AWAIT(unsent_to(servers_port(0)) > 0);
+    AWAIT(count_unsent_bytes(servers_port(0)) > 0);
     AWAIT(node_health(client, 0).state != REDLOCK_NODE_READY);
-    AWAIT(unsent_to(servers_port(0)) == 0);
+    AWAIT(count_unsent_bytes(servers_port(0)) == 0);
     servers_resume(0);
     AWAIT(count_ready_nodes(client) == N);
     release_all(locks, LOCKS, LOCKS);

@@ -55,7 +55,7 @@ struct call {
     redlock_client *client;
     struct lock_request request;
     redlock_lock *lock; /* the lock to extend, or NULL to acquire one */
-    atomic_bool over;
+    atomic_bool done;
     int rc;
 };
 
@@ -68,7 +68,7 @@ static void *run_call(void *argument)
     else
         call->rc = redlock_acquire(call->client, "job", call->request.ttl_ms,
                                    &call->request.options, &call->lock, test_error());
-    atomic_store(&call->over, true);
+    atomic_store(&call->done, true);
     return NULL;
 }
 
@@ -90,7 +90,7 @@ static void start_three(void)
 
 /* ---- a vanished key on five nodes ---------------------------------------- */
 
-static struct proxy *others[2];
+static struct proxy *late_proxies[2];
 
 /* Create `*client`, acquire on nodes {0,1,2} only, and then make nodes 3 and 4 reachable. */
 static redlock_lock *hold_bare_majority(redlock_client **client, struct lock_request *request)
@@ -99,15 +99,15 @@ static redlock_lock *hold_bare_majority(redlock_client **client, struct lock_req
     redlock_lock *lock;
 
     for (int i = 0; i < 2; i++) {
-        others[i] = proxy_new(servers_port(3 + i));
-        uris[3 + i] = proxy_uri(others[i]);
-        proxy_refuse(others[i], 1);
+        late_proxies[i] = proxy_new(servers_port(3 + i));
+        uris[3 + i] = proxy_uri(late_proxies[i]);
+        proxy_refuse(late_proxies[i], 1);
     }
     *client = client_of(uris, N, 2000);
     lock = acquire(*client, request);
     ck_assert_int_eq(servers_with_key("job"), 3);
     for (int i = 0; i < 2; i++)
-        proxy_refuse(others[i], 0);
+        proxy_refuse(late_proxies[i], 0);
     AWAIT(is_idle_with_nodes(*client, N));
     return lock;
 }
@@ -115,8 +115,8 @@ static redlock_lock *hold_bare_majority(redlock_client **client, struct lock_req
 static void free_bare_majority(redlock_client *client)
 {
     redlock_client_free(client);
-    proxy_free(others[0]);
-    proxy_free(others[1]);
+    proxy_free(late_proxies[0]);
+    proxy_free(late_proxies[1]);
 }
 
 /* Let client B acquire and release while client A believes that it holds the lock. Returns A's
@@ -197,7 +197,7 @@ START_TEST(test_delayed_set_does_not_hide_another_holder)
     redlock_client *a = client_of(uris_a, 3, LONG_MS), *b = client_of(uris_b, 3, LONG_MS);
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_node_result now[3];
-    struct call extend = {0}, take = {.client = b, .request = request};
+    struct call extend = {0}, acquire_b = {.client = b, .request = request};
 
     AWAIT(is_idle_with_nodes(a, 3) && is_idle_with_nodes(b, 3));
     /* A's SET to node 0 is delayed. A holds {1,2}. */
@@ -210,7 +210,7 @@ START_TEST(test_delayed_set_does_not_hide_another_holder)
     assert_owner(2, extend.lock);
     /* Node 0 grants B the key and node 1 refuses. B's SET to node 2 is delayed. */
     proxy_set_at(b3, "SET", 1, PROXY_REQUESTS, PROXY_HOLD);
-    start_call(&take);
+    start_call(&acquire_b);
     proxy_await_command(b3, "SET", 1);
     AWAIT(has_key(0));
     /* A extends. Nodes 1 and 2 confirm, but the reply from node 2 is delayed. */
@@ -220,17 +220,17 @@ START_TEST(test_delayed_set_does_not_hide_another_holder)
     /* A's key on node 2 vanishes. B's SET arrives, so B holds {0,2}. */
     ck_assert_str_eq(servers_command(2, "DEL", "job", NULL), "1");
     proxy_set(b3, PROXY_REQUESTS, PROXY_PASS);
-    ck_assert_int_eq(end_call(&take), REDLOCK_OK);
-    assert_owner(0, take.lock);
-    assert_owner(2, take.lock);
+    ck_assert_int_eq(end_call(&acquire_b), REDLOCK_OK);
+    assert_owner(0, acquire_b.lock);
+    assert_owner(2, acquire_b.lock);
     /* B releases. */
-    ck_assert_int_eq(redlock_release(take.lock, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(acquire_b.lock, test_error()), REDLOCK_OK);
     AWAIT(!has_key(0) && !has_key(2));
     /* A's delayed SET reaches node 0, followed by the extend, which node 0 confirms. */
     proxy_set(a1, PROXY_REQUESTS, PROXY_PASS);
     AWAIT(redlock_node_results(extend.lock, now, 3) == 3 && now[0].vote == REDLOCK_VOTE_OURS);
     assert_owner(0, extend.lock);
-    ck_assert_int_eq(atomic_load(&extend.over), false);
+    ck_assert_int_eq(atomic_load(&extend.done), false);
     /* The delayed reply arrives. The extend succeeds through {1,2}, not {0,1}. */
     proxy_set(a3, PROXY_REPLIES, PROXY_PASS);
     assert_rc(end_call(&extend), REDLOCK_OK);

@@ -108,7 +108,7 @@ START_TEST(test_equal_counters_need_one_round_trip)
         ck_assert_int_eq(fenced_cycle(client), before + 1);
     }
     AWAIT(is_idle_with_nodes(client, N));
-    assert_requests(N, 2 * 20); /* GRANT and release */
+    assert_requests(N, 2 * 20); /* acquire and release */
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(servers_count(i, "set"), 20);
         ck_assert_int_eq(servers_count(i, "zadd"), 20 * 2); /* counter and high-water mark */

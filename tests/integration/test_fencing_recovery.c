@@ -179,7 +179,7 @@ START_TEST(test_durable_node_resumes_immediately)
 }
 END_TEST
 
-/* An idle client does not sample the nodes, so the GRANT script has to detect the flush. */
+/* An idle client does not sample the nodes, so the grant script has to detect the flush. */
 START_TEST(test_next_grant_detects_a_flush)
 {
     redlock_lock *lock;

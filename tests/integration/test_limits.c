@@ -237,7 +237,7 @@ START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
 {
     struct proxy *proxies[3];
     const char *uris[N] = {servers_uri(0), servers_uri(1)};
-    redlock_options slow = options_with_timeouts(uris, N, 60000);
+    redlock_options options = options_with_timeouts(uris, N, 60000);
     struct lock_request request = lock_request(10000, 2000);
     redlock_client *client;
 
@@ -247,7 +247,7 @@ START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
         proxies[i] = proxy_new(servers_port(2 + i));
         uris[2 + i] = proxy_uri(proxies[i]);
     }
-    client = new_client(&slow);
+    client = new_client(&options);
     AWAIT(is_idle_with_nodes(client, N)); /* the first attempt must reach every node */
     for (int i = 0; i < 3; i++)           /* hold replies from the first release onwards */
         proxy_set_at(proxies[i], "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
@@ -265,14 +265,14 @@ END_TEST
 
 START_TEST(test_max_hold_ends_renewal)
 {
-    redlock_options slow = options_for(servers_uris(), N);
+    redlock_options options = options_for(servers_uris(), N);
     struct lock_request request = lock_request(3000, 0);
     redlock_client *client;
     redlock_lock *lock;
     int64_t start_ms = servers_now_ms();
 
-    slow.node_timeout_ms = TOLERANT_MS;
-    client = new_client(&slow);
+    options.node_timeout_ms = TOLERANT_MS;
+    client = new_client(&options);
     request.options.renew = 1;
     request.options.max_hold_ms = 4000;
     lock = acquire(client, &request);
@@ -413,16 +413,16 @@ START_TEST(test_release_while_a_renewal_fires)
     };
     static redlock_lock *locks[LOCKS];
     static int64_t due_ns[LOCKS];
-    redlock_options slow = options_for(servers_uris(), N);
+    redlock_options options = options_for(servers_uris(), N);
     struct lock_request request = lock_request(9000, 0);
     redlock_client *client;
     int rounds = test_tier() == TEST_TIER_FULL ? 3 : 1;
     unsigned seed = 1;
 
     request.options.key_len = sizeof(uint32_t);
-    slow.node_timeout_ms = 5000;
-    slow.response_timeout_ms = 10000;
-    client = new_client(&slow);
+    options.node_timeout_ms = 5000;
+    options.response_timeout_ms = 10000;
+    client = new_client(&options);
     request.options.renew = 1;
     for (int round = 0; round < rounds; round++) {
         for (uint32_t i = 0; i < LOCKS; i++) {
@@ -512,7 +512,7 @@ START_TEST(test_names_are_resolved_again)
     char uri[64];
     const char *const uris[] = {uri};
     redlock_client *client;
-    struct lock_request request = lock_request(10000, 0), patient = lock_request(10000, 10000);
+    struct lock_request request = lock_request(10000, 0), waiting = lock_request(10000, 10000);
     int before;
 
     (void)snprintf(uri, sizeof uri, "redis://moving.test:%d", servers_port(0));
@@ -521,7 +521,7 @@ START_TEST(test_names_are_resolved_again)
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_msg(strstr(results[0].text, "refused") != NULL, "%s", results[0].text);
     atomic_store(&moved_away, false);
-    assert_rc(try_lock(client, &patient), REDLOCK_OK);
+    assert_rc(try_lock(client, &waiting), REDLOCK_OK);
     before = atomic_load(&lookups);
     (void)servers_command(0, "CLIENT", "KILL", "TYPE", "normal", NULL);
     AWAIT(stats_of(client).connects == 2);
@@ -534,7 +534,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("limits");
-    TCase *time = tcase_create("time"), *number = tcase_create("number");
+    TCase *time = tcase_create("time"), *sizes = tcase_create("sizes");
     TCase *endpoints = tcase_create("endpoints");
 
     tcase_add_checked_fixture(time, start_five_servers, servers_stop);
@@ -548,14 +548,14 @@ int main(void)
     tcase_add_test(time, test_wait_ending_mid_attempt_reports_the_previous_cause);
     tcase_add_test(time, test_max_hold_ends_renewal);
     suite_add_tcase(suite, time);
-    tcase_add_checked_fixture(number, start_five_servers, servers_stop);
-    tcase_set_timeout(number, 120);
-    tcase_add_test(number, test_bad_arguments_are_refused_before_anything_is_sent);
-    tcase_add_test(number, test_shortest_and_longest_keys_work);
-    tcase_add_test(number, test_lock_survives_a_lowered_descriptor_limit);
-    tcase_add_test(number, test_even_splits_and_explicit_quorums);
-    tcase_add_test(number, test_release_while_a_renewal_fires);
-    suite_add_tcase(suite, number);
+    tcase_add_checked_fixture(sizes, start_five_servers, servers_stop);
+    tcase_set_timeout(sizes, 120);
+    tcase_add_test(sizes, test_bad_arguments_are_refused_before_anything_is_sent);
+    tcase_add_test(sizes, test_shortest_and_longest_keys_work);
+    tcase_add_test(sizes, test_lock_survives_a_lowered_descriptor_limit);
+    tcase_add_test(sizes, test_even_splits_and_explicit_quorums);
+    tcase_add_test(sizes, test_release_while_a_renewal_fires);
+    suite_add_tcase(suite, sizes);
     tcase_add_checked_fixture(endpoints, start_five_servers, servers_stop);
     tcase_set_timeout(endpoints, 60);
     tcase_add_test(endpoints, test_user_password_and_database);

@@ -199,7 +199,7 @@ START_TEST(test_duplicate_server_is_rejected)
 
     (void)snprintf(local, sizeof local, "redis://localhost:%d", servers_port(0));
     uris[1] = local;
-    for (int off = 0; off < 2; off++) {
+    for (int round = 0; round < 2; round++) {
         assert_misconfigured(&options, 1, "the same server as");
         ck_assert_ptr_nonnull(strstr(results[1].text, servers_uri(0) + strlen("redis://")));
         ck_assert_ptr_nonnull(strstr(results[1].address, "localhost"));

@@ -19,8 +19,7 @@
 
 enum {
     PRIMARY = 0,
-    REPLICA = 1,
-    SECONDS = 60
+    REPLICA = 1
 };
 
 static bool is_text(const char *value, const char *text)
@@ -329,14 +328,14 @@ START_TEST(test_wait_does_not_block_release_or_inspect)
     struct caller caller = {.client = client, .key = "slow", .rc = 1};
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, &request);
-    redlock_inspection sum;
+    redlock_inspection inspection;
     pthread_t id;
 
     servers_suspend(REPLICA);
     ck_assert_int_eq(pthread_create(&id, NULL, run_caller, &caller), 0);
     AWAIT(strcmp(servers_command(PRIMARY, "EXISTS", "slow", NULL), "1") == 0);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), 0);
-    ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, NULL, 0, NULL), 0);
+    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(caller.rc, 1); /* the acquire is still waiting */
     servers_resume(REPLICA);
@@ -416,7 +415,7 @@ int main(void)
     TCase *tcase = tcase_create("replicas");
 
     tcase_add_checked_fixture(tcase, start, servers_stop);
-    tcase_set_timeout(tcase, SECONDS);
+    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_an_acknowledged_lock_survives);
     tcase_add_test(tcase, test_without_wait_there_are_two_holders);
     tcase_add_test(tcase, test_unreplicated_acquire_fails);

@@ -150,14 +150,14 @@ static void set_wall_clock(int step_s)
 START_TEST(test_setting_the_wall_clock_changes_nothing)
 {
     redlock_client *client = connected_client(), *other = connected_client();
-    struct lock_request renewing = lock_request(6000, 0), options = lock_request(3000, 0);
+    struct lock_request renewing = lock_request(6000, 0), request = lock_request(3000, 0);
     redlock_lock *renewed, *lock = NULL;
     int64_t deadline_ns;
     uint64_t extended;
 
     renewing.options.renew = 1;
     renewed = acquire(client, &renewing);
-    lock = acquire_key(client, "short", &options);
+    lock = acquire_key(client, "short", &request);
     deadline_ns = redlock_deadline_ns(lock);
     extended = stats_of(client).extended;
     set_wall_clock(_i == 0 ? HOUR_S : -HOUR_S);
@@ -166,14 +166,14 @@ START_TEST(test_setting_the_wall_clock_changes_nothing)
     ck_assert_int_eq(redlock_is_held(renewed), 1);
     AWAIT(!redlock_is_held(lock)); /* expires even if the clock went back */
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
-    assert_rc(try_lock(other, &options), REDLOCK_BUSY);
+    assert_rc(try_lock(other, &request), REDLOCK_BUSY);
     AWAIT(stats_of(client).extended >= extended + 2);
     ck_assert_int_eq(redlock_is_held(renewed), 1);
     ck_assert_uint_eq(stats_of(client).lost, 1); /* the lock that was not renewed */
     assert_rc(redlock_release(renewed, test_error()), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(servers_with_key("job"), 0);
-    assert_rc(try_lock(other, &options), REDLOCK_OK);
+    assert_rc(try_lock(other, &request), REDLOCK_OK);
     redlock_client_free(other);
     redlock_client_free(client);
 }
@@ -260,22 +260,22 @@ START_TEST(test_inspect_reports_each_node_and_the_majority)
     static const char *const ttls[N] = {"3000000", "1000000", "5000000", "2000000", "4000000"};
     redlock_client *client = connected_client();
     redlock_node_result nodes[N];
-    redlock_inspection sum;
+    redlock_inspection inspection;
 
     for (int i = 0; i < N; i++)
         set_owner(i, owners[i], ttls[i]);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
-    ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
-    ck_assert_uint_eq(sum.votes, 3);
-    ck_assert_str_eq(sum.owner, "anna");
-    assert_remaining(sum.remaining_ms, 1000000);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
+    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
+    ck_assert_uint_eq(inspection.votes, 3);
+    ck_assert_str_eq(inspection.owner, "anna");
+    assert_remaining(inspection.remaining_ms, 1000000);
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(nodes[i].owner, owners[i]);
         assert_remaining(nodes[i].remaining_ms, strtol(ttls[i], NULL, 10));
     }
     (void)servers_command(3, "SET", "job", "carl", NULL);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, nodes, N, NULL), 0);
-    ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_NONE);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
+    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_NONE);
     ck_assert_str_eq(nodes[3].owner, "carl");
     ck_assert_int_eq(nodes[3].remaining_ms, -1);
     redlock_client_free(client);
@@ -295,7 +295,7 @@ static bool reports_busy(const redlock_client *client)
 START_TEST(test_node_votes_after_a_busy_handshake)
 {
     redlock_options options = options_for(servers_uris(), 1);
-    struct lock_request patient = lock_request(30000, 20000);
+    struct lock_request waiting = lock_request(30000, 20000);
     redisContext *script = redisConnect("127.0.0.1", servers_port(0));
     redlock_client *client;
     int written = 0;
@@ -309,7 +309,7 @@ START_TEST(test_node_votes_after_a_busy_handshake)
     client = new_client(&options);
     AWAIT(reports_busy(client));
     ck_assert_str_eq(servers_command(0, "SCRIPT", "KILL", NULL), "OK");
-    assert_rc(try_lock(client, &patient), REDLOCK_OK);
+    assert_rc(try_lock(client, &waiting), REDLOCK_OK);
     redlock_client_free(client);
     redisFree(script);
 }

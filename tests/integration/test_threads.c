@@ -89,15 +89,15 @@ static void maybe_delay(void)
 }
 
 /* The client that check_unsent_requests() monitors, or NULL. */
-static _Atomic(redlock_client *) watched;
-static atomic_bool forgotten;
+static _Atomic(redlock_client *) monitored_client;
+static atomic_bool requests_stranded;
 static atomic_int deferred_sends; /* unlocks that left requests for another thread to send */
 
-/* Set `forgotten` if the monitored client is unlocked with unsent requests and no thread is
+/* Set `requests_stranded` if the monitored client is unlocked with unsent requests and no thread is
  * about to send them. The background thread would hide this bug by sending them late. */
 static void check_unsent_requests(pthread_mutex_t *mutex)
 {
-    redlock_client *client = atomic_load(&watched);
+    redlock_client *client = atomic_load(&monitored_client);
 
     if (client != NULL && mutex == &client->driver.mutex)
         atomic_fetch_add(&deferred_sends, client->driver.batch.deferred);
@@ -107,7 +107,7 @@ static void check_unsent_requests(pthread_mutex_t *mutex)
         return;
     if (client->driver.leader != NULL ? client->driver.batch.flush_at_ns == 0
                                       : client->driver.followers_head == NULL)
-        atomic_store(&forgotten, true);
+        atomic_store(&requests_stranded, true);
 }
 
 int pthread_mutex_unlock(pthread_mutex_t *mutex)
@@ -142,9 +142,9 @@ int ppoll(struct pollfd *fds, nfds_t n, const struct timespec *timeout, const si
     return rc;
 }
 #else
-static atomic_bool delays_enabled, forgotten;
+static atomic_bool delays_enabled, requests_stranded;
 static atomic_int deferred_sends;
-static _Atomic(redlock_client *) watched;
+static _Atomic(redlock_client *) monitored_client;
 #endif
 
 /* ---- contending threads -------------------------------------------------- */
@@ -237,7 +237,7 @@ static void run_workers(int threads, int key_count, bool busy, uint32_t seed)
     if (busy)
         make_busy(workload.client);
     atomic_store(&delays_enabled, true);
-    atomic_store(&watched, workload.client);
+    atomic_store(&monitored_client, workload.client);
     for (int i = 0; i < threads; i++) {
         workers[i] = (struct worker){.workload = &workload, .random = seed * 7919u + (uint32_t)i};
         ck_assert_int_eq(pthread_create(&ids[i], NULL, run_worker, &workers[i]), 0);
@@ -245,9 +245,9 @@ static void run_workers(int threads, int key_count, bool busy, uint32_t seed)
     for (int i = 0; i < threads; i++)
         (void)pthread_join(ids[i], NULL);
     atomic_store(&delays_enabled, false);
-    atomic_store(&watched, NULL);
-    ck_assert_msg(!atomic_load(&forgotten), "seed %u: no thread was due to send queued requests",
-                  seed);
+    atomic_store(&monitored_client, NULL);
+    ck_assert_msg(!atomic_load(&requests_stranded),
+                  "seed %u: no thread was due to send queued requests", seed);
     ck_assert_msg(workload.max_holders == 1, "seed %u: %d holders", seed, workload.max_holders);
     ck_assert_msg(!workload.wrong_result, "seed %u: a wrong result", seed);
     ck_assert_int_eq(workload.acquired + workload.gave_up, threads * scale_rounds(30));
@@ -296,10 +296,10 @@ START_TEST(test_long_waiter_does_not_cause_batching)
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(stats_of(client).leases == 2);
     make_busy(client);
-    atomic_store(&watched, client);
+    atomic_store(&monitored_client, client);
     for (int i = 0; i < TIMES; i++)
         ck_assert_int_eq(try_key(client, "other", &request), 0);
-    atomic_store(&watched, NULL);
+    atomic_store(&monitored_client, NULL);
     ck_assert_int_lt(atomic_load(&deferred_sends),
                      TIMES / 4); /* allows for the waiter's own requests */
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
@@ -419,15 +419,15 @@ START_TEST(test_inspect_works_while_another_thread_polls)
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 0};
-    redlock_inspection sum;
+    redlock_inspection inspection;
     pthread_t id;
 
     ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(stats_of(client).leases == 2);
     for (int round = 0; round < scale_rounds(20); round++) {
-        ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), 0);
-        ck_assert_int_eq(sum.holder, REDLOCK_HOLDER_ONE);
+        ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, NULL, 0, NULL), 0);
+        ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
     }
     redlock_cancel(waiter.request.options.cancel);
     (void)pthread_join(id, NULL);
@@ -703,11 +703,12 @@ START_TEST(test_external_loop)
     struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
     redlock_lock *lock = NULL, *second = NULL;
     struct lock_request plain = lock_request(30000, 0);
-    redlock_inspection sum;
+    redlock_inspection inspection;
 
     ck_assert_int_eq(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, NULL),
                      REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_inspect(client, "job", 3, &sum, NULL, 0, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, NULL, 0, NULL),
+                     REDLOCK_ERR_STATE);
     lock = start_acquire(client, "job", &request);
     ck_assert_int_eq(run_until_done(client, lock), 0);
     while (atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) < 1)
@@ -817,16 +818,16 @@ START_TEST(test_cancel_wakes_an_external_loop)
 {
     redlock_client *client = connect_client(1);
     struct lock_request plain = lock_request(60000, 0);
-    struct lock_request patient = lock_request(60000, REDLOCK_WAIT_FOREVER);
+    struct lock_request waiting = lock_request(60000, REDLOCK_WAIT_FOREVER);
     redlock_lock *lock = NULL, *second = NULL;
     redlock_cancel_handle *cancel = NULL;
     pthread_t id;
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
-    patient.options.cancel = cancel;
+    waiting.options.cancel = cancel;
     lock = start_acquire(client, "job", &plain);
     ck_assert_int_eq(run_until_done(client, lock), 0);
-    second = start_acquire(client, "job", &patient);
+    second = start_acquire(client, "job", &waiting);
     AWAIT(redlock_process(client) == 0 && is_idle_with_nodes(client, N) &&
           !is_readable(redlock_fd(client)));
     ck_assert_int_eq(pthread_create(&id, NULL, run_cancel, cancel), 0);

@@ -289,7 +289,7 @@ START_TEST(test_untrusted_and_expired_certificates_are_rejected)
     assert_all_fail_with(&options, "TLS: certificate verify failed: self");
     options.ca_file = NULL; /* the system trust store lacks the test CA */
     assert_all_fail_with(&options, "TLS: certificate verify failed: self");
-    use_certificate("foreign", "no");
+    use_certificate("untrusted", "no");
     options.ca_file = tls_file("ca.crt");
     assert_all_fail_with(&options,
                          "TLS: certificate verify failed: unable to get local issuer certificate");
@@ -607,13 +607,13 @@ START_TEST(test_external_loop)
     const char *uris[N] = {tls_uri(0), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_black_hole())};
     redlock_options options = tls_options(uris, N);
-    struct lock_request wanted = lock_request(LONG_TTL_MS, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock = NULL;
 
     options.external_loop = 1;
     client = new_client(&options);
-    lock = start_acquire(client, "job", &wanted);
+    lock = start_acquire(client, "job", &request);
     assert_rc(run_until_done(client, lock), REDLOCK_OK);
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
     assert_rc(run_until_done(client, lock), REDLOCK_OK);

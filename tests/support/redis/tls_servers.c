@@ -41,7 +41,7 @@ static const char script[] =
     "authority ca\n"
     "authority stranger\n"
     "sign server ca $usual -days 30\n"
-    "sign foreign stranger $usual -days 30\n"
+    "sign untrusted stranger $usual -days 30\n"
     "sign other ca subjectAltName=DNS:other.example -days 30\n"
     "sign expired ca $usual -days -1 ||\n" /* newer OpenSSL rejects negative days */
     "    sign expired ca $usual -not_before 20200101000000Z -not_after 20200201000000Z\n"

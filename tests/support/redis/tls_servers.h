@@ -11,7 +11,7 @@
  *   ca.crt        the trusted CA
  *   stranger.crt  an untrusted CA
  *   server        for localhost and 127.0.0.1
- *   foreign       like server, but signed by the untrusted CA
+ *   untrusted     like server, but signed by the untrusted CA
  *   other         for other.example
  *   expired       like server, but expired
  *   own           like server, but self-signed
