@@ -175,7 +175,7 @@ START_TEST(test_sixteen_processes_take_turns)
            PROCESSES, shared->acquired, (double)shared->failed / (double)shared->acquired,
            (double)shared->overtaken / (double)shared->acquired, PROCESSES - 1);
     ck_assert_int_le(shared->failed, 4 * shared->acquired);
-    ck_assert_int_le(shared->overtaken, 8 * shared->acquired); /* a random order averages 7.5 */
+    ck_assert_int_le(shared->overtaken, 4 * shared->acquired); /* a random order averages 7.5 */
     ck_assert_int_gt(servers_count_all("lpush"), 0);
 }
 END_TEST
