@@ -80,6 +80,23 @@ START_TEST(test_data_loss_still_requires_a_release)
 }
 END_TEST
 
+/* The SETs to nodes 0 and 1 were abandoned. Node 2 has replied, and node 3 still can. */
+START_TEST(test_data_loss_distrusts_only_a_node_with_an_abandoned_set)
+{
+    struct redlock__claim claim = make_claim(0xf);
+
+    redlock__claim_handle_disconnect(&claim, 0, true, true);
+    redlock__claim_handle_disconnect(&claim, 1, true, true);
+    redlock__claim_handle_set_reply(&claim, 1 << 2, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_disconnect(&claim, 2, false, true);
+    for (uint32_t i = 1; i < 4; i++)
+        redlock__claim_handle_data_loss(&claim, i);
+    ck_assert_uint_eq(claim.distrusted, 0x2);
+    redlock__claim_handle_set_reply(&claim, 1 << 1, REDLOCK_VOTE_OURS);
+    ck_assert_uint_eq(claim.distrusted, 0);
+}
+END_TEST
+
 START_TEST(test_any_non_error_reply_confirms_the_release)
 {
     static const redlock_vote votes[] = {REDLOCK_VOTE_OURS, REDLOCK_VOTE_FREE,
@@ -184,6 +201,16 @@ START_TEST(test_successful_extend_resolves_a_pending_set)
 }
 END_TEST
 
+START_TEST(test_only_a_successful_commit_confirms_the_key)
+{
+    struct redlock__claim claim = make_claim(0x3);
+
+    redlock__claim_handle_commit_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_commit_reply(&claim, 1 << 1, REDLOCK_VOTE_FREE);
+    ck_assert_uint_eq(claim.confirmed, 0x1);
+}
+END_TEST
+
 /* ---- native extends ---- */
 
 /* Send a native extend to `node` and close the connection before the reply. */
@@ -270,6 +297,17 @@ START_TEST(test_export_carries_the_lowest_ttl_cap)
 }
 END_TEST
 
+START_TEST(test_orphaned_extend_lowers_an_imported_ttl_cap)
+{
+    struct redlock__claim claim = {.written = 0x7};
+
+    redlock__claim_import_ttl_cap(&claim, 0x1, 5 * TTL_MS);
+    orphan_native_extend(&claim, 1, 1, TTL_MS);
+    redlock__claim_extend_sent(&claim, 2 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x3);
+}
+END_TEST
+
 START_TEST(test_pending_native_extend_caps_the_exported_ttl)
 {
     struct redlock__claim claim = make_claim(0x7);
@@ -279,6 +317,22 @@ START_TEST(test_pending_native_extend_caps_the_exported_ttl)
     redlock__claim_extend_sent(&claim, 2 * TTL_MS, now);
     ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
     ck_assert_int_eq(ttl_cap_ms, TTL_MS);
+}
+END_TEST
+
+START_TEST(test_shortest_unanswered_native_extend_caps_the_exported_ttl)
+{
+    struct redlock__claim claim = make_claim(0x1);
+    int64_t ttl_cap_ms;
+
+    redlock__claim_native_extend_sent(&claim, 0x1, 1, TTL_MS, now);
+    redlock__claim_native_extend_sent(&claim, 0x1, 2, 2 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
+    ck_assert_int_eq(ttl_cap_ms, TTL_MS);
+    redlock__claim_native_extend_replied(&claim, 0, 2);
+    redlock__claim_native_extend_sent(&claim, 0x1, 3, 3 * TTL_MS, now);
+    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
+    ck_assert_int_eq(ttl_cap_ms, 3 * TTL_MS);
 }
 END_TEST
 
@@ -348,6 +402,19 @@ START_TEST(test_claim_expiry_saturates)
 }
 END_TEST
 
+START_TEST(test_remaining_hold_is_rounded_up)
+{
+    struct redlock__claim claim = make_claim(0x1);
+    int64_t end_ns = now + REDLOCK__MS;
+
+    redlock__claim_start_hold(&claim, 1, now);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, now), 1);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, end_ns - 1), 1);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, end_ns), 0);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, end_ns + 5 * REDLOCK__MS), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("claim");
@@ -357,6 +424,7 @@ int main(void)
     tcase_add_test(releases, test_every_written_node_needs_a_release);
     tcase_add_test(releases, test_release_in_flight_is_not_repeated);
     tcase_add_test(releases, test_data_loss_still_requires_a_release);
+    tcase_add_test(releases, test_data_loss_distrusts_only_a_node_with_an_abandoned_set);
     tcase_add_test(releases, test_any_non_error_reply_confirms_the_release);
     tcase_add_test(releases, test_release_is_resent_after_a_disconnect);
     tcase_add_test(releases, test_release_that_may_overtake_its_set_is_repeated);
@@ -364,6 +432,7 @@ int main(void)
     tcase_add_test(releases, test_refused_release_is_retried_once);
     tcase_add_test(releases, test_late_set_cancels_the_retry_delay);
     tcase_add_test(releases, test_successful_extend_resolves_a_pending_set);
+    tcase_add_test(releases, test_only_a_successful_commit_confirms_the_key);
     tcase_add_test(releases, test_key_found_by_an_extend_needs_a_release);
     tcase_add_test(releases, test_referenced_claim_is_not_done);
     suite_add_tcase(suite, releases);
@@ -375,7 +444,9 @@ int main(void)
     tcase_add_test(native, test_shortest_orphaned_extend_sets_the_cap);
     tcase_add_test(native, test_newest_reply_clears_pending_native_extends);
     tcase_add_test(native, test_export_carries_the_lowest_ttl_cap);
+    tcase_add_test(native, test_orphaned_extend_lowers_an_imported_ttl_cap);
     tcase_add_test(native, test_pending_native_extend_caps_the_exported_ttl);
+    tcase_add_test(native, test_shortest_unanswered_native_extend_caps_the_exported_ttl);
     suite_add_tcase(suite, native);
 
     tcase_set_timeout(time, 10);
@@ -383,6 +454,7 @@ int main(void)
     tcase_add_test(time, test_unanswered_set_prolongs_the_claim);
     tcase_add_test(time, test_claim_expiry_uses_the_longest_ttl);
     tcase_add_test(time, test_claim_expiry_saturates);
+    tcase_add_test(time, test_remaining_hold_is_rounded_up);
     suite_add_tcase(suite, time);
 
     return test_run_suite(suite);

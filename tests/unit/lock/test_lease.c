@@ -34,6 +34,20 @@ START_TEST(test_grant_after_the_node_timeout_is_not_counted)
 }
 END_TEST
 
+START_TEST(test_only_nodes_that_replied_have_a_latency)
+{
+    ck_assert_int_eq(lease->nodes[0].elapsed_us, -1);
+    ck_assert_str_eq(redlock__lease_vote_text(lease, 0), "");
+    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    attempt(0);
+    replies("oxes", 2);
+    for (uint32_t i = 0; i < MAX_N; i++)
+        ck_assert_int_eq(lease->nodes[i].elapsed_us, i < 3 ? 2000 : -1);
+    ck_assert_str_eq(redlock__lease_vote_text(lease, 0), "");
+    ck_assert_str_eq(redlock__lease_vote_text(lease, 4), "no reply before the result was decided");
+}
+END_TEST
+
 START_TEST(test_minimum_hold_of_a_provisional_lease_starts_at_confirmation)
 {
     lease->provisional = true;
@@ -344,6 +358,7 @@ static void add_acquiring(TCase *t)
 {
     tcase_add_test(t, test_validity_counts_from_the_start_of_the_attempt);
     tcase_add_test(t, test_grant_after_the_node_timeout_is_not_counted);
+    tcase_add_test(t, test_only_nodes_that_replied_have_a_latency);
     tcase_add_test(t, test_minimum_hold_of_a_provisional_lease_starts_at_confirmation);
     tcase_add_loop_test(t, test_single_attempt_returns_its_failure_reason, 0, 6);
     tcase_add_loop_test(t, test_quorum_after_the_validity_fails_as_expired, 0, 2);

@@ -29,6 +29,34 @@ START_TEST(test_shorter_ttl_lowers_the_deadline_before_sending)
 }
 END_TEST
 
+/* The shorter extend waits for its round, so replies to the previous one still count. */
+START_TEST(test_late_replies_do_not_undo_a_shorter_ttl)
+{
+    hold_all();
+    extend(TTL_MS, 10);
+    replies("ooo", 11);
+    redlock__lease_start_extend(lease, 100);
+    redlock__lease_apply_shorter_ttl(lease, DRIFT_PPM, at(12));
+    replies("...oo", 13);
+    ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(12), 100, DRIFT_PPM));
+}
+END_TEST
+
+START_TEST(test_keys_stay_until_the_latest_reported_deadline)
+{
+    int64_t reported_ns = redlock__deadline(at(0), TTL_MS, DRIFT_PPM);
+
+    hold("ooo");
+    extend(100, 10);
+    replies("ooo", 11);
+    redlock__lease_handle_deadline(lease, &random_state, reported_ns - 1);
+    ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
+    ck_assert_uint_eq(take_wants(), 0);
+    redlock__lease_handle_deadline(lease, &random_state, reported_ns);
+    ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
+}
+END_TEST
+
 START_TEST(test_failed_extend_keeps_the_deadline_and_keys)
 {
     hold("ooooo");
@@ -401,6 +429,8 @@ static void add_extending(TCase *t)
 {
     tcase_add_test(t, test_successful_extend_moves_the_deadline);
     tcase_add_test(t, test_shorter_ttl_lowers_the_deadline_before_sending);
+    tcase_add_test(t, test_late_replies_do_not_undo_a_shorter_ttl);
+    tcase_add_test(t, test_keys_stay_until_the_latest_reported_deadline);
     tcase_add_test(t, test_failed_extend_keeps_the_deadline_and_keys);
     tcase_add_test(t, test_extend_needs_a_quorum_of_the_counted_set);
     tcase_add_test(t, test_extend_fails_when_the_grant_that_it_awaits_is_late);

@@ -179,6 +179,20 @@ START_TEST(test_clock_jump_in_either_round_shortens_validity)
 }
 END_TEST
 
+START_TEST(test_commit_round_waits_for_a_quorum_without_clock_jumps)
+{
+    fenced_attempt();
+    redlock__lease_handle_clock_jump(lease, 0, 300 * REDLOCK__MS, at(5));
+    for (uint32_t i = 0; i < 4; i++)
+        deliver_grant(i, i == 2 ? 8 : 7, 10);
+    begin_commit();
+    replies("oo", 20);
+    ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
+    replies("...o", 21);
+    ck_assert_int_eq(lease->deadline_ns, deadline_from(0));
+}
+END_TEST
+
 START_TEST(test_data_loss_withdraws_a_commit)
 {
     reach_commit_round();
@@ -309,6 +323,7 @@ int main(void)
     t = add_case(suite, "during commit");
     tcase_add_test(t, test_late_proposal_does_not_change_the_token);
     tcase_add_loop_test(t, test_clock_jump_in_either_round_shortens_validity, 0, 2);
+    tcase_add_test(t, test_commit_round_waits_for_a_quorum_without_clock_jumps);
     tcase_add_test(t, test_data_loss_withdraws_a_commit);
     tcase_add_loop_test(t, test_slow_commit_fails_as_expired, 0, 2);
     tcase_add_test(t, test_cancel_aborts_the_commit_round);

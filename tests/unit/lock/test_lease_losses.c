@@ -330,6 +330,15 @@ START_TEST(test_new_drift_allowance_applies_to_the_next_round)
 }
 END_TEST
 
+/* Newly measured drift shortens a vote in proportion to this TTL. */
+START_TEST(test_longest_ttl_includes_an_open_extend)
+{
+    hold("ooo");
+    extend(_i == 0 ? TTL_MS / 2 : 2 * TTL_MS, 10);
+    ck_assert_int_eq(redlock__lease_longest_ttl_ms(lease), _i == 0 ? TTL_MS : 2 * TTL_MS);
+}
+END_TEST
+
 /* ---- restarts and flushes ---- */
 
 START_TEST(test_data_loss_withdraws_a_grant)
@@ -572,6 +581,7 @@ static void add_clocks(TCase *t)
     tcase_add_test(t, test_huge_clock_jumps_do_not_overflow);
     tcase_add_test(t, test_each_node_has_its_own_drift_allowance);
     tcase_add_test(t, test_new_drift_allowance_applies_to_the_next_round);
+    tcase_add_loop_test(t, test_longest_ttl_includes_an_open_extend, 0, 2);
 }
 
 static void add_data_loss(TCase *t)
