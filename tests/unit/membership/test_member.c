@@ -2,6 +2,7 @@
  * Tests when a node can vote, the reason given to the user, and when its membership record is
  * rewritten. Node 0 is the node under test.
  */
+#include "membership/monitor.h"
 #include "membership_fixture.h"
 
 static struct redlock__server_info info; /* the latest server info of node 0 */
@@ -206,6 +207,26 @@ START_TEST(test_remaining_quarantine_is_rounded_up)
 }
 END_TEST
 
+static int64_t can_vote_in_ms(uint32_t node)
+{
+    struct redlock__monitor monitor = {.members = members, .membership = membership};
+    redlock_node_health health;
+
+    redlock__monitor_describe_node(&monitor, node, &health, now);
+    return health.can_vote_in_ms;
+}
+
+START_TEST(test_health_reports_the_time_until_a_node_can_vote)
+{
+    ck_assert_int_eq(can_vote_in_ms(0), -1); /* not connected */
+    connect_restarted();
+    ck_assert_int_eq(can_vote_in_ms(0), quarantine_ns / REDLOCK__MS);
+    ck_assert_int_eq(can_vote_in_ms(1), 0);
+    now += quarantine_ns - 1;
+    ck_assert_int_eq(can_vote_in_ms(0), 1);
+}
+END_TEST
+
 START_TEST(test_standard_mode_needs_no_quarantine_or_server_info)
 {
     connect_as((size_t)_i);
@@ -284,6 +305,22 @@ START_TEST(test_reply_before_its_handshake_is_ignored)
 }
 END_TEST
 
+START_TEST(test_node_is_young_until_its_uptime_reaches_the_ttl)
+{
+    info = make_info(0, 'a');
+    info.uptime_s = 0;
+    complete_handshake(0, &info);
+    ck_assert(redlock__member_is_young(&members[0], 1, now));
+    info.uptime_s = 2;
+    complete_handshake(0, &info);
+    ck_assert(redlock__member_is_young(&members[0], 5000, now + S(3) - 1));
+    ck_assert(!redlock__member_is_young(&members[0], 5000, now + S(3)));
+    info.uptime_s = -1; /* INFO has no uptime */
+    complete_handshake(0, &info);
+    ck_assert(!redlock__member_is_young(&members[0], 5000, now));
+}
+END_TEST
+
 /* ---- quarantine --------------------------------------------------------- */
 
 START_TEST(test_quarantine_does_not_end_without_a_sample)
@@ -308,6 +345,28 @@ START_TEST(test_quarantine_ends_if_the_first_seen_key_survives)
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
     assert_reason(0, "its quarantine has ended");
     ck_assert(needs_observation()); /* until its record is restored */
+}
+END_TEST
+
+/* The node may have been flushed at any time before the key was created. */
+START_TEST(test_quarantine_starts_no_earlier_than_the_first_seen_key)
+{
+    connect_restarted();
+    now += quarantine_ns;
+    reply_first_seen("77", 0);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
+    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
+}
+END_TEST
+
+/* The node may have been flushed while the reply was in transit. */
+START_TEST(test_delayed_first_seen_reply_does_not_end_the_quarantine)
+{
+    connect_restarted();
+    reply_first_seen("77", 0);
+    now += 2 * quarantine_ns;
+    deliver_reply(REDLOCK__CMD_FIRST_SEEN);
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
 }
 END_TEST
 
@@ -353,6 +412,18 @@ START_TEST(test_new_first_seen_key_restarts_the_quarantine)
     now += quarantine_ns;
     reply_first_seen("99", 61);
     assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+}
+END_TEST
+
+START_TEST(test_restart_discards_the_first_seen_key_of_the_previous_run)
+{
+    connect_restarted();
+    reply_first_seen("77", 300);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+    info = make_initialized_info(0, 'c', 'a');
+    ck_assert(complete_handshake(0, &info));
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
+    ck_assert(!reply_first_seen("88", 0)); /* the new key is not a second loss */
 }
 END_TEST
 
@@ -744,6 +815,31 @@ START_TEST(test_flushed_durable_node_is_quarantined)
 }
 END_TEST
 
+START_TEST(test_demoted_durable_node_is_quarantined)
+{
+    prepare_durable_restart();
+    complete_handshake(0, &info);
+    update_membership();
+    ck_assert(redlock__member_kept_data(&members[0], &membership));
+    info.second_offset = 4711; /* it was a replica between two samples */
+    ck_assert(deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
+    ck_assert(!redlock__member_kept_data(&members[0], &membership));
+    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
+}
+END_TEST
+
+START_TEST(test_only_standard_mode_trusts_durable_settings_without_a_record)
+{
+    info = make_info(0, 'a');
+    set_durable_settings();
+    complete_handshake(0, &info);
+    ck_assert(redlock__member_kept_data(&members[0], &membership));
+    membership.configured_max_ttl_ms = 60000;
+    update_membership();
+    ck_assert(!redlock__member_kept_data(&members[0], &membership));
+}
+END_TEST
+
 START_TEST(test_flush_is_detected_after_a_handshake_without_the_record)
 {
     prepare_durable_restart();
@@ -1063,21 +1159,26 @@ static void add_runs(TCase *t)
 {
     tcase_add_loop_test(t, test_each_eligibility_has_a_reason, 0, LENGTH(kinds));
     tcase_add_test(t, test_remaining_quarantine_is_rounded_up);
+    tcase_add_test(t, test_health_reports_the_time_until_a_node_can_vote);
     tcase_add_loop_test(t, test_standard_mode_needs_no_quarantine_or_server_info, 0, LENGTH(kinds));
     tcase_add_test(t, test_standard_mode_keeps_the_vote_after_a_clock_jump);
     tcase_add_test(t, test_current_record_allows_voting_immediately);
     tcase_add_test(t, test_record_of_another_run_starts_a_quarantine);
     tcase_add_test(t, test_restart_reports_data_loss_once);
     tcase_add_test(t, test_reply_before_its_handshake_is_ignored);
+    tcase_add_test(t, test_node_is_young_until_its_uptime_reaches_the_ttl);
 }
 
 static void add_quarantine(TCase *t)
 {
     tcase_add_test(t, test_quarantine_does_not_end_without_a_sample);
     tcase_add_test(t, test_quarantine_ends_if_the_first_seen_key_survives);
+    tcase_add_test(t, test_quarantine_starts_no_earlier_than_the_first_seen_key);
+    tcase_add_test(t, test_delayed_first_seen_reply_does_not_end_the_quarantine);
     tcase_add_test(t, test_first_seen_key_shortens_the_wait_of_a_new_client);
     tcase_add_test(t, test_extreme_first_seen_ages_are_clamped);
     tcase_add_test(t, test_new_first_seen_key_restarts_the_quarantine);
+    tcase_add_test(t, test_restart_discards_the_first_seen_key_of_the_previous_run);
     tcase_add_test(t, test_clock_jump_in_first_seen_key_is_not_a_flush);
     tcase_add_test(t, test_reconnect_requires_new_confirmation);
     tcase_add_test(t, test_record_confirms_quarantine_if_first_seen_key_is_refused);
@@ -1100,6 +1201,8 @@ static void add_durable(TCase *t)
     tcase_add_loop_test(t, test_durability_requires_every_condition, 0, LENGTH(breaks_durable));
     tcase_add_loop_test(t, test_durable_node_cannot_vote_with_appendonly_off, 0, 2);
     tcase_add_test(t, test_flushed_durable_node_is_quarantined);
+    tcase_add_test(t, test_demoted_durable_node_is_quarantined);
+    tcase_add_test(t, test_only_standard_mode_trusts_durable_settings_without_a_record);
     tcase_add_test(t, test_flush_is_detected_after_a_handshake_without_the_record);
     tcase_add_test(t, test_promotion_is_detected_after_a_failed_read_of_the_role);
 }

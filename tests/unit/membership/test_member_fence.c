@@ -281,6 +281,24 @@ START_TEST(test_time_of_fencing_state_loss_is_recorded)
 }
 END_TEST
 
+/* High-water marks that were read before the reconnect must not be used for the recovery. */
+START_TEST(test_handshake_records_the_loss_of_fencing_state)
+{
+    struct redlock__server_info info = members[1].info;
+    bool restarted = _i == 1;
+
+    (void)complete_handshake(1, &info);
+    ck_assert_int_eq(members[1].fencing_lost_ns, INT64_MIN);
+    if (restarted)
+        make_run_id(info.run_id, 1, 'b');
+    else
+        info.epoch_text[0] = '\0';
+    (void)complete_handshake(1, &info);
+    ck_assert_int_eq(members[1].fencing_lost_ns, now);
+    ck_assert_int_eq(members[1].voter_since_ns == REDLOCK__NEVER, restarted);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("member, fencing");
@@ -298,6 +316,7 @@ int main(void)
     tcase_add_test(t, test_durable_node_keeps_its_epoch);
     tcase_add_test(t, test_single_node_cannot_recover_automatically);
     tcase_add_test(t, test_time_of_fencing_state_loss_is_recorded);
+    tcase_add_loop_test(t, test_handshake_records_the_loss_of_fencing_state, 0, 2);
     suite_add_tcase(suite, t);
     return test_run_suite(suite);
 }

@@ -2,6 +2,7 @@
  * Tests the derived quorum, TTL limit and quarantine, and the detection of mismatched records,
  * duplicate nodes and local clock stalls.
  */
+#include "membership/monitor.h"
 #include "membership_fixture.h"
 
 enum {
@@ -91,6 +92,19 @@ START_TEST(test_uninitialized_nodes_use_options_or_defaults)
 }
 END_TEST
 
+/* Other clients may use the default allowance of 1%. */
+START_TEST(test_drift_allowance_can_only_lengthen_the_quarantine)
+{
+    membership.configured_max_ttl_ms = 10000;
+    membership.drift_ppm = 50000;
+    update_membership();
+    assert_settings(3, 10000, 11502);
+    membership.drift_ppm = 100;
+    update_membership();
+    assert_settings(3, 10000, 11102);
+}
+END_TEST
+
 static void change_quorum_and_max_ttl(struct redlock__record *record)
 {
     change_quorum(record);
@@ -135,6 +149,20 @@ START_TEST(test_smallest_maximum_limits_ttls_and_largest_sets_the_quarantine)
 }
 END_TEST
 
+static void lower_max_ttl(struct redlock__record *record)
+{
+    record->previous_max_ttl_ms = record->max_ttl_ms;
+    record->max_ttl_ms = 20000;
+}
+
+START_TEST(test_previous_maximum_still_sets_the_quarantine_and_cleanup_time)
+{
+    connect_all(ALL, lower_max_ttl);
+    assert_settings(3, 20000, 61602);
+    ck_assert_int_eq(redlock__membership_cleanup_ms(&membership), 60000);
+}
+END_TEST
+
 START_TEST(test_settings_of_one_record_outlive_it)
 {
     struct redlock__record record = make_record(4, 'a');
@@ -159,6 +187,40 @@ START_TEST(test_matching_options_and_records_are_accepted)
     assert_settings(4, 30000, 31302);
     for (uint32_t i = 0; i < MEMBERS; i++)
         assert_kind(i, REDLOCK_ELIGIBILITY_CAN_VOTE);
+}
+END_TEST
+
+static void require_all_nodes(struct redlock__record *record)
+{
+    record->quorum = MEMBERS;
+}
+
+START_TEST(test_recorded_quorum_can_require_all_nodes)
+{
+    connect_all(ALL, require_all_nodes);
+    assert_settings(MEMBERS, 60000, 61602);
+    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+}
+END_TEST
+
+/* The simulator has too few nodes to reach the end of the node masks and arrays. */
+START_TEST(test_monitor_accepts_the_longest_node_list)
+{
+    static const struct redlock__conn_config configs[REDLOCK_MAX_NODES];
+    const struct redlock__membership settings = {.node_count = REDLOCK_MAX_NODES};
+    struct redlock__conn_set conns = {0};
+    struct redlock__alarm alarm = {REDLOCK__NEVER};
+    struct redlock__monitor monitor = {.conns = &conns, .alarm = &alarm};
+
+    ck_assert(redlock__conn_set_init(&conns, configs, REDLOCK_MAX_NODES, 0));
+    ck_assert(redlock__monitor_init(&monitor, &settings));
+    redlock__monitor_update(&monitor, now);
+    redlock__monitor_sample_if_overdue(&monitor, now);
+    ck_assert_uint_eq(monitor.membership.quorum, 16);
+    ck_assert_uint_eq(redlock__monitor_acquire_voters(&monitor, true), 0);
+    ck_assert_int_eq(alarm.deadline_ns, REDLOCK__NEVER);
+    redlock__monitor_destroy(&monitor);
+    redlock__conn_set_destroy(&conns);
 }
 END_TEST
 
@@ -458,12 +520,16 @@ END_TEST
 static void add_settings(TCase *t)
 {
     tcase_add_test(t, test_uninitialized_nodes_use_options_or_defaults);
+    tcase_add_test(t, test_drift_allowance_can_only_lengthen_the_quarantine);
     tcase_add_test(t, test_unset_options_come_from_the_records);
     tcase_add_loop_test(t, test_disconnected_node_does_not_keep_an_old_ttl_limit, 0, MEMBERS);
     tcase_add_loop_test(t, test_smallest_maximum_limits_ttls_and_largest_sets_the_quarantine, 0,
                         MEMBERS);
+    tcase_add_test(t, test_previous_maximum_still_sets_the_quarantine_and_cleanup_time);
     tcase_add_test(t, test_settings_of_one_record_outlive_it);
     tcase_add_test(t, test_matching_options_and_records_are_accepted);
+    tcase_add_test(t, test_recorded_quorum_can_require_all_nodes);
+    tcase_add_test(t, test_monitor_accepts_the_longest_node_list);
 }
 
 static void add_mismatches(TCase *t)
