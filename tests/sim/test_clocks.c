@@ -190,6 +190,21 @@ START_TEST(test_local_clock_stall_beyond_the_ttl_ends_the_lock)
 }
 END_TEST
 
+START_TEST(test_local_clock_stall_is_recognized_after_a_dropped_sample)
+{
+    struct sim *sim = create_initialized(3, 1, 7440);
+
+    (void)scenario_hold_all(sim, 20000);
+    sim_trigger(sim, 0, 0, SIM_TIME, 1, SIM_CUT_AT_REQUEST);
+    sim_refuse(sim, 0, 0, true);
+    sim_run(sim, 2 * SIM_S);
+    pause_machine(sim, 0, 3 * SIM_S);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert(node_health(sim, 0, 1).can_vote && node_health(sim, 0, 2).can_vote);
+    scenario_end(sim);
+}
+END_TEST
+
 /* The steady clocks have only been read in the handshake, and their next replies arrive last. */
 START_TEST(test_jump_of_the_fastest_majority_is_not_a_local_stall)
 {
@@ -328,6 +343,7 @@ int main(void)
     tcase_add_loop_test(t, test_forward_jump_ends_a_lock_with_a_bare_quorum, 0, 20);
     tcase_add_loop_test(t, test_local_clock_stall_shortens_validity_and_keeps_votes, 0, 50);
     tcase_add_loop_test(t, test_local_clock_stall_beyond_the_ttl_ends_the_lock, 0, 20);
+    tcase_add_test(t, test_local_clock_stall_is_recognized_after_a_dropped_sample);
     tcase_add_test(t, test_jump_of_the_fastest_majority_is_not_a_local_stall);
 
     t = scenario_case(suite, "rates", 30);

@@ -232,6 +232,42 @@ START_TEST(test_clock_beyond_the_token_limit_is_refused)
 }
 END_TEST
 
+START_TEST(test_recovery_needs_room_for_another_token)
+{
+    struct redlock__admin_config config = {.operation = REDLOCK__RECOVER_FENCING};
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    run_init(sim, OTHER);
+    sim_server_find(&sim->servers[4], 0, REDLOCK__HIGH_WATER_KEY, strlen(REDLOCK__HIGH_WATER_KEY),
+                    sim->now_ns)
+        ->score = REDLOCK__FENCE_MAX - _i;
+    init = sim_start_admin(sim, OTHER, config);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, OTHER, init), _i == 0 ? REDLOCK_NO_QUORUM : REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
+/* Any other starting point could repeat the tokens that were issued before a data loss. */
+START_TEST(test_fencing_is_not_set_up_without_a_server_time)
+{
+    struct redlock__admin_config config = {.operation = REDLOCK__RECOVER_FENCING};
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    for (uint32_t i = 0; i < N; i++)
+        sim_set_error(sim, i, SIM_TIME, "NOPERM no permissions to run the 'time' command");
+    sim_start_client(sim, OTHER);
+    run_init(sim, OTHER);
+    init = sim_start_admin(sim, OTHER, config);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, OTHER, init), REDLOCK_NO_QUORUM);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__HIGH_WATER_KEY), 0);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_unresponsive_node_is_reported_and_nothing_is_written)
 {
     struct sim *sim = create_uninitialized(_i);
@@ -243,6 +279,27 @@ START_TEST(test_unresponsive_node_is_reported_and_nothing_is_written)
     ck_assert_int_eq(slow->results[3].vote, REDLOCK_VOTE_DOWN);
     ck_assert_str_eq(slow->results[3].text, "the node did not reply within the node timeout");
     ck_assert_int_eq(finish_init(sim, SLOW, slow), REDLOCK_NO_QUORUM);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), 0);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_misconfigured_node_is_reported_and_nothing_is_written)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    if (_i == 0)
+        sim->servers[3].evicting = true;
+    else if (_i == 1)
+        sim->servers[3].replica = true;
+    else /* a duplicate */
+        sim->servers[3].number = sim->servers[0].number;
+    sim_start_client(sim, SLOW);
+    init = start_init(sim, SLOW);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(init->results[3].vote, REDLOCK_VOTE_INELIGIBLE);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_ERR_MISCONFIGURED);
     ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), 0);
     scenario_end(sim);
 }
@@ -391,6 +448,74 @@ START_TEST(test_new_nodes_wait_for_their_quarantine)
 }
 END_TEST
 
+START_TEST(test_new_nodes_wait_for_the_last_quarantine)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    sim_run(sim, 4 * SIM_S);
+    sim_restart_server(sim, 3, false);
+    sim_run(sim, 200 * SIM_MS);
+    init = sim_start_admin(sim, SLOW, (struct redlock__admin_config){0});
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_PENDING);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), 0);
+    scenario_end(sim);
+}
+END_TEST
+
+/* A default could be shorter than the TTL of a lock that the nodes have lost. */
+START_TEST(test_initialization_needs_a_maximum_ttl)
+{
+    struct sim *sim = scenario_new(N, 1, 1);
+    struct redlock__admin_call *init = start_init(sim, SLOW);
+
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_ERR_ARGUMENT);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), 0);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_only_a_durable_node_without_replication_is_recorded_as_durable)
+{
+    struct sim *sim = create_uninitialized(0);
+
+    for (uint32_t i = 0; i < N; i++)
+        sim->servers[i].durable = i != 1;
+    sim->servers[2].replicas = 1;
+    sim->servers[3].second_offset = 4711; /* a promoted replica */
+    sim_start_client(sim, SLOW);
+    run_init(sim, SLOW);
+    for (uint32_t i = 0; i < N; i++) {
+        struct redlock__record record;
+
+        ck_assert(redlock__record_parse(sim_value(sim, i, REDLOCK__RECORD_KEY), &record));
+        ck_assert_int_eq(record.durable, i == 0 || i == 4);
+    }
+    scenario_end(sim);
+}
+END_TEST
+
+/* Nodes 0 and 1 are empty. The caller's word that no lock is held covers only the replaced one. */
+START_TEST(test_replacement_skips_only_its_own_quarantine)
+{
+    struct redlock__admin_config config = {
+        .operation = REDLOCK__REPLACE_NODE, .node = 1, .no_leases_out = _i == 1};
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *call;
+
+    run_init(sim, SLOW);
+    sim_server_flush(&sim->servers[0]);
+    sim_server_flush(&sim->servers[1]);
+    call = sim_start_admin(sim, SLOW, config);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_int_eq(finish_init(sim, SLOW, call), REDLOCK_PENDING);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), config.no_leases_out ? 0x1e : 0x1c);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_retired_node_without_fencing_state_is_not_polled)
 {
     struct redlock__admin_config retire = {.operation = REDLOCK__RETIRE_NODE, .node = 0};
@@ -426,6 +551,23 @@ START_TEST(test_idle_client_repeats_a_failed_epoch_write)
     sim_set_error(sim, 0, SIM_RECOVER, NULL);
     sim_run(sim, 3 * SIM_S);
     ck_assert_ptr_nonnull(sim_value(sim, 0, REDLOCK__HIGH_WATER_KEY));
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_restoring_write_is_repeated_after_a_disconnect)
+{
+    enum sim_command command = _i == 0 ? SIM_WRITE_RECORD : SIM_RECOVER;
+    struct sim *sim = create_uninitialized(0);
+
+    sim_kill_client(sim, OTHER);
+    run_init(sim, SLOW);
+    sim_trigger(sim, SLOW, FLUSHED, command, 1, SIM_CUT_AT_REQUEST);
+    sim_restart_server(sim, FLUSHED, false);
+    sim_run(sim, 10 * SIM_S);
+    ck_assert(!sim->links[SLOW][FLUSHED].triggers[0].armed);
+    ck_assert_ptr_nonnull(sim_value(sim, FLUSHED, REDLOCK__RECORD_KEY));
+    ck_assert_str_ne(flushed_epoch(sim), "");
     scenario_end(sim);
 }
 END_TEST
@@ -515,16 +657,24 @@ int main(void)
     tcase_add_loop_test(t, test_delayed_epoch_does_not_reset_tokens, 0, 10);
     tcase_add_loop_test(t, test_stale_view_does_not_reset_tokens, 0, 10);
     tcase_add_loop_test(t, test_unresponsive_node_is_reported_and_nothing_is_written, 0, 5);
+    tcase_add_loop_test(t, test_misconfigured_node_is_reported_and_nothing_is_written, 0, 3);
     tcase_add_test(t, test_recovery_starts_above_every_high_water_mark);
     tcase_add_test(t, test_clock_beyond_the_token_limit_is_refused);
+    tcase_add_loop_test(t, test_recovery_needs_room_for_another_token, 0, 2);
+    tcase_add_test(t, test_fencing_is_not_set_up_without_a_server_time);
     tcase_add_test(t, test_lowering_keeps_the_previous_maximum_for_two_quarantines);
     tcase_add_test(t, test_lowering_reports_the_time_to_wait);
     tcase_add_test(t, test_idle_client_gets_no_lease_above_a_lowered_maximum);
     tcase_add_test(t, test_restarted_durable_node_without_appendonly_is_misconfigured);
     tcase_add_test(t, test_transient_read_error_is_reported_and_nothing_is_written);
     tcase_add_test(t, test_new_nodes_wait_for_their_quarantine);
+    tcase_add_test(t, test_new_nodes_wait_for_the_last_quarantine);
+    tcase_add_test(t, test_initialization_needs_a_maximum_ttl);
+    tcase_add_test(t, test_only_a_durable_node_without_replication_is_recorded_as_durable);
+    tcase_add_loop_test(t, test_replacement_skips_only_its_own_quarantine, 0, 2);
     tcase_add_test(t, test_retired_node_without_fencing_state_is_not_polled);
     tcase_add_test(t, test_idle_client_repeats_a_failed_epoch_write);
+    tcase_add_loop_test(t, test_restoring_write_is_repeated_after_a_disconnect, 0, 2);
     tcase_add_test(t, test_denied_record_write_is_not_repeated);
     tcase_add_test(t, test_unconfirmed_record_fails_the_call);
     tcase_add_loop_test(t, test_node_flushed_after_its_quarantine_gets_no_record, 0, 2);
