@@ -543,7 +543,6 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
     lease->extend_ttl_ms = lease->automatic ? lease->ttl_ms : lease->wanted_ttl_ms;
     lease->may_join = lease->claim->confirmed & voters;
     lease->reserved = lease->placeholder != NULL ? lease->placeholder->confirmed : 0;
-    lease->renew_ns = REDLOCK__NEVER;
     lease->state = REDLOCK__LEASE_RENEWING;
     /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
     begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
