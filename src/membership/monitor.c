@@ -548,10 +548,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     const struct redlock__server_info *info =
         redlock__conn_server_info(monitor->conns->slots[node]);
 
-    monitor->times_pending &= ~node_bit(node);
-    monitor->records_pending &= ~node_bit(node);
     monitor->next_record_write_ns[node] = monitor->next_epoch_write_ns[node] = INT64_MIN;
-    monitor->epochs_pending &= ~node_bit(node);
     monitor->rechecks_pending &= ~node_bit(node);
     if (redlock__member_handle_handshake(member, info, now_ns))
         handle_data_loss(monitor, node, now_ns);
