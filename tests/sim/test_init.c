@@ -497,8 +497,9 @@ START_TEST(test_only_a_durable_node_without_replication_is_recorded_as_durable)
 }
 END_TEST
 
-/* Nodes 0 and 1 are empty. The caller's word that no lock is held covers only the replaced one. */
-START_TEST(test_replacement_skips_only_its_own_quarantine)
+/* Nodes 0 and 1 are empty. The caller's word that no lock is held covers only the replaced one,
+ * which joins last. Without that word, it gets a record that retires it for its quarantine. */
+START_TEST(test_replacement_waits_for_the_quarantine_of_another_node)
 {
     struct redlock__admin_config config = {
         .operation = REDLOCK__REPLACE_NODE, .node = 1, .no_leases_out = _i == 1};
@@ -511,7 +512,7 @@ START_TEST(test_replacement_skips_only_its_own_quarantine)
     call = sim_start_admin(sim, SLOW, config);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(finish_init(sim, SLOW, call), REDLOCK_PENDING);
-    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), config.no_leases_out ? 0x1e : 0x1c);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), config.no_leases_out ? 0x1c : 0x1e);
     scenario_end(sim);
 }
 END_TEST
@@ -671,7 +672,7 @@ int main(void)
     tcase_add_test(t, test_new_nodes_wait_for_the_last_quarantine);
     tcase_add_test(t, test_initialization_needs_a_maximum_ttl);
     tcase_add_test(t, test_only_a_durable_node_without_replication_is_recorded_as_durable);
-    tcase_add_loop_test(t, test_replacement_skips_only_its_own_quarantine, 0, 2);
+    tcase_add_loop_test(t, test_replacement_waits_for_the_quarantine_of_another_node, 0, 2);
     tcase_add_test(t, test_retired_node_without_fencing_state_is_not_polled);
     tcase_add_test(t, test_idle_client_repeats_a_failed_epoch_write);
     tcase_add_loop_test(t, test_restoring_write_is_repeated_after_a_disconnect, 0, 2);
