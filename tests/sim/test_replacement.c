@@ -270,6 +270,31 @@ START_TEST(test_server_with_an_unreadable_record_does_not_extend)
 }
 END_TEST
 
+/* Node 1 lacks the token, so the new server and node 1 would issue it again. */
+START_TEST(test_retired_server_does_not_commit_a_fencing_token)
+{
+    struct sim *sim = create_nodes(0);
+    struct redlock__lease_config config = sim_lock_config(MAX_TTL_MS);
+    struct sim_lock *lock;
+    int64_t token;
+
+    begin_replacement(sim);
+    (void)await_replacement(sim, false);
+    (void)take_token(sim, 2);
+
+    /* Client OTHER has the old list, and has been idle since before the replacement. */
+    config.fence = true;
+    sim_latency(sim, OTHER, 1, 2 * SIM_MS, 2 * SIM_MS); /* The old server replies first. */
+    sim_trigger(sim, OTHER, 1, SIM_COMMIT, 1, SIM_CUT_AT_REQUEST);
+    lock = sim_acquire(sim, OTHER, "k", &config, NULL);
+    token = sim_wait(sim, lock) == REDLOCK_OK ? lock->lease->fence : 0;
+    sim_free_lock(sim, lock, false);
+    sim_run(sim, MAX_TTL_MS * SIM_MS);
+    ck_assert_int_gt(take_token(sim, 1), token);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replacement");
@@ -283,5 +308,6 @@ int main(void)
     tcase_add_test(t, test_idle_client_reads_the_record_before_it_extends);
     tcase_add_test(t, test_idle_client_reads_the_record_before_it_verifies);
     tcase_add_test(t, test_server_with_an_unreadable_record_does_not_extend);
+    tcase_add_test(t, test_retired_server_does_not_commit_a_fencing_token);
     return scenario_main(suite);
 }
