@@ -537,7 +537,7 @@ bool redlock__member_has_fencing_state(const struct redlock__member *member)
 }
 
 /* Set *number to the largest fencing number known to the other connected voters, or to the node's
- * old epoch if that is larger. Return true if a quorum of them was read after `node` lost its
+ * old epoch if that is larger. Return true if enough of them were read after `node` lost its
  * fencing state and regained its vote. */
 static bool find_recovery_epoch(const struct redlock__member *members, uint32_t node,
                                 const struct redlock__membership *membership, uint32_t ready,
@@ -556,7 +556,7 @@ static bool find_recovery_epoch(const struct redlock__member *members, uint32_t 
         sources++;
         *number = redlock__max(*number, redlock__max(other->info.high_water, other->epoch.number));
     }
-    return sources >= membership->quorum;
+    return sources >= redlock__membership_recovery_sources(membership);
 }
 
 bool redlock__member_needs_epoch(const struct redlock__member *members, uint32_t node,

@@ -174,7 +174,7 @@ bool redlock__member_has_fencing_state(const struct redlock__member *member);
 
 /* Return true if the voter members[node] lacks fencing state that can be restored now, and fill
  * *epoch with the number above which it will issue tokens. A durable node keeps its number. Any
- * other node gets the highest token known to a quorum of other nodes. `ready` is the mask of
+ * other node gets the highest token known to enough other nodes. `ready` is the mask of
  * connected nodes. Restoring requires a current membership record, write permission, and a stored
  * epoch that is absent or parsable. *epoch may change even if false is returned. */
 bool redlock__member_needs_epoch(const struct redlock__member *members, uint32_t node,
@@ -191,6 +191,10 @@ void redlock__membership_update(struct redlock__membership *membership,
 /* Return how long to keep trying to remove a key whose lifetime this client does not know: the
  * largest maximum TTL, or one minute if none is set. */
 int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership);
+
+/* Return how many other nodes are needed to restore a node's fencing state. Every quorum includes
+ * at least one of them. */
+uint32_t redlock__membership_recovery_sources(const struct redlock__membership *membership);
 
 /* Return true if the local clock must have stalled: every measured node in the mask `ready`, and at
  * least a quorum, appeared to jump forward by the same amount within the last `recent_ns`. */

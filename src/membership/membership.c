@@ -220,6 +220,11 @@ int64_t redlock__membership_cleanup_ms(const struct redlock__membership *members
     return membership->strict ? membership->longest_ttl_ms : STANDARD_CLEANUP_MS;
 }
 
+uint32_t redlock__membership_recovery_sources(const struct redlock__membership *membership)
+{
+    return membership->node_count - membership->quorum + 1;
+}
+
 void redlock__membership_update(struct redlock__membership *membership,
                                 struct redlock__member *members, uint32_t ready)
 {

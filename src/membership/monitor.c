@@ -293,7 +293,7 @@ const char *redlock__monitor_explain_fencing_error(const struct redlock__monitor
                                       "+eval +get +set +del ~libredlock:*");
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
         sources += i != node && redlock__monitor_has_fencing_state(monitor, i);
-    if (sources < monitor->membership.quorum)
+    if (sources < redlock__membership_recovery_sources(&monitor->membership))
         return "its fencing state is lost and too few other nodes have theirs; if this persists, "
                "run redlock init --recover-fencing";
     return "its fencing state is lost and is being restored from the other nodes";

@@ -285,10 +285,8 @@ static void write_record(struct redlock__provision *provision, struct redlock__a
     /* On a node without a record, only the first-seen key reveals a flush since the quarantine. */
     const char *first_seen =
         call->config.no_leases_out ? "" : provision->monitor->members[node].first_seen;
-    /* A replacement has missed the tokens that its predecessor issued. If every node is needed for
-     * a quorum, the others have seen them all, and could not restore its fencing state. */
-    bool reset_fencing = is_target(call, REDLOCK__REPLACE_NODE, node) && !record->retired &&
-                         record->quorum < record->node_count;
+    /* A replacement has missed the tokens that its predecessor issued. */
+    bool reset_fencing = is_target(call, REDLOCK__REPLACE_NODE, node) && !record->retired;
 
     if (redlock__monitor_write_record(provision->monitor, node, record, first_seen, reset_fencing,
                                       now_ns)) {

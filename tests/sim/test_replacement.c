@@ -160,13 +160,29 @@ START_TEST(test_returning_server_continues_above_the_tokens_that_it_missed)
 }
 END_TEST
 
-START_TEST(test_reinstated_node_keeps_fencing_state_that_others_cannot_restore)
+/* Otherwise, two returning servers could form a list of two in which no node has the last token. */
+START_TEST(test_returning_server_catches_up_if_the_quorum_includes_every_node)
 {
     struct sim *sim = create_nodes(N);
+    struct redlock__lease_config config = sim_lock_config(MAX_TTL_MS);
+    struct redlock__epoch epoch;
+    struct sim_lock *lock;
+    int64_t missed;
 
-    retire_node(sim);
+    begin_replacement(sim);
     (void)await_replacement(sim, false);
-    ck_assert_ptr_nonnull(sim_value(sim, REPLACED, REDLOCK__HIGH_WATER_KEY));
+    use_new_list(sim, HOLDER);
+    config.fence = true;
+    lock = sim_acquire(sim, HOLDER, "k", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    missed = lock->lease->fence;
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+
+    begin_replacement(sim);
+    (void)await_replacement(sim, false);
+    use_new_list(sim, HOLDER);
+    ck_assert(redlock__epoch_parse(sim_value(sim, REPLACED, REDLOCK__HIGH_WATER_KEY), &epoch));
+    ck_assert_int_ge(epoch.number, missed);
     scenario_end(sim);
 }
 END_TEST
@@ -302,7 +318,7 @@ int main(void)
 
     tcase_add_loop_test(t, test_new_server_waits_although_a_client_has_observed_it, 0, 2);
     tcase_add_loop_test(t, test_returning_server_continues_above_the_tokens_that_it_missed, 0, 2);
-    tcase_add_test(t, test_reinstated_node_keeps_fencing_state_that_others_cannot_restore);
+    tcase_add_test(t, test_returning_server_catches_up_if_the_quorum_includes_every_node);
     tcase_add_test(t, test_new_server_serves_one_quarantine_while_another_node_recovers);
     tcase_add_test(t, test_retired_server_does_not_confirm_an_imported_lock);
     tcase_add_test(t, test_idle_client_reads_the_record_before_it_extends);

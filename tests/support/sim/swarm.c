@@ -225,10 +225,9 @@ static void reinstate_nodes(struct swarm *swarm)
 /* Set up fencing as an operator would, but only if the clients cannot restore it themselves. */
 static void repair_fencing(struct swarm *swarm)
 {
-    uint32_t intact = swarm->sim->config.n - redlock__count_nodes(swarm->fencing_lost);
-
     if (swarm->fence_percent != 0 &&
-        (swarm->mode == SWARM_UNINITIALIZED || intact < sim_quorum(swarm->sim)))
+        (swarm->mode == SWARM_UNINITIALIZED ||
+         redlock__count_nodes(swarm->fencing_lost) >= sim_quorum(swarm->sim)))
         run_procedure(swarm, REDLOCK__RECOVER_FENCING, 0);
 }
 

@@ -173,15 +173,14 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
         add_finding(findings, FINDING_WARNING, "replicas", i,
                     "remove the replicas; lock nodes do not need them",
                     "the node has replicas, and a failover may lose locks");
-    /* Lost fencing state is recovered from a quorum of the other nodes, if there are that many. */
-    if (settings->initialized && node->durable != 1 && data->health.count <= settings->quorum)
+    if (settings->initialized && node->durable != 1 && data->health.count == 1)
         add_finding(findings, FINDING_WARNING, "manual_fencing_recovery", i,
                     "run 'redlock init --recover-fencing' after each restart, or use durable nodes "
                     "without replicas",
                     "fenced locks will stop working after a restart, because %s",
                     node->replicas > 0
                         ? "a restart cannot be distinguished from a failover to a replica"
-                        : "too few other nodes can restore the fencing state");
+                        : "no other node can restore the fencing state");
 }
 
 /* Return the node timeout that the library uses for the test locks. */
