@@ -59,7 +59,7 @@ static const struct remedy remedies[] = {
     {"redlock show --node $A --nodes-file f", "not both", "redlock show --node $A"},
     {"redlock init $A", "with --node", "redlock init --node $A --max-ttl 1m --no-leases-out"},
     {THREE_NODES INIT "redlock init --replace 1 --recover-fencing", "separate commands",
-     THREE_NODES "redlock init --replace 1; redlock init --recover-fencing"},
+     THREE_NODES "redlock init --replace 1 --no-leases-out; redlock init --recover-fencing"},
     {"export REDLOCK_MAX_TTL=0; " LOCK, "or unset", LOCK},
 
     /* Node lists and credentials. */
