@@ -458,6 +458,20 @@ START_TEST(test_replacing_a_down_node_prints_a_warning)
 }
 END_TEST
 
+/* Such a server may still vote for clients that have other permissions or credentials. */
+START_TEST(test_replace_fails_if_a_running_node_cannot_be_retired)
+{
+    static const char *const rules[] = {"-eval", ">secret"};
+
+    driver_init_nodes();
+    servers_command(1, "ACL", "SETUSER", "default", rules[_i], NULL);
+    ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", "--no-leases-out", servers_uri(SPARE)),
+                     _i == 0 ? 69 : 78);
+    driver_assert_output(&driver, "repair it or shut it down");
+    ck_assert_int_eq(record_has(SPARE, " retired=1 "), 1);
+}
+END_TEST
+
 /* The new node is checked before the old node is retired. */
 START_TEST(test_replace_that_cannot_be_done_changes_nothing)
 {
@@ -574,6 +588,7 @@ static void add_cases(TCase *membership)
     tcase_add_test(membership, test_replace_retires_and_initializes);
     tcase_add_test(membership, test_interrupted_replace_can_be_undone);
     tcase_add_test(membership, test_replacing_a_down_node_prints_a_warning);
+    tcase_add_loop_test(membership, test_replace_fails_if_a_running_node_cannot_be_retired, 0, 2);
     tcase_add_test(membership, test_replace_that_cannot_be_done_changes_nothing);
     tcase_add_test(membership, test_retired_node_can_be_reinstated);
     tcase_add_test(membership, test_replace_with_the_new_list);

@@ -277,16 +277,18 @@ out:
     return status;
 }
 
-static int other_node_failed(const struct client *client, size_t index)
+/* Return 1 if node `index` is unreachable, and no other node has failed. */
+static int is_only_node_down(const struct client *client, size_t index)
 {
     for (size_t i = 0; i < client->node_count; i++)
         if (i != index && (client->results[i].vote == REDLOCK_VOTE_DOWN ||
                            client->results[i].vote == REDLOCK_VOTE_ERROR))
-            return 1;
-    return 0;
+            return 0;
+    return client->results[index].vote == REDLOCK_VOTE_DOWN;
 }
 
-/* Retire the old node, which is allowed to be down. Return CLI_CONTINUE or an exit status. */
+/* Retire the old node, which is allowed to be down. A node that replies with an error is running,
+ * and may still vote. Return CLI_CONTINUE or an exit status. */
 static int retire_old_node(const struct cli_args *args, const struct self_pipe *events)
 {
     struct step step = {.args = args, .events = events};
@@ -298,15 +300,19 @@ static int retire_old_node(const struct cli_args *args, const struct self_pipe *
     if (status != CLI_CONTINUE)
         goto out;
     rc = redlock_retire_node(client->handle, replaced_index(args), &client->error);
-    if (rc == REDLOCK_OK)
+    if (rc == REDLOCK_OK) {
         message_print(args, "%s: retired", old->address);
-    else if (client_lacks_quorum(rc) && !other_node_failed(client, replaced_index(args)))
+    } else if (rc == REDLOCK_NO_QUORUM && is_only_node_down(client, replaced_index(args))) {
         message_print(args,
                       "%s could not be retired (%s). It must stay off, because it would vote for "
                       "clients that still have the old list",
                       old->address, old->text);
-    else
+    } else {
         status = report_step(&step, rc, "");
+        if (old->vote != REDLOCK_VOTE_NONE && old->vote != REDLOCK_VOTE_OURS)
+            message_print(args, "the old node could not be retired; repair it or shut it down, "
+                                "and run the command again");
+    }
 out:
     client_close(client);
     return status;
