@@ -99,7 +99,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_retire_node(redlock_client *client, siz
  * client may use a list with a new address before then.
  *
  * The quarantine lasts a little longer than the maximum TTL. It can start as soon as the client
- * connects, so create the client only after the old node was retired or permanently stopped.
+ * connects, so create the client only after the old node was retired or permanently stopped. To
+ * reinstate a node that has a replacement, treat the replacement as the old node.
  *
  * @param client A client with the new node list, which must have at least two nodes.
  * @param index The position of the new node in the list, starting at 0.

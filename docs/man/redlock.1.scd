@@ -213,6 +213,7 @@ before running it. To lower the maximum, run it first.
 *--replace* _number_ [_uri_]
 	Retire the node at this position, counted from 1, and initialize _uri_ in its place. An old node
 	that is unreachable must stay off. Without _uri_, initialize or reinstate the listed node.
+	Any other server that has held this position must then be retired or off.
 	The new node cannot vote for one quarantine, even if it was already initialized. Afterwards, shut
 	the old server down and give the new list to the clients.
 

@@ -502,9 +502,11 @@ START_TEST(test_retired_node_can_be_reinstated)
         ck_assert_int_eq(
             RUN(&driver, "init", "--no-leases-out", "--replace", "2", servers_uri(SPARE)), 0);
         ck_assert_int_eq(RUN(&driver, "init"), 0);
-        driver_assert_output(&driver, "to reinstate the node: redlock init --replace 2");
+        driver_assert_output(
+            &driver, "if no server has replaced it, reinstate it: redlock init --replace 2");
         RUN(&driver, "show");
-        driver_assert_output(&driver, "to reinstate the node: redlock init --replace 2");
+        driver_assert_output(
+            &driver, "if no server has replaced it, reinstate it: redlock init --replace 2");
         ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2", with[i]), 0);
         ck_assert_ptr_null(strstr(driver.err.bytes, "retired"));
         ck_assert_int_eq(count_voters(), N);

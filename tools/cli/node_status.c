@@ -146,7 +146,9 @@ void node_status_print_reinstate_hint(FILE *stream, const struct node_status *he
 {
     if (health->nodes[i].state == REDLOCK_NODE_READY &&
         health->nodes[i].eligibility == REDLOCK_ELIGIBILITY_RETIRED)
-        fprintf(stream, INDENT "to reinstate the node: redlock init --replace %zu\n", i + 1);
+        fprintf(stream,
+                INDENT "if no server has replaced it, reinstate it: redlock init --replace %zu\n",
+                i + 1);
 }
 
 void node_status_print(FILE *stream, const struct cli_args *args, const struct node_status *health,

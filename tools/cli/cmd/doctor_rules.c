@@ -115,8 +115,8 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
         advice = "configure the time service to slew the clock (chrony: maxslewrate 5000)";
         break;
     case REDLOCK_ELIGIBILITY_RETIRED:
-        advice = "list the replacement node instead, or reinstate this node with 'redlock init "
-                 "--replace N', where N is its position in the list";
+        advice = "list the replacement node instead; if there is none, run 'redlock init "
+                 "--replace N', where N is this node's position in the list";
         break;
     case REDLOCK_ELIGIBILITY_REPLICA:
         id = "replica";
