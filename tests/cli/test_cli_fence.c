@@ -374,6 +374,33 @@ START_TEST(test_tokens_increase_after_a_replaced_server_returns)
 }
 END_TEST
 
+/* Follows "Changing the quorum or the number of nodes" in docs/operations.md. */
+static void change_node_count(size_t count)
+{
+    for (int i = 0; i < 3; i++)
+        servers_command(i, "DEL", "libredlock:nodes", "libredlock:epoch", NULL);
+    driver_set_nodes(servers_uris(), count);
+    driver_init_nodes();
+}
+
+START_TEST(test_tokens_increase_after_the_node_count_changes)
+{
+    long long before, after;
+
+    driver_set_nodes(servers_uris(), 3);
+    driver_init_nodes();
+    before = take_fence_from(1, 2);
+    for (size_t count = 1; count <= 3; count += 2) {
+        change_node_count(count);
+        ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
+        after = take_fence(NULL);
+        ck_assert_int_gt(after, before);
+        before = after;
+        expire_lock();
+    }
+}
+END_TEST
+
 START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_token)
 {
     char token[REDLOCK_TOKEN_LEN];
@@ -431,6 +458,7 @@ static Suite *fence_suite(void)
     tcase_add_test(uninitialized, test_fencing_does_not_start_without_the_time);
     tcase_add_test(uninitialized, test_replacing_the_only_node);
     tcase_add_test(uninitialized, test_tokens_increase_after_a_replaced_server_returns);
+    tcase_add_test(uninitialized, test_tokens_increase_after_the_node_count_changes);
     suite_add_tcase(suite, uninitialized);
     return suite;
 }
