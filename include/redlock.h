@@ -888,9 +888,9 @@ REDLOCK_API int64_t redlock_ttl_ms(const redlock_lock *lock);
 /**
  * Check that a quorum of the nodes that granted this lock still stores it.
  *
- * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It sends
- * only GET and PTTL, and changes neither the nodes nor the handle, even if the lock is lost. The
- * lock can end right after a successful check, so this does not replace a fencing token.
+ * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It only
+ * reads the key, and a missing key does not change the handle. The lock can end right after a
+ * successful check, so this does not replace a fencing token.
  *
  * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
  * replied or timed out, like redlock_inspect(). Not available with `external_loop`.

@@ -663,9 +663,16 @@ int redlock__engine_verify(const struct redlock__engine *engine, const struct re
 
     if (lease->imported)
         counted &= ~redlock__monitor_restarted_nodes(&engine->monitor, lease);
-    for (uint32_t i = 0; i < engine->conns.node_count; i++)
-        if (redlock__member_is_retired(&engine->monitor.members[i]))
-            counted &= ~(UINT32_C(1) << i);
+    counted &= ~redlock__monitor_retired_nodes(&engine->monitor);
+    for (uint32_t i = 0; i < engine->conns.node_count; i++) {
+        redlock_node_result *node = &inspection->nodes[i];
+
+        if (node->vote == REDLOCK_VOTE_OTHER_OWNER &&
+            redlock__monitor_may_be_retired(&engine->monitor, i)) {
+            node->vote = REDLOCK_VOTE_INELIGIBLE;
+            memcpy(node->text, engine->monitor.eligibility[i].text, sizeof node->text);
+        }
+    }
     return redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).text, counted,
                                       engine->monitor.membership.quorum);
 }

@@ -81,7 +81,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
 }
 
 /* Return the result for a node that was not sent `command`: DOWN if it is not connected, INELIGIBLE
- * if it may not grant an acquire or lacks the fencing state for it, otherwise NONE. */
+ * if it may not grant an acquire, lacks the fencing state for it or is retired, otherwise NONE. */
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
 {
@@ -92,6 +92,9 @@ static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint
         return REDLOCK_VOTE_INELIGIBLE;
     if (command == REDLOCK__CMD_FENCE_ACQUIRE &&
         !redlock__monitor_has_fencing_state(scheduler->monitor, node))
+        return REDLOCK_VOTE_INELIGIBLE;
+    if (command == REDLOCK__CMD_EXTEND &&
+        redlock__member_is_retired(&scheduler->monitor->members[node]))
         return REDLOCK_VOTE_INELIGIBLE;
     return REDLOCK_VOTE_NONE;
 }
@@ -230,10 +233,10 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
         redlock__lease_handle_vote(lease, &vote, now_ns);
 }
 
-/* Open an extend round and queue it on the connected nodes, except where the key may come from a
- * snapshot or a delayed extend could shorten it. If the rest cannot form a quorum, the round fails
- * unsent. The lease's TTL and validity are lowered if the TTL exceeds the current maximum. A manual
- * extend fails if it exceeds that or the nodes are misconfigured. */
+/* Open an extend round and queue it on the connected nodes, except where the node is retired, the
+ * key may come from a snapshot or a delayed extend could shorten it. If the rest cannot form a
+ * quorum, the round fails unsent. The lease's TTL and validity are lowered if the TTL exceeds the
+ * current maximum. A manual extend fails if it exceeds that or the nodes are misconfigured. */
 static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                          int64_t now_ns)
 {
@@ -255,6 +258,7 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     ready = redlock__conn_set_ready(scheduler->conns) & ~lease->claim->distrusted;
     ready &= ~redlock__claim_capped_nodes(lease->claim, lease->extend_ttl_ms);
+    ready &= ~redlock__monitor_retired_nodes(scheduler->monitor);
     if (redlock__count_nodes(ready & lease->round.counted) < scheduler->monitor->membership.quorum)
         ready = 0;
     sent =

@@ -711,6 +711,16 @@ uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor)
     return monitor->conns->summary.ready & monitor->eligible;
 }
 
+uint32_t redlock__monitor_retired_nodes(const struct redlock__monitor *monitor)
+{
+    uint32_t retired = 0;
+
+    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+        if (redlock__member_is_retired(&monitor->members[i]))
+            retired |= node_bit(i);
+    return retired;
+}
+
 bool redlock__monitor_may_be_retired(const struct redlock__monitor *monitor, uint32_t node)
 {
     const struct redlock__member *member = &monitor->members[node];

@@ -140,6 +140,9 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
 /* Return the mask of nodes that are connected and can vote for new locks. */
 uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor);
 
+/* Return the mask of nodes whose membership record says that they are retired. */
+uint32_t redlock__monitor_retired_nodes(const struct redlock__monitor *monitor);
+
 /* Return true if the node is retired, or if strict mode cannot read its membership record. A
  * retired node keeps its keys, but they do not exclude clients that list its replacement. */
 bool redlock__monitor_may_be_retired(const struct redlock__monitor *monitor, uint32_t node);

@@ -286,6 +286,41 @@ START_TEST(test_server_with_an_unreadable_record_does_not_extend)
 }
 END_TEST
 
+START_TEST(test_server_with_an_unreadable_record_does_not_verify)
+{
+    struct sim *sim = create_nodes(0);
+    struct sim_lock *lock = hand_over_lock(sim);
+
+    retire_node(sim);
+    sim_set_error(sim, REPLACED, SIM_READ_RECORD, "BUSY Redis is busy running a script.");
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(
+        redlock__engine_verify(sim->clients[OTHER].engine, lock->lease, inspect_key(sim)),
+        REDLOCK_NO_QUORUM);
+    scenario_end(sim);
+}
+END_TEST
+
+/* Otherwise the extends would succeed if the server returned, despite the holders in between. */
+START_TEST(test_failing_extends_do_not_keep_a_key_on_a_retired_server)
+{
+    struct sim *sim = create_nodes(0);
+    struct redlock__token token = sim_export(sim, hold_with_bare_quorum(sim));
+    struct sim_lock *lock;
+
+    sim_kill_client(sim, HOLDER);
+    retire_node(sim);
+    sim_start_client(sim, OTHER);
+    lock = sim_import(sim, OTHER, "k", &token, MAX_TTL_MS);
+    for (int64_t waited_ms = 0; waited_ms < QUARANTINE_MS; waited_ms += 1000) {
+        ck_assert_int_ne(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+        sim_run(sim, SIM_S);
+    }
+    ck_assert_ptr_null(sim_value(sim, REPLACED, "k"));
+    scenario_end(sim);
+}
+END_TEST
+
 /* Node 1 lacks the token, so the new server and node 1 would issue it again. */
 START_TEST(test_retired_server_does_not_commit_a_fencing_token)
 {
@@ -324,6 +359,8 @@ int main(void)
     tcase_add_test(t, test_idle_client_reads_the_record_before_it_extends);
     tcase_add_test(t, test_idle_client_reads_the_record_before_it_verifies);
     tcase_add_test(t, test_server_with_an_unreadable_record_does_not_extend);
+    tcase_add_test(t, test_server_with_an_unreadable_record_does_not_verify);
+    tcase_add_test(t, test_failing_extends_do_not_keep_a_key_on_a_retired_server);
     tcase_add_test(t, test_retired_server_does_not_commit_a_fencing_token);
     return scenario_main(suite);
 }
