@@ -108,6 +108,8 @@ static void update_epoch(struct redlock__member *member)
 {
     member->has_epoch = member->info.known[REDLOCK__INFO_FENCE_STATE] &&
                         redlock__epoch_parse(member->info.epoch_text, &member->epoch);
+    member->fencing_may_be_old =
+        redlock__member_is_retired(member) || !member->info.known[REDLOCK__INFO_RECORD];
 }
 
 /* Record whether the node has ever been a primary or used replication. If it is a replica, or has
@@ -551,7 +553,8 @@ static bool find_recovery_epoch(const struct redlock__member *members, uint32_t 
         const struct redlock__member *other = &members[i];
 
         if (i == node || (ready >> i & 1) == 0 || other->voter_since_ns == REDLOCK__NEVER ||
-            !redlock__member_has_fencing_state(other) || other->info.high_water_sent_ns < since_ns)
+            other->fencing_may_be_old || !redlock__member_has_fencing_state(other) ||
+            other->info.high_water_sent_ns < since_ns)
             continue;
         sources++;
         *number = redlock__max(*number, redlock__max(other->info.high_water, other->epoch.number));

@@ -88,6 +88,7 @@ struct redlock__member {
     /* Fencing. */
     bool has_epoch;              /* the node has a valid epoch record */
     struct redlock__epoch epoch; /* valid if has_epoch is set */
+    bool fencing_may_be_old;     /* it may have been retired when that state was read */
     int64_t fencing_lost_ns;     /* when its fencing state was found lost, or INT64_MIN */
 
     /* Clock. */

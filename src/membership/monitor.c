@@ -357,8 +357,8 @@ static bool restore_epochs(struct redlock__monitor *monitor, uint32_t ready, int
             continue;
         if (now_ns < monitor->next_epoch_write_ns[i])
             waiting = true;
-        else if (redlock__member_needs_epoch(monitor->members, i, &monitor->membership, ready,
-                                             &epoch)) {
+        else if (redlock__member_needs_epoch(monitor->members, i, &monitor->membership,
+                                             ready & ~monitor->replacements, &epoch)) {
             monitor->next_epoch_write_ns[i] =
                 redlock__add_saturating(now_ns, SAMPLE_PERIOD_MS * REDLOCK__MS);
             (void)redlock__monitor_write_epoch(monitor, i, &epoch, now_ns);

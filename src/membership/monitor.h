@@ -29,6 +29,7 @@ struct redlock__monitor {
     struct redlock__eligibility *eligibility; /* one for each node, as of the last update */
     uint32_t eligible;                        /* nodes that can vote when connected */
     uint32_t node_ppm[REDLOCK_MAX_NODES];     /* drift allowance of each node */
+    uint32_t replacements;                    /* joining nodes, whose fencing state may be old */
     bool recovering_fencing;                  /* a voter is waiting for its fencing state */
     bool misconfigured;                       /* a connected node does not belong in the list */
 

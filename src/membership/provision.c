@@ -596,6 +596,8 @@ static bool advance_stage(struct redlock__provision *provision, struct redlock__
             return false;
         report_records(provision, call);
         report_epochs(provision, call);
+        if (call->config.operation == REDLOCK__REPLACE_NODE && call->result == 0)
+            provision->monitor->replacements &= ~(UINT32_C(1) << call->config.node);
         call->done = true;
         return false;
     }
@@ -626,6 +628,8 @@ struct redlock__admin_call *redlock__provision_start(struct redlock__provision *
     call->connect_deadline_ns =
         redlock__add_saturating(now_ns, provision->conns->connect_timeout_ns);
     provision->call = call;
+    if (config->operation == REDLOCK__REPLACE_NODE)
+        provision->monitor->replacements |= UINT32_C(1) << config->node;
     redlock__monitor_update(provision->monitor, now_ns);
     redlock__provision_advance(provision, now_ns);
     return call;

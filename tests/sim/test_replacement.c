@@ -187,6 +187,35 @@ START_TEST(test_returning_server_catches_up_if_the_quorum_includes_every_node)
 }
 END_TEST
 
+/* Only the replaced server has the last token, so node 1 cannot be restored. In the second case,
+ * the returning server was never retired, because it was unreachable. */
+START_TEST(test_returning_server_does_not_restore_another_node)
+{
+    struct sim *sim = create_nodes(0);
+
+    if (_i == 0)
+        retire_node(sim);
+    sim_kill_client(sim, OTHER);
+    sim_swap_standby(sim);
+    use_new_list(sim, OPERATOR);
+    (void)await_replacement(sim, false);
+    (void)take_token(sim, 1);
+
+    retire_node(sim);
+    sim_restart_server(sim, 1, false);
+    sim_run(sim, 2 * QUARANTINE_MS * SIM_MS);
+    sim_swap_standby(sim);
+    if (_i == 0)
+        use_new_list(sim, OTHER); /* This client has kept the original list. */
+    sim->clients[OPERATOR].lists_standby = false;
+    sim_start_client(sim, OPERATOR);
+    (void)await_replacement(sim, false);
+    sim_run(sim, 3 * SIM_S);
+    ck_assert_ptr_null(sim_value(sim, 1, REDLOCK__HIGH_WATER_KEY));
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_new_server_serves_one_quarantine_while_another_node_recovers)
 {
     struct sim *sim = create_nodes(0);
@@ -354,6 +383,7 @@ int main(void)
     tcase_add_loop_test(t, test_new_server_waits_although_a_client_has_observed_it, 0, 2);
     tcase_add_loop_test(t, test_returning_server_continues_above_the_tokens_that_it_missed, 0, 2);
     tcase_add_test(t, test_returning_server_catches_up_if_the_quorum_includes_every_node);
+    tcase_add_loop_test(t, test_returning_server_does_not_restore_another_node, 0, 2);
     tcase_add_test(t, test_new_server_serves_one_quarantine_while_another_node_recovers);
     tcase_add_test(t, test_retired_server_does_not_confirm_an_imported_lock);
     tcase_add_test(t, test_idle_client_reads_the_record_before_it_extends);
