@@ -92,6 +92,7 @@ static struct sim_lock *lock_new(struct sim *sim, uint32_t client, const char *k
     strncpy(lock->key, key, sizeof(lock->key) - 1);
     lock->lease = lease;
     lock->min_validity_ms = config->min_validity_ms;
+    lock->max_hold_ms = config->max_hold_ms;
     lock->longest_ttl_ms = config->ttl_ms;
     lock->next = sim->locks;
     sim->locks = lock;

@@ -21,7 +21,7 @@ const char *sim_check_name(uint32_t check)
         "mutual-exclusion", "validity",          "cleanup",       "blocking-bounds",
         "events",           "loss-notification", "safe-commands", "no-busy-loop",
         "continuity",       "no-early-delete",   "fencing-order", "extend-availability",
-        "recovery",         "quarantine"};
+        "recovery",         "quarantine",        "ttl-limits"};
     return names[__builtin_ctz(check)];
 }
 

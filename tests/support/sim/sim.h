@@ -180,11 +180,12 @@ struct sim_lock {
     bool acquired;       /* an operation has succeeded */
     bool releasing;      /* a release has started or finished */
     int64_t deadline_ns; /* last known end of validity, on the client's clock */
-    int64_t min_validity_ms, longest_ttl_ms;
+    int64_t min_validity_ms, max_hold_ms, longest_ttl_ms;
     bool over;             /* acquired, but no longer held */
     bool released_in_time; /* the release began while the lock was held */
     uint32_t done_events, renewed, failing, lost;
-    int64_t lost_ns, failing_ns;         /* on the client's clock */
+    int64_t lost_ns, failing_ns; /* on the client's clock */
+    int64_t held_since_ns; /* simulation time of the first reported deadline; set by the swarm */
     const struct sim_exposure *exposure; /* NULL if every guarantee applies */
     void *user;
 };
@@ -242,9 +243,10 @@ enum {
     SIM_CHECK_FENCING = 1024,     /* fencing tokens are unique and increase */
     SIM_CHECK_EXTEND = 2048,   /* an extend succeeds while a quorum of granting nodes is healthy */
     SIM_CHECK_RECOVERY = 4096, /* every node votes for every client after the faults end */
-    SIM_CHECK_QUARANTINE = 8192, /* in strict mode, no acquire counts a node that just lost data */
+    SIM_CHECK_QUARANTINE = 8192,  /* in strict mode, no acquire counts a node that just lost data */
+    SIM_CHECK_TTL_LIMITS = 16384, /* no lock outlasts the maximum TTL or its maximum hold time */
 
-    SIM_CHECK_COUNT = 14,
+    SIM_CHECK_COUNT = 15,
     SIM_CHECK_ALL = (1 << SIM_CHECK_COUNT) - 1
 };
 

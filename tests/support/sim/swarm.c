@@ -12,9 +12,8 @@
 #include "proto/server_info.h"
 
 enum {
-    ACTIONS = 90,        /* mean number of worker actions in a run */
-    RECONNECT_MS = 4000, /* allows for a timeout, the reconnect backoff and a sample */
-    OPERATOR_MS = 60000  /* limit for an operator's procedure once the faults have ended */
+    ACTIONS = 90,       /* mean number of worker actions in a run */
+    OPERATOR_MS = 60000 /* limit for an operator's procedure once the faults have ended */
 };
 
 int64_t swarm_between(struct swarm *swarm, int64_t low, int64_t high)
@@ -210,14 +209,16 @@ static void run_procedure(struct swarm *swarm, enum redlock__admin_operation ope
     (void)await_operator(swarm);
 }
 
-/* Reinstate the nodes that a failed replacement or a snapshot has left retired. */
+/* Reinstate the nodes that are left retired. That takes a data loss, which either interrupts a
+ * replacement or brings back an old record. */
 static void reinstate_nodes(struct swarm *swarm)
 {
     for (uint32_t i = 0; i < swarm->sim->config.n; i++) {
         const char *text = sim_value(swarm->sim, i, REDLOCK__RECORD_KEY);
         struct redlock__record record;
 
-        if (text != NULL && redlock__record_parse(text, &record) && record.retired)
+        if (swarm->emptied_nodes != 0 && (swarm->retired_nodes >> i & 1) != 0 && text != NULL &&
+            redlock__record_parse(text, &record) && record.retired)
             run_procedure(swarm, REDLOCK__REPLACE_NODE, i);
     }
 }
@@ -256,7 +257,7 @@ static void check_recovery(struct swarm *swarm)
     struct sim *sim = swarm->sim;
     /* The quarantine is followed by samples that restore the record and the epoch. */
     int64_t quarantine_ms = swarm->mode == SWARM_STANDARD ? 0 : 8000;
-    int64_t deadline_ns = sim->now_ns + (RECONNECT_MS + quarantine_ms) * SIM_MS;
+    int64_t deadline_ns = sim->now_ns + (SWARM_RECONNECT_MS + quarantine_ms) * SIM_MS;
     uint32_t pending = (UINT32_C(1) << swarm->clients) - 1;
     uint32_t applied = sim->applied;
     bool last_try = false;

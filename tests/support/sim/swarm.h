@@ -70,7 +70,8 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
 
 enum {
     SWARM_MAX_WORKERS = 6,
-    SWARM_MAX_FAULTS = 64
+    SWARM_MAX_FAULTS = 64,
+    SWARM_RECONNECT_MS = 4000 /* allows for a timeout, the reconnect backoff and a sample */
 };
 
 /* The history of one attempt's random value, across all processes that share it. */
@@ -105,7 +106,7 @@ struct swarm_injection {
     uint32_t client, node;
     int clients, nodes; /* the affected links: `client` or SIM_ALL, and `node` or SIM_ALL */
     int64_t begin_ns, duration_ns;
-    bool begun;
+    int64_t disturbs_until_ns; /* replies on its links may be late until then; 0 before it begins */
 };
 
 /* A data loss that strict mode must answer with a quarantine. */
@@ -151,7 +152,9 @@ struct swarm {
     enum sim_command armed_command;
     struct swarm_loss losses[SWARM_MAX_FAULTS];
     uint32_t loss_count;
+    uint32_t emptied_nodes; /* nodes that have had a data loss */
     uint32_t damaged_nodes; /* nodes that have had a data loss, an eviction or a forward jump */
+    uint32_t retired_nodes; /* nodes that a procedure has retired at some time */
     uint32_t unrecorded_flushes; /* nodes flushed while a client may have had no record of them */
     uint32_t first_seen_refused; /* nodes that have failed the first-seen script */
     bool restarts_hidden;        /* INFO failed, and standard mode carries on without it */
@@ -212,8 +215,11 @@ void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim
 /* Record a lock event in the history and check it. The lock's `user` becomes its swarm_value. */
 void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_event event);
 
+/* Check that no lock outlasts the operator's maximum TTL, whose lowering has just succeeded. */
+void swarm_check_lowered_max_ttl(struct swarm *swarm);
+
 /* Record that the application has learned a lock's current deadline. */
-void swarm_record_deadline(struct swarm *swarm, const struct sim_lock *lock);
+void swarm_record_deadline(struct swarm *swarm, struct sim_lock *lock);
 
 /* Record that the application is about to release a lock. */
 void swarm_record_release(struct swarm *swarm, const struct sim_lock *lock);

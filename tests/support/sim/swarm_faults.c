@@ -30,6 +30,9 @@ static bool affects_link(const struct swarm_injection *fault, uint32_t client, u
 static void disturb_links(struct swarm *swarm, const struct swarm_injection *fault,
                           int64_t until_ns)
 {
+    int64_t *fault_until_ns = &swarm->injections[fault - swarm->injections].disturbs_until_ns;
+
+    *fault_until_ns = redlock__max(*fault_until_ns, until_ns);
     for (uint32_t c = 0; c < swarm->clients; c++)
         for (uint32_t i = 0; i < swarm->sim->config.n; i++)
             if (affects_link(fault, c, i))
@@ -102,6 +105,7 @@ static void record_data_loss(struct swarm *swarm, uint32_t node, int64_t noticed
         noticed_ns = INT64_MAX;
     record_key_loss(swarm, node, noticed_ns > sim->now_ns ? noticed_ns : 0);
     swarm->fencing_lost |= UINT32_C(1) << node;
+    swarm->emptied_nodes |= UINT32_C(1) << node;
     swarm->losses[swarm->loss_count++] = (struct swarm_loss){
         node, sim->servers[node].number, sim->now_ns, noticed_ns, swarm->max_ttl_ms};
 }
@@ -121,7 +125,7 @@ static void waive_quarantine(struct swarm *swarm, uint32_t node)
 
 /*
  * Stop excusing the keys that the fault in `context` removed, because their holders have sampled
- * the node since. This assumes that no other fault has touched the link.
+ * the node since. This assumes that no other fault has disturbed the link, or left it reconnecting.
  */
 static void require_detection(struct sim *sim, void *context)
 {
@@ -135,8 +139,9 @@ static void require_detection(struct sim *sim, void *context)
         for (uint32_t i = 0; sampled && i < swarm->injection_count; i++) {
             const struct swarm_injection *other = &swarm->injections[i];
 
-            sampled =
-                other == fault || !other->begun || !affects_link(other, value->client, fault->node);
+            sampled = other == fault || other->disturbs_until_ns == 0 ||
+                      other->disturbs_until_ns < fault->begin_ns - SWARM_RECONNECT_MS * SIM_MS ||
+                      !affects_link(other, value->client, fault->node);
         }
         if (sampled)
             value->exposure.lost_nodes &= ~(UINT32_C(1) << fault->node);
@@ -307,6 +312,11 @@ static void begin_errors(struct swarm *swarm, const struct swarm_injection *faul
             disturb_links(swarm, fault,
                           fault->begin_ns + fault->duration_ns + 2 * SAMPLE_PERIOD_MS * SIM_MS);
     }
+    /* A client replaces a connection that returned READONLY once it is a second old. */
+    if (strncmp(error, "READONLY", 8) == 0)
+        disturb_links(swarm, fault,
+                      fault->begin_ns + fault->duration_ns +
+                          client_duration_ns(swarm->sim, REDLOCK__REPLICA_RETRY_MS + SLOW_LINK_MS));
     if (swarm_chance(swarm, 30)) /* expose the handshake to the errors */
         reset_links(swarm, fault);
 }
@@ -462,21 +472,34 @@ static void jump_clock(struct swarm *swarm, const struct swarm_injection *fault)
     sim_server_jump_clock(server, jump_ms * SIM_MS);
 }
 
+/* Record that a node is taken out of service, which idle clients may notice at any later time. */
+static void record_retirement(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    swarm->fencing_lost |= UINT32_C(1) << fault->node;
+    swarm->retired_nodes |= UINT32_C(1) << fault->node;
+    disturb_links(swarm, fault, INT64_MAX);
+}
+
+/* Return true if the operator can start a procedure. */
+static bool is_operator_available(const struct swarm *swarm)
+{
+    return swarm->mode != SWARM_STANDARD && !swarm->operator_busy && !swarm->replacing;
+}
+
 static void change_membership(struct swarm *swarm, const struct swarm_injection *fault)
 {
     enum redlock__admin_operation operation =
         (enum redlock__admin_operation)swarm_pick(swarm, REDLOCK__RECOVER_FENCING + 1);
     bool replaces = operation == REDLOCK__RETIRE_NODE || operation == REDLOCK__REPLACE_NODE;
 
-    if (swarm->mode == SWARM_STANDARD || swarm->operator_busy || swarm->replacing ||
-        (replaces && swarm->sim->config.n == 1))
+    if (!is_operator_available(swarm) || (replaces && swarm->sim->config.n == 1))
         return;
     if (operation == REDLOCK__REPLACE_NODE) { /* a new server takes over the address */
         stop_and_empty_node(swarm, fault);
         start_node(swarm, fault);
     }
     if (replaces)
-        swarm->fencing_lost |= UINT32_C(1) << fault->node;
+        record_retirement(swarm, fault);
     swarm_start_admin(swarm, operation, fault->node);
 }
 
@@ -486,10 +509,9 @@ static void replace_server(struct swarm *swarm, const struct swarm_injection *fa
     struct sim *sim = swarm->sim;
     struct sim_server *server = &sim->servers[fault->node];
 
-    if (swarm->mode == SWARM_STANDARD || swarm->operator_busy || swarm->replacing ||
-        sim->config.n == 1 || server->down || server->paused)
+    if (!is_operator_available(swarm) || sim->config.n == 1 || server->down || server->paused)
         return;
-    swarm->fencing_lost |= UINT32_C(1) << fault->node;
+    record_retirement(swarm, fault);
     swarm->clock_set_back |= sim->standby.wall_ns < server->wall_ns;
     swarm_start_replacement(swarm);
     /* Keep the workload running beyond the new node's quarantine, unless that takes many steps. */
@@ -534,8 +556,8 @@ static const struct {
     [SWARM_EVICTION] = {"eviction", NODE, evict_keys, NULL, false},
     [SWARM_COUNTER_EXPIRY] = {"fencing counter expiry", NODE, expire_counter, NULL, false},
     [SWARM_CLOCK_JUMP] = {"clock jump", NODE, jump_clock, NULL, true},
-    [SWARM_MEMBERSHIP] = {"membership change", NODE, change_membership, NULL, true},
-    [SWARM_REPLACEMENT] = {"replacement", NODE, replace_server, NULL, true},
+    [SWARM_MEMBERSHIP] = {"membership change", NODE, change_membership, NULL, false},
+    [SWARM_REPLACEMENT] = {"replacement", NODE, replace_server, NULL, false},
 };
 
 static void trace_fault(struct sim *sim, const char *prefix, const struct swarm_injection *fault)
@@ -569,7 +591,6 @@ static void begin_fault(struct sim *sim, void *context)
     if (sim->now_ns >= swarm->end_ns)
         return;
     swarm->result.faults++;
-    fault->begun = true;
     fault->begin_ns = sim->now_ns;
     if (fault->kind == SWARM_REPLACEMENT)
         fault->node = sim->standby_node;

@@ -198,11 +198,52 @@ static int64_t get_deadline_ns(const struct sim *sim, const struct sim_lock *loc
     return sim_instant(&sim->clients[lock->client], lock->lease->deadline_ns);
 }
 
-void swarm_record_deadline(struct swarm *swarm, const struct sim_lock *lock)
+void swarm_record_deadline(struct swarm *swarm, struct sim_lock *lock)
 {
     struct swarm_value *value = lock->user;
 
+    if (lock->held_since_ns == 0)
+        lock->held_since_ns = swarm->sim->now_ns;
     value->promised_ns = redlock__max(value->promised_ns, get_deadline_ns(swarm->sim, lock));
+}
+
+/* Check that a lock's validity ends within `limit_ms` of `since_ns`, by the slowest allowed clock.
+ */
+static void check_ttl_limit(struct sim *sim, const struct swarm_value *value, int64_t deadline_ns,
+                            int64_t since_ns, int64_t limit_ms)
+{
+    sim->applied |= SIM_CHECK_TTL_LIMITS;
+    if (deadline_ns - since_ns > sim_scale(limit_ms * SIM_MS, 2 * (int64_t)sim->config.drift_ppm))
+        sim_violate(sim, SIM_CHECK_TTL_LIMITS,
+                    "%s (%.8s) is valid for %lld ms, but the limit is %lld ms", value->key,
+                    value->text, (long long)((deadline_ns - since_ns) / SIM_MS),
+                    (long long)limit_ms);
+}
+
+void swarm_check_lowered_max_ttl(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+
+    /* A node that loses its record may get the previous maximum back from a client. */
+    if (swarm->emptied_nodes != 0) {
+        swarm->result.waived |= SIM_CHECK_TTL_LIMITS;
+        return;
+    }
+    for (const struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next)
+        if (sim_held(sim, lock))
+            check_ttl_limit(sim, lock->user, get_deadline_ns(sim, lock), sim->now_ns,
+                            swarm->operator_max_ttl_ms);
+}
+
+/* Check a new deadline against the client's maximum TTL and the lock's maximum hold time. */
+static void check_new_deadline(struct sim *sim, const struct sim_lock *lock)
+{
+    int64_t deadline_ns = get_deadline_ns(sim, lock);
+
+    if (sim->config.max_ttl_ms != 0)
+        check_ttl_limit(sim, lock->user, deadline_ns, sim->now_ns, sim->config.max_ttl_ms);
+    if (lock->max_hold_ms != 0 && !lock->lease->provisional)
+        check_ttl_limit(sim, lock->user, deadline_ns, lock->held_since_ns, lock->max_hold_ms);
 }
 
 /* Record and check a successful acquire, extend or renewal. */
@@ -215,6 +256,7 @@ static void record_success(struct swarm *swarm, struct sim_lock *lock)
     lock->exposure = &value->exposure;
     if (!lock->lease->provisional)
         swarm_record_deadline(swarm, lock);
+    check_new_deadline(sim, lock);
     sim_check_validity(sim, lock, get_deadline_ns(sim, lock) - 1);
     if (value->acquired_ns == 0) {
         swarm->result.acquired++;

@@ -1,6 +1,7 @@
 /*
  * The swarm's operator, who runs the procedures of docs/operations.md with a separate client.
  */
+#include "lock/validity.h"
 #include "swarm.h"
 
 static void call_admin(struct sim *sim, void *context);
@@ -39,12 +40,35 @@ static void finish_admin(struct swarm *swarm, bool succeeded)
 {
     sim_kill_client(swarm->sim, swarm->clients);
     swarm->operator_busy = false;
-    if (succeeded && swarm->operator_max_ttl_ms < swarm->max_ttl_ms)
+    if (succeeded && swarm->operator_max_ttl_ms < swarm->max_ttl_ms) {
+        swarm_check_lowered_max_ttl(swarm);
         reconfigure_clients(swarm);
+    }
     if (succeeded && swarm->admin.operation == REDLOCK__RETIRE_NODE)
         swarm_start_admin(swarm, REDLOCK__REPLACE_NODE, (uint32_t)swarm->admin.node);
     else if (succeeded && swarm->replacing)
         finish_replacement(swarm);
+}
+
+/* Return true if the faults explain why no node has an active membership record. */
+static bool may_be_uninitialized(const struct swarm *swarm)
+{
+    return swarm->mode == SWARM_UNINITIALIZED ||
+           redlock__count_nodes(swarm->emptied_nodes | swarm->retired_nodes) ==
+               swarm->sim->config.n;
+}
+
+/* Start the operator's client, or replace it with a new process. */
+static void start_operator_client(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    int64_t clients_max_ttl_ms = sim->config.max_ttl_ms;
+
+    sim->config.max_ttl_ms = swarm->operator_max_ttl_ms;
+    sim->clients[swarm->clients].lists_standby =
+        swarm->replacing && swarm->admin.operation == REDLOCK__RETIRE_NODE;
+    sim_start_client(sim, swarm->clients);
+    sim->config.max_ttl_ms = clients_max_ttl_ms;
 }
 
 /* Collect the result of the operator's call, and repeat a call that is pending or failed. */
@@ -54,12 +78,20 @@ static void poll_admin(struct sim *sim, void *context)
     int result = swarm->admin_call->result;
     int64_t wait_ms = result == REDLOCK_PENDING ? swarm->admin_call->wait_ms : 500;
 
+    if (sim->now_ns < swarm->end_ns && swarm_chance(swarm, 3)) {
+        sim_trace(sim, "fault: the operator's process crashes, and the command is run again");
+        start_operator_client(swarm);
+        call_admin(sim, swarm);
+        return;
+    }
     if (!swarm->admin_call->done) {
-        sim_at(sim, 20 * SIM_MS, poll_admin, swarm);
+        sim_at(sim, swarm_between(swarm, 1, 20) * SIM_MS, poll_admin, swarm);
         return;
     }
     sim_trace(sim, "operator: result: %s", redlock_strerror(result));
     redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->admin_call);
+    if (result == REDLOCK_ERR_NOT_INITIALIZED && !may_be_uninitialized(swarm))
+        sim_violate(sim, SIM_CHECK_RECOVERY, "the operator finds no membership record");
     if (result == REDLOCK_OK || result == REDLOCK_ERR_NOT_INITIALIZED)
         finish_admin(swarm, result == REDLOCK_OK);
     else
@@ -81,9 +113,6 @@ static void call_admin(struct sim *sim, void *context)
 
 void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operation, uint32_t node)
 {
-    struct sim *sim = swarm->sim;
-    int64_t clients_max_ttl_ms;
-
     swarm->operator_busy = true;
     swarm->admin = (struct redlock__admin_config){.operation = operation, .node = node};
     swarm->operator_max_ttl_ms = swarm->max_ttl_ms;
@@ -91,14 +120,8 @@ void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operat
         swarm->operator_max_ttl_ms = swarm_between(swarm, 100, 3000);
     if (swarm->operator_max_ttl_ms > swarm->max_ttl_ms)
         reconfigure_clients(swarm);
-
-    clients_max_ttl_ms = sim->config.max_ttl_ms;
-    sim->config.max_ttl_ms = swarm->operator_max_ttl_ms;
-    sim->clients[swarm->clients].lists_standby =
-        swarm->replacing && operation == REDLOCK__RETIRE_NODE;
-    sim_start_client(sim, swarm->clients);
-    sim->config.max_ttl_ms = clients_max_ttl_ms;
-    call_admin(sim, swarm);
+    start_operator_client(swarm);
+    call_admin(swarm->sim, swarm);
 }
 
 void swarm_start_replacement(struct swarm *swarm)
