@@ -166,9 +166,11 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
 {
     struct sim *sim = swarm->sim;
     const struct swarm_value *value = lock->user;
-    /* "Extension and the counted set": a grant in transit cannot replace a lost vote. */
-    bool grants_in_transit =
-        sim->now_ns - value->exposure.started_ns <= 2 * sim->config.latency_max_ns;
+    int64_t round_trip_ns = 2 * sim->config.latency_max_ns;
+    /* "Extension and the counted set": a reply in transit cannot replace a lost vote. The lock
+     * depends on such replies at its start, and always if its TTL is only a few round trips. */
+    bool replies_in_transit = sim->now_ns - value->exposure.started_ns <= round_trip_ns ||
+                              lock->lease->ttl_ms * SIM_MS <= 4 * round_trip_ns;
     uint32_t healthy = 0;
 
     /* A token names only the grants that arrived before the export. */
@@ -181,7 +183,8 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
                    swarm->disturbed_until_ns[lock->client][i] < value->exposure.started_ns;
     }
     if (healthy < sim_quorum(sim) ||
-        (grants_in_transit && (value->granted & swarm->damaged_nodes) != 0)) {
+        (replies_in_transit &&
+         (value->granted & (swarm->damaged_nodes | swarm->retired_nodes)) != 0)) {
         swarm->result.waived |= SIM_CHECK_EXTEND;
         return;
     }
