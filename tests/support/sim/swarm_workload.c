@@ -187,12 +187,16 @@ static void exit_client(struct swarm *swarm, uint32_t client)
 
 void swarm_restart_client(struct swarm *swarm, uint32_t client)
 {
+    bool has_flushed = swarm->sim->clients[client].engine == NULL; /* It has exited by itself. */
+
+    for (uint32_t i = 0; i < swarm->sim->config.n; i++)
+        has_flushed &= swarm->disturbed_until_ns[client][i] == 0;
     sim_trace(swarm->sim, "client %u starts as a new process", client);
     for (uint32_t i = 0; i < swarm->worker_count; i++)
         if (swarm->workers[i].client == client)
             swarm->workers[i].lock = NULL;
     for (struct swarm_value *value = swarm->values; value != NULL; value = value->next)
-        value->may_remain |= value->client == client;
+        value->may_remain |= value->client == client && !has_flushed;
     swarm->sim->clients[client].paused = false;
     sim_start_client(swarm->sim, client);
 }
