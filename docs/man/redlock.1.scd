@@ -176,7 +176,8 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 	For *show* and *doctor*, measure clock rates for this long. At least 10s are needed.
 
 *-q*, *--quiet*
-	Print only tokens, listed locks, usage errors and outages that make a lock operation fail.
+	Print only tokens, listed locks, usage errors, outages that make a lock operation fail, and the
+	warning that a replaced node must stay off.
 
 *-v*, *--verbose*
 	Print details for each node. Repeat the option for debug logging.

@@ -449,8 +449,14 @@ START_TEST(test_replacing_a_down_node_prints_a_warning)
 {
     driver_init_nodes();
     servers_kill(1);
-    ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", "--no-leases-out", servers_uri(SPARE)),
-                     0);
+    START(&driver, "init", "--replace", "2", servers_uri(SPARE));
+    driver_expect(&driver, "observing 1 node for ");
+    kill(driver.pid, SIGINT);
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
+    ck_assert_ptr_null(strstr(driver.err.bytes, "the old node is retired"));
+
+    ck_assert_int_eq(
+        RUN(&driver, "init", "-q", "--replace", "2", "--no-leases-out", servers_uri(SPARE)), 0);
     driver_assert_output(&driver, "could not be retired");
     driver_assert_output(&driver, "must stay off");
     use_list_with_spare();

@@ -126,7 +126,7 @@ inline lose_data() {
     node[0].has_epoch = false
 }
 
-/* fence_recover.lua, with the high-water marks of a quorum of the other nodes. */
+/* fence_recover.lua, with the high-water marks of the other two nodes. */
 inline recover_epoch() {
     !node[0].has_epoch && OUTLASTED(0) && OUTLASTED(1) ->
     node[0].has_epoch = true;

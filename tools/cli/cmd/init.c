@@ -288,8 +288,9 @@ static int is_only_node_down(const struct client *client, size_t index)
 }
 
 /* Retire the old node, which is allowed to be down. A node that replies with an error is running,
- * and may still vote. Return CLI_CONTINUE or an exit status. */
-static int retire_old_node(const struct cli_args *args, const struct self_pipe *events)
+ * and may still vote. Set *retired on success. Return CLI_CONTINUE or an exit status. */
+static int retire_old_node(const struct cli_args *args, const struct self_pipe *events,
+                           int *retired)
 {
     struct step step = {.args = args, .events = events};
     struct client *client = &step.client;
@@ -302,11 +303,12 @@ static int retire_old_node(const struct cli_args *args, const struct self_pipe *
     rc = redlock_retire_node(client->handle, replaced_index(args), &client->error);
     if (rc == REDLOCK_OK) {
         message_print(args, "%s: retired", old->address);
+        *retired = 1;
     } else if (rc == REDLOCK_NO_QUORUM && is_only_node_down(client, replaced_index(args))) {
-        message_print(args,
-                      "%s could not be retired (%s). It must stay off, because it would vote for "
-                      "clients that still have the old list",
-                      old->address, old->text);
+        message_print_always(
+            "%s could not be retired (%s). It must stay off, because it would vote for "
+            "clients that still have the old list",
+            old->address, old->text);
     } else {
         status = report_step(&step, rc, "");
         if (old->vote != REDLOCK_VOTE_NONE && old->vote != REDLOCK_VOTE_OURS)
@@ -336,7 +338,7 @@ static int replace_node(const struct cli_args *args, const struct self_pipe *eve
     struct cli_args after = *args; /* a shallow copy with the new node list */
     size_t index = replaced_index(args);
     char list[LIST_LEN] = "";
-    int status, has_old_node;
+    int status, has_old_node, retired = 0;
 
     if (args->replacement.count > 0) {
         after.nodes.uris[index] = args->replacement.uris[0];
@@ -345,11 +347,11 @@ static int replace_node(const struct cli_args *args, const struct self_pipe *eve
     has_old_node = strcmp(args->nodes.uris[index], after.nodes.uris[index]) != 0;
     status = check_new_node(&after, events, has_old_node);
     if (status == CLI_CONTINUE && has_old_node)
-        status = retire_old_node(args, events);
+        status = retire_old_node(args, events, &retired);
     if (status != CLI_CONTINUE)
         return status;
     status = run_final_step(&after, events, list);
-    if (status != CLI_OK && has_old_node)
+    if (status != CLI_OK && retired)
         message_print(
             args,
             "the old node is retired; to reinstate it, run 'redlock init --replace %" PRId64
