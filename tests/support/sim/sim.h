@@ -243,7 +243,7 @@ enum {
     SIM_CHECK_FENCING = 1024,     /* fencing tokens are unique and increase */
     SIM_CHECK_EXTEND = 2048,   /* an extend succeeds while a quorum of granting nodes is healthy */
     SIM_CHECK_RECOVERY = 4096, /* every node votes for every client after the faults end */
-    SIM_CHECK_QUARANTINE = 8192,  /* in strict mode, no acquire counts a node that just lost data */
+    SIM_CHECK_QUARANTINE = 8192,  /* no lock counts a quarantined or retired server */
     SIM_CHECK_TTL_LIMITS = 16384, /* no lock outlasts the maximum TTL or its maximum hold time */
 
     SIM_CHECK_COUNT = 15,
@@ -387,6 +387,9 @@ int sim_release_now(struct sim *sim, struct sim_lock *lock);
 
 /* Return the client's clock at simulation time `now_ns`. */
 int64_t sim_clock(const struct sim_client *client, int64_t now_ns);
+
+/* Return the longest simulation time in which any client's clock advances by `duration_ms`. */
+int64_t sim_client_duration_ns(const struct sim *sim, int64_t duration_ms);
 
 /* Return the first simulation time at which the client's clock reaches `clock_ns`. */
 int64_t sim_instant(const struct sim_client *client, int64_t clock_ns);

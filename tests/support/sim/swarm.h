@@ -71,6 +71,7 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
 enum {
     SWARM_MAX_WORKERS = 6,
     SWARM_MAX_FAULTS = 64,
+    SWARM_SAMPLE_PERIOD_MS = 1000,
     SWARM_RECONNECT_MS = 4000 /* allows for a timeout, the reconnect backoff and a sample */
 };
 
@@ -139,7 +140,8 @@ struct swarm {
 
     /* swarm_operator.c */
     bool operator_busy;
-    bool replacing; /* the new node list must not be used yet */
+    int64_t standby_retired_ns; /* when the standby server was retired, or 0 */
+    bool replacing;             /* the new node list must not be used yet */
     int64_t operator_max_ttl_ms;
     struct redlock__admin_config admin;
     struct redlock__admin_call *admin_call;

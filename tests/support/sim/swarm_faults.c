@@ -13,8 +13,7 @@
 #include "swarm.h"
 
 enum {
-    SLOW_LINK_MS = 300, /* highest one-way latency of a slow link */
-    SAMPLE_PERIOD_MS = 1000,
+    SLOW_LINK_MS = 300,   /* highest one-way latency of a slow link */
     VISIBLE_JUMP_MS = 300 /* a smaller jump between two samples may pass for slewing */
 };
 
@@ -40,12 +39,6 @@ static void disturb_links(struct swarm *swarm, const struct swarm_injection *fau
                     redlock__max(swarm->disturbed_until_ns[c][i], until_ns);
 }
 
-/* Return the longest time in which a client's clock can advance by `duration_ms`. */
-static int64_t client_duration_ns(const struct sim *sim, int64_t duration_ms)
-{
-    return sim_scale(duration_ms * SIM_MS, 2 * (int64_t)sim->config.drift_ppm);
-}
-
 /* Allow attempts that start before `until_ns` to overlap a lock. */
 static void waive_exclusion(struct swarm *swarm, struct swarm_value *value, int64_t until_ns)
 {
@@ -61,7 +54,7 @@ static void waive_early_continuity(struct swarm *swarm, struct swarm_value *valu
     struct sim *sim = swarm->sim;
 
     if (sim->now_ns - value->exposure.started_ns >
-        client_duration_ns(sim, sim_node_timeout_ms(sim, value->ttl_ms)))
+        sim_client_duration_ns(sim, sim_node_timeout_ms(sim, value->ttl_ms)))
         return;
     value->continuity_waived = true;
     swarm->result.waived |= SIM_CHECK_CONTINUITY;
@@ -152,8 +145,8 @@ static void require_detection(struct sim *sim, void *context)
 static void expect_detection(struct swarm *swarm, const struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
-    int64_t delay_ns = client_duration_ns(sim, SAMPLE_PERIOD_MS) + sim->config.lateness_ns +
-                       2 * sim->config.latency_max_ns;
+    int64_t delay_ns = sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS) +
+                       sim->config.lateness_ns + 2 * sim->config.latency_max_ns;
 
     sim_at(sim, delay_ns, require_detection, &swarm->injections[fault - swarm->injections]);
 }
@@ -310,13 +303,15 @@ static void begin_errors(struct swarm *swarm, const struct swarm_injection *faul
         /* Without scripts, an extend needs the version, which the next sample reads. */
         if (server->forbidden == REDLOCK__CAN_EVAL)
             disturb_links(swarm, fault,
-                          fault->begin_ns + fault->duration_ns + 2 * SAMPLE_PERIOD_MS * SIM_MS);
+                          fault->begin_ns + fault->duration_ns +
+                              2 * SWARM_SAMPLE_PERIOD_MS * SIM_MS);
     }
     /* A client replaces a connection that returned READONLY once it is a second old. */
     if (strncmp(error, "READONLY", 8) == 0)
-        disturb_links(swarm, fault,
-                      fault->begin_ns + fault->duration_ns +
-                          client_duration_ns(swarm->sim, REDLOCK__REPLICA_RETRY_MS + SLOW_LINK_MS));
+        disturb_links(
+            swarm, fault,
+            fault->begin_ns + fault->duration_ns +
+                sim_client_duration_ns(swarm->sim, REDLOCK__REPLICA_RETRY_MS + SLOW_LINK_MS));
     if (swarm_chance(swarm, 30)) /* expose the handshake to the errors */
         reset_links(swarm, fault);
 }
@@ -427,7 +422,7 @@ static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
     struct sim *sim = swarm->sim;
     bool detectable = sim->config.replicas == 0;
     bool has_record = sim_value(sim, fault->node, REDLOCK__RECORD_KEY) != NULL;
-    int64_t noticed_ns = sim->now_ns + client_duration_ns(sim, SAMPLE_PERIOD_MS);
+    int64_t noticed_ns = sim->now_ns + sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS);
 
     record_data_loss(swarm, fault->node, detectable ? noticed_ns : INT64_MAX);
     if (has_record && swarm->mode != SWARM_UNINITIALIZED)

@@ -140,6 +140,23 @@ static void check_quarantine(struct swarm *swarm, const struct sim_lock *lock)
     }
 }
 
+/* Check that a client with the old node list stops counting a retired server within a second. */
+static void check_retirement(struct swarm *swarm, const struct sim_lock *lock)
+{
+    struct sim *sim = swarm->sim;
+    const struct sim_client *client = &sim->clients[lock->client];
+    int64_t age_ns = sim_instant(client, lock->lease->round.start_ns) - swarm->standby_retired_ns;
+
+    if (!client->lists_standby || swarm->standby_retired_ns == 0 ||
+        age_ns <= sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS))
+        return;
+    sim->applied |= SIM_CHECK_QUARANTINE;
+    if ((lock->lease->round.ours >> sim->standby_node & 1) != 0)
+        sim_violate(sim, SIM_CHECK_QUARANTINE,
+                    "client %u counts a server that was retired %lld ms ago", lock->client,
+                    (long long)(age_ns / SIM_MS));
+}
+
 /* Check that no other acquire ran and succeeded between a lock's acquire and its latest extend. */
 static void check_continuity(struct swarm *swarm, const struct sim_lock *lock)
 {
@@ -216,7 +233,7 @@ static void check_ttl_limit(struct sim *sim, const struct swarm_value *value, in
                             int64_t since_ns, int64_t limit_ms)
 {
     sim->applied |= SIM_CHECK_TTL_LIMITS;
-    if (deadline_ns - since_ns > sim_scale(limit_ms * SIM_MS, 2 * (int64_t)sim->config.drift_ppm))
+    if (deadline_ns - since_ns > sim_client_duration_ns(sim, limit_ms))
         sim_violate(sim, SIM_CHECK_TTL_LIMITS,
                     "%s (%.8s) is valid for %lld ms, but the limit is %lld ms", value->key,
                     value->text, (long long)((deadline_ns - since_ns) / SIM_MS),
@@ -260,6 +277,7 @@ static void record_success(struct swarm *swarm, struct sim_lock *lock)
     if (!lock->lease->provisional)
         swarm_record_deadline(swarm, lock);
     check_new_deadline(sim, lock);
+    check_retirement(swarm, lock);
     sim_check_validity(sim, lock, get_deadline_ns(sim, lock) - 1);
     if (value->acquired_ns == 0) {
         swarm->result.acquired++;

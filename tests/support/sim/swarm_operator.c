@@ -44,6 +44,8 @@ static void finish_admin(struct swarm *swarm, bool succeeded)
         swarm_check_lowered_max_ttl(swarm);
         reconfigure_clients(swarm);
     }
+    if (succeeded && swarm->admin.operation == REDLOCK__RETIRE_NODE && swarm->replacing)
+        swarm->standby_retired_ns = swarm->sim->now_ns;
     if (succeeded && swarm->admin.operation == REDLOCK__RETIRE_NODE)
         swarm_start_admin(swarm, REDLOCK__REPLACE_NODE, (uint32_t)swarm->admin.node);
     else if (succeeded && swarm->replacing)
@@ -128,6 +130,7 @@ void swarm_start_replacement(struct swarm *swarm)
 {
     swarm_distribute_node_list(swarm);
     sim_swap_standby(swarm->sim);
+    swarm->standby_retired_ns = 0;
     swarm->replacing = true;
     swarm_start_admin(swarm, REDLOCK__RETIRE_NODE, swarm->sim->standby_node);
 }
