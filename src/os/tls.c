@@ -362,9 +362,11 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
     /* The I/O thread may still be using OpenSSL while exit handlers run. */
     init_flags = OPENSSL_INIT_NO_ATEXIT;
 #endif
-    ERR_clear_error();
-    if (created != NULL && OPENSSL_init_ssl(init_flags, NULL) == 1)
+    /* Any earlier OpenSSL call, even ERR_clear_error(), would install the exit handler. */
+    if (OPENSSL_init_ssl(init_flags, NULL) == 1 && created != NULL) {
+        ERR_clear_error();
         created->context = new_context(settings);
+    }
     if (created != NULL && created->context != NULL) {
         created->settings = settings;
         SSL_CTX_set_cert_verify_callback(created->context, verify_certificate, created);

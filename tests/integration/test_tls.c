@@ -428,6 +428,37 @@ START_TEST(test_unusable_files_are_reported)
 }
 END_TEST
 
+static const char *const unused_uri = "rediss://127.0.0.1:1";
+
+static void exit_with_client_result(void)
+{
+    redlock_options options = tls_options(&unused_uri, 1);
+    redlock_client *client;
+    int rc = redlock_client_new(NULL, &options, &client, NULL);
+
+    if (rc == REDLOCK_OK)
+        redlock_client_free(client);
+    _exit(rc != REDLOCK_OK);
+}
+
+/* An exit handler of OpenSSL would run before this test's, and free the state that the library's
+ * threads still use. */
+START_TEST(test_tls_works_while_the_process_exits)
+{
+    redlock_options options = tls_options(&unused_uri, 1);
+    pid_t child = fork();
+    int status;
+
+    if (child == 0) {
+        (void)atexit(exit_with_client_result);
+        redlock_client_free(new_client(&options));
+        exit(EXIT_FAILURE);
+    }
+    ck_assert_int_eq(waitpid(child, &status, 0), child);
+    ck_assert_int_eq(status, 0);
+}
+END_TEST
+
 /* ---- peers that do not speak TLS ----------------------------------------- */
 
 START_TEST(test_wrong_uri_scheme_is_reported)
@@ -688,6 +719,7 @@ static Suite *tls_suite(void)
     tcase_add_loop_test(no_servers, test_invalid_handshake_replies_are_reported, 0,
                         (int)(sizeof bad_replies / sizeof bad_replies[0]));
     tcase_add_test(no_servers, test_unusable_files_are_reported);
+    tcase_add_test(no_servers, test_tls_works_while_the_process_exits);
     suite_add_tcase(suite, no_servers);
     return suite;
 }
