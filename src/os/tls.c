@@ -423,9 +423,8 @@ static bool create_ssl(struct redlock__tls_stream *stream, const struct redlock_
     }
     SSL_set_bio(stream->ssl, stream->in, stream->out);
     (void)BIO_set_mem_eof_return(stream->in, -1);
-    (void)SSL_set_app_data(stream->ssl, stream);
     SSL_set_connect_state(stream->ssl);
-    return true;
+    return SSL_set_app_data(stream->ssl, stream) == 1;
 }
 
 /* Advance the TLS handshake with the ciphertext received so far, and queue any response. The stream
