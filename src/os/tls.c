@@ -14,6 +14,7 @@
  */
 #include "os/tls.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -51,6 +52,21 @@ struct redlock__tls_stream {
 };
 
 /* ---- error messages ----------------------------------------------------- */
+
+/* Clear OpenSSL's error queue and errno. */
+static void clear_errors(void)
+{
+    ERR_clear_error();
+    errno = 0;
+}
+
+/* Return true if an allocation has failed since clear_errors(). OpenSSL often queues only a
+ * consequence, such as a decoding error. */
+static bool ran_out_of_memory(void)
+{
+    return errno == ENOMEM ||
+           ERR_GET_REASON(ERR_peek_error()) == ERR_GET_REASON(ERR_R_MALLOC_FAILURE);
+}
 
 /* Describe the oldest error in OpenSSL's queue. */
 static void describe_openssl_error(char reason[REASON_LEN])
@@ -130,7 +146,9 @@ static void fail_stream(struct redlock__tls_stream *stream)
     long result = SSL_get_verify_result(stream->ssl);
     char text[REASON_LEN];
 
-    if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED && result != X509_V_OK) {
+    if (ran_out_of_memory()) {
+        (void)snprintf(stream->text, sizeof stream->text, "out of memory");
+    } else if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED && result != X509_V_OK) {
         describe_verify_error(stream, result);
     } else if (reason > SSL_AD_REASON_OFFSET && reason <= SSL_AD_REASON_OFFSET + UCHAR_MAX) {
         describe_alert(stream, reason - SSL_AD_REASON_OFFSET);
@@ -153,7 +171,7 @@ static void handle_result(struct redlock__tls_stream *stream, int rc)
     else if (error != SSL_ERROR_NONE && error != SSL_ERROR_WANT_READ &&
              error != SSL_ERROR_WANT_WRITE)
         fail_stream(stream);
-    ERR_clear_error();
+    clear_errors();
 }
 
 /* ---- system trust store ------------------------------------------------- */
@@ -269,11 +287,11 @@ static int load_files(struct redlock__tls *tls, char *text, size_t text_size)
 
     if (rc != 0 || settings->cert_file == NULL)
         return rc;
-    ERR_clear_error();
+    clear_errors();
     if (SSL_CTX_use_certificate_chain_file(tls->context, settings->cert_file) != 1)
         return refuse_file(text, text_size, "cert_file", settings->cert_file,
                            "no PEM certificate found");
-    ERR_clear_error();
+    clear_errors();
     return load_key(tls->context, settings, text, text_size);
 }
 
@@ -322,7 +340,7 @@ static int verify_certificate(X509_STORE_CTX *verification, void *argument)
     }
     if (tls->bundle_deferred && !would_verify(verification)) {
         tls->bundle_deferred = SSL_CTX_set_default_verify_file(tls->context) != 1;
-        ERR_clear_error();
+        clear_errors();
     }
     return X509_verify_cert(verification) == 1;
 }
@@ -364,15 +382,17 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
 #endif
     /* Any earlier OpenSSL call, even ERR_clear_error(), would install the exit handler. */
     if (OPENSSL_init_ssl(init_flags, NULL) == 1 && created != NULL) {
-        ERR_clear_error();
+        clear_errors();
         created->context = new_context(settings);
     }
     if (created != NULL && created->context != NULL) {
         created->settings = settings;
         SSL_CTX_set_cert_verify_callback(created->context, verify_certificate, created);
         rc = load_files(created, text, text_size);
+        if (rc != 0 && ran_out_of_memory())
+            rc = REDLOCK_ERR_MEMORY;
     }
-    ERR_clear_error();
+    clear_errors();
     if (rc != 0)
         redlock__tls_free(created);
     else
@@ -433,7 +453,7 @@ static void continue_handshake(struct redlock__tls_stream *stream)
 {
     int rc;
 
-    ERR_clear_error();
+    clear_errors();
     rc = SSL_do_handshake(stream->ssl);
     if (rc == 1)
         stream->state = REDLOCK__TLS_OPEN;
@@ -449,9 +469,9 @@ struct redlock__tls_stream *redlock__tls_open(struct redlock__tls *tls, const ch
     if (stream == NULL)
         return NULL;
     stream->has_certificate = tls->settings->cert_file != NULL;
-    ERR_clear_error();
+    clear_errors();
     if (!create_ssl(stream, tls) || !set_name(stream, name)) {
-        ERR_clear_error();
+        clear_errors();
         redlock__tls_close(stream);
         return NULL;
     }
@@ -503,7 +523,7 @@ void redlock__tls_feed(struct redlock__tls_stream *stream, const char *data, siz
     }
     stream->received_ciphertext = true;
     if (BIO_write(stream->in, data, (int)len) != (int)len) {
-        ERR_clear_error();
+        clear_errors();
         (void)snprintf(stream->text, sizeof stream->text, "out of memory");
         stream->state = REDLOCK__TLS_FAILED;
     } else if (stream->state == REDLOCK__TLS_HANDSHAKE) {
@@ -518,7 +538,7 @@ size_t redlock__tls_read(struct redlock__tls_stream *stream, char *to, size_t si
 
     if (stream->state != REDLOCK__TLS_OPEN)
         return 0;
-    ERR_clear_error();
+    clear_errors();
     rc = SSL_read_ex(stream->ssl, to, size, &n);
     if (rc == 1) {
         stream->received_plaintext = true;
@@ -535,7 +555,7 @@ size_t redlock__tls_write(struct redlock__tls_stream *stream, const char *data, 
 
     if (stream->state != REDLOCK__TLS_OPEN || len == 0)
         return 0;
-    ERR_clear_error();
+    clear_errors();
     rc = SSL_write_ex(stream->ssl, data, len < MAX_RECORD_SIZE ? len : MAX_RECORD_SIZE, &n);
     if (rc == 1)
         return n;
@@ -568,8 +588,8 @@ void redlock__tls_shutdown(struct redlock__tls_stream *stream)
 {
     if (stream->state != REDLOCK__TLS_OPEN)
         return;
-    ERR_clear_error();
+    clear_errors();
     (void)SSL_shutdown(stream->ssl);
-    ERR_clear_error();
+    clear_errors();
     stream->state = REDLOCK__TLS_ENDED;
 }
