@@ -102,7 +102,7 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
     int rc;
 
     client->driver.process = redlock__process_state_new();
-    if (client->driver.process == NULL) {
+    if (client->driver.process == NULL || !redlock__seed_entropy(client->driver.process)) {
         char buffer[REDLOCK__ERRNO_LEN];
 
         (void)snprintf(text, text_size, "cannot read random bytes from the operating system: %s",

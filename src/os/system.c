@@ -77,11 +77,12 @@ struct redlock__process_state *redlock__process_state_new(void)
 #endif
     process->pid = getpid();
     process->alive = true;
-    if (getentropy(process->block, ENTROPY_BLOCK_SIZE) != 0) {
-        redlock__process_state_free(process);
-        return NULL;
-    }
     return process;
+}
+
+bool redlock__seed_entropy(struct redlock__process_state *process)
+{
+    return getentropy(process->block, ENTROPY_BLOCK_SIZE) == 0;
 }
 
 void redlock__process_state_free(struct redlock__process_state *process)

@@ -24,8 +24,11 @@ int64_t redlock__wall_ns(void);
 struct redlock__process_state;
 
 /* Allocate the state that detects fork() and buffers kernel entropy. The caller frees it. Return
- * NULL, with errno set, if memory or entropy is unavailable. */
+ * NULL, with errno set, if out of memory. */
 struct redlock__process_state *redlock__process_state_new(void);
+/* Fill the entropy buffer, which must precede the first redlock__read_entropy(). Return false, with
+ * errno set, if the kernel refuses. */
+bool redlock__seed_entropy(struct redlock__process_state *process);
 /* Unmap the fork detection state and entropy buffer. `process` may be NULL. */
 void redlock__process_state_free(struct redlock__process_state *process);
 /* Return true in the process that created the state, and false in a forked child. */
