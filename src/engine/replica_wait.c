@@ -65,6 +65,7 @@ static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
     if (unused == NULL)
         return;
     unused->aux = redlock__conn_set_open_aux(replicas->conns, ONLY_NODE, true, wait_ns);
+    replicas->open_failed = unused->aux == NULL;
     if (unused->aux != NULL)
         mark_slot_idle(replicas, unused, now_ns);
 }
@@ -142,6 +143,14 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     if (command == REDLOCK__CMD_SET) /* A release on the main connection may overtake it. */
         claim->reorderable |= UINT32_C(1) << ONLY_NODE;
     return UINT32_C(1) << ONLY_NODE;
+}
+
+const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas)
+{
+    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
+        if (replicas->slots[i].aux != NULL && !replicas->slots[i].busy)
+            return redlock__conn_set_down_reason(replicas->slots[i].aux->conn);
+    return replicas->open_failed ? "out of memory" : NULL;
 }
 
 /* Queue WAIT for the required replicas on the connection on which a SET or extend just succeeded.
@@ -231,7 +240,7 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
             slot->busy = true;
             event->tag.round = 0;
         } else { /* The write must not count without WAIT. */
-            event->reply.vote = REDLOCK_VOTE_ERROR;
+            event->reply.vote = REDLOCK_VOTE_DOWN;
             (void)snprintf(event->reply.text, sizeof event->reply.text, "out of memory");
         }
     }

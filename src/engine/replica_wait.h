@@ -40,6 +40,7 @@ struct redlock__replica_wait {
     uint32_t required;    /* replicas that must acknowledge; 0 disables this module */
     int64_t timeout_ms;   /* timeout argument of WAIT */
     uint32_t last_ticket; /* last queue position given to a lease */
+    bool open_failed;     /* the latest connection could not be allocated */
     struct redlock__replica_slot slots[REDLOCK__REPLICA_SLOTS];
 };
 
@@ -56,6 +57,10 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
+
+/* Return the failure that kept redlock__replica_wait_send() from queuing a request, or NULL if the
+ * connections are merely busy. The text is valid until a connection changes. */
+const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas);
 
 /* Process the replies, timeouts and state changes of all WAIT connections, and schedule leases for
  * those that became free. Returns false if nothing happened. */

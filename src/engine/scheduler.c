@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <stddef.h>
+#include <stdio.h>
 
 #include "lock/fanout.h"
 #include "lock/key_table.h"
@@ -99,6 +100,21 @@ static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint
     return REDLOCK_VOTE_NONE;
 }
 
+/* Store in `text` why `command` could not be queued for a connected node. Returns false if nothing
+ * failed, and the WAIT connections are only busy. */
+static bool describe_send_failure(const struct redlock__scheduler *scheduler,
+                                  enum redlock__command command, char text[REDLOCK_TEXT_LEN])
+{
+    bool waits = uses_wait_connection(scheduler, command);
+    /* A connection that stays ready refuses a request only for lack of memory. */
+    const char *reason =
+        waits ? redlock__replica_wait_failure(scheduler->replicas) : "out of memory";
+
+    if (reason != NULL)
+        (void)snprintf(text, REDLOCK_TEXT_LEN, "%s%s", waits ? "WAIT connection: " : "", reason);
+    return reason != NULL;
+}
+
 /* Report every node outside `sent` to the lease as skipped, with a reason, so that its operation
  * does not wait for their replies. `targets` are the nodes that the command was meant for. This may
  * decide the operation or end the lease. */
@@ -125,11 +141,10 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
         vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
         if (vote.vote == REDLOCK_VOTE_NONE && (capped >> node & 1) != 0)
             vote.text = "not asked: a delayed extend may still shorten the TTL on this node";
-        /* A connection that stays ready refuses a request only for lack of memory. */
         if (vote.vote == REDLOCK_VOTE_NONE && (targets >> node & 1) != 0 &&
-            !uses_wait_connection(scheduler, vote.command)) {
+            describe_send_failure(scheduler, vote.command, text)) {
             vote.vote = REDLOCK_VOTE_DOWN;
-            vote.text = "out of memory";
+            vote.text = text;
         }
         redlock__lease_handle_vote(lease, &vote, now_ns);
     }

@@ -2,6 +2,8 @@
  * Connection failures on a single node with a replica. Commands that wait for the replica use
  * auxiliary connections, and all other commands use the main connection.
  */
+#include <string.h>
+
 #include "scenario.h"
 
 static struct sim *create_replicated_node(uint32_t clients, int64_t max_ttl_ms, uint64_t seed)
@@ -100,6 +102,22 @@ START_TEST(test_late_run_id_is_not_taken_for_a_restart)
 }
 END_TEST
 
+START_TEST(test_refused_wait_connection_is_reported)
+{
+    struct sim *sim = create_replicated_node(1, 0, 102);
+    struct sim_lock *lock;
+
+    sim_run(sim, 100 * SIM_MS);
+    sim_refuse(sim, 0, 0, true);
+    lock = sim_lock_now(sim, 0, "k", 10000);
+    ck_assert_int_eq(lock->result, REDLOCK_NO_QUORUM);
+    ck_assert_ptr_nonnull(strstr(redlock__lease_vote_text(lock->lease, 0), "WAIT connection: "));
+    ck_assert_ptr_nonnull(strstr(redlock__lease_vote_text(lock->lease, 0), "refused"));
+    sim_heal(sim);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replicas");
@@ -110,5 +128,6 @@ int main(void)
     tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
     tcase_add_test(t, test_batched_renewal_waits_for_a_connection);
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
+    tcase_add_test(t, test_refused_wait_connection_is_reported);
     return scenario_main(suite);
 }
