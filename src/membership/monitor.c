@@ -55,8 +55,8 @@ static uint32_t node_bit(uint32_t node)
 }
 
 /* Queue a monitoring request with the per-node timeout and count it as pending. Always free
- * `bytes`. Return false if the node is not connected, is a proxy that lacks the command, memory
- * runs out, or its queue is full, which also fails the connection. */
+ * `bytes`. Return false if the node is a proxy that lacks the command, or is not connected
+ * afterwards: a full queue or a lack of memory fails the connection. */
 static bool send_request(struct redlock__monitor *monitor, uint32_t node,
                          enum redlock__command command, struct redlock__bytes *bytes,
                          int64_t now_ns)
@@ -64,9 +64,14 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
     struct redlock__tag tag = {.command = command};
     int64_t deadline_ns =
         redlock__conn_set_node_deadline(monitor->conns, monitor->membership.max_ttl_ms, now_ns);
-    bool sent = bytes->len != 0 && redlock__conn_supports(monitor->conns->slots[node], command) &&
+    struct redlock__conn *conn = monitor->conns->slots[node];
+    bool supported = redlock__conn_supports(conn, command);
+    bool sent = supported &&
                 redlock__conn_set_request(monitor->conns, node, &tag, bytes, deadline_ns, now_ns);
 
+    /* A skipped read could hide a flush or a clock jump. The next handshake reads everything. */
+    if (supported && !sent && redlock__conn_phase(conn) == REDLOCK__CONN_READY)
+        redlock__conn_fail(conn, "out of memory", now_ns);
     redlock__bytes_free(bytes);
     monitor->pending_requests[node] += sent;
     return sent;
