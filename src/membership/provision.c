@@ -125,7 +125,24 @@ static bool has_refused_read(const struct redlock__provision *provision,
            info->fence_read_error_sent_ns >= call->read_started_ns;
 }
 
-/* Report why the node's state was not read: the server's error, or else a timeout. */
+/* Return true if a write to the node may have been dropped with its connection or has timed out. */
+static bool may_lack_reply(const struct redlock__provision *provision,
+                           const struct redlock__admin_call *call, uint32_t node)
+{
+    return has_node(call->disconnected, node) || provision->monitor->pending_requests[node] > 0;
+}
+
+/* Report why a request to the node had no reply: a connection failure, or else a timeout. */
+static void report_missing_reply(const struct redlock__provision *provision,
+                                 struct redlock__admin_call *call, uint32_t node)
+{
+    set_result(call, node, REDLOCK_VOTE_DOWN,
+               has_node(call->disconnected, node)
+                   ? redlock__conn_last_error(provision->conns->slots[node])
+                   : timed_out);
+}
+
+/* Report why the node's state was not read: the server's error, or else a missing reply. */
 static void report_failed_read(const struct redlock__provision *provision,
                                struct redlock__admin_call *call, uint32_t node)
 {
@@ -133,19 +150,19 @@ static void report_failed_read(const struct redlock__provision *provision,
         set_result(call, node, REDLOCK_VOTE_ERROR,
                    provision->monitor->members[node].info.fence_read_error);
     else
-        set_result(call, node, REDLOCK_VOTE_DOWN, timed_out);
+        report_missing_reply(provision, call, node);
 }
 
-/* Return true if every connected node has answered the admin call's state reads or they have timed
- * out. Otherwise schedule a wake-up for the timeout. */
+/* Return true if every connected node has answered or dropped the admin call's state reads, or they
+ * have timed out. Otherwise schedule a wake-up for the timeout. */
 static bool read_is_complete(struct redlock__provision *provision,
                              const struct redlock__admin_call *call, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(provision->conns);
 
     for (uint32_t i = 0; i < provision->conns->node_count && now_ns < call->read_deadline_ns; i++)
-        if (has_node(ready, i) && !has_replied(provision, call, i) &&
-            !has_refused_read(provision, call, i)) {
+        if (has_node(ready, i) && provision->monitor->pending_requests[i] > 0 &&
+            !has_replied(provision, call, i) && !has_refused_read(provision, call, i)) {
             redlock__alarm_schedule(provision->alarm, call->read_deadline_ns);
             return false;
         }
@@ -415,8 +432,9 @@ static void write_epochs(struct redlock__provision *provision, struct redlock__a
             !member->info.known[REDLOCK__INFO_FENCE_STATE])
             continue;
         memcpy(epoch.run_id, member->info.run_id, sizeof epoch.run_id);
-        if (redlock__monitor_write_epoch(provision->monitor, i, &epoch, now_ns))
-            call->epochs_sent |= UINT32_C(1) << i;
+        /* A write that cannot be queued fails the connection, which report_epochs() reports. */
+        (void)redlock__monitor_write_epoch(provision->monitor, i, &epoch, now_ns);
+        call->epochs_sent |= UINT32_C(1) << i;
     }
 }
 
@@ -481,8 +499,8 @@ static void unify_membership_ids(struct redlock__provision *provision,
 }
 
 /* Add the outcome of fencing setup to the admin call's results. Fail the call if call->fence_error
- * is set. A node that refused the write still serves plain locks, so a refusal fails only an
- * explicit recovery. */
+ * is set or a write had no reply. A node that refused the write still serves plain locks, so a
+ * refusal fails only an explicit recovery. */
 static void report_epochs(struct redlock__provision *provision, struct redlock__admin_call *call)
 {
     if (call->fence_error != NULL) {
@@ -497,15 +515,21 @@ static void report_epochs(struct redlock__provision *provision, struct redlock__
         call->result = REDLOCK_NO_QUORUM;
         return;
     }
-    if (call->config.operation != REDLOCK__RECOVER_FENCING)
-        return;
     for (uint32_t i = 0; i < provision->conns->node_count; i++) {
         redlock_node_result *result = &call->results[i];
+        bool has_state = redlock__monitor_has_fencing_state(provision->monitor, i);
         char text[REDLOCK_TEXT_LEN];
 
         if (!has_node(call->epochs_sent, i) || result->vote != REDLOCK_VOTE_OURS)
             continue;
-        if (redlock__monitor_has_fencing_state(provision->monitor, i)) {
+        if (!has_state && may_lack_reply(provision, call, i)) {
+            report_missing_reply(provision, call, i);
+            call->result = REDLOCK_NO_QUORUM;
+            continue;
+        }
+        if (call->config.operation != REDLOCK__RECOVER_FENCING)
+            continue;
+        if (has_state) {
             (void)snprintf(result->text, sizeof result->text,
                            "fencing tokens continue above %" PRId64,
                            provision->monitor->members[i].epoch.number);
@@ -537,12 +561,15 @@ static void report_records(struct redlock__provision *provision, struct redlock_
             continue; /* A replacement was retired. The next call checks its record. */
         else if (change && has_new_max_ttl(provision, call, i))
             set_result(call, i, REDLOCK_VOTE_OURS, "maximum TTL changed");
-        else if (change)
-            set_result(call, i, REDLOCK_VOTE_ERROR, "the node did not confirm the new maximum TTL");
         else if (retire && redlock__member_is_retired(member))
             set_result(call, i, REDLOCK_VOTE_OURS, "retired");
-        else if (!retire && member->has_record && provision->monitor->eligibility[i].can_vote)
+        else if (!change && !retire && member->has_record &&
+                 provision->monitor->eligibility[i].can_vote)
             set_result(call, i, REDLOCK_VOTE_OURS, "initialized");
+        else if (has_node(call->disconnected, i))
+            report_missing_reply(provision, call, i);
+        else if (change)
+            set_result(call, i, REDLOCK_VOTE_ERROR, "the node did not confirm the new maximum TTL");
         else
             set_result(call, i, REDLOCK_VOTE_INELIGIBLE, provision->monitor->eligibility[i].text);
         if (call->results[i].vote != REDLOCK_VOTE_OURS)
@@ -563,6 +590,8 @@ static bool advance_stage(struct redlock__provision *provision, struct redlock__
                           int64_t now_ns)
 {
     assert(!call->done);
+    if (call->stage != REDLOCK__ADMIN_CONNECTING)
+        call->disconnected |= ~redlock__conn_set_ready(provision->conns);
     switch (call->stage) {
     case REDLOCK__ADMIN_CONNECTING:
         if (now_ns < call->connect_deadline_ns &&

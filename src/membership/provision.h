@@ -51,6 +51,7 @@ struct redlock__admin_call {
     int result;                         /* 0, REDLOCK_PENDING or an error code */
     int64_t wait_ms;                    /* valid if the result is REDLOCK_PENDING */
     uint32_t records_sent, epochs_sent; /* masks of nodes */
+    uint32_t disconnected;              /* nodes that have been down since the first read */
     redlock_node_result results[];      /* one for each node */
 };
 

@@ -608,6 +608,39 @@ START_TEST(test_unconfirmed_record_fails_the_call)
 }
 END_TEST
 
+static const struct {
+    enum sim_command command;
+    enum sim_action action;
+} lost_writes[] = {
+    {SIM_WRITE_RECORD, SIM_CUT_AT_REQUEST},
+    {SIM_RECOVER, SIM_CUT_AT_REQUEST},
+    {SIM_RECOVER, SIM_DROP_REQUEST},
+};
+
+/* A slow node keeps the call running while the client reconnects to node 0. */
+START_TEST(test_lost_write_is_reported_with_its_cause)
+{
+    struct sim *sim = create_uninitialized(0);
+    struct redlock__admin_call *init;
+
+    sim_run(sim, 20 * SIM_MS);
+    /* After a reconnect, the client would restore the epoch from the other nodes. */
+    sim_refuse(sim, SLOW, 0, lost_writes[_i].command == SIM_RECOVER);
+    sim_trigger(sim, SLOW, 0, lost_writes[_i].command, 1, lost_writes[_i].action);
+    sim_trigger(sim, SLOW, 1, lost_writes[_i].command, 1, SIM_DELAY_REPLY);
+    init = start_init(sim, SLOW);
+    sim_run(sim, 200 * SIM_MS);
+    sim_deliver(sim, SLOW, 1);
+    sim_run(sim, 300 * SIM_MS);
+    ck_assert_int_eq(init->results[0].vote, REDLOCK_VOTE_DOWN);
+    ck_assert_int_eq(strstr(init->results[0].text, "timeout") != NULL,
+                     lost_writes[_i].action == SIM_DROP_REQUEST);
+    ck_assert_int_eq(finish_init(sim, SLOW, init), REDLOCK_NO_QUORUM);
+    sim_heal(sim);
+    scenario_end(sim);
+}
+END_TEST
+
 /* Uninitialized nodes grant locks after their quarantine, so a flush can lose one. It happens
  * before the call, or while the record is in transit. */
 START_TEST(test_node_flushed_after_its_quarantine_gets_no_record)
@@ -678,6 +711,8 @@ int main(void)
     tcase_add_loop_test(t, test_restoring_write_is_repeated_after_a_disconnect, 0, 2);
     tcase_add_test(t, test_denied_record_write_is_not_repeated);
     tcase_add_test(t, test_unconfirmed_record_fails_the_call);
+    tcase_add_loop_test(t, test_lost_write_is_reported_with_its_cause, 0,
+                        (int)(sizeof lost_writes / sizeof lost_writes[0]));
     tcase_add_loop_test(t, test_node_flushed_after_its_quarantine_gets_no_record, 0, 2);
     tcase_add_loop_test(t, test_race_with_restored_records_leaves_one_membership, 1, N + 1);
     return scenario_main(suite);
