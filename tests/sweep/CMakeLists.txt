@@ -4,11 +4,13 @@ if(NOT hiredis_archive)
     message(STATUS "libhiredis.a was not found, so the failure sweep omits allocations inside hiredis.")
     set(hiredis_archive "")
 endif()
-redlock_tests(sweep TIMEOUT 900 LIBRARIES ${hiredis_archive} test_redis)
+redlock_tests(sweep TIMEOUT 3600 LIBRARIES ${hiredis_archive} test_redis ${tls_libraries})
+target_compile_definitions(test_sweep_helpers PRIVATE REDLOCK__HAS_TLS=$<BOOL:${REDLOCK_TLS}>)
 
-foreach(function
+foreach(function redlock__clock_ns
     malloc calloc realloc strdup strndup free mmap64 munmap getaddrinfo freeaddrinfo
     madvise getentropy pthread_create pthread_sigmask pipe2 epoll_create1 epoll_ctl ppoll
+    poll nanosleep sem_wait sysconf
     socket connect getsockname getpeername setsockopt getsockopt send recv write read shutdown close)
-    target_link_options(test_sweep_lifecycle PRIVATE "LINKER:--wrap=${function}")
+    target_link_options(test_sweep_helpers INTERFACE "LINKER:--wrap=${function}")
 endforeach()

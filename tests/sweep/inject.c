@@ -4,14 +4,22 @@
 #include <netdb.h>
 #include <poll.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <unistd.h>
+#if REDLOCK__HAS_TLS
+#include <openssl/crypto.h>
+#endif
 
 static const struct injection *_Atomic active;
 static atomic_long calls_left, live_blocks;
+static _Atomic int64_t skipped_ns;
+static atomic_bool paused;
+static _Thread_local bool thread_is_exempt;
 
 void inject_start(const struct injection *injection, long call)
 {
@@ -26,17 +34,50 @@ bool inject_stop(void)
     return calls_left <= 0;
 }
 
+bool inject_is_persisting(void)
+{
+    const struct injection *injection = active;
+
+    return injection != NULL && injection->persistent && calls_left <= 0;
+}
+
+void inject_pause(bool pause)
+{
+    paused = pause;
+}
+
+void inject_exempt_thread(bool exempt)
+{
+    thread_is_exempt = exempt;
+}
+
+void inject_skip_time(int64_t ms)
+{
+    skipped_ns += ms * 1000000;
+}
+
 long inject_live_blocks(void)
 {
     return live_blocks;
 }
 
-/* Count a call of `function`. Return true, with errno set, if it must fail. */
-static bool must_fail(const char *function)
+/* Return the active injection if it applies to this thread's calls of `function`, or NULL. */
+static const struct injection *find_injection(const char *function)
 {
     const struct injection *injection = active;
 
-    if (injection == NULL || strcmp(injection->function, function) != 0)
+    if (injection == NULL || paused || thread_is_exempt ||
+        strcmp(injection->function, function) != 0)
+        return NULL;
+    return injection;
+}
+
+/* Count a call of `function`. Return true, with errno set, if it must fail. */
+static bool must_fail(const char *function)
+{
+    const struct injection *injection = find_injection(function);
+
+    if (injection == NULL)
         return false;
 
     long left = --calls_left;
@@ -68,6 +109,11 @@ static bool must_fail(const char *function)
     {                                                                                              \
         return must_fail(#name) ? (failure) : __real_##name arguments;                             \
     }
+
+WRAPPER(int64_t, redlock__clock_ns, (void))
+{
+    return __real_redlock__clock_ns() + skipped_ns;
+}
 
 ALLOCATOR(malloc, 1, (size_t size), (size))
 ALLOCATOR(calloc, 1, (size_t count, size_t size), (count, size))
@@ -122,9 +168,10 @@ FALLIBLE(int, pipe2, -1, (int *fds, int flags), (fds, flags))
 FALLIBLE(int, epoll_create1, -1, (int flags), (flags))
 FALLIBLE(int, epoll_ctl, -1, (int set, int how, int fd, struct epoll_event *event),
          (set, how, fd, event))
-FALLIBLE(int, ppoll, -1,
-         (struct pollfd * fds, nfds_t count, const struct timespec *timeout, const sigset_t *mask),
-         (fds, count, timeout, mask))
+FALLIBLE(int, poll, -1, (struct pollfd * fds, nfds_t count, int timeout_ms),
+         (fds, count, timeout_ms))
+FALLIBLE(int, nanosleep, -1, (const struct timespec *time, struct timespec *left), (time, left))
+FALLIBLE(int, sem_wait, -1, (sem_t * semaphore), (semaphore))
 FALLIBLE(int, socket, -1, (int family, int type, int protocol), (family, type, protocol))
 FALLIBLE(int, connect, -1, (int fd, const void *address, socklen_t len), (fd, address, len))
 FALLIBLE(int, getsockname, -1, (int fd, void *address, socklen_t *len), (fd, address, len))
@@ -140,6 +187,23 @@ FALLIBLE(ssize_t, write, -1, (int fd, const void *data, size_t len), (fd, data, 
 FALLIBLE(ssize_t, read, -1, (int fd, void *data, size_t len), (fd, data, len))
 FALLIBLE(int, shutdown, -1, (int fd, int how), (fd, how))
 
+/* The library calls poll() and nanosleep() only after ppoll() has failed. */
+WRAPPER(int, ppoll,
+        (struct pollfd * fds, nfds_t count, const struct timespec *timeout, const sigset_t *mask))
+{
+    if (calls_left > 0 && (find_injection("poll") != NULL || find_injection("nanosleep") != NULL)) {
+        errno = ENOMEM;
+        return -1;
+    }
+    return must_fail("ppoll") ? -1 : __real_ppoll(fds, count, timeout, mask);
+}
+
+/* AddressSanitizer's runtime is linked statically, and needs the other values. */
+WRAPPER(long, sysconf, (int name))
+{
+    return name == _SC_PAGESIZE && must_fail("sysconf") ? -1 : __real_sysconf(name);
+}
+
 /* Linux closes the descriptor even when close() reports an error. */
 WRAPPER(int, close, (int fd))
 {
@@ -147,3 +211,54 @@ WRAPPER(int, close, (int fd))
 
     return must_fail("close") ? -1 : rc;
 }
+
+#if REDLOCK__HAS_TLS
+static atomic_long openssl_blocks;
+
+static void free_for_openssl(void *block, const char *file, int line)
+{
+    (void)file;
+    (void)line;
+    openssl_blocks -= block != NULL;
+    __real_free(block);
+}
+
+static void *reallocate_for_openssl(void *block, size_t size, const char *file, int line)
+{
+    if (size == 0) {
+        free_for_openssl(block, file, line);
+        return NULL;
+    }
+    if (must_fail("CRYPTO_malloc"))
+        return NULL;
+    openssl_blocks += block == NULL;
+    return __real_realloc(block, size);
+}
+
+static void *allocate_for_openssl(size_t size, const char *file, int line)
+{
+    return reallocate_for_openssl(NULL, size, file, line);
+}
+
+bool inject_into_openssl(void)
+{
+    return CRYPTO_set_mem_functions(allocate_for_openssl, reallocate_for_openssl,
+                                    free_for_openssl) == 1;
+}
+
+long inject_clean_up_openssl(void)
+{
+    OPENSSL_cleanup();
+    return openssl_blocks;
+}
+#else
+bool inject_into_openssl(void)
+{
+    return false;
+}
+
+long inject_clean_up_openssl(void)
+{
+    return 0;
+}
+#endif

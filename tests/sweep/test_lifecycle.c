@@ -1,14 +1,20 @@
 /*
- * Fails each allocation and each system call in turn while a client is created, acquires, extends
- * and releases a lock, and is freed. Every call must succeed or report the injected cause, and no
- * memory or descriptor may remain. With one node, no quorum can hide a failure.
+ * Fails each allocation and each system call in turn while a client is created, used and freed.
+ * Every call must succeed or report the injected cause, and no memory or descriptor may remain.
+ * Most setups have one node, so that no quorum can hide a failure.
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "fenced.h"
 #include "inject.h"
+#include "proto/fence.h"
 #include "redlock.h"
 #include "redlock_admin.h"
 #include "servers.h"
@@ -18,15 +24,28 @@
 enum {
     TTL_MS = 600000,
     TIMEOUT_MS = 10000,
+    RENEWED_TTL_MS = 24000, /* skipping to a renewal must not time out a pending request */
+    WAIT_CONNECT_TIMEOUT_MS = 2000,
+    OPENSSL_PERMANENT_BLOCKS = 1, /* OpenSSL 3.0 keeps one block, even without libredlock */
+    PAUSE_US = 500,
+    OPENSSL_SAMPLE_STEP = 151,
+    SERVER_PAUSE_US = 8000, /* each check of the server opens a connection */
+    HANG_S = 60,
     MAX_DESCRIPTOR = 128
 };
 
 enum setup {
     SETUP_STANDARD,      /* blocking calls, and a host name */
-    SETUP_EXTERNAL_LOOP, /* asynchronous calls */
+    SETUP_EXTERNAL_LOOP, /* asynchronous calls, and new credentials */
     SETUP_FENCED,        /* strict mode, a fencing token and a callback */
     SETUP_HANDOVER,      /* several keys, export and import, listing and a forced release */
-    SETUP_TLS,
+    SETUP_TLS,           /* a server that asks for an optional client certificate */
+    SETUP_RENEWAL,       /* automatic renewal, and an event descriptor */
+    SETUP_WAITING,       /* a second client that polls and blocks, and a cancel handle */
+    SETUP_REPLICA,       /* the replicas option */
+    SETUP_QUORUM,        /* like SETUP_FENCED, with three nodes */
+    SETUP_INITIALIZE,    /* the initialization of two nodes */
+    SETUP_ADMIN,         /* the other administrative calls on two nodes */
     SETUP_COUNT
 };
 
@@ -44,6 +63,10 @@ static const struct injection injections[] = {
     {"epoll_ctl", ENOMEM, false, "memory"},
     {"ppoll", EINTR, false, NULL},
     {"ppoll", ENOMEM, false, NULL},
+    {"poll", ENOMEM, false, NULL},
+    {"nanosleep", EINTR, false, NULL},
+    {"sem_wait", EINTR, false, NULL},
+    {"sysconf", EINVAL, false, NULL},
     {"getaddrinfo", ENOMEM, false, "memory"},
     {"socket", EMFILE, true, "too many open files"},
     {"connect", ENETUNREACH, true, "network unreachable"},
@@ -64,17 +87,45 @@ static const struct injection injections[] = {
 
 struct lifecycle {
     enum setup setup;
-    char uri[64], key[32], second_key[32];
+    int node_count;
+    bool is_brief; /* only single failures, and only once a client is connected */
+    char uri[128], key[32], second_key[32];
     int listed_locks;
+    _Atomic redlock_event event; /* the latest one */
     redlock_options options;
     redlock_error error; /* of the first call that failed */
 };
 
-static void ignore_event(void *context, redlock_lock *lock, redlock_event event)
+static char description[128]; /* of the current run */
+
+/* ---- uses of a client --------------------------------------------------- */
+
+static void store_event(void *context, redlock_lock *lock, redlock_event event)
 {
-    (void)context;
+    struct lifecycle *run = context;
+
     (void)lock;
-    (void)event;
+    run->event = event;
+}
+
+/* Store the result of a function that has no error argument. Return true if it succeeded. */
+static bool report_code(struct lifecycle *run, int rc)
+{
+    run->error.code = rc;
+    (void)snprintf(run->error.message, sizeof run->error.message, "%s", redlock_strerror(rc));
+    return rc == REDLOCK_OK;
+}
+
+static bool create_client(struct lifecycle *run, redlock_client **client)
+{
+    inject_pause(run->is_brief);
+
+    bool created = redlock_client_new(run->uri, &run->options, client, &run->error) == REDLOCK_OK;
+
+    while (created && run->is_brief && count_ready_nodes(*client) < (size_t)run->node_count)
+        (void)usleep(PAUSE_US);
+    inject_pause(false);
+    return created;
 }
 
 static int run_loop_until_done(redlock_client *client, const redlock_lock *lock,
@@ -94,7 +145,8 @@ static void use_lock_in_loop(redlock_client *client, struct lifecycle *run)
     redlock_error *error = &run->error;
     redlock_lock *lock;
 
-    if (redlock_start_acquire(client, run->key, TTL_MS, NULL, &lock, error) != REDLOCK_OK)
+    if (redlock_set_credentials(client, REDLOCK_ALL_NODES, "default", "any", error) != REDLOCK_OK ||
+        redlock_start_acquire(client, run->key, TTL_MS, NULL, &lock, error) != REDLOCK_OK)
         return;
     if (run_loop_until_done(client, lock, error) == REDLOCK_OK &&
         redlock_start_extend(lock, 0, error) == REDLOCK_OK)
@@ -108,9 +160,10 @@ static void use_lock(redlock_client *client, struct lifecycle *run)
     redlock_lock *lock;
 
     redlock_lock_options_init(&options);
-    if (run->setup == SETUP_FENCED) {
+    if (run->options.max_ttl_ms != 0) {
         options.fence = 1;
-        options.on_event = ignore_event;
+        options.on_event = store_event;
+        options.event_context = run;
     }
     if (redlock_acquire(client, run->key, TTL_MS, &options, &lock, &run->error) != REDLOCK_OK)
         return;
@@ -153,21 +206,215 @@ static void hand_over_lock(redlock_client *client, struct lifecycle *run)
     (void)redlock_release_all(locks, 2, NULL);
 }
 
-/* This runs while failures are injected, so it must not use Check or the server fixture. */
+/* Skip `ms` to the next renewal, and return true if it succeeds. */
+static bool await_renewal(const redlock_lock *lock, struct lifecycle *run, int64_t ms)
+{
+    run->event = REDLOCK_EVENT_NONE;
+    inject_skip_time(ms);
+    while (run->event == REDLOCK_EVENT_NONE) {
+        /* This call runs the timers. The background thread may take a second to see the skip. */
+        (void)redlock_node_results(lock, NULL, 0);
+        (void)usleep(PAUSE_US);
+    }
+    return run->event == REDLOCK_EVENT_RENEWED;
+}
+
+/* A failed renewal must report its cause, and the next one must succeed unless that persists. */
+static void renew_lock(redlock_client *client, struct lifecycle *run)
+{
+    redlock_error *error = &run->error;
+    redlock_lock_options options;
+    redlock_node_result node;
+    redlock_lock *lock;
+
+    redlock_lock_options_init(&options);
+    options.renew = 1;
+    options.on_event = store_event;
+    options.event_context = run;
+    if (redlock_acquire(client, run->key, RENEWED_TTL_MS, &options, &lock, error) != REDLOCK_OK)
+        return;
+    (void)redlock_event_fd(lock); /* A failure must not affect the lock. */
+    if (!await_renewal(lock, run, RENEWED_TTL_MS / 3)) {
+        (void)redlock_node_results(lock, &node, 1);
+        (void)snprintf(error->message, sizeof error->message, "renewal: %s", node.text);
+        error->code = inject_is_persisting() || await_renewal(lock, run, RENEWED_TTL_MS / 10)
+                          ? REDLOCK_NO_QUORUM
+                          : REDLOCK_LOST;
+    }
+    (void)redlock_release(lock, error->code == REDLOCK_OK ? error : NULL);
+}
+
+/* Return true if a waiter is blocked in BLPOP and has polled since the counts were reset. */
+static bool has_blocked_and_polled(void)
+{
+    const char *info = servers_command(0, "INFO", "clients", "commandstats", NULL);
+
+    return strstr(info, "blocked_clients:1") != NULL && strstr(info, "cmdstat_pttl") != NULL &&
+           strstr(info, "cmdstat_pttl:calls=1,") == NULL; /* the first follows the attempt */
+}
+
+struct waiter {
+    const char *key;
+    redlock_client *client;
+    redlock_lock_options options;
+    redlock_error error;
+    atomic_bool done;
+};
+
+static void *run_waiter(void *context)
+{
+    struct waiter *waiter = context;
+    redlock_lock *lock;
+
+    if (redlock_acquire(waiter->client, waiter->key, TTL_MS, &waiter->options, &lock,
+                        &waiter->error) == REDLOCK_OK)
+        (void)redlock_release(lock, &waiter->error);
+    waiter->done = true;
+    return NULL;
+}
+
+/* Release the lock once the waiter has blocked. Cancel the wait if it can no longer succeed. */
+static void release_to_waiter(redlock_lock *held, struct waiter *waiter, struct lifecycle *run)
+{
+    redlock_inspection inspection;
+    pthread_t thread;
+
+    inject_exempt_thread(true);
+    ck_assert_int_eq(pthread_create(&thread, NULL, run_waiter, waiter), 0);
+    while (!waiter->done && !inject_is_persisting() && !has_blocked_and_polled())
+        (void)usleep(SERVER_PAUSE_US);
+    inject_exempt_thread(false);
+    /* The waiter's thread polls the sockets, so this call sleeps on a semaphore. */
+    bool released = redlock_inspect(waiter->client, run->key, 0, &inspection, NULL, 0,
+                                    &run->error) == REDLOCK_OK &&
+                    redlock_release(held, &run->error) == REDLOCK_OK;
+
+    while (released && !waiter->done && !inject_is_persisting())
+        (void)usleep(PAUSE_US);
+    redlock_cancel(waiter->options.cancel);
+    (void)pthread_join(thread, NULL);
+    if (released)
+        run->error = waiter->error;
+}
+
+static void wait_for_lock(redlock_client *holder, struct lifecycle *run)
+{
+    struct waiter waiter = {.key = run->key, .error = REDLOCK_ERROR_INIT};
+    redlock_error *error = &run->error;
+    redlock_lock *held;
+
+    redlock_lock_options_init(&waiter.options);
+    waiter.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    waiter.options.retry_base_ms = 1;
+    if (report_code(run, redlock_cancel_new(&waiter.options.cancel)) &&
+        redlock_acquire(holder, run->key, TTL_MS, NULL, &held, error) == REDLOCK_OK &&
+        create_client(run, &waiter.client))
+        release_to_waiter(held, &waiter, run);
+    redlock_client_free(waiter.client);
+    redlock_cancel_free(waiter.options.cancel);
+}
+
+/* Raise the maximum TTL, retire and reinstate a node, and restore the lost fencing state. */
+static void administer_nodes(redlock_client *client, struct lifecycle *run)
+{
+    redlock_error *error = &run->error;
+
+    if (redlock_change_max_ttl(client, REDLOCK_NO_LEASES_OUT, NULL, error) == REDLOCK_OK &&
+        redlock_retire_node(client, 1, error) == REDLOCK_OK &&
+        redlock_replace_node(client, 1, REDLOCK_NO_LEASES_OUT, NULL, error) == REDLOCK_OK)
+        error->code = redlock_recover_fencing(client, NULL, error);
+}
+
+/* This runs while failures are injected, so only an exempt thread may use Check or a fixture. */
 static void run_lifecycle(struct lifecycle *run)
 {
     redlock_client *client;
 
-    if (redlock_client_new(run->uri, &run->options, &client, &run->error) != REDLOCK_OK)
+    if (!create_client(run, &client))
         return;
     if (run->setup == SETUP_EXTERNAL_LOOP)
         use_lock_in_loop(client, run);
     else if (run->setup == SETUP_HANDOVER)
         hand_over_lock(client, run);
+    else if (run->setup == SETUP_RENEWAL)
+        renew_lock(client, run);
+    else if (run->setup == SETUP_WAITING)
+        wait_for_lock(client, run);
+    else if (run->setup == SETUP_INITIALIZE)
+        run->error.code =
+            redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, &run->error);
+    else if (run->setup == SETUP_ADMIN)
+        administer_nodes(client, run);
     else
         use_lock(client, run);
     redlock_client_free(client);
 }
+
+/* ---- servers ------------------------------------------------------------ */
+
+static void initialize_nodes(const struct lifecycle *run, int64_t max_ttl_ms)
+{
+    redlock_options options = run->options;
+    redlock_client *client;
+
+    options.max_ttl_ms = max_ttl_ms;
+    ck_assert_int_eq(redlock_client_new(run->uri, &options, &client, NULL), REDLOCK_OK);
+    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, NULL),
+                     REDLOCK_OK);
+    redlock_client_free(client);
+}
+
+static void start_servers(struct lifecycle *run)
+{
+    const char *user = run->setup == SETUP_EXTERNAL_LOOP ? "revoked" : "default";
+    const char *host = run->setup == SETUP_STANDARD ? "localhost" : "127.0.0.1";
+
+    redlock_options_init(&run->options);
+    run->options.node_timeout_ms = TIMEOUT_MS;
+    run->options.connect_timeout_ms = TIMEOUT_MS;
+    run->options.external_loop = run->setup == SETUP_EXTERNAL_LOOP;
+    run->node_count = run->setup == SETUP_QUORUM ? 3 : run->setup >= SETUP_INITIALIZE ? 2 : 1;
+    if (run->setup == SETUP_TLS) {
+        tls_files_make();
+        tls_servers_start(1);
+        tls_servers_use(0, "server", "optional");
+        run->options.ca_file = tls_file("ca.crt");
+        (void)snprintf(run->uri, sizeof run->uri, "%s", tls_uri(0));
+        return;
+    }
+    servers_start(run->node_count + (run->setup == SETUP_REPLICA));
+    for (int i = 0; i < run->node_count; i++)
+        (void)snprintf(run->uri + strlen(run->uri), sizeof run->uri - strlen(run->uri),
+                       "redis://%s:any@%s:%d ", user, host, servers_port(i));
+    if (run->setup == SETUP_REPLICA) {
+        servers_replicate(1, 0);
+        run->options.replicas = 1;
+        run->options.replica_timeout_ms = TIMEOUT_MS;
+    }
+    if (run->setup == SETUP_FENCED || run->setup >= SETUP_QUORUM) {
+        run->options.max_ttl_ms = TTL_MS;
+        initialize_nodes(run, TTL_MS);
+    }
+}
+
+/* Undo the effects of the previous run, and choose new keys. */
+static void prepare_run(struct lifecycle *run)
+{
+    static unsigned key_number;
+
+    (void)snprintf(run->key, sizeof run->key, "key-%u", key_number++);
+    (void)snprintf(run->second_key, sizeof run->second_key, "key-%u", key_number++);
+    if (run->setup == SETUP_WAITING)
+        servers_reset_counts();
+    for (int i = 0; run->setup >= SETUP_INITIALIZE && i < run->node_count; i++)
+        ck_assert_str_eq(servers_command(i, "FLUSHALL", NULL), "OK");
+    if (run->setup == SETUP_ADMIN) {
+        initialize_nodes(run, TTL_MS / 2);
+        ck_assert_str_eq(servers_command(0, "DEL", REDLOCK__HIGH_WATER_KEY, NULL), "1");
+    }
+}
+
+/* ---- checks ------------------------------------------------------------- */
 
 static int count_descriptors(void)
 {
@@ -186,14 +433,34 @@ static long count_leaked_blocks(void)
     return inject_live_blocks();
 }
 
+/* Return true if the servers' state confirms that every call succeeded. */
+static bool has_succeeded(const struct lifecycle *run)
+{
+    switch (run->setup) {
+    case SETUP_EXTERNAL_LOOP: /* A release in an external loop does not report its result. */
+        return true;
+    case SETUP_HANDOVER:
+        return run->listed_locks == 1 && servers_with_key(run->key) == 0;
+    case SETUP_INITIALIZE:
+    case SETUP_ADMIN:
+        return fenced_epoch(0) > 0 && fenced_epoch(1) > 0;
+    default:
+        return servers_with_key(run->key) <= run->node_count / 2;
+    }
+}
+
 static bool is_accurate(const struct lifecycle *run, const struct injection *injection)
 {
+    /* OpenSSL reports some failed allocations in a handshake only as an internal or decoding error.
+     */
+    if (strcmp(injection->function, "CRYPTO_malloc") == 0 && !injection->persistent &&
+        run->error.code == REDLOCK_NO_QUORUM)
+        return strstr(run->error.message, "(TLS: ") != NULL;
     switch (run->error.code) {
     case REDLOCK_OK:
-        if (run->setup == SETUP_HANDOVER && run->listed_locks != 1)
-            return false;
-        /* A release in an external loop does not report its result. */
-        return run->setup == SETUP_EXTERNAL_LOOP || servers_with_key(run->key) == 0;
+        return has_succeeded(run);
+    case REDLOCK_CANCELLED:
+        return run->setup == SETUP_WAITING && injection->persistent;
     case REDLOCK_ERR_MEMORY:
     case REDLOCK_ERR_SYSTEM:
     case REDLOCK_NO_QUORUM:
@@ -204,16 +471,25 @@ static bool is_accurate(const struct lifecycle *run, const struct injection *inj
     }
 }
 
-/* Fail each call of one function in turn. Return the number of calls that were failed. */
-static long sweep_function(struct lifecycle *run, const struct injection *injection)
+static void report_hang(int signal_number)
 {
-    static unsigned key_number;
+    (void)signal_number;
+    inject_exempt_thread(true);
+    ck_abort_msg("%s: the run did not end", description);
+}
 
-    for (long call = 1;; call++) {
+/* Fail every `step`-th call of one function in turn. Return the number of calls that were failed.
+ */
+static long sweep_function(struct lifecycle *run, const struct injection *injection, long step)
+{
+    for (long call = 1;; call += step) {
         int descriptors = count_descriptors();
 
-        (void)snprintf(run->key, sizeof run->key, "key-%u", key_number++);
-        (void)snprintf(run->second_key, sizeof run->second_key, "key-%u", key_number++);
+        (void)snprintf(description, sizeof description, "call %ld of %s failed%s", call,
+                       injection->function, injection->persistent ? ", like all later ones" : "");
+        (void)signal(SIGALRM, report_hang);
+        (void)alarm(HANG_S);
+        prepare_run(run);
         inject_start(injection, call);
         run_lifecycle(run);
 
@@ -221,20 +497,24 @@ static long sweep_function(struct lifecycle *run, const struct injection *inject
         long leaked_blocks = count_leaked_blocks();
         int leaked_descriptors = count_descriptors() - descriptors;
 
-        ck_assert_msg(
-            leaked_blocks == 0 && leaked_descriptors == 0 && is_accurate(run, injection),
-            "call %ld of %s failed%s: leaked %ld blocks and %d descriptors, result %d: %s", call,
-            injection->function, injection->persistent ? ", like all later ones" : "",
-            leaked_blocks, leaked_descriptors, run->error.code, run->error.message);
+        ck_assert_msg(leaked_blocks == 0 && leaked_descriptors == 0 && is_accurate(run, injection),
+                      "%s: leaked %ld blocks and %d descriptors, result %d: %s", description,
+                      leaked_blocks, leaked_descriptors, run->error.code, run->error.message);
         if (!injected) {
             ck_assert_int_eq(run->error.code, REDLOCK_OK);
-            return call - 1;
+            return (call - 1) / step;
         }
     }
 }
 
-static bool is_always_called(const char *function, enum setup setup)
+static bool is_always_called(const char *function, const struct lifecycle *run)
 {
+    enum setup setup = run->setup;
+
+    if (strcmp(function, "sem_wait") == 0)
+        return setup == SETUP_WAITING;
+    if (run->is_brief)
+        return strcmp(function, "malloc") == 0;
     if (strstr(function, "epoll") != NULL)
         return setup == SETUP_EXTERNAL_LOOP;
     if (strstr(function, "pthread") != NULL)
@@ -245,32 +525,19 @@ static bool is_always_called(const char *function, enum setup setup)
     return strcmp(function, "read") != 0 && strcmp(function, "write") != 0;
 }
 
-static void initialize_node(const struct lifecycle *run)
+static enum test_tier lowest_tier(enum setup setup)
 {
-    redlock_client *client;
-
-    ck_assert_int_eq(redlock_client_new(run->uri, &run->options, &client, NULL), REDLOCK_OK);
-    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, NULL),
-                     REDLOCK_OK);
-    redlock_client_free(client);
+    if (setup == SETUP_QUORUM || setup == SETUP_ADMIN)
+        return TEST_TIER_FULL;
+    return setup >= SETUP_TLS ? TEST_TIER_CI : TEST_TIER_DEFAULT;
 }
 
-static void start_server(struct lifecycle *run)
+static bool is_left_to_full_tier(const struct lifecycle *run, const struct injection *injection)
 {
-    if (run->setup == SETUP_TLS) {
-        tls_files_make();
-        tls_servers_start(1);
-        run->options.ca_file = tls_file("ca.crt");
-        (void)snprintf(run->uri, sizeof run->uri, "%s", tls_uri(0));
-        return;
-    }
-    servers_start(1);
-    (void)snprintf(run->uri, sizeof run->uri, "redis://default:any@%s:%d",
-                   run->setup == SETUP_STANDARD ? "localhost" : "127.0.0.1", servers_port(0));
-    if (run->setup == SETUP_FENCED) {
-        run->options.max_ttl_ms = TTL_MS;
-        initialize_node(run);
-    }
+    /* The fallback for a failed ppoll() is slow, and is the same in every setup. */
+    if (strcmp(injection->function, "poll") == 0 || strcmp(injection->function, "nanosleep") == 0)
+        return run->setup != SETUP_STANDARD && test_tier() < TEST_TIER_FULL;
+    return run->is_brief && injection->persistent;
 }
 
 START_TEST(test_every_failure_is_survived_or_reported)
@@ -278,25 +545,84 @@ START_TEST(test_every_failure_is_survived_or_reported)
     struct lifecycle run = {.setup = (enum setup)_i, .error = REDLOCK_ERROR_INIT};
     long failures = 0;
 
-    if (run.setup == SETUP_TLS) {
-        REQUIRE_TIER(TEST_TIER_CI);
-        if (!redlock_has_tls())
-            SKIP("this build has no TLS");
-    }
-    redlock_options_init(&run.options);
-    run.options.node_timeout_ms = TIMEOUT_MS;
-    run.options.connect_timeout_ms = TIMEOUT_MS;
-    run.options.external_loop = run.setup == SETUP_EXTERNAL_LOOP;
-    start_server(&run);
+    REQUIRE_TIER(lowest_tier(run.setup));
+    if (run.setup == SETUP_TLS && !redlock_has_tls())
+        SKIP("this build has no TLS");
+    start_servers(&run);
+    run.is_brief = run.setup > SETUP_TLS && test_tier() < TEST_TIER_FULL;
     for (size_t i = 0; i < sizeof injections / sizeof injections[0]; i++) {
         const char *function = injections[i].function;
-        long count = sweep_function(&run, &injections[i]);
+        /* The library retries a WAIT connection until the connect timeout ends. */
+        bool is_slow = run.setup == SETUP_REPLICA && injections[i].persistent;
 
-        ck_assert_msg(count > 0 || !is_always_called(function, run.setup),
+        if (is_left_to_full_tier(&run, &injections[i]))
+            continue;
+        run.options.connect_timeout_ms = is_slow ? WAIT_CONNECT_TIMEOUT_MS : TIMEOUT_MS;
+
+        long count = sweep_function(&run, &injections[i], 1);
+
+        ck_assert_msg(count > 0 || !is_always_called(function, &run),
                       "%s was never called. Wrap the function that replaced it.", function);
         failures += count;
     }
     (void)printf("setup %d: injected %ld failures\n", _i, failures);
+}
+END_TEST
+
+/* OpenSSL itself leaks and crashes if its one-time initialization fails, so complete that first. */
+static void initialize_openssl(struct lifecycle *run)
+{
+    prepare_run(run);
+    run_lifecycle(run);
+}
+
+/* A run makes thousands of allocations in OpenSSL, and only the full tier fails each of them. */
+START_TEST(test_openssl_out_of_memory_is_survived_or_reported)
+{
+    const struct injection injection = {"CRYPTO_malloc", ENOMEM, _i % 2 == 1, "memory"};
+    struct lifecycle run = {.setup = SETUP_TLS, .error = REDLOCK_ERROR_INIT};
+    bool has_certificate = _i >= 2;
+    long failures;
+
+    REQUIRE_TIER(has_certificate ? TEST_TIER_FULL : TEST_TIER_CI);
+    if (!redlock_has_tls())
+        SKIP("this build has no TLS");
+    ck_assert(inject_into_openssl());
+    start_servers(&run);
+    if (has_certificate) {
+        run.options.cert_file = tls_file("client.crt");
+        run.options.key_file = tls_file("client.key");
+    }
+    initialize_openssl(&run);
+    failures =
+        sweep_function(&run, &injection, test_tier() == TEST_TIER_FULL ? 1 : OPENSSL_SAMPLE_STEP);
+    ck_assert_int_gt(failures, 0);
+    ck_assert_int_le(inject_clean_up_openssl(), OPENSSL_PERMANENT_BLOCKS);
+    (void)printf("OpenSSL %d: injected %ld failures\n", _i, failures);
+}
+END_TEST
+
+START_TEST(test_openssl_out_of_memory_skips_no_verification)
+{
+    static const char *const certificates[] = {"foreign", "other"};
+    static const struct injection injection = {"CRYPTO_malloc", ENOMEM, false, NULL};
+    struct lifecycle run = {.setup = SETUP_TLS, .error = REDLOCK_ERROR_INIT};
+    bool injected = true;
+
+    REQUIRE_TIER(TEST_TIER_FULL);
+    if (!redlock_has_tls())
+        SKIP("this build has no TLS");
+    ck_assert(inject_into_openssl());
+    start_servers(&run);
+    tls_servers_use(0, certificates[_i], "no");
+    initialize_openssl(&run);
+    for (long call = 1; injected; call++) {
+        inject_start(&injection, call);
+        run_lifecycle(&run);
+        injected = inject_stop();
+        ck_assert_msg(run.error.code != REDLOCK_OK, "call %ld: the certificate was accepted", call);
+    }
+    ck_assert_ptr_nonnull(strstr(run.error.message, "certificate verify failed"));
 }
 END_TEST
 
@@ -306,8 +632,10 @@ int main(void)
     TCase *tcase = tcase_create("sweep");
 
     tcase_add_checked_fixture(tcase, NULL, servers_stop);
-    tcase_set_timeout(tcase, 300);
+    tcase_set_timeout(tcase, 1800);
     tcase_add_loop_test(tcase, test_every_failure_is_survived_or_reported, 0, SETUP_COUNT);
+    tcase_add_loop_test(tcase, test_openssl_out_of_memory_is_survived_or_reported, 0, 4);
+    tcase_add_loop_test(tcase, test_openssl_out_of_memory_skips_no_verification, 0, 2);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
