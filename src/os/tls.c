@@ -328,7 +328,13 @@ static int verify_certificate(X509_STORE_CTX *verification, void *argument)
 {
     struct redlock__tls *tls = argument;
     X509_VERIFY_PARAM *parameters = X509_STORE_CTX_get0_param(verification);
+    SSL *ssl = X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx());
 
+    /* OpenSSL has made this copy, but ignores a failure, which leaves the name unchecked. */
+    if (X509_VERIFY_PARAM_set1(parameters, SSL_get0_param(ssl)) != 1) {
+        X509_STORE_CTX_set_error(verification, X509_V_ERR_OUT_OF_MEM);
+        return 0;
+    }
     if (tls->settings->ca_file != NULL && store_contains(X509_STORE_CTX_get0_store(verification),
                                                          X509_STORE_CTX_get0_cert(verification))) {
         X509_STORE_CTX_set0_untrusted(verification, NULL);
