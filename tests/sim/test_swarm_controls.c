@@ -36,7 +36,9 @@ static enum {
     FORGETS_REPORTED_DEADLINE,
     IMPORTS_RESTORED_KEYS,
     IGNORES_LATE_GRANTS,
-    REMEMBERS_TRANSIENT_ERRORS
+    REMEMBERS_TRANSIENT_ERRORS,
+    IGNORES_MAXIMUM_HOLD,
+    COUNTS_RETIRED_NODES
 } defect;
 
 typedef void deadline_fn(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
@@ -45,11 +47,13 @@ typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
 typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim,
                         int64_t grant_timeout_ns, int64_t now_ns);
 typedef bool permanent_fn(const char *text);
+typedef bool retired_fn(const struct redlock__monitor *monitor, uint32_t node);
 
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
 attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_attempt;
 permanent_fn __real_redlock__error_is_permanent, __wrap_redlock__error_is_permanent;
+retired_fn __real_redlock__monitor_may_be_retired, __wrap_redlock__monitor_may_be_retired;
 
 void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
                                            int64_t now_ns)
@@ -72,6 +76,8 @@ void __wrap_redlock__lease_begin_attempt(struct redlock__lease *lease, struct re
 {
     if (defect == IGNORES_LATE_GRANTS)
         grant_timeout_ns = now_ns;
+    if (defect == IGNORES_MAXIMUM_HOLD)
+        lease->max_hold_ms = 0;
     __real_redlock__lease_begin_attempt(lease, claim, grant_timeout_ns, now_ns);
 }
 
@@ -79,6 +85,11 @@ bool __wrap_redlock__error_is_permanent(const char *text)
 {
     return defect == REMEMBERS_TRANSIENT_ERRORS ? text[0] != '\0'
                                                 : __real_redlock__error_is_permanent(text);
+}
+
+bool __wrap_redlock__monitor_may_be_retired(const struct redlock__monitor *monitor, uint32_t node)
+{
+    return defect != COUNTS_RETIRED_NODES && __real_redlock__monitor_may_be_retired(monitor, node);
 }
 
 START_TEST(test_finds_a_delete_before_the_reported_deadline)
@@ -113,6 +124,22 @@ START_TEST(test_finds_a_client_that_never_recovers)
     REQUIRE_TIER(TEST_TIER_FULL);
     defect = REMEMBERS_TRANSIENT_ERRORS;
     assert_violation(SIM_CHECK_RECOVERY, control);
+}
+END_TEST
+
+START_TEST(test_finds_a_lock_beyond_its_maximum_hold)
+{
+    defect = IGNORES_MAXIMUM_HOLD;
+    assert_violation(SIM_CHECK_TTL_LIMITS, (struct swarm_control){0});
+}
+END_TEST
+
+START_TEST(test_finds_an_extend_by_a_retired_server)
+{
+    defect = COUNTS_RETIRED_NODES;
+    assert_violation(
+        SIM_CHECK_QUARANTINE,
+        (struct swarm_control){.mode = SWARM_STRICT, .faults = 1 << SWARM_REPLACEMENT});
 }
 END_TEST
 
@@ -241,6 +268,8 @@ int main(void)
     tcase_add_test(t, test_finds_a_token_revived_by_a_snapshot);
     tcase_add_test(t, test_finds_an_extend_that_needs_the_fastest_nodes);
     tcase_add_test(t, test_finds_a_client_that_never_recovers);
+    tcase_add_test(t, test_finds_a_lock_beyond_its_maximum_hold);
+    tcase_add_test(t, test_finds_an_extend_by_a_retired_server);
     tcase_add_test(t, test_finds_a_vote_during_the_quarantine);
     tcase_add_loop_test(t, test_finds_a_second_holder_after_unprotected_data_loss, 0,
                         (int)(sizeof unprotected / sizeof unprotected[0]));
