@@ -415,6 +415,7 @@ START_TEST(test_replace_retires_and_initializes)
         ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", servers_uri(SPARE)), 0);
         driver_assert_output(&driver, ": retired");
         driver_assert_output(&driver, "observing 1 node for ");
+        driver_assert_output(&driver, "shut the old server down");
         driver_assert_output(&driver, "export REDLOCK_NODES=\"");
         driver_assert_output(&driver, servers_uri(SPARE));
         ck_assert_ptr_null(strstr(driver.out.bytes, servers_address(1)));

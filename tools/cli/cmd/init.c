@@ -357,6 +357,8 @@ static int replace_node(const struct cli_args *args, const struct self_pipe *eve
             "the old node is retired; to reinstate it, run 'redlock init --replace %" PRId64
             "' with the old list",
             args->replace);
+    else if (retired)
+        message_print(args, "give the new node list to every client, and shut the old server down");
     return status;
 }
 
