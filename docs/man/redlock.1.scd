@@ -215,8 +215,8 @@ before running it. To lower the maximum, run it first.
 	Retire the node at this position, counted from 1, and initialize _uri_ in its place. An old node
 	that is unreachable must stay off. Without _uri_, initialize or reinstate the listed node.
 	Any other server that has held this position must then be retired or off.
-	The new node cannot vote for one quarantine, even if it was already initialized. Afterwards, shut
-	the old server down and give the new list to the clients.
+	The new node cannot vote for one quarantine, even if it was already initialized, unless
+	*--no-leases-out* is given. Afterwards, shut the old server down and give the new list to the clients.
 
 *--recover-fencing*
 	Restart fencing after a majority has lost its data. No server clock may have been set back.
