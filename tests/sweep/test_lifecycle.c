@@ -604,7 +604,7 @@ END_TEST
 
 START_TEST(test_openssl_out_of_memory_skips_no_verification)
 {
-    static const char *const certificates[] = {"foreign", "other"};
+    static const char *const certificates[] = {"untrusted", "other"};
     static const struct injection injection = {"CRYPTO_malloc", ENOMEM, false, NULL};
     struct lifecycle run = {.setup = SETUP_TLS, .error = REDLOCK_ERROR_INIT};
     bool injected = true;
