@@ -296,7 +296,7 @@ exits 0 run_locally --out overlapping {other,same,trigger,undone}.json
 
 begin_step "the end of a nested server fault leaves the earlier one in effect"
 write_scripted rates '{"do": "clock-rate", "nodes": 1, "ppm": 1}, {"do": "clock-rate", "nodes": 1, "ppm": 2, "for": "1ms"}'
-write_scripted cuts '{"do": "cut-replica"}, {"do": "cut-replica", "for": "1ms"}, {"do": "restart", "nodes": 1},
+write_scripted cuts '{"do": "cut-replica"}, {"do": "cut-replica", "for": "1ms"}, {"do": "restart", "nodes": [1]},
     {"do": "await-reply", "command": ["INFO", "replication"], "reply": "connected_slaves:0", "within": "10s"}'
 sed -i 's/"nodes": 1}/"nodes": 1, "replicas": 1}/' cuts.json
 exits 0 run_locally --out nested rates.json cuts.json
