@@ -419,6 +419,18 @@ static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t count
     return false;
 }
 
+/* Return the nodes that could grant an extend of the lease once they are connected. */
+static uint32_t extend_voters(const struct redlock__scheduler *scheduler,
+                              const struct redlock__lease *lease)
+{
+    uint32_t excluded =
+        lease->claim->distrusted | redlock__monitor_retired_nodes(scheduler->monitor);
+
+    if (lease->imported)
+        excluded |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
+    return (lease->counted | lease->awaited) & ~excluded;
+}
+
 /* Begin the release or extend that the lease requested. Returns false if there is none, or if it
  * must wait for connections or for other renewals. An extend with a shorter TTL lowers the lease's
  * deadline even if it must wait. */
@@ -429,12 +441,11 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
     bool extend = (lease->wants & REDLOCK__WANT_EXTEND) != 0 &&
                   (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_IMPORTED);
 
-    uint32_t counted = release ? UINT32_MAX : lease->counted | lease->awaited;
-
     if ((lease->wants & REDLOCK__WANT_EXTEND) != 0) /* This applies even if the round must wait. */
         redlock__lease_apply_shorter_ttl(lease, scheduler->monitor->membership.drift_ppm, now_ns);
     if ((!release && !extend) ||
-        !can_start_round(scheduler, counted, lease->start_deadline_ns, now_ns) ||
+        !can_start_round(scheduler, release ? UINT32_MAX : extend_voters(scheduler, lease),
+                         lease->start_deadline_ns, now_ns) ||
         (extend && !release &&
          (await_replica_slot(scheduler, lease, now_ns) ||
           !redlock__throttle_admit_renewal(scheduler->throttle, lease, now_ns))))
@@ -515,9 +526,11 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
         redlock__lease_table_recheck_at(scheduler->leases, due_ns);
         return false;
     }
-    return can_start_round(scheduler, scheduler->monitor->eligible, lease->start_deadline_ns,
-                           now_ns) &&
-           !await_fresh_records(scheduler, lease, now_ns) &&
+    /* Request the records first, because a slow handshake can use up the time for both waits. */
+    return !await_fresh_records(scheduler, lease, now_ns) &&
+           can_start_round(scheduler,
+                           redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced),
+                           lease->start_deadline_ns, now_ns) &&
            !await_replica_slot(scheduler, lease, now_ns);
 }
 

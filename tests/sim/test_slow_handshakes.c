@@ -1,0 +1,168 @@
+/*
+ * The first operation of a new client while two of five nodes are still in their handshake. The
+ * three connected nodes are a quorum by number, but may be unable to grant that operation.
+ */
+#include <string.h>
+
+#include "proto/fence.h"
+#include "scenario.h"
+
+enum {
+    N = 5,
+    FIRST_SLOW = 3,   /* this node and the next are far from NEW_CLIENT */
+    LATENCY_MS = 60,  /* one way; a handshake outlasts the brief wait for slow nodes */
+    TTL_MS = 10000,   /* gives a node timeout of 500 ms */
+    CONNECT_MS = 500, /* enough for the slow handshakes, and below the connect timeout */
+    NEW_CLIENT = 0,
+    OTHER_CLIENT = 1
+};
+
+static struct sim *sim;
+
+static void initialize_nodes(void)
+{
+    sim->config.max_ttl_ms = TTL_MS; /* for the records and for clients that start later */
+    for (uint32_t i = 0; i < N; i++)
+        sim_init_fencing(sim, i, 0);
+}
+
+static void create_nodes(bool initialized)
+{
+    struct sim_config config = sim_defaults(N, 2, scenario_seed(1));
+
+    config.max_ttl_ms = initialized ? TTL_MS : 0;
+    sim = sim_new(&config);
+    if (initialized)
+        initialize_nodes();
+    scenario_connect(sim);
+}
+
+static void start_new_client(void)
+{
+    for (int i = FIRST_SLOW; i < N; i++)
+        sim_latency(sim, NEW_CLIENT, i, LATENCY_MS * SIM_MS, LATENCY_MS * SIM_MS);
+    sim_start_client(sim, NEW_CLIENT);
+}
+
+static struct sim_lock *acquire_fenced(void)
+{
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    config.fence = true;
+    lock = sim_acquire(sim, NEW_CLIENT, "k", &config, NULL);
+    (void)sim_wait(sim, lock);
+    return lock;
+}
+
+static void teardown(void)
+{
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    scenario_end(sim);
+}
+
+START_TEST(test_acquire_does_not_wait_for_nodes_that_it_does_not_need)
+{
+    create_nodes(true);
+    start_new_client();
+    ck_assert_int_eq(acquire_fenced()->result, REDLOCK_OK);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), (1 << FIRST_SLOW) - 1);
+}
+END_TEST
+
+START_TEST(test_fenced_acquire_waits_for_nodes_with_fencing_state)
+{
+    create_nodes(true);
+    sim_delete_key(sim, 0, REDLOCK__HIGH_WATER_KEY);
+    start_new_client();
+    ck_assert_int_eq(acquire_fenced()->result, REDLOCK_OK);
+}
+END_TEST
+
+/* The advice to initialize the nodes would be wrong, because the slow nodes have an epoch. */
+START_TEST(test_lost_fencing_state_is_not_reported_as_uninitialized)
+{
+    struct sim_lock *lock;
+
+    create_nodes(true);
+    for (uint32_t i = 0; i < FIRST_SLOW; i++)
+        sim_delete_key(sim, i, REDLOCK__HIGH_WATER_KEY);
+    start_new_client();
+    lock = acquire_fenced();
+    ck_assert_int_eq(lock->result, REDLOCK_NO_QUORUM);
+    ck_assert_ptr_nonnull(strstr(redlock__lease_vote_text(lock->lease, 0), "--recover-fencing"));
+}
+END_TEST
+
+START_TEST(test_refused_fencing_gives_the_reason_of_every_node)
+{
+    struct sim_lock *lock;
+
+    create_nodes(false);
+    start_new_client();
+    lock = acquire_fenced();
+    ck_assert_int_eq(lock->result, REDLOCK_ERR_MISCONFIGURED);
+    for (uint32_t i = 0; i < N; i++)
+        ck_assert_ptr_nonnull(strstr(redlock__lease_vote_text(lock->lease, i), "redlock init"));
+}
+END_TEST
+
+/* The wait for the unresponsive node must not use up the time for reading the records again. */
+START_TEST(test_idle_client_notices_initialization_despite_an_endless_handshake)
+{
+    create_nodes(false);
+    sim_accept_silent(sim, NEW_CLIENT, 0, true);
+    start_new_client();
+    sim_run(sim, CONNECT_MS * SIM_MS);
+    initialize_nodes();
+    sim_run(sim, (int64_t)_i * 100 * SIM_MS);
+    ck_assert_int_eq(acquire_fenced()->result, REDLOCK_OK);
+}
+END_TEST
+
+static void retire_node(uint32_t node)
+{
+    struct redlock__admin_config config = {.operation = REDLOCK__RETIRE_NODE, .node = node};
+    struct redlock__admin_call *call = sim_start_admin(sim, OTHER_CLIENT, config);
+
+    sim_run(sim, 10 * SIM_MS);
+    ck_assert(call->done);
+    ck_assert_int_eq(call->result, REDLOCK_OK);
+    redlock__engine_free_admin(sim->clients[OTHER_CLIENT].engine, call);
+}
+
+/* Node 0 granted the lock, but has since been retired or has restarted. */
+START_TEST(test_imported_extend_waits_for_nodes_that_count)
+{
+    struct redlock__token token;
+    struct sim_lock *exporter;
+
+    create_nodes(true);
+    exporter = scenario_hold_all(sim, TTL_MS);
+    token = sim_export(sim, exporter);
+    sim_free_lock(sim, exporter, true);
+    if (_i == 0)
+        retire_node(0);
+    else
+        sim_restart_server(sim, 0, false);
+    start_new_client();
+    ck_assert_int_eq(sim_extend_now(sim, sim_import(sim, NEW_CLIENT, "k", &token, TTL_MS), 0),
+                     REDLOCK_OK);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("slow handshakes");
+    TCase *t = scenario_case(suite, "first operation", 20);
+
+    tcase_add_checked_fixture(t, NULL, teardown);
+    tcase_add_test(t, test_acquire_does_not_wait_for_nodes_that_it_does_not_need);
+    tcase_add_test(t, test_fenced_acquire_waits_for_nodes_with_fencing_state);
+    tcase_add_test(t, test_lost_fencing_state_is_not_reported_as_uninitialized);
+    tcase_add_test(t, test_refused_fencing_gives_the_reason_of_every_node);
+    tcase_add_loop_test(t, test_idle_client_notices_initialization_despite_an_endless_handshake, 0,
+                        10);
+    tcase_add_loop_test(t, test_imported_extend_waits_for_nodes_that_count, 0, 2);
+    return scenario_main(suite);
+}
