@@ -538,6 +538,21 @@ bool redlock__member_has_fencing_state(const struct redlock__member *member)
     return member->has_epoch && strcmp(member->epoch.run_id, member->info.run_id) == 0;
 }
 
+/* Return the time from which reads of other nodes can restore the voter's fencing state. */
+static int64_t recovery_start_ns(const struct redlock__member *member)
+{
+    return redlock__max(member->voter_since_ns, member->fencing_lost_ns);
+}
+
+bool redlock__member_is_unread_source(const struct redlock__member *source,
+                                      const struct redlock__member *recovering)
+{
+    int64_t read_ns =
+        redlock__max(source->info.high_water_sent_ns, source->info.fence_read_error_sent_ns);
+
+    return redlock__member_has_fencing_state(source) && read_ns < recovery_start_ns(recovering);
+}
+
 /* Set *number to the largest fencing number known to the other connected voters, or to the node's
  * old epoch if that is larger. Return true if enough of them were read after `node` lost its
  * fencing state and regained its vote. */
@@ -545,7 +560,7 @@ static bool find_recovery_epoch(const struct redlock__member *members, uint32_t 
                                 const struct redlock__membership *membership, uint32_t ready,
                                 int64_t *number)
 {
-    int64_t since_ns = redlock__max(members[node].voter_since_ns, members[node].fencing_lost_ns);
+    int64_t since_ns = recovery_start_ns(&members[node]);
     uint32_t sources = 0;
 
     *number = members[node].has_epoch ? members[node].epoch.number : 0;

@@ -173,6 +173,11 @@ bool redlock__member_needs_record(const struct redlock__member *member,
  * the node can issue fencing tokens. */
 bool redlock__member_has_fencing_state(const struct redlock__member *member);
 
+/* Return true if `source` has fencing state, but has answered no read of it that is recent enough
+ * to restore the voter `recovering`. An error reply counts as an answer. */
+bool redlock__member_is_unread_source(const struct redlock__member *source,
+                                      const struct redlock__member *recovering);
+
 /* Return true if the voter members[node] lacks fencing state that can be restored now, and fill
  * *epoch with the number above which it will issue tokens. A durable node keeps its number. Any
  * other node gets the highest token known to enough other nodes. `ready` is the mask of

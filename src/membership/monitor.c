@@ -344,6 +344,17 @@ bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t nod
     return true;
 }
 
+/* Read the high-water marks in the mask `ready` that are too old to restore the fencing state of
+ * `node`. A short-lived client would exit before the next periodic sample reads them. */
+static void read_recovery_sources(struct redlock__monitor *monitor, uint32_t node, uint32_t ready,
+                                  int64_t now_ns)
+{
+    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+        if ((ready & node_bit(i)) != 0 &&
+            redlock__member_is_unread_source(&monitor->members[i], &monitor->members[node]))
+            redlock__monitor_recheck_state(monitor, i, now_ns);
+}
+
 /* Queue writes that restore the fencing token state of voting nodes in the mask `ready` that have
  * lost it, at most once a second per node. Do nothing if fencing was never set up. Return true if
  * polling is needed because a node awaits a retry, its membership record or the other nodes'
@@ -360,15 +371,17 @@ static bool restore_epochs(struct redlock__monitor *monitor, uint32_t ready, int
             (monitor->epochs_pending & node_bit(i)) != 0 ||
             !monitor->membership.fencing_initialized || redlock__member_has_fencing_state(member))
             continue;
-        if (now_ns < monitor->next_epoch_write_ns[i])
+        if (now_ns < monitor->next_epoch_write_ns[i]) {
             waiting = true;
-        else if (redlock__member_needs_epoch(monitor->members, i, &monitor->membership,
-                                             ready & ~monitor->replacements, &epoch)) {
+        } else if (redlock__member_needs_epoch(monitor->members, i, &monitor->membership,
+                                               ready & ~monitor->replacements, &epoch)) {
             monitor->next_epoch_write_ns[i] =
                 redlock__add_saturating(now_ns, SAMPLE_PERIOD_MS * REDLOCK__MS);
             (void)redlock__monitor_write_epoch(monitor, i, &epoch, now_ns);
-        } else
-            waiting = waiting || !member->info.recover_denied;
+        } else if (!member->info.recover_denied) {
+            read_recovery_sources(monitor, i, ready, now_ns);
+            waiting = true;
+        }
     }
     return waiting;
 }
@@ -497,7 +510,7 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
     uint32_t eligible = 0, misconfigured = 0, lost_durability = 0, demoted = 0;
-    bool was_strict = monitor->membership.strict, sampling = false, recovering;
+    bool was_strict = monitor->membership.strict, sampling = false;
 
     redlock__membership_update(&monitor->membership, monitor->members, ready);
     warn_about_missing_max_ttl(monitor);
@@ -538,11 +551,8 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
         redlock__lease_table_schedule_waiting(monitor->leases);
     assert((eligible & (misconfigured | lost_durability)) == 0);
     monitor->eligible = eligible;
-    recovering = restore_epochs(monitor, ready, now_ns);
-    if (recovering && !monitor->recovering_fencing)
-        monitor->next_sample_ns = now_ns; /* read the high-water marks immediately */
-    monitor->recovering_fencing = recovering;
-    if (sampling || recovering)
+    monitor->recovering_fencing = restore_epochs(monitor, ready, now_ns);
+    if (sampling || monitor->recovering_fencing)
         redlock__monitor_schedule_sample(monitor, now_ns);
 }
 

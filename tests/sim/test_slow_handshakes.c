@@ -1,6 +1,6 @@
 /*
- * The first operation of a new client while two of five nodes are still in their handshake. The
- * three connected nodes are a quorum by number, but may be unable to grant that operation.
+ * A new client while two of five nodes are still in their handshake. The three connected nodes are
+ * a quorum by number, but may be unable to grant the first operation or to restore fencing state.
  */
 #include <string.h>
 
@@ -120,6 +120,46 @@ START_TEST(test_idle_client_notices_initialization_despite_an_endless_handshake)
 }
 END_TEST
 
+/* Start a client that finds node 0 without its fencing state. The slow nodes have run their
+ * handshakes by then, so the high-water marks in their delayed replies are too old to use. */
+static void delay_recovery_sources(void)
+{
+    create_nodes(true);
+    sim_kill_client(sim, OTHER_CLIENT);
+    sim_delete_key(sim, 0, REDLOCK__HIGH_WATER_KEY);
+    sim_latency(sim, NEW_CLIENT, SIM_ALL, SIM_MS, SIM_MS);
+    for (int i = FIRST_SLOW; i < N; i++)
+        sim_trigger(sim, NEW_CLIENT, i, SIM_INFO_SERVER, 1, SIM_DELAY_REPLY);
+    sim_start_client(sim, NEW_CLIENT);
+    sim_run(sim, 10 * SIM_MS);
+}
+
+/* The client must not wait for its next periodic sample, because it may exit before then. */
+START_TEST(test_fencing_state_is_restored_once_the_slow_nodes_reply)
+{
+    delay_recovery_sources();
+    sim_deliver(sim, NEW_CLIENT, SIM_ALL);
+    sim_run(sim, 10 * SIM_MS);
+    ck_assert_ptr_nonnull(sim_value(sim, 0, REDLOCK__HIGH_WATER_KEY));
+}
+END_TEST
+
+START_TEST(test_failed_read_of_a_source_is_not_repeated_at_once)
+{
+    uint64_t reads;
+
+    delay_recovery_sources();
+    for (uint32_t i = FIRST_SLOW; i < N; i++)
+        sim_set_error(sim, i, SIM_READ_RECORD, "BUSY Redis is busy running a script");
+    reads = sim_count(sim, FIRST_SLOW, SIM_READ_RECORD);
+    sim_deliver(sim, NEW_CLIENT, SIM_ALL);
+    sim_run(sim, 100 * SIM_MS);
+    /* One GET of the record and one ZRANGE of the epoch. */
+    ck_assert_uint_eq(sim_count(sim, FIRST_SLOW, SIM_READ_RECORD), reads + 2);
+    ck_assert_ptr_null(sim_value(sim, 0, REDLOCK__HIGH_WATER_KEY));
+}
+END_TEST
+
 static void retire_node(uint32_t node)
 {
     struct redlock__admin_config config = {.operation = REDLOCK__RETIRE_NODE, .node = node};
@@ -154,7 +194,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("slow handshakes");
-    TCase *t = scenario_case(suite, "first operation", 20);
+    TCase *t = scenario_case(suite, "new client", 20);
 
     tcase_add_checked_fixture(t, NULL, teardown);
     tcase_add_test(t, test_acquire_does_not_wait_for_nodes_that_it_does_not_need);
@@ -163,6 +203,8 @@ int main(void)
     tcase_add_test(t, test_refused_fencing_gives_the_reason_of_every_node);
     tcase_add_loop_test(t, test_idle_client_notices_initialization_despite_an_endless_handshake, 0,
                         10);
+    tcase_add_test(t, test_fencing_state_is_restored_once_the_slow_nodes_reply);
+    tcase_add_test(t, test_failed_read_of_a_source_is_not_repeated_at_once);
     tcase_add_loop_test(t, test_imported_extend_waits_for_nodes_that_count, 0, 2);
     return scenario_main(suite);
 }
