@@ -182,6 +182,19 @@ START_TEST(test_missing_eval_permission_is_named)
 }
 END_TEST
 
+/* Return the number of nodes on which the fencing counter `key` has the value `expected`. */
+static int count_counters(const char *key, long long expected)
+{
+    int count = 0;
+
+    for (int i = 0; i < N; i++) {
+        const char *score = servers_command(i, "ZSCORE", key, "n", NULL);
+
+        count += score != NULL && (long long)strtod(score, NULL) == expected;
+    }
+    return count;
+}
+
 /* docs/operations.md, Access control. */
 START_TEST(test_documented_permissions_are_sufficient)
 {
@@ -207,9 +220,7 @@ START_TEST(test_documented_permissions_are_sufficient)
     ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", token), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--prefix", "app:", "k", token), 0);
     WAIT_UNTIL(servers_with_key("app:k") == 0);
-    ck_assert_int_eq((long long)strtod(
-                         servers_command(0, "ZSCORE", "libredlock:fence:{app:k}", "n", NULL), NULL),
-                     epoch() + 1);
+    ck_assert_int_gt(count_counters("libredlock:fence:{app:k}", epoch() + 1), N / 2);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "resetkeys", "~app:*",
                                          "%R~libredlock:*", NULL),

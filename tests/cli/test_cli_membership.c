@@ -223,7 +223,8 @@ END_TEST
 
 /* ---- misconfiguration ---------------------------------------------------- */
 
-/* Expect acquire, init and show to exit with 78 and print both texts. */
+/* Expect acquire, init and show to exit with 78 and print both texts. The quorum must need a
+ * misconfigured node, because acquire does not wait long for the handshakes of other nodes. */
 static void expect_misconfigured(const char *const *args, const char *text, const char *more)
 {
     const char *const commands[][3] = {{"acquire", "k"}, {"init", "--no-leases-out"}, {"show"}};
@@ -248,7 +249,8 @@ START_TEST(test_duplicate_node_is_misconfigured)
 
     snprintf(name, sizeof name, "redis://localhost:%d", servers_port(0));
     driver_set_nodes((const char *const[]){servers_uri(0), name, servers_uri(2)}, 3);
-    expect_misconfigured(NULL, "the same server as 127.0.0.1", name + strlen("redis://"));
+    expect_misconfigured(ARGS("--quorum", "3"), "the same server as 127.0.0.1",
+                         name + strlen("redis://"));
     ck_assert_int_eq(count_records(), 0);
 }
 END_TEST
@@ -256,7 +258,7 @@ END_TEST
 START_TEST(test_a_replica_as_member_is_misconfigured)
 {
     servers_replicate(1, 0);
-    expect_misconfigured(NULL, "a replica of another server", servers_address(1));
+    expect_misconfigured(ARGS("--quorum", "5"), "a replica of another server", servers_address(1));
     ck_assert_int_eq(count_records(), 0);
 }
 END_TEST
@@ -278,10 +280,11 @@ END_TEST
 
 START_TEST(test_mixed_memberships_are_misconfigured)
 {
-    driver_set_nodes(servers_uris() + 3, 3);
-    driver_init_nodes();
-    driver_set_nodes(servers_uris(), 3);
-    driver_init_nodes();
+    for (int first = 0; first <= 3; first += 3) {
+        driver_set_nodes(servers_uris() + first, 3);
+        ck_assert_int_eq(
+            RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--quorum", "3"), 0);
+    }
     driver_set_nodes(servers_uris() + 1, 3);
     expect_misconfigured(NULL, "belongs to membership ", servers_address(3));
 }

@@ -337,7 +337,7 @@ END_TEST
 
 START_TEST(test_locking_works_with_two_of_five_down)
 {
-    redlock_client *client = client_of_all();
+    redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
 
     assert_rc(try_lock(client, &request), REDLOCK_OK);

@@ -550,8 +550,11 @@ START_TEST(test_server_errors_are_reported_per_node)
         }
         for (int i = refusal->undo != NULL ? 0 : bad; i <= bad; i++)
             refusal->make(i);
-        if (refusal->at_connect)
+        if (refusal->at_connect) {
             client = client_of(servers_uris(), N, 2000);
+            for (int i = 0; i <= bad; i++)
+                AWAIT(strstr(node_health(client, i).text, refusal->text) != NULL);
+        }
         if (bad == 2) {
             assert_rc(try_lock(client, &request), strstr(refusal->text, "NOAUTH") != NULL
                                                       ? REDLOCK_ERR_AUTH
