@@ -451,7 +451,8 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     rc = create_lease(engine, key, key_len, config, now_ns, &lease);
     if (rc != REDLOCK_OK)
         return rc;
-    redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.all_nodes, now_ns);
+    redlock__monitor_reconnect_for_quorum(
+        &engine->monitor, redlock__monitor_acquire_voters(&engine->monitor, lease->fenced), now_ns);
     redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
     redlock__waiter_delay_if_contended(&engine->waiter, lease, now_ns);
     lease->start_deadline_ns =
@@ -546,9 +547,10 @@ int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease
         return REDLOCK_ERR_STATE;
     if (ttl_ms == 0)
         ttl_ms = lease->ttl_ms;
-    redlock__monitor_reconnect_for_quorum(&engine->monitor, lease->counted, now_ns);
     lease->start_deadline_ns = redlock__add_saturating(now_ns, engine->conns.connect_timeout_ns);
     redlock__lease_start_extend(lease, ttl_ms);
+    redlock__monitor_reconnect_for_quorum(
+        &engine->monitor, redlock__scheduler_extend_nodes(&engine->scheduler, lease), now_ns);
     redlock__lease_table_schedule(&engine->leases, lease);
     run_until_idle(engine, now_ns);
     return REDLOCK_OK;

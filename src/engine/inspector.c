@@ -255,7 +255,8 @@ static void start_inspection(struct redlock__inspector *inspector,
 
     if (inspection->started || inspection->abandoned)
         return;
-    if (now_ns < deadline_ns && !redlock__monitor_handshakes_done(inspector->monitor, now_ns)) {
+    if (now_ns < deadline_ns &&
+        redlock__monitor_pending_handshakes(inspector->monitor, now_ns) != 0) {
         redlock__alarm_schedule(inspector->alarm, deadline_ns);
         return;
     }

@@ -248,6 +248,21 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
         redlock__lease_handle_vote(lease, &vote, now_ns);
 }
 
+uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *scheduler,
+                                         const struct redlock__lease *lease)
+{
+    int64_t ttl_ms = lease->op == REDLOCK__OP_EXTEND ? lease->wanted_ttl_ms : lease->ttl_ms;
+    uint32_t skipped;
+
+    if (lease->claim == NULL)
+        return 0;
+    skipped = lease->claim->distrusted | redlock__claim_capped_nodes(lease->claim, ttl_ms) |
+              redlock__monitor_retired_nodes(scheduler->monitor);
+    if (lease->imported)
+        skipped |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
+    return (lease->counted | lease->awaited) & ~skipped;
+}
+
 /* Open an extend round and queue it on the connected nodes, except where the node is retired, the
  * key may come from a snapshot or a delayed extend could shorten it. If the rest cannot form a
  * quorum, the round fails unsent. The lease's TTL and validity are lowered if the TTL exceeds the
@@ -401,34 +416,50 @@ static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redl
            !redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
 }
 
-/* Return true if an operation should stop waiting for connections: start_deadline_ns has passed, no
- * handshake is in progress, or a quorum of the nodes in `counted` is connected and the initial wait
- * for slower nodes is over. Otherwise schedule a recheck. */
-static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t counted,
-                            int64_t start_deadline_ns, int64_t now_ns)
+/* Return true if the connection to one of `nodes` has never failed. */
+static bool any_never_failed(const struct redlock__scheduler *scheduler, uint32_t nodes)
 {
-    bool has_quorum = redlock__count_nodes(redlock__conn_set_ready(scheduler->conns) & counted) >=
-                      scheduler->monitor->membership.quorum;
-
-    if (now_ns >= start_deadline_ns || (has_quorum && now_ns >= scheduler->grace_ns) ||
-        redlock__monitor_handshakes_done(scheduler->monitor, now_ns))
-        return true;
-    redlock__lease_table_recheck_at(
-        scheduler->leases,
-        has_quorum ? redlock__min(start_deadline_ns, scheduler->grace_ns) : start_deadline_ns);
+    for (; nodes != 0; nodes &= nodes - 1)
+        if (redlock__conn_last_error(scheduler->conns->slots[redlock__first_node(nodes)])[0] ==
+            '\0')
+            return true;
     return false;
 }
 
-/* Return the nodes that could grant an extend of the lease once they are connected. */
-static uint32_t extend_voters(const struct redlock__scheduler *scheduler,
-                              const struct redlock__lease *lease)
+/*
+ * Return true if an operation should stop waiting for handshakes. Otherwise schedule a recheck, at
+ * start_deadline_ns at the latest. `voters` are the connected nodes that can grant the operation,
+ * and `counted` the nodes whose grant could count once they are connected.
+ *
+ * With a quorum of voters, the wait ends with the grace period. Without one, it continues while the
+ * pending nodes could complete a quorum. A node's first handshake is awaited even if they cannot,
+ * so that the error does not rest on an incomplete view of the nodes.
+ */
+static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t voters, uint32_t counted,
+                            int64_t start_deadline_ns, int64_t now_ns)
 {
-    uint32_t excluded =
-        lease->claim->distrusted | redlock__monitor_retired_nodes(scheduler->monitor);
+    uint32_t quorum = scheduler->monitor->membership.quorum, pending;
+    int64_t end_ns = redlock__count_nodes(voters) >= quorum
+                         ? redlock__min(start_deadline_ns, scheduler->grace_ns)
+                         : start_deadline_ns;
 
-    if (lease->imported)
-        excluded |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
-    return (lease->counted | lease->awaited) & ~excluded;
+    if (now_ns >= end_ns)
+        return true;
+    pending = redlock__monitor_pending_handshakes(scheduler->monitor, now_ns);
+    if (pending == 0 || (redlock__count_nodes(voters | (pending & counted)) < quorum &&
+                         !any_never_failed(scheduler, pending)))
+        return true;
+    redlock__lease_table_recheck_at(scheduler->leases, end_ns);
+    return false;
+}
+
+/* Return the nodes whose reply would count in the release or extend that the lease requested. */
+static uint32_t counted_nodes(const struct redlock__scheduler *scheduler,
+                              const struct redlock__lease *lease, bool release)
+{
+    if (release && lease->state != REDLOCK__LEASE_IMPORTED)
+        return scheduler->conns->all_nodes;
+    return redlock__scheduler_extend_nodes(scheduler, lease);
 }
 
 /* Begin the release or extend that the lease requested. Returns false if there is none, or if it
@@ -440,15 +471,18 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
     bool release = (lease->wants & REDLOCK__WANT_RELEASE) != 0;
     bool extend = (lease->wants & REDLOCK__WANT_EXTEND) != 0 &&
                   (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_IMPORTED);
+    uint32_t counted;
 
     if ((lease->wants & REDLOCK__WANT_EXTEND) != 0) /* This applies even if the round must wait. */
         redlock__lease_apply_shorter_ttl(lease, scheduler->monitor->membership.drift_ppm, now_ns);
-    if ((!release && !extend) ||
-        !can_start_round(scheduler, release ? UINT32_MAX : extend_voters(scheduler, lease),
-                         lease->start_deadline_ns, now_ns) ||
-        (extend && !release &&
-         (await_replica_slot(scheduler, lease, now_ns) ||
-          !redlock__throttle_admit_renewal(scheduler->throttle, lease, now_ns))))
+    if (!release && !extend)
+        return false;
+    counted = counted_nodes(scheduler, lease, release);
+    if (!can_start_round(scheduler, counted & redlock__conn_set_ready(scheduler->conns), counted,
+                         lease->start_deadline_ns, now_ns))
+        return false;
+    if (!release && (await_replica_slot(scheduler, lease, now_ns) ||
+                     !redlock__throttle_admit_renewal(scheduler->throttle, lease, now_ns)))
         return false;
     if (release)
         begin_release(scheduler, lease, now_ns);
@@ -526,11 +560,11 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
         redlock__lease_table_recheck_at(scheduler->leases, due_ns);
         return false;
     }
-    /* Request the records first, because a slow handshake can use up the time for both waits. */
+    /* Reread the records first, because a slow handshake can last until start_deadline_ns. */
     return !await_fresh_records(scheduler, lease, now_ns) &&
            can_start_round(scheduler,
                            redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced),
-                           lease->start_deadline_ns, now_ns) &&
+                           scheduler->conns->all_nodes, lease->start_deadline_ns, now_ns) &&
            !await_replica_slot(scheduler, lease, now_ns);
 }
 
@@ -598,13 +632,14 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
  * attempt while too few nodes can vote, or behind a local acquire that finds no quorum. */
 static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
-    uint32_t voters = redlock__monitor_voters(scheduler->monitor);
+    uint32_t voters = redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced);
 
     if (lease->state != REDLOCK__LEASE_WAITING || lease->last_reason != REDLOCK_PENDING)
         return;
     if (lease->key->owner == NULL &&
         redlock__count_nodes(voters) < scheduler->monitor->membership.quorum) {
-        record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
+        record_unsent_reasons(scheduler, lease,
+                              lease->fenced ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET, 0);
         lease->last_reason = REDLOCK_NO_QUORUM;
     } else if (redlock__queue_inherit_outage(lease)) {
         lease->last_reason = REDLOCK_NO_QUORUM;
@@ -659,7 +694,8 @@ void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, in
         redlock__lease_handle_deadline(lease, &scheduler->leases->random, now_ns);
         redlock__lease_table_schedule(scheduler->leases, lease);
         if (lease->state == REDLOCK__LEASE_HELD && lease->wants == REDLOCK__WANT_EXTEND) {
-            redlock__monitor_reconnect_for_quorum(scheduler->monitor, lease->counted, now_ns);
+            redlock__monitor_reconnect_for_quorum(
+                scheduler->monitor, redlock__scheduler_extend_nodes(scheduler, lease), now_ns);
             renewals++;
         }
     }

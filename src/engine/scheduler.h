@@ -31,6 +31,12 @@ struct redlock__scheduler {
     int64_t grace_ns;   /* end of the grace period; REDLOCK__NEVER until a quorum connects */
 };
 
+/* Return the nodes, connected or not, whose grant would count in the lease's next extend. A node is
+ * left out if it is retired, if its key may come from a snapshot, or if a delayed extend could
+ * shorten its key. */
+uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *scheduler,
+                                         const struct redlock__lease *lease);
+
 /* Start the grace period if a quorum has connected for the first time. Rounds wait for the slower
  * nodes during this period. It lasts as long as the quorum took to connect, with a small minimum,
  * and at most one node timeout. */

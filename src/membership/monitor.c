@@ -344,8 +344,8 @@ bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t nod
     return true;
 }
 
-/* Read the high-water marks in the mask `ready` that are too old to restore the fencing state of
- * `node`. A short-lived client would exit before the next periodic sample reads them. */
+/* Read the high-water mark of each node in the mask `ready` whose last read is too old to restore
+ * the fencing state of `node`. A short-lived client would exit before the next periodic sample. */
 static void read_recovery_sources(struct redlock__monitor *monitor, uint32_t node, uint32_t ready,
                                   int64_t now_ns)
 {
@@ -752,25 +752,32 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
         redlock__conn_set_reconnect_now(monitor->conns, now_ns);
 }
 
-bool redlock__monitor_handshakes_done(const struct redlock__monitor *monitor, int64_t now_ns)
+/* Return true if the node is connecting, due to reconnect, in its handshake, or waiting for the
+ * first read of its stored quarantine start time. */
+static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_t node,
+                                 int64_t now_ns)
 {
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
-        switch (redlock__conn_phase(monitor->conns->slots[i])) {
-        case REDLOCK__CONN_READY:
-            if (monitor->members[i].first_seen_pending)
-                return false;
-            break;
-        case REDLOCK__CONN_DOWN:
-            /* Wait only for a reconnect that is due, not for the old socket to be closed. */
-            if (redlock__conn_retry_due(monitor->conns->slots[i], now_ns))
-                return false;
-            break;
-        case REDLOCK__CONN_CONNECTING:
-        case REDLOCK__CONN_HANDSHAKE:
-            return false;
-        }
+    switch (redlock__conn_phase(monitor->conns->slots[node])) {
+    case REDLOCK__CONN_READY:
+        return monitor->members[node].first_seen_pending;
+    case REDLOCK__CONN_DOWN:
+        /* Wait only for a reconnect that is due, not for the old socket to be closed. */
+        return redlock__conn_retry_due(monitor->conns->slots[node], now_ns);
+    case REDLOCK__CONN_CONNECTING:
+    case REDLOCK__CONN_HANDSHAKE:
+        break;
     }
     return true;
+}
+
+uint32_t redlock__monitor_pending_handshakes(const struct redlock__monitor *monitor, int64_t now_ns)
+{
+    uint32_t pending = 0;
+
+    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+        if (handshake_is_pending(monitor, i, now_ns))
+            pending |= node_bit(i);
+    return pending;
 }
 
 void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, uint32_t node,

@@ -152,9 +152,10 @@ bool redlock__monitor_may_be_retired(const struct redlock__monitor *monitor, uin
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,
                                            int64_t now_ns);
 
-/* Return true if no node is connecting, due to reconnect, in its handshake, or waiting for the
- * first read of its stored quarantine start time. */
-bool redlock__monitor_handshakes_done(const struct redlock__monitor *monitor, int64_t now_ns);
+/* Return the mask of nodes that are connecting, due to reconnect, in their handshake, or waiting
+ * for the first read of their stored quarantine start time. */
+uint32_t redlock__monitor_pending_handshakes(const struct redlock__monitor *monitor,
+                                             int64_t now_ns);
 
 /* Log a warning once if a maximum TTL is set and the PTTL `reply` shows that another client's lock
  * exceeds it. That lock could outlast a restarted node's quarantine. */

@@ -595,7 +595,7 @@ static bool advance_stage(struct redlock__provision *provision, struct redlock__
     switch (call->stage) {
     case REDLOCK__ADMIN_CONNECTING:
         if (now_ns < call->connect_deadline_ns &&
-            !redlock__monitor_handshakes_done(provision->monitor, now_ns)) {
+            redlock__monitor_pending_handshakes(provision->monitor, now_ns) != 0) {
             redlock__alarm_schedule(provision->alarm, call->connect_deadline_ns);
             return false;
         }

@@ -120,6 +120,58 @@ START_TEST(test_idle_client_notices_initialization_despite_an_endless_handshake)
 }
 END_TEST
 
+START_TEST(test_timeout_before_the_first_attempt_names_the_lost_fencing_state)
+{
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *queued;
+
+    create_nodes(true);
+    for (uint32_t i = 0; i < FIRST_SLOW; i++)
+        sim_delete_key(sim, i, REDLOCK__HIGH_WATER_KEY);
+    sim_accept_silent(sim, NEW_CLIENT, N - 1, true);
+    start_new_client();
+    config.fence = true;
+    (void)sim_acquire(sim, NEW_CLIENT, "k", &config, NULL);
+    config.wait_ms = CONNECT_MS;
+    queued = sim_acquire(sim, NEW_CLIENT, "k", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, queued), REDLOCK_NO_QUORUM);
+    ck_assert_ptr_nonnull(strstr(redlock__lease_vote_text(queued->lease, 0), "--recover-fencing"));
+}
+END_TEST
+
+/* The calls fall into every phase of the client's attempts to reconnect to the silent node. */
+START_TEST(test_acquire_does_not_await_a_reconnect_that_cannot_help)
+{
+    create_nodes(true);
+    for (uint32_t i = 0; i < FIRST_SLOW; i++)
+        sim_delete_key(sim, i, REDLOCK__HIGH_WATER_KEY);
+    sim_accept_silent(sim, NEW_CLIENT, N - 1, true);
+    start_new_client();
+    sim_run(sim, 2 * SIM_S);
+    for (int call = 0; call < 30; call++) {
+        int64_t start_ns = sim->now_ns;
+
+        ck_assert_int_eq(acquire_fenced()->result, REDLOCK_NO_QUORUM);
+        ck_assert_int_eq(sim->now_ns, start_ns);
+        sim_run(sim, 100 * SIM_MS);
+    }
+}
+END_TEST
+
+START_TEST(test_fenced_acquire_skips_the_backoff_of_nodes_that_it_needs)
+{
+    create_nodes(true);
+    sim_kill_client(sim, OTHER_CLIENT);
+    sim_delete_key(sim, 0, REDLOCK__HIGH_WATER_KEY);
+    for (int i = FIRST_SLOW; i < N; i++)
+        sim_refuse(sim, NEW_CLIENT, i, true);
+    start_new_client();
+    sim_run(sim, 5 * SIM_S + (int64_t)_i * 250 * SIM_MS);
+    sim_refuse(sim, NEW_CLIENT, SIM_ALL, false);
+    ck_assert_int_eq(acquire_fenced()->result, REDLOCK_OK);
+}
+END_TEST
+
 /* Start a client that finds node 0 without its fencing state. The slow nodes have run their
  * handshakes by then, so the high-water marks in their delayed replies are too old to use. */
 static void delay_recovery_sources(void)
@@ -171,8 +223,17 @@ static void retire_node(uint32_t node)
     redlock__engine_free_admin(sim->clients[OTHER_CLIENT].engine, call);
 }
 
-/* Node 0 granted the lock, but has since been retired or has restarted. */
-START_TEST(test_imported_extend_waits_for_nodes_that_count)
+/* The reasons why a connected node does not count for an imported lock. */
+enum exclusion {
+    RETIRED,
+    RESTARTED,
+    TTL_CAPPED,
+    NOT_GRANTED,
+    EXCLUSIONS
+};
+
+/* Import a lock into a new client, after node 0 has stopped counting for it. */
+static struct sim_lock *import_without_first_node(enum exclusion exclusion)
 {
     struct redlock__token token;
     struct sim_lock *exporter;
@@ -181,13 +242,34 @@ START_TEST(test_imported_extend_waits_for_nodes_that_count)
     exporter = scenario_hold_all(sim, TTL_MS);
     token = sim_export(sim, exporter);
     sim_free_lock(sim, exporter, true);
-    if (_i == 0)
+    if (exclusion == RETIRED) {
         retire_node(0);
-    else
+    } else if (exclusion == RESTARTED) {
         sim_restart_server(sim, 0, false);
+    } else if (exclusion == TTL_CAPPED) {
+        token.capped = 1;
+        token.ttl_cap_ms = TTL_MS / 2;
+    } else {
+        token.counted &= ~UINT32_C(1);
+        sim_delete_key(sim, 0, "k");
+    }
     start_new_client();
-    ck_assert_int_eq(sim_extend_now(sim, sim_import(sim, NEW_CLIENT, "k", &token, TTL_MS), 0),
-                     REDLOCK_OK);
+    return sim_import(sim, NEW_CLIENT, "k", &token, TTL_MS);
+}
+
+START_TEST(test_imported_extend_waits_for_nodes_that_count)
+{
+    struct sim_lock *lock = import_without_first_node((enum exclusion)_i);
+
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_imported_release_waits_for_nodes_that_count)
+{
+    struct sim_lock *lock = import_without_first_node((enum exclusion)_i);
+
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
 }
 END_TEST
 
@@ -203,8 +285,12 @@ int main(void)
     tcase_add_test(t, test_refused_fencing_gives_the_reason_of_every_node);
     tcase_add_loop_test(t, test_idle_client_notices_initialization_despite_an_endless_handshake, 0,
                         10);
+    tcase_add_test(t, test_timeout_before_the_first_attempt_names_the_lost_fencing_state);
+    tcase_add_test(t, test_acquire_does_not_await_a_reconnect_that_cannot_help);
+    tcase_add_loop_test(t, test_fenced_acquire_skips_the_backoff_of_nodes_that_it_needs, 0, 4);
     tcase_add_test(t, test_fencing_state_is_restored_once_the_slow_nodes_reply);
     tcase_add_test(t, test_failed_read_of_a_source_is_not_repeated_at_once);
-    tcase_add_loop_test(t, test_imported_extend_waits_for_nodes_that_count, 0, 2);
+    tcase_add_loop_test(t, test_imported_extend_waits_for_nodes_that_count, 0, EXCLUSIONS);
+    tcase_add_loop_test(t, test_imported_release_waits_for_nodes_that_count, 0, EXCLUSIONS);
     return scenario_main(suite);
 }
