@@ -334,7 +334,8 @@ START_TEST(test_quarantined_majority_is_an_outage)
     driver_init_nodes();
     for (int i = 0; i < 3; i++)
         restart_empty(i);
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
+    /* Without --max-ttl, a client that reaches the emptied nodes first stays in standard mode. */
+    ck_assert_int_eq(RUN(&driver, "acquire", "--max-ttl", "1m", "k"), 69);
     driver_assert_output(&driver, "0 of 5 nodes voted, 3 cannot vote");
     ck_assert_int_eq(count_voters(), N - 3);
     skip_quarantine();

@@ -453,8 +453,10 @@ START_TEST(test_lock_survives_a_rolling_restart)
 {
     redlock_client *client = client_of(servers_uris(), N, 2000);
     struct lock_request request = renewing_request(3000);
-    redlock_lock *lock = acquire(client, &request);
+    redlock_lock *lock;
 
+    AWAIT(is_idle_with_nodes(client, N));
+    lock = acquire(client, &request);
     /* Wait for a renewal, so that every node is in the counted set. */
     AWAIT(atomic_load(&renewed) >= 1 && is_idle_with_nodes(client, N));
     for (int i = 2; i < N; i++) {
