@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "driver.h"
+#include "proxy.h"
 #include "servers.h"
 #include "worker.h"
 
@@ -159,6 +160,30 @@ START_TEST(test_majority_refuses_set)
 }
 END_TEST
 
+/* Doctor tests wake-ups with a second client, whose connection is redirected and delayed here. */
+START_TEST(test_denied_wakeups_are_found_despite_a_slow_handshake)
+{
+    struct proxy *node = proxy_new(servers_port(0)), *detour = proxy_new(servers_port(0));
+    const char *uri = proxy_uri(node);
+
+    change_acl(0, "-blpop");
+    driver_set_nodes(&uri, 1);
+    proxy_set_at(node, "SET", 1, PROXY_REQUESTS, PROXY_HOLD);
+    proxy_set(detour, PROXY_REQUESTS, PROXY_HOLD);
+    START(&driver, "doctor", "--json");
+    proxy_await_command(node, "SET", 1);
+    proxy_redirect(node, atoi(strrchr(proxy_uri(detour), ':') + 1));
+    proxy_set(node, PROXY_REQUESTS, PROXY_PASS);
+    proxy_await_held(detour, PROXY_REQUESTS, 1);
+    clock_sleep_ns(700 * CLOCK_NS_PER_MS); /* longer than doctor lets a connected waiter block */
+    proxy_set(detour, PROXY_REQUESTS, PROXY_PASS);
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    driver_assert_output(&driver, "no_wakeups");
+    proxy_free(detour);
+    proxy_free(node);
+}
+END_TEST
+
 START_TEST(test_wakeups_are_denied)
 {
     for (int i = 0; i < N; i++)
@@ -308,7 +333,8 @@ static Suite *doctor_suite(void)
                                     test_eviction_policy, test_replica_in_the_list,
                                     test_node_is_not_durable, test_empty_restart, NULL});
     add_case(suite, "uninitialized", set_up_uninitialized,
-             (const TTest *const[]){test_uninitialized_nodes, NULL});
+             (const TTest *const[]){test_uninitialized_nodes,
+                                    test_denied_wakeups_are_found_despite_a_slow_handshake, NULL});
     add_case(suite, "clocks", set_up_clocks,
              (const TTest *const[]){test_clock_offset, test_a_clock_that_runs_too_fast,
                                     test_signal_interrupts_sampling, NULL});

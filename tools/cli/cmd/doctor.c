@@ -16,12 +16,12 @@
 #include "cli/messages.h"
 #include "common/duration.h"
 
-#define LATENCY_SAMPLES 7 /* requests for the median latency */
-#define ATTEMPTS 5        /* to collect an error from every node */
-#define WAKE_KEYS 16      /* each key tests wake-ups on one node */
-#define WAIT_MS 3000      /* timeout of the waiting client */
-#define BLOCK_DELAY_MS 50 /* time for the waiter to block, excluding latency */
-#define ADDRESSES_SHOWN 3 /* for a finding that several nodes share */
+#define LATENCY_SAMPLES 7  /* requests for the median latency */
+#define ATTEMPTS 5         /* to collect an error from every node */
+#define WAKE_KEYS 16       /* each key tests wake-ups on one node */
+#define WAIT_MS 3000       /* timeout of the waiting client */
+#define BLOCK_DELAY_MS 500 /* time for the waiter to connect and block, excluding latency */
+#define ADDRESSES_SHOWN 3  /* for a finding that several nodes share */
 #define SHOWN_LEN (ADDRESSES_SHOWN * (REDLOCK_ADDRESS_LEN + 2) + 32)
 
 /* ---- tests --------------------------------------------------------------- */
@@ -158,7 +158,8 @@ static void try_waiting(struct probe *probe, struct doctor_data *data)
 {
     struct client other;
 
-    if (client_open(&other, probe->client->args) == CLI_CONTINUE) {
+    if (client_open(&other, probe->client->args) == CLI_CONTINUE &&
+        redlock_wait_ready(other.handle, other.args->connect_timeout_ms, NULL) == REDLOCK_OK) {
         try_waking(probe, &other, BLOCK_DELAY_MS + 8 * slowest_ms(data));
         record_wake_failures(probe->client, data);
         record_wake_failures(&other, data);
