@@ -152,6 +152,47 @@ static bool detect_lost_record(struct redlock__member *member, int64_t now_ns)
     return true;
 }
 
+/* Return true if a read that shows whether the node kept its data failed and will be repeated. */
+static bool awaits_durability_reads(const struct redlock__server_info *info)
+{
+    return redlock__server_info_should_retry(info, REDLOCK__INFO_RECORD) ||
+           redlock__server_info_should_retry(info, REDLOCK__INFO_REPLICATION) ||
+           redlock__server_info_should_retry(info, REDLOCK__INFO_SETTINGS);
+}
+
+/* Return true if the reads that succeeded leave open that the node is durable and has restarted
+ * with its data. */
+static bool may_deserve_waiver(const struct redlock__member *member)
+{
+    const struct redlock__server_info *info = &member->info;
+
+    if (info->known[REDLOCK__INFO_SETTINGS] && !info->durable)
+        return false;
+    if (member->replicas_seen ||
+        (info->known[REDLOCK__INFO_REPLICATION] && info->second_offset != -1))
+        return false;
+    return !info->known[REDLOCK__INFO_RECORD] ||
+           (member->has_record && member->record.durable && !member->record.retired &&
+            !redlock__member_has_current_record(member));
+}
+
+/* Make the decision that failed reads postponed, if this later handshake is complete. Samples
+ * cannot make it: a fresh record and an older role could hide a promotion between the two reads. */
+static void decide_pending_waiver(struct redlock__member *member)
+{
+    member->waiver_pending = member->waiver_pending && may_deserve_waiver(member);
+    if (!redlock__member_needs_handshake(member))
+        return;
+    member->waiver_pending = false;
+    if (member->has_record && redlock__member_is_durable(member))
+        member->started_durable = member->quarantine_waived = true;
+}
+
+bool redlock__member_needs_handshake(const struct redlock__member *member)
+{
+    return member->waiver_pending && !awaits_durability_reads(&member->info);
+}
+
 bool redlock__member_handle_handshake(struct redlock__member *member,
                                       const struct redlock__server_info *info, int64_t now_ns)
 {
@@ -175,8 +216,9 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
         member->started_durable =
             redlock__member_is_durable(member) && (member->has_record || !was_volatile);
         member->quarantine_waived = member->started_durable && member->has_record;
+        member->waiver_pending = awaits_durability_reads(info) && may_deserve_waiver(member);
         /* Keys that survive a restart are affected by a clock jump during it. */
-        if (!member->started_durable) {
+        if (!member->started_durable && !member->waiver_pending) {
             redlock__drift_reset(&member->clock);
             redlock__member_clear_clock_jump(member);
         }
@@ -184,7 +226,9 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
         member->voter_since_ns = REDLOCK__NEVER;
         return reconnected && !member->quarantine_waived;
     }
-    return detect_lost_record(member, now_ns) || data_replaced;
+    data_replaced = detect_lost_record(member, now_ns) || data_replaced;
+    decide_pending_waiver(member);
+    return data_replaced;
 }
 
 /* Return true if two values of the key that stores a node's quarantine start have the same creation
@@ -267,6 +311,7 @@ bool redlock__member_handle_reply(struct redlock__member *member, enum redlock__
     if (strcmp(member->info.run_id, info->run_id) != 0)
         return false; /* the handshake of this run has not been handled yet */
     lost_data = update_info(member, command, info, now_ns);
+    member->waiver_pending = member->waiver_pending && may_deserve_waiver(member);
     if (had_fencing_state && !redlock__member_has_fencing_state(member))
         member->fencing_lost_ns = now_ns;
     return lost_data;

@@ -84,6 +84,7 @@ struct redlock__member {
     bool replicas_seen;     /* it had replicas or was one, in this run or an earlier one */
     bool started_durable;   /* the settings say that this run kept the previous run's data */
     bool quarantine_waived; /* the membership record confirms started_durable */
+    bool waiver_pending;    /* failed reads kept the handshake from setting quarantine_waived */
 
     /* Fencing. */
     bool has_epoch;              /* the node has a valid epoch record */
@@ -107,6 +108,10 @@ void redlock__member_init(struct redlock__member *member, uint32_t number, const
  * and returns false. A restart of a non-durable node also discards its clock measurements. */
 bool redlock__member_handle_handshake(struct redlock__member *member,
                                       const struct redlock__server_info *info, int64_t now_ns);
+
+/* Return true if another handshake could waive the node's quarantine, because the reads that failed
+ * in the previous one succeed now. */
+bool redlock__member_needs_handshake(const struct redlock__member *member);
 
 /* Store the server info after a reply to the monitoring command `command`, and record when fencing
  * state is lost. Return true if the node may have lost locks, which also restarts its quarantine

@@ -107,17 +107,10 @@ static bool request_info(struct redlock__monitor *monitor, uint32_t node,
                         now_ns);
 }
 
-/* Return true if the last attempt to read the server info `kind` failed and another attempt may
- * succeed. */
-static bool should_retry(const struct redlock__server_info *info, enum redlock__info_kind kind)
-{
-    return !info->known[kind] && !redlock__error_is_permanent(info->errors[kind]);
-}
-
 bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uint32_t node)
 {
     return redlock__conn_supports(monitor->conns->slots[node], REDLOCK__CMD_INFO_SERVER) &&
-           should_retry(&monitor->members[node].info, REDLOCK__INFO_SERVER);
+           redlock__server_info_should_retry(&monitor->members[node].info, REDLOCK__INFO_SERVER);
 }
 
 /* Queue reads of the node's clock, membership record, role and eviction policy. Where needed, also
@@ -133,10 +126,11 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
     (void)request_info(monitor, node, REDLOCK__CMD_INFO_MEMORY, now_ns);
     request_first_seen(monitor, node, now_ns);
     if (member->record.durable || member->info.durable ||
-        should_retry(&member->info, REDLOCK__INFO_SETTINGS))
+        redlock__server_info_should_retry(&member->info, REDLOCK__INFO_SETTINGS))
         (void)request_info(monitor, node, REDLOCK__CMD_SETTINGS, now_ns);
     /* Another client may have restored lost fencing state. */
-    if (monitor->recovering_fencing || should_retry(&member->info, REDLOCK__INFO_FENCE_STATE))
+    if (monitor->recovering_fencing ||
+        redlock__server_info_should_retry(&member->info, REDLOCK__INFO_FENCE_STATE))
         (void)request_info(monitor, node, REDLOCK__CMD_FENCE_STATE, now_ns);
     /* Last, because its reply completes the handshake and uses the replies above. */
     if (!member->info.known[REDLOCK__INFO_SERVER])
@@ -607,6 +601,9 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
     if (command == REDLOCK__CMD_TIME && info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);
+    if (redlock__member_needs_handshake(member))
+        redlock__conn_fail(monitor->conns->slots[node],
+                           "reconnecting to check whether the node kept its data", now_ns);
     if (command == REDLOCK__CMD_FIRST_SEEN ||
         redlock__info_kind_of(command) == REDLOCK__INFO_FENCE_STATE)
         redlock__lease_table_schedule_waiting(monitor->leases);

@@ -466,6 +466,12 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
                        error[0] != '\0' ? error : "malformed reply");
 }
 
+bool redlock__server_info_should_retry(const struct redlock__server_info *info,
+                                       enum redlock__info_kind kind)
+{
+    return !info->known[kind] && !redlock__error_is_permanent(info->errors[kind]);
+}
+
 void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,
                                const char *reason)
 {

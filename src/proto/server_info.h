@@ -99,6 +99,11 @@ enum redlock__info_kind redlock__info_kind_of(enum redlock__command command);
 void redlock__server_info_update(struct redlock__server_info *info, enum redlock__command command,
                                  const struct redisReply *reply, int64_t sent_ns, int64_t read_ns);
 
+/* Return true if the last attempt to read the server info `kind` failed and another attempt may
+ * succeed. */
+bool redlock__server_info_should_retry(const struct redlock__server_info *info,
+                                       enum redlock__info_kind kind);
+
 /* Store `reason` as the error of a server query, such as INFO, that was not sent. Do nothing if
  * `command` is not such a query. */
 void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,
