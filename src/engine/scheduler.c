@@ -248,19 +248,27 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
         redlock__lease_handle_vote(lease, &vote, now_ns);
 }
 
+/* Return the nodes that hold the lease's key or may still grant it, except those that are retired
+ * or may have restored the key from a snapshot. */
+static uint32_t trusted_nodes(const struct redlock__scheduler *scheduler,
+                              const struct redlock__lease *lease)
+{
+    uint32_t untrusted =
+        lease->claim->distrusted | redlock__monitor_retired_nodes(scheduler->monitor);
+
+    if (lease->imported)
+        untrusted |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
+    return (lease->counted | lease->awaited) & ~untrusted;
+}
+
 uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *scheduler,
                                          const struct redlock__lease *lease)
 {
     int64_t ttl_ms = lease->op == REDLOCK__OP_EXTEND ? lease->wanted_ttl_ms : lease->ttl_ms;
-    uint32_t skipped;
 
     if (lease->claim == NULL)
         return 0;
-    skipped = lease->claim->distrusted | redlock__claim_capped_nodes(lease->claim, ttl_ms) |
-              redlock__monitor_retired_nodes(scheduler->monitor);
-    if (lease->imported)
-        skipped |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
-    return (lease->counted | lease->awaited) & ~skipped;
+    return trusted_nodes(scheduler, lease) & ~redlock__claim_capped_nodes(lease->claim, ttl_ms);
 }
 
 /* Open an extend round and queue it on the connected nodes, except where the node is retired, the
@@ -432,8 +440,8 @@ static bool any_never_failed(const struct redlock__scheduler *scheduler, uint32_
  * and `counted` the nodes whose grant could count once they are connected.
  *
  * With a quorum of voters, the wait ends with the grace period. Without one, it continues while the
- * pending nodes could complete a quorum. A node's first handshake is awaited even if they cannot,
- * so that the error does not rest on an incomplete view of the nodes.
+ * pending nodes could complete a quorum. A pending node whose connection has never failed is
+ * awaited in any case, so that the error does not rest on a new client's incomplete view.
  */
 static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t voters, uint32_t counted,
                             int64_t start_deadline_ns, int64_t now_ns)
@@ -453,13 +461,18 @@ static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t voter
     return false;
 }
 
-/* Return the nodes whose reply would count in the release or extend that the lease requested. */
-static uint32_t counted_nodes(const struct redlock__scheduler *scheduler,
-                              const struct redlock__lease *lease, bool release)
+/* Return true if the lease's release or extend should stop waiting for handshakes. */
+static bool can_start_update(struct redlock__scheduler *scheduler,
+                             const struct redlock__lease *lease, bool release, int64_t now_ns)
 {
-    if (release && lease->state != REDLOCK__LEASE_IMPORTED)
-        return scheduler->conns->all_nodes;
-    return redlock__scheduler_extend_nodes(scheduler, lease);
+    uint32_t voters = redlock__conn_set_ready(scheduler->conns);
+    uint32_t counted =
+        release ? scheduler->conns->all_nodes : redlock__scheduler_extend_nodes(scheduler, lease);
+
+    /* An imported lock would be reported as expired if too few of the nodes still had its key. */
+    if (release && lease->state == REDLOCK__LEASE_IMPORTED)
+        voters &= trusted_nodes(scheduler, lease);
+    return can_start_round(scheduler, voters & counted, counted, lease->start_deadline_ns, now_ns);
 }
 
 /* Begin the release or extend that the lease requested. Returns false if there is none, or if it
@@ -471,15 +484,10 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
     bool release = (lease->wants & REDLOCK__WANT_RELEASE) != 0;
     bool extend = (lease->wants & REDLOCK__WANT_EXTEND) != 0 &&
                   (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_IMPORTED);
-    uint32_t counted;
 
     if ((lease->wants & REDLOCK__WANT_EXTEND) != 0) /* This applies even if the round must wait. */
         redlock__lease_apply_shorter_ttl(lease, scheduler->monitor->membership.drift_ppm, now_ns);
-    if (!release && !extend)
-        return false;
-    counted = counted_nodes(scheduler, lease, release);
-    if (!can_start_round(scheduler, counted & redlock__conn_set_ready(scheduler->conns), counted,
-                         lease->start_deadline_ns, now_ns))
+    if ((!release && !extend) || !can_start_update(scheduler, lease, release, now_ns))
         return false;
     if (!release && (await_replica_slot(scheduler, lease, now_ns) ||
                      !redlock__throttle_admit_renewal(scheduler->throttle, lease, now_ns)))

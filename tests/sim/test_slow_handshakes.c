@@ -273,6 +273,27 @@ START_TEST(test_imported_release_waits_for_nodes_that_count)
 }
 END_TEST
 
+/* A limit on the TTL of some nodes does not concern a release. */
+START_TEST(test_imported_release_waits_for_capped_nodes_to_reconnect)
+{
+    struct redlock__token token;
+    struct sim_lock *lock;
+
+    create_nodes(true);
+    lock = scenario_hold_all(sim, TTL_MS);
+    token = sim_export(sim, lock);
+    sim_free_lock(sim, lock, true);
+    token.capped = (1 << N) - 1;
+    token.ttl_cap_ms = TTL_MS / 2;
+    sim_refuse(sim, OTHER_CLIENT, SIM_ALL, true);
+    sim_cut(sim, OTHER_CLIENT, SIM_ALL, false);
+    sim_run(sim, CONNECT_MS * SIM_MS);
+    sim_refuse(sim, OTHER_CLIENT, SIM_ALL, false);
+    lock = sim_import(sim, OTHER_CLIENT, "k", &token, TTL_MS);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("slow handshakes");
@@ -292,5 +313,6 @@ int main(void)
     tcase_add_test(t, test_failed_read_of_a_source_is_not_repeated_at_once);
     tcase_add_loop_test(t, test_imported_extend_waits_for_nodes_that_count, 0, EXCLUSIONS);
     tcase_add_loop_test(t, test_imported_release_waits_for_nodes_that_count, 0, EXCLUSIONS);
+    tcase_add_test(t, test_imported_release_waits_for_capped_nodes_to_reconnect);
     return scenario_main(suite);
 }
