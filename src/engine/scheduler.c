@@ -469,7 +469,8 @@ static bool can_start_update(struct redlock__scheduler *scheduler,
     uint32_t counted =
         release ? scheduler->conns->all_nodes : redlock__scheduler_extend_nodes(scheduler, lease);
 
-    /* An imported lock would be reported as expired if too few of the nodes still had its key. */
+    /* Wait for a quorum that still has the key, or the release could report a valid imported lock
+     * as expired. */
     if (release && lease->state == REDLOCK__LEASE_IMPORTED)
         voters &= trusted_nodes(scheduler, lease);
     return can_start_round(scheduler, voters & counted, counted, lease->start_deadline_ns, now_ns);

@@ -160,8 +160,8 @@ static bool awaits_durability_reads(const struct redlock__server_info *info)
            redlock__server_info_should_retry(info, REDLOCK__INFO_SETTINGS);
 }
 
-/* Return true if the reads that succeeded leave open that the node is durable and has restarted
- * with its data. */
+/* Return false if a successful read shows that the node is not durable, has lost or retired its
+ * membership record, or has not restarted since that record was written. */
 static bool may_deserve_waiver(const struct redlock__member *member)
 {
     const struct redlock__server_info *info = &member->info;
@@ -176,8 +176,9 @@ static bool may_deserve_waiver(const struct redlock__member *member)
             !redlock__member_has_current_record(member));
 }
 
-/* Make the decision that failed reads postponed, if this later handshake is complete. Samples
- * cannot make it: a fresh record and an older role could hide a promotion between the two reads. */
+/* Waive the quarantine of a durable node if this handshake completed the reads that failed in an
+ * earlier one. Periodic samples cannot decide this, because a fresh record and an older role could
+ * hide a promotion between the two reads. */
 static void decide_pending_waiver(struct redlock__member *member)
 {
     member->waiver_pending = member->waiver_pending && may_deserve_waiver(member);

@@ -79,7 +79,7 @@ START_TEST(test_fenced_acquire_waits_for_nodes_with_fencing_state)
 }
 END_TEST
 
-/* The advice to initialize the nodes would be wrong, because the slow nodes have an epoch. */
+/* Only the slow nodes still have fencing state. The error must advise a recovery. */
 START_TEST(test_lost_fencing_state_is_not_reported_as_uninitialized)
 {
     struct sim_lock *lock;
@@ -223,7 +223,7 @@ static void retire_node(uint32_t node)
     redlock__engine_free_admin(sim->clients[OTHER_CLIENT].engine, call);
 }
 
-/* The reasons why a connected node does not count for an imported lock. */
+/* The reasons why a connected node cannot vote to extend an imported lock. */
 enum exclusion {
     RETIRED,
     RESTARTED,
@@ -232,7 +232,7 @@ enum exclusion {
     EXCLUSIONS
 };
 
-/* Import a lock into a new client, after node 0 has stopped counting for it. */
+/* Export a lock, make node 0 unable to vote for it, and import it into a new client. */
 static struct sim_lock *import_without_first_node(enum exclusion exclusion)
 {
     struct redlock__token token;
@@ -273,7 +273,7 @@ START_TEST(test_imported_release_waits_for_nodes_that_count)
 }
 END_TEST
 
-/* A limit on the TTL of some nodes does not concern a release. */
+/* A capped node, on which a delayed extend may shorten the key, can still confirm a release. */
 START_TEST(test_imported_release_waits_for_capped_nodes_to_reconnect)
 {
     struct redlock__token token;
