@@ -122,7 +122,7 @@ add_library(redlock_objects OBJECT
     src/lock/lease.c
     src/lock/lease_table.c
     src/lock/round.c
-    src/lock/token.c
+    src/lock/ticket.c
     src/membership/drift.c
     src/membership/member.c
     src/membership/membership.c

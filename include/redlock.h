@@ -7,7 +7,8 @@
  * node. A lock is held while a quorum of the nodes, normally a majority, stores its key.
  *
  * Most programs need only redlock_client_new(), redlock_acquire(), redlock_release() and
- * redlock_client_free(). The functions that initialize and replace nodes are in redlock_admin.h.
+ * redlock_client_free(), which come first in this header. Health, inspection and per-node results
+ * are in redlock_monitor.h, and administration is in redlock_admin.h.
  *
  * @par Guarantee
  * While redlock_is_held() returns 1, no other client can acquire the lock, provided that no node
@@ -15,10 +16,10 @@
  * docs/safety.md has the full argument.
  *
  * @par Limits
- * - A lock expires even if its holder is paused, for example by SIGSTOP, swapping or a VM
+ * - A lock expires even if its owner is paused, for example by SIGSTOP, swapping or a VM
  *   migration. The library cannot stop your code. Check redlock_is_held() before important steps,
  *   and set `min_validity_ms` to the time that your work needs to stop plus the longest stall.
- * - A write that is in flight when the lock expires still arrives. If two holders could corrupt
+ * - A write that is in flight when the lock expires still arrives. If two owners could corrupt
  *   data, have the resource check redlock_fencing_token().
  * - A node that restarts without its data can grant a lock twice. Standard mode, the default,
  *   prevents that only in common cases. Strict mode (see `max_ttl_ms`) quarantines the node.
@@ -76,41 +77,139 @@ extern "C" {
 #define REDLOCK_MUST_USE
 #endif
 
-/* ---- Version ------------------------------------------------------------- */
+/* ---- Acquiring and releasing a lock -------------------------------------- */
 
-#define REDLOCK_VERSION_MAJOR 0
-#define REDLOCK_VERSION_MINOR 1
-#define REDLOCK_VERSION_PATCH 0
-#define REDLOCK_VERSION_STRING "0.1.0"
+/** The connections to a set of nodes, with one thread for renewals and one for callbacks. */
+typedef struct redlock_client redlock_client;
 
-/** The version of this header for use in `#if`. Version 1.2.3 is 10203. */
-#define REDLOCK_VERSION_NUMBER                                                                     \
-    (REDLOCK_VERSION_MAJOR * 10000 + REDLOCK_VERSION_MINOR * 100 + REDLOCK_VERSION_PATCH)
+/** One acquisition of a lock. Releasing or detaching it frees the handle. */
+typedef struct redlock_lock redlock_lock;
 
-/**
- * Get the version of the library that is loaded, which may differ from that of this header.
- *
- * Thread-safe. Does not block.
- *
- * @return A static string of the form "major.minor.patch".
- */
-REDLOCK_API const char *redlock_version(void);
+/* These structs are defined below. Every function accepts NULL in their place. */
+typedef struct redlock_options redlock_options;
+typedef struct redlock_lock_options redlock_lock_options;
+typedef struct redlock_error redlock_error;
 
 /**
- * Check whether this build supports `rediss://` URIs.
+ * Create a client and start connecting in the background.
  *
- * Thread-safe. Does not block.
+ * A URI has one of these forms:
+ * - `redis://[[user][:password]@]host[:port][/database]`, with an IPv6 host in brackets
+ * - `rediss://...`, the same with TLS
+ * - `unix://[[user][:password]@]/path[?db=database]`
  *
- * @return 1 if it does, otherwise 0.
+ * Percent-encode special characters, including commas and spaces, in the user, password and path.
+ * Append `?proxy=1` for a proxy such as twemproxy, which forwards only commands with a key.
+ *
+ * Thread-safe. Reads the TLS files, but does not wait for the network.
+ *
+ * @param uris     URIs of independent servers, separated by commas or whitespace.
+ * @param options  Options, or NULL for the defaults. The struct and all strings are copied.
+ * @param client   Receives the client, which the caller frees with redlock_client_free().
+ * @param error    Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK; REDLOCK_ERR_MISCONFIGURED if a server is listed twice;
+ *         REDLOCK_ERR_UNSUPPORTED if this build has no TLS; REDLOCK_ERR_ARGUMENT,
+ *         REDLOCK_ERR_LIMIT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM. An unreachable node is not
+ * an error here.
  */
-REDLOCK_API int redlock_has_tls(void);
+REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
+                                                    const redlock_options *options,
+                                                    redlock_client **client, redlock_error *error);
+
+/**
+ * Acquire a lock.
+ *
+ * Sends `SET key value NX PX ttl` with a random value to all nodes in parallel, and succeeds once a
+ * quorum has granted it. The lock is valid for the TTL, minus the elapsed time and the drift
+ * allowance. After a failure, any keys that were set are deleted in the background.
+ *
+ * Thread-safe. Blocks for at most `wait_ms`. Without a wait, blocks for at most the connect timeout
+ * plus one node timeout. The `fence` option can add a second node timeout, because storing the
+ * fencing token may take another round of requests. Not available with `external_loop`.
+ *
+ * @code
+ * redlock_error error = REDLOCK_ERROR_INIT;
+ * redlock_lock *lock;
+ * int rc = redlock_acquire(client, "job", 30000, NULL, &lock, &error);
+ *
+ * if (rc == REDLOCK_OK) {
+ *     run_job();
+ *     rc = redlock_release(lock, &error);
+ * }
+ * if (rc != REDLOCK_OK)
+ *     fprintf(stderr, "%s\n", error.message);
+ * @endcode
+ *
+ * @param client   A client.
+ * @param key      The key, which is copied. It must not start with "libredlock:". For a binary key,
+ *                 set the `key_len` option.
+ * @param ttl_ms   Milliseconds until the nodes delete the key, unless the lock is extended.
+ * @param options  Options, or NULL for one attempt without renewal. They are copied.
+ * @param lock     Receives the handle on success. The caller must pass it to redlock_release() or
+ *                 redlock_detach().
+ * @param error    Receives the details of a failure. May be NULL.
+ * @retval REDLOCK_OK                   The lock is held.
+ * @retval REDLOCK_BUSY                 Another owner holds the lock or is acquiring it.
+ * @retval REDLOCK_NO_QUORUM            Too few nodes gave a usable reply.
+ * @retval REDLOCK_QUARANTINED          A quorum is possible once a quarantine has ended.
+ * @retval REDLOCK_EXPIRED              The quorum replied after the validity was used up.
+ * @retval REDLOCK_ERR_AUTH             The nodes rejected the credentials.
+ * @retval REDLOCK_TIMED_OUT            With a wait, the five failures above are retried, and this
+ *                                      replaces them. redlock_error::cause has the last one.
+ * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
+ * @retval REDLOCK_ERR_ARGUMENT         The key is invalid, the TTL leaves no validity, or the TTL
+ *                                      or `min_hold_ms` exceeds the maximum TTL.
+ * @retval REDLOCK_ERR_MISCONFIGURED    A server is listed twice, unsuitable servers such as
+ *                                      replicas rule out a quorum, or `fence` is set and the nodes
+ *                                      are not initialized.
+ * @return Otherwise REDLOCK_ERR_STATE, REDLOCK_ERR_UNSUPPORTED, REDLOCK_ERR_LIMIT,
+ *         REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const char *key,
+                                                 int64_t ttl_ms,
+                                                 const redlock_lock_options *options,
+                                                 redlock_lock **lock, redlock_error *error);
+
+/**
+ * Release a lock and free its handle, whatever the result.
+ *
+ * Deletes the key wherever it still has this lock's value, unless `min_hold_ms` keeps it. Slow
+ * nodes are handled in the background. A running asynchronous operation is cancelled. A lock that
+ * has expired or been lost must also be released.
+ *
+ * Any thread may call this, as the last use of the handle. Blocks for at most one node timeout, or
+ * two while connecting. For an imported lock, the bound is the connect timeout plus one node
+ * timeout. With `external_loop` it does not block, and redlock_process() sends the requests.
+ *
+ * @param lock   A lock handle. NULL is harmless and returns REDLOCK_ERR_ARGUMENT.
+ * @param error  Receives the details of a failure. May be NULL.
+ * @return REDLOCK_OK if a quorum still had the lock; REDLOCK_EXPIRED or REDLOCK_LOST if it had
+ *         ended; REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_CANCELLED or (with `external_loop`)
+ *         REDLOCK_PENDING if that is unknown; REDLOCK_ERR_STATE in the callback of a lock that is
+ *         already being released. If an asynchronous acquire failed, its result is repeated.
+ */
+REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
+
+/**
+ * Finish pending releases, deliver the remaining callbacks and free the client.
+ *
+ * Release or detach every lock first: remaining handles are freed, but their keys stay until they
+ * expire. No other thread may be using the client or cancelling those locks. Do not call this from
+ * a callback, or while holding a mutex that a callback takes. No callback runs after it returns.
+ *
+ * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
+ * timeout (500 ms unless set) for slow nodes.
+ *
+ * @param client  A client, or NULL.
+ */
+REDLOCK_API void redlock_client_free(redlock_client *client);
 
 /* ---- Limits -------------------------------------------------------------- */
 
 #define REDLOCK_MAX_NODES 31            /**< Nodes per client. */
 #define REDLOCK_MAX_KEY_LEN 4096        /**< Bytes in a key, including the prefix. */
 #define REDLOCK_MAX_PREFIX_LEN 256      /**< Bytes in the key prefix. */
-#define REDLOCK_MAX_LABEL_LEN 80        /**< Bytes in a holder's label. */
+#define REDLOCK_MAX_LABEL_LEN 80        /**< Bytes in an owner's label. */
 #define REDLOCK_MAX_PASSWORD_LEN 16384  /**< Bytes in a password or user name. */
 #define REDLOCK_MAX_TTL_MS 31536000000  /**< Longest TTL: 365 days. */
 #define REDLOCK_MAX_WAIT_MS 31536000000 /**< Longest finite wait: 365 days. */
@@ -119,20 +218,18 @@ REDLOCK_API int redlock_has_tls(void);
 
 /* Buffer sizes in bytes, including the terminating NUL. */
 #define REDLOCK_MESSAGE_LEN 4096 /**< An error message. */
-#define REDLOCK_TEXT_LEN 256     /**< A reason given for one node. */
-#define REDLOCK_ADDRESS_LEN 256  /**< A node's address. */
 #define REDLOCK_OWNER_LEN 128    /**< The value stored at a lock's key. */
-#define REDLOCK_TOKEN_LEN 640    /**< An exported lock. */
-#define REDLOCK_RUN_ID_LEN 41    /**< A server's run ID. */
-#define REDLOCK_SERVER_LEN 32    /**< A server's name and version. */
-#define REDLOCK_POLICY_LEN 32    /**< The name of an eviction policy. */
+#define REDLOCK_TICKET_LEN 640   /**< A detached lock. */
 
 /** A wait without a timeout. */
 #define REDLOCK_WAIT_FOREVER INT64_C(-1)
 
 /* ---- Results and errors -------------------------------------------------- */
 
-/** Result codes. Those without `ERR` are outcomes, which a correct program must expect. */
+/**
+ * Result codes. Those without `ERR` are outcomes, which a correct program must expect. They are all
+ * greater than REDLOCK_ERR_ARGUMENT.
+ */
 typedef enum redlock_result {
     REDLOCK_OK = 0,           /**< The call succeeded. */
     REDLOCK_PENDING = -1,     /**< The operation is still in progress. */
@@ -144,47 +241,16 @@ typedef enum redlock_result {
     REDLOCK_CANCELLED = -7,   /**< The operation was cancelled. */
     REDLOCK_QUARANTINED = -8, /**< A quorum needs nodes that are still in quarantine. */
 
-    REDLOCK_ERR_ARGUMENT = -20,       /**< An argument or option is invalid. */
-    REDLOCK_ERR_URI = -21,            /**< A node URI is malformed. */
-    REDLOCK_ERR_DUPLICATE = -22,      /**< A node is listed twice. */
-    REDLOCK_ERR_QUORUM = -23,         /**< The quorum option is out of range. */
-    REDLOCK_ERR_TTL = -24,            /**< The TTL is too short to leave any validity. */
-    REDLOCK_ERR_KEY = -25,            /**< The key is empty, too long or reserved. */
-    REDLOCK_ERR_TOKEN = -26,          /**< The exported token is malformed. */
-    REDLOCK_ERR_NODE_LIST = -27,      /**< The token was exported for different nodes. */
-    REDLOCK_ERR_STATE = -28,          /**< The call is not allowed in the current state. */
-    REDLOCK_ERR_LIMIT = -29,          /**< A limit such as REDLOCK_MAX_LOCKS was exceeded. */
-    REDLOCK_ERR_MEMORY = -30,         /**< Memory allocation failed. */
-    REDLOCK_ERR_SYSTEM = -31,         /**< A system call failed. */
-    REDLOCK_ERR_FORKED = -32,         /**< The client belongs to the parent process. */
-    REDLOCK_ERR_UNSUPPORTED = -33,    /**< The feature is not available. */
-    REDLOCK_ERR_MISCONFIGURED = -34,  /**< The nodes cannot be used together. */
-    REDLOCK_ERR_AUTH = -35,           /**< Rejected credentials prevent a quorum. */
-    REDLOCK_ERR_TTL_TOO_LONG = -36,   /**< The TTL exceeds the maximum TTL. */
-    REDLOCK_ERR_NOT_INITIALIZED = -37 /**< The operation requires initialized nodes. */
+    REDLOCK_ERR_ARGUMENT = -20,      /**< An argument or option is invalid. */
+    REDLOCK_ERR_STATE = -21,         /**< The call is not allowed in the current state. */
+    REDLOCK_ERR_LIMIT = -22,         /**< A limit such as REDLOCK_MAX_LOCKS was exceeded. */
+    REDLOCK_ERR_MEMORY = -23,        /**< Memory allocation failed. */
+    REDLOCK_ERR_SYSTEM = -24,        /**< A system call failed. */
+    REDLOCK_ERR_FORKED = -25,        /**< The client belongs to the parent process. */
+    REDLOCK_ERR_UNSUPPORTED = -26,   /**< The feature is not available. */
+    REDLOCK_ERR_MISCONFIGURED = -27, /**< The node list or the servers must be corrected. */
+    REDLOCK_ERR_AUTH = -28           /**< Rejected credentials prevent a quorum. */
 } redlock_result;
-
-/** One node's response to a request. */
-typedef enum redlock_vote {
-    REDLOCK_VOTE_NONE = 0,        /**< No request was sent, or the call ended before the reply. */
-    REDLOCK_VOTE_OURS = 1,        /**< The node granted, extended or released this lock. */
-    REDLOCK_VOTE_FREE = 2,        /**< The key did not exist. */
-    REDLOCK_VOTE_OTHER_OWNER = 3, /**< The key belongs to another owner. */
-    REDLOCK_VOTE_ERROR = 4,       /**< The node replied with an error. */
-    REDLOCK_VOTE_TIMEOUT = 5,     /**< No reply arrived within the node timeout. */
-    REDLOCK_VOTE_DOWN = 6,        /**< The node is not connected. */
-    REDLOCK_VOTE_INELIGIBLE = 7   /**< The node cannot vote. See ::redlock_eligibility. */
-} redlock_vote;
-
-/** The result of an operation on one node. */
-typedef struct redlock_node_result {
-    char address[REDLOCK_ADDRESS_LEN]; /**< The configured address, without credentials. */
-    redlock_vote vote;                 /**< The node's response. */
-    int64_t elapsed_us;                /**< Time until the reply, or -1 if there was none. */
-    char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
-    int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
-    char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: the start of the key's value. */
-} redlock_node_result;
 
 /**
  * The details of one call.
@@ -193,7 +259,7 @@ typedef struct redlock_node_result {
  * overwrites the results, also on success, and keeps no pointer to it. It needs no cleanup and can
  * be reused, but not by two threads at once.
  */
-typedef struct redlock_error {
+struct redlock_error {
     /** Set by the initializer. */
     size_t size;
     /** The result of the call. */
@@ -210,9 +276,9 @@ typedef struct redlock_error {
     char message[REDLOCK_MESSAGE_LEN];
     /**
      * Optional array, owned by the caller, that receives per-node results in the order of the node
-     * list. After REDLOCK_CANCELLED or REDLOCK_PENDING, every vote is REDLOCK_VOTE_NONE.
+     * list. See REDLOCK_ERROR_WITH_NODES() in redlock_monitor.h.
      */
-    redlock_node_result *nodes;
+    struct redlock_node_result *nodes;
     /** Number of entries in `nodes`. */
     size_t node_capacity;
     /** Set by the initializer. */
@@ -221,16 +287,13 @@ typedef struct redlock_error {
     size_t node_count;
     /** After redlock_acquire_all(), the index of the key that `message` names. Otherwise 0. */
     size_t key_index;
-} redlock_error;
-
-/** Initializer for a ::redlock_error that also stores up to `capacity` results in `array`. */
-#define REDLOCK_ERROR_WITH_NODES(array, capacity)                                                  \
-    {                                                                                              \
-        sizeof(redlock_error), 0, 0, "", (array), (capacity), sizeof(redlock_node_result), 0, 0    \
-    }
+};
 
 /** Initializer for a ::redlock_error. */
-#define REDLOCK_ERROR_INIT REDLOCK_ERROR_WITH_NODES(NULL, 0)
+#define REDLOCK_ERROR_INIT                                                                         \
+    {                                                                                              \
+        sizeof(redlock_error), 0, 0, "", NULL, 0, 0, 0, 0                                          \
+    }
 
 /**
  * Describe a result code. redlock_error::message is more specific.
@@ -242,30 +305,7 @@ typedef struct redlock_error {
  */
 REDLOCK_API const char *redlock_strerror(int rc);
 
-/**
- * Distinguish the normal outcomes of locking from errors that need a fix.
- *
- * Thread-safe. Does not block.
- *
- * @param rc  A result code.
- * @return 0 for the `REDLOCK_ERR_*` codes, and 1 for the others.
- */
-REDLOCK_API int redlock_is_outcome(int rc);
-
-/**
- * Get the name of a vote, such as "timeout".
- *
- * Thread-safe. Does not block.
- *
- * @param vote  A vote.
- * @return A static string, never NULL.
- */
-REDLOCK_API const char *redlock_vote_name(redlock_vote vote);
-
 /* ---- Clients ------------------------------------------------------------- */
-
-/** The connections to a set of nodes, with one thread for renewals and one for callbacks. */
-typedef struct redlock_client redlock_client;
 
 /** Log levels, from least to most detailed. */
 enum {
@@ -284,37 +324,30 @@ enum {
  *
  * @param context  The `log_context` option.
  * @param level    One of the `REDLOCK_LOG_*` levels.
- * @param line     Text without a newline, password or complete token. Valid only during the call.
+ * @param line     Text without a newline, password or lock value. Valid only during the call.
  */
 typedef void redlock_log_fn(void *context, int level, const char *line);
 
 /** Client options. Call redlock_options_init() before setting any field. */
-typedef struct redlock_options {
+struct redlock_options {
     /** Set by redlock_options_init(). */
     size_t size;
-
-    /** The node URIs as an array, for use when the `uris` argument is NULL. Default: NULL. */
-    const char *const *nodes;
-
-    /** Number of entries in `nodes`. */
-    size_t node_count;
 
     /** Password for the nodes whose URI has none. Default: NULL. */
     const char *password;
 
     /**
-     * Number of nodes that must grant a lock, from a majority up to all. On initialized nodes it
-     * must match the recorded quorum. The default, 0, selects the recorded quorum or else a
-     * majority.
+     * Number of nodes that must grant a lock, from a majority up to all. The strict clients of one
+     * database must agree on it. The default, 0, selects a majority.
      */
     uint32_t quorum;
 
     /**
      * A nonzero value turns strict mode on: longer TTLs are refused, and a node that may have lost
-     * its data cannot vote for `max_ttl_ms` + drift + 1 s. If the nodes were initialized with
-     * another maximum, the smaller one limits TTLs and the larger one sets the quarantine. The
-     * default, 0, selects standard mode, unless the client finds initialized nodes and follows
-     * their maximum.
+     * its data cannot vote for `max_ttl_ms` + drift + 1 s. That includes a node that no strict
+     * client has used yet; see redlock_initialize_nodes(). The value must cover every TTL that
+     * other clients use for the same keys. Strict mode needs INFO, TIME, scripts and write access
+     * to the key `libredlock:marker`. The default, 0, selects standard mode.
      */
     int64_t max_ttl_ms;
 
@@ -404,20 +437,18 @@ typedef struct redlock_options {
     int64_t replica_timeout_ms;
 
     /**
-     * Set to 1 to speed up the start of a short-lived program that has no `ca_file`. Servers are
-     * verified against the system's certificate directory first. Only if that fails is the system's
-     * CA bundle parsed, which stalls the client for tens of milliseconds. Leave it unset if the
-     * bundle rejects a certificate that the directory trusts. Default: 0.
-     */
-    int defer_ca_bundle;
-
-    /**
-     * Text that identifies this client as a holder, such as its host name and process ID. It is
+     * Text that identifies this client as an owner, such as its host name and process ID. It is
      * stored in the value of every lock that the client acquires; see redlock_owner_label(). Use at
      * most REDLOCK_MAX_LABEL_LEN printable ASCII characters. Default: NULL.
      */
     const char *label;
-} redlock_options;
+
+    /**
+     * Set to 1 for a client that only observes the nodes. It never writes to them, so it starts no
+     * quarantine, and calls that would write return REDLOCK_ERR_STATE. Default: 0.
+     */
+    int read_only;
+};
 
 /**
  * Set client options of `size` bytes to the defaults. C programs call redlock_options_init().
@@ -437,46 +468,6 @@ static inline void redlock_options_init(redlock_options *options)
 }
 
 /**
- * Create a client and start connecting in the background.
- *
- * A URI has one of these forms:
- * - `redis://[[user][:password]@]host[:port][/database]`, with an IPv6 host in brackets
- * - `rediss://...`, the same with TLS
- * - `unix://[[user][:password]@]/path[?db=database]`
- *
- * Percent-encode special characters, including commas and spaces, in the user, password and path.
- * Append `?proxy=1` for a proxy such as twemproxy, which forwards only commands with a key.
- *
- * Thread-safe. Reads the TLS files, but does not wait for the network.
- *
- * @param uris     URIs of independent servers, separated by commas or whitespace. NULL selects the
- *                 `nodes` option.
- * @param options  Options, or NULL for the defaults. The struct and all strings are copied.
- * @param client   Receives the client, which the caller frees with redlock_client_free().
- * @param error    Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK, REDLOCK_ERR_URI, REDLOCK_ERR_DUPLICATE, REDLOCK_ERR_QUORUM,
- *         REDLOCK_ERR_UNSUPPORTED, REDLOCK_ERR_LIMIT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM. An
- *         unreachable node is not an error here.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
-                                                    const redlock_options *options,
-                                                    redlock_client **client, redlock_error *error);
-
-/**
- * Finish pending releases, deliver the remaining callbacks and free the client.
- *
- * Release or detach every lock first: remaining handles are freed, but their keys stay until they
- * expire. No other thread may be using the client or cancelling those locks. Do not call this from
- * a callback, or while holding a mutex that a callback takes. No callback runs after it returns.
- *
- * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
- * timeout (500 ms unless set) for slow nodes.
- *
- * @param client  A client, or NULL.
- */
-REDLOCK_API void redlock_client_free(redlock_client *client);
-
-/**
  * Wait until a quorum of nodes is connected and can vote.
  *
  * Use this at start-up or in a readiness check. It is optional, because redlock_acquire() waits for
@@ -489,8 +480,8 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
  * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
  *                    `external_loop`.
  * @param error       Receives the reason for each node that cannot vote. May be NULL.
- * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED if the nodes cannot be used
- *         together; REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED as for redlock_acquire();
+ *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int64_t timeout_ms,
                                                     redlock_error *error);
@@ -555,9 +546,6 @@ REDLOCK_API void redlock_cancel_free(redlock_cancel_handle *cancel);
 
 /* ---- Locks --------------------------------------------------------------- */
 
-/** One acquisition of a lock. Releasing or detaching it frees the handle. */
-typedef struct redlock_lock redlock_lock;
-
 /** Events of a lock. See ::redlock_event_fn and redlock_event_fd(). */
 typedef enum redlock_event {
     /** There is no unread event. */
@@ -606,7 +594,7 @@ typedef enum redlock_event {
 typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event event);
 
 /** Lock options. Call redlock_lock_options_init() before setting any field. */
-typedef struct redlock_lock_options {
+struct redlock_lock_options {
     /** Set by redlock_lock_options_init(). */
     size_t size;
 
@@ -653,8 +641,8 @@ typedef struct redlock_lock_options {
     redlock_cancel_handle *cancel;
 
     /**
-     * Set to 1 to obtain a fencing token; see redlock_fencing_token(). Requires initialized nodes
-     * that allow scripts, and cannot be combined with `replicas`. Default: 0.
+     * Set to 1 to obtain a fencing token; see redlock_fencing_token(). Requires strict mode and
+     * redlock_initialize_nodes(), and cannot be combined with `replicas`. Default: 0.
      */
     int fence;
 
@@ -666,12 +654,12 @@ typedef struct redlock_lock_options {
      * only one host. An earlier release does not wait: it sets the key to expire after the
      * remainder, and until then no client can acquire the lock, including this one. The minimum may
      * exceed the lock's TTL, but not the maximum TTL of strict mode. It adds no validity, and the
-     * key of a holder that crashes still expires with its TTL. Hosts that start together can split
+     * key of an owner that crashes still expires with its TTL. Hosts that start together can split
      * the vote and all skip the job, so also set a short `wait_ms`, well below the minimum.
      * Default: 0.
      */
     int64_t min_hold_ms;
-} redlock_lock_options;
+};
 
 /**
  * Set lock options of `size` bytes to the defaults. C programs call redlock_lock_options_init().
@@ -691,64 +679,14 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
 }
 
 /**
- * Acquire a lock.
- *
- * Sends `SET key value NX PX ttl` with a random value to all nodes in parallel, and succeeds once a
- * quorum has granted it. The lock is valid for the TTL, minus the elapsed time and the drift
- * allowance. After a failure, any keys that were set are deleted in the background.
- *
- * Thread-safe. Blocks for at most `wait_ms`. Without a wait, blocks for at most the connect timeout
- * plus one node timeout. The `fence` option can add a second node timeout, because storing the
- * fencing token may take another round of requests. Not available with `external_loop`.
- *
- * @code
- * redlock_error error = REDLOCK_ERROR_INIT;
- * redlock_lock *lock;
- * int rc = redlock_acquire(client, "job", 30000, NULL, &lock, &error);
- *
- * if (rc == REDLOCK_OK) {
- *     run_job();
- *     rc = redlock_release(lock, &error);
- * }
- * if (rc != REDLOCK_OK)
- *     fprintf(stderr, "%s\n", error.message);
- * @endcode
- *
- * @param client   A client.
- * @param key      The key, which is copied. It must not start with "libredlock:". For a binary key,
- *                 set the `key_len` option.
- * @param ttl_ms   Milliseconds until the nodes delete the key, unless the lock is extended.
- * @param options  Options, or NULL for one attempt without renewal. They are copied.
- * @param lock     Receives the handle on success. The caller must pass it to redlock_release() or
- *                 redlock_detach().
- * @param error    Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK                   The lock is held.
- * @retval REDLOCK_BUSY                 Another owner holds the lock or is acquiring it.
- * @retval REDLOCK_NO_QUORUM            Too few nodes gave a usable reply.
- * @retval REDLOCK_QUARANTINED          A quorum is possible once a quarantine has ended.
- * @retval REDLOCK_EXPIRED              The quorum replied after the validity was used up.
- * @retval REDLOCK_ERR_AUTH             The nodes rejected the credentials.
- * @retval REDLOCK_TIMED_OUT            With a wait, the five failures above are retried, and this
- *                                      replaces them. redlock_error::cause has the last one.
- * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
- * @retval REDLOCK_ERR_TTL_TOO_LONG     The TTL or `min_hold_ms` exceeds the maximum TTL.
- * @retval REDLOCK_ERR_NOT_INITIALIZED  `fence` is set, but the nodes are not initialized.
- * @retval REDLOCK_ERR_MISCONFIGURED    A node is unsuitable, such as a replica or a duplicate. Once
- *                                      the client has held a lock, such a node only loses its vote.
- * @return Otherwise REDLOCK_ERR_TTL, REDLOCK_ERR_KEY, REDLOCK_ERR_STATE, REDLOCK_ERR_UNSUPPORTED,
- *         REDLOCK_ERR_LIMIT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const char *key,
-                                                 int64_t ttl_ms,
-                                                 const redlock_lock_options *options,
-                                                 redlock_lock **lock, redlock_error *error);
-
-/**
  * Make a held lock expire `ttl_ms` from now.
  *
  * Succeeds if the key is still on a quorum of the nodes that granted the lock in time or joined it
  * in a later extend. A failed extend never creates a key. A TTL below the remaining time lowers the
  * handle's deadline at once, even if the call fails, but does not make the keys expire earlier.
+ *
+ * On a server that denies scripts, the extend falls back to `SET IFEQ` (Redis 8.4, Valkey 8.1).
+ * From then on, the lock cannot be extended beyond the longest TTL that it has had.
  *
  * Thread-safe, with one operation per lock at a time. Blocks for at most the connect timeout plus
  * one node timeout. Not available with `external_loop`.
@@ -758,31 +696,11 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
  * @param error   Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended; REDLOCK_NO_QUORUM or
  *         REDLOCK_ERR_AUTH, after which the lock stays valid until its deadline; REDLOCK_ERR_STATE
- *         if another operation is running; REDLOCK_CANCELLED, REDLOCK_ERR_TTL,
- *         REDLOCK_ERR_TTL_TOO_LONG, REDLOCK_ERR_MISCONFIGURED or REDLOCK_ERR_MEMORY.
+ *         if another operation is running; REDLOCK_ERR_ARGUMENT if the TTL is too short or too
+ *         long; REDLOCK_CANCELLED or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_ms,
                                                 redlock_error *error);
-
-/**
- * Release a lock and free its handle, whatever the result.
- *
- * Deletes the key wherever it still has this lock's value, unless `min_hold_ms` keeps it. Slow
- * nodes are handled in the background. A running asynchronous operation is cancelled. A lock that
- * has expired or been lost must also be released.
- *
- * Any thread may call this, as the last use of the handle. Blocks for at most one node timeout, or
- * two while connecting. For an imported lock, the bound is the connect timeout plus one node
- * timeout. With `external_loop` it does not block, and redlock_process() sends the requests.
- *
- * @param lock   A lock handle. NULL is harmless and returns REDLOCK_ERR_ARGUMENT.
- * @param error  Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK if a quorum still had the lock; REDLOCK_EXPIRED or REDLOCK_LOST if it had
- *         ended; REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_CANCELLED or (with `external_loop`)
- *         REDLOCK_PENDING if that is unknown; REDLOCK_ERR_STATE in the callback of a lock that is
- *         already being released. If an asynchronous acquire failed, its result is repeated.
- */
-REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 
 /* ---- Several keys at once ------------------------------------------------ */
 
@@ -811,7 +729,7 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * @param locks    Receives `count` handles in the order of `keys`. The caller must release them.
  * @param error    Receives the details of a failure, and with several keys the one that could not
  *                 be acquired. May be NULL.
- * @return A result of redlock_acquire(). REDLOCK_ERR_KEY if a key is listed twice.
+ * @return A result of redlock_acquire(). REDLOCK_ERR_ARGUMENT if a key is listed twice.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_all(redlock_client *client,
                                                      const char *const *keys, size_t count,
@@ -876,16 +794,6 @@ REDLOCK_API int64_t redlock_remaining_ms(const redlock_lock *lock);
 REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
 
 /**
- * Get the TTL of the acquire, import or last successful extend. Renewals use this TTL.
- *
- * Thread-safe. Does not block.
- *
- * @param lock  A lock handle.
- * @return The TTL in milliseconds, or 0 if `lock` is NULL or belongs to a parent process.
- */
-REDLOCK_API int64_t redlock_ttl_ms(const redlock_lock *lock);
-
-/**
  * Check that a quorum of the nodes that granted this lock still stores it.
  *
  * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It only
@@ -907,7 +815,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redloc
 /**
  * Get the fencing token of a lock that was acquired with the `fence` option.
  *
- * The token is larger than that of every earlier holder of the key, regardless of clocks, unless a
+ * The token is larger than that of every earlier owner of the key, regardless of clocks, unless a
  * majority of the nodes loses its data. Send it with each write, and have the resource reject a
  * token below the largest that it has seen. See Martin Kleppmann, "How to do distributed locking"
  * (2016).
@@ -939,55 +847,6 @@ REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
 REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size);
 
 /**
- * Find the holder's label in the value of a lock.
- *
- * Thread-safe. Does not block.
- *
- * @param owner  A value from redlock_owner(), redlock_inspect() or redlock_list(), or NULL.
- * @return A pointer into `owner`, which is an empty string if the holder set no `label`. NULL if
- *         the value does not have this library's format.
- */
-REDLOCK_API const char *redlock_owner_label(const char *owner);
-
-/**
- * Count how many of the nodes that store a lock can lose the key before the quorum is lost.
- *
- * An unreachable node counts until its copy expires, so check redlock_health() as well to learn
- * whether a renewal can succeed. Renewal raises the margin again when nodes come back.
- *
- * Thread-safe. Does not block.
- *
- * @param lock  A lock handle.
- * @return The number of spare nodes, or -1 if the lock is not held.
- */
-REDLOCK_API int redlock_margin(const redlock_lock *lock);
-
-/**
- * Copy up to `count` per-node results of a lock's latest request, each of `result_size` bytes.
- * Return the number of nodes, or 0 for a NULL lock or in a forked child. C programs call
- * redlock_node_results().
- */
-REDLOCK_API size_t redlock_node_results_sized(const redlock_lock *lock,
-                                              redlock_node_result *results, size_t count,
-                                              size_t result_size);
-
-/**
- * Get the per-node results of a lock's latest operation or renewal, including late replies.
- *
- * Thread-safe. Does not block.
- *
- * @param lock     A lock handle.
- * @param results  Receives one entry per node, in the order of the node list. May be NULL.
- * @param count    Capacity of `results`.
- * @return The number of nodes, which may exceed `count`.
- */
-static inline size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results,
-                                          size_t count)
-{
-    return redlock_node_results_sized(lock, results, count, sizeof *results);
-}
-
-/**
  * Get a descriptor that is readable while the lock has an unread event.
  *
  * The lock owns the descriptor and closes it on release or detach. Poll it and call
@@ -1014,75 +873,58 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
 /* ---- Passing a lock to another process ----------------------------------- */
 
 /**
- * Share a lock with another process, which passes the token to redlock_import().
+ * Move a lock to another process: stop renewal, write a ticket and free the handle.
  *
- * The token carries the owner value, the TTL, the fencing token and the nodes that have granted the
- * lock so far. Any process with the token can extend and release the lock.
- *
- * Exporting changes the lock. If this handle loses it, the keys are left for the other holder, and
- * in standard mode an extend needs EVAL from now on. Use redlock_owner() to identify a lock, and
- * redlock_detach() to hand it over completely.
- *
- * Thread-safe. Does not block.
- *
- * @param lock        A held or imported lock. The caller must still pass it to redlock_release() or
- *                    redlock_detach().
- * @param token       Receives a printable, NUL-terminated string.
- * @param token_size  Size of `token` in bytes, at least REDLOCK_TOKEN_LEN.
- * @param error       Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK; REDLOCK_ERR_STATE if the lock is not acquired, lost or being released;
- *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
- */
-REDLOCK_API int redlock_export(redlock_lock *lock, char *token, size_t token_size,
-                               redlock_error *error);
-
-/**
- * Hand a lock over to another process: stop renewal, export the lock and free the handle.
+ * The ticket carries the lock's value, its TTL, its fencing token and the nodes that granted it.
+ * Only one process may use a detached lock at a time.
  *
  * The keys stay on the nodes until their TTL ends. After a failure, renewal may remain stopped. The
  * call first waits for a running renewal and for outstanding replies to the acquire, so that the
- * token names every node that granted the lock in time. It waits for those grants only while half
+ * ticket names every node that granted the lock in time. It waits for those grants only while half
  * of the TTL remains.
  *
  * Thread safety is as for redlock_release(). Blocks for at most one node timeout. With
  * `external_loop` it returns REDLOCK_PENDING instead: call it again after redlock_process().
  *
- * @param lock        A held or imported lock. It is freed only if the result is REDLOCK_OK.
- * @param token       Receives the token for redlock_import().
- * @param token_size  Size of `token` in bytes, at least REDLOCK_TOKEN_LEN.
- * @param error       Receives the details of a failure. May be NULL.
+ * @param lock         A held or imported lock. It is freed only if the result is REDLOCK_OK.
+ * @param ticket       Receives a printable, NUL-terminated string for redlock_import().
+ * @param ticket_size  Size of `ticket` in bytes, at least REDLOCK_TICKET_LEN.
+ * @param error        Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_PENDING; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended;
  *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *token, size_t token_size,
-                                                redlock_error *error);
+REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket,
+                                                size_t ticket_size, redlock_error *error);
 
 /**
- * Create a lock handle from a token written by redlock_export() or redlock_detach().
+ * Take over a lock from the ticket that redlock_detach() wrote.
  *
- * The handle has the fencing token and the TTL of the exported lock, limited to the client's
- * maximum TTL. It is not held or renewed until redlock_extend() succeeds, because only the nodes
- * know the remaining time. A node that has restarted since the export counts only if it keeps every
- * write across a restart.
+ * The handle has the lock's fencing token and TTL, limited to the client's maximum TTL. It is not
+ * held or renewed until redlock_extend() succeeds, because only the nodes know the remaining time.
+ * A node that has restarted since the detach counts only if it keeps every write across a restart.
  *
- * The lock keeps its label and the rest of its minimum hold. The time since the export is deducted
+ * This process becomes the only owner: releasing or losing the lock deletes its keys. To pass it
+ * on, detach it again and use the new ticket. An imported lock is extended only by script, and its
+ * key is never restored on a node that has lost it.
+ *
+ * The lock keeps its label and the rest of its minimum hold. The time since the detach is deducted
  * from that minimum according to the wall clocks of the two hosts.
  *
  * Thread-safe. Does not block and sends nothing.
  *
- * @param client   A client with the same node addresses as the exporter, in any order.
- * @param key      The key of the exported lock.
- * @param token    The token. It is not retained.
+ * @param client   A client with the same node addresses as the previous owner, in any order.
+ * @param key      The key of the detached lock.
+ * @param ticket   The ticket. It is not retained.
  * @param options  Lock options, or NULL for the defaults. `wait_ms`, `fence` and `min_hold_ms`
  *                 must be valid, but have no effect.
  * @param lock     Receives the handle. The caller must pass it to redlock_release() or
  *                 redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK; REDLOCK_ERR_TOKEN if the token is malformed; REDLOCK_ERR_NODE_LIST if it
- *         belongs to other nodes; or an argument or resource error of redlock_acquire().
+ * @return REDLOCK_OK; REDLOCK_ERR_ARGUMENT if the ticket is malformed; REDLOCK_ERR_MISCONFIGURED if
+ *         it belongs to other nodes; or an argument or resource error of redlock_acquire().
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const char *key,
-                                                const char *token,
+                                                const char *ticket,
                                                 const redlock_lock_options *options,
                                                 redlock_lock **lock, redlock_error *error);
 
@@ -1123,8 +965,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, c
  * @param lock    A held or imported lock.
  * @param ttl_ms  The new TTL in milliseconds, or 0 to reuse the current one.
  * @param error   Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK if the operation has started; REDLOCK_CANCELLED, REDLOCK_ERR_STATE,
- *         REDLOCK_ERR_TTL or REDLOCK_ERR_TTL_TOO_LONG.
+ * @return REDLOCK_OK if the operation has started; REDLOCK_CANCELLED, REDLOCK_ERR_STATE or
+ *         REDLOCK_ERR_ARGUMENT.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms,
                                                       redlock_error *error);
@@ -1211,215 +1053,25 @@ REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
  */
 REDLOCK_API int redlock_process(redlock_client *client);
 
-/* ---- Monitoring ---------------------------------------------------------- */
+/* ---- Version ------------------------------------------------------------- */
 
-/** Whether a key has a holder. */
-typedef enum redlock_holder {
-    REDLOCK_HOLDER_UNKNOWN = 0, /**< The nodes that did not reply could complete a quorum. */
-    REDLOCK_HOLDER_NONE = 1,    /**< No owner has a quorum. */
-    REDLOCK_HOLDER_ONE = 2      /**< One owner has the key on a quorum of the nodes. */
-} redlock_holder;
+#define REDLOCK_VERSION_MAJOR 0
+#define REDLOCK_VERSION_MINOR 1
+#define REDLOCK_VERSION_PATCH 0
+#define REDLOCK_VERSION_STRING "0.1.0"
 
-/**
- * The state of a key, from redlock_inspect() or redlock_list(). If the most common value has no
- * quorum, `remaining_ms` is the time until its last copy expires.
- */
-typedef struct redlock_inspection {
-    redlock_holder holder;         /**< Whether the key has a holder. */
-    int64_t remaining_ms;          /**< Time until the quorum expires, or -1 for no TTL. */
-    uint32_t votes;                /**< Number of nodes that store the most common value. */
-    char owner[REDLOCK_OWNER_LEN]; /**< The start of that value, made printable. */
-} redlock_inspection;
+/** The version of this header for use in `#if`. Version 1.2.3 is 10203. */
+#define REDLOCK_VERSION_NUMBER                                                                     \
+    (REDLOCK_VERSION_MAJOR * 10000 + REDLOCK_VERSION_MINOR * 100 + REDLOCK_VERSION_PATCH)
 
 /**
- * Read a key's owner and TTL from all nodes into structs of the given sizes. Blocks until every
- * node has replied or timed out, and succeeds even without a quorum. Not available with
- * `external_loop`. C programs call redlock_inspect().
- */
-REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
-                                      redlock_inspection *inspection, redlock_node_result *nodes,
-                                      size_t node_count, redlock_error *error,
-                                      size_t inspection_size, size_t node_size);
-
-/**
- * Look up the holder of a key. The result may be out of date by the time the call returns.
- *
- * Thread-safe. Blocks for at most the connect timeout plus one node timeout. Not available with
- * `external_loop`.
- *
- * @param client      A client.
- * @param key         The key, without the client's prefix.
- * @param key_len     Length of a binary key in bytes, or 0 for a C string.
- * @param inspection  Receives the summary.
- * @param nodes       Receives one entry per node. Any existing key is REDLOCK_VOTE_OTHER_OWNER. May
- *                    be NULL.
- * @param node_count  Capacity of `nodes`.
- * @param error       Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK, even if no node replied; REDLOCK_ERR_KEY, REDLOCK_ERR_STATE or
- *         REDLOCK_ERR_MEMORY.
- */
-static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const void *key,
-                                                   size_t key_len, redlock_inspection *inspection,
-                                                   redlock_node_result *nodes, size_t node_count,
-                                                   redlock_error *error)
-{
-    return redlock_inspect_sized(client, key, key_len, inspection, nodes, node_count, error,
-                                 sizeof *inspection, sizeof *nodes);
-}
-
-/** The state of the connection to a node. */
-typedef enum redlock_node_state {
-    REDLOCK_NODE_DOWN = 0,       /**< Waiting to reconnect. */
-    REDLOCK_NODE_CONNECTING = 1, /**< Resolving the name, connecting or in the handshake. */
-    REDLOCK_NODE_READY = 2       /**< Connected. */
-} redlock_node_state;
-
-/** Whether a node can vote, or why it cannot. */
-typedef enum redlock_eligibility {
-    REDLOCK_ELIGIBILITY_UNKNOWN = 0,         /**< It has not been connected yet. */
-    REDLOCK_ELIGIBILITY_CAN_VOTE = 1,        /**< It can grant locks. */
-    REDLOCK_ELIGIBILITY_QUARANTINED = 2,     /**< It may have lost a lock that is still valid. */
-    REDLOCK_ELIGIBILITY_CLOCK_JUMP = 3,      /**< Its clock jumped, so keys expired early. */
-    REDLOCK_ELIGIBILITY_RETIRED = 4,         /**< An administrator retired it. */
-    REDLOCK_ELIGIBILITY_UNREADABLE = 5,      /**< It refuses a command that strict mode needs. */
-    REDLOCK_ELIGIBILITY_REPLICA = 6,         /**< It is a replica. */
-    REDLOCK_ELIGIBILITY_DUPLICATE = 7,       /**< It is the same server as an earlier node. */
-    REDLOCK_ELIGIBILITY_CONFIG_MISMATCH = 8, /**< Its membership record does not match. */
-    REDLOCK_ELIGIBILITY_EVICTING = 9,        /**< Its maxmemory-policy may evict locks. */
-    REDLOCK_ELIGIBILITY_UNSUPPORTED = 10     /**< It is a Redis Cluster node or a Sentinel. */
-} redlock_eligibility;
-
-/** The client's view of one node. Clocks are sampled while locks are held or a quarantine runs. */
-typedef struct redlock_node_health {
-    /** The configured address, without credentials. */
-    char address[REDLOCK_ADDRESS_LEN];
-    /** The state of the connection. */
-    redlock_node_state state;
-    /** Number of requests without a reply. */
-    uint32_t pending;
-    /** Number of connections made. */
-    uint64_t connects;
-    /** The last connection error, or empty. */
-    char text[REDLOCK_TEXT_LEN];
-    /** Whether the node can vote, or why it cannot. */
-    redlock_eligibility eligibility;
-    /** 1 if the node can grant new locks while it is connected. */
-    int can_vote;
-    /** Time until it can vote, or -1 if waiting will not help. */
-    int64_t can_vote_in_ms;
-    /** An explanation of `eligibility`. */
-    char eligibility_text[REDLOCK_TEXT_LEN];
-    /** The run ID of the server process, or empty if unknown. */
-    char run_id[REDLOCK_RUN_ID_LEN];
-    /** Name and version, such as "redis 7.0.15", or empty if unknown. */
-    char server[REDLOCK_SERVER_LEN];
-    /** The `maxmemory-policy` if the node may evict keys, otherwise empty. */
-    char eviction_policy[REDLOCK_POLICY_LEN];
-    /** 1 if the node keeps every write across a restart, 0 if not, or -1 if unknown. */
-    int durable;
-    /** Number of replicas, or -1 if unknown. */
-    int replicas;
-    /** 0 if the node recently refused the wake-up commands, so that waiters poll. */
-    int can_wake;
-    /** The node's wall clock minus the local one. */
-    int64_t offset_us;
-    /** Uncertainty of `offset_us`, or -1 if it has not been measured. */
-    int64_t offset_bound_us;
-    /** Size of the last clock jump (positive is forward), or 0 for none. */
-    int64_t clock_jump_us;
-    /** Time since that jump was detected, or -1 for none. */
-    int64_t clock_jump_age_ms;
-    /** How much faster the node's clock runs than the local one. */
-    int32_t rate_ppm;
-    /** Uncertainty of `rate_ppm`, or -1 if it has not been measured. */
-    int32_t rate_bound_ppm;
-} redlock_node_health;
-
-/**
- * Copy the known state of up to `count` nodes, each of `node_size` bytes, without contacting them.
- * Return the number of nodes, or 0 for a NULL client or in a forked child. C programs call
- * redlock_health().
- */
-REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes,
-                                        size_t count, size_t node_size);
-
-/**
- * Get the last known state of each node.
+ * Get the version of the library that is loaded, which may differ from that of this header.
  *
  * Thread-safe. Does not block.
  *
- * @param client  A client.
- * @param nodes   Receives one entry per node, in the order of the node list. May be NULL.
- * @param count   Capacity of `nodes`.
- * @return The number of nodes, which may exceed `count`.
+ * @return A static string of the form "major.minor.patch".
  */
-static inline size_t redlock_health(const redlock_client *client, redlock_node_health *nodes,
-                                    size_t count)
-{
-    return redlock_health_sized(client, nodes, count, sizeof *nodes);
-}
-
-/** The settings in effect, combined from the options and the nodes' membership records. */
-typedef struct redlock_membership {
-    /** Set this to `sizeof(redlock_membership)`. */
-    size_t size;
-    /** 1 if any node is known to be initialized. */
-    int initialized;
-    /** Number of nodes that must grant a lock. */
-    uint32_t quorum;
-    /** The TTL limit, or 0 in standard mode. */
-    int64_t max_ttl_ms;
-    /** Length of a quarantine, or 0 in standard mode. */
-    int64_t quarantine_ms;
-    /**
-     * The longest TTL that the membership records allow for, or 0 if the nodes are not initialized.
-     * The strict guarantee requires at least this `max_ttl_ms` on every client.
-     */
-    int64_t node_max_ttl_ms;
-} redlock_membership;
-
-/**
- * Get the quorum, maximum TTL and related settings in effect. Initialized nodes store these, so
- * they can change when a node connects.
- *
- * Thread-safe. Does not block.
- *
- * @param client      A client.
- * @param membership  Receives the settings. Set its `size` first.
- * @return REDLOCK_OK.
- */
-REDLOCK_API int redlock_membership_get(const redlock_client *client,
-                                       redlock_membership *membership);
-
-/** Counters since the client was created. */
-typedef struct redlock_stats {
-    size_t size;            /**< Set this to `sizeof(redlock_stats)`. */
-    uint64_t attempts;      /**< Acquire attempts, even if too few nodes could be asked. */
-    uint64_t acquired;      /**< Attempts that succeeded. */
-    uint64_t busy;          /**< Attempts that found another owner. */
-    uint64_t no_quorum;     /**< Attempts without a quorum. */
-    uint64_t extended;      /**< Successful extends and renewals. */
-    uint64_t extend_failed; /**< Failed extends and renewals. */
-    uint64_t lost;          /**< Locks lost. */
-    uint64_t released;      /**< Locks released. */
-    uint64_t requests;      /**< Commands sent to nodes. */
-    uint64_t late_replies;  /**< Replies that arrived after the node timeout. */
-    uint64_t connects;      /**< Connections made. */
-    uint64_t disconnects;   /**< Connections closed by either side. */
-    uint64_t leases;        /**< Current number of lock handles. */
-    uint64_t cleanups;      /**< Current number of keys that await deletion. */
-} redlock_stats;
-
-/**
- * Get the client's counters.
- *
- * Thread-safe. Does not block.
- *
- * @param client  A client.
- * @param stats   Receives the counters. Set its `size` first.
- * @return REDLOCK_OK.
- */
-REDLOCK_API int redlock_stats_get(const redlock_client *client, redlock_stats *stats);
+REDLOCK_API const char *redlock_version(void);
 
 #ifdef __cplusplus
 }

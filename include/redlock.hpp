@@ -215,7 +215,7 @@ class [[nodiscard]] lock
     /** Give up the lock without releasing it, and return the token for client::import_lock(). */
     [[nodiscard]] std::string detach()
     {
-        std::string token(REDLOCK_TOKEN_LEN, '\0');
+        std::string token(REDLOCK_TICKET_LEN, '\0');
 
         detail::call(redlock_detach, handle_, token.data(), token.size());
         handle_ = nullptr;
@@ -293,7 +293,7 @@ class client
 
         for (const std::string &key : keys) {
             if (key.find('\0') != std::string::npos)
-                throw error(REDLOCK_ERR_KEY, REDLOCK_ERR_KEY,
+                throw error(REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_ARGUMENT,
                             "the keys of acquire_all() must not contain NUL bytes");
             names.push_back(key.c_str());
         }

@@ -1,132 +1,57 @@
 /**
  * @file
  * Administration: listing and clearing locks, and setting up nodes for strict mode and fencing.
- * Standard mode needs no setup.
- *
- * An initialized node has a permanent membership record. The record stores the number of nodes, the
- * quorum, the maximum TTL and the server's run ID, which lets clients detect a restart.
- * docs/operations.md describes the procedures, and `redlock init` implements them.
- *
- * The following rules apply to every function except redlock_list() and redlock_force_release().
- *
- * @par Blocking
- * A call blocks for at most the connect timeout plus four node timeouts. If the operation has to
- * wait for leases to expire, the call returns REDLOCK_PENDING and sets `*wait_ms`. Repeat the call
- * with the same client after that time. A failed or interrupted operation can also be repeated.
- *
- * @par Thread safety
- * Any thread may call these functions, but a client runs only one of them at a time.
- *
- * @par Common errors
- * - REDLOCK_NO_QUORUM: a node is unreachable or refused a command. All nodes must be available.
- * - REDLOCK_ERR_AUTH: a node rejected the credentials.
- * - REDLOCK_ERR_MISCONFIGURED: a node is a replica, a duplicate or otherwise unusable.
- * - REDLOCK_ERR_STATE: the client uses an external loop, or is running another of these functions.
- * - REDLOCK_ERR_UNSUPPORTED: `flags` contains an unknown flag.
- * - REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY, REDLOCK_ERR_FORKED.
+ * Standard mode needs no setup. docs/operations.md describes the procedures.
  */
 #ifndef REDLOCK_ADMIN_H
 #define REDLOCK_ADMIN_H
 
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 #ifdef __cplusplus
 extern "C" {
 #endif
 
 /**
- * Flag: skip the wait for earlier leases. The caller guarantees that no client holds or is
- * acquiring a lock on these nodes. Never use this flag in code that also runs after a crash.
+ * Flag: skip the first quarantine. The caller guarantees that no client holds or is acquiring a
+ * lock on these nodes. The flag has no effect if any node has fencing state. It does take effect
+ * if all nodes have lost their data, so never use it in code that also runs after a crash.
  */
-#define REDLOCK_NO_LEASES_OUT 1u
+#define REDLOCK_ASSUME_NO_LOCKS 1u
 
 /**
- * Initialize the nodes with the client's `max_ttl_ms` and `quorum`, and set up fencing.
+ * Flag: restart fencing although too few nodes have kept their state for automatic recovery. The
+ * other nodes continue above the Unix time in microseconds and above the highest token on any
+ * node. Tokens keep increasing only if no server clock was set back.
+ */
+#define REDLOCK_RECOVER_FENCING 2u
+
+/**
+ * Check the nodes, start fencing, and report whether every node can vote and issue fencing tokens.
  *
- * New nodes are observed first for one quarantine (the maximum TTL plus drift and 1 s), so that
- * earlier locks expire. If some nodes are already initialized, their settings are kept, and the
- * other nodes serve a full quarantine regardless of `flags`.
+ * Strict mode works without this call after one quarantine, but fencing requires it once. The nodes
+ * store no settings, so other applications are not affected. The call can be repeated at any time,
+ * for example to learn when a restarted or replaced node has recovered.
  *
- * @param client A client for all nodes.
- * @param flags 0 or REDLOCK_NO_LEASES_OUT to skip the wait, which is safe only if no client
- *              holds or is acquiring a lock.
+ * Thread-safe, with one call per client at a time. Blocks for at most the connect timeout plus five
+ * node timeouts. Not available with `external_loop`.
+ *
+ * @param client A client in strict mode. All of its nodes must be available.
+ * @param flags 0, or a combination of REDLOCK_ASSUME_NO_LOCKS and REDLOCK_RECOVER_FENCING.
  * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
- * @param[out] error The message and per-node results. May be NULL.
- * @return REDLOCK_OK, REDLOCK_PENDING or a common error. REDLOCK_ERR_ARGUMENT if the nodes are new
- *         and the client has no `max_ttl_ms`.
+ * @param[out] error The message and per-node results. A node that is ready has the vote
+ *                   REDLOCK_VOTE_OURS. May be NULL.
+ * @retval REDLOCK_OK Every node can vote and issue fencing tokens.
+ * @retval REDLOCK_PENDING A quarantine or recovery is running. Repeat the call after `*wait_ms`.
+ * @retval REDLOCK_NO_QUORUM A node is unreachable or refused a command.
+ * @retval REDLOCK_ERR_MISCONFIGURED A node is unsuitable, such as a replica, or was initialized
+ *         with other nodes; or fencing needs REDLOCK_RECOVER_FENCING.
+ * @retval REDLOCK_ERR_ARGUMENT The client has no `max_ttl_ms`.
+ * @return Otherwise REDLOCK_ERR_AUTH, REDLOCK_ERR_STATE, REDLOCK_ERR_UNSUPPORTED for an unknown
+ *         flag, or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_initialize_nodes(redlock_client *client, unsigned flags,
                                                           int64_t *wait_ms, redlock_error *error);
-
-/**
- * Change the nodes' maximum TTL to the client's `max_ttl_ms`. Locks remain available.
- *
- * To raise the maximum, reconfigure every client first and then call this function. To lower it,
- * call this function until it returns REDLOCK_OK and then reconfigure the clients. A lower limit
- * applies at once, but the operation stays pending for two quarantines (each a little longer than
- * the old maximum), so that longer leases can expire. Do not run two different changes at the same
- * time.
- *
- * @param client A client for all nodes, created with the new `max_ttl_ms`.
- * @param flags 0 or REDLOCK_NO_LEASES_OUT to skip the wait, which is safe only if no client
- *              holds or is acquiring a lock.
- * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
- * @param[out] error The message and per-node results. May be NULL.
- * @return REDLOCK_OK, REDLOCK_PENDING, REDLOCK_ERR_NOT_INITIALIZED or a common error.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_change_max_ttl(redlock_client *client, unsigned flags,
-                                                        int64_t *wait_ms, redlock_error *error);
-
-/**
- * Stop a node from voting for any client, as the first step of replacing it.
- *
- * The server must then keep its data or stay off for as long as any client has the old node list.
- *
- * @param client A client with the old node list, which must have at least two nodes.
- * @param index The position of the old node in the list, starting at 0.
- * @param[out] error The message and per-node results. May be NULL.
- * @return REDLOCK_OK, REDLOCK_ERR_NOT_INITIALIZED or a common error.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_retire_node(redlock_client *client, size_t index,
-                                                     redlock_error *error);
-
-/**
- * Initialize a replacement node after one quarantine, or reinstate a retired node.
- *
- * The settings stored on that node (its membership record) are overwritten, and clients restore its
- * fencing state from the other nodes. The node is retired during the quarantine, even if it was
- * already initialized, so the operation must be repeated until it returns REDLOCK_OK. No other
- * client may use a list with a new address before then.
- *
- * The quarantine lasts a little longer than the maximum TTL. It can start as soon as the client
- * connects, so create the client only after the old node was retired or permanently stopped. To
- * reinstate a node that has a replacement, treat the replacement as the old node.
- *
- * @param client A client with the new node list, which must have at least two nodes.
- * @param index The position of the new node in the list, starting at 0.
- * @param flags 0 or REDLOCK_NO_LEASES_OUT to skip the wait, which is safe only if no client
- *              holds or is acquiring a lock.
- * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
- * @param[out] error The message and per-node results. May be NULL.
- * @return REDLOCK_OK, REDLOCK_PENDING, REDLOCK_ERR_NOT_INITIALIZED or a common error.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_replace_node(redlock_client *client, size_t index,
-                                                      unsigned flags, int64_t *wait_ms,
-                                                      redlock_error *error);
-
-/**
- * Restart fencing when too few nodes have kept their fencing state for automatic recovery.
- *
- * The affected nodes continue above the Unix time in microseconds and above the highest token
- * recorded on any readable node. Tokens keep increasing only if no server clock was set back.
- *
- * @param client A client for all nodes.
- * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
- * @param[out] error The message and per-node results. May be NULL.
- * @return REDLOCK_OK, REDLOCK_PENDING, REDLOCK_ERR_NOT_INITIALIZED or a common error.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_recover_fencing(redlock_client *client, int64_t *wait_ms,
-                                                         redlock_error *error);
 
 /**
  * Receive one lock from redlock_list(), on the calling thread. The callback may use the client, but
@@ -161,14 +86,15 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * @param[out] error The message and per-node results. A node that was scanned completely has the
  *                   vote REDLOCK_VOTE_OURS. May be NULL.
  * @return REDLOCK_OK if a quorum of the nodes was scanned; REDLOCK_NO_QUORUM or REDLOCK_ERR_AUTH if
- *         not; REDLOCK_ERR_KEY if the pattern is too long; REDLOCK_ERR_STATE or REDLOCK_ERR_MEMORY.
+ *         not; REDLOCK_ERR_ARGUMENT if the pattern is too long; REDLOCK_ERR_STATE or
+ *         REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_list(redlock_client *client, const char *pattern,
                                               redlock_list_fn *on_lock, void *context,
                                               redlock_error *error);
 
 /**
- * Delete another holder's lock, and describe it in a struct of `released_size` bytes. C programs
+ * Delete another owner's lock, and describe it in a struct of `released_size` bytes. C programs
  * call redlock_force_release().
  */
 REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *key, size_t key_len,
@@ -176,9 +102,9 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
                                             redlock_error *error, size_t released_size);
 
 /**
- * Delete another holder's lock and wake a waiter.
+ * Delete another owner's lock and wake a waiter.
  *
- * This breaks mutual exclusion: the holder is not notified and may run until its deadline. Stop it
+ * This breaks mutual exclusion: the owner is not notified and may run until its deadline. Stop it
  * first, or rely on fencing tokens, which keep increasing.
  *
  * The call reads the key, and then deletes it from every node that still has the same value. A lock
@@ -198,7 +124,7 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
  * @retval REDLOCK_OK The value was deleted, and a quorum confirmed that it is gone.
  * @retval REDLOCK_EXPIRED The key does not exist.
  * @retval REDLOCK_BUSY The key has a different value.
- * @retval REDLOCK_ERR_KEY The key is invalid, or its value is not a lock of this library.
+ * @retval REDLOCK_ERR_ARGUMENT The key is invalid, or its value is not a lock of this library.
  * @return Otherwise REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_ERR_STATE, REDLOCK_ERR_LIMIT or
  *         REDLOCK_ERR_MEMORY.
  */

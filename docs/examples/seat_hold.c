@@ -65,7 +65,7 @@ static bool authorize_payment(void)
 static bool hold_seat(redlock_client *client, PGconn *db, const char *seat)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     if (redlock_acquire(client, seat, HOLD_MS, NULL, &lock, &error) != REDLOCK_OK)

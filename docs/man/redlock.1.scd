@@ -207,7 +207,7 @@ data is quarantined for the maximum TTL plus the drift allowance plus 1s.
 nodes must be up, and the command is safe to repeat. To raise the maximum, reconfigure the clients
 before running it. To lower the maximum, run it first.
 
-*--no-leases-out*
+*--assume-no-locks*
 	Skip the initial wait for earlier leases. Pass it only if no client holds a lock, and never in a
 	script that also runs after a crash.
 
@@ -216,7 +216,7 @@ before running it. To lower the maximum, run it first.
 	that is unreachable must stay off. Without _uri_, initialize or reinstate the listed node.
 	Any other server that has held this position must then be retired or off.
 	The new node cannot vote for one quarantine, even if it was already initialized, unless
-	*--no-leases-out* is given. Afterwards, shut the old server down and give the new list to the clients.
+	*--assume-no-locks* is given. Afterwards, shut the old server down and give the new list to the clients.
 
 *--recover-fencing*
 	Restart fencing after a majority has lost its data. No server clock may have been set back.

@@ -83,13 +83,13 @@ static int run_operation(redlock_client *client, enum redlock__admin_operation o
 {
     struct redlock__admin_config config = {.operation = operation,
                                            .node = node,
-                                           .no_leases_out = (flags & REDLOCK_NO_LEASES_OUT) != 0};
+                                           .assume_no_locks = (flags & REDLOCK_ASSUME_NO_LOCKS) != 0};
     struct redlock__admin_call *admin;
     int cancel_state, rc;
 
     if (wait_ms != NULL)
         *wait_ms = 0;
-    if ((flags & ~REDLOCK_NO_LEASES_OUT) != 0)
+    if ((flags & ~REDLOCK_ASSUME_NO_LOCKS) != 0)
         return redlock__fail(error, REDLOCK_ERR_UNSUPPORTED, "unknown flag in 0x%x", flags);
     rc = check_request(client, &config, error);
     if (rc != REDLOCK_OK)

@@ -172,7 +172,7 @@ int redlock_list(redlock_client *client, const char *pattern, redlock_list_fn *o
     if (on_lock == NULL)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "on_lock must not be NULL");
     if (pattern != NULL && strlen(pattern) > MAX_PATTERN_LEN)
-        return redlock__fail(error, REDLOCK_ERR_KEY,
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "the pattern has %zu bytes, and the limit is %d", strlen(pattern),
                              MAX_PATTERN_LEN);
     cancel_state = redlock__enter(&client->driver);
@@ -211,14 +211,14 @@ static int choose_target_locked(const redlock_client *client,
     if (target->votes > 0)
         return 0;
     if (existing == 0 && wrong_type != 0)
-        return redlock__fail(error, REDLOCK_ERR_KEY,
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "the key is not a string, so it is not a lock");
     if (existing == 0)
         return redlock__fail(error, REDLOCK_EXPIRED, "the key does not exist");
     if (value != NULL)
         return redlock__fail(error, REDLOCK_BUSY, "the key does not have the given value");
     return redlock__fail(
-        error, REDLOCK_ERR_KEY,
+        error, REDLOCK_ERR_ARGUMENT,
         "the key is not a libredlock lock. To delete another library's lock, give its value.");
 }
 
@@ -247,7 +247,7 @@ static int release_target_locked(redlock_client *client,
     redlock_lock lock = {
         .settings = client->settings, .driver = driver, .dispatcher = &client->dispatcher};
     struct redlock__lease_config config = {.ttl_ms = FORCED_TTL_MS};
-    struct redlock__token token = {.ttl_ms = FORCED_TTL_MS,
+    struct redlock__ticket token = {.ttl_ms = FORCED_TTL_MS,
                                    .counted = find_votes(inspection, REDLOCK_VOTE_OTHER_OWNER)};
     int rc;
 

@@ -17,7 +17,7 @@
 struct request {
     redlock_lock_options options;
     struct redlock__lease_config config;
-    const struct redlock__token *token; /* NULL unless the lock is imported */
+    const struct redlock__ticket *token; /* NULL unless the lock is imported */
     bool blocking;                      /* wait for the result of the acquire */
     struct redlock__full_key key;
 };
@@ -235,13 +235,13 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
                    const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
     struct request request;
-    struct redlock__token parsed;
+    struct redlock__ticket parsed;
     int64_t ttl_ms;
     int rc;
 
     if (client == NULL || token == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    rc = redlock__token_parse(token, &client->settings->token_list, &parsed);
+    rc = redlock__ticket_parse(token, &client->settings->ticket_list, &parsed);
     if (rc != 0)
         return redlock__result(error, rc);
     parsed.hold_ms -= redlock__max(0, redlock__wall_ns() / REDLOCK__MS - parsed.exported_ms);
@@ -277,7 +277,7 @@ static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_er
     lock->requested_ttl_ms = ttl_ms != 0 ? ttl_ms : lock->lease->ttl_ms;
     if (ttl_ms != 0 &&
         redlock__ttl_check(lock->settings, ttl_ms, lock->lease->min_validity_ms) != 0) {
-        rc = REDLOCK_ERR_TTL;
+        rc = REDLOCK_ERR_ARGUMENT;
     } else if (is_cancelled(lock)) {
         rc = REDLOCK_CANCELLED;
     } else {
@@ -405,25 +405,25 @@ static int check_token_buffer(const char *token, size_t token_size, redlock_erro
 {
     if (token == NULL)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "token must not be NULL");
-    if (token_size < REDLOCK_TOKEN_LEN)
+    if (token_size < REDLOCK_TICKET_LEN)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "token_size is %zu; it must be at least REDLOCK_TOKEN_LEN (%d)",
-                             token_size, REDLOCK_TOKEN_LEN);
+                             "token_size is %zu; it must be at least REDLOCK_TICKET_LEN (%d)",
+                             token_size, REDLOCK_TICKET_LEN);
     return 0;
 }
 
 /* Write the text with which another process can import the lock to `token`, a buffer of
- * REDLOCK_TOKEN_LEN bytes, and mark the lock as shared, so that this client does not undo another
+ * REDLOCK_TICKET_LEN bytes, and mark the lock as shared, so that this client does not undo another
  * holder's extend or delete the keys after a loss. */
 static void write_token(const redlock_lock *lock, char *token)
 {
-    struct redlock__token exported;
+    struct redlock__ticket exported;
 
     redlock__engine_export(lock->driver->engine, lock->lease, &exported);
     exported.hold_ms = redlock__claim_remaining_hold_ms(lock->lease->claim, redlock__clock_ns());
     if (exported.hold_ms > 0)
         exported.exported_ms = redlock__wall_ns() / REDLOCK__MS;
-    redlock__token_format(&exported, &lock->settings->token_list, token);
+    redlock__ticket_format(&exported, &lock->settings->ticket_list, token);
 }
 
 /* Stop automatic renewal and wait, with the mutex released, for outstanding acquire or extend
@@ -548,7 +548,7 @@ static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl
     qsort(set->members, set->count, sizeof set->members[0], compare_members);
     for (size_t i = 1; i < set->count; i++) {
         if (compare_members(&set->members[i - 1], &set->members[i]) == 0) {
-            int rc = redlock__fail(error, REDLOCK_ERR_KEY,
+            int rc = redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                                    "it is listed twice. List each key only once.");
 
             return name_failed_key(&set->members[i], rc, error);

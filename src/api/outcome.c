@@ -12,17 +12,17 @@ int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms)
 {
     if (ttl_ms > REDLOCK_MAX_TTL_MS)
         return redlock__fail(
-            error, REDLOCK_ERR_TTL_TOO_LONG,
+            error, REDLOCK_ERR_ARGUMENT,
             "TTL %" PRId64
             " ms exceeds the limit of 365 days. Use a shorter TTL with automatic renewal.",
             ttl_ms);
     if (max_ttl_ms != 0 && ttl_ms > max_ttl_ms)
-        return redlock__fail(error, REDLOCK_ERR_TTL_TOO_LONG,
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "TTL %" PRId64 " ms exceeds the maximum TTL of %" PRId64
                              " ms. Use a shorter TTL with automatic renewal, or raise max_ttl_ms "
                              "on every client and then run `redlock init --max-ttl %" PRId64 "ms`.",
                              ttl_ms, max_ttl_ms, ttl_ms);
-    return redlock__fail(error, REDLOCK_ERR_TTL,
+    return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                          "TTL %" PRId64 " ms leaves no validity after the clock drift allowance "
                          "and min_validity_ms. Use a longer TTL.",
                          ttl_ms);
@@ -38,7 +38,7 @@ int redlock__fail_blocking(redlock_error *error)
 
 int redlock__fail_min_hold(redlock_error *error, int64_t min_hold_ms, int64_t max_ttl_ms)
 {
-    return redlock__fail(error, REDLOCK_ERR_TTL_TOO_LONG,
+    return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                          "minimum hold %" PRId64 " ms exceeds the maximum TTL of %" PRId64
                          " ms. Use a shorter minimum, or raise max_ttl_ms on every client and then "
                          "run `redlock init --max-ttl %" PRId64 "ms`.",
@@ -109,7 +109,7 @@ static int find_cause(const struct redlock__outcome *outcome)
         return classify_no_quorum(outcome);
     if (outcome->code == REDLOCK_ERR_MISCONFIGURED && outcome->fenced &&
         !outcome->membership.initialized)
-        return REDLOCK_ERR_NOT_INITIALIZED;
+        return REDLOCK_ERR_MISCONFIGURED;
     return outcome->code;
 }
 
@@ -156,7 +156,7 @@ static void append_advice(const struct redlock__outcome *outcome, int cause, red
         redlock__error_append(
             error, ". Check the user and password in the node URIs, or the password option");
         break;
-    case REDLOCK_ERR_NOT_INITIALIZED:
+    case REDLOCK_ERR_MISCONFIGURED:
         redlock__error_append(
             error, ". Fencing requires initialized nodes: run `redlock init --max-ttl DURATION`");
         break;
@@ -199,10 +199,10 @@ static int report_outcome(const struct redlock__outcome *outcome, redlock_error 
     int cause = find_cause(outcome);
     int code = wait_timed_out(outcome) ? REDLOCK_TIMED_OUT : cause;
 
-    if (code == REDLOCK_ERR_TTL && outcome->min_hold_ms > 0 &&
+    if (code == REDLOCK_ERR_ARGUMENT && outcome->min_hold_ms > 0 &&
         outcome->min_hold_ms > outcome->ttl_ms)
         return redlock__fail_min_hold(error, outcome->min_hold_ms, outcome->membership.max_ttl_ms);
-    if (code == REDLOCK_ERR_TTL)
+    if (code == REDLOCK_ERR_ARGUMENT)
         return redlock__fail_ttl(error, outcome->ttl_ms, outcome->membership.max_ttl_ms);
     if (error == NULL)
         return code;

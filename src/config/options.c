@@ -40,13 +40,13 @@ static bool is_same_server(const struct redlock__endpoint *a, const struct redlo
 
 /* Compute the hash and sorted order of the node addresses, with which the token of an exported lock
  * identifies its nodes. */
-static void init_token_list(struct redlock__settings *settings)
+static void init_ticket_list(struct redlock__settings *settings)
 {
     const char *addresses[REDLOCK_MAX_NODES] = {0};
 
     for (uint32_t i = 0; i < settings->node_count; i++)
         addresses[i] = settings->endpoints[i].address;
-    redlock__token_list_init(&settings->token_list, addresses, settings->node_count);
+    redlock__ticket_list_init(&settings->ticket_list, addresses, settings->node_count);
 }
 
 /* ---- client options ----------------------------------------------------- */
@@ -136,7 +136,7 @@ static int check_numbers(const redlock_options *options, char *text, size_t size
     }
     if (options->quorum != 0 &&
         !check_range("quorum", options->quorum, redlock__majority(n), n, text, size))
-        return REDLOCK_ERR_QUORUM;
+        return REDLOCK_ERR_ARGUMENT;
     return 0;
 }
 
@@ -188,7 +188,7 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const redloc
     struct redlock__endpoint *endpoint = &settings->endpoints[i];
     const char *reason = "it is NULL";
     int rc = options->nodes[i] == NULL
-                 ? REDLOCK_ERR_URI
+                 ? REDLOCK_ERR_ARGUMENT
                  : redlock__endpoint_parse(options->nodes[i], endpoint, &reason);
 
     settings->node_count = i + 1;
@@ -207,14 +207,14 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const redloc
             "node %u, %s: a user needs a password; write user:password@host, or :password@host for "
             "the default user",
             (unsigned)i + 1, endpoint->address);
-        return REDLOCK_ERR_URI;
+        return REDLOCK_ERR_ARGUMENT;
     }
     if (endpoint->proxy && (endpoint->database != 0 || options->replicas != 0)) {
         format_message(text, size, "node %u, %s: ?proxy=1 disables %s", (unsigned)i + 1,
                        endpoint->address,
                        endpoint->database != 0 ? "SELECT; remove the database from the URI"
                                                : "WAIT; remove the replicas option");
-        return REDLOCK_ERR_URI;
+        return REDLOCK_ERR_ARGUMENT;
     }
     for (uint32_t j = 0; j < i; j++)
         if (is_same_server(&settings->endpoints[j], endpoint)) {
@@ -222,7 +222,7 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const redloc
                            "nodes %u (%s) and %u (%s) are one server. List each server only once.",
                            (unsigned)j + 1, settings->endpoints[j].address, (unsigned)i + 1,
                            endpoint->address);
-            return REDLOCK_ERR_DUPLICATE;
+            return REDLOCK_ERR_MISCONFIGURED;
         }
     return 0;
 }
@@ -249,7 +249,7 @@ static int add_nodes(struct redlock__settings *settings, const redlock_options *
                 "node %u: the URI has no scheme. If the list was split inside a password, write a "
                 "comma as %%2C and a space as %%20",
                 (unsigned)i + 1);
-            return REDLOCK_ERR_URI;
+            return REDLOCK_ERR_ARGUMENT;
         }
 
     for (uint32_t i = 0; rc == 0 && i < options->node_count; i++)
@@ -294,7 +294,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->external_loop = options->external_loop != 0;
     if (options->label != NULL)
         (void)snprintf(settings->label, sizeof settings->label, "%s", options->label);
-    init_token_list(settings);
+    init_ticket_list(settings);
     settings->prefix_len = strlen(prefix);
     settings->prefix = strdup(prefix);
     settings->client_name = strdup(name);
@@ -436,9 +436,9 @@ int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
     int64_t max_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : REDLOCK_MAX_TTL_MS;
 
     if (ttl_ms < 1 || ttl_ms > max_ms)
-        return REDLOCK_ERR_TTL;
+        return REDLOCK_ERR_ARGUMENT;
     if (redlock__usable_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
-        return REDLOCK_ERR_TTL;
+        return REDLOCK_ERR_ARGUMENT;
     return 0;
 }
 
@@ -496,7 +496,7 @@ int redlock__full_key(const struct redlock__settings *settings, const void *key,
     size_t prefix_len = settings->prefix_len;
 
     if (key_len == 0 || key_len > REDLOCK_MAX_KEY_LEN - prefix_len || is_reserved(key, key_len))
-        return REDLOCK_ERR_KEY;
+        return REDLOCK_ERR_ARGUMENT;
     full->text = key;
     full->len = prefix_len + key_len;
     if (prefix_len == 0)
@@ -504,5 +504,5 @@ int redlock__full_key(const struct redlock__settings *settings, const void *key,
     memcpy(full->buffer, settings->prefix, prefix_len);
     memcpy(full->buffer + prefix_len, key, key_len);
     full->text = full->buffer;
-    return is_reserved(full->text, full->len) ? REDLOCK_ERR_KEY : 0;
+    return is_reserved(full->text, full->len) ? REDLOCK_ERR_ARGUMENT : 0;
 }

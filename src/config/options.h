@@ -14,7 +14,7 @@
 
 #include "config/tls_options.h"
 #include "config/uri.h"
-#include "lock/token.h"
+#include "lock/ticket.h"
 #include "redlock.h"
 
 enum {
@@ -41,7 +41,7 @@ struct redlock__settings {
     int log_level;
     bool external_loop;
     struct redlock__tls_settings tls;
-    struct redlock__token_list token_list;
+    struct redlock__ticket_list ticket_list;
     struct redlock__endpoint endpoints[REDLOCK_MAX_NODES];
 };
 

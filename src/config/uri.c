@@ -343,12 +343,12 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
         local = true;
     } else if (!endpoint->tls && !skip_scheme(&uri, "redis://")) {
         *reason = diagnose_scheme(uri);
-        return REDLOCK_ERR_URI;
+        return REDLOCK_ERR_ARGUMENT;
     }
     *reason = parse_rest(uri, local, endpoint, &out_of_memory);
     if (*reason != NULL) {
         redlock__endpoint_clear(endpoint);
-        return out_of_memory ? REDLOCK_ERR_MEMORY : REDLOCK_ERR_URI;
+        return out_of_memory ? REDLOCK_ERR_MEMORY : REDLOCK_ERR_ARGUMENT;
     }
     used = strlen(endpoint->address);
     if (endpoint->database != 0)

@@ -286,7 +286,7 @@ static bool is_success_rejected(const struct redlock__monitor *monitor, uint32_t
 
 /* Pass a node's vote to a lease, unless a sample that was read after the request was sent rules the
  * node out. If a grant arrives after the maximum TTL was lowered below the lease's TTL, fail the
- * acquire with REDLOCK_ERR_TTL instead. */
+ * acquire with REDLOCK_ERR_ARGUMENT instead. */
 static void report_vote(const struct redlock__claim_table *claims, struct redlock__lease *lease,
                         struct redlock__lease_vote vote, int64_t now_ns)
 {
@@ -296,7 +296,7 @@ static void report_vote(const struct redlock__claim_table *claims, struct redloc
 
     if (granted && lease->op == REDLOCK__OP_ACQUIRE &&
         lease->ttl_ms > claims->monitor->membership.max_ttl_ms) {
-        redlock__lease_stop(lease, REDLOCK_ERR_TTL);
+        redlock__lease_stop(lease, REDLOCK_ERR_ARGUMENT);
         return;
     }
     if (vote.vote == REDLOCK_VOTE_OURS &&

@@ -26,7 +26,7 @@
 #include "engine/waiter.h"
 #include "lock/key_table.h"
 #include "lock/lease_table.h"
-#include "lock/token.h"
+#include "lock/ticket.h"
 #include "membership/monitor.h"
 #include "membership/provision.h"
 #include "util/alarm.h"
@@ -474,7 +474,7 @@ void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lea
 }
 
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
-                           const struct redlock__token *token,
+                           const struct redlock__ticket *token,
                            const struct redlock__lease_config *config, int64_t now_ns,
                            struct redlock__lease **created)
 {
@@ -518,12 +518,12 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
 }
 
 void redlock__engine_export(const struct redlock__engine *engine,
-                            const struct redlock__lease *lease, struct redlock__token *token)
+                            const struct redlock__lease *lease, struct redlock__ticket *token)
 {
     int64_t ttl_cap_ms;
     uint32_t capped = redlock__claim_export(lease->claim, &ttl_cap_ms);
 
-    *token = (struct redlock__token){.ttl_ms = lease->ttl_ms,
+    *token = (struct redlock__ticket){.ttl_ms = lease->ttl_ms,
                                      .fence = lease->fence,
                                      .counted = lease->counted,
                                      .distrusted = lease->claim->distrusted};
@@ -535,7 +535,7 @@ void redlock__engine_export(const struct redlock__engine *engine,
     for (uint32_t i = 0; i < engine->conns.node_count; i++)
         token->runs[i] = lease->imported
                              ? lease->imported_runs[i]
-                             : redlock__token_run(engine->monitor.members[i].info.run_id);
+                             : redlock__ticket_run(engine->monitor.members[i].info.run_id);
 }
 
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,

@@ -25,7 +25,7 @@
 #include "conn/conn_set.h"
 #include "engine/inspector.h"
 #include "lock/lease.h"
-#include "lock/token.h"
+#include "lock/ticket.h"
 #include "membership/provision.h"
 #include "redlock.h"
 #include "util/log.h"
@@ -136,7 +136,7 @@ void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lea
  * contacting the nodes. Its TTL is limited to the client's maximum, and it is not valid until an
  * extend succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
-                           const struct redlock__token *token,
+                           const struct redlock__ticket *token,
                            const struct redlock__lease_config *config, int64_t now_ns,
                            struct redlock__lease **lease);
 
@@ -169,7 +169,7 @@ bool redlock__engine_detach_pending(const struct redlock__lease *lease);
  * shared, so that this client does not undo another holder's extend or delete the keys after a
  * loss. */
 void redlock__engine_export(const struct redlock__engine *engine,
-                            const struct redlock__lease *lease, struct redlock__token *token);
+                            const struct redlock__lease *lease, struct redlock__ticket *token);
 
 /* Free a lease and let the next local waiter proceed. Unless leave_keys is true, cancel its
  * operation and release its keys in the background. Also runs due timers and processes pending

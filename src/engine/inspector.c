@@ -123,9 +123,9 @@ void redlock__inspection_summarize(const struct redlock__inspection *inspection,
             quorum_remaining_ms(inspection, owner, votes >= quorum ? quorum : 1);
     }
     if (votes >= quorum)
-        summary->holder = REDLOCK_HOLDER_ONE;
+        summary->holder = REDLOCK_LOCK_HELD;
     else if (votes + unknown < quorum)
-        summary->holder = REDLOCK_HOLDER_NONE;
+        summary->holder = REDLOCK_LOCK_FREE;
 }
 
 int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,

@@ -185,7 +185,7 @@ static bool check_membership(struct redlock__scheduler *scheduler, struct redloc
         return false;
     }
     if (ttl_ms > scheduler->monitor->membership.max_ttl_ms) {
-        redlock__lease_stop(lease, REDLOCK_ERR_TTL);
+        redlock__lease_stop(lease, REDLOCK_ERR_ARGUMENT);
         return false;
     }
     return true;

@@ -415,7 +415,7 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
         return make_eligibility(
             REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
             "not initialized, can vote in %" PRId64
-            " s; if no lock is held, run redlock init --no-leases-out --max-ttl %" PRId64 "ms",
+            " s; if no lock is held, run redlock init --assume-no-locks --max-ttl %" PRId64 "ms",
             ceil_seconds(end_ns - now_ns), membership->max_ttl_ms);
     if (member->info.errors[REDLOCK__INFO_FIRST_SEEN][0] != '\0')
         return describe_local_quarantine(member, end_ns, now_ns);

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lock/token.h"
+#include "lock/ticket.h"
 #include "lock/validity.h"
 
 enum {
@@ -831,7 +831,7 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
         const struct redlock__member *member = &monitor->members[i];
-        uint32_t run = redlock__token_run(member->info.run_id);
+        uint32_t run = redlock__ticket_run(member->info.run_id);
 
         if (run != 0 && lease->imported_runs[i] != 0 && run != lease->imported_runs[i] &&
             !redlock__member_kept_data(member, &monitor->membership))

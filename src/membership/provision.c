@@ -209,7 +209,7 @@ static int check_nodes(struct redlock__provision *provision, struct redlock__adm
 }
 
 /* Return 0 if the nodes are initialized, or the admin call initializes them with a maximum TTL.
- * Return REDLOCK_ERR_ARGUMENT if that TTL is missing, and REDLOCK_ERR_NOT_INITIALIZED for any other
+ * Return REDLOCK_ERR_ARGUMENT if that TTL is missing, and REDLOCK_ERR_MISCONFIGURED for any other
  * operation. */
 static int check_mode(const struct redlock__membership *membership,
                       const struct redlock__admin_call *call)
@@ -217,7 +217,7 @@ static int check_mode(const struct redlock__membership *membership,
     if (membership->initialized)
         return 0;
     if (call->config.operation != REDLOCK__INITIALIZE_NODES)
-        return REDLOCK_ERR_NOT_INITIALIZED;
+        return REDLOCK_ERR_MISCONFIGURED;
     /* A default could be shorter than a lease that these nodes have lost. */
     return membership->strict ? 0 : REDLOCK_ERR_ARGUMENT;
 }
@@ -241,13 +241,13 @@ static bool should_retire(const struct redlock__provision *provision,
     const struct redlock__member *member = &provision->monitor->members[node];
 
     return is_target(call, REDLOCK__RETIRE_NODE, node) ||
-           (is_target(call, REDLOCK__REPLACE_NODE, node) && !call->config.no_leases_out &&
+           (is_target(call, REDLOCK__REPLACE_NODE, node) && !call->config.assume_no_locks &&
             !redlock__member_is_retired(member));
 }
 
 /* Set the admin call's provisional result for the node. Return true if its membership record should
  * be written now, to initialize, replace or retire it. If locks that the node may have lost must
- * expire first, make the call return REDLOCK_PENDING. no_leases_out skips that wait only in a first
+ * expire first, make the call return REDLOCK_PENDING. assume_no_locks skips that wait only in a first
  * initialization or for the node being replaced. If waiting will not help, make the call return
  * REDLOCK_ERR_MISCONFIGURED. */
 static bool plan_node(const struct redlock__provision *provision, struct redlock__admin_call *call,
@@ -275,7 +275,7 @@ static bool plan_node(const struct redlock__provision *provision, struct redlock
     }
     if (!provision->monitor->membership.initialized ||
         is_target(call, REDLOCK__REPLACE_NODE, node)) {
-        if (call->config.no_leases_out || now_ns >= quarantine_end_ns)
+        if (call->config.assume_no_locks || now_ns >= quarantine_end_ns)
             return true;
         set_result(call, node, REDLOCK_VOTE_INELIGIBLE, in_quarantine);
         require_wait(call, quarantine_end_ns - now_ns);
@@ -301,7 +301,7 @@ static void write_record(struct redlock__provision *provision, struct redlock__a
 {
     /* On a node without a record, only the first-seen key reveals a flush since the quarantine. */
     const char *first_seen =
-        call->config.no_leases_out ? "" : provision->monitor->members[node].first_seen;
+        call->config.assume_no_locks ? "" : provision->monitor->members[node].first_seen;
     /* A replacement has missed the tokens that its predecessor issued. */
     bool reset_fencing = is_target(call, REDLOCK__REPLACE_NODE, node) && !record->retired;
 
@@ -356,11 +356,11 @@ static bool has_new_max_ttl(const struct redlock__provision *provision,
 /* Queue a write of the client's maximum TTL to every membership record that lacks it, except on
  * retired nodes. While longer leases may be running, the call returns REDLOCK_PENDING and the
  * records keep the previous maximum, so an interrupted change never shortens a quarantine.
- * no_leases_out skips that wait. */
+ * assume_no_locks skips that wait. */
 static void change_max_ttl(struct redlock__provision *provision, struct redlock__admin_call *call,
                            int64_t now_ns)
 {
-    int64_t wait_ns = call->config.no_leases_out ? 0 : time_old_leases(provision, now_ns);
+    int64_t wait_ns = call->config.assume_no_locks ? 0 : time_old_leases(provision, now_ns);
 
     if (wait_ns > 0) {
         call->previous_max_ttl_ms = provision->monitor->membership.recorded_ttl_ms;

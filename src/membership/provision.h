@@ -25,7 +25,7 @@ enum redlock__admin_operation {
 struct redlock__admin_config {
     enum redlock__admin_operation operation;
     size_t node;        /* index of the node to retire or replace */
-    bool no_leases_out; /* the caller guarantees that no lock is held, so waits are skipped */
+    bool assume_no_locks; /* the caller guarantees that no lock is held, so waits are skipped */
 };
 
 /* Every call passes through all stages in this order. A stage may have nothing to do. */

@@ -776,7 +776,7 @@ static int init_transports(struct redlock__io *io, const struct redlock__setting
             if (text != NULL)
                 (void)snprintf(text, text_size, "node %u, %s: invalid IP address", (unsigned)i + 1,
                                transport->endpoint->address);
-            return REDLOCK_ERR_URI;
+            return REDLOCK_ERR_ARGUMENT;
         }
     }
     return 0;

@@ -114,7 +114,7 @@ START_TEST(test_initialized_servers_are_compared_with_one_node)
     options.node_count = 3;
     options.max_ttl_ms = options.node_timeout_ms = options.connect_timeout_ms = 60000;
     ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_OK);
-    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, NULL),
+    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
                      REDLOCK_OK);
     redlock_client_free(client);
     START(THREE_NODES, "single-node", "fenced");

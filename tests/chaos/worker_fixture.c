@@ -77,7 +77,7 @@ void fixture_enable_fencing(void)
     options.max_ttl_ms = TTL_MS;
     options.node_timeout_ms = NODE_TIMEOUT_MS;
     ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_OK);
-    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, NULL),
+    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, NULL),
                      REDLOCK_OK);
     redlock_client_free(client);
     fixture.fencing = true;

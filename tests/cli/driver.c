@@ -44,7 +44,7 @@ void driver_set_nodes(const char *const *uris, size_t count)
 void driver_init_nodes(void)
 {
     static struct driver driver;
-    int status = RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m");
+    int status = RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m");
 
     ck_assert_msg(status == 0, "init: %d\n%s", status, driver.err.bytes);
 }
@@ -281,10 +281,10 @@ int driver_run(struct driver *driver, const char *const *args)
     return driver_wait(driver);
 }
 
-void driver_copy_token(const struct driver *driver, char token[REDLOCK_TOKEN_LEN])
+void driver_copy_token(const struct driver *driver, char token[REDLOCK_TICKET_LEN])
 {
     ck_assert_int_eq(driver_count(driver->out.bytes, "\n"), 1);
-    ck_assert_uint_lt(driver->out.length, REDLOCK_TOKEN_LEN);
+    ck_assert_uint_lt(driver->out.length, REDLOCK_TICKET_LEN);
     memcpy(token, driver->out.bytes, driver->out.length);
     token[driver->out.length - 1] = '\0';
 }

@@ -77,7 +77,7 @@ int driver_run(struct driver *driver, const char *const *args);
 #define RUN(driver, ...) driver_run(driver, ARGS(__VA_ARGS__))
 
 /* Copy the token from standard output, which must have exactly one line. */
-void driver_copy_token(const struct driver *driver, char token[REDLOCK_TOKEN_LEN]);
+void driver_copy_token(const struct driver *driver, char token[REDLOCK_TICKET_LEN]);
 
 /* A password that must never be printed. */
 #define DRIVER_PASSWORD "Xyzzy-plugh-42"

@@ -76,7 +76,7 @@ static const struct usage_case usage_cases[] = {
     {{"acquire", "k", "--ttl", "61s", "--max-ttl", "1m"}, "exceeds the maximum TTL"},
     {{"acquire", "k", "--max-ttl", "60"}, "the unit is missing"},
     {{"acquire", "k", "--sample", "1s"}, "acquire has no option --sample"},
-    {{"show", "k", "--no-leases-out"}, "show has no option --no-leases-out"},
+    {{"show", "k", "--assume-no-locks"}, "show has no option --assume-no-locks"},
     {{"show", "libredlock:k"}, "is reserved"},
     {{"show", ""}, "1 to 4096 bytes"},
     {{"init", "redis://user:Xyzzy@h"}, "--replace N"},

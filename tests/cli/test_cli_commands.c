@@ -39,7 +39,7 @@ static void expect_out(const char *text)
 
 START_TEST(test_token_of_acquire_extends_and_releases)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "20s", "k"), 0);
     driver_copy_token(&driver, token);
@@ -64,7 +64,7 @@ END_TEST
 
 START_TEST(test_stale_token_leaves_the_new_owner_alone)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     driver_copy_token(&driver, token);
@@ -80,7 +80,7 @@ END_TEST
 
 START_TEST(test_token_of_other_nodes_is_misconfigured)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     driver_copy_token(&driver, token);
@@ -92,7 +92,7 @@ END_TEST
 
 START_TEST(test_extend_without_a_quorum_leaves_the_keys)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "50s", "k"), 0);
     driver_copy_token(&driver, token);
@@ -143,7 +143,7 @@ END_TEST
 /* The token includes the nodes that replied after the quorum. */
 START_TEST(test_token_includes_every_granting_node)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -158,7 +158,7 @@ END_TEST
 
 START_TEST(test_extend_with_any_two_of_five_killed)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -195,7 +195,7 @@ END_TEST
 
 START_TEST(test_two_of_five_killed_works)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     servers_kill(3);
     servers_kill(4);
@@ -298,7 +298,7 @@ END_TEST
 
 START_TEST(test_show_prints_holder_and_time)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "show", "k"), 1);
     expect_out("'k': free");
@@ -321,7 +321,7 @@ END_TEST
 
 START_TEST(test_json_is_one_line_with_the_documented_fields)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     const char *at;
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);

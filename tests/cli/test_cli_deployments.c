@@ -140,7 +140,7 @@ END_TEST
 
 START_TEST(test_twemproxy_supports_every_lock_operation)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     REQUIRE_PROGRAM("nutcracker");
     start_twemproxy();

@@ -246,7 +246,7 @@ START_TEST(test_uninitialized_nodes)
 {
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), 69);
     driver_assert_output(&driver, "the nodes are not initialized");
-    driver_assert_output(&driver, "redlock init --no-leases-out");
+    driver_assert_output(&driver, "redlock init --assume-no-locks");
     driver_assert_output(
         &driver, "0 of 5 nodes can vote and the quorum is 3, so locks are unavailable for ");
 }

@@ -31,7 +31,7 @@ static void set_up(void)
 }
 
 /* Return the fencing token that acquire printed. Copy the lock's token unless `token` is NULL. */
-static long long take_fence(char token[REDLOCK_TOKEN_LEN])
+static long long take_fence(char token[REDLOCK_TICKET_LEN])
 {
     char *line = strchr(driver.out.bytes, '\n'), *end;
     long long fence;
@@ -39,7 +39,7 @@ static long long take_fence(char token[REDLOCK_TOKEN_LEN])
     ck_assert_ptr_nonnull(line);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 2);
     if (token != NULL)
-        (void)snprintf(token, REDLOCK_TOKEN_LEN, "%.*s", (int)(line - driver.out.bytes),
+        (void)snprintf(token, REDLOCK_TICKET_LEN, "%.*s", (int)(line - driver.out.bytes),
                        driver.out.bytes);
     fence = strtoll(line + 1, &end, 10);
     ck_assert_str_eq(end, "\n");
@@ -76,7 +76,7 @@ static void await_free(void)
 
 START_TEST(test_acquire_prints_a_second_line)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     for (long long k = 1; k <= 3; k++) {
         ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
@@ -200,7 +200,7 @@ START_TEST(test_documented_permissions_are_sufficient)
 {
     static char uris[N][80];
     const char *list[N];
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
@@ -325,8 +325,8 @@ START_TEST(test_replacing_the_only_node)
     long long before;
 
     driver_set_nodes(servers_uris(), 1);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "2s"), 0);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "1", servers_uri(1)),
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "2s"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "1", servers_uri(1)),
                      USAGE);
     driver_assert_output(&driver, "Stop the old server");
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "1"), USAGE);
@@ -366,7 +366,7 @@ static long long take_fence_from(int first, int second)
 static void replace_first_node(int from, int to)
 {
     driver_set_nodes((const char *const[]){servers_uri(from), servers_uri(1), servers_uri(2)}, 3);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "1", servers_uri(to)), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "1", servers_uri(to)), 0);
     driver_set_nodes((const char *const[]){servers_uri(to), servers_uri(1), servers_uri(2)}, 3);
     AWAIT(RUN(&driver, "show") == 0 &&
           strcmp(servers_command(to, "EXISTS", "libredlock:epoch", NULL), "1") == 0);
@@ -414,7 +414,7 @@ END_TEST
 
 START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_token)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     int64_t fence;
 
     driver_init_nodes();
@@ -430,11 +430,11 @@ END_TEST
 
 START_TEST(test_extend_names_a_token_ttl_that_is_too_long)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2h", "k"), 0);
     driver_copy_token(&driver, token);
-    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1m", "--no-leases-out"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1m", "--assume-no-locks"), 0);
     ck_assert_int_eq(RUN(&driver, "extend", "k", token), USAGE);
     driver_assert_output(&driver, "TTL 2h");
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "1m", "k", token), 0);

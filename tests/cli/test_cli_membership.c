@@ -62,7 +62,7 @@ static int record_has(int i, const char *part)
 
 static void init_with_short_ttl(void)
 {
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1s"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1s"), 0);
 }
 
 /* The servers time a quarantine, so moving their clocks between two commands ends it. */
@@ -99,7 +99,7 @@ START_TEST(test_uninitialized_nodes_cannot_vote)
     for (int i = 0; i < N; i++)
         driver_assert_output(&driver, servers_address(i));
     driver_assert_output(&driver, "can vote in ");
-    driver_assert_output(&driver, "redlock init --no-leases-out");
+    driver_assert_output(&driver, "redlock init --assume-no-locks");
     driver_assert_output(&driver, "a quorum can vote in ");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 69);
     driver_assert_output(&driver, "\"vote\":\"ineligible\"");
@@ -116,7 +116,7 @@ START_TEST(test_init_is_idempotent)
 {
     char before[N][TEXT_LEN], after[TEXT_LEN];
 
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, ": initialized\n"), N);
     ck_assert_str_eq(driver.err.bytes, "");
     for (int i = 0; i < N; i++)
@@ -127,7 +127,7 @@ START_TEST(test_init_is_idempotent)
 
     ck_assert_int_eq(RUN(&driver, "init"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, ": already initialized\n"), N);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--json"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--json"), 0);
     driver_assert_output(&driver, "{\"command\":\"init\",\"result\":\"ok\",");
     ck_assert_int_eq(RUN(&driver, "init", "-q"), 0);
     ck_assert_str_eq(driver.out.bytes, "");
@@ -141,21 +141,21 @@ START_TEST(test_init_waits_for_earlier_leases)
     ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1s"), 0);
     driver_assert_output(&driver, "observing 5 nodes for "); /* the time varies */
     driver_assert_output(
-        &driver, " s until earlier leases expire; if no lock is held, pass --no-leases-out");
+        &driver, " s until earlier leases expire; if no lock is held, pass --assume-no-locks");
     ck_assert_int_eq(driver_count(driver.out.bytes, ": initialized\n"), N);
     ck_assert_int_eq(record_has(0, " max_ttl_ms=1000 "), 1);
 }
 END_TEST
 
-/* A startup script might pass --no-leases-out again after a crash. */
-START_TEST(test_no_leases_out_does_not_skip_a_quarantine)
+/* A startup script might pass --assume-no-locks again after a crash. */
+START_TEST(test_assume_no_locks_does_not_skip_a_quarantine)
 {
     int empty = _i;
 
     driver_init_nodes();
     for (int i = 0; i < empty; i++)
         restart_empty(i);
-    START(&driver, "init", "--no-leases-out", "--max-ttl", "1m");
+    START(&driver, "init", "--assume-no-locks", "--max-ttl", "1m");
     driver_expect(&driver, " quarantined node");
     ck_assert_int_eq(count_voters(), N - empty);
     ck_assert_int_eq(count_records(), N - empty);
@@ -197,12 +197,12 @@ END_TEST
 START_TEST(test_init_with_one_down_writes_nothing)
 {
     servers_kill(3);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m"), 69);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m"), 69);
     driver_assert_output(&driver, "init needs all nodes");
     driver_assert_output(&driver, servers_address(3));
     ck_assert_ptr_null(strstr(driver.err.bytes, servers_address(2)));
     ck_assert_int_eq(count_records(), 0);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--json"), 69);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--json"), 69);
     driver_assert_output(&driver, "\"result\":\"no_quorum\"");
     ck_assert_str_eq(driver.err.bytes, "");
 }
@@ -211,12 +211,12 @@ END_TEST
 START_TEST(test_init_names_a_missing_permission)
 {
     servers_command(2, "ACL", "SETUSER", "default", "-eval", NULL);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1s"), 69);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1s"), 69);
     driver_assert_output(&driver, "init needs all nodes");
     driver_assert_output(&driver, servers_address(2));
     driver_assert_output(&driver, "grant +eval");
     servers_command(2, "ACL", "SETUSER", "default", "+eval", NULL);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1s"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1s"), 0);
     ck_assert_int_eq(count_records(), N);
 }
 END_TEST
@@ -227,7 +227,7 @@ END_TEST
  * misconfigured node, because acquire does not wait long for the handshakes of other nodes. */
 static void expect_misconfigured(const char *const *args, const char *text, const char *more)
 {
-    const char *const commands[][3] = {{"acquire", "k"}, {"init", "--no-leases-out"}, {"show"}};
+    const char *const commands[][3] = {{"acquire", "k"}, {"init", "--assume-no-locks"}, {"show"}};
 
     for (size_t i = 0; i < 3; i++) {
         const char *all[DRIVER_MAX_ARGS] = {commands[i][0]};
@@ -283,7 +283,7 @@ START_TEST(test_mixed_memberships_are_misconfigured)
     for (int first = 0; first <= 3; first += 3) {
         driver_set_nodes(servers_uris() + first, 3);
         ck_assert_int_eq(
-            RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--quorum", "3"), 0);
+            RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--quorum", "3"), 0);
     }
     driver_set_nodes(servers_uris() + 1, 3);
     expect_misconfigured(NULL, "belongs to membership ", servers_address(3));
@@ -445,7 +445,7 @@ START_TEST(test_interrupted_replace_can_be_undone)
     driver_assert_output(&driver, "the quarantine of the new node has not ended");
     driver_assert_output(&driver, "to reinstate it, run 'redlock init --replace 2'");
     ck_assert_int_eq(count_voters(), N - 1);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "2"), 0);
     ck_assert_int_eq(count_voters(), N);
 }
 END_TEST
@@ -461,7 +461,7 @@ START_TEST(test_replacing_a_down_node_prints_a_warning)
     ck_assert_ptr_null(strstr(driver.err.bytes, "the old node is retired"));
 
     ck_assert_int_eq(
-        RUN(&driver, "init", "-q", "--replace", "2", "--no-leases-out", servers_uri(SPARE)), 0);
+        RUN(&driver, "init", "-q", "--replace", "2", "--assume-no-locks", servers_uri(SPARE)), 0);
     driver_assert_output(&driver, "could not be retired");
     driver_assert_output(&driver, "must stay off");
     use_list_with_spare();
@@ -476,7 +476,7 @@ START_TEST(test_replace_fails_if_a_running_node_cannot_be_retired)
 
     driver_init_nodes();
     servers_command(1, "ACL", "SETUSER", "default", rules[_i], NULL);
-    ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", "--no-leases-out", servers_uri(SPARE)),
+    ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", "--assume-no-locks", servers_uri(SPARE)),
                      _i == 0 ? 69 : 78);
     driver_assert_output(&driver, "repair it or shut it down");
     ck_assert_int_eq(record_has(SPARE, " retired=1 "), 1);
@@ -511,14 +511,14 @@ START_TEST(test_retired_node_can_be_reinstated)
     for (int i = 0; i < 2; i++) {
         driver_init_nodes();
         ck_assert_int_eq(
-            RUN(&driver, "init", "--no-leases-out", "--replace", "2", servers_uri(SPARE)), 0);
+            RUN(&driver, "init", "--assume-no-locks", "--replace", "2", servers_uri(SPARE)), 0);
         ck_assert_int_eq(RUN(&driver, "init"), 0);
         driver_assert_output(
             &driver, "if no server has replaced it, reinstate it: redlock init --replace 2");
         RUN(&driver, "show");
         driver_assert_output(
             &driver, "if no server has replaced it, reinstate it: redlock init --replace 2");
-        ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2", with[i]), 0);
+        ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "2", with[i]), 0);
         ck_assert_ptr_null(strstr(driver.err.bytes, "retired"));
         ck_assert_int_eq(count_voters(), N);
     }
@@ -534,7 +534,7 @@ START_TEST(test_replace_with_the_new_list)
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
     ck_assert_int_eq(count_voters(), N - 1);
-    ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", "--no-leases-out"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", "--assume-no-locks"), 0);
     ck_assert_int_eq(count_voters(), N);
     ck_assert_int_eq(RUN(&driver, "init", "--replace", "2", servers_uri(0)), 78);
 }
@@ -546,18 +546,18 @@ START_TEST(test_replace_refuses_another_membership)
     driver_init_nodes();
     driver_set_nodes(servers_uris(), N);
     driver_init_nodes();
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2", servers_uri(SPARE)),
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "2", servers_uri(SPARE)),
                      78);
     driver_assert_output(&driver, "initialized as one of 1 nodes, but this list has 5");
     driver_assert_output(&driver, "DEL libredlock:nodes on ");
     ck_assert_int_eq(count_voters(), N);
     use_list_with_spare();
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m"), 78);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 78);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m"), 78);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "2"), 78);
     driver_assert_output(&driver, "DEL libredlock:nodes on ");
     ck_assert_int_eq(record_has(SPARE, " n=1 "), 1);
     servers_command(SPARE, "DEL", RECORD_KEY, NULL);
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "2"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "2"), 0);
     ck_assert_int_eq(count_voters(), N);
 }
 END_TEST
@@ -585,7 +585,7 @@ static void add_cases(TCase *membership)
     tcase_add_test(membership, test_uninitialized_nodes_cannot_vote);
     tcase_add_test(membership, test_init_is_idempotent);
     tcase_add_test(membership, test_init_waits_for_earlier_leases);
-    tcase_add_loop_test(membership, test_no_leases_out_does_not_skip_a_quarantine, 1, 4);
+    tcase_add_loop_test(membership, test_assume_no_locks_does_not_skip_a_quarantine, 1, 4);
     tcase_add_test(membership, test_init_waits_for_quarantined_nodes);
     tcase_add_test(membership, test_signal_ends_the_wait_of_init);
     tcase_add_test(membership, test_init_with_one_down_writes_nothing);

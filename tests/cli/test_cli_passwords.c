@@ -41,7 +41,7 @@ static void run_all_commands(const char *option, const char *value, int works)
 {
     const char *const more = option ? option : "-v";
     const char *const more_value = option ? value : "-v";
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     const char *at;
 
     ck_assert_int_eq(RUN(&driver, "acquire", "-vv", "--json", more, more_value, "k"),
@@ -259,7 +259,7 @@ START_TEST(test_replace_does_not_print_the_password)
 
     setenv("REDLOCK_PASSWORD", PASSWORD, 1);
     snprintf(uri, sizeof uri, "redis://default:%s@%s", PASSWORD, servers_address(0));
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--replace", "1", uri), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "1", uri), 0);
     expect_secret_kept();
     driver_assert_output(&driver, "export REDLOCK_NODES=\"redis://***@127.0.0.1:");
     driver_assert_output(&driver, servers_uri(2));

@@ -29,7 +29,7 @@ struct remedy {
     "export REDLOCK_NODES=$A; "
 #define LOCK "redlock run -w 0 --ttl 10m k true"
 #define DOCTOR "redlock doctor"
-#define INIT "redlock init --max-ttl 10m --no-leases-out; "
+#define INIT "redlock init --max-ttl 10m --assume-no-locks; "
 #define THREE_NODES "REDLOCK_NODES=$A,$B,$C; "
 #define ACL(rules) "redis ACL SETUSER default " rules "; "
 #define CONFIG(setting) "redis CONFIG SET " setting "; "
@@ -57,9 +57,9 @@ static const struct remedy remedies[] = {
     {INIT "redlock acquire --fence --replicas 1 k", "remove one", "redlock acquire --fence k"},
     {"redlock show --nodes-file redis://:secret@host", "with --node", "redlock show --node $A"},
     {"redlock show --node $A --nodes-file f", "not both", "redlock show --node $A"},
-    {"redlock init $A", "with --node", "redlock init --node $A --max-ttl 1m --no-leases-out"},
+    {"redlock init $A", "with --node", "redlock init --node $A --max-ttl 1m --assume-no-locks"},
     {THREE_NODES INIT "redlock init --replace 1 --recover-fencing", "separate commands",
-     THREE_NODES "redlock init --replace 1 --no-leases-out; redlock init --recover-fencing"},
+     THREE_NODES "redlock init --replace 1 --assume-no-locks; redlock init --recover-fencing"},
     {"export REDLOCK_MAX_TTL=0; " LOCK, "or unset", LOCK},
 
     /* Node lists and credentials. */
@@ -125,7 +125,7 @@ static const struct remedy remedies[] = {
     {INIT CONFIG("appendonly no") "redlock show", "set appendonly yes",
      CONFIG("appendonly yes") "until redis-cli -u $A INFO | grep -q aof_rewrite_in_progress:0; do "
                               "sleep 0.01; done; redlock show"},
-    {"redlock acquire --max-ttl 10m k", "--no-leases-out", INIT "redlock acquire --max-ttl 10m k"},
+    {"redlock acquire --max-ttl 10m k", "--assume-no-locks", INIT "redlock acquire --max-ttl 10m k"},
     {INIT "redlock acquire --ttl 1h k", "shorter --ttl", LOCK},
     {INIT "redlock acquire -vv k", "full guarantee", "redlock acquire -vv --max-ttl 10m other"},
     {INIT DOCTOR " --max-ttl 1m", "set REDLOCK_MAX_TTL=10m", "export REDLOCK_MAX_TTL=10m; " DOCTOR},

@@ -36,7 +36,7 @@ static void set_up(void)
 
 START_TEST(test_acknowledged_lock_is_on_the_replica)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     int64_t left_ms;
 
     ck_assert_int_eq(
@@ -56,7 +56,7 @@ END_TEST
 
 START_TEST(test_a_lock_outlives_its_primary)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(
         RUN(&driver, "acquire", "--ttl", "30s", "--replicas", "1", "--replica-timeout", "10s", "k"),

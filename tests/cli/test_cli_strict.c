@@ -37,7 +37,7 @@ static void expect_no_finding(const char *id)
 
 static void initialize_nodes(const char *max_ttl)
 {
-    expect_run(0, "export REDLOCK_MAX_TTL=", ARGS("init", "--no-leases-out", "--max-ttl", max_ttl));
+    expect_run(0, "export REDLOCK_MAX_TTL=", ARGS("init", "--assume-no-locks", "--max-ttl", max_ttl));
     setenv("REDLOCK_MAX_TTL", max_ttl, 1);
 }
 
@@ -60,9 +60,9 @@ START_TEST(test_init_needs_a_maximum_and_prints_the_client_setting)
     expect_run(0, "standard mode, no maximum TTL\n", ARGS("show"));
     expect_no_finding("not_initialized");
     expect_run(NO_QUORUM, "run 'redlock init --max-ttl 90s'", ARGS("doctor", "--max-ttl", "90s"));
-    expect_run(USAGE, "redlock init --max-ttl", ARGS("init", "--no-leases-out"));
+    expect_run(USAGE, "redlock init --max-ttl", ARGS("init", "--assume-no-locks"));
     expect_run(0, "export REDLOCK_MAX_TTL=90s\n",
-               ARGS("init", "--no-leases-out", "--max-ttl", "90s"));
+               ARGS("init", "--assume-no-locks", "--max-ttl", "90s"));
     expect_run(0, "strict mode, maximum TTL 90s,", ARGS("show"));
     expect_run(0, "set REDLOCK_MAX_TTL=90s", ARGS("doctor"));
     expect_run(0, "max_ttl_too_low", ARGS("doctor", "--json", "--max-ttl", "1m"));
@@ -133,8 +133,8 @@ START_TEST(test_eviction_is_a_warning_unless_the_mode_is_strict)
     servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
     expect_run(0, "volatile-lru may evict locks", ARGS("doctor"));
-    expect_run(MISCONFIGURED, "volatile-lru", ARGS("init", "--no-leases-out", "--max-ttl", "1m"));
-    expect_run(0, "", ARGS("init", "--no-leases-out", "--max-ttl", "1m", "--allow-eviction"));
+    expect_run(MISCONFIGURED, "volatile-lru", ARGS("init", "--assume-no-locks", "--max-ttl", "1m"));
+    expect_run(0, "", ARGS("init", "--assume-no-locks", "--max-ttl", "1m", "--allow-eviction"));
     setenv("REDLOCK_MAX_TTL", "1m", 1);
     expect_run(MISCONFIGURED, "--allow-eviction", ARGS("show"));
     expect_run(0, "", ARGS("acquire", "--allow-eviction", "k"));

@@ -34,9 +34,9 @@ static void expect_err(const char *text)
 START_TEST(test_acquire_extend_release_and_run)
 {
     const char *ca = tls_file("ca.crt");
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--cacert", ca), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--cacert", ca), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), 0);
     ck_assert_str_eq(driver.err.bytes, "");
     driver_copy_token(&driver, token);
@@ -57,7 +57,7 @@ START_TEST(test_certificate_and_name)
 
     for (int i = 0; i < N; i++)
         tls_servers_use(i, "other", "yes");
-    ck_assert_int_eq(RUN(&driver, "init", "--no-leases-out", "--max-ttl", "1m", "--cacert", ca,
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--cacert", ca,
                          "--cert", cert, "--key-file", key, "--sni", "other.example"),
                      0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "--cert", cert, "--key-file", key,

@@ -34,7 +34,7 @@ void virtual_time_set_up(void)
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     ck_assert_ptr_ne(shared, MAP_FAILED);
     close(fd);
-    ck_assert_int_eq(RUN(&init, "init", "--no-leases-out", "--max-ttl", VIRTUAL_TTL), 0);
+    ck_assert_int_eq(RUN(&init, "init", "--assume-no-locks", "--max-ttl", VIRTUAL_TTL), 0);
     allow_preloading();
     setenv(VIRTUAL_CLOCK_VARIABLE, path, 1);
     setenv("LD_PRELOAD", VIRTUAL_CLOCK_LIBRARY, 1);

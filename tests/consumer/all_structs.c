@@ -62,7 +62,7 @@ static void use_monitoring(redlock_client *client)
     redlock_inspection inspection;
     int rc = redlock_inspect(client, "key", 0, &inspection, results, NODES, NULL);
 
-    assert(rc == REDLOCK_OK && inspection.holder == REDLOCK_HOLDER_UNKNOWN);
+    assert(rc == REDLOCK_OK && inspection.holder == REDLOCK_LOCK_UNKNOWN);
     check_and_clear(results);
     redlock_health(client, health, NODES);
     assert(strstr(health[1].address, "second") != NULL);

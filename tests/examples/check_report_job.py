@@ -29,7 +29,7 @@ def read_report():
 
 def test(sandbox):
     nodes = sandbox.start_nodes(3)
-    run(os.environ["REDLOCK_CLI"], "init", "-q", "--max-ttl", "1m", "--no-leases-out",
+    run(os.environ["REDLOCK_CLI"], "init", "-q", "--max-ttl", "1m", "--assume-no-locks",
         "--node-timeout", "30s", "--connect-timeout", "30s")
     a, token_a = start_job(sandbox, 200)
     b, token_b = start_job(sandbox, 60000)

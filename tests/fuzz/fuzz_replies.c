@@ -99,7 +99,7 @@ static void start_admin_call(struct cluster *cluster, struct application *app, u
 {
     struct redlock__admin_config config = {
         .operation = (enum redlock__admin_operation)((flags & 7) % (REDLOCK__RECOVER_FENCING + 1)),
-        .no_leases_out = !(flags & 8)};
+        .assume_no_locks = !(flags & 8)};
     int rc;
 
     if (app->admin_call != NULL)
@@ -193,7 +193,7 @@ static void check_inspection(const struct cluster *cluster,
 
     check_node_results(cluster, inspection->nodes);
     redlock__inspection_summarize(inspection, quorum, &summary);
-    FUZZ_CHECK(summary.holder != REDLOCK_HOLDER_ONE || summary.votes >= quorum);
+    FUZZ_CHECK(summary.holder != REDLOCK_LOCK_HELD || summary.votes >= quorum);
 }
 
 static void check_outputs(struct cluster *cluster, const struct application *app)

@@ -48,10 +48,10 @@ redlock_client *new_strict_client(void)
     return new_client(&options);
 }
 
-int initialize_nodes(redlock_client *client, int no_leases_out, int64_t *wait_ms)
+int initialize_nodes(redlock_client *client, int assume_no_locks, int64_t *wait_ms)
 {
     memset(results, 0, sizeof results);
-    return redlock_initialize_nodes(client, no_leases_out ? REDLOCK_NO_LEASES_OUT : 0, wait_ms,
+    return redlock_initialize_nodes(client, assume_no_locks ? REDLOCK_ASSUME_NO_LOCKS : 0, wait_ms,
                                     test_error());
 }
 

@@ -33,7 +33,7 @@ redlock_options strict_options(const char *const *uris, size_t n, int64_t max_tt
 redlock_client *new_strict_client(void);
 
 /* Call redlock_initialize_nodes() and return its result. Fills `results`. */
-int initialize_nodes(redlock_client *client, int no_leases_out, int64_t *wait_ms);
+int initialize_nodes(redlock_client *client, int assume_no_locks, int64_t *wait_ms);
 
 /* Initialize the nodes in `options` immediately, using a temporary client. */
 void initialize_with(const redlock_options *options);

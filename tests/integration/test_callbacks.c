@@ -160,7 +160,7 @@ static void resume_until_closed(struct blocker *blocker)
 
 static void use_closed_handle(redlock_lock *lock)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_deadline_ns(lock), 0);
@@ -179,7 +179,7 @@ START_TEST(test_release_and_detach_do_not_wait_for_a_callback)
 {
     struct blocker blocker = {.action = use_closed_handle};
     struct lock_request request = lock_request(LONG_MS, 0), plain = request;
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_lock *lock, *next;
 
     ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
@@ -329,7 +329,7 @@ static void extend_when_renewed(void *context, redlock_lock *lock, redlock_event
 static void *detach_when_renewed(void *key)
 {
     struct lock_request request = renewing_request(20), imported = lock_request(60, 0);
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     request.options.wait_ms = 1000;
@@ -477,7 +477,7 @@ static bool is_awaiting_reply(const redlock_lock *lock)
 START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
 {
     struct lock_request request = renewing_request(1000);
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
     int rc = REDLOCK_PENDING;
 

@@ -64,7 +64,7 @@ START_TEST(test_acquire_extend_release)
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     int64_t before_ns;
 
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -78,7 +78,7 @@ START_TEST(test_acquire_extend_release)
     assert_rc(redlock_extend(lock, 2 * LONG_TTL_MS, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
     ck_assert_int_gt(redlock_remaining_ms(lock), LONG_TTL_MS);
-    assert_rc(redlock_extend(lock, REDLOCK_MAX_TTL_MS + 1, test_error()), REDLOCK_ERR_TTL_TOO_LONG);
+    assert_rc(redlock_extend(lock, REDLOCK_MAX_TTL_MS + 1, test_error()), REDLOCK_ERR_ARGUMENT);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
@@ -105,7 +105,7 @@ START_TEST(test_queries_see_a_late_grant_as_soon_as_it_has_arrived)
 {
     redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
     struct lock_request request = lock_request(60000, 0);
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     AWAIT(is_idle_with_nodes(client, N));
@@ -145,9 +145,9 @@ START_TEST(test_keys_are_binary_and_prefixed)
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(
         redlock_acquire(client, "libredlock:x", LONG_TTL_MS, NULL, &lock, test_error()),
-        REDLOCK_ERR_KEY);
+        REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_acquire(client, "", LONG_TTL_MS, NULL, &lock, test_error()),
-                     REDLOCK_ERR_KEY);
+                     REDLOCK_ERR_ARGUMENT);
     redlock_client_free(client);
 }
 END_TEST
@@ -219,7 +219,7 @@ START_TEST(test_inspect_a_long_value)
         ck_assert_str_eq(servers_command(i, "SETRANGE", "long", "3000000", "x", NULL), "3000001");
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(redlock_inspect(client, "long", 4, &inspection, NULL, 0, NULL), 0);
-        ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
+        ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
         ck_assert_uint_eq(inspection.votes, N);
         ck_assert_int_eq(inspection.remaining_ms, -1);
         ck_assert_uint_eq(strspn(inspection.owner, "?"), REDLOCK_OWNER_LEN - 1);
@@ -236,12 +236,12 @@ START_TEST(test_inspect_reports_held_free_and_unknown)
     redlock_lock *lock = acquire(client, &request);
     redlock_inspection inspection;
     redlock_node_result nodes[N];
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), 0);
     AWAIT(servers_with_key("job") == N);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
+    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
     ck_assert_uint_eq(inspection.votes, N);
     ck_assert_int_gt(inspection.remaining_ms, 0);
     ck_assert_int_le(inspection.remaining_ms, LONG_TTL_MS);
@@ -251,12 +251,12 @@ START_TEST(test_inspect_reports_held_free_and_unknown)
         ck_assert_ptr_nonnull(strstr(servers_uri(i), nodes[i].address));
     }
     ck_assert_int_eq(redlock_inspect(client, "free", 4, &inspection, NULL, 0, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_NONE);
+    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_FREE);
     for (int i = 0; i < 3; i++)
         servers_kill(i);
     AWAIT(count_ready_nodes(client) == 2);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_UNKNOWN);
+    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_UNKNOWN);
     (void)redlock_release(lock, test_error());
     redlock_client_free(client);
 }
@@ -275,7 +275,7 @@ START_TEST(test_lock_is_not_held_during_its_release)
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    char token[REDLOCK_TOKEN_LEN] = "untouched";
+    char token[REDLOCK_TICKET_LEN] = "untouched";
     atomic_bool checked = false;
 
     for (int i = 0; i < 3; i++)
@@ -306,17 +306,17 @@ START_TEST(test_detached_lock_can_be_imported)
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request), *imported = NULL;
     redlock_options fewer_nodes = long_timeout_options(servers_uris(), N - 2);
-    char token[REDLOCK_TOKEN_LEN], again[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN], again[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token - 1, NULL), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
     mismatched = new_client(&fewer_nodes);
     ck_assert_int_eq(
         redlock_import(mismatched, "job", token, &request.options, &imported, test_error()),
-        REDLOCK_ERR_NODE_LIST);
+        REDLOCK_ERR_MISCONFIGURED);
     ck_assert_int_eq(
         redlock_import(other, "job", "nonsense", &request.options, &imported, test_error()),
-        REDLOCK_ERR_TOKEN);
+        REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_import(other, "job", token, &request.options, &imported, test_error()),
                      0);
     ck_assert_int_eq(redlock_is_held(imported), 0);
@@ -515,7 +515,7 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
 {
     redlock_inspection inspection;
     redlock_lock *other = NULL;
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_stats stats = {.size = sizeof stats};
 
     if (redlock_is_held(lock) != 0 || redlock_remaining_ms(lock) != 0)

@@ -66,7 +66,7 @@ START_TEST(test_only_contention_does_not_throw)
     ck_assert(!client.try_acquire("a", 10min, redlock::lock_options().wait(-1ms)));
     ck_assert(!client.try_acquire("a", 10min, redlock::lock_options().wait(1ms)));
     ck_assert_int_eq(catch_code([&] { return client.acquire("a", 10min); }), REDLOCK_BUSY);
-    ck_assert_int_eq(catch_code([&] { return client.acquire({}, 10min); }), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(catch_code([&] { return client.acquire({}, 10min); }), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(catch_code([&] { return lock.fencing_token(); }), REDLOCK_ERR_STATE);
     servers_command(0, "DEL", "a", nullptr);
     ck_assert_int_eq(catch_code([&] { lock.release(); }), REDLOCK_LOST);

@@ -46,7 +46,7 @@ static void start_initialized(void)
 
     servers_start_with_clocks(N);
     client = strict_client();
-    assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()),
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()),
               REDLOCK_OK);
     redlock_client_free(client);
 }

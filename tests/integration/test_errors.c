@@ -69,7 +69,7 @@ static void initialize_nodes(void)
     int64_t wait_ms;
 
     ck_assert_int_eq(
-        redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
+        redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()), 0);
 }
 
 START_TEST(test_uri_list_is_validated)
@@ -79,7 +79,7 @@ START_TEST(test_uri_list_is_validated)
     ck_assert_int_eq(redlock_client_new(" , ", NULL, &client, &error), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_client_new(NULL, NULL, &client, &error), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_client_new("redis://a,http://b", NULL, &client, &error),
-                     REDLOCK_ERR_URI);
+                     REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("node 2");
     for (int i = 0; i <= REDLOCK_MAX_NODES; i++)
         (void)snprintf(uris + strlen(uris), sizeof uris - strlen(uris), "redis://h%d,", i);
@@ -153,9 +153,9 @@ START_TEST(test_ttl_out_of_range)
     initialize_nodes();
     options.max_ttl_ms = _i == 0 ? TTL_MS : 0; /* With 0, the limit comes from the nodes. */
     connect_client();
-    ck_assert_int_eq(try_acquire(2), REDLOCK_ERR_TTL);
+    ck_assert_int_eq(try_acquire(2), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("TTL 2 ms");
-    ck_assert_int_eq(try_acquire(TTL_MS + 1), REDLOCK_ERR_TTL_TOO_LONG);
+    ck_assert_int_eq(try_acquire(TTL_MS + 1), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("TTL 60001 ms exceeds the maximum TTL of 60000 ms");
     lock_options.renew = 1;
     ck_assert_int_eq(try_acquire(TTL_MS), 0);
@@ -175,7 +175,7 @@ START_TEST(test_fencing_requires_initialized_nodes)
 {
     connect_client();
     lock_options.fence = 1;
-    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_NOT_INITIALIZED);
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_MISCONFIGURED);
     ASSERT_MESSAGE("redlock init --max-ttl");
     options.max_ttl_ms = TTL_MS;
     connect_client();
@@ -233,7 +233,7 @@ static int process_until_done(redlock_lock *lock)
 
 START_TEST(test_extend_reports_its_own_ttl)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     connect_client();
@@ -248,9 +248,9 @@ START_TEST(test_extend_reports_its_own_ttl)
     options.external_loop = 1;
     connect_client();
     ck_assert_int_eq(redlock_import(client, "job", token, NULL, &lock, NULL), 0);
-    ck_assert_int_eq(redlock_start_extend(lock, 1, NULL), REDLOCK_ERR_TTL);
+    ck_assert_int_eq(redlock_start_extend(lock, 1, NULL), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
-    ck_assert_int_eq(process_until_done(lock), REDLOCK_ERR_TTL_TOO_LONG);
+    ck_assert_int_eq(process_until_done(lock), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("TTL 120000 ms");
     ck_assert_int_eq(redlock_start_release(lock, NULL, NULL), 0);
 }
@@ -346,7 +346,7 @@ END_TEST
 
 START_TEST(test_misuse_is_explained)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_inspection inspection;
     redlock_lock *lock;
 

@@ -39,7 +39,7 @@ static redlock_lock *acquire_on_all_nodes(void)
 START_TEST(test_import_keeps_the_ttl_and_ignores_the_node_order)
 {
     const char *reversed[N];
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_client *other;
     redlock_lock *lock;
 
@@ -60,7 +60,7 @@ END_TEST
 START_TEST(test_reading_the_owner_does_not_export_the_lock)
 {
     redlock_lock *lock = acquire_on_all_nodes();
-    char owner[REDLOCK_OWNER_LEN], token[REDLOCK_TOKEN_LEN];
+    char owner[REDLOCK_OWNER_LEN], token[REDLOCK_TICKET_LEN];
 
     assert_rc(redlock_owner(lock, owner, 1), REDLOCK_ERR_ARGUMENT);
     assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
@@ -98,7 +98,7 @@ END_TEST
 
 START_TEST(test_verify_ignores_late_and_restored_keys)
 {
-    char owner[REDLOCK_OWNER_LEN], token[REDLOCK_TOKEN_LEN];
+    char owner[REDLOCK_OWNER_LEN], token[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     for (int i = 0; i < N / 2; i++)

@@ -315,7 +315,7 @@ START_TEST(test_init_after_total_data_loss_starts_from_the_clock)
     restart_together(N);
     client = fenced_client(servers_uris(), N);
     ck_assert_int_eq(
-        redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
+        redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()), 0);
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(fenced_epoch(i), now_us() - 60000000);
     ck_assert_int_gt(fenced_cycle(client), now_us() - 60000000);

@@ -61,7 +61,7 @@ static void record_lock(void *context, const char *key, size_t key_len,
     ck_assert_uint_eq(redlock_health(context, NULL, 0), NODES); /* The client is not locked. */
     (void)snprintf(listed.keys + used, sizeof listed.keys - used, "%.*s ", (int)key_len, key);
     listed.count++;
-    listed.held += lock->holder == REDLOCK_HOLDER_ONE;
+    listed.held += lock->holder == REDLOCK_LOCK_HELD;
     listed.last = *lock;
 }
 
@@ -88,7 +88,7 @@ static void enable_fencing(void)
 {
     options.max_ttl_ms = TTL_MS;
     reconnect();
-    assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, test_error()),
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, test_error()),
               REDLOCK_OK);
     request.options.fence = 1;
 }
@@ -106,7 +106,7 @@ END_TEST
 
 START_TEST(test_label_survives_fencing_and_import)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_inspection inspection;
     redlock_lock *lock;
 
@@ -132,9 +132,9 @@ START_TEST(test_other_data_is_neither_listed_nor_released)
     }
     assert_rc(list_locks(NULL), REDLOCK_OK);
     ck_assert_int_eq(listed.count, 0);
-    assert_rc(force_release("digest", NULL), REDLOCK_ERR_KEY);
-    assert_rc(force_release("long", NULL), REDLOCK_ERR_KEY);
-    assert_rc(force_release("queue", NULL), REDLOCK_ERR_KEY);
+    assert_rc(force_release("digest", NULL), REDLOCK_ERR_ARGUMENT);
+    assert_rc(force_release("long", NULL), REDLOCK_ERR_ARGUMENT);
+    assert_rc(force_release("queue", NULL), REDLOCK_ERR_ARGUMENT);
     assert_rc(force_release("missing", NULL), REDLOCK_EXPIRED);
     assert_rc(force_release("digest", "another value"), REDLOCK_BUSY);
     ck_assert_int_eq(servers_with_key("digest"), NODES);
@@ -154,7 +154,7 @@ START_TEST(test_list_applies_the_prefix_and_includes_minorities)
     servers_command(0, "SET", "[ab]*:orphan", DIGEST ":redlock", NULL);
     assert_rc(list_locks(NULL), REDLOCK_OK);
     ck_assert_str_eq(listed.keys, "job orphan ");
-    ck_assert_int_eq(listed.last.holder, REDLOCK_HOLDER_NONE);
+    ck_assert_int_eq(listed.last.holder, REDLOCK_LOCK_FREE);
     ck_assert_int_eq(listed.last.remaining_ms, -1);
     assert_rc(list_locks("j?b"), REDLOCK_OK);
     ck_assert_str_eq(listed.keys, "job ");

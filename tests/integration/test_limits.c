@@ -298,14 +298,14 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
 
     AWAIT(count_ready_nodes(client) == N);
     servers_reset_counts();
-    ck_assert_int_eq(try_binary_key(client, key, sizeof key), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_binary_key(client, "", 0), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(try_binary_key(client, "libredlock:seen", 15), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(try_binary_key(client, key, sizeof key), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(try_binary_key(client, "", 0), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(try_binary_key(client, "libredlock:seen", 15), REDLOCK_ERR_ARGUMENT);
     for (size_t i = 0; i < sizeof bad_ttls / sizeof bad_ttls[0]; i++) {
         request = lock_request(bad_ttls[i], 0);
         ck_assert_int_eq(
             redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-            bad_ttls[i] > REDLOCK_MAX_TTL_MS ? REDLOCK_ERR_TTL_TOO_LONG : REDLOCK_ERR_TTL);
+            bad_ttls[i] > REDLOCK_MAX_TTL_MS ? REDLOCK_ERR_ARGUMENT : REDLOCK_ERR_ARGUMENT);
     }
     request = lock_request(10000, REDLOCK_MAX_WAIT_MS + 1);
     ck_assert_int_eq(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
@@ -338,7 +338,7 @@ START_TEST(test_shortest_and_longest_keys_work)
         ck_assert_int_eq(try_binary_key(client, key, len), REDLOCK_OK);
     ck_assert_int_eq(try_binary_key(prefixed, key, sizeof key - sizeof prefix + 1), REDLOCK_OK);
     ck_assert_int_eq(try_binary_key(prefixed, key, sizeof key - sizeof prefix + 2),
-                     REDLOCK_ERR_KEY);
+                     REDLOCK_ERR_ARGUMENT);
     redlock_lock_options_init(&binary);
     binary.key_len = 1;
     ck_assert_int_eq(redlock_acquire(client, key, 10000, &binary, &lock, test_error()), REDLOCK_OK);
@@ -392,9 +392,9 @@ START_TEST(test_even_splits_and_explicit_quorums)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "job", NULL);
     options.quorum = 2;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_QUORUM);
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_ARGUMENT);
     options.quorum = 6;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_QUORUM);
+    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_ARGUMENT);
     options.quorum = 5;
     client = new_client(&options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);

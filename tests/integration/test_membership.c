@@ -179,7 +179,7 @@ START_TEST(test_unset_options_come_from_the_record)
     request.ttl_ms = 120000;
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     request.ttl_ms = 121000;
-    assert_rc(try_lock(client, &request), REDLOCK_ERR_TTL_TOO_LONG);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
     request.ttl_ms = 90000;
     AWAIT(servers_with_key("job") == 0);
     set_other_owner(0);

@@ -60,7 +60,7 @@ static const struct {
 
 START_TEST(test_early_release_keeps_the_key_without_an_owner)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     if (!servers_require(servers[_i].version))
@@ -83,7 +83,7 @@ END_TEST
 
 START_TEST(test_importer_keeps_the_key)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     assert_rc(redlock_detach(acquire(client, &request), token, sizeof token, NULL), REDLOCK_OK);
     assert_rc(import_and_release(token), REDLOCK_OK);
@@ -93,13 +93,13 @@ END_TEST
 
 START_TEST(test_time_since_the_export_counts)
 {
-    char text[REDLOCK_TOKEN_LEN];
-    struct redlock__token token;
+    char text[REDLOCK_TICKET_LEN];
+    struct redlock__ticket token;
 
     assert_rc(redlock_detach(acquire(client, &request), text, sizeof text, NULL), REDLOCK_OK);
-    assert_rc(redlock__token_parse(text, &client->settings->token_list, &token), REDLOCK_OK);
+    assert_rc(redlock__ticket_parse(text, &client->settings->ticket_list, &token), REDLOCK_OK);
     token.exported_ms -= HOLD_MS;
-    redlock__token_format(&token, &client->settings->token_list, text);
+    redlock__ticket_format(&token, &client->settings->ticket_list, text);
     assert_rc(import_and_release(text), REDLOCK_OK);
     ck_assert(!has_key(0));
 }
@@ -113,8 +113,8 @@ START_TEST(test_strict_mode_refuses_a_minimum_above_the_maximum_ttl)
         redlock_client_free(client);
         options.max_ttl_ms = i == 0 ? request.ttl_ms : 0;
         client = new_client(&options);
-        assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, NULL), REDLOCK_OK);
-        assert_rc(try_lock(client, &request), REDLOCK_ERR_TTL_TOO_LONG);
+        assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL), REDLOCK_OK);
+        assert_rc(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
         ck_assert_ptr_nonnull(strstr(test_error()->message, "minimum hold 600000 ms exceeds"));
     }
     request.options.min_hold_ms--;

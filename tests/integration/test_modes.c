@@ -37,7 +37,7 @@ static void initialize_nodes(redlock_options options)
 
     options.max_ttl_ms = HOUR_MS;
     client = new_client(&options);
-    assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()),
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()),
               REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -65,7 +65,7 @@ START_TEST(test_empty_restart_does_not_admit_a_second_holder)
     struct lock_request request = lock_request(HOUR_MS, 0);
     redlock_options options;
     redlock_client *client;
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     servers_start_with_clocks(N);
     for (int i = 0; i < N; i++)
@@ -128,7 +128,7 @@ START_TEST(test_running_client_can_fence_once_the_nodes_are_initialized)
     options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
     client = connect_client(&options);
     request.options.fence = 1;
-    assert_rc(try_lock(client, &request), REDLOCK_ERR_NOT_INITIALIZED);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
     ck_assert_ptr_nonnull(strstr(results[0].text, "redlock init"));
     initialize_nodes(options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);

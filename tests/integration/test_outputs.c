@@ -94,7 +94,7 @@ START_TEST(test_outputs_of_a_held_lock)
 {
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    char tokens[2][REDLOCK_TOKEN_LEN];
+    char tokens[2][REDLOCK_TICKET_LEN];
 
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
     ck_assert_int_eq(
@@ -197,7 +197,7 @@ START_TEST(test_init_and_client_queries)
     client = new_client(&options);
     FILL(wait_ms);
     ck_assert_int_eq(
-        redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
+        redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()), 0);
     ck_assert_int_eq(wait_ms, 0);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_OURS), N);
 
@@ -224,8 +224,8 @@ START_TEST(test_invalid_administration_calls)
     ck_assert_int_eq(redlock_initialize_nodes(client, 0, NULL, &error), REDLOCK_ERR_ARGUMENT);
     ck_assert_ptr_nonnull(strstr(error.message, "set max_ttl_ms"));
     ck_assert_int_eq(redlock_change_max_ttl(client, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_recover_fencing(client, NULL, NULL), REDLOCK_ERR_NOT_INITIALIZED);
-    ck_assert_int_eq(redlock_retire_node(client, N - 1, NULL), REDLOCK_ERR_NOT_INITIALIZED);
+    ck_assert_int_eq(redlock_recover_fencing(client, NULL, NULL), REDLOCK_ERR_MISCONFIGURED);
+    ck_assert_int_eq(redlock_retire_node(client, N - 1, NULL), REDLOCK_ERR_MISCONFIGURED);
     ck_assert_int_eq(redlock_retire_node(client, N, NULL), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_replace_node(client, SIZE_MAX, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
 

@@ -144,7 +144,7 @@ static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max
     *proxy = proxy_new(servers_port(PRIMARY));
     client = client_of_uri(proxy_uri(*proxy), max_ttl_ms, 1, 5000);
     if (max_ttl_ms != 0)
-        assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()),
+        assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()),
                   REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, 1));
     servers_promote(REPLICA);
@@ -335,7 +335,7 @@ START_TEST(test_wait_does_not_block_release_or_inspect)
     ck_assert_int_eq(pthread_create(&id, NULL, run_caller, &caller), 0);
     AWAIT(strcmp(servers_command(PRIMARY, "EXISTS", "slow", NULL), "1") == 0);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, NULL, 0, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
+    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(caller.rc, 1); /* the acquire is still waiting */
     servers_resume(REPLICA);

@@ -265,7 +265,7 @@ START_TEST(test_inspect_reports_each_node_and_the_majority)
     for (int i = 0; i < N; i++)
         set_owner(i, owners[i], ttls[i]);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
+    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
     ck_assert_uint_eq(inspection.votes, 3);
     ck_assert_str_eq(inspection.owner, "anna");
     assert_remaining(inspection.remaining_ms, 1000000);
@@ -275,7 +275,7 @@ START_TEST(test_inspect_reports_each_node_and_the_majority)
     }
     (void)servers_command(3, "SET", "job", "carl", NULL);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_NONE);
+    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_FREE);
     ck_assert_str_eq(nodes[3].owner, "carl");
     ck_assert_int_eq(nodes[3].remaining_ms, -1);
     redlock_client_free(client);
@@ -336,7 +336,7 @@ START_TEST(test_node_that_may_evict_locks_is_rejected)
     redlock_client_free(client);
     (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* disables eviction */
     client = new_client(&options);
-    assert_rc(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, test_error()),
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, test_error()),
               REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);

@@ -72,8 +72,8 @@ static void occupy_key(const char *key)
 
 START_TEST(test_invalid_sets_send_nothing)
 {
-    assert_rc(acquire_pair((const char *[]){"a", "a"}), REDLOCK_ERR_KEY);
-    assert_rc(acquire_pair((const char *[]){"a", "libredlock:b"}), REDLOCK_ERR_KEY);
+    assert_rc(acquire_pair((const char *[]){"a", "a"}), REDLOCK_ERR_ARGUMENT);
+    assert_rc(acquire_pair((const char *[]){"a", "libredlock:b"}), REDLOCK_ERR_ARGUMENT);
     assert_rc(acquire_pair((const char *[]){"a", NULL}), REDLOCK_ERR_ARGUMENT);
     assert_rc(acquire_pair(NULL), REDLOCK_ERR_ARGUMENT);
     ck_assert_uint_eq(stats_of(client).attempts, 0);

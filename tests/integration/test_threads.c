@@ -427,7 +427,7 @@ START_TEST(test_inspect_works_while_another_thread_polls)
     AWAIT(stats_of(client).leases == 2);
     for (int round = 0; round < scale_rounds(20); round++) {
         ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, NULL, 0, NULL), 0);
-        ck_assert_int_eq(inspection.holder, REDLOCK_HOLDER_ONE);
+        ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
     }
     redlock_cancel(waiter.request.options.cancel);
     (void)pthread_join(id, NULL);

@@ -58,7 +58,7 @@ START_TEST(test_acquire_extend_release)
     redlock_client *client = tls_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     AWAIT(servers_with_key("job") == N);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);

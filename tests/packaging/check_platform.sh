@@ -97,7 +97,7 @@ redlock release job "$token"
 expect_status 42 redlock run --ttl 1h job -- sh -c 'exit 42'
 expect_status 64 redlock run --no-such-option job -- true
 
-redlock init --max-ttl 1h --no-leases-out
+redlock init --max-ttl 1h --assume-no-locks
 first=$(redlock run --ttl 1h --fence job -- printenv REDLOCK_FENCE)
 dev_nodes kill 3
 second=$(redlock run --ttl 1h --fence job -- printenv REDLOCK_FENCE)

@@ -203,7 +203,7 @@ START_TEST(test_init_is_bounded_with_slow_nodes)
 
     for (int64_t fail_ms = 0; fail_ms < bound_ms; fail_ms += 100) {
         struct sim *sim = new_sim();
-        struct redlock__admin_config config = {.no_leases_out = true};
+        struct redlock__admin_config config = {.assume_no_locks = true};
         struct redlock__admin_call *init;
         int64_t end_ns;
 

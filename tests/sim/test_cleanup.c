@@ -336,7 +336,7 @@ static struct sim_lock *transfer_lock(struct sim *sim, int64_t ttl_ms)
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    struct redlock__token token = sim_export(sim, lock);
+    struct redlock__ticket token = sim_export(sim, lock);
     sim_free_lock(sim, lock, true);
     lock = sim_import(sim, 1, "k", &token, ttl_ms);
     ck_assert_ptr_nonnull(lock);
@@ -399,7 +399,7 @@ START_TEST(test_expiring_exporter_leaves_the_keys_to_the_importer)
 {
     struct sim *sim = scenario_new(5, 3, 1170 + (uint64_t)_i);
     struct sim_lock *first = sim_lock_now(sim, 0, "k", 500), *other;
-    struct redlock__token token;
+    struct redlock__ticket token;
 
     sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both clients have the token */
     token = sim_export(sim, first);
@@ -423,7 +423,7 @@ START_TEST(test_failed_import_leaves_the_keys_to_the_holder)
     struct sim *sim = scenario_new(5, 3, 1190 + (uint64_t)_i);
     struct sim_lock *holder = scenario_hold_renewed(sim, 0, 10000), *other;
     uint32_t first_three = 0x7;
-    struct redlock__token token;
+    struct redlock__ticket token;
 
     token = sim_export(sim, holder);
     sim_run(sim, 100 * SIM_MS);

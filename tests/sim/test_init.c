@@ -19,7 +19,7 @@ enum {
 
 static struct redlock__admin_call *start_init(struct sim *sim, uint32_t client)
 {
-    return sim_start_admin(sim, client, (struct redlock__admin_config){.no_leases_out = true});
+    return sim_start_admin(sim, client, (struct redlock__admin_config){.assume_no_locks = true});
 }
 
 /* Assert that an initialization is done, free it, and return its result. */
@@ -377,7 +377,7 @@ START_TEST(test_idle_client_gets_no_lease_above_a_lowered_maximum)
     sim_run(sim, 5 * SIM_S);
     ck_assert_int_eq(change_max_ttl(sim), REDLOCK_PENDING);
     sim_run(sim, 60 * SIM_S);
-    ck_assert_int_eq(sim_try(sim, OTHER, "k", 600), REDLOCK_ERR_TTL);
+    ck_assert_int_eq(sim_try(sim, OTHER, "k", 600), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(sim_try(sim, OTHER, "k", 100), REDLOCK_OK);
     scenario_end(sim);
 }
@@ -502,7 +502,7 @@ END_TEST
 START_TEST(test_replacement_waits_for_the_quarantine_of_another_node)
 {
     struct redlock__admin_config config = {
-        .operation = REDLOCK__REPLACE_NODE, .node = 1, .no_leases_out = _i == 1};
+        .operation = REDLOCK__REPLACE_NODE, .node = 1, .assume_no_locks = _i == 1};
     struct sim *sim = create_uninitialized(0);
     struct redlock__admin_call *call;
 
@@ -512,7 +512,7 @@ START_TEST(test_replacement_waits_for_the_quarantine_of_another_node)
     call = sim_start_admin(sim, SLOW, config);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(finish_init(sim, SLOW, call), REDLOCK_PENDING);
-    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), config.no_leases_out ? 0x1c : 0x1e);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__RECORD_KEY), config.assume_no_locks ? 0x1c : 0x1e);
     scenario_end(sim);
 }
 END_TEST

@@ -123,7 +123,7 @@ END_TEST
 START_TEST(test_exported_lock_is_extended_only_by_script)
 {
     struct sim *sim = create_nodes(ALL, _i);
-    struct redlock__token token;
+    struct redlock__ticket token;
     struct sim_lock *imported;
     bool scripts = _i == 0;
 
@@ -280,7 +280,7 @@ START_TEST(test_client_follows_initialized_nodes_and_logs_once)
     sim->log_pattern = "set max_ttl_ms (--max-ttl) to 10000 ms";
     sim_set_other_owner(sim, 0, "k", 500); /* A record is better evidence than the uptime. */
     ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_OK);
-    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS + 1), REDLOCK_ERR_TTL);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS + 1), REDLOCK_ERR_ARGUMENT);
     for (uint32_t i = 0; i < NODES; i++)
         sim_restart_server(sim, i, false);
     sim_run(sim, 3 * SIM_S);
@@ -322,7 +322,7 @@ START_TEST(test_idle_client_sees_a_raised_maximum)
     struct sim *sim = create_nodes(ALL, _i);
 
     initialize_nodes(sim, TTL_MS);
-    ck_assert_int_eq(sim_try(sim, 0, "k", HOUR_MS), REDLOCK_ERR_TTL);
+    ck_assert_int_eq(sim_try(sim, 0, "k", HOUR_MS), REDLOCK_ERR_ARGUMENT);
     initialize_nodes(sim, HOUR_MS);
     ck_assert_int_eq(sim_try(sim, 0, "k", HOUR_MS), REDLOCK_OK);
     finish(sim);
@@ -332,7 +332,7 @@ END_TEST
 START_TEST(test_importer_with_a_lower_maximum_does_not_shorten_the_lock)
 {
     struct sim *sim = create_nodes(ALL, _i);
-    struct redlock__token token;
+    struct redlock__ticket token;
     struct sim_lock *lock;
     bool scripts = _i == 0;
 
@@ -359,7 +359,7 @@ END_TEST
 START_TEST(test_imported_ttl_does_not_depend_on_the_handshake)
 {
     struct sim_config config = sim_defaults(3, 1, scenario_seed(1));
-    struct redlock__token token = {.value = "0123456789abcdef0123456789abcdef", .counted = 7};
+    struct redlock__ticket token = {.value = "0123456789abcdef0123456789abcdef", .counted = 7};
     struct sim *sim;
 
     config.max_ttl_ms = 0;

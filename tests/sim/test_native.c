@@ -233,7 +233,7 @@ START_TEST(test_import_by_a_new_client_does_not_shorten_the_ttl)
     }
     scenario_connect(sim);
     struct sim_lock *lock = scenario_hold_all(sim, 300000), *imported;
-    struct redlock__token token = sim_export(sim, lock);
+    struct redlock__ticket token = sim_export(sim, lock);
     sim->config.max_ttl_ms = 0;
     sim_start_client(sim, 1);
     imported = sim_import(sim, 1, "k", &token, 60000);
@@ -253,7 +253,7 @@ START_TEST(test_imported_lock_without_scripts_extends_to_the_maximum_ttl)
     struct sim *sim = create_strict(3, 2, 3, 40);
     forbid_commands(sim, REDLOCK__CAN_EVAL, false);
     struct sim_lock *lock = scenario_hold_all(sim, 1000), *imported;
-    struct redlock__token token = sim_export(sim, lock);
+    struct redlock__ticket token = sim_export(sim, lock);
     sim_free_lock(sim, lock, true);
     imported = sim_import(sim, 1, "k", &token, 1000);
     ck_assert_int_eq(sim_extend_now(sim, imported, 1000), REDLOCK_OK);
@@ -414,7 +414,7 @@ static struct sim *raise_after_import(uint64_t seed, bool naive)
 {
     struct sim *sim = create_standard(3, 3, 3, seed);
     struct sim_lock *lock = hold_with_delayed_extend(sim, 7, 1000), *imported;
-    struct redlock__token token = sim_export(sim, lock);
+    struct redlock__ticket token = sim_export(sim, lock);
     ck_assert_uint_eq(token.capped, 7);
     ck_assert_int_eq(token.ttl_cap_ms, 1000);
     sim_free_lock(sim, lock, true);
@@ -449,7 +449,7 @@ START_TEST(test_exporter_does_not_shorten_the_ttl_of_the_importer)
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000), *imported;
     sim_run(sim, 20 * SIM_MS);
     sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both clients have the token */
-    struct redlock__token token = sim_export(sim, lock);
+    struct redlock__ticket token = sim_export(sim, lock);
     imported = sim_import(sim, 2, "k", &token, 1000);
     ck_assert_uint_eq(token.capped, 0);
     ck_assert_int_eq(sim_extend_now(sim, imported, 5000), REDLOCK_OK);

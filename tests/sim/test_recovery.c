@@ -24,7 +24,7 @@ static const char *const errors[] = {
 static int run_init(struct sim *sim)
 {
     struct sim_client *client = &sim->clients[0];
-    struct redlock__admin_config config = {.no_leases_out = true};
+    struct redlock__admin_config config = {.assume_no_locks = true};
     int rc;
     struct redlock__admin_call *init = sim_start_admin(sim, 0, config);
 

@@ -43,10 +43,10 @@ static void use_new_list(struct sim *sim, uint32_t client)
 }
 
 /* Make one admin call on node REPLACED, and return its result. */
-static int call_admin(struct sim *sim, enum redlock__admin_operation operation, bool no_leases_out)
+static int call_admin(struct sim *sim, enum redlock__admin_operation operation, bool assume_no_locks)
 {
     struct redlock__admin_config config = {
-        .operation = operation, .node = REPLACED, .no_leases_out = no_leases_out};
+        .operation = operation, .node = REPLACED, .assume_no_locks = assume_no_locks};
     struct redlock__admin_call *call = sim_start_admin(sim, OPERATOR, config);
     int result;
 
@@ -63,12 +63,12 @@ static void retire_node(struct sim *sim)
 }
 
 /* Repeat the replacement every 100 ms until it succeeds. Return the milliseconds that it took. */
-static int64_t await_replacement(struct sim *sim, bool no_leases_out)
+static int64_t await_replacement(struct sim *sim, bool assume_no_locks)
 {
     int64_t start_ns = sim->now_ns;
     int result;
 
-    while ((result = call_admin(sim, REDLOCK__REPLACE_NODE, no_leases_out)) == REDLOCK_PENDING &&
+    while ((result = call_admin(sim, REDLOCK__REPLACE_NODE, assume_no_locks)) == REDLOCK_PENDING &&
            sim->now_ns - start_ns < 60 * SIM_S)
         sim_run(sim, 90 * SIM_MS);
     ck_assert_int_eq(result, REDLOCK_OK);
@@ -147,14 +147,14 @@ END_TEST
 START_TEST(test_returning_server_continues_above_the_tokens_that_it_missed)
 {
     struct sim *sim = create_nodes(0);
-    bool no_leases_out = _i == 1;
+    bool assume_no_locks = _i == 1;
     int64_t missed;
 
     begin_replacement(sim);
-    (void)await_replacement(sim, no_leases_out);
+    (void)await_replacement(sim, assume_no_locks);
     missed = take_token(sim, 1);
     begin_replacement(sim);
-    (void)await_replacement(sim, no_leases_out);
+    (void)await_replacement(sim, assume_no_locks);
     ck_assert_int_gt(take_token(sim, 2), missed);
     scenario_end(sim);
 }
@@ -236,7 +236,7 @@ END_TEST
 static struct sim_lock *hand_over_lock(struct sim *sim)
 {
     struct sim_lock *lock = hold_with_bare_quorum(sim);
-    struct redlock__token token = sim_export(sim, lock);
+    struct redlock__ticket token = sim_export(sim, lock);
 
     sim_free_lock(sim, lock, true);
     return sim_import(sim, OTHER, "k", &token, MAX_TTL_MS);
@@ -259,7 +259,7 @@ static struct redlock__inspection *inspect_key(struct sim *sim)
 START_TEST(test_retired_server_does_not_confirm_an_imported_lock)
 {
     struct sim *sim = create_nodes(0);
-    struct redlock__token token = sim_export(sim, hold_with_bare_quorum(sim));
+    struct redlock__ticket token = sim_export(sim, hold_with_bare_quorum(sim));
     struct sim_lock *lock;
 
     sim_kill_client(sim, HOLDER);
@@ -334,7 +334,7 @@ END_TEST
 START_TEST(test_failing_extends_do_not_keep_a_key_on_a_retired_server)
 {
     struct sim *sim = create_nodes(0);
-    struct redlock__token token = sim_export(sim, hold_with_bare_quorum(sim));
+    struct redlock__ticket token = sim_export(sim, hold_with_bare_quorum(sim));
     struct sim_lock *lock;
 
     sim_kill_client(sim, HOLDER);

@@ -12,7 +12,7 @@ enum {
 
 static struct sim *sim;
 static struct sim_lock *exporter;
-static struct redlock__token token;
+static struct redlock__ticket token;
 
 /* Export a lock that all nodes granted, and delete its key on node 0. */
 static void export_and_lose_a_key(bool scripts)

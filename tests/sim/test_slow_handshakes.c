@@ -235,7 +235,7 @@ enum exclusion {
 /* Export a lock, make node 0 unable to vote for it, and import it into a new client. */
 static struct sim_lock *import_without_first_node(enum exclusion exclusion)
 {
-    struct redlock__token token;
+    struct redlock__ticket token;
     struct sim_lock *exporter;
 
     create_nodes(true);
@@ -276,7 +276,7 @@ END_TEST
 /* A capped node, on which a delayed extend may shorten the key, can still confirm a release. */
 START_TEST(test_imported_release_waits_for_capped_nodes_to_reconnect)
 {
-    struct redlock__token token;
+    struct redlock__ticket token;
     struct sim_lock *lock;
 
     create_nodes(true);

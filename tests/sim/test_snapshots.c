@@ -45,7 +45,7 @@ START_TEST(test_released_token_stays_invalid_after_a_restore)
 {
     struct sim *sim = create_nodes(false);
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
-    struct redlock__token token = sim_export(sim, lock);
+    struct redlock__ticket token = sim_export(sim, lock);
 
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
@@ -70,7 +70,7 @@ START_TEST(test_token_survives_restarts_of_a_minority_or_of_durable_nodes)
     bool durable = _i == 1;
     struct sim *sim = create_nodes(durable);
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
-    struct redlock__token token = sim_export(sim, lock);
+    struct redlock__ticket token = sim_export(sim, lock);
 
     sim_free_lock(sim, lock, true);
     for (uint32_t i = 0; i < (durable ? NODES : 1); i++)

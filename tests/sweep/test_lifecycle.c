@@ -180,7 +180,7 @@ static void count_lock(void *context, const char *key, size_t key_len,
 
     (void)key;
     (void)key_len;
-    run->listed_locks += lock->holder == REDLOCK_HOLDER_ONE;
+    run->listed_locks += lock->holder == REDLOCK_LOCK_HELD;
 }
 
 /* Each call depends on the server state that the previous one reported, which exposes a false
@@ -190,7 +190,7 @@ static void hand_over_lock(redlock_client *client, struct lifecycle *run)
     const char *keys[] = {run->key, run->second_key};
     redlock_error *error = &run->error;
     redlock_lock *locks[2], *imported;
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 
     run->listed_locks = 0;
     if (redlock_acquire_all(client, keys, 2, TTL_MS, NULL, locks, error) != REDLOCK_OK)
@@ -319,9 +319,9 @@ static void administer_nodes(redlock_client *client, struct lifecycle *run)
 {
     redlock_error *error = &run->error;
 
-    if (redlock_change_max_ttl(client, REDLOCK_NO_LEASES_OUT, NULL, error) == REDLOCK_OK &&
+    if (redlock_change_max_ttl(client, REDLOCK_ASSUME_NO_LOCKS, NULL, error) == REDLOCK_OK &&
         redlock_retire_node(client, 1, error) == REDLOCK_OK &&
-        redlock_replace_node(client, 1, REDLOCK_NO_LEASES_OUT, NULL, error) == REDLOCK_OK)
+        redlock_replace_node(client, 1, REDLOCK_ASSUME_NO_LOCKS, NULL, error) == REDLOCK_OK)
         error->code = redlock_recover_fencing(client, NULL, error);
 }
 
@@ -342,7 +342,7 @@ static void run_lifecycle(struct lifecycle *run)
         wait_for_lock(client, run);
     else if (run->setup == SETUP_INITIALIZE)
         run->error.code =
-            redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, &run->error);
+            redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &run->error);
     else if (run->setup == SETUP_ADMIN)
         administer_nodes(client, run);
     else
@@ -359,7 +359,7 @@ static void initialize_nodes(const struct lifecycle *run, int64_t max_ttl_ms)
 
     options.max_ttl_ms = max_ttl_ms;
     ck_assert_int_eq(redlock_client_new(run->uri, &options, &client, NULL), REDLOCK_OK);
-    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, NULL),
+    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
                      REDLOCK_OK);
     redlock_client_free(client);
 }

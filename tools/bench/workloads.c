@@ -113,7 +113,7 @@ static const char *prepare_fenced(struct bench *bench)
     options.max_ttl_ms = temporary ? bench->options.ttl_ms : 0;
 
     redlock_client *client = bench_new_client(bench, &options);
-    int rc = temporary ? redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, &error)
+    int rc = temporary ? redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error)
                        : redlock_wait_ready(client, READY_TIMEOUT_MS, &error);
 
     if (rc != REDLOCK_OK)

@@ -71,7 +71,7 @@ static const struct option_spec options[] = {
     {"allow-eviction", 0, VALUE_NONE, COMMAND_ALL, AT(allow_eviction), 0, 0},
     {"sample", 0, VALUE_DURATION, COMMAND_SHOW | COMMAND_DOCTOR, AT(sample_ms), 1,
      REDLOCK_MAX_WAIT_MS},
-    {"no-leases-out", 0, VALUE_NONE, COMMAND_INIT, AT(no_leases_out), 0, 0},
+    {"assume-no-locks", 0, VALUE_NONE, COMMAND_INIT, AT(assume_no_locks), 0, 0},
     {"replace", 0, VALUE_NUMBER, COMMAND_INIT, AT(replace), 1, REDLOCK_MAX_NODES},
     {"ttl", 0, VALUE_DURATION, WITH_TTL, AT(ttl_ms), 1, REDLOCK_MAX_TTL_MS},
     {"wait", 'w', VALUE_WAIT, RUN_OR_ACQUIRE, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
@@ -580,7 +580,7 @@ static int collect_replacement(const struct parser *parser)
         return usage_error(
             parser,
             "--replace cannot replace the only node. Stop the old server, then run 'redlock init "
-            "--node NEW --max-ttl OLD_MAX_TTL' on an empty server, without --no-leases-out");
+            "--node NEW --max-ttl OLD_MAX_TTL' on an empty server, without --assume-no-locks");
     if (parser->operand_count > 0 &&
         nodes_add_argument(&args->replacement, parser->operands[0], problem) != 0)
         return usage_error(parser, "the URI: %s", problem);

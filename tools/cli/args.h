@@ -47,7 +47,7 @@ struct cli_args {
     int64_t replicas, replica_timeout_ms;
     int64_t sample_ms;              /* show, doctor */
     int64_t fence;                  /* run, acquire: with a fencing token */
-    int64_t no_leases_out, replace; /* init; replace counts from 1, 0: none */
+    int64_t assume_no_locks, replace; /* init; replace counts from 1, 0: none */
     int64_t recover_fencing;        /* init */
     int64_t force;                  /* release */
     int64_t busy_status;            /* -E */

@@ -192,18 +192,18 @@ int client_exit_status(const struct client *client, int rc)
     case REDLOCK_LOST:
         return CLI_LOST;
     case REDLOCK_ERR_AUTH:
-    case REDLOCK_ERR_DUPLICATE:
-    case REDLOCK_ERR_NODE_LIST:
     case REDLOCK_ERR_MISCONFIGURED:
-    case REDLOCK_ERR_NOT_INITIALIZED:
+    case REDLOCK_ERR_MISCONFIGURED:
+    case REDLOCK_ERR_MISCONFIGURED:
+    case REDLOCK_ERR_MISCONFIGURED:
         return CLI_MISCONFIGURED;
     case REDLOCK_ERR_ARGUMENT:
-    case REDLOCK_ERR_URI:
-    case REDLOCK_ERR_QUORUM:
-    case REDLOCK_ERR_TTL:
-    case REDLOCK_ERR_TTL_TOO_LONG:
-    case REDLOCK_ERR_KEY:
-    case REDLOCK_ERR_TOKEN:
+    case REDLOCK_ERR_ARGUMENT:
+    case REDLOCK_ERR_ARGUMENT:
+    case REDLOCK_ERR_ARGUMENT:
+    case REDLOCK_ERR_ARGUMENT:
+    case REDLOCK_ERR_ARGUMENT:
+    case REDLOCK_ERR_ARGUMENT:
     case REDLOCK_ERR_UNSUPPORTED:
     case REDLOCK_ERR_LIMIT: /* an option value is too long */
         return CLI_USAGE;

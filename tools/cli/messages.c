@@ -24,19 +24,19 @@ struct result_name {
 
 static const struct result_name result_names[] = {
     {REDLOCK_OK, "ok"},
-    {REDLOCK_ERR_TTL, "ttl"},
+    {REDLOCK_ERR_ARGUMENT, "ttl"},
     {REDLOCK_BUSY, "busy"},
     {REDLOCK_NO_QUORUM, "no_quorum"},
     {REDLOCK_QUARANTINED, "quarantined"},
     {REDLOCK_ERR_AUTH, "auth"},
-    {REDLOCK_ERR_TTL_TOO_LONG, "ttl"},
-    {REDLOCK_ERR_NOT_INITIALIZED, "not_initialized"},
+    {REDLOCK_ERR_ARGUMENT, "ttl"},
+    {REDLOCK_ERR_MISCONFIGURED, "not_initialized"},
     {REDLOCK_EXPIRED, "expired"},
     {REDLOCK_LOST, "lost"},
     {REDLOCK_CANCELLED, "cancelled"},
     {REDLOCK_ERR_MISCONFIGURED, "misconfigured"},
-    {REDLOCK_ERR_NODE_LIST, "node_list"},
-    {REDLOCK_ERR_TOKEN, "token"},
+    {REDLOCK_ERR_MISCONFIGURED, "node_list"},
+    {REDLOCK_ERR_ARGUMENT, "token"},
 };
 
 const char *message_result_name(int rc)
@@ -47,14 +47,14 @@ const char *message_result_name(int rc)
     return "error";
 }
 
-const char *message_holder_name(redlock_holder holder)
+const char *message_holder_name(redlock_lock_state holder)
 {
     switch (holder) {
-    case REDLOCK_HOLDER_ONE:
+    case REDLOCK_LOCK_HELD:
         return "one";
-    case REDLOCK_HOLDER_NONE:
+    case REDLOCK_LOCK_FREE:
         return "none";
-    case REDLOCK_HOLDER_UNKNOWN:
+    case REDLOCK_LOCK_UNKNOWN:
         break;
     }
     return "unknown";
@@ -268,16 +268,16 @@ static void report_conflict(const struct client *client, const char *key)
     const struct cli_args *args = client->args;
     char holder[MESSAGE_HOLDER_LEN] = "held by another client", wait[DURATION_TEXT_LEN];
 
-    if (client->conflict.holder == REDLOCK_HOLDER_ONE)
+    if (client->conflict.holder == REDLOCK_LOCK_HELD)
         message_format_holder(client, &client->conflict, holder);
-    if (client->conflict.holder == REDLOCK_HOLDER_UNKNOWN && client->conflict.votes > 0) {
+    if (client->conflict.holder == REDLOCK_LOCK_UNKNOWN && client->conflict.votes > 0) {
         message_print_always("%s may be held, but too few nodes replied to confirm a holder", key);
         print_nodes(client);
         return;
     }
     if (client->nested)
         message_print(args, "an outer 'redlock run' already holds %s; waiting would deadlock", key);
-    else if (client->conflict.holder == REDLOCK_HOLDER_NONE && client->conflict.votes > 0)
+    else if (client->conflict.holder == REDLOCK_LOCK_FREE && client->conflict.votes > 0)
         message_print(args,
                       "%s is blocked by other clients, but none of them has a quorum; see 'redlock "
                       "show -v KEY'",
@@ -386,7 +386,7 @@ void message_failure(const struct client *client, int rc)
         message_print(args, "the lock %s is lost: the key was deleted or has another owner", key);
         report_nodes(client);
         break;
-    case REDLOCK_ERR_NOT_INITIALIZED:
+    case REDLOCK_ERR_MISCONFIGURED:
         message_print(
             args, "%s: fencing requires initialized nodes. Run 'redlock init --max-ttl DURATION'.",
             key);
@@ -395,7 +395,7 @@ void message_failure(const struct client *client, int rc)
     case REDLOCK_ERR_MISCONFIGURED:
         report_misconfigured(client, key);
         break;
-    case REDLOCK_ERR_TTL_TOO_LONG:
+    case REDLOCK_ERR_ARGUMENT:
         message_ttl_too_long(args, node_status_settings(client).max_ttl_ms);
         break;
     case REDLOCK_CANCELLED:
@@ -427,7 +427,7 @@ void message_add_result(json_t **json, const struct client *client, int rc, int 
                     client->not_a_lock ? "the key holds data that is not a libredlock lock"
                                        : redlock_strerror(rc));
     format_set(json, "status", json_integer(status));
-    if (rc == REDLOCK_BUSY && client->conflict.holder == REDLOCK_HOLDER_ONE)
+    if (rc == REDLOCK_BUSY && client->conflict.holder == REDLOCK_LOCK_HELD)
         message_add_owner(json, client->conflict.owner, client->conflict.remaining_ms);
 }
 

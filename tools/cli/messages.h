@@ -41,7 +41,7 @@ void message_votes(const struct client *client);
 
 /* Return the JSON name of a result or holder state, such as "no_quorum". */
 const char *message_result_name(int rc);
-const char *message_holder_name(redlock_holder holder);
+const char *message_holder_name(redlock_lock_state holder);
 
 /* Format the escaped label of a lock's value, or else the value's start. Return `text`. */
 const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN]);

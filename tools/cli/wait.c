@@ -73,7 +73,7 @@ static int acquire_without_wait(struct attempt *attempt)
     int rc = acquire_keys(attempt, attempt->options);
 
     for (int retry = 0; retry < SPLIT_RETRIES; retry++) {
-        if (rc != REDLOCK_BUSY || attempt->client->conflict.holder == REDLOCK_HOLDER_ONE)
+        if (rc != REDLOCK_BUSY || attempt->client->conflict.holder == REDLOCK_LOCK_HELD)
             break;
         /* The microseconds of the clock differ enough between hosts to serve as jitter. */
         poll(NULL, 0, (int)(clock_now_ns() / 1000 % (SPLIT_BACKOFF_MS << retry)));
@@ -151,7 +151,7 @@ static void report_holder(const struct client *client, const redlock_inspection 
     char key[FORMAT_QUOTED_LEN], holder[MESSAGE_HOLDER_LEN];
 
     format_quote(client->key, key);
-    if (found->holder == REDLOCK_HOLDER_ONE)
+    if (found->holder == REDLOCK_LOCK_HELD)
         message_print(client->args, "waiting for %s: %s", key,
                       message_format_holder(client, found, holder));
     else
@@ -186,11 +186,11 @@ static void report_waiting(const struct client *client, const redlock_inspection
         message_add_key(&json, client);
         format_set_text(&json, "holder", message_holder_name(found->holder));
         format_set(&json, "votes", json_integer(found->votes));
-        if (found->holder == REDLOCK_HOLDER_ONE)
+        if (found->holder == REDLOCK_LOCK_HELD)
             message_add_owner(&json, found->owner, found->remaining_ms);
         message_add_nodes(&json, results, client->node_count);
         format_print_json(json, STDERR_FILENO);
-    } else if (found->holder == REDLOCK_HOLDER_UNKNOWN) {
+    } else if (found->holder == REDLOCK_LOCK_UNKNOWN) {
         report_outage(client, results);
     } else if (args->verbose || isatty(STDERR_FILENO)) {
         report_holder(client, found);
@@ -215,7 +215,7 @@ struct notice {
 static void report_no_quorum(struct attempt *attempt, struct notice *notice)
 {
     redlock_node_result results[REDLOCK_MAX_NODES];
-    redlock_inspection unknown = {.holder = REDLOCK_HOLDER_UNKNOWN};
+    redlock_inspection unknown = {.holder = REDLOCK_LOCK_UNKNOWN};
 
     if (attempt->client->args->quiet ||
         (notice->last == WAIT_OUTAGE && clock_now_ns() < notice->outage_ns + OUTAGE_INTERVAL_NS))
@@ -257,9 +257,9 @@ static void check_wait_reason(struct client *client, struct notice *notice)
     if (redlock_inspect(client->handle, client->key, 0, &found, nodes, client->node_count, NULL) ==
         REDLOCK_OK) {
         enum wait_reason reason =
-            found.holder == REDLOCK_HOLDER_UNKNOWN ? WAIT_OUTAGE : WAIT_HOLDER;
+            found.holder == REDLOCK_LOCK_UNKNOWN ? WAIT_OUTAGE : WAIT_HOLDER;
         /* A free key does not prove that an outage is over: the nodes may refuse only writes. */
-        int still_failing = notice->last == WAIT_OUTAGE && found.holder == REDLOCK_HOLDER_NONE;
+        int still_failing = notice->last == WAIT_OUTAGE && found.holder == REDLOCK_LOCK_FREE;
 
         if (reason != notice->last && !still_failing) {
             notice->last = reason;
@@ -337,7 +337,7 @@ static int is_held_by_outer_run(struct client *client)
         const char *key = client->args->keys[i];
 
         if (redlock_inspect(client->handle, key, 0, &found, NULL, 0, NULL) == REDLOCK_OK &&
-            found.holder == REDLOCK_HOLDER_ONE && has_owner(tokens, found.owner)) {
+            found.holder == REDLOCK_LOCK_HELD && has_owner(tokens, found.owner)) {
             client->key = key;
             return 1;
         }

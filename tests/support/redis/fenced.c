@@ -32,7 +32,7 @@ void fenced_initialize_nodes(size_t n)
     options.max_ttl_ms = FENCED_MAX_TTL_MS;
     client = new_client(&options);
     ck_assert_int_eq(
-        redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, &wait_ms, test_error()), 0);
+        redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()), 0);
     redlock_client_free(client);
     last_token = fenced_epoch(0);
 }

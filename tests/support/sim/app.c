@@ -130,9 +130,9 @@ void sim_confirm(struct sim *sim, struct sim_lock *lock, bool renew)
                             clock_of(sim, lock->client));
 }
 
-struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock)
+struct redlock__ticket sim_export(struct sim *sim, const struct sim_lock *lock)
 {
-    struct redlock__token token;
+    struct redlock__ticket token;
 
     sim_trace(sim, "client %u %s: export %.8s", lock->client, lock->key, sim_lock_value(lock));
     redlock__engine_export(sim->clients[lock->client].engine, lock->lease, &token);
@@ -140,14 +140,14 @@ struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock)
 }
 
 struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
-                            const struct redlock__token *token, int64_t ttl_ms)
+                            const struct redlock__ticket *token, int64_t ttl_ms)
 {
     struct redlock__lease_config config = sim_lock_config(ttl_ms);
     return sim_import_with(sim, client, key, token, &config);
 }
 
 struct sim_lock *sim_import_with(struct sim *sim, uint32_t client, const char *key,
-                                 const struct redlock__token *token,
+                                 const struct redlock__ticket *token,
                                  const struct redlock__lease_config *config)
 {
     struct redlock__lease *lease = NULL;

@@ -337,15 +337,15 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
 void sim_confirm(struct sim *sim, struct sim_lock *lock, bool renew);
 
 /* Export a lock and return its token. */
-struct redlock__token sim_export(struct sim *sim, const struct sim_lock *lock);
+struct redlock__ticket sim_export(struct sim *sim, const struct sim_lock *lock);
 
 /* Import a token into a client. Return NULL on failure. */
 struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
-                            const struct redlock__token *token, int64_t ttl_ms);
+                            const struct redlock__ticket *token, int64_t ttl_ms);
 
 /* Import a token with the lock options `config`. Return NULL on failure. */
 struct sim_lock *sim_import_with(struct sim *sim, uint32_t client, const char *key,
-                                 const struct redlock__token *token,
+                                 const struct redlock__ticket *token,
                                  const struct redlock__lease_config *config);
 
 /* Start an extend and return the engine's code. A TTL of 0 means the lock's current TTL. */

@@ -134,9 +134,9 @@ struct swarm {
     struct swarm_worker workers[SWARM_MAX_WORKERS];
     uint32_t worker_count;
     uint32_t fence_percent, share_percent, exit_percent, release_percent, force_percent;
-    struct redlock__token token; /* the latest exported lock */
+    struct redlock__ticket token; /* the latest exported lock */
     const char *token_key;       /* NULL before the first export */
-    uint32_t token_list;         /* identifies the node list of its exporter */
+    uint32_t ticket_list;         /* identifies the node list of its exporter */
 
     /* swarm_operator.c */
     bool operator_busy;

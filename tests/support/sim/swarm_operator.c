@@ -92,9 +92,9 @@ static void poll_admin(struct sim *sim, void *context)
     }
     sim_trace(sim, "operator: result: %s", redlock_strerror(result));
     redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->admin_call);
-    if (result == REDLOCK_ERR_NOT_INITIALIZED && !may_be_uninitialized(swarm))
+    if (result == REDLOCK_ERR_MISCONFIGURED && !may_be_uninitialized(swarm))
         sim_violate(sim, SIM_CHECK_RECOVERY, "the operator finds no membership record");
-    if (result == REDLOCK_OK || result == REDLOCK_ERR_NOT_INITIALIZED)
+    if (result == REDLOCK_OK || result == REDLOCK_ERR_MISCONFIGURED)
         finish_admin(swarm, result == REDLOCK_OK);
     else
         sim_at(sim, wait_ms * SIM_MS, call_admin, swarm);

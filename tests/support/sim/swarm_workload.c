@@ -47,7 +47,7 @@ static uint32_t identify_node_list(struct sim *sim, uint32_t client)
 static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
 {
     bool imports = swarm->token_key != NULL &&
-                   swarm->token_list == identify_node_list(swarm->sim, worker->client) &&
+                   swarm->ticket_list == identify_node_list(swarm->sim, worker->client) &&
                    swarm_chance(swarm, swarm->share_percent);
     struct redlock__lease_config config =
         draw_lock_options(swarm, imports ? swarm->token.ttl_ms : draw_ttl_ms(swarm));
@@ -78,7 +78,7 @@ static void force_release(struct swarm *swarm, struct swarm_worker *worker)
     struct sim *sim = swarm->sim;
     const char *text = sim_value(sim, swarm_pick(swarm, sim->config.n), "a");
     struct swarm_value *value = text != NULL ? swarm_find_value(swarm, text) : NULL;
-    struct redlock__token token = {.ttl_ms = 10000, .counted = sim_key_nodes(sim, "a")};
+    struct redlock__ticket token = {.ttl_ms = 10000, .counted = sim_key_nodes(sim, "a")};
 
     if (value == NULL)
         return;
@@ -106,7 +106,7 @@ static void export_lock(struct swarm *swarm, const struct sim_lock *lock)
     value->exported = value->may_remain = true;
     swarm->token = sim_export(swarm->sim, lock);
     swarm->token_key = value->key;
-    swarm->token_list = identify_node_list(swarm->sim, lock->client);
+    swarm->ticket_list = identify_node_list(swarm->sim, lock->client);
 }
 
 /* Begin or continue a handover, as redlock_detach() does with an external loop. */

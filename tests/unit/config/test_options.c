@@ -157,7 +157,7 @@ START_TEST(test_invalid_uri_is_rejected)
     const char *reason = NULL;
     struct redlock__endpoint endpoint;
 
-    ck_assert_int_eq(redlock__endpoint_parse(bad[_i].uri, &endpoint, &reason), REDLOCK_ERR_URI);
+    ck_assert_int_eq(redlock__endpoint_parse(bad[_i].uri, &endpoint, &reason), REDLOCK_ERR_ARGUMENT);
     ck_assert_msg(strstr(reason, bad[_i].part) != NULL, "%s: %s", bad[_i].uri, reason);
 }
 END_TEST
@@ -189,7 +189,7 @@ START_TEST(test_uri_error_gives_advice_that_works)
     struct redlock__endpoint endpoint;
 
     ck_assert_int_eq(redlock__endpoint_parse(mistakes[_i].uri, &endpoint, &reason),
-                     REDLOCK_ERR_URI);
+                     REDLOCK_ERR_ARGUMENT);
     ck_assert_msg(strstr(reason, mistakes[_i].advice) != NULL, "%s: %s", mistakes[_i].uri, reason);
     ck_assert_int_eq(redlock__endpoint_parse(mistakes[_i].corrected, &endpoint, &reason), 0);
     redlock__endpoint_clear(&endpoint);
@@ -207,19 +207,19 @@ START_TEST(test_overlong_uri_is_rejected)
     ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), 0);
     ck_assert_str_eq(endpoint.address, uri + 8); /* not truncated */
     memset(uri + 8, 'a', REDLOCK__MAX_HOST_LEN + 1);
-    ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_URI);
+    ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_ARGUMENT);
 
     strcpy(uri, "unix:///");
     memset(uri + 8, 'a', REDLOCK__MAX_PATH_LEN - 1);
     uri[8 + REDLOCK__MAX_PATH_LEN - 1] = '\0';
     ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), 0);
     strcat(uri, "a");
-    ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_URI);
+    ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_ARGUMENT);
 
     strcpy(uri, "redis://:");
     memset(uri + 9, 'p', REDLOCK_MAX_PASSWORD_LEN + 1);
     strcpy(uri + 9 + REDLOCK_MAX_PASSWORD_LEN + 1, "@h");
-    ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_URI);
+    ck_assert_int_eq(redlock__endpoint_parse(uri, &endpoint, &reason), REDLOCK_ERR_ARGUMENT);
 }
 END_TEST
 
@@ -268,7 +268,7 @@ START_TEST(test_error_names_duplicate_nodes)
     const char *nodes[3] = {pairs[_i][0], "redis://other", pairs[_i][1]};
     redlock_options options = with_nodes(nodes, 3);
 
-    assert_rejected(&options, REDLOCK_ERR_DUPLICATE, "nodes 1 (");
+    assert_rejected(&options, REDLOCK_ERR_MISCONFIGURED, "nodes 1 (");
     ck_assert_ptr_nonnull(strstr(text, "and 3 ("));
     ck_assert_ptr_null(strstr(text, "SECRET"));
 }
@@ -280,7 +280,7 @@ START_TEST(test_password_option_is_for_nodes_without_one)
     redlock_options options = with_nodes(nodes, 3);
     struct redlock__settings *settings;
 
-    assert_rejected(&options, REDLOCK_ERR_URI, "node 3, c:6379: a user needs a password");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 3, c:6379: a user needs a password");
     options.password = "common";
     ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
     ck_assert_str_eq(settings->endpoints[0].password, "common");
@@ -377,7 +377,7 @@ START_TEST(test_node_count)
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "no nodes were given");
     nodes[1] = NULL;
     options = with_nodes(nodes, 3);
-    assert_rejected(&options, REDLOCK_ERR_URI, "node 2: it is NULL");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 2: it is NULL");
 }
 END_TEST
 
@@ -394,7 +394,7 @@ START_TEST(test_quorum_is_at_least_a_majority)
             if (q == 0 || (q >= n / 2 + 1 && q <= n))
                 ck_assert_int_eq(validate_options(&options), 0);
             else
-                assert_rejected(&options, REDLOCK_ERR_QUORUM, "quorum");
+                assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "quorum");
         }
 }
 END_TEST
@@ -541,7 +541,7 @@ START_TEST(test_configured_max_ttl_limits_the_ttl)
     ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
     ck_assert_int_eq(settings->max_ttl_ms, 60000);
     ck_assert_int_eq(redlock__ttl_check(settings, 60000, 0), 0);
-    ck_assert_int_eq(redlock__ttl_check(settings, 60001, 0), REDLOCK_ERR_TTL);
+    ck_assert_int_eq(redlock__ttl_check(settings, 60001, 0), REDLOCK_ERR_ARGUMENT);
     redlock__settings_free(settings);
 }
 END_TEST
@@ -552,15 +552,15 @@ START_TEST(test_ttl_range)
         int64_t ttl_ms, min_validity_ms;
         int rc;
     } cases[] = {
-        {0, 0, REDLOCK_ERR_TTL},
-        {-1, 0, REDLOCK_ERR_TTL},
-        {INT64_MIN, 0, REDLOCK_ERR_TTL},
-        {INT64_MAX, 0, REDLOCK_ERR_TTL},
-        {REDLOCK_MAX_TTL_MS + 1, 0, REDLOCK_ERR_TTL},
+        {0, 0, REDLOCK_ERR_ARGUMENT},
+        {-1, 0, REDLOCK_ERR_ARGUMENT},
+        {INT64_MIN, 0, REDLOCK_ERR_ARGUMENT},
+        {INT64_MAX, 0, REDLOCK_ERR_ARGUMENT},
+        {REDLOCK_MAX_TTL_MS + 1, 0, REDLOCK_ERR_ARGUMENT},
         {REDLOCK_MAX_TTL_MS, 0, 0},
-        {3, 0, REDLOCK_ERR_TTL}, /* drift: 1 + 2 */
+        {3, 0, REDLOCK_ERR_ARGUMENT}, /* drift: 1 + 2 */
         {4, 0, 0},
-        {10000, 9898, REDLOCK_ERR_TTL},
+        {10000, 9898, REDLOCK_ERR_ARGUMENT},
         {10000, 9897, 0},
     };
     struct redlock__settings *settings = create_settings(three, 3);
@@ -614,8 +614,8 @@ START_TEST(test_full_key)
     ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 1, &full), 0);
     ck_assert_ptr_eq(full.text, key);
     ck_assert_uint_eq(full.len, sizeof key - 1);
-    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key, &full), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key, &full), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full), REDLOCK_ERR_ARGUMENT);
     /* RedLock.net and pottery use this prefix by default. */
     ck_assert_int_eq(redlock__full_key(settings, "redlock:foo", 11, &full), 0);
     redlock__settings_free(settings);
@@ -624,12 +624,12 @@ START_TEST(test_full_key)
     ck_assert_int_eq(redlock__full_key(settings, "a\0b", 3, &full), 0);
     ck_assert_uint_eq(full.len, 6);
     ck_assert_mem_eq(full.text, "liba\0b", 6);
-    ck_assert_int_eq(redlock__full_key(settings, "", 0, &full), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock__full_key(settings, "", 0, &full), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 4, &full), 0);
-    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 3, &full), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock__full_key(settings, key, SIZE_MAX, &full), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full), REDLOCK_ERR_KEY);
-    ck_assert_int_eq(redlock__full_key(settings, "redlock:x", 9, &full), REDLOCK_ERR_KEY);
+    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 3, &full), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, key, SIZE_MAX, &full), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, "redlock:x", 9, &full), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock__full_key(settings, "redlock", 7, &full), 0);
     redlock__settings_free(settings);
 }
@@ -645,7 +645,7 @@ START_TEST(test_fingerprint_depends_on_the_node_list)
     struct redlock__settings *here = create_settings(three, 3),
                              *there = create_settings(lists[_i], 3);
 
-    ck_assert_uint_ne(here->token_list.fingerprint, there->token_list.fingerprint);
+    ck_assert_uint_ne(here->ticket_list.fingerprint, there->ticket_list.fingerprint);
     redlock__settings_free(here);
     redlock__settings_free(there);
 }
@@ -657,7 +657,7 @@ START_TEST(test_fingerprint_ignores_passwords)
                                        "unix://:r@/run/c.sock"};
     struct redlock__settings *here = create_settings(three, 3), *there = create_settings(list, 3);
 
-    ck_assert_uint_eq(here->token_list.fingerprint, there->token_list.fingerprint);
+    ck_assert_uint_eq(here->ticket_list.fingerprint, there->ticket_list.fingerprint);
     redlock__settings_free(here);
     redlock__settings_free(there);
 }
@@ -667,7 +667,7 @@ END_TEST
 
 START_TEST(test_every_result_code_has_a_message)
 {
-    for (int rc = REDLOCK_ERR_NOT_INITIALIZED; rc <= REDLOCK_OK; rc++) {
+    for (int rc = REDLOCK_ERR_MISCONFIGURED; rc <= REDLOCK_OK; rc++) {
         bool known = rc >= REDLOCK_QUARANTINED || rc <= REDLOCK_ERR_ARGUMENT;
         ck_assert_msg((strcmp(redlock_strerror(rc), "unknown result") != 0) == known, "%d", rc);
         ck_assert_int_eq(redlock_is_outcome(rc), rc > REDLOCK_ERR_ARGUMENT);

@@ -92,7 +92,7 @@ START_TEST(test_invalid_uri_is_rejected)
     const char *reason = NULL;
     int rc = redlock__endpoint_parse(bad[_i], &endpoint, &reason);
 
-    ck_assert(rc == REDLOCK_ERR_URI || (rc == REDLOCK_ERR_UNSUPPORTED && !redlock_has_tls()));
+    ck_assert(rc == REDLOCK_ERR_ARGUMENT || (rc == REDLOCK_ERR_UNSUPPORTED && !redlock_has_tls()));
     ck_assert_ptr_nonnull(reason);
 }
 END_TEST
@@ -118,14 +118,14 @@ START_TEST(test_address_excludes_the_scheme)
     redlock_options options = with_nodes(twice, 2);
     struct redlock__settings *a, *b;
 
-    assert_rejected(&options, REDLOCK_ERR_DUPLICATE, "one server");
+    assert_rejected(&options, REDLOCK_ERR_MISCONFIGURED, "one server");
     if (!redlock_has_tls())
         SKIP("built without TLS");
     options = with_nodes(with, 1);
     ck_assert_int_eq(redlock__settings_new(&options, &a, NULL, 0), 0);
     options = with_nodes(without, 1);
     ck_assert_int_eq(redlock__settings_new(&options, &b, NULL, 0), 0);
-    ck_assert_uint_eq(a->token_list.fingerprint, b->token_list.fingerprint);
+    ck_assert_uint_eq(a->ticket_list.fingerprint, b->ticket_list.fingerprint);
     redlock__settings_free(a);
     redlock__settings_free(b);
 }

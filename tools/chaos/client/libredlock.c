@@ -87,7 +87,7 @@ static const char *get_result_name(int rc)
     case REDLOCK_PENDING:
         return "pending";
     case REDLOCK_ERR_MISCONFIGURED:
-    case REDLOCK_ERR_NOT_INITIALIZED:
+    case REDLOCK_ERR_MISCONFIGURED:
         return "misconfigured";
     default:
         return "error";

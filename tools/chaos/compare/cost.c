@@ -103,7 +103,7 @@ static void connect_client(struct subject *subject, const json_t *deployment)
 
     int rc = redlock_client_new(NULL, &options, &subject->client, &error);
     if (rc == REDLOCK_OK && strict)
-        rc = redlock_initialize_nodes(subject->client, REDLOCK_NO_LEASES_OUT, NULL, &error);
+        rc = redlock_initialize_nodes(subject->client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error);
     if (rc == REDLOCK_OK)
         rc = redlock_wait_ready(subject->client, TIMEOUT_MS, &error);
     if (rc != REDLOCK_OK)

@@ -108,7 +108,7 @@ static bool initialize_nodes(const struct run *run)
     int rc = connect_client(run, run->scenario->max_ttl_ms, &client, &error);
 
     if (rc == REDLOCK_OK)
-        rc = redlock_initialize_nodes(client, REDLOCK_NO_LEASES_OUT, NULL, &error);
+        rc = redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error);
     redlock_client_free(client);
     if (rc != REDLOCK_OK)
         warnx("%s: cannot initialize the nodes: %s", run->scenario->name, error.message);

@@ -78,7 +78,7 @@ int probe_acquire(struct probe *probe, const char *key, redlock_lock_options *op
         rc = redlock_start_acquire(probe->client->handle, key, probe->ttl_ms, options, lock, NULL);
         if (rc == REDLOCK_OK)
             rc = probe_finish(probe, *lock, results);
-        if (rc != REDLOCK_ERR_TTL_TOO_LONG || probe->ttl_ms / 2 < MIN_TTL_MS)
+        if (rc != REDLOCK_ERR_ARGUMENT || probe->ttl_ms / 2 < MIN_TTL_MS)
             return rc;
         redlock_release(*lock, NULL);
     }

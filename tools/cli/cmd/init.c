@@ -48,8 +48,8 @@ static size_t replaced_index(const struct cli_args *args)
 static int call_operation(struct client *client, int64_t *wait_ms)
 {
     const struct cli_args *args = client->args;
-    unsigned flags = args->no_leases_out ? REDLOCK_NO_LEASES_OUT : 0;
-    int rc = REDLOCK_ERR_NOT_INITIALIZED;
+    unsigned flags = args->assume_no_locks ? REDLOCK_ASSUME_NO_LOCKS : 0;
+    int rc = REDLOCK_ERR_MISCONFIGURED;
 
     if (args->replace > 0)
         return redlock_replace_node(client->handle, replaced_index(args), flags, wait_ms,
@@ -59,7 +59,7 @@ static int call_operation(struct client *client, int64_t *wait_ms)
         rc = redlock_recover_fencing(client->handle, wait_ms, &client->error);
     else if (args->has_max_ttl_option)
         rc = redlock_change_max_ttl(client->handle, flags, wait_ms, &client->error);
-    if (rc == REDLOCK_ERR_NOT_INITIALIZED)
+    if (rc == REDLOCK_ERR_MISCONFIGURED)
         rc = redlock_initialize_nodes(client->handle, flags, wait_ms, &client->error);
     return rc;
 }
@@ -79,13 +79,13 @@ static void announce_wait(const struct client *client, int64_t seconds)
         message_print(
             args, "the lower limit is in effect; waiting %" PRId64 " s for longer leases to expire",
             seconds);
-    else if (args->no_leases_out ||
+    else if (args->assume_no_locks ||
              (args->replace == 0 && node_status_settings(client).initialized))
         message_print(args, "waiting %" PRId64 " s for %zu quarantined %s", seconds, count, noun);
     else
         message_print(args,
                       "observing %zu %s for %" PRId64
-                      " s until earlier leases expire; if no lock is held, pass --no-leases-out",
+                      " s until earlier leases expire; if no lock is held, pass --assume-no-locks",
                       count, noun, seconds);
 }
 
@@ -142,7 +142,7 @@ static const char *describe_result(int rc)
     case REDLOCK_ERR_MISCONFIGURED:
         return "init cannot use these nodes";
     case REDLOCK_ERR_ARGUMENT:
-    case REDLOCK_ERR_NOT_INITIALIZED:
+    case REDLOCK_ERR_MISCONFIGURED:
         return "the nodes are not initialized and need a maximum TTL, for example 'redlock init "
                "--max-ttl 1m'";
     default:

@@ -26,7 +26,7 @@ static void print_row(void *context, const char *key, size_t key_len,
     snprintf(nodes, sizeof nodes, "%u/%zu", (unsigned)lock->votes, listing->client->node_count);
     printf(ROW_FORMAT, format_escape(key, key_len, name), message_format_owner(lock->owner, owner),
            nodes, lock->remaining_ms >= 0 ? duration_text(lock->remaining_ms, left) : "no expiry",
-           lock->holder == REDLOCK_HOLDER_ONE ? "" : " (below quorum)");
+           lock->holder == REDLOCK_LOCK_HELD ? "" : " (below quorum)");
 }
 
 static void add_json_entry(void *context, const char *key, size_t key_len,

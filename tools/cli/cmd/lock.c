@@ -20,7 +20,7 @@
 
 /* The details of an acquired or extended lock. */
 struct grant {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     int64_t fence; /* fencing token, or 0 */
     int64_t validity_ms;
     int64_t deadline_ns;
@@ -50,7 +50,7 @@ static json_t *new_result(const struct client *client, int rc, int status,
 
 static int print_grant(const struct client *client, const struct grant *grant)
 {
-    char lines[REDLOCK_TOKEN_LEN + 24];
+    char lines[REDLOCK_TICKET_LEN + 24];
     int length;
 
     if (client->args->json)
@@ -180,7 +180,7 @@ static int import_lock(struct client *client, const char *token, redlock_lock **
  * ended. */
 static int fail_extend(const struct client *client, redlock_lock *lock, int rc)
 {
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
     int status = command_fail(client, rc);
 
     if (rc == REDLOCK_EXPIRED || rc == REDLOCK_LOST ||
@@ -293,7 +293,7 @@ static int force_release(struct client *client, const char *value)
     int rc = redlock_force_release(client->handle, client->key, 0, value, &found, &client->error);
 
     format_quote(client->key, key);
-    if (rc == REDLOCK_ERR_KEY)
+    if (rc == REDLOCK_ERR_ARGUMENT)
         return report_refused_key(client, key);
     if (rc == REDLOCK_OK && !args->quiet) {
         warn_about_holder(key, &found);

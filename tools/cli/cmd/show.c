@@ -19,9 +19,9 @@
 
 static int holder_status(const struct client *client, const redlock_inspection *found)
 {
-    if (found->holder == REDLOCK_HOLDER_UNKNOWN)
+    if (found->holder == REDLOCK_LOCK_UNKNOWN)
         return client_outage_status(client);
-    return found->holder == REDLOCK_HOLDER_ONE ? CLI_OK : CLI_FREE;
+    return found->holder == REDLOCK_LOCK_HELD ? CLI_OK : CLI_FREE;
 }
 
 static void print_key_state(const redlock_node_result *node)
@@ -50,18 +50,18 @@ static void print_holder(const struct client *client, const redlock_inspection *
     for (size_t i = 0; i < client->node_count; i++)
         keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     format_quote(client->key, key);
-    if (found->holder == REDLOCK_HOLDER_UNKNOWN)
+    if (found->holder == REDLOCK_LOCK_UNKNOWN)
         printf("%s: unknown, too few nodes replied\n", key);
-    else if (found->holder == REDLOCK_HOLDER_NONE && keys > 0)
+    else if (found->holder == REDLOCK_LOCK_FREE && keys > 0)
         printf("%s: no owner has a quorum, but the key exists on %zu of %zu nodes and may block an "
                "acquire\n",
                key, keys, client->node_count);
-    else if (found->holder == REDLOCK_HOLDER_NONE)
+    else if (found->holder == REDLOCK_LOCK_FREE)
         printf("%s: free\n", key);
     else
         printf("%s: %s\n", key, message_format_holder(client, found, holder));
     if (!client->args->verbose && client->args->sample_ms == 0 &&
-        found->holder != REDLOCK_HOLDER_UNKNOWN)
+        found->holder != REDLOCK_LOCK_UNKNOWN)
         return;
     node_status_wait(client, &health);
     for (size_t i = 0; i < client->node_count; i++) {
@@ -84,7 +84,7 @@ static int print_holder_json(const struct client *client, const redlock_inspecti
     format_set_text(&json, "holder", message_holder_name(found->holder));
     format_set(&json, "status", json_integer(status));
     format_set(&json, "votes", json_integer(found->votes));
-    if (found->holder == REDLOCK_HOLDER_ONE)
+    if (found->holder == REDLOCK_LOCK_HELD)
         message_add_owner(&json, found->owner, found->remaining_ms);
     for (size_t i = 0; i < client->node_count; i++) {
         json_t *entry = json_object();
@@ -114,7 +114,7 @@ static int show_key(struct client *client)
                          client->node_count, NULL);
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
-    if (found.holder == REDLOCK_HOLDER_UNKNOWN)
+    if (found.holder == REDLOCK_LOCK_UNKNOWN)
         client_check_key_data(client, nodes);
     if (client->not_a_lock)
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);

@@ -29,7 +29,7 @@ struct ipc_message {
     int32_t value;
     int64_t deadline_ns;
     int64_t fence; /* fencing token, or 0 */
-    char token[REDLOCK_TOKEN_LEN];
+    char token[REDLOCK_TICKET_LEN];
 };
 
 /* Create a close-on-exec socket pair. Return 0, or -1 and set errno. */

@@ -1,7 +1,7 @@
 /*
  * Formatting and parsing of exported locks. token.h describes the format.
  */
-#include "lock/token.h"
+#include "lock/ticket.h"
 
 #include <inttypes.h>
 #include <stdbool.h>
@@ -27,17 +27,17 @@ enum {
 _Static_assert(REDLOCK__VALUE_DIGITS + 2 * REDLOCK_MAX_LABEL_LEN + LIST_DIGITS +
                        5 * MAX_NUMBER_DIGITS + sizeof ":-------" +
                        REDLOCK_MAX_NODES * NODE_DIGITS <=
-                   REDLOCK_TOKEN_LEN,
+                   REDLOCK_TICKET_LEN,
                "the longest token must fit");
 
 static const char hex_digits[] = "0123456789abcdef";
 
-void redlock__token_list_init(struct redlock__token_list *list, const char *const *addresses,
+void redlock__ticket_list_init(struct redlock__ticket_list *list, const char *const *addresses,
                               uint32_t count)
 {
     uint64_t hash = REDLOCK__HASH_INIT;
 
-    *list = (struct redlock__token_list){.count = count};
+    *list = (struct redlock__ticket_list){.count = count};
     for (uint32_t i = 0; i < count; i++) { /* insertion sort */
         uint32_t rank = i;
 
@@ -53,7 +53,7 @@ void redlock__token_list_init(struct redlock__token_list *list, const char *cons
     list->fingerprint = redlock__hash_fold(hash);
 }
 
-uint32_t redlock__token_run(const char *run_id)
+uint32_t redlock__ticket_run(const char *run_id)
 {
     uint32_t hash = redlock__hash_fold(redlock__hash_text(run_id));
 
@@ -62,18 +62,18 @@ uint32_t redlock__token_run(const char *run_id)
     return hash != 0 ? hash : 1;
 }
 
-void redlock__token_format(const struct redlock__token *token,
-                           const struct redlock__token_list *list, char text[REDLOCK_TOKEN_LEN])
+void redlock__ticket_format(const struct redlock__ticket *token,
+                           const struct redlock__ticket_list *list, char text[REDLOCK_TICKET_LEN])
 {
     int used =
-        snprintf(text, REDLOCK_TOKEN_LEN,
+        snprintf(text, REDLOCK_TICKET_LEN,
                  "%.*s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
                  REDLOCK__VALUE_DIGITS, token->value, list->fingerprint, (uint64_t)token->ttl_ms,
                  (uint64_t)token->fence, (uint64_t)token->ttl_cap_ms, (uint64_t)token->hold_ms,
                  (uint64_t)token->exported_ms);
 
     for (const char *label = redlock_owner_label(token->value); *label != '\0'; label++)
-        used += snprintf(text + used, REDLOCK_TOKEN_LEN - (size_t)used, "%02x", (unsigned)*label);
+        used += snprintf(text + used, REDLOCK_TICKET_LEN - (size_t)used, "%02x", (unsigned)*label);
     text[used++] = '-';
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
@@ -81,7 +81,7 @@ void redlock__token_format(const struct redlock__token *token,
                          (token->distrusted >> i & 1) * FLAG_DISTRUSTED |
                          (token->capped >> i & 1) * FLAG_CAPPED;
 
-        used += snprintf(text + used, REDLOCK_TOKEN_LEN - (size_t)used, "%" PRIx32 "%08" PRIx32,
+        used += snprintf(text + used, REDLOCK_TICKET_LEN - (size_t)used, "%" PRIx32 "%08" PRIx32,
                          flags, token->runs[i]);
     }
 }
@@ -139,8 +139,8 @@ static bool read_label(const char **text, char label[REDLOCK_MAX_LABEL_LEN + 1])
 
 /* Parse the last field of an exported lock into `token`: the flags and run ID digest of each node,
  * in address order. Returns false unless it has exactly one valid entry for each node. */
-static bool read_nodes(const char *text, const struct redlock__token_list *list,
-                       struct redlock__token *token)
+static bool read_nodes(const char *text, const struct redlock__ticket_list *list,
+                       struct redlock__ticket *token)
 {
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
@@ -157,28 +157,28 @@ static bool read_nodes(const char *text, const struct redlock__token_list *list,
     return *text == '\0';
 }
 
-int redlock__token_parse(const char *text, const struct redlock__token_list *list,
-                         struct redlock__token *token)
+int redlock__ticket_parse(const char *text, const struct redlock__ticket_list *list,
+                         struct redlock__ticket *token)
 {
-    struct redlock__token parsed = {0};
+    struct redlock__ticket parsed = {0};
     int64_t fingerprint;
     uint8_t random[REDLOCK__VALUE_BYTES];
     char label[REDLOCK_MAX_LABEL_LEN + 1];
 
     if (read_bytes(&text, random, sizeof random) != sizeof random)
-        return REDLOCK_ERR_TOKEN;
+        return REDLOCK_ERR_ARGUMENT;
     if (*text++ != ':' || !read_field(&text, UINT32_MAX, &fingerprint) ||
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_ms) ||
         !read_field(&text, REDLOCK__FENCE_MAX, &parsed.fence) ||
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_cap_ms) ||
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.hold_ms) ||
         !read_field(&text, INT64_MAX, &parsed.exported_ms) || !read_label(&text, label))
-        return REDLOCK_ERR_TOKEN;
+        return REDLOCK_ERR_ARGUMENT;
     if (fingerprint != list->fingerprint)
-        return REDLOCK_ERR_NODE_LIST;
+        return REDLOCK_ERR_MISCONFIGURED;
     if (!read_nodes(text, list, &parsed) || parsed.counted == 0 || parsed.ttl_ms == 0 ||
         (parsed.capped == 0) != (parsed.ttl_cap_ms == 0))
-        return REDLOCK_ERR_TOKEN;
+        return REDLOCK_ERR_ARGUMENT;
     (void)snprintf(parsed.value, sizeof parsed.value, "%s",
                    redlock__value_format(random, label).text);
     *token = parsed;

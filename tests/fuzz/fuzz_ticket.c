@@ -10,14 +10,14 @@
 
 bool fuzz_reached_goal;
 
-static void check_round_trip(const struct redlock__token *token,
-                             const struct redlock__token_list *list)
+static void check_round_trip(const struct redlock__ticket *token,
+                             const struct redlock__ticket_list *list)
 {
-    char text[REDLOCK_TOKEN_LEN];
-    struct redlock__token copy;
+    char text[REDLOCK_TICKET_LEN];
+    struct redlock__ticket copy;
 
-    redlock__token_format(token, list, text);
-    FUZZ_CHECK(redlock__token_parse(text, list, &copy) == 0);
+    redlock__ticket_format(token, list, text);
+    FUZZ_CHECK(redlock__ticket_parse(text, list, &copy) == 0);
     FUZZ_CHECK(strcmp(copy.value, token->value) == 0 && copy.fence == token->fence);
     FUZZ_CHECK(copy.ttl_ms == token->ttl_ms && copy.ttl_cap_ms == token->ttl_cap_ms);
     FUZZ_CHECK(copy.counted == token->counted && copy.distrusted == token->distrusted &&
@@ -26,7 +26,7 @@ static void check_round_trip(const struct redlock__token *token,
     FUZZ_CHECK(memcmp(copy.runs, token->runs, sizeof copy.runs) == 0);
 }
 
-static void import_and_extend(const struct redlock__token *token, bool key_exists)
+static void import_and_extend(const struct redlock__ticket *token, bool key_exists)
 {
     struct redlock__engine_config engine_config = {.node_count = CLUSTER_NODES};
     struct redlock__lease_config config = {
@@ -53,13 +53,13 @@ static void import_and_extend(const struct redlock__token *token, bool key_exist
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const struct redlock__token_list list = {
+    const struct redlock__ticket_list list = {
         .count = CLUSTER_NODES, .fingerprint = 0x12345678, .order = {2, 0, 1}};
     char *text = strndup((const char *)data, size);
-    struct redlock__token token;
-    int rc = redlock__token_parse(text, &list, &token);
+    struct redlock__ticket token;
+    int rc = redlock__ticket_parse(text, &list, &token);
 
-    FUZZ_CHECK(rc == 0 || rc == REDLOCK_ERR_TOKEN || rc == REDLOCK_ERR_NODE_LIST);
+    FUZZ_CHECK(rc == 0 || rc == REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED);
     if (rc == 0) {
         check_round_trip(&token, &list);
         import_and_extend(&token, false);

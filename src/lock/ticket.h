@@ -6,14 +6,14 @@
  * node's flags and eight for its run. The nodes are sorted by address, so the text does not depend
  * on the order in which a client lists them.
  */
-#ifndef REDLOCK__TOKEN_H
-#define REDLOCK__TOKEN_H
+#ifndef REDLOCK__TICKET_H
+#define REDLOCK__TICKET_H
 
 #include <stdint.h>
 
 #include "redlock.h"
 
-struct redlock__token {
+struct redlock__ticket {
     char value[REDLOCK_OWNER_LEN];
     int64_t ttl_ms;      /* of the last successful acquire or extend */
     int64_t fence;       /* fencing token, or 0 */
@@ -23,11 +23,11 @@ struct redlock__token {
     int64_t ttl_cap_ms;
     int64_t hold_ms;                  /* remainder of the minimum hold, or 0 */
     int64_t exported_ms;              /* Unix time from which hold_ms counts, or 0 without a hold */
-    uint32_t runs[REDLOCK_MAX_NODES]; /* see redlock__token_run() */
+    uint32_t runs[REDLOCK_MAX_NODES]; /* see redlock__ticket_run() */
 };
 
 /* A client's node list in the order that tokens use. */
-struct redlock__token_list {
+struct redlock__ticket_list {
     uint32_t count;
     uint32_t fingerprint;             /* digest of the sorted addresses */
     uint8_t order[REDLOCK_MAX_NODES]; /* the client's node indexes, sorted by address */
@@ -35,22 +35,22 @@ struct redlock__token_list {
 
 /* Fill `list` with the sort order and a digest of `count` node addresses, so that exported locks do
  * not depend on the configured order. The addresses are not retained. */
-void redlock__token_list_init(struct redlock__token_list *list, const char *const *addresses,
+void redlock__ticket_list_init(struct redlock__ticket_list *list, const char *const *addresses,
                               uint32_t count);
 
 /* Return a nonzero 32-bit digest of a server's run ID, or 0 if `run_id` is empty. An exported lock
  * includes it so that the importer can detect a restart. */
-uint32_t redlock__token_run(const char *run_id);
+uint32_t redlock__ticket_run(const char *run_id);
 
 /* Serialize an exported lock (its value, TTL, fencing token and per-node state) as NUL-terminated
  * text for another process to import. */
-void redlock__token_format(const struct redlock__token *token,
-                           const struct redlock__token_list *list, char text[REDLOCK_TOKEN_LEN]);
+void redlock__ticket_format(const struct redlock__ticket *token,
+                           const struct redlock__ticket_list *list, char text[REDLOCK_TICKET_LEN]);
 
-/* Parse the text of an exported lock. Returns 0, REDLOCK_ERR_TOKEN if the text is malformed, or
- * REDLOCK_ERR_NODE_LIST if it was made for another node list. `token` is written only on
+/* Parse the text of an exported lock. Returns 0, REDLOCK_ERR_ARGUMENT if the text is malformed, or
+ * REDLOCK_ERR_MISCONFIGURED if it was made for another node list. `token` is written only on
  * success. */
-int redlock__token_parse(const char *text, const struct redlock__token_list *list,
-                         struct redlock__token *token);
+int redlock__ticket_parse(const char *text, const struct redlock__ticket_list *list,
+                         struct redlock__ticket *token);
 
 #endif

@@ -4,27 +4,27 @@
 #include <check.h>
 #include <string.h>
 
-#include "lock/token.h"
+#include "lock/ticket.h"
 #include "proto/fence.h"
 #include "support.h"
 
 #define RANDOM "0123456789abcdef0123456789abcdef"
 #define VALUE RANDOM ":redlock:" RANDOM RANDOM "a-b:c '$~ 123456" /* with the longest label */
 
-static const struct redlock__token_list two_nodes = {2, 0x1234abcd, {0, 1}};
+static const struct redlock__ticket_list two_nodes = {2, 0x1234abcd, {0, 1}};
 static const char valid[] = RANDOM ":1234abcd-64-7-3e8-0-0-41-10000000a60000000b";
 
 static void assert_malformed(const char *text)
 {
-    struct redlock__token token = {.value = "untouched"};
+    struct redlock__ticket token = {.value = "untouched"};
 
-    ck_assert_msg(redlock__token_parse(text, &two_nodes, &token) == REDLOCK_ERR_TOKEN, "%s", text);
+    ck_assert_msg(redlock__ticket_parse(text, &two_nodes, &token) == REDLOCK_ERR_ARGUMENT, "%s", text);
     ck_assert_str_eq(token.value, "untouched");
 }
 
 START_TEST(test_longest_token_survives_a_round_trip)
 {
-    struct redlock__token parsed, token = {.value = VALUE,
+    struct redlock__ticket parsed, token = {.value = VALUE,
                                            .ttl_ms = REDLOCK_MAX_TTL_MS - 1,
                                            .fence = REDLOCK__FENCE_MAX,
                                            .hold_ms = REDLOCK_MAX_TTL_MS - 2,
@@ -33,15 +33,15 @@ START_TEST(test_longest_token_survives_a_round_trip)
                                            .distrusted = 0x0a,
                                            .capped = 0x70000003,
                                            .ttl_cap_ms = REDLOCK_MAX_TTL_MS};
-    struct redlock__token_list list = {.count = REDLOCK_MAX_NODES, .fingerprint = UINT32_MAX};
-    char text[REDLOCK_TOKEN_LEN];
+    struct redlock__ticket_list list = {.count = REDLOCK_MAX_NODES, .fingerprint = UINT32_MAX};
+    char text[REDLOCK_TICKET_LEN];
 
     for (uint32_t i = 0; i < REDLOCK_MAX_NODES; i++) {
         list.order[i] = (uint8_t)i;
         token.runs[i] = UINT32_MAX >> i;
     }
-    redlock__token_format(&token, &list, text);
-    ck_assert_int_eq(redlock__token_parse(text, &list, &parsed), 0);
+    redlock__ticket_format(&token, &list, text);
+    ck_assert_int_eq(redlock__ticket_parse(text, &list, &parsed), 0);
     ck_assert_str_eq(parsed.value, VALUE);
     ck_assert_int_eq(parsed.ttl_ms, token.ttl_ms);
     ck_assert_int_eq(parsed.fence, token.fence);
@@ -57,11 +57,11 @@ END_TEST
 
 START_TEST(test_token_for_another_list_is_refused)
 {
-    struct redlock__token_list other_nodes = {3, 0x1234abce, {0, 1, 2}};
-    struct redlock__token token;
+    struct redlock__ticket_list other_nodes = {3, 0x1234abce, {0, 1, 2}};
+    struct redlock__ticket token;
 
-    ck_assert_int_eq(redlock__token_parse(valid, &two_nodes, &token), 0);
-    ck_assert_int_eq(redlock__token_parse(valid, &other_nodes, &token), REDLOCK_ERR_NODE_LIST);
+    ck_assert_int_eq(redlock__ticket_parse(valid, &two_nodes, &token), 0);
+    ck_assert_int_eq(redlock__ticket_parse(valid, &other_nodes, &token), REDLOCK_ERR_MISCONFIGURED);
 }
 END_TEST
 
@@ -108,16 +108,16 @@ START_TEST(test_node_state_follows_the_address)
 {
     static const char *const exporter[] = {"b:1", "c:1", "a:1"};
     static const char *const importer[] = {"c:1", "a:1", "b:1"};
-    struct redlock__token parsed,
+    struct redlock__ticket parsed,
         token = {
             .value = VALUE, .ttl_ms = 100, .counted = 3, .distrusted = 4, .runs = {0xb, 0xc, 0xa}};
-    struct redlock__token_list list;
-    char text[REDLOCK_TOKEN_LEN];
+    struct redlock__ticket_list list;
+    char text[REDLOCK_TICKET_LEN];
 
-    redlock__token_list_init(&list, exporter, 3);
-    redlock__token_format(&token, &list, text);
-    redlock__token_list_init(&list, importer, 3);
-    ck_assert_int_eq(redlock__token_parse(text, &list, &parsed), 0);
+    redlock__ticket_list_init(&list, exporter, 3);
+    redlock__ticket_format(&token, &list, text);
+    redlock__ticket_list_init(&list, importer, 3);
+    ck_assert_int_eq(redlock__ticket_parse(text, &list, &parsed), 0);
     ck_assert_uint_eq(parsed.counted, 5);
     ck_assert_uint_eq(parsed.distrusted, 2);
     ck_assert_uint_eq(parsed.runs[0], 0xc);
