@@ -146,7 +146,8 @@ add_library(redlock_objects OBJECT
     src/util/timers.c
     ${tls_source})
 set_target_properties(redlock_objects PROPERTIES POSITION_INDEPENDENT_CODE ON)
-set_property(SOURCE src/config/tls_options.c PROPERTY COMPILE_DEFINITIONS REDLOCK__HAS_TLS=$<BOOL:${REDLOCK_TLS}>)
+set_property(SOURCE src/config/tls_options.c src/config/uri.c
+    PROPERTY COMPILE_DEFINITIONS REDLOCK__HAS_TLS=$<BOOL:${REDLOCK_TLS}>)
 target_include_directories(redlock_objects PUBLIC include PRIVATE src ${PROJECT_BINARY_DIR}/generated)
 target_link_libraries(redlock_objects PUBLIC ${hiredis_target} ${tls_libraries} Threads::Threads)
 if(REDLOCK_COVERAGE)

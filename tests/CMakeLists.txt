@@ -7,6 +7,7 @@ pkg_check_modules(check REQUIRED IMPORTED_TARGET check)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 set(CMAKE_LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 include_directories(support ${PROJECT_SOURCE_DIR}/include ${PROJECT_SOURCE_DIR}/src ${PROJECT_SOURCE_DIR}/tools)
+add_compile_definitions(REDLOCK__HAS_TLS=$<BOOL:${REDLOCK_TLS}>)
 
 add_library(test_support OBJECT support/marks.c support/support.c)
 target_link_libraries(test_support PRIVATE PkgConfig::check)

@@ -10,11 +10,6 @@
 
 #include "config/uri.h"
 
-int redlock_has_tls(void)
-{
-    return REDLOCK__HAS_TLS; /* defined by the build */
-}
-
 /* Write the option's name followed by `reason` to `text`, which may be NULL, and return `rc`. */
 static int reject_option(int rc, char *text, size_t text_size, const char *option,
                          const char *reason)
@@ -67,7 +62,7 @@ static int check_options(const redlock_options *options, bool enabled, char *tex
 {
     const char *given = first_option_set(options);
 
-    if (given != NULL && !redlock_has_tls())
+    if (given != NULL && !REDLOCK__HAS_TLS)
         return reject_option(REDLOCK_ERR_UNSUPPORTED, text, text_size, given,
                              ": libredlock was built without TLS support");
     if (given != NULL && !enabled)
@@ -101,9 +96,7 @@ int redlock__tls_settings_fill(const redlock_options *options, bool enabled,
 
     if (rc != 0)
         return rc;
-    *settings = (struct redlock__tls_settings){.enabled = enabled,
-                                               .min_version = options->tls_min,
-                                               .defer_ca_bundle = options->defer_ca_bundle != 0};
+    *settings = (struct redlock__tls_settings){.enabled = enabled, .min_version = options->tls_min};
     if (copy_string(&settings->ca_file, options->ca_file) &&
         copy_string(&settings->cert_file, options->cert_file) &&
         copy_string(&settings->key_file, options->key_file) &&

@@ -14,11 +14,10 @@
 struct redlock__tls_settings {
     bool enabled;         /* at least one node uses rediss:// */
     uint32_t min_version; /* 12 or 13; 0 means 12. A higher system minimum is kept. */
-    bool defer_ca_bundle;
-    char *ca_file;     /* NULL for the system trust store */
-    char *cert_file;   /* client certificate, or NULL */
-    char *key_file;    /* set if and only if cert_file is set */
-    char *server_name; /* NULL to verify each node's own host name */
+    char *ca_file;        /* NULL for the system trust store */
+    char *cert_file;      /* client certificate, or NULL */
+    char *key_file;       /* set if and only if cert_file is set */
+    char *server_name;    /* NULL to verify each node's own host name */
 };
 
 /* Validate the TLS options and copy them to `settings`. `enabled` is true if any node uses TLS;

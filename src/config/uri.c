@@ -335,7 +335,7 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
 
     memset(endpoint, 0, sizeof *endpoint);
     endpoint->tls = skip_scheme(&uri, "rediss://");
-    if (endpoint->tls && !redlock_has_tls()) {
+    if (endpoint->tls && !REDLOCK__HAS_TLS) {
         *reason = "libredlock was built without TLS support";
         return REDLOCK_ERR_UNSUPPORTED;
     }

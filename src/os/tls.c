@@ -34,7 +34,6 @@ enum {
 
 struct redlock__tls {
     SSL_CTX *context;
-    bool bundle_deferred; /* the system CA bundle has yet to be loaded */
     const struct redlock__tls_settings *settings;
 };
 
@@ -174,39 +173,6 @@ static void handle_result(struct redlock__tls_stream *stream, int rc)
     clear_errors();
 }
 
-/* ---- system trust store ------------------------------------------------- */
-
-/*
- * The system trusts the certificates in a bundle file and those in a directory indexed by hash.
- * Both usually hold the same certificates. Parsing the bundle takes longer than several handshakes,
- * so defer_ca_bundle postpones it until the directory fails to verify a server.
- */
-
-/* Make the context trust the system's certificates. Return false on failure. */
-static bool load_system_trust(struct redlock__tls *tls)
-{
-    tls->bundle_deferred = tls->settings->defer_ca_bundle;
-    if (tls->bundle_deferred)
-        return SSL_CTX_set_default_verify_dir(tls->context) == 1;
-    return SSL_CTX_set_default_verify_paths(tls->context) == 1;
-}
-
-/* Return true if `verification` would succeed with the current trust store. It is left unused. */
-static bool would_verify(X509_STORE_CTX *verification)
-{
-    X509_STORE_CTX *copy = X509_STORE_CTX_new();
-    bool verified = copy != NULL &&
-                    X509_STORE_CTX_init(copy, X509_STORE_CTX_get0_store(verification),
-                                        X509_STORE_CTX_get0_cert(verification),
-                                        X509_STORE_CTX_get0_untrusted(verification)) == 1 &&
-                    X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(copy),
-                                           X509_STORE_CTX_get0_param(verification)) == 1 &&
-                    X509_verify_cert(copy) == 1;
-
-    X509_STORE_CTX_free(copy);
-    return verified;
-}
-
 /* ---- client context ----------------------------------------------------- */
 
 /* Explain in `text`, which may be NULL, why the certificate or key file of `option` is unusable,
@@ -232,7 +198,8 @@ static int load_ca_certificates(struct redlock__tls *tls, const char *file, char
                                 size_t text_size)
 {
     if (file == NULL) {
-        if (load_system_trust(tls))
+        /* The bundle is slow to parse, but it can reject a CA that the directory trusts. */
+        if (SSL_CTX_set_default_verify_paths(tls->context) == 1)
             return 0;
         if (text != NULL)
             (void)snprintf(text, text_size, "cannot load the system trust store");
@@ -343,10 +310,6 @@ static int verify_certificate(X509_STORE_CTX *verification, void *argument)
             (void)X509_VERIFY_PARAM_set1_host(parameters, NULL, 0);
             (void)X509_VERIFY_PARAM_set1_ip(parameters, NULL, 0);
         }
-    }
-    if (tls->bundle_deferred && !would_verify(verification)) {
-        tls->bundle_deferred = SSL_CTX_set_default_verify_file(tls->context) != 1;
-        clear_errors();
     }
     return X509_verify_cert(verification) == 1;
 }

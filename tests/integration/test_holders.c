@@ -254,7 +254,7 @@ END_TEST
 START_TEST(test_list_and_forced_release_work_over_tls)
 {
     REQUIRE_TIER(TEST_TIER_CI);
-    if (!redlock_has_tls())
+    if (!REDLOCK__HAS_TLS)
         SKIP("this build has no TLS");
     servers_stop();
     tls_files_make();

@@ -726,7 +726,7 @@ static Suite *tls_suite(void)
 
 int main(void)
 {
-    if (!redlock_has_tls()) {
+    if (!REDLOCK__HAS_TLS) {
         puts("skipped: built without TLS");
         return TEST_EXIT_SKIPPED;
     }

@@ -5,7 +5,6 @@ if(NOT hiredis_archive)
     set(hiredis_archive "")
 endif()
 redlock_tests(sweep TIMEOUT 3600 LIBRARIES ${hiredis_archive} test_redis ${tls_libraries})
-target_compile_definitions(test_sweep_helpers PRIVATE REDLOCK__HAS_TLS=$<BOOL:${REDLOCK_TLS}>)
 
 foreach(function redlock__clock_ns
     malloc calloc realloc strdup strndup free mmap64 munmap getaddrinfo freeaddrinfo

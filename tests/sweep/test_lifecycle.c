@@ -546,7 +546,7 @@ START_TEST(test_every_failure_is_survived_or_reported)
     long failures = 0;
 
     REQUIRE_TIER(lowest_tier(run.setup));
-    if (run.setup == SETUP_TLS && !redlock_has_tls())
+    if (run.setup == SETUP_TLS && !REDLOCK__HAS_TLS)
         SKIP("this build has no TLS");
     start_servers(&run);
     run.is_brief = run.setup > SETUP_TLS && test_tier() < TEST_TIER_FULL;
@@ -585,7 +585,7 @@ START_TEST(test_openssl_out_of_memory_is_survived_or_reported)
     long failures;
 
     REQUIRE_TIER(has_certificate ? TEST_TIER_FULL : TEST_TIER_CI);
-    if (!redlock_has_tls())
+    if (!REDLOCK__HAS_TLS)
         SKIP("this build has no TLS");
     ck_assert(inject_into_openssl());
     start_servers(&run);
@@ -610,7 +610,7 @@ START_TEST(test_openssl_out_of_memory_skips_no_verification)
     bool injected = true;
 
     REQUIRE_TIER(TEST_TIER_FULL);
-    if (!redlock_has_tls())
+    if (!REDLOCK__HAS_TLS)
         SKIP("this build has no TLS");
     ck_assert(inject_into_openssl());
     start_servers(&run);

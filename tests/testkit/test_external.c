@@ -137,7 +137,7 @@ START_TEST(test_tunnel_verifies_and_reaches_a_tls_server)
 {
     static const char large[100000]; /* several TLS records */
 
-    if (!redlock_has_tls())
+    if (!REDLOCK__HAS_TLS)
         SKIP("built without TLS");
 
     struct db *server = db_new(&(struct db_options){.kind = DB_PROCESS, .nodes = 1, .tls = true},

@@ -27,14 +27,9 @@ add_executable(redlock_cli
     supervisor/supervise.c
     supervisor/terminal.c
     supervisor/watchdog.c
-    trust_store.c
     wait.c)
 set_target_properties(redlock_cli PROPERTIES OUTPUT_NAME redlock)
 target_link_libraries(redlock_cli PRIVATE tools_common redlock_static PkgConfig::jansson)
-if(REDLOCK_TLS)
-    target_compile_definitions(redlock_cli PRIVATE CLI_HAS_OPENSSL)
-    target_link_libraries(redlock_cli PRIVATE OpenSSL::Crypto)
-endif()
 
 if(REDLOCK_INSTALL)
     install(TARGETS redlock_cli)

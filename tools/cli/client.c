@@ -14,7 +14,6 @@
 #include "cli/node_status.h"
 #include "cli/password_file.h"
 #include "cli/supervisor/signals.h"
-#include "cli/trust_store.h"
 #include "common/clock.h"
 
 #define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
@@ -66,7 +65,6 @@ static int create_handle(struct client *client)
     options.label = args->label ? args->label : format_default_label(label);
     options.client_name = "redlock-cli";
     options.ca_file = args->ca_file;
-    options.defer_ca_bundle = !args->ca_file && trust_store_can_defer_bundle(&args->nodes);
     options.cert_file = args->cert_file;
     options.key_file = args->key_file;
     options.server_name = args->server_name;

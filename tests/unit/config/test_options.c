@@ -228,7 +228,7 @@ START_TEST(test_rediss_uri_requires_a_tls_build)
     const char *const nodes[] = {"rediss://:secret@h"};
     redlock_options options = with_nodes(nodes, 1);
 
-    if (redlock_has_tls()) {
+    if (REDLOCK__HAS_TLS) {
         ck_assert_int_eq(validate_options(&options), 0);
         return;
     }

@@ -36,7 +36,7 @@ static int validate_options(const redlock_options *options)
 
 static void assert_rejected(const redlock_options *options, int rc, const char *part)
 {
-    if (!redlock_has_tls()) {
+    if (!REDLOCK__HAS_TLS) {
         ck_assert_int_eq(validate_options(options), REDLOCK_ERR_UNSUPPORTED);
         ck_assert_ptr_nonnull(strstr(text, "libredlock was built without TLS support"));
         return;
@@ -65,7 +65,7 @@ START_TEST(test_valid_uri_is_parsed)
     const char *reason = NULL;
     int rc = redlock__endpoint_parse(g->uri, &endpoint, &reason);
 
-    if (!redlock_has_tls()) {
+    if (!REDLOCK__HAS_TLS) {
         ck_assert_int_eq(rc, REDLOCK_ERR_UNSUPPORTED);
         return;
     }
@@ -92,7 +92,7 @@ START_TEST(test_invalid_uri_is_rejected)
     const char *reason = NULL;
     int rc = redlock__endpoint_parse(bad[_i], &endpoint, &reason);
 
-    ck_assert(rc == REDLOCK_ERR_ARGUMENT || (rc == REDLOCK_ERR_UNSUPPORTED && !redlock_has_tls()));
+    ck_assert(rc == REDLOCK_ERR_ARGUMENT || (rc == REDLOCK_ERR_UNSUPPORTED && !REDLOCK__HAS_TLS));
     ck_assert_ptr_nonnull(reason);
 }
 END_TEST
@@ -119,7 +119,7 @@ START_TEST(test_address_excludes_the_scheme)
     struct redlock__settings *a, *b;
 
     assert_rejected(&options, REDLOCK_ERR_MISCONFIGURED, "one server");
-    if (!redlock_has_tls())
+    if (!REDLOCK__HAS_TLS)
         SKIP("built without TLS");
     options = with_nodes(with, 1);
     ck_assert_int_eq(redlock__settings_new(&options, &a, NULL, 0), 0);
@@ -139,7 +139,7 @@ START_TEST(test_options_are_copied)
     redlock_options options = with_nodes(mixed, 3);
     struct redlock__settings *settings;
 
-    if (!redlock_has_tls())
+    if (!REDLOCK__HAS_TLS)
         SKIP("built without TLS");
     options.ca_file = ca;
     options.cert_file = cert;
@@ -234,7 +234,7 @@ START_TEST(test_values_are_checked)
     options.server_name = name;
     assert_rejected(&options, REDLOCK_ERR_LIMIT, "238");
     name[REDLOCK__MAX_HOST_LEN] = '\0';
-    if (redlock_has_tls())
+    if (REDLOCK__HAS_TLS)
         ck_assert_int_eq(validate_options(&options), 0);
 }
 END_TEST

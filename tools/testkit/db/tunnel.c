@@ -191,7 +191,7 @@ struct tunnel *tunnel_start(const char *host, int port, const char *ca_file)
     if (tunnel == NULL)
         return NULL;
     *tunnel = (struct tunnel){.remote_port = port,
-                              .settings = {.enabled = true, .defer_ca_bundle = true},
+                              .settings = {.enabled = true},
                               .mutex = PTHREAD_MUTEX_INITIALIZER,
                               .relay_ended = PTHREAD_COND_INITIALIZER};
     (void)snprintf(tunnel->host, sizeof tunnel->host, "%s", host);
