@@ -28,7 +28,7 @@ static void assert_lock_through_link(const char *uri, const char *client_field,
     struct lock_request request = lock_request(60000, 0);
     char rerouted[256];
     const char *uris[] = {rerouted};
-    redlock_options options = options_with_timeouts(uris, 1, 20000);
+    redlock_options options = options_with_timeouts(20000);
     redlock_client *client;
     redlock_lock *lock;
     struct link *link;
@@ -36,7 +36,7 @@ static void assert_lock_through_link(const char *uri, const char *client_field,
     ck_assert_msg(db != NULL, "%s", error);
     link = db_link(db, 1, proxy, "external");
     ck_assert_int_eq(db_uri_via(db, 1, link_port(link), rerouted, sizeof rerouted), 0);
-    client = new_client(&options);
+    client = new_client(uris, 1, &options);
     lock = acquire(client, &request);
     ck_assert_uint_eq(link_commands(link, "SET"), 1);
     ck_assert_ptr_nonnull(strstr(servers_command(0, "CLIENT", "LIST", NULL), client_field));

@@ -4,6 +4,7 @@
 #include "fenced.h"
 
 #include <check.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -16,23 +17,19 @@ static int64_t last_token;
 
 redlock_client *fenced_client(const char *const *uris, size_t n)
 {
-    redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
 
     options.max_ttl_ms = FENCED_MAX_TTL_MS;
     options.response_timeout_ms = UNREACHED_MS;
-    return new_client(&options);
+    return new_client(uris, n, &options);
 }
 
 void fenced_initialize_nodes(size_t n)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), n, TOLERANT_MS);
-    int64_t wait_ms;
-    redlock_client *client;
+    redlock_client *client = fenced_client(servers_uris(), n);
 
-    options.max_ttl_ms = FENCED_MAX_TTL_MS;
-    client = new_client(&options);
-    ck_assert_int_eq(
-        redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()), 0);
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, test_error()),
+              REDLOCK_OK);
     redlock_client_free(client);
     last_token = fenced_epoch(0);
 }
@@ -82,18 +79,13 @@ int64_t fenced_score(int i, const char *key)
 
 int64_t fenced_epoch(int i)
 {
-    struct redlock__epoch epoch;
-    char text[REDLOCK__EPOCH_LEN];
-    const char *run_id;
+    const char *state = servers_command(i, "ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", NULL);
+    char id[17];
+    int64_t base;
 
-    (void)snprintf(text, sizeof text, "%s",
-                   servers_command(i, "ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", NULL));
-    text[strcspn(text, "\n")] = '\0';
-    if (!redlock__epoch_parse(text, &epoch))
+    if (sscanf(state, "group=%*s n=%*u quorum=%*u marker=%16s base=%" SCNd64, id, &base) != 2)
         return -1;
-    run_id = strstr(servers_command(i, "INFO", "server", NULL), "run_id:");
-    ck_assert_ptr_nonnull(run_id);
-    return strncmp(run_id + strlen("run_id:"), epoch.run_id, 40) == 0 ? epoch.number : -1;
+    return strstr(servers_marker(i), id) != NULL ? base : -1;
 }
 
 int fenced_counters_agree(const redlock_client *client, size_t n)

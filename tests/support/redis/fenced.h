@@ -32,7 +32,7 @@ int64_t fenced_last(void);
 
 /* Return the first score in the sorted set `key` on server `i`, or -1 if there is none. */
 int64_t fenced_score(int i, const char *key);
-/* Return the fencing epoch of server `i`, or -1 if it is missing or from an earlier run. */
+/* Return the fencing epoch of server `i`, or -1 if it is missing or belongs to another marker. */
 int64_t fenced_epoch(int i);
 /* Return whether the counters of `n` servers are equal and the client has no pending requests. */
 int fenced_counters_agree(const redlock_client *client, size_t n);

@@ -20,19 +20,17 @@ redlock_error *test_error(void)
     return &error;
 }
 
-redlock_options options_for(const char *const *uris, size_t n)
+redlock_options default_options(void)
 {
     redlock_options options;
 
     redlock_options_init(&options);
-    options.nodes = uris;
-    options.node_count = n;
     return options;
 }
 
-redlock_options options_with_timeouts(const char *const *uris, size_t n, int64_t timeout_ms)
+redlock_options options_with_timeouts(int64_t timeout_ms)
 {
-    redlock_options options = options_for(uris, n);
+    redlock_options options = default_options();
 
     options.node_timeout_ms = timeout_ms;
     options.connect_timeout_ms = timeout_ms;
@@ -40,11 +38,25 @@ redlock_options options_with_timeouts(const char *const *uris, size_t n, int64_t
     return options;
 }
 
-redlock_client *new_client(const redlock_options *options)
+const char *join_uris(const char *const *uris, size_t n)
+{
+    static _Thread_local char list[8192];
+    size_t used = 0;
+
+    list[0] = '\0';
+    for (size_t i = 0; i < n; i++) {
+        used +=
+            (size_t)snprintf(list + used, sizeof list - used, "%s%s", i > 0 ? "," : "", uris[i]);
+        ck_assert_uint_lt(used, sizeof list);
+    }
+    return list;
+}
+
+redlock_client *new_client(const char *const *uris, size_t n, const redlock_options *options)
 {
     redlock_client *client = NULL;
     redlock_error error = REDLOCK_ERROR_INIT;
-    int rc = redlock_client_new(NULL, options, &client, &error);
+    int rc = redlock_client_new(join_uris(uris, n), options, &client, &error);
 
     ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), error.message);
     return client;
@@ -52,12 +64,12 @@ redlock_client *new_client(const redlock_options *options)
 
 redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeout_ms)
 {
-    redlock_options options = options_for(uris, n);
+    redlock_options options = default_options();
 
     options.node_timeout_ms = node_timeout_ms;
     options.connect_timeout_ms = TOLERANT_MS;
     options.response_timeout_ms = 60000;
-    return new_client(&options);
+    return new_client(uris, n, &options);
 }
 
 struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms)
@@ -184,8 +196,8 @@ void start_five_servers(void)
 
 redlock_client *new_connected_client(void)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    redlock_client *client = new_client(&options);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
+    redlock_client *client = new_client(servers_uris(), N, &options);
 
     AWAIT(is_idle_with_nodes(client, N));
     return client;

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 enum {
     N = 5,
@@ -30,11 +30,13 @@ extern _Thread_local redlock_node_result results[N];
 redlock_error *test_error(void);
 
 /* Return the default options, which select standard mode. */
-redlock_options options_for(const char *const *uris, size_t n);
-/* Return options_for() with the node, connect and response timeouts set to `timeout_ms`. */
-redlock_options options_with_timeouts(const char *const *uris, size_t n, int64_t timeout_ms);
-/* Create a client or fail the test. The caller frees it. */
-redlock_client *new_client(const redlock_options *options);
+redlock_options default_options(void);
+/* Return default_options() with the node, connect and response timeouts set to `timeout_ms`. */
+redlock_options options_with_timeouts(int64_t timeout_ms);
+/* Return `n` URIs as one node list, which is valid until this thread's next call. */
+const char *join_uris(const char *const *uris, size_t n);
+/* Create a client for `n` nodes or fail the test. The caller frees it. */
+redlock_client *new_client(const char *const *uris, size_t n, const redlock_options *options);
 /* Create a client with the given node timeout that keeps unresponsive connections for a minute. */
 redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeout_ms);
 /* Return a request with the given TTL and wait, and otherwise default options. */

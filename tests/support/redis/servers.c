@@ -342,6 +342,13 @@ void servers_reset_counts(void)
         (void)servers_command(i, "CONFIG", "RESETSTAT", NULL);
 }
 
+const char *servers_marker(int i)
+{
+    const char *text = servers_command(i, "GET", "libredlock:marker", NULL);
+
+    return text != NULL ? text : "";
+}
+
 int servers_with_key(const char *key)
 {
     int found = 0;

@@ -100,6 +100,9 @@ long servers_count_all(const char *command);
 /* Reset the command statistics of all servers. */
 void servers_reset_counts(void);
 
+/* Return the server's strict-mode marker, or "". The text is valid until the next command. */
+const char *servers_marker(int i);
+
 /* Return the number of running servers on which `key` exists. */
 int servers_with_key(const char *key);
 
