@@ -1,5 +1,5 @@
 /*
- * Handover of a contended lock. A holder that knows of waiters sends the wake-up together with
+ * Handover of a contended lock. An owner that knows of waiters sends the wake-up together with
  * the release. Early and unnecessary wake-ups must be cheap.
  */
 #include "engine/waiter.h"
@@ -7,7 +7,9 @@
 #include "scenario.h"
 
 enum {
-    WAITERS = 3 /* clients 1 to 3 */
+    WAITERS = 3,          /* clients 1 to 3 */
+    LONG_DELAY_MS = 3000, /* for the fairness delay of client 0 */
+    SHORT_DELAY_MS = 30   /* still longer than it takes to build the queue */
 };
 
 static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, int64_t base_ms,
@@ -29,8 +31,8 @@ struct queue {
     uint32_t node;
 };
 
-/* Create a queue whose waiters use a backoff from `base_ms` to `cap_ms`. */
-static struct queue queue_new(uint64_t seed, int64_t base_ms, int64_t cap_ms)
+/* Create a queue of waiters that rarely poll. `delay_ms` is the owner's fairness delay. */
+static struct queue queue_new(uint64_t seed, int64_t delay_ms)
 {
     struct queue queue = {.sim = scenario_new(5, 1 + WAITERS, seed)};
     struct sim *sim = queue.sim;
@@ -45,7 +47,7 @@ static struct queue queue_new(uint64_t seed, int64_t base_ms, int64_t cap_ms)
     for (uint32_t k = 1; k <= WAITERS; k++) { /* each client takes a turn and queues again */
         ck_assert_int_eq(sim_wait(sim, queue.locks[k]), REDLOCK_OK);
         if (k == 1)
-            queue.locks[0] = start_waiter(sim, 0, 3000, 6000);
+            queue.locks[0] = start_waiter(sim, 0, delay_ms, 6000);
         sim_run(sim, 2 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, queue.locks[k]), REDLOCK_OK);
         sim_run(sim, 2 * SIM_MS); /* the client learns that it woke a waiter */
@@ -55,10 +57,6 @@ static struct queue queue_new(uint64_t seed, int64_t base_ms, int64_t cap_ms)
     queue.held = queue.locks[0];
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(scenario_count_blocked(sim), WAITERS);
-    for (uint32_t k = 1; k <= WAITERS; k++) {
-        queue.locks[k]->lease->retry_base_ms = base_ms;
-        queue.locks[k]->lease->retry_cap_ms = cap_ms;
-    }
     return queue;
 }
 
@@ -94,7 +92,7 @@ static void queue_end(struct queue *queue)
 /* The replies to the release are delayed, so the wake-up cannot depend on them. */
 START_TEST(test_wake_up_is_sent_with_the_release)
 {
-    struct queue queue = queue_new(1900 + (uint64_t)_i, 3000, 6000);
+    struct queue queue = queue_new(1900 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
     uint64_t pushed = sim_count(sim, (int)queue.node, SIM_LPUSH);
     for (int i = 0; i < 5; i++)
@@ -120,9 +118,17 @@ END_TEST
  */
 START_TEST(test_wake_up_that_overtakes_the_release_is_not_lost)
 {
-    struct queue queue = queue_new(1920 + (uint64_t)_i, 10, 4000);
+    struct queue queue = queue_new(1920 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
-    queue.locks[1]->lease->tries = 10; /* simulate the backoff after a long wait */
+    for (uint32_t k = 1; k <= WAITERS; k++)
+        queue_leave(&queue, k);
+    sim_start_client(sim, 1); /* A new client polls, so its backoff grows quickly. */
+    queue.locks[1] = start_waiter(sim, 1, 10, 4000);
+    sim_run(sim, 800 * SIM_MS);
+    for (uint32_t k = 2; k <= WAITERS; k++) {
+        queue.locks[k] = start_waiter(sim, k, 3000, 6000);
+        sim_run(sim, 5 * SIM_MS);
+    }
     uint64_t attempts = sim_stats(sim, 1).attempts;
     int64_t late_ms = _i * 3;
     int64_t backoff_ms = INT64_C(10) << (1 + (3 + late_ms) / 10); /* maximum backoff by then */
@@ -149,7 +155,7 @@ END_TEST
 /* A client that queued without an attempt does not know which nodes to probe. */
 START_TEST(test_first_poll_of_a_queued_waiter_is_an_attempt)
 {
-    struct queue queue = queue_new(1940 + (uint64_t)_i, 3000, 6000);
+    struct queue queue = queue_new(1940 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
     uint64_t attempts[1 + WAITERS];
     for (uint32_t k = 1; k <= WAITERS; k++) {
@@ -169,9 +175,8 @@ END_TEST
 /* While a client expects a wake-up, each backoff is at least half of the cap. */
 START_TEST(test_waiter_that_expects_a_wake_up_rarely_probes)
 {
-    struct queue queue = queue_new(2010 + (uint64_t)_i, 3000, 6000);
+    struct queue queue = queue_new(2010 + (uint64_t)_i, SHORT_DELAY_MS);
     struct sim *sim = queue.sim;
-    queue.held->lease->retry_base_ms = 10; /* limits the fairness delay */
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
     queue.locks[0] = start_waiter(sim, 0, 10, 300);
@@ -198,9 +203,8 @@ END_TEST
 /* The client knows that the key is contended, but may not run BLPOP. */
 START_TEST(test_waiter_without_wake_ups_keeps_a_short_backoff)
 {
-    struct queue queue = queue_new(2120 + (uint64_t)_i, 3000, 6000);
+    struct queue queue = queue_new(2120 + (uint64_t)_i, SHORT_DELAY_MS);
     struct sim *sim = queue.sim;
-    queue.held->lease->retry_base_ms = 10; /* limits the fairness delay */
     for (uint32_t i = 0; i < 5; i++)
         sim_set_error(sim, i, SIM_BLPOP, "NOPERM no permissions to run it");
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
@@ -227,20 +231,20 @@ END_TEST
 /* A single attempt starts immediately, and a short wait makes an attempt before it ends. */
 START_TEST(test_fairness_delay_respects_the_wait_deadline)
 {
-    struct queue queue = queue_new(2140 + (uint64_t)_i, 3000, 6000);
+    struct queue queue = queue_new(2140 + (uint64_t)_i, SHORT_DELAY_MS);
     struct sim *sim = queue.sim;
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = _i % 2 == 0 ? 0 : 200;
     config.retry_base_ms = 3000;
     config.retry_cap_ms = 6000;
-    queue.held->lease->retry_base_ms = 10; /* limits the fairness delay */
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     ck_assert_ptr_nonnull(lock);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_BUSY);
-    ck_assert_int_le(sim->now_ns - since_ns, (config.wait_ms + 15) * SIM_MS);
+    ck_assert_int_le(sim->now_ns - since_ns,
+                     (redlock__max(config.wait_ms, SHORT_DELAY_MS) + 5) * SIM_MS);
     sim_free_lock(sim, lock, false);
     ck_assert_int_eq(sim_release_now(sim, queue.locks[1]), REDLOCK_OK);
     queue_serve(&queue, 2);
@@ -252,7 +256,7 @@ END_TEST
 /* The waiters have left. The unused wake-up expires, or costs the next waiter one attempt. */
 START_TEST(test_unused_wake_up_leaves_no_keys)
 {
-    struct queue queue = queue_new(1950 + (uint64_t)_i, 10, 1000);
+    struct queue queue = queue_new(1950 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
     for (uint32_t k = 1; k <= WAITERS; k++)
         queue_leave(&queue, k);
@@ -285,7 +289,7 @@ END_TEST
 /* The client learns that its wake-up was unused either before or during its next acquire. */
 START_TEST(test_unused_wake_up_cancels_the_fairness_delay)
 {
-    struct queue queue = queue_new(2060 + (uint64_t)_i, 3000, 6000);
+    struct queue queue = queue_new(2060 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
     bool already = _i % 2 != 0;
     for (uint32_t k = 1; k <= WAITERS; k++)
@@ -323,9 +327,8 @@ END_TEST
  */
 START_TEST(test_contention_is_kept_if_the_wake_node_never_granted)
 {
-    struct queue queue = queue_new(2100 + (uint64_t)_i, 3000, 6000);
+    struct queue queue = queue_new(2100 + (uint64_t)_i, SHORT_DELAY_MS);
     struct sim *sim = queue.sim;
-    queue.held->lease->retry_base_ms = 10; /* limits the fairness delay */
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     sim_run(sim, 2 * SIM_MS);
     queue.locks[0] = start_waiter(sim, 0, 10, 20);
@@ -393,7 +396,7 @@ END_TEST
 /* The lock does not become free until the release reaches a quorum. */
 START_TEST(test_no_wake_up_is_sent_without_a_release_quorum)
 {
-    struct queue queue = queue_new(1980 + (uint64_t)_i, 3000, 6000);
+    struct queue queue = queue_new(1980 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
     uint64_t pushed = sim_count(sim, (int)queue.node, SIM_LPUSH);
     for (uint32_t i = 0, cuts = 0; i < 5 && cuts < 3; i++)
@@ -417,7 +420,7 @@ END_TEST
 
 START_TEST(test_waiting_key_is_refreshed_once_per_second)
 {
-    struct queue queue = queue_new(2000 + (uint64_t)_i, 10, 1000);
+    struct queue queue = queue_new(2000 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
     uint64_t refreshes = sim_count(sim, (int)queue.node, SIM_WAITING), turns = 0;
     uint64_t pops = sim_count(sim, (int)queue.node, SIM_BLPOP);
