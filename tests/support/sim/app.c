@@ -130,30 +130,49 @@ void sim_confirm(struct sim *sim, struct sim_lock *lock, bool renew)
                             clock_of(sim, lock->client));
 }
 
-struct redlock__ticket sim_export(struct sim *sim, const struct sim_lock *lock)
+struct redlock__ticket sim_write_ticket(struct sim *sim, const struct sim_lock *lock)
 {
-    struct redlock__ticket token;
+    struct redlock__ticket ticket;
 
-    sim_trace(sim, "client %u %s: export %.8s", lock->client, lock->key, sim_lock_value(lock));
-    redlock__engine_export(sim->clients[lock->client].engine, lock->lease, &token);
-    return token;
+    sim_trace(sim, "client %u %s: detach %.8s", lock->client, lock->key, sim_lock_value(lock));
+    redlock__engine_write_ticket(sim->clients[lock->client].engine, lock->lease, &ticket);
+    return ticket;
+}
+
+static bool can_detach(struct sim *sim, void *context)
+{
+    struct sim_lock *lock = context;
+    bool ready = redlock__engine_detach(sim->clients[lock->client].engine, lock->lease,
+                                        clock_of(sim, lock->client));
+
+    sim_drive(sim, lock->client);
+    return ready;
+}
+
+struct redlock__ticket sim_detach(struct sim *sim, struct sim_lock *lock)
+{
+    if (!sim_run_until(sim, can_detach, lock, 3600 * SIM_S) || !sim_held(sim, lock))
+        abort();
+    struct redlock__ticket ticket = sim_write_ticket(sim, lock);
+    sim_free_lock(sim, lock, true);
+    return ticket;
 }
 
 struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
-                            const struct redlock__ticket *token, int64_t ttl_ms)
+                            const struct redlock__ticket *ticket, int64_t ttl_ms)
 {
     struct redlock__lease_config config = sim_lock_config(ttl_ms);
-    return sim_import_with(sim, client, key, token, &config);
+    return sim_import_with(sim, client, key, ticket, &config);
 }
 
 struct sim_lock *sim_import_with(struct sim *sim, uint32_t client, const char *key,
-                                 const struct redlock__ticket *token,
+                                 const struct redlock__ticket *ticket,
                                  const struct redlock__lease_config *config)
 {
     struct redlock__lease *lease = NULL;
-    sim_trace(sim, "client %u %s: import %.8s, counted set %#x", client, key, token->value,
-              token->counted);
-    if (redlock__engine_import(sim->clients[client].engine, key, strlen(key), token, config,
+    sim_trace(sim, "client %u %s: import %.8s, counted set %#x", client, key, ticket->value,
+              ticket->counted);
+    if (redlock__engine_import(sim->clients[client].engine, key, strlen(key), ticket, config,
                                clock_of(sim, client), &lease) != REDLOCK_OK)
         return NULL;
     sim_drive(sim, client);
@@ -216,12 +235,11 @@ void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys)
     sim_drive(sim, client);
 }
 
-struct redlock__admin_call *sim_start_admin(struct sim *sim, uint32_t client,
-                                            struct redlock__admin_config config)
+struct redlock__admin_call *sim_start_admin(struct sim *sim, uint32_t client, unsigned flags)
 {
     int rc;
-    struct redlock__admin_call *call = redlock__engine_start_admin(
-        sim->clients[client].engine, &config, clock_of(sim, client), &rc);
+    struct redlock__admin_call *call =
+        redlock__engine_start_admin(sim->clients[client].engine, flags, clock_of(sim, client), &rc);
 
     if (call == NULL)
         abort();

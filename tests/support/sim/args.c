@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "proto/command.h"
-#include "proto/record.h"
+#include "proto/fence.h"
 #include "proto/server_info.h"
 #include "server.h"
 
@@ -72,13 +72,6 @@ bool sim_arg_starts_with(const struct sim_args *args, size_t i, const char *text
            memcmp(args->data[i], text, strlen(text)) == 0;
 }
 
-/* Return true if the command's key is the membership record or the high-water mark. */
-static bool has_membership_key(const struct sim_args *args)
-{
-    return sim_arg_equals(args, 1, REDLOCK__RECORD_KEY) ||
-           sim_arg_equals(args, 1, REDLOCK__HIGH_WATER_KEY);
-}
-
 enum sim_command sim_classify(const struct sim_args *args)
 {
     static const struct {
@@ -91,8 +84,9 @@ enum sim_command sim_classify(const struct sim_args *args)
         {"BLPOP", SIM_BLPOP}, {"LPUSH", SIM_LPUSH},       {"PEXPIRE", SIM_PEXPIRE},
         {"WAIT", SIM_WAIT},
     };
-    if (sim_arg_is_keyword(args, 0, "ZRANGE") && has_membership_key(args) && args->count == 5)
-        return SIM_READ_RECORD;
+    if (sim_arg_is_keyword(args, 0, "ZRANGE") && sim_arg_equals(args, 1, REDLOCK__HIGH_WATER_KEY) &&
+        args->count == 5)
+        return SIM_READ_EPOCH;
     if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_starts_with(args, 1, "libredlock:waiting:"))
         return SIM_WAITING;
     if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_is_keyword(args, 3, "IFEQ"))
@@ -101,8 +95,7 @@ enum sim_command sim_classify(const struct sim_args *args)
         return SIM_RELEASE;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
         if (sim_arg_is_keyword(args, 0, names[i].name))
-            return names[i].command == SIM_GET && has_membership_key(args) ? SIM_READ_RECORD
-                                                                           : names[i].command;
+            return names[i].command;
     if (sim_arg_is_keyword(args, 0, "CLIENT") && sim_arg_is_keyword(args, 1, "SETNAME") &&
         args->count == 3)
         return SIM_SETNAME;
@@ -113,13 +106,8 @@ enum sim_command sim_classify(const struct sim_args *args)
     if (sim_arg_is_keyword(args, 0, "CONFIG") && sim_arg_is_keyword(args, 1, "GET") &&
         args->count == 3)
         return SIM_CONFIG_GET;
-    if (sim_arg_is_keyword(args, 0, "EVAL") &&
-        sim_arg_equals(args, 1, redlock__first_seen_script) && args->count == 6)
-        return SIM_FIRST_SEEN;
-    if (sim_arg_is_keyword(args, 0, "EVAL") &&
-        sim_arg_equals(args, 1, redlock__write_record_script) &&
-        args->count == 6 + (size_t)sim_arg_integer(args, 2))
-        return SIM_WRITE_RECORD;
+    if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__marker_script))
+        return args->count == 4 ? SIM_READ_MARKER : SIM_WRITE_MARKER;
     if (sim_arg_is_keyword(args, 0, "EVAL") &&
         sim_arg_equals(args, 1, redlock__fence_recover_script) && args->count == 9)
         return SIM_RECOVER;
@@ -135,8 +123,6 @@ enum sim_command sim_classify(const struct sim_args *args)
             return SIM_EXTEND;
         if (sim_arg_equals(args, 1, redlock__release_hold_script) && args->count == 7)
             return SIM_RELEASE;
-        if (sim_arg_equals(args, 1, redlock__replace_script) && args->count == 7)
-            return SIM_RELEASE; /* of the placeholder */
         if (sim_arg_equals(args, 1, redlock__release_script) && args->count == 5)
             return SIM_RELEASE;
         if (sim_arg_equals(args, 1, redlock__release_check_waiters_script) && args->count == 5)
@@ -164,10 +150,10 @@ const char *sim_command_name(enum sim_command command)
                                         [SIM_INFO_REPLICATION] = "info-replication",
                                         [SIM_INFO_MEMORY] = "info-memory",
                                         [SIM_CONFIG_GET] = "config-get",
-                                        [SIM_READ_RECORD] = "read-record",
                                         [SIM_TIME] = "time",
-                                        [SIM_FIRST_SEEN] = "first-seen",
-                                        [SIM_WRITE_RECORD] = "write-record",
+                                        [SIM_READ_MARKER] = "read-marker",
+                                        [SIM_WRITE_MARKER] = "write-marker",
+                                        [SIM_READ_EPOCH] = "read-epoch",
                                         [SIM_RECOVER] = "recover",
                                         [SIM_WAITING] = "waiting",
                                         [SIM_BLPOP] = "blpop",

@@ -47,18 +47,22 @@ void sim_restart_server(struct sim *sim, uint32_t node, bool keep_data)
     sim_start_server(sim, node, keep_data);
 }
 
-void sim_swap_standby(struct sim *sim)
+void sim_replace_server(struct sim *sim, uint32_t node)
 {
-    struct sim_server *listed = &sim->servers[sim->standby_node];
-    struct sim_server outgoing = *listed;
+    struct sim_server *server = &sim->servers[node];
 
-    *listed = sim->standby;
-    sim->standby = outgoing;
+    sim_server_destroy(&sim->old_server);
+    sim->old_server = *server;
+    sim->replaced_node = node;
     for (uint32_t c = 0; c < sim->config.clients; c++)
-        sim->clients[c].lists_standby = !sim->clients[c].lists_standby;
+        sim->clients[c].lists_old_server = true;
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
-        if (conn->node == sim->standby_node)
-            conn->server = conn->server == listed ? &sim->standby : listed;
+        if (conn->server == server)
+            conn->server = &sim->old_server;
+    server->entry_count = 0; /* The old server owns the entries now. */
+    server->number += SIM_MAX_NODES;
+    server->paused = false;
+    sim_start_server(sim, node, false);
 }
 
 void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text)
@@ -66,8 +70,6 @@ void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, con
     for (int i = 0; i < (int)SIM_COMMANDS; i++)
         if (command == SIM_ANY || (int)command == i)
             sim->servers[node].error[i] = text;
-    if (node == sim->standby_node)
-        memcpy(sim->standby.error, sim->servers[node].error, sizeof sim->standby.error);
 }
 
 /* ---- link faults -------------------------------------------------------- */

@@ -155,14 +155,21 @@ void sim_server_init(struct sim_server *server, uint32_t number)
     memset(server, 0, sizeof(*server));
     server->wall_ns = INT64_C(1700000000000000000);
     server->number = number;
-    server->second_offset = -1;
     sim_server_start(server, 0);
 }
 
 void sim_server_start(struct sim_server *server, int64_t now_ns)
 {
-    server->run++;
+    server->run = ++server->starts;
+    server->second_offset = -1;
+    server->replid2 = 0;
     server->started_wall_s = sim_server_wall_ms(server, now_ns) / 1000;
+}
+
+void sim_server_promote(struct sim_server *server)
+{
+    server->second_offset = 1000;
+    server->replid2 = ++server->promotions;
 }
 
 void sim_server_run_id(const struct sim_server *server, char run_id[41])
@@ -359,14 +366,6 @@ static void execute_script(struct sim_server *server, struct sim_peer *peer,
     if (command == SIM_EXTEND)
         server->last_extend = e == NULL ? 0 : sim_arg_equals(args, 4, e->value) ? 1 : -1;
     bool release = command == SIM_RELEASE;
-    if (sim_arg_equals(args, 1, redlock__replace_script)) {
-        bool matches = e != NULL && sim_arg_equals(args, 4, e->value);
-
-        if (matches)
-            replace_value(server, e, args, 5, now_ns);
-        reply_line(reply, matches ? "+OK" : "$-1");
-        return;
-    }
     if (e == NULL) {
         sim_reply_integer(reply, release ? release_result(server, peer, args, 0, now_ns) : 0);
         return;
@@ -482,7 +481,7 @@ static void mark_refused(struct sim_server *server, struct sim_peer *peer,
         e->refused = true;
 }
 
-/* Reply with an injected error or NOAUTH and return true, if either applies. */
+/* Reply with an injected error, NOAUTH or NOPERM and return true, if one of them applies. */
 static bool reject_command(struct sim_server *server, struct sim_peer *peer,
                            enum sim_command command, const struct sim_args *args, int64_t now_ns,
                            struct sim_reply *reply)
@@ -498,7 +497,7 @@ static bool reject_command(struct sim_server *server, struct sim_peer *peer,
         reply_line(reply, "-NOAUTH Authentication required.");
         return true;
     }
-    return false;
+    return reject_if_forbidden(server, args, reply);
 }
 
 static void execute_extend_or_release(struct sim_server *server, struct sim_peer *peer,
@@ -507,8 +506,6 @@ static void execute_extend_or_release(struct sim_server *server, struct sim_peer
 {
     bool native = !sim_arg_is_keyword(args, 0, "EVAL");
 
-    if (reject_if_forbidden(server, args, reply))
-        return;
     server->natives += native;
     server->scripts += !native;
     if (native)
@@ -539,7 +536,7 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
         execute_set(server, peer, args, now_ns, reply);
         break;
     case SIM_GET:
-    case SIM_READ_RECORD:
+    case SIM_READ_EPOCH:
     case SIM_PTTL:
         execute_read(server, peer, command, args, now_ns, reply);
         break;
@@ -558,11 +555,9 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
     case SIM_TIME:
         sim_reply_time(server, now_ns, reply);
         break;
-    case SIM_FIRST_SEEN:
-        sim_execute_first_seen(server, peer, args, now_ns, reply);
-        break;
-    case SIM_WRITE_RECORD:
-        sim_execute_write_record(server, peer, args, now_ns, reply);
+    case SIM_READ_MARKER:
+    case SIM_WRITE_MARKER:
+        sim_execute_marker(server, peer, args, now_ns, reply);
         break;
     case SIM_RECOVER:
         sim_execute_recover(server, peer, args, now_ns, reply);

@@ -36,10 +36,10 @@ enum sim_command {
     SIM_INFO_REPLICATION,
     SIM_INFO_MEMORY,
     SIM_CONFIG_GET,
-    SIM_READ_RECORD,
     SIM_TIME,
-    SIM_FIRST_SEEN,
-    SIM_WRITE_RECORD,
+    SIM_READ_MARKER,
+    SIM_WRITE_MARKER,
+    SIM_READ_EPOCH,
     SIM_RECOVER,
     SIM_WAITING, /* SET of libredlock:waiting:... */
     SIM_BLPOP,
@@ -117,13 +117,15 @@ struct sim_server {
     int64_t rate_ppm;
     bool early;
     bool paused, down;
-    uint32_t number, run;   /* node index and start count, which form the run ID */
+    uint32_t number, run; /* these form the run ID */
+    uint32_t starts, promotions;
     int64_t started_wall_s; /* start time, for the uptime in INFO */
     bool durable;           /* reports durable settings; does not affect restarts */
     bool evicting;          /* reports an eviction policy, but never evicts */
     bool role_only;         /* INFO replication has no other field */
     bool replica;
     int64_t replicas, second_offset;  /* reported by INFO replication */
+    uint32_t replid2;                 /* reported as master_replid2 */
     uint32_t native;                  /* REDLOCK__CAN_* commands that this version has */
     uint32_t forbidden;               /* REDLOCK__CAN_* commands that the user may not run */
     bool unknown;                     /* report forbidden commands as unknown */
@@ -133,7 +135,7 @@ struct sim_server {
     const char *password;             /* NULL if none is required */
     const char *error[SIM_COMMANDS];  /* injected error without the "-", or NULL */
     uint64_t count[SIM_COMMANDS];     /* commands received, including refused ones */
-    uint64_t commands;                /* total without server info and membership commands */
+    uint64_t commands;                /* total without server info, markers and epochs */
     int64_t last_extend;              /* last extend: 1 extended, 0 missing, -1 other owner */
     const char *violation;            /* describes an illegal command received, or NULL */
     size_t entry_count;
@@ -157,8 +159,11 @@ struct sim_reply {
 /* Initialize a server and start it at time 0. `number` must be unique in the simulation. */
 void sim_server_init(struct sim_server *server, uint32_t number);
 
-/* Start a new run, which changes the run ID and resets the uptime. */
+/* Start a new run, which changes the run ID, resets the uptime and forgets a promotion. */
 void sim_server_start(struct sim_server *server, int64_t now_ns);
+
+/* Report a new promotion in INFO replication. Only master_replid2 differs from the previous one. */
+void sim_server_promote(struct sim_server *server);
 
 /* Return the native commands of Redis 7 (0), Valkey 8.1 (1), Valkey 9 (2) or Redis 8.4 (3). */
 uint32_t sim_server_kind(uint32_t kind);
@@ -240,15 +245,11 @@ void sim_reply_time(const struct sim_server *server, int64_t now_ns, struct sim_
 /* Reply to CONFIG GET with the persistence settings. */
 void sim_reply_config(const struct sim_server *server, struct sim_reply *reply);
 
-/* Create or refresh the first-seen key. Reply with its value and the current time. */
-void sim_execute_first_seen(struct sim_server *server, struct sim_peer *peer,
-                            const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
+/* Read the marker, or replace it by compare-and-set. Reply with the marker and the current time. */
+void sim_execute_marker(struct sim_server *server, struct sim_peer *peer,
+                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
 
-/* Write the membership record unless it or the first-seen key changed. Reply with the record. */
-void sim_execute_write_record(struct sim_server *server, struct sim_peer *peer,
-                              const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
-
-/* Write a new epoch unless the epoch or the membership record changed. */
+/* Write a new epoch unless the epoch or the marker changed. */
 void sim_execute_recover(struct sim_server *server, struct sim_peer *peer,
                          const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
 

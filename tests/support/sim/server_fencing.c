@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "proto/fence.h"
 #include "server.h"
 #include "util/arith.h"
 
@@ -50,7 +51,7 @@ void sim_reply_scores(const struct sim_entry *entry, struct sim_reply *reply)
     }
     (void)snprintf(score, sizeof(score), "%" PRId64, entry->score);
     reply->len =
-        (size_t)snprintf(reply->data, sizeof(reply->data), "*2\r\n$%zu\r\n%.100s\r\n$%zu\r\n%s\r\n",
+        (size_t)snprintf(reply->data, sizeof(reply->data), "*2\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n",
                          strlen(entry->value), entry->value, strlen(score), score);
 }
 
@@ -63,7 +64,7 @@ void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
 {
     struct sim_entry *counter = arg_entry(server, peer, args, 4, now_ns), *lock;
     int64_t high_water = score_of(server, peer, args, 5, 9, now_ns), proposal;
-    char epoch[100];
+    char epoch[REDLOCK__EPOCH_LEN];
 
     if (high_water < 0) {
         sim_reply_integer(reply, -2);
@@ -117,18 +118,18 @@ void sim_execute_commit(struct sim_server *server, struct sim_peer *peer,
 }
 
 /*
- * Keys: 3 high-water mark, 4 membership record. Arguments: 5 expected epoch, 6 new epoch, 7
- * minimum high-water mark, 8 expected record.
+ * Keys: 3 high-water mark, 4 marker. Arguments: 5 expected epoch, 6 new epoch, 7
+ * minimum high-water mark, 8 expected marker.
  */
 void sim_execute_recover(struct sim_server *server, struct sim_peer *peer,
                          const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *stored = arg_entry(server, peer, args, 3, now_ns);
-    struct sim_entry *record = arg_entry(server, peer, args, 4, now_ns);
+    struct sim_entry *marker = arg_entry(server, peer, args, 4, now_ns);
     int64_t high_water = redlock__max(stored == NULL ? 0 : stored->score, sim_arg_integer(args, 7));
-    char epoch[100];
+    char epoch[REDLOCK__EPOCH_LEN];
 
-    if (!sim_arg_equals(args, 8, record == NULL ? "" : record->value)) {
+    if (!sim_arg_equals(args, 8, marker == NULL ? "" : marker->value)) {
         sim_reply_scores(NULL, reply);
         return;
     }

@@ -1,9 +1,8 @@
 /*
- * Models of INFO, TIME, CONFIG GET and the membership scripts.
+ * Models of INFO, TIME, CONFIG GET and the marker script.
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "proto/server_info.h"
@@ -41,9 +40,9 @@ void sim_reply_info(const struct sim_server *server, enum sim_command command, i
     else
         (void)snprintf(text, sizeof(text),
                        "# Replication\r\nrole:%s\r\nconnected_slaves:%" PRId64
-                       "\r\nsecond_repl_offset:%" PRId64 "\r\n",
+                       "\r\nmaster_replid2:%040x\r\nsecond_repl_offset:%" PRId64 "\r\n",
                        server->replica ? "slave" : "master", server->replicas,
-                       server->second_offset);
+                       (unsigned)server->replid2, server->second_offset);
     sim_reply_bulk(reply, text);
 }
 
@@ -75,53 +74,25 @@ void sim_reply_config(const struct sim_server *server, struct sim_reply *reply)
                          aof);
 }
 
-/* Keys: 3 first-seen record. Arguments: 4 TTL, 5 earliest acceptable time. */
-void sim_execute_first_seen(struct sim_server *server, struct sim_peer *peer,
-                            const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
+/* Keys: 3 marker. Optional arguments: 4 expected marker, 5 new marker without its time, 6 time. */
+void sim_execute_marker(struct sim_server *server, struct sim_peer *peer,
+                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
-    char now[24], text[80];
-    const char *since;
     struct sim_entry *entry =
         sim_server_find(server, peer->database, args->data[3], args->len[3], now_ns);
+    int64_t now_us = wall_us(server, now_ns);
+    char now[24], marker[256];
 
-    (void)snprintf(now, sizeof(now), "%" PRId64, wall_us(server, now_ns));
-    if (entry == NULL)
-        entry = sim_server_add(server, peer->database, args->data[3], args->len[3], now,
-                               strlen(now), now_ns);
-    since = strrchr(entry->value, ' ');
-    if (strtoll(since == NULL ? entry->value : since, NULL, 10) < sim_arg_integer(args, 5)) {
-        (void)snprintf(text, sizeof(text), "%.*s %s", (int)strcspn(entry->value, " "), entry->value,
-                       now);
+    (void)snprintf(now, sizeof(now), "%" PRId64, now_us);
+    (void)snprintf(marker, sizeof(marker), "%s", entry == NULL ? "" : entry->value);
+    if (sim_arg_equals(args, 4, marker)) {
+        (void)snprintf(marker, sizeof(marker), "%.*s%" PRId64, (int)args->len[5], args->data[5],
+                       args->count > 6 ? sim_arg_integer(args, 6) : now_us);
         sim_server_remove(server, args->data[3], args->len[3]);
-        entry = sim_server_add(server, peer->database, args->data[3], args->len[3], text,
-                               strlen(text), now_ns);
+        sim_server_add(server, peer->database, args->data[3], args->len[3], marker, strlen(marker),
+                       now_ns);
     }
-    entry->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 4);
-    (void)snprintf(text, sizeof(text), "%.40s %s", entry->value, now);
-    sim_reply_bulk(reply, text);
-}
-
-/* Keys: 3 membership record, 4 first-seen record. Arguments: 5 and 6 their expected values, 7 new
- * membership record. */
-void sim_execute_write_record(struct sim_server *server, struct sim_peer *peer,
-                              const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
-{
-    struct sim_entry *record =
-        sim_server_find(server, peer->database, args->data[3], args->len[3], now_ns);
-    struct sim_entry *first_seen =
-        sim_server_find(server, peer->database, args->data[4], args->len[4], now_ns);
-    const char *stored = record == NULL ? "" : record->value;
-    size_t argv = args->count - 3; /* index of ARGV[1] */
-
-    if (!sim_arg_equals(args, argv, stored) ||
-        (args->len[argv + 1] != 0 &&
-         (first_seen == NULL || !sim_arg_equals(args, argv + 1, first_seen->value)))) {
-        sim_reply_bulk(reply, stored);
-        return;
-    }
-    for (size_t key = 3; key < argv; key++)
-        sim_server_remove(server, args->data[key], args->len[key]);
-    record = sim_server_add(server, peer->database, args->data[3], args->len[3],
-                            args->data[argv + 2], args->len[argv + 2], now_ns);
-    sim_reply_bulk(reply, record->value);
+    reply->len =
+        (size_t)snprintf(reply->data, sizeof(reply->data), "*2\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n",
+                         strlen(marker), marker, strlen(now), now);
 }

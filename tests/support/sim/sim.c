@@ -4,6 +4,7 @@
  */
 #include "sim.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +12,7 @@
 
 #include "lock/validity.h"
 #include "proto/fence.h"
-#include "proto/record.h"
+#include "proto/marker.h"
 
 /* ---- setup -------------------------------------------------------------- */
 
@@ -46,6 +47,7 @@ static void make_client(struct sim *sim, uint32_t c)
     client->entropy.state = sim_random(&sim->random);
     client->random.state = sim_random(&sim->random);
     client->lateness_ns = config->lateness_ns;
+    client->max_ttl_ms = config->max_ttl_ms;
     if (client->clock_ns == 0)
         client->clock_ns = sim_between(&sim->random, SIM_S, 1000 * SIM_S);
     for (uint32_t i = 0; i < config->n; i++) {
@@ -108,8 +110,6 @@ struct sim *sim_new(const struct sim_config *config)
         sim->servers[i].password = config->password;
         sim->servers[i].wall_ns += sim_between(&sim->random, -SIM_S, SIM_S);
     }
-    sim->standby = sim->servers[0];
-    sim->standby.number = config->n;
     for (uint32_t c = 0; c < config->clients; c++) {
         make_client(sim, c);
         for (uint32_t i = 0; i < config->n; i++) {
@@ -130,7 +130,7 @@ void sim_free(struct sim *sim)
     sim_net_free(sim);
     for (uint32_t i = 0; i < sim->config.n; i++)
         sim_server_destroy(&sim->servers[i]);
-    sim_server_destroy(&sim->standby);
+    sim_server_destroy(&sim->old_server);
     free(sim->heap.events);
     free(sim);
 }
@@ -239,7 +239,7 @@ void sim_trace_command(struct sim *sim, const struct sim_conn *conn, const struc
         sim_buffer_add(&line, text, strlen(text));
     }
     sim_trace(sim, "client %u node %u%s: %.*s%s", conn->client, conn->node,
-              conn->server->number == conn->node ? "" : " (new server)", (int)line.len, line.data,
+              conn->server == &sim->old_server ? " (old server)" : "", (int)line.len, line.data,
               conn->client_open ? "" : " (on a closed connection)");
     free(line.data);
 }
@@ -248,8 +248,9 @@ void sim_trace_command(struct sim *sim, const struct sim_conn *conn, const struc
 
 struct sim_server *sim_server_of(struct sim *sim, uint32_t client, uint32_t node)
 {
-    return sim->clients[client].lists_standby && node == sim->standby_node ? &sim->standby
-                                                                           : &sim->servers[node];
+    return sim->clients[client].lists_old_server && node == sim->replaced_node
+               ? &sim->old_server
+               : &sim->servers[node];
 }
 
 static struct sim_entry *find_entry(struct sim *sim, uint32_t node, const char *key)
@@ -304,36 +305,36 @@ void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_
     sim_server_set(&sim->servers[node], key, "other-owner", ttl_ms, sim->now_ns);
 }
 
-void sim_write_record(struct sim *sim, uint32_t node, bool durable)
+uint64_t sim_write_marker(struct sim *sim, uint32_t node, bool durable)
 {
-    struct redlock__record record = {.membership_id = 7,
-                                     .member = node + 1,
-                                     .node_count = sim->config.n,
-                                     .quorum = sim_quorum(sim),
-                                     .max_ttl_ms = sim->config.max_ttl_ms,
-                                     .durable = durable,
-                                     .second_offset = sim->servers[node].second_offset};
-    char text[REDLOCK__RECORD_LEN];
-    struct sim_entry *entry;
+    struct sim_server *server = &sim->servers[node];
+    uint64_t id = ++sim->next_id;
+    char run_id[41], promotion[64] = "none", text[256];
 
-    sim_server_run_id(&sim->servers[node], record.run_id);
-    redlock__record_format(&record, text);
-    entry = sim_server_set(&sim->servers[node], REDLOCK__RECORD_KEY, text, 0, sim->now_ns);
-    entry->database = sim->config.database;
+    sim_server_run_id(server, run_id);
+    if (server->second_offset != -1)
+        (void)snprintf(promotion, sizeof promotion, "%040x+%" PRId64, (unsigned)server->replid2,
+                       server->second_offset);
+    (void)snprintf(text, sizeof text, "run=%s promotion=%s id=%016" PRIx64 " durable=%d since=0",
+                   run_id, promotion, id, durable);
+    sim_server_set(server, REDLOCK__MARKER_KEY, text, 0, sim->now_ns)->database =
+        sim->config.database;
+    return id;
 }
 
 void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number)
 {
-    struct redlock__epoch epoch = {.number = number};
+    struct sim_server *server = &sim->servers[node];
+    struct redlock__epoch epoch = {.group = 7,
+                                   .node_count = sim->config.n,
+                                   .quorum = sim_quorum(sim),
+                                   .marker_id = sim_write_marker(sim, node, server->durable),
+                                   .number = number};
     char text[REDLOCK__EPOCH_LEN];
-    struct sim_entry *entry;
 
-    sim_write_record(sim, node, sim->servers[node].durable);
-    sim_server_run_id(&sim->servers[node], epoch.run_id);
     redlock__epoch_format(&epoch, text);
-    entry = sim_server_set_score(&sim->servers[node], REDLOCK__HIGH_WATER_KEY, text, number,
-                                 sim->now_ns);
-    entry->database = sim->config.database;
+    sim_server_set_score(server, REDLOCK__HIGH_WATER_KEY, text, number, sim->now_ns)->database =
+        sim->config.database;
 }
 
 uint32_t sim_quorum(const struct sim *sim)

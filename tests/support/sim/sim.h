@@ -195,7 +195,8 @@ struct sim_client {
     int64_t clock_ns, rate_ppm;                 /* clock at simulation time 0, and its rate error */
     struct sim_conn *conns[REDLOCK__MAX_CONNS]; /* open connections by index */
     bool paused, closing;
-    bool lists_standby; /* the client's node list has the standby server; see sim_swap_standby() */
+    bool lists_old_server; /* see sim_replace_server() */
+    int64_t max_ttl_ms;    /* the setting with which the client was started */
     int64_t close_by_ns;
     struct sim_random entropy, random;
     uint64_t wake; /* ID of the armed timer, or 0 */
@@ -243,7 +244,7 @@ enum {
     SIM_CHECK_FENCING = 1024,     /* fencing tokens are unique and increase */
     SIM_CHECK_EXTEND = 2048,   /* an extend succeeds while a quorum of granting nodes is healthy */
     SIM_CHECK_RECOVERY = 4096, /* every node votes for every client after the faults end */
-    SIM_CHECK_QUARANTINE = 8192,  /* no lock counts a quarantined or retired server */
+    SIM_CHECK_QUARANTINE = 8192,  /* no lock counts a quarantined server */
     SIM_CHECK_TTL_LIMITS = 16384, /* no lock outlasts the maximum TTL or its maximum hold time */
 
     SIM_CHECK_COUNT = 15,
@@ -258,8 +259,8 @@ struct sim {
     struct sim_random random;
     struct sim_client clients[SIM_MAX_CLIENTS];
     struct sim_server servers[SIM_MAX_NODES];
-    struct sim_server standby; /* a server outside the current node list */
-    uint32_t standby_node;     /* its position in the lists that have it */
+    struct sim_server old_server; /* the server that was replaced last */
+    uint32_t replaced_node;       /* its position in the lists that still have it */
     struct sim_link links[SIM_MAX_CLIENTS][SIM_MAX_NODES];
     struct sim_conn *conns;
     uint64_t next_id;
@@ -336,16 +337,20 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
  * caller then drives the client. */
 void sim_confirm(struct sim *sim, struct sim_lock *lock, bool renew);
 
-/* Export a lock and return its token. */
-struct redlock__ticket sim_export(struct sim *sim, const struct sim_lock *lock);
+/* Return a lock's ticket as it is now. Freeing the lock with `leave_keys` completes a detach. */
+struct redlock__ticket sim_write_ticket(struct sim *sim, const struct sim_lock *lock);
 
-/* Import a token into a client. Return NULL on failure. */
+/* Wait until a held lock can be detached, free it and return its ticket, as redlock_detach() does.
+ */
+struct redlock__ticket sim_detach(struct sim *sim, struct sim_lock *lock);
+
+/* Import a ticket into a client. Return NULL on failure. */
 struct sim_lock *sim_import(struct sim *sim, uint32_t client, const char *key,
-                            const struct redlock__ticket *token, int64_t ttl_ms);
+                            const struct redlock__ticket *ticket, int64_t ttl_ms);
 
-/* Import a token with the lock options `config`. Return NULL on failure. */
+/* Import a ticket with the lock options `config`. Return NULL on failure. */
 struct sim_lock *sim_import_with(struct sim *sim, uint32_t client, const char *key,
-                                 const struct redlock__ticket *token,
+                                 const struct redlock__ticket *ticket,
                                  const struct redlock__lease_config *config);
 
 /* Start an extend and return the engine's code. A TTL of 0 means the lock's current TTL. */
@@ -360,9 +365,8 @@ void sim_cancel(struct sim *sim, struct sim_lock *lock);
 /* Free a lock. Its keys are released in the background unless `leave_keys` is set. */
 void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys);
 
-/* Start a call from redlock_admin.h. The client must have no other such call. */
-struct redlock__admin_call *sim_start_admin(struct sim *sim, uint32_t client,
-                                            struct redlock__admin_config config);
+/* Start redlock_initialize_nodes() with its `flags`. The client must have no other such call. */
+struct redlock__admin_call *sim_start_admin(struct sim *sim, uint32_t client, unsigned flags);
 
 /* Run until the lock's operation completes, and return its result. */
 int sim_wait(struct sim *sim, struct sim_lock *lock);
@@ -408,7 +412,7 @@ void sim_kill_client(struct sim *sim, uint32_t client);
 /* Close a client as redlock_client_free() does, after flushing for at most one node timeout. */
 void sim_close_client(struct sim *sim, uint32_t client);
 
-/* Start a client with a new engine. Kill the previous one if it is still running. */
+/* Start a client with the current `sim->config`. Kill the previous one if it is still running. */
 void sim_start_client(struct sim *sim, uint32_t client);
 
 /* Process the engine's connection tasks, output and events, then arm its timer. */
@@ -430,11 +434,11 @@ void sim_start_server(struct sim *sim, uint32_t node, bool keep_data);
 void sim_restart_server(struct sim *sim, uint32_t node, bool keep_data);
 
 /*
- * Exchange servers[standby_node] and the standby server. Clients keep their node lists and
- * connections. Link faults and sim_set_error() affect both servers, but other node faults do not
- * affect the standby server.
+ * Put an empty server with the same settings at position `node`. The previous one becomes
+ * `old_server`, and keeps running unless it was stopped. Every client lists the old server until
+ * its `lists_old_server` is cleared and it is restarted, which must precede the next replacement.
  */
-void sim_swap_standby(struct sim *sim);
+void sim_replace_server(struct sim *sim, uint32_t node);
 
 /* Make a node fail `command` with `text`, which is not copied. NULL clears the error. */
 void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text);
@@ -496,10 +500,10 @@ void sim_delete_key(struct sim *sim, uint32_t node, const char *key);
 /* Set `key` to "other-owner" on a node. A TTL of 0 means no expiry. */
 void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms);
 
-/* Write a membership record that names the node's current run ID. */
-void sim_write_record(struct sim *sim, uint32_t node, bool durable);
+/* Write a current, backdated marker, so that the node votes at once. Return the marker's ID. */
+uint64_t sim_write_marker(struct sim *sim, uint32_t node, bool durable);
 
-/* Write a node's membership record and epoch `number`, as redlock_initialize_nodes() does. */
+/* Write a node's marker and epoch `number`, as redlock_initialize_nodes() does. */
 void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number);
 
 /* Return the configured quorum, or a majority if that is larger. */

@@ -135,7 +135,7 @@ struct swarm {
     uint32_t worker_count;
     uint32_t fence_percent, share_percent, exit_percent, release_percent, force_percent;
     struct redlock__ticket token; /* the latest exported lock */
-    const char *token_key;       /* NULL before the first export */
+    const char *token_key;        /* NULL before the first export */
     uint32_t ticket_list;         /* identifies the node list of its exporter */
 
     /* swarm_operator.c */
