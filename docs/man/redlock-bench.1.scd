@@ -37,6 +37,11 @@ default numbers of nodes and workers.
 *--ttl* _time_
 	TTL of every lock (default: 10s). The *leases* workload lasts three TTLs.
 
+*--max-ttl* _time_
+	Maximum TTL for the *fenced* workload, which uses strict mode (default: the
+	TTL). With *--node*, that workload is skipped without this option. Give the
+	value that your other strict clients use, and run *redlock init* first.
+
 *--duration* _time_
 	Length of one measurement (default: 1s).
 

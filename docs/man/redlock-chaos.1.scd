@@ -96,8 +96,9 @@ These options override the values in each scenario.
 *--node* _uri_
 	Use an existing server. Repeat the option for each node. The harness injects
 	only network and client faults, changes no configuration, and locks only
-	keys that start with "redlock-chaos:". For initialized nodes, add
-	*--mode strict* and their *--max-ttl*.
+	keys that start with "redlock-chaos:". With *--mode strict*, it also writes
+	libredlock:marker, and *--max-ttl* must be at least that of the other strict
+	clients of the database.
 
 *--cacert* _file_
 	Verify rediss:// nodes against this CA bundle instead of the system trust

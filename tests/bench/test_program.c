@@ -10,6 +10,7 @@
 
 #include "common/subprocess.h"
 #include "redlock_admin.h"
+#include "testkit/uris.h"
 #include "servers.h"
 #include "support.h"
 
@@ -103,21 +104,20 @@ START_TEST(test_own_servers_keep_their_data)
 }
 END_TEST
 
-START_TEST(test_initialized_servers_are_compared_with_one_node)
+START_TEST(test_initialized_servers_serve_plain_and_fenced_workloads)
 {
+    redlock_error error = REDLOCK_ERROR_INIT;
     redlock_options options;
     redlock_client *client;
 
     servers_start(3);
     redlock_options_init(&options);
-    options.nodes = servers_uris();
-    options.node_count = 3;
     options.max_ttl_ms = options.node_timeout_ms = options.connect_timeout_ms = 60000;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_OK);
+    ck_assert_int_eq(uris_new_client(servers_uris(), 3, &options, &client, &error), REDLOCK_OK);
     ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
                      REDLOCK_OK);
     redlock_client_free(client);
-    START(THREE_NODES, "single-node", "fenced");
+    START(THREE_NODES, "--max-ttl=1m", "single-node", "fenced");
     finish_with(0);
     assert_contains(bench.output, "\nsingle-node: ");
     assert_contains(bench.output, "\nfenced: ");
@@ -222,7 +222,7 @@ int main(void)
     tcase_set_timeout(tcase, 180);
     tcase_add_test(tcase, test_all_workloads_run_on_temporary_servers);
     tcase_add_test(tcase, test_own_servers_keep_their_data);
-    tcase_add_test(tcase, test_initialized_servers_are_compared_with_one_node);
+    tcase_add_test(tcase, test_initialized_servers_serve_plain_and_fenced_workloads);
     tcase_add_test(tcase, test_baseline_prefers_a_native_release);
     tcase_add_test(tcase, test_check_fails_when_a_threshold_is_missed);
     tcase_add_test(tcase, test_interrupt_releases_locks_and_prints_finished_rounds);

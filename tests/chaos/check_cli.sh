@@ -324,7 +324,7 @@ port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0));
 redis-server --bind 127.0.0.1 --port "$port" --dir "$work" --save '' >server.log &
 redis() { redis-cli -p "$port" -n 2 "$@"; }
 await redis SET job-1 precious
-redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' '%R~libredlock:*' \
+redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' \
     +@all -@dangerous -scan +info '+config|get' >/dev/null
 exits 0 harness run --quick --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" --out own \
     partition-majority pause-holder script-flush
@@ -336,10 +336,12 @@ exits 1 grep -rq secret own out err
 only_user_key_remains() { [ "$(redis KEYS '*')" = job-1 ]; }
 await only_user_key_remains
 
+begin_step "--node in strict mode waits for the first quarantine, and leaves only the marker"
+exits 0 harness run --node "redis://127.0.0.1:$port/2" --mode strict --out strict short.json
+[ "$(redis DEL libredlock:marker)" = 1 ]
+await only_user_key_remains
+
 begin_step "--node explains unsuitable nodes before the run"
-exits 69 harness run --node "redis://127.0.0.1:$port/2" --mode strict --max-ttl 1m --out unused short.json
-printed "not initialized for strict mode"
-only_user_key_remains
 redis ACL SETUSER tester -set >/dev/null
 exits 69 harness run --node "redis://tester:secret@127.0.0.1:$port/2" --out unused short.json
 printed "before any fault: .*NOPERM"

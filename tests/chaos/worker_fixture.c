@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "chaos/history/history.h"
-#include "redlock.h"
 #include "redlock_admin.h"
+#include "testkit/uris.h"
 #include "support.h"
 
 /* These times are long enough for a busy machine. */
@@ -67,17 +67,15 @@ void fixture_close(void)
 
 void fixture_enable_fencing(void)
 {
+    redlock_error error = REDLOCK_ERROR_INIT;
     redlock_options options;
     redlock_client *client;
-    int64_t wait_ms;
 
     redlock_options_init(&options);
-    options.nodes = servers_uris();
-    options.node_count = (size_t)fixture.server_count;
     options.max_ttl_ms = TTL_MS;
     options.node_timeout_ms = NODE_TIMEOUT_MS;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_OK);
-    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, NULL),
+    ck_assert_int_eq(uris_new_client(servers_uris(), (size_t)fixture.server_count, &options, &client, &error), REDLOCK_OK);
+    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
                      REDLOCK_OK);
     redlock_client_free(client);
     fixture.fencing = true;

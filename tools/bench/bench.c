@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "common/subprocess.h"
-#include "testkit/db/db.h"
+#include "testkit/uris.h"
 
 enum {
     TIMEOUT_MS = 5000 /* long, so that a stall lengthens one sample instead of ending the run */
@@ -35,27 +35,23 @@ void bench_format_key(const struct bench *bench, unsigned index, char key[BENCH_
     (void)snprintf(key, BENCH_KEY_SIZE, "redlock-bench:%016" PRIx64 ":%u", bench->id, index);
 }
 
-redlock_options bench_client_options(const struct bench *bench, const char *uris[REDLOCK_MAX_NODES])
+redlock_options bench_client_options(void)
 {
     redlock_options options;
 
     redlock_options_init(&options);
-    for (unsigned i = 0; i < bench->options.nodes; i++)
-        uris[i] = db_uri(bench->db, i + 1);
-    options.nodes = uris;
-    options.node_count = bench->options.nodes;
     options.client_name = "redlock-bench";
     options.node_timeout_ms = TIMEOUT_MS;
     options.connect_timeout_ms = TIMEOUT_MS;
     return options;
 }
 
-redlock_client *bench_new_client(struct bench *bench, const redlock_options *options)
+redlock_client *bench_new_client(struct bench *bench, const char *const *uris, const redlock_options *options)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_client *client = NULL;
 
-    if (redlock_client_new(NULL, options, &client, &error) != REDLOCK_OK)
+    if (uris_new_client(uris, bench->options.nodes, options, &client, &error) != REDLOCK_OK)
         (void)bench_fail(bench, "%s", error.message);
     return client;
 }

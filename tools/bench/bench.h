@@ -18,6 +18,7 @@ enum {
 struct bench {
     struct options options;
     struct db *db;
+    const char *uris[REDLOCK_MAX_NODES]; /* owned by db */
     json_t *results;      /* see results.h */
     const char *workload; /* the name of the running workload */
     unsigned round;       /* counted from 0 */
@@ -35,11 +36,11 @@ bool bench_is_stopping(const struct bench *bench);
 /* Write the name of this run's key number `index`. */
 void bench_format_key(const struct bench *bench, unsigned index, char key[BENCH_KEY_SIZE]);
 
-/* Return the client options for the run's nodes. `uris` receives the URIs that they refer to. */
-redlock_options bench_client_options(const struct bench *bench,
-                                     const char *uris[REDLOCK_MAX_NODES]);
+/* Return the options that all clients of the benchmark share. */
+redlock_options bench_client_options(void);
 
-/* Create a client, which the caller frees. Return NULL after bench_fail(). */
-redlock_client *bench_new_client(struct bench *bench, const redlock_options *options);
+/* Create a client with one URI per node. The caller frees it. Return NULL after bench_fail(). */
+redlock_client *bench_new_client(struct bench *bench, const char *const *uris,
+                                 const redlock_options *options);
 
 #endif

@@ -79,14 +79,13 @@ static double run_tasks(struct loop *loop, const struct task *tasks, int64_t dur
 
 double measure_event_loop(struct bench *bench)
 {
-    const char *uris[REDLOCK_MAX_NODES];
-    redlock_options options = bench_client_options(bench, uris);
+    redlock_options options = bench_client_options();
     struct loop loop = {.bench = bench, .error = REDLOCK_ERROR_INIT};
     struct task tasks[MAX_WORKERS];
     double cycles_per_s;
 
     options.external_loop = 1;
-    loop.client = bench_new_client(bench, &options);
+    loop.client = bench_new_client(bench, bench->uris, &options);
     if (loop.client == NULL)
         return 0;
     for (unsigned i = 0; i < MAX_WORKERS; i++) {

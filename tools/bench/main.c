@@ -55,9 +55,13 @@ static void run_workload(struct bench *bench, const struct workload *workload, j
 {
     const char *skip_reason = NULL;
 
-    if (db_reset(bench->db, PERSIST_NONE) != 0)
+    if (db_reset(bench->db, PERSIST_NONE) != 0) {
         (void)bench_fail(bench, "%s", db_error(bench->db));
-    else if (workload->prepare != NULL)
+        return;
+    }
+    for (unsigned i = 0; i < bench->options.nodes; i++)
+        bench->uris[i] = db_uri(bench->db, i + 1);
+    if (workload->prepare != NULL)
         skip_reason = workload->prepare(bench);
     if (bench_is_stopping(bench))
         return;

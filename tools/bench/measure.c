@@ -2,6 +2,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "bench/baseline.h"
@@ -128,7 +129,7 @@ static void prepare_worker(struct trial *trial, unsigned i)
         worker->baseline = baseline_new(bench, subject->one_node ? 1 : bench->options.nodes, i,
                                         keys_per_worker(trial));
     else if (owns_client(trial, i))
-        worker->client = bench_new_client(bench, &trial->client_options);
+        worker->client = bench_new_client(bench, trial->uris, &trial->client_options);
     else
         worker->client = trial->workers[0].client;
     for (int cycle = 0; cycle < WARM_UP_CYCLES && !bench_is_stopping(bench); cycle++)
@@ -140,7 +141,9 @@ static void prepare_trial(struct trial *trial)
     const struct subject *subject = trial->subject;
 
     trial->worker_count = subject->threaded ? trial->bench->options.workers : 1;
-    trial->client_options = bench_client_options(trial->bench, trial->uris);
+    memcpy(trial->uris, trial->bench->uris, sizeof trial->uris);
+    trial->client_options = bench_client_options();
+    trial->client_options.max_ttl_ms = subject->strict ? trial->bench->options.max_ttl_ms : 0;
     redlock_lock_options_init(&trial->lock_options);
     trial->lock_options.fence = subject->fenced;
     trial->lock_options.wait_ms = subject->contended ? CONTENDED_WAIT_MS : 0;

@@ -21,7 +21,8 @@ struct subject {
     bool pipelined;        /* keep --workers operations in flight on one thread */
     bool separate_clients; /* give each thread its own client, as separate processes have */
     bool contended;        /* use one key for all threads, and hold it for 1 ms */
-    bool fenced;
+    bool strict;
+    bool fenced;           /* needs strict */
     enum fault fault;
 };
 

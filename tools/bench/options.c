@@ -23,6 +23,7 @@ static const struct option long_options[] = {
     {"rounds", required_argument, NULL, 'r'},
     {"duration", required_argument, NULL, 'd'},
     {"ttl", required_argument, NULL, 't'},
+    {"max-ttl", required_argument, NULL, 'm'},
     {"json", no_argument, NULL, 'j'},
     {"check", no_argument, NULL, 'c'},
     {"quiet", no_argument, NULL, 'q'},
@@ -45,6 +46,7 @@ static void print_help(void)
         "  --workers N      threads, or operations in flight (default: 16)\n"
         "  --leases N       locks held by the leases workload (default: 10000)\n"
         "  --ttl TIME       TTL of every lock (default: 10s)\n"
+        "  --max-ttl TIME   maximum TTL of your strict clients, for fenced with --node\n"
         "  --duration TIME  length of one measurement (default: 1s)\n"
         "  --rounds N       rounds per workload (default: 5)\n"
         "  --json           print the results and all samples as JSON\n"
@@ -134,6 +136,8 @@ static int apply_option(struct options *options, int option, const char *word)
         return parse_time("--duration", &options->duration_ms);
     case 't':
         return parse_time("--ttl", &options->ttl_ms);
+    case 'm':
+        return parse_time("--max-ttl", &options->max_ttl_ms);
     case 'j':
         options->json = true;
         return OPTIONS_CONTINUE;
@@ -180,6 +184,8 @@ int options_parse(int argc, char **argv, struct options *options)
             "--nodes starts servers and --node uses yours, so give only one of them");
     if (options->nodes == 0)
         options->nodes = options->uri_count != 0 ? options->uri_count : DEFAULT_NODES;
+    if (options->max_ttl_ms == 0 && options->uri_count == 0)
+        options->max_ttl_ms = options->ttl_ms;
     if (options->selected == 0)
         options->selected = ~0u;
     return status;

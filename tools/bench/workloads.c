@@ -10,7 +10,6 @@
 #include "redlock_admin.h"
 
 enum {
-    READY_TIMEOUT_MS = 5000,
     HELD_TTLS = 3
 };
 
@@ -72,7 +71,6 @@ static void run_cycle(struct bench *bench)
                                          pair.baseline.cpu_us, .at_most = 1.15});
 }
 
-/* The baseline bypasses the library, which would refuse a subset of initialized nodes. */
 static void run_single_node(struct bench *bench)
 {
     struct subject baseline = {.raw_sockets = true, .one_node = true};
@@ -97,31 +95,29 @@ static void run_event_loop(struct bench *bench)
 
 static void run_fenced(struct bench *bench)
 {
-    record_latency(
-        bench, measure_pair(bench, (struct subject){.fenced = true}, (struct subject){0}), 1.25);
+    struct subject fenced = {.strict = true, .fenced = true}, plain = {.strict = true};
+
+    record_latency(bench, measure_pair(bench, fenced, plain), 1.25);
 }
 
-/* Initialize the temporary servers. The user's own servers are only examined. */
+/* Initialize the temporary servers, but never the user's own. */
 static const char *prepare_fenced(struct bench *bench)
 {
-    const char *uris[REDLOCK_MAX_NODES];
-    redlock_options options = bench_client_options(bench, uris);
-    redlock_membership membership = {.size = sizeof membership};
+    redlock_options options = bench_client_options();
     redlock_error error = REDLOCK_ERROR_INIT;
-    bool temporary = bench->options.uri_count == 0;
 
-    options.max_ttl_ms = temporary ? bench->options.ttl_ms : 0;
+    options.max_ttl_ms = bench->options.max_ttl_ms;
+    if (options.max_ttl_ms == 0)
+        return "fencing needs --max-ttl, and nodes that 'redlock init' has initialized";
+    if (bench->options.uri_count != 0)
+        return NULL;
 
-    redlock_client *client = bench_new_client(bench, &options);
-    int rc = temporary ? redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error)
-                       : redlock_wait_ready(client, READY_TIMEOUT_MS, &error);
+    redlock_client *client = bench_new_client(bench, bench->uris, &options);
 
-    if (rc != REDLOCK_OK)
+    if (redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error) != REDLOCK_OK)
         (void)bench_fail(bench, "%s", error.message);
-    (void)redlock_membership_get(client, &membership);
     redlock_client_free(client);
-    return membership.initialized ? NULL
-                                  : "fencing needs nodes that 'redlock init' has initialized";
+    return NULL;
 }
 
 /* A lone thread never waits for a handover, so its throughput is the upper bound. */
@@ -211,8 +207,7 @@ static double hold_leases(const struct bench *bench)
 
 static void run_leases(struct bench *bench)
 {
-    const char *uris[REDLOCK_MAX_NODES];
-    redlock_options options = bench_client_options(bench, uris);
+    redlock_options options = bench_client_options();
     redlock_lock **locks = calloc(bench->options.leases, sizeof *locks);
 
     if (locks == NULL) {
@@ -220,7 +215,7 @@ static void run_leases(struct bench *bench)
         return;
     }
 
-    redlock_client *client = bench_new_client(bench, &options);
+    redlock_client *client = bench_new_client(bench, bench->uris, &options);
     double heap_before = heap_bytes();
     unsigned count = acquire_leases(bench, client, locks), kept = 0;
 

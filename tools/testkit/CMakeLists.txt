@@ -29,7 +29,8 @@ add_library(testkit STATIC
     proxy/loop.c
     proxy/resp_scanner.c
     proxy/stream.c
-    proxy/trigger.c)
+    proxy/trigger.c
+    uris.c)
 target_include_directories(testkit PRIVATE ${PROJECT_SOURCE_DIR}/src) # the URI parser and TLS streams
 target_link_libraries(testkit PUBLIC tools_common redlock_static ${hiredis_target} $<TARGET_NAME_IF_EXISTS:PkgConfig::jansson>)
 add_dependencies(testkit redlock_clock_preload)

@@ -11,7 +11,8 @@
 #include "chaos/client/mutants.h"
 #include "chaos/history/history.h"
 #include "common/clock.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
+#include "testkit/uris.h"
 
 enum {
     CONNECT_TIMEOUT_MS = 1000,
@@ -87,7 +88,6 @@ static const char *get_result_name(int rc)
     case REDLOCK_PENDING:
         return "pending";
     case REDLOCK_ERR_MISCONFIGURED:
-    case REDLOCK_ERR_MISCONFIGURED:
         return "misconfigured";
     default:
         return "error";
@@ -99,7 +99,7 @@ static struct call_result convert_result(const struct library_lock *lock, int rc
 {
     struct call_result result = {.rc = get_result_name(rc), .attempts = 1, .nodes = json_array()};
 
-    if (!redlock_is_outcome(rc))
+    if (rc <= REDLOCK_ERR_ARGUMENT)
         (void)snprintf(result.text, sizeof result.text, "%s", redlock_strerror(rc));
     for (size_t i = 0; i < get_client(lock)->node_count; i++) {
         (void)json_array_append_new(
@@ -303,15 +303,13 @@ struct client *libredlock_client_new(const struct worker_spec *spec, client_even
     redlock_options options;
 
     redlock_options_init(&options);
-    options.nodes = spec->nodes.items;
-    options.node_count = spec->nodes.count;
     options.max_ttl_ms = spec->max_ttl_ms;
     options.drift_ppm = (uint32_t)spec->drift_ppm;
     options.node_timeout_ms = spec->node_timeout_ms;
     options.replicas = (uint32_t)spec->replicas;
     options.client_name = spec->worker;
     if (client == NULL ||
-        redlock_client_new(NULL, &options, &client->redlock, &details) != REDLOCK_OK) {
+        uris_new_client(spec->nodes.items, spec->nodes.count, &options, &client->redlock, &details) != REDLOCK_OK) {
         (void)snprintf(error, CLIENT_ERROR_SIZE, "%.*s", CLIENT_ERROR_SIZE - 1,
                        client == NULL ? "out of memory" : details.message);
         free(client);

@@ -15,6 +15,7 @@
 #include "common/stats.h"
 #include "common/subprocess.h"
 #include "testkit/db/db.h"
+#include "testkit/uris.h"
 
 enum {
     TTL_MS = 60000,
@@ -83,14 +84,13 @@ static void connect_client(struct subject *subject, const json_t *deployment)
     const json_t *lock = json_object_get(deployment, "lock");
     bool strict = strcmp(doc_get_text(lock, "mode"), "strict") == 0;
     bool tls = doc_get_flag(deployment, "tls");
+    unsigned nodes = get_count(json_object_get(deployment, "topology"), "nodes");
     const char *uris[REDLOCK_MAX_NODES];
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_options options;
 
     redlock_options_init(&options);
-    options.nodes = uris;
-    options.node_count = get_count(json_object_get(deployment, "topology"), "nodes");
-    for (unsigned i = 0; i < options.node_count; i++)
+    for (unsigned i = 0; i < nodes; i++)
         uris[i] = tls ? db_tls_uri(subject->db, i + 1) : db_uri(subject->db, i + 1);
     options.ca_file = tls ? db_tls_ca_file(subject->db) : NULL;
     options.max_ttl_ms = strict ? TTL_MS : 0;
@@ -101,7 +101,7 @@ static void connect_client(struct subject *subject, const json_t *deployment)
     redlock_lock_options_init(&subject->lock_options);
     subject->lock_options.fence = doc_get_flag(lock, "fencing");
 
-    int rc = redlock_client_new(NULL, &options, &subject->client, &error);
+    int rc = uris_new_client(uris, nodes, &options, &subject->client, &error);
     if (rc == REDLOCK_OK && strict)
         rc = redlock_initialize_nodes(subject->client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error);
     if (rc == REDLOCK_OK)

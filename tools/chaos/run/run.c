@@ -16,6 +16,7 @@
 #include "chaos/workload/worker.h"
 #include "common/rng.h"
 #include "redlock_admin.h"
+#include "testkit/uris.h"
 
 enum {
     SETUP_TIMEOUT_MS = 10000
@@ -84,8 +85,7 @@ void run_sleep(struct run *run, int64_t ms)
 }
 
 /* Create a client that bypasses the proxy. Returns the result of redlock_client_new(). */
-static int connect_client(const struct run *run, int64_t max_ttl_ms, redlock_client **client,
-                          redlock_error *error)
+static int connect_client(const struct run *run, redlock_client **client, redlock_error *error)
 {
     const char *uris[SCENARIO_MAX_NODES];
     redlock_options options;
@@ -93,11 +93,9 @@ static int connect_client(const struct run *run, int64_t max_ttl_ms, redlock_cli
     for (unsigned i = 0; i < run->scenario->nodes; i++)
         uris[i] = db_uri(run->db, i + 1);
     redlock_options_init(&options);
-    options.nodes = uris;
-    options.node_count = run->scenario->nodes;
-    options.max_ttl_ms = max_ttl_ms;
+    options.max_ttl_ms = run->scenario->max_ttl_ms;
     options.connect_timeout_ms = options.node_timeout_ms = SETUP_TIMEOUT_MS;
-    return redlock_client_new(NULL, &options, client, error);
+    return uris_new_client(uris, run->scenario->nodes, &options, client, error);
 }
 
 /* Do the equivalent of `redlock init` on fresh nodes. Returns false after printing an error. */
@@ -105,7 +103,7 @@ static bool initialize_nodes(const struct run *run)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_client *client = NULL;
-    int rc = connect_client(run, run->scenario->max_ttl_ms, &client, &error);
+    int rc = connect_client(run, &client, &error);
 
     if (rc == REDLOCK_OK)
         rc = redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error);
@@ -115,39 +113,38 @@ static bool initialize_nodes(const struct run *run)
     return rc == REDLOCK_OK;
 }
 
-/* Check that the user's nodes grant a lock, and that they use the scenario's mode. Workers adopt
- * the mode of initialized nodes, so a mismatch would make the report wrong. Returns false after
- * printing an error. */
+/* Wait until a quorum can vote. Nodes that no strict client has used are quarantined first. */
+static int await_quorum(const struct run *run, redlock_client *client, redlock_error *error)
+{
+    int64_t begin_ns = history_now(), timeout_ms = run->scenario->guard_ms + SETUP_TIMEOUT_MS;
+    int rc;
+
+    do
+        rc = redlock_wait_ready(client, RUN_POLL_MS, error);
+    while (rc == REDLOCK_TIMED_OUT && !*run->options->interrupted &&
+           elapsed_ms(begin_ns) < timeout_ms);
+    return rc;
+}
+
+/* Check that the user's nodes grant a lock. Returns false after printing an error. */
 static bool check_external_nodes(const struct run *run)
 {
-    redlock_membership membership = {.size = sizeof membership};
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_client *client = NULL;
     redlock_lock *lock;
-    int rc = connect_client(run, 0, &client, &error);
+    int rc = connect_client(run, &client, &error);
 
     if (rc == REDLOCK_OK)
-        rc = redlock_wait_ready(client, SETUP_TIMEOUT_MS, &error);
+        rc = await_quorum(run, client, &error);
     if (rc == REDLOCK_OK)
         rc = redlock_acquire(client, run->key_prefix, run->scenario->ttl_ms, NULL, &lock, &error);
     if (rc == REDLOCK_OK)
         rc = redlock_release(lock, &error);
-    if (rc == REDLOCK_OK)
-        rc = redlock_membership_get(client, &membership);
     redlock_client_free(client);
 
-    if (rc != REDLOCK_OK)
+    if (rc != REDLOCK_OK && !*run->options->interrupted)
         warnx("cannot lock %s before any fault: %s", run->key_prefix, error.message);
-    else if (membership.max_ttl_ms == run->scenario->max_ttl_ms)
-        return true;
-    else if (membership.max_ttl_ms == 0)
-        warnx("the nodes are not initialized for strict mode; remove --mode strict, or run "
-              "`redlock init`");
-    else
-        warnx("the nodes are initialized for strict mode; use --mode strict --max-ttl %" PRId64
-              "ms",
-              membership.max_ttl_ms);
-    return false;
+    return rc == REDLOCK_OK;
 }
 
 /* Choose a prefix that ignores the seed, because concurrent runs must not share keys. */
