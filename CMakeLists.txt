@@ -189,7 +189,8 @@ if(REDLOCK_INSTALL)
     set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/redlock)
     set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME development)
     install(TARGETS redlock redlock_static EXPORT redlock LIBRARY COMPONENT runtime NAMELINK_COMPONENT development)
-    install(FILES include/redlock.h include/redlock.hpp include/redlock_admin.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+    install(FILES include/redlock.h include/redlock.hpp include/redlock_admin.h include/redlock_monitor.h
+            DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
     install(EXPORT redlock NAMESPACE redlock:: FILE redlockTargets.cmake DESTINATION ${package_dir})
 
     configure_package_config_file(tools/cmake/redlockConfig.cmake.in redlockConfig.cmake INSTALL_DESTINATION ${package_dir})

@@ -159,7 +159,7 @@ class Manual:
         fields = self.fields.get(name, [])
         results = format_results(member)
         if text(member, "type") == "int" and "REDLOCK_OK" in results:
-            results += f"\n.PP\n{bold(header)}(3) lists the errors that are common to all functions."
+            results += f"\n.PP\n{bold('redlock')}(3) lists the errors that are common to all functions."
         sections = {
             "PARAMETERS": format_parameters(member, "param"),
             "RETURN VALUE": results,

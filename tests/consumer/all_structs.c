@@ -6,6 +6,7 @@
 #undef NDEBUG
 #include <assert.h>
 #include <redlock_admin.h>
+#include <redlock_monitor.h>
 #include <string.h>
 
 enum {
@@ -55,19 +56,16 @@ static void use_administration(redlock_client *client)
 
 static void use_monitoring(redlock_client *client)
 {
-    redlock_membership membership = {.size = sizeof membership};
     redlock_stats stats = {.size = sizeof stats};
     redlock_node_result results[NODES];
     redlock_node_health health[NODES];
     redlock_inspection inspection;
     int rc = redlock_inspect(client, "key", 0, &inspection, results, NODES, NULL);
 
-    assert(rc == REDLOCK_OK && inspection.holder == REDLOCK_LOCK_UNKNOWN);
+    assert(rc == REDLOCK_OK && inspection.state == REDLOCK_LOCK_UNKNOWN);
     check_and_clear(results);
     redlock_health(client, health, NODES);
     assert(strstr(health[1].address, "second") != NULL);
-    redlock_membership_get(client, &membership);
-    assert(membership.size == sizeof membership && membership.max_ttl_ms == 5000);
     redlock_stats_get(client, &stats);
     assert(stats.size == sizeof stats && stats.no_quorum > 0);
 }

@@ -85,21 +85,21 @@ unset REDLOCK_MAX_TTL REDLOCK_PASSWORD
 
 run_on_target "$build/lock"
 
-token=$(redlock acquire --ttl 1h --label "$platform" job)
+ticket=$(redlock acquire --ttl 1h --label "$platform" job)
 [[ $(for i in 0 1 2; do redis-cli -p $((port + i)) get job; done) == *":$platform"* ]] ||
     fail "the nodes do not store the lock"
 expect_status 75 redlock acquire --ttl 1h job
 expect_status 75 redlock acquire --ttl 1h --wait 1s job
-[[ $(redlock list --json) == *"\"$platform\""* ]] || fail "list does not show the holder"
+[[ $(redlock list --json) == *"\"$platform\""* ]] || fail "list does not show the owner"
 [[ $(redlock doctor --json || :) == *"127.0.0.1:$((port + 2))"* ]] || fail "doctor printed no report"
-redlock extend job "$token"
-redlock release job "$token"
+redlock extend job "$ticket"
+redlock release job "$ticket"
 expect_status 42 redlock run --ttl 1h job -- sh -c 'exit 42'
 expect_status 64 redlock run --no-such-option job -- true
 
 redlock init --max-ttl 1h --assume-no-locks
-first=$(redlock run --ttl 1h --fence job -- printenv REDLOCK_FENCE)
+first=$(redlock run --ttl 1h --max-ttl 1h --fence job -- printenv REDLOCK_FENCE)
 dev_nodes kill 3
-second=$(redlock run --ttl 1h --fence job -- printenv REDLOCK_FENCE)
+second=$(redlock run --ttl 1h --max-ttl 1h --fence job -- printenv REDLOCK_FENCE)
 ((first > 2 ** 32 && second > first)) || fail "the fencing tokens are $first and $second"
 echo "check_platform: $platform passed"

@@ -43,7 +43,7 @@ libdir=$(dirname "$(find "$prefix" -name 'libredlock.a')")
 generator=$(sed -n 's/^CMAKE_GENERATOR:INTERNAL=//p' "$build/CMakeCache.txt")
 version=$(sed -nE 's/^project\(redlock VERSION ([0-9.]+).*/\1/p' "$root/CMakeLists.txt")
 export PKG_CONFIG_PATH="$libdir/pkgconfig${PKG_CONFIG_PATH:+:$PKG_CONFIG_PATH}"
-[ "$(find "$prefix/include" -type f | wc -l)" -eq 3 ] || fail "only redlock.h, redlock.hpp and redlock_admin.h may be installed"
+diff -r "$root/include" "$prefix/include" || fail "the installed headers differ from those in include/"
 [ "$(pkg-config --modversion redlock)" = "$version" ] || fail "redlock.pc does not have version $version"
 
 expect_version() { # expect_version COMMAND...: must print the project's version
@@ -109,10 +109,10 @@ nm -D --defined-only "$libdir/libredlock.so" | awk '$2 != "A" { sub(/@.*/, "", $
 # Preprocess the headers to remove comments and macros, then find the exported declarations.
 $cc -E -P "$prefix/include/redlock_admin.h" | tr '\n' ' ' | tr ';' '\n' | grep 'visibility("default")' |
     grep -oE 'redlock_[a-z0-9_]+ *\(' | tr -d ' (' | sort -u >"$work/declared"
-[ -s "$work/declared" ] || fail "found no declaration in redlock.h"
+[ -s "$work/declared" ] || fail "found no declaration in the headers"
 if ! diff "$work/declared" "$work/exported" >"$work/diff"; then
     sed -n 's/^</declared, not exported:/p; s/^>/exported, not declared:/p' "$work/diff"
-    fail "redlock.h and the shared library differ"
+    fail "the headers and the shared library differ"
 fi
 bad=$(grep -vE '^redlock_[a-z]' "$work/exported" || :)
 [ -z "$bad" ] || fail "internal names are exported: $bad"

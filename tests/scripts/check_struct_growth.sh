@@ -20,14 +20,15 @@ fail() {
 cp -R "$root/CMakeLists.txt" "$root/tools" "$root/include" "$root/src" "$work"
 for header in "$root"/include/*.h; do
     awk -v names="$work/structs" '
-        /^typedef struct [a-z_]+ [{]/ { in_struct = 1; print $3 >>names }
-        in_struct && /^[}]/ { in_struct = 0; print "    char added_later[24];" }
+        /^(typedef )?struct [a-z_]+ [{]/ { type = $(NF - 1); print type >>names }
+        { at_end = type != "" && /^[}]/ }
+        at_end { print "    char added_later[24];" }
         { print }
-        /^[}] [a-z_]+options;/ { # A new option must not overlap the padding of an older struct.
-            type = substr($2, 1, length($2) - 1)
+        at_end && type ~ /options$/ { # A new option must not overlap the padding of an older struct.
             print "_Static_assert(offsetof(" type ", added_later) % _Alignof(" type ") == 0,"
             print "    \"" type " must not end in padding\");"
-        }' "$header" >"$work/include/${header##*/}"
+        }
+        at_end { type = "" }' "$header" >"$work/include/${header##*/}"
 done
 
 [ -s "$work/structs" ] || fail "found no struct in the public headers"

@@ -25,7 +25,7 @@ endif()
 find_program(REDLOCK_DOXYGEN doxygen)
 find_program(REDLOCK_PYTHON python3)
 if(REDLOCK_DOXYGEN AND REDLOCK_PYTHON)
-    set(headers ${PROJECT_SOURCE_DIR}/include/redlock.h ${PROJECT_SOURCE_DIR}/include/redlock_admin.h)
+    file(GLOB headers ${PROJECT_SOURCE_DIR}/include/*.h)
     set(formatter ${PROJECT_SOURCE_DIR}/docs/man/format_api.py)
     configure_file(docs/man/Doxyfile.in ${man_dir}/Doxyfile @ONLY)
     add_custom_command(OUTPUT ${man_dir}/man3/redlock.3
