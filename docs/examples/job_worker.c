@@ -1,7 +1,7 @@
 /*
  * A worker that must be the only consumer of a queue. Further instances wait as standbys.
  *
- * The library renews the lease in the background, and the worker stops when the lease is lost.
+ * The library renews the lock in the background, and the worker stops when the lock is lost.
  * Standard input stands in for the queue, with one job per line.
  */
 #include <errno.h>
@@ -13,7 +13,7 @@
 
 enum {
     TTL_MS = 10000,       /* a standby takes over at most this long after a crash */
-    LONGEST_JOB_MS = 2000 /* a job starts only if it can finish before the lease ends */
+    LONGEST_JOB_MS = 2000 /* a job starts only if it can finish before the lock ends */
 };
 
 static void log_events(redlock_lock *lock)
@@ -22,13 +22,13 @@ static void log_events(redlock_lock *lock)
 
     while ((event = redlock_next_event(lock)) != REDLOCK_EVENT_NONE)
         if (event == REDLOCK_EVENT_LOST)
-            puts("lease lost");
+            puts("lock lost");
 }
 
-/* Process jobs until the queue is closed or the lease is lost. Return the exit status. */
+/* Process jobs until the queue is closed or the lock is lost. Return the exit status. */
 static int process_jobs(redlock_lock *lock)
 {
-    /* The second descriptor wakes an idle worker when the lease is lost. */
+    /* The second descriptor wakes an idle worker when the lock is lost. */
     struct pollfd fds[] = {{.fd = STDIN_FILENO, .events = POLLIN},
                            {.fd = redlock_event_fd(lock), .events = POLLIN}};
     char job[256];
@@ -43,7 +43,7 @@ static int process_jobs(redlock_lock *lock)
         if (has_job && !fgets(job, sizeof job, stdin))
             return EXIT_SUCCESS;
         log_events(lock);
-        /* An event can arrive late, so check the lease itself just before each job. */
+        /* An event can arrive late, so check the lock itself just before each job. */
         if (!redlock_is_held(lock)) {
             puts("stopping");
             return EXIT_FAILURE;
@@ -75,7 +75,7 @@ int main(void)
     options.renew = 1;
     options.min_validity_ms = LONGEST_JOB_MS;
     if (redlock_acquire(client, "worker", TTL_MS, &options, &lock, &error) == REDLOCK_OK) {
-        puts("lease acquired");
+        puts("lock acquired");
         status = process_jobs(lock);
         redlock_release(lock, NULL); /* A lost lock must be released too. */
     } else {

@@ -16,12 +16,12 @@ static const char schema[] =
     "CREATE TABLE IF NOT EXISTS reports (name TEXT PRIMARY KEY, total INTEGER, fence INTEGER)";
 
 /* One statement compares the token and writes, so no other write can come in between. An equal
- * token is accepted because a holder writes more than once. */
+ * token is accepted because an owner writes more than once. */
 static const char fenced_write[] = "INSERT INTO reports VALUES ('sales', ?1, ?2)"
                                    " ON CONFLICT (name) DO UPDATE SET total = ?1, fence = ?2"
                                    " WHERE fence <= ?2";
 
-/* Store the total unless a later holder has written. Return true if it was stored. */
+/* Store the total unless a later owner has written. Return true if it was stored. */
 static bool write_total(sqlite3 *db, int64_t total, int64_t fence)
 {
     sqlite3_stmt *statement;
@@ -76,7 +76,7 @@ static bool run_report(sqlite3 *db, int64_t ttl_ms)
     bool complete = false;
 
     redlock_options_init(&options);
-    options.max_ttl_ms = 60000;     /* strict mode, as set by `redlock init --max-ttl 1m` */
+    options.max_ttl_ms = 60000;     /* fencing needs strict mode */
     options.node_timeout_ms = 5000; /* a batch job can afford to wait for a slow node */
     redlock_lock_options_init(&lock_options);
     lock_options.wait_ms = 60000;

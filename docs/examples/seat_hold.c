@@ -61,11 +61,11 @@ static bool authorize_payment(void)
     return getchar() != EOF;
 }
 
-/* Hold a seat and print the token, which a shop would keep in the customer's server-side cart. */
+/* Hold a seat and print the ticket, which a shop would keep in the customer's server-side cart. */
 static bool hold_seat(redlock_client *client, PGconn *db, const char *seat)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     if (redlock_acquire(client, seat, HOLD_MS, NULL, &lock, &error) != REDLOCK_OK)
@@ -75,22 +75,22 @@ static bool hold_seat(redlock_client *client, PGconn *db, const char *seat)
         return false;
     }
     /* Detaching frees the handle but leaves the key, so the hold outlives this process. */
-    if (redlock_detach(lock, token, sizeof token, &error) != REDLOCK_OK) {
+    if (redlock_detach(lock, ticket, sizeof ticket, &error) != REDLOCK_OK) {
         redlock_release(lock, NULL);
         return fail(seat, error.message);
     }
-    puts(token);
+    puts(ticket);
     return true;
 }
 
-static bool confirm_seat(redlock_client *client, PGconn *db, const char *seat, const char *token,
+static bool confirm_seat(redlock_client *client, PGconn *db, const char *seat, const char *ticket,
                          const char *customer)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_lock *lock;
     bool ok;
 
-    if (redlock_import(client, seat, token, NULL, &lock, &error) != REDLOCK_OK)
+    if (redlock_import(client, seat, ticket, NULL, &lock, &error) != REDLOCK_OK)
         return fail(seat, error.message);
     /* The extend proves that the hold still exists, and leaves time for the payment. */
     if (redlock_extend(lock, HOLD_MS, &error) == REDLOCK_OK)
@@ -111,7 +111,7 @@ int main(int argc, char **argv)
     bool ok;
 
     if (!hold && !confirm) {
-        fputs("usage: seat_hold hold SEAT | confirm SEAT TOKEN CUSTOMER\n", stderr);
+        fputs("usage: seat_hold hold SEAT | confirm SEAT TICKET CUSTOMER\n", stderr);
         return EXIT_FAILURE;
     }
     redlock_options_init(&options);

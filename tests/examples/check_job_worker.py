@@ -1,4 +1,4 @@
-"""The worker renews its lease, and processes no job after losing it."""
+"""The worker renews its lock, and processes no job after losing it."""
 
 from fixture import Control, check_example, expect, require_ci_tier, wait_until
 
@@ -6,7 +6,7 @@ from fixture import Control, check_example, expect, require_ci_tier, wait_until
 def test(sandbox):
     nodes = sandbox.start_nodes(3)
     worker = sandbox.start("./job_worker")
-    expect("acquires", worker.read_line(), "lease acquired")
+    expect("acquires", worker.read_line(), "lock acquired")
 
     # The marker expires after the worker's key, until a renewal reverses the order.
     node = max(nodes, key=lambda node: node.ttl_ms("worker"))
@@ -18,7 +18,7 @@ def test(sandbox):
 
     for node in nodes:
         node.command("SET", "worker", "another owner")
-    expect("notices the loss while idle", worker.read_line() in ("lease lost", "stopping"), True)
+    expect("notices the loss while idle", worker.read_line() in ("lock lost", "stopping"), True)
     worker.send("second")
     status, lines = worker.finish()
     expect("stops", [line for line in lines if line.startswith("processed")], [])

@@ -69,8 +69,8 @@ def hold(sandbox, seat):
     return sandbox.start("./seat_hold", "hold", seat).finish()
 
 
-def start_checkout(sandbox, token, customer):
-    checkout = sandbox.start("./seat_hold", "confirm", "12A", token, customer)
+def start_checkout(sandbox, ticket, customer):
+    checkout = sandbox.start("./seat_hold", "confirm", "12A", ticket, customer)
     expect("accepts a valid hold", checkout.read_line(), "press Enter to pay")
     return checkout
 
@@ -90,10 +90,10 @@ def test(sandbox):
     # Break the replication link, so that the replica misses Alice's hold.
     replica.command("CONFIG", "SET", "masterauth", "wrong")
     replica.command("CLIENT", "KILL", "TYPE", "master")
-    token = run("./seat_hold", "hold", "12A")
+    ticket = run("./seat_hold", "hold", "12A")
     expect("holds for 10 minutes", 540000 < primary.ttl_ms("seat:12A") <= 600000, True)
     expect("refuses a held seat", "held by another owner" in hold(sandbox, "12A")[1][0], True)
-    alice = start_checkout(sandbox, token, "alice")
+    alice = start_checkout(sandbox, ticket, "alice")
 
     primary.process.kill()
     primary.process.wait()
@@ -101,7 +101,7 @@ def test(sandbox):
     route_to(sandbox, replica)
     expect("keeps a replicated hold", "held by another owner" in hold(sandbox, "1A")[1][0], True)
     bob = start_checkout(sandbox, run("./seat_hold", "hold", "12A"), "bob")
-    expect("refuses a lost hold", pay(sandbox.start("./seat_hold", "confirm", "12A", token, "alice"))[0], 1)
+    expect("refuses a lost hold", pay(sandbox.start("./seat_hold", "confirm", "12A", ticket, "alice"))[0], 1)
 
     expect("confirms the first payment", pay(bob), (0, ["seat 12A: sold to bob"]))
     result = pay(alice)

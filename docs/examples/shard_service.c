@@ -1,12 +1,13 @@
 /*
- * A single-threaded libuv service that holds one lease per shard.
+ * A single-threaded libuv service that holds one lock per shard.
  *
- * GET /shards/N succeeds only while this instance holds the lease on shard N. GET /metrics returns
+ * GET /shards/N succeeds only while this instance holds the lock on shard N. GET /metrics returns
  * the client's counters in the Prometheus text format. The HTTP code is minimal: use a real parser
  * with timeouts and a connection limit before you listen on a public address.
  */
 #include <inttypes.h>
 #include <redlock.h>
+#include <redlock_monitor.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,12 +19,12 @@ enum {
 };
 
 static redlock_client *client;
-static redlock_lock *leases[SHARDS];
+static redlock_lock *locks[SHARDS];
 static uv_timer_t client_timer;
 
 static void die(const char *message)
 {
-    fprintf(stderr, "lease_service: %s\n", message);
+    fprintf(stderr, "shard_service: %s\n", message);
     exit(EXIT_FAILURE);
 }
 
@@ -33,38 +34,38 @@ static void check_uv(int rc)
         die(uv_strerror(rc));
 }
 
-/* ---- Leases ---- */
+/* ---- Locks ---- */
 
-static redlock_event_fn on_lease_event;
+static redlock_event_fn on_lock_event;
 
-static void request_lease(redlock_lock **slot)
+static void request_lock(redlock_lock **slot)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_lock_options options;
     char key[32];
 
-    snprintf(key, sizeof key, "shard:%td", slot - leases);
+    snprintf(key, sizeof key, "shard:%td", slot - locks);
     redlock_lock_options_init(&options);
     options.wait_ms = REDLOCK_WAIT_FOREVER;
     options.retry_cap_ms = 2000;   /* a standby polls for many keys, so poll slowly */
     options.min_validity_ms = 500; /* time to finish a request */
     options.renew = 1;
-    options.on_event = on_lease_event;
+    options.on_event = on_lock_event;
     options.event_context = slot;
     if (redlock_start_acquire(client, key, TTL_MS, &options, slot, &error) != REDLOCK_OK)
         die(error.message);
 }
 
-/* Replace a lost lease. This runs inside redlock_process() and must not block. */
-static void on_lease_event(void *slot, redlock_lock *lock, redlock_event event)
+/* Replace a lost lock. This runs inside redlock_process() and must not block. */
+static void on_lock_event(void *slot, redlock_lock *lock, redlock_event event)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
 
-    if (event == REDLOCK_EVENT_DONE && !redlock_is_outcome(redlock_poll_result(lock, &error)))
+    if (event == REDLOCK_EVENT_DONE && redlock_poll_result(lock, &error) <= REDLOCK_ERR_ARGUMENT)
         die(error.message);
     if (event == REDLOCK_EVENT_LOST) {
         redlock_release(lock, NULL);
-        request_lease(slot);
+        request_lock(slot);
     }
 }
 
@@ -119,7 +120,7 @@ static void print_metrics(FILE *out)
     int held = 0;
 
     for (int i = 0; i < SHARDS; i++)
-        held += redlock_is_held(leases[i]);
+        held += redlock_is_held(locks[i]);
     redlock_stats_get(client, &stats);
     fputs(HTTP_HEADER("200 OK"), out);
     fprintf(out, "# TYPE redlock_held gauge\nredlock_held %d\n", held);
@@ -142,7 +143,7 @@ static void handle_request(const char *request, FILE *out)
         print_metrics(out);
     else if (sscanf(request, "GET /shards/%9u", &shard) != 1 || shard >= SHARDS)
         fputs(HTTP_HEADER("404 Not Found"), out);
-    else if (!redlock_is_held(leases[shard])) /* correct even if the loop has stalled */
+    else if (!redlock_is_held(locks[shard])) /* correct even if the loop has stalled */
         fprintf(out, HTTP_HEADER("503 Service Unavailable") "shard %u is not held\n", shard);
     else
         fprintf(out, HTTP_HEADER("200 OK") "serving shard %u\n", shard);
@@ -249,7 +250,7 @@ int main(int argc, char **argv)
     redlock_options options;
 
     if (argc != 2)
-        die("usage: lease_service PORT");
+        die("usage: shard_service PORT");
     redlock_options_init(&options);
     options.external_loop = 1;
     options.node_timeout_ms = 5000; /* allow for bursts of one request per shard */
@@ -267,12 +268,12 @@ int main(int argc, char **argv)
     start_server(loop, atoi(argv[1]));
 
     for (int i = 0; i < SHARDS; i++)
-        request_lease(&leases[i]);
+        request_lock(&locks[i]);
     uv_run(loop, UV_RUN_DEFAULT);
 
-    /* Release the leases, so that a standby need not wait for them to expire. */
+    /* Release the locks, so that a standby need not wait for them to expire. */
     for (int i = 0; i < SHARDS; i++)
-        redlock_start_release(leases[i], NULL, NULL);
+        redlock_start_release(locks[i], NULL, NULL);
     redlock_client_free(client); /* waits for the releases */
     check_uv(uv_loop_close(loop));
     return EXIT_SUCCESS;

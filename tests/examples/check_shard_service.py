@@ -1,4 +1,4 @@
-"""The service renews 1,000 leases on one thread, and serves a shard only while it holds the lease."""
+"""The service renews 1,000 locks on one thread, and serves a shard only while it holds the lock."""
 
 import contextlib
 import http.client
@@ -21,7 +21,7 @@ def get(address, path):
 
 def test(sandbox):
     nodes = sandbox.start_nodes(3)
-    service = sandbox.start("./lease_service", "0")
+    service = sandbox.start("./shard_service", "0")
     address = urllib.parse.urlparse(service.read_line()).netloc
 
     def metric(name):
@@ -38,7 +38,7 @@ def test(sandbox):
         node.command("SET", "shard:7", "another owner")
     wait_until(lambda: metric("extended_total") >= SHARDS - 1 or metric("lost_total") > 1)
     wait_until(lambda: metric("lost_total") > 0)
-    expect("renews the other leases", (metric("lost_total"), metric("held")), (1, SHARDS - 1))
+    expect("renews the other locks", (metric("lost_total"), metric("held")), (1, SHARDS - 1))
     expect("refuses a lost shard", get(address, "/shards/7")[0], 503)
 
     for node in nodes:
@@ -48,11 +48,11 @@ def test(sandbox):
 
     service.terminate()
     expect("exits cleanly", service.finish(), (0, []))
-    expect("releases the leases", {node.command("KEYS", "shard:*") for node in nodes}, {""})
+    expect("releases the locks", {node.command("KEYS", "shard:*") for node in nodes}, {""})
 
 
 require_ci_tier()
 require_library("libuv", "libuv1-dev")
-check_example("lease_service", test,
-              Control("lease_service.c", "options.renew = 1;", "", "renews the other leases"),
-              Control("lease_service.c", "!redlock_is_held(leases[shard])", "0", "refuses a lost shard"))
+check_example("shard_service", test,
+              Control("shard_service.c", "options.renew = 1;", "", "renews the other locks"),
+              Control("shard_service.c", "!redlock_is_held(locks[shard])", "0", "refuses a lost shard"))
