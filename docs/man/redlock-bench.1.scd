@@ -31,11 +31,11 @@ default numbers of nodes and workers.
 *--workers* _n_
 	Number of threads, or of operations in flight (default: 16, maximum: 128).
 
-*--leases* _n_
-	Number of locks that the *leases* workload holds (default: 10000).
+*--locks* _n_
+	Number of locks that the *renewal* workload holds (default: 10000).
 
 *--ttl* _time_
-	TTL of every lock (default: 10s). The *leases* workload lasts three TTLs.
+	TTL of every lock (default: 10s). The *renewal* workload lasts three TTLs.
 
 *--max-ttl* _time_
 	Maximum TTL for the *fenced* workload, which uses strict mode (default: the

@@ -10,9 +10,9 @@
 
 #include "common/subprocess.h"
 #include "redlock_admin.h"
-#include "testkit/uris.h"
 #include "servers.h"
 #include "support.h"
+#include "testkit/uris.h"
 
 #define START(...)                                                                                 \
     subprocess_start(&bench,                                                                       \
@@ -67,7 +67,7 @@ START_TEST(test_all_workloads_run_on_temporary_servers)
     struct subprocess find;
 
     ck_assert_int_eq(setenv("TMPDIR", mkdtemp(directory), 1), 0);
-    START("--nodes=3", "--workers=3", "--leases=20", "--ttl=5s", "--check");
+    START("--nodes=3", "--workers=3", "--locks=20", "--ttl=5s", "--check");
     finish_with(0);
     ck_assert_int_eq(unsetenv("TMPDIR"), 0);
     ck_assert_ptr_null(strstr(bench.errors, "skipped"));
@@ -145,7 +145,7 @@ END_TEST
 START_TEST(test_check_fails_when_a_threshold_is_missed)
 {
     servers_start(1);
-    START("--node", servers_uri(0), "leases", "--leases=2", "--ttl=4s", "--check");
+    START("--node", servers_uri(0), "renewal", "--locks=2", "--ttl=4s", "--check");
     AWAIT(strcmp(servers_command(0, "DBSIZE", NULL), "2") == 0);
     (void)servers_command(0, "ACL", "SETUSER", "default", "resetkeys", NULL);
     finish_with(1);
@@ -158,8 +158,8 @@ START_TEST(test_interrupt_releases_locks_and_prints_finished_rounds)
     char arguments[1024];
 
     servers_start(1);
-    START("--node", uri_with_password("secret"), "--json", "--ttl=10m", "--leases=7", "cycle",
-          "leases");
+    START("--node", uri_with_password("secret"), "--json", "--ttl=10m", "--locks=7", "cycle",
+          "renewal");
     AWAIT(strcmp(servers_command(0, "DBSIZE", NULL), "7") == 0);
     ck_assert_ptr_null(memmem(arguments, read_proc_file("cmdline", arguments), "secret", 6));
     ck_assert_int_eq(kill(bench.pid, SIGINT), 0);

@@ -20,7 +20,7 @@ if(NOT REDLOCK_SANITIZE)
     set(failures ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/chaos-failures)
     set(run_scenarios ${CMAKE_CURRENT_SOURCE_DIR}/check_scenarios.sh ${chaos} ${failures})
     # Scenarios tagged "ci" have no latency or availability thresholds, so they tolerate load.
-    set(scenarios split-brain empty-restart empty-restart-standard pause-holder-unchecked)
+    set(scenarios split-brain empty-restart empty-restart-standard pause-owner-unchecked)
     add_test(NAME chaos.smoke_process COMMAND ${run_scenarios} default process --jobs 2 ${scenarios})
     add_test(NAME chaos.smoke_docker COMMAND ${run_scenarios} ci docker ${scenarios})
     add_test(NAME chaos.ci_scenarios COMMAND ${run_scenarios} ci process --jobs 4 ci)

@@ -51,7 +51,7 @@ function checkScenarios() {
   expectText('#run .description', report.runs[0].title);
   expectText('#run .violations .control', 'expected violation');
   expect(findAll('#run .bad').length === 0, 'a passing control shows a failure');
-  expect(findAll('.charts rect.held').length === 2, 'the timeline does not show both holders');
+  expect(findAll('.charts rect.held').length === 2, 'the timeline does not show both owners');
   expect(findAll('.charts line.violation').length > 0, 'the timeline shows no violation');
   expect(findAll('.charts path.line[d]').length === 3, 'a chart is missing');
   expect(getBox('.charts').bottom <= getBox('.metrics').top, 'the metrics precede the charts');

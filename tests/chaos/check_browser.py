@@ -21,7 +21,7 @@ COMMON = {"topology": {"nodes": 1}, "lock": {"ttl": "60s", "node_timeout": "10s"
 SCENARIOS = {
     "lost-lock": {
         "description": HOSTILE,
-        "workload": {"workers": 0, "holders": 0, "probes": 1},
+        "workload": {"workers": 0, "renewers": 0, "probes": 1},
         "clients": {"a": {}, "b": {}},
         "steps": [
             {"do": "acquire", "client": "a", "wait": "30s"},

@@ -100,7 +100,7 @@ JSON
 write_workload() { # write_workload NAME STEPS
     cat >"$1.json" <<JSON
 {"topology": {"nodes": 3}, "lock": {"node_timeout": "1s"},
- "workload": {"workers": 0, "holders": 0, "probes": 2, "groups": ["left", "right"]}, "steps": [$2]}
+ "workload": {"workers": 0, "renewers": 0, "probes": 2, "groups": ["left", "right"]}, "steps": [$2]}
 JSON
 }
 write_scripted short '{"do": "release", "client": "a"}'
@@ -327,7 +327,7 @@ await redis SET job-1 precious
 redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' \
     +@all -@dangerous -scan +info '+config|get' >/dev/null
 exits 0 harness run --quick --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" --out own \
-    partition-majority pause-holder script-flush
+    partition-majority pause-owner script-flush
 printed "^skipped: script-flush"
 printed "2 of 2 passed, 1 skipped"
 [ -z "$(redis ACL LOG)" ] || { redis ACL LOG; false; }

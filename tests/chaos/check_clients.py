@@ -33,7 +33,7 @@ def scripted(*steps):
 
 
 NO_FAULTS = {
-    "workload": {"workers": 1, "holders": 1, "probes": 1, "keys": 1},
+    "workload": {"workers": 1, "renewers": 1, "probes": 1, "keys": 1},
     "steps": [{"phase": "load", "sleep": "100ms"}],
 }
 CONTENTION = {**NO_FAULTS, "workload": {"workers": 2, "probes": 1, "keys": 1}}

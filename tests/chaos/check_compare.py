@@ -75,7 +75,7 @@ def main():
     print(result.stdout)
     assert result.returncode == 0, f"exit status {result.returncode}"
     assert re.search(r"^restart-1 +1/\d\.\ds +-", result.stdout, re.MULTILINE)
-    assert "TTL: 8 s. Restart guard in strict mode: 9.1 s" in result.stdout
+    assert "TTL: 8 s. Quarantine in strict mode: 9.1 s" in result.stdout
 
     report = json.loads((out / "report.json").read_text("utf-8"))
     check_cells(report)

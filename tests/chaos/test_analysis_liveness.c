@@ -33,7 +33,7 @@ START_TEST(key_does_not_linger_during_a_stall)
 }
 END_TEST
 
-START_TEST(key_of_a_killed_holder_may_expire)
+START_TEST(key_of_a_killed_owner_may_expire)
 {
     begin();
     invoke("w1", 1, "acquire", 0);
@@ -281,7 +281,7 @@ int main(void)
     tests = add_case(suite, "orphans");
     tcase_add_test(tests, key_left_by_a_release_lingers);
     tcase_add_test(tests, key_does_not_linger_during_a_stall);
-    tcase_add_loop_test(tests, key_of_a_killed_holder_may_expire, 0, 2);
+    tcase_add_loop_test(tests, key_of_a_killed_owner_may_expire, 0, 2);
     tcase_add_loop_test(tests, unknown_value_lingers_only_after_all_attempts_end, 0, 2);
     tcase_add_loop_test(tests, key_that_outlasts_its_ttl_fails, 0, 2);
     tcase_add_test(tests, key_within_the_slack_passes);

@@ -47,7 +47,7 @@ START_TEST(lost_lock_counts_once_in_the_phase_of_the_overlap)
 }
 END_TEST
 
-START_TEST(time_with_three_holders_counts_once)
+START_TEST(time_with_three_owners_counts_once)
 {
     begin_held();
     hold_briefly("w2", 100, 0);
@@ -150,7 +150,7 @@ END_TEST
 
 /* Critical section */
 
-START_TEST(collision_between_holders_counts_once)
+START_TEST(collision_between_owners_counts_once)
 {
     begin_held();
     record("violations", 0, "'checker':'mutex','policy':'allowed'");
@@ -226,7 +226,7 @@ START_TEST(honest_claim_has_a_positive_margin)
     finish_passing();
     ck_assert_int_eq(analysis->leases[0].actual_end_ns, AT(2001));
     assert_metric("validity.margin_min_ms", 23);
-    assert_metric("validity.leases", 1);
+    assert_metric("validity.locks", 1);
 }
 END_TEST
 
@@ -416,7 +416,7 @@ START_TEST(unobserved_extension_is_not_a_violation)
     extend("w1", 1000, "ok", 2978);
     sample(0x3, 1010, "w1-1", 1990);
     finish_passing();
-    assert_metric("validity.leases", 0);
+    assert_metric("validity.locks", 0);
 }
 END_TEST
 
@@ -511,7 +511,7 @@ START_TEST(accepted_stale_write_is_unsafe_whatever_its_token)
     begin_with_tokens(1 + _i, 2);
     write_resource("w1", 202, 1 + _i, true);
     write_resource("w2", 201, 2, true);
-    finish_with(VERDICT_UNSAFE, "accepted after a later holder");
+    finish_with(VERDICT_UNSAFE, "accepted after a later owner");
 }
 END_TEST
 
@@ -526,12 +526,12 @@ START_TEST(concurrent_writes_may_be_numbered_out_of_order)
 }
 END_TEST
 
-START_TEST(random_tokens_that_lock_out_the_holder_are_unsafe)
+START_TEST(random_tokens_that_lock_out_the_owner_are_unsafe)
 {
     begin_with_tokens(8317, 254);
     write_resource("w1", 101, 8317, true);
     write_resource("w2", 201, 254, false);
-    finish_with(VERDICT_UNSAFE, "rejected because an earlier holder");
+    finish_with(VERDICT_UNSAFE, "rejected because an earlier owner");
 }
 END_TEST
 
@@ -544,7 +544,7 @@ int main(void)
     tcase_add_test(tests, lease_may_begin_when_another_ends);
     tcase_add_test(tests, overlap_of_one_nanosecond_is_unsafe);
     tcase_add_test(tests, lost_lock_counts_once_in_the_phase_of_the_overlap);
-    tcase_add_test(tests, time_with_three_holders_counts_once);
+    tcase_add_test(tests, time_with_three_owners_counts_once);
     tcase_add_test(tests, lease_that_expired_before_returning_overlaps_nothing);
     tcase_add_test(tests, keys_are_independent);
     tcase_add_test(tests, holding_after_the_deadline_is_unsafe);
@@ -554,7 +554,7 @@ int main(void)
     tcase_add_test(tests, violation_names_the_active_faults);
 
     tests = add_case(suite, "critical_section");
-    tcase_add_test(tests, collision_between_holders_counts_once);
+    tcase_add_test(tests, collision_between_owners_counts_once);
     tcase_add_loop_test(tests, failed_exit_or_lost_update_is_unsafe, 0, 2);
     tcase_add_test(tests, collision_with_an_expired_lease_is_not_a_violation);
     tcase_add_test(tests, entering_after_expiry_is_not_a_violation);
@@ -591,6 +591,6 @@ int main(void)
     tcase_add_test(tests, rejected_stale_write_passes);
     tcase_add_loop_test(tests, accepted_stale_write_is_unsafe_whatever_its_token, 0, 3);
     tcase_add_loop_test(tests, concurrent_writes_may_be_numbered_out_of_order, 0, 2);
-    tcase_add_test(tests, random_tokens_that_lock_out_the_holder_are_unsafe);
+    tcase_add_test(tests, random_tokens_that_lock_out_the_owner_are_unsafe);
     return test_run_suite(suite);
 }

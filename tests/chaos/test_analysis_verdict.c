@@ -223,7 +223,7 @@ START_TEST(probes_missed_during_a_stall_are_not_counted)
 }
 END_TEST
 
-START_TEST(latency_excludes_waiting_for_the_holder)
+START_TEST(latency_excludes_waiting_for_the_owner)
 {
     begin_held();
     release("w1", 1, 900);
@@ -349,7 +349,7 @@ int main(void)
     tcase_add_loop_test(tests, hanging_scores_no_better_than_failing, 0, 2);
     tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
     tcase_add_test(tests, probes_missed_during_a_stall_are_not_counted);
-    tcase_add_test(tests, latency_excludes_waiting_for_the_holder);
+    tcase_add_test(tests, latency_excludes_waiting_for_the_owner);
     tcase_add_test(tests, handover_needs_a_different_worker);
     tcase_add_test(tests, results_and_votes_are_counted);
     tcase_add_loop_test(tests, loss_is_false_only_with_keys_and_time_left, 0, 3);

@@ -60,9 +60,9 @@ START_TEST(replies_determine_the_lease)
 }
 END_TEST
 
-START_TEST(holder_extends_the_locks_of_an_external_client)
+START_TEST(renewer_extends_the_locks_of_an_external_client)
 {
-    (void)fixture_start(create_spec("{'role': 'holder', 'ttl_ms': 150, 'hold_ms': [60000, 60000]}",
+    (void)fixture_start(create_spec("{'role': 'renewer', 'ttl_ms': 150, 'hold_ms': [60000, 60000]}",
                                     HANDSHAKE "while read op id rest; do echo ok $id 60000; done"));
     AWAIT(fixture_count("{'op': 'extend', 'try': 1, 'rc': 'ok'}") >= 3);
 }
@@ -167,7 +167,7 @@ static Suite *create_suite(void)
     tcase_add_checked_fixture(tcase, set_up, fixture_close);
     tcase_add_test(tcase, commands_follow_the_protocol);
     tcase_add_test(tcase, replies_determine_the_lease);
-    tcase_add_test(tcase, holder_extends_the_locks_of_an_external_client);
+    tcase_add_test(tcase, renewer_extends_the_locks_of_an_external_client);
     tcase_add_test(tcase, probe_fails_if_its_lock_has_no_validity);
     tcase_add_test(tcase, usage_includes_the_children_of_the_adapter);
     tcase_add_test(tcase, signals_reach_the_children_of_the_adapter);

@@ -12,7 +12,7 @@ static json_t *plan, *report;
 
 struct outcome {
     const char *verdict;
-    double guard_ms, locks_lost, stale_writes, outage_ms;
+    double quarantine_ms, locks_lost, stale_writes, outage_ms;
     bool still_down;
 };
 
@@ -34,7 +34,7 @@ static void add_run(const char *name, struct outcome outcome)
 
     doc_set(run, "scenario", json_string(name));
     doc_set(run, "verdict", json_string(outcome.verdict != NULL ? outcome.verdict : "pass"));
-    doc_set(run, "settings", json_pack("{s:f}", "guard_ms", outcome.guard_ms));
+    doc_set(run, "settings", json_pack("{s:f}", "quarantine_ms", outcome.quarantine_ms));
     doc_set(run, "metrics",
             json_pack("{s:f, s:f}", "mutex.locks_lost", outcome.locks_lost, "writes.stale_accepted",
                       outcome.stale_writes));
@@ -135,10 +135,10 @@ START_TEST(inconclusive_and_missing_runs_are_not_called_safe)
 }
 END_TEST
 
-START_TEST(only_a_quarantine_is_scaled_to_the_default_guard)
+START_TEST(only_a_quarantine_is_scaled_to_the_default_settings)
 {
-    add_run("restart-1-on-1-strict", (struct outcome){.guard_ms = 4000, .outage_ms = 4200});
-    add_run("restart-1-on-5-strict", (struct outcome){.guard_ms = 4000, .outage_ms = 200});
+    add_run("restart-1-on-1-strict", (struct outcome){.quarantine_ms = 4000, .outage_ms = 4200});
+    add_run("restart-1-on-5-strict", (struct outcome){.quarantine_ms = 4000, .outage_ms = 200});
     compare("1-strict", "5-strict");
     ck_assert_double_eq(doc_get_number(get_cell("1-strict"), "default_outage_ms"), 61802);
     ck_assert_double_eq(doc_get_number(get_cell("5-strict"), "default_outage_ms"), 200);
@@ -164,7 +164,7 @@ int main(void)
     tcase_add_test(tests, quick_selects_a_subset_of_the_faults);
     tcase_add_test(tests, conclusion_follows_the_data_even_if_five_nodes_do_worse);
     tcase_add_test(tests, inconclusive_and_missing_runs_are_not_called_safe);
-    tcase_add_test(tests, only_a_quarantine_is_scaled_to_the_default_guard);
+    tcase_add_test(tests, only_a_quarantine_is_scaled_to_the_default_settings);
     tcase_add_test(tests, outage_that_does_not_end_has_no_duration);
     suite_add_tcase(suite, tests);
     return test_run_suite(suite);

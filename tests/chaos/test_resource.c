@@ -81,14 +81,14 @@ static const struct {
     struct resource_writer writer;
     bool accepted, stale;
 } writes[] = {
-    {false, {10, 20, 0}, true, true},         /* an earlier holder without fencing */
-    {false, {50, 60, 0}, true, false},        /* a later holder without fencing */
-    {true, {30, 40, 5}, true, false},         /* the same holder */
-    {true, {10, 20, 4}, false, true},         /* an earlier holder */
-    {true, {50, 60, INT64_MAX}, true, false}, /* a later holder */
+    {false, {10, 20, 0}, true, true},         /* an earlier owner without fencing */
+    {false, {50, 60, 0}, true, false},        /* a later owner without fencing */
+    {true, {30, 40, 5}, true, false},         /* the same owner */
+    {true, {10, 20, 4}, false, true},         /* an earlier owner */
+    {true, {50, 60, INT64_MAX}, true, false}, /* a later owner */
     {true, {20, 35, 6}, true, false},         /* a concurrent acquire */
-    {true, {10, 20, 6}, true, true},          /* an earlier holder whose token is too high */
-    {true, {50, 60, 4}, false, false},        /* a later holder whose token is too low */
+    {true, {10, 20, 6}, true, true},          /* an earlier owner whose token is too high */
+    {true, {50, 60, 4}, false, false},        /* a later owner whose token is too low */
 };
 
 START_TEST(staleness_depends_on_time_and_acceptance_on_tokens)

@@ -106,7 +106,7 @@ START_TEST(durations_are_sums)
                                           "nan*ttl", "inf*0", "25h",  "20h+20h"};
     int64_t ms;
 
-    ck_assert(parse_duration_sum("1.5*ttl + guard - 20ms", 2000, 3022, &ms));
+    ck_assert(parse_duration_sum("1.5*ttl + quarantine - 20ms", 2000, 3022, &ms));
     ck_assert_int_eq(ms, 6002);
     ck_assert(parse_duration_sum("-1h", 0, 0, &ms));
     ck_assert_int_eq(ms, -3600000);
@@ -135,7 +135,7 @@ END_TEST
 START_TEST(overrides_reach_the_steps)
 {
     static const char text[] = STEPS("{'do': 'kill', 'nodes': 'minority', 'for': '9s', 'sleep': "
-                                     "'8s'}, {'if': 'strict', 'for': 'guard'}");
+                                     "'8s'}, {'if': 'strict', 'for': 'quarantine'}");
     struct scenario_overrides overrides = {
         .nodes = 3, .workers = 7, .mode = MODE_STRICT, .ttl_ms = 5000, .duration_ms = 700};
     struct scenario *scenario = parse(text, &overrides);

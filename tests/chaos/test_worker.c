@@ -80,11 +80,11 @@ START_TEST(contenders_record_a_consistent_history)
 }
 END_TEST
 
-START_TEST(long_hold_blocks_only_the_other_holder)
+START_TEST(long_hold_blocks_only_the_other_renewer)
 {
-    (void)start_worker("a", "{'role': 'holder'}");
+    (void)start_worker("a", "{'role': 'renewer'}");
     AWAIT(fixture_count("{'type': 'enter'}") == 1);
-    (void)start_worker("b", "{'role': 'holder'}");
+    (void)start_worker("b", "{'role': 'renewer'}");
     (void)start_worker("c", "{'role': 'contender'}");
     AWAIT(fixture_count("{'worker': 'b', 'rc': 'busy'}") >= 2);
     AWAIT(fixture_count("{'worker': 'c', 'type': 'leave'}") >= 10);
@@ -93,9 +93,9 @@ START_TEST(long_hold_blocks_only_the_other_holder)
 }
 END_TEST
 
-START_TEST(holder_records_renewals)
+START_TEST(renewer_records_renewals)
 {
-    struct worker *worker = start_worker("a", "{'role': 'holder', 'ttl_ms': 3000}");
+    struct worker *worker = start_worker("a", "{'role': 'renewer', 'ttl_ms': 3000}");
 
     AWAIT(fixture_count("{'type': 'event', 'event': 'renewed'}") > 0);
     fixture_stop(worker);
@@ -221,7 +221,7 @@ START_TEST(stop_cancels_waits_and_releases_locks)
 }
 END_TEST
 
-START_TEST(fencing_rejects_the_write_of_a_paused_holder)
+START_TEST(fencing_rejects_the_write_of_a_paused_owner)
 {
     struct worker *a, *b;
 
@@ -281,8 +281,8 @@ static Suite *create_suite(void)
     tcase_set_timeout(tcase, 120);
     tcase_add_checked_fixture(tcase, set_up, fixture_close);
     tcase_add_test(tcase, contenders_record_a_consistent_history);
-    tcase_add_test(tcase, long_hold_blocks_only_the_other_holder);
-    tcase_add_test(tcase, holder_records_renewals);
+    tcase_add_test(tcase, long_hold_blocks_only_the_other_renewer);
+    tcase_add_test(tcase, renewer_records_renewals);
     tcase_add_test(tcase, prober_records_every_scheduled_probe);
     tcase_add_test(tcase, key_prefix_protects_existing_keys);
     tcase_add_test(tcase, errors_of_the_maximum_number_of_nodes_are_recorded);
@@ -290,7 +290,7 @@ static Suite *create_suite(void)
     tcase_add_test(tcase, scripted_worker_executes_commands);
     tcase_add_test(tcase, poll_repeats_until_the_lock_is_free);
     tcase_add_test(tcase, stop_cancels_waits_and_releases_locks);
-    tcase_add_test(tcase, fencing_rejects_the_write_of_a_paused_holder);
+    tcase_add_test(tcase, fencing_rejects_the_write_of_a_paused_owner);
     tcase_add_test(tcase, killed_worker_vacates_the_critical_section);
     tcase_add_test(tcase, unexpected_exit_is_an_error);
     suite_add_tcase(suite, tcase);

@@ -8,8 +8,8 @@
 
 #include "chaos/history/history.h"
 #include "redlock_admin.h"
-#include "testkit/uris.h"
 #include "support.h"
+#include "testkit/uris.h"
 
 /* These times are long enough for a busy machine. */
 enum {
@@ -74,7 +74,9 @@ void fixture_enable_fencing(void)
     redlock_options_init(&options);
     options.max_ttl_ms = TTL_MS;
     options.node_timeout_ms = NODE_TIMEOUT_MS;
-    ck_assert_int_eq(uris_new_client(servers_uris(), (size_t)fixture.server_count, &options, &client, &error), REDLOCK_OK);
+    ck_assert_int_eq(
+        uris_new_client(servers_uris(), (size_t)fixture.server_count, &options, &client, &error),
+        REDLOCK_OK);
     ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
                      REDLOCK_OK);
     redlock_client_free(client);

@@ -46,7 +46,8 @@ redlock_options bench_client_options(void)
     return options;
 }
 
-redlock_client *bench_new_client(struct bench *bench, const char *const *uris, const redlock_options *options)
+redlock_client *bench_new_client(struct bench *bench, const char *const *uris,
+                                 const redlock_options *options)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_client *client = NULL;

@@ -19,10 +19,10 @@ struct bench {
     struct options options;
     struct db *db;
     const char *uris[REDLOCK_MAX_NODES]; /* owned by db */
-    json_t *results;      /* see results.h */
-    const char *workload; /* the name of the running workload */
-    unsigned round;       /* counted from 0 */
-    uint64_t id;          /* a random number that makes this run's keys unique */
+    json_t *results;                     /* see results.h */
+    const char *workload;                /* the name of the running workload */
+    unsigned round;                      /* counted from 0 */
+    uint64_t id;                         /* a random number that makes this run's keys unique */
     atomic_bool failed;
 };
 

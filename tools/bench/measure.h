@@ -22,7 +22,7 @@ struct subject {
     bool separate_clients; /* give each thread its own client, as separate processes have */
     bool contended;        /* use one key for all threads, and hold it for 1 ms */
     bool strict;
-    bool fenced;           /* needs strict */
+    bool fenced; /* needs strict */
     enum fault fault;
 };
 

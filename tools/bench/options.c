@@ -12,24 +12,17 @@
 #include "common/redact.h"
 
 enum {
-    MAX_DURATION_MS = 600000
+    MAX_DURATION_MINUTES = 10
 };
 
 static const struct option long_options[] = {
-    {"node", required_argument, NULL, 'u'},
-    {"nodes", required_argument, NULL, 'n'},
-    {"workers", required_argument, NULL, 'w'},
-    {"leases", required_argument, NULL, 'l'},
-    {"rounds", required_argument, NULL, 'r'},
-    {"duration", required_argument, NULL, 'd'},
-    {"ttl", required_argument, NULL, 't'},
-    {"max-ttl", required_argument, NULL, 'm'},
-    {"json", no_argument, NULL, 'j'},
-    {"check", no_argument, NULL, 'c'},
-    {"quiet", no_argument, NULL, 'q'},
-    {"version", no_argument, NULL, 'V'},
-    {"help", no_argument, NULL, 'h'},
-    {0},
+    {"node", required_argument, NULL, 'u'},    {"nodes", required_argument, NULL, 'n'},
+    {"workers", required_argument, NULL, 'w'}, {"locks", required_argument, NULL, 'l'},
+    {"rounds", required_argument, NULL, 'r'},  {"duration", required_argument, NULL, 'd'},
+    {"ttl", required_argument, NULL, 't'},     {"max-ttl", required_argument, NULL, 'm'},
+    {"json", no_argument, NULL, 'j'},          {"check", no_argument, NULL, 'c'},
+    {"quiet", no_argument, NULL, 'q'},         {"version", no_argument, NULL, 'V'},
+    {"help", no_argument, NULL, 'h'},          {0},
 };
 
 static void print_help(void)
@@ -44,7 +37,7 @@ static void print_help(void)
         "  --nodes N        number of temporary servers to start (default: 5)\n"
         "  --node URI       use your own server instead; repeat it for each node\n"
         "  --workers N      threads, or operations in flight (default: 16)\n"
-        "  --leases N       locks held by the leases workload (default: 10000)\n"
+        "  --locks N        locks held by the renewal workload (default: 10000)\n"
         "  --ttl TIME       TTL of every lock (default: 10s)\n"
         "  --max-ttl TIME   maximum TTL of your strict clients, for fenced with --node\n"
         "  --duration TIME  length of one measurement (default: 1s)\n"
@@ -83,12 +76,13 @@ static int parse_count(const char *name, unsigned max, unsigned *count)
     return OPTIONS_CONTINUE;
 }
 
-static int parse_time(const char *name, int64_t *ms)
+static int parse_time(const char *name, int64_t max_minutes, int64_t *ms)
 {
     char problem[DURATION_PROBLEM_LEN];
 
-    if (duration_parse(optarg, ms, problem) != 0 || *ms < 1 || *ms > MAX_DURATION_MS)
-        return usage_error("%s must be a time from 1ms to 10m, such as 5s, not '%s'", name, optarg);
+    if (duration_parse(optarg, ms, problem) != 0 || *ms < 1 || *ms > max_minutes * 60000)
+        return usage_error("%s must be a time from 1ms to %dm, such as 5s, not '%s'", name,
+                           (int)max_minutes, optarg);
     return OPTIONS_CONTINUE;
 }
 
@@ -129,15 +123,15 @@ static int apply_option(struct options *options, int option, const char *word)
     case 'w':
         return parse_count("--workers", MAX_WORKERS, &options->workers);
     case 'l':
-        return parse_count("--leases", 1000000, &options->leases);
+        return parse_count("--locks", 1000000, &options->locks);
     case 'r':
         return parse_count("--rounds", MAX_ROUNDS, &options->rounds);
     case 'd':
-        return parse_time("--duration", &options->duration_ms);
+        return parse_time("--duration", MAX_DURATION_MINUTES, &options->duration_ms);
     case 't':
-        return parse_time("--ttl", &options->ttl_ms);
+        return parse_time("--ttl", MAX_DURATION_MINUTES, &options->ttl_ms);
     case 'm':
-        return parse_time("--max-ttl", &options->max_ttl_ms);
+        return parse_time("--max-ttl", REDLOCK_MAX_TTL_MS / 60000, &options->max_ttl_ms);
     case 'j':
         options->json = true;
         return OPTIONS_CONTINUE;
@@ -165,7 +159,7 @@ int options_parse(int argc, char **argv, struct options *options)
     int status = OPTIONS_CONTINUE;
 
     *options = (struct options){.workers = DEFAULT_WORKERS,
-                                .leases = 10000,
+                                .locks = 10000,
                                 .rounds = 5,
                                 .duration_ms = 1000,
                                 .ttl_ms = 10000};

@@ -20,10 +20,10 @@ enum {
 struct options {
     char *uris[REDLOCK_MAX_NODES]; /* the user's servers; owned */
     unsigned uri_count;
-    unsigned nodes, workers, leases, rounds;
+    unsigned nodes, workers, locks, rounds;
     int64_t duration_ms, ttl_ms;
     int64_t max_ttl_ms; /* for strict mode; 0 if it is unknown for the user's servers */
-    unsigned selected; /* bit i selects workloads[i] */
+    unsigned selected;  /* bit i selects workloads[i] */
     bool json, check, quiet;
 };
 

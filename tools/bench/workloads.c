@@ -172,7 +172,7 @@ static double heap_bytes(void)
 }
 
 /* Acquire the configured number of renewed locks. Return the number that were acquired. */
-static unsigned acquire_leases(struct bench *bench, redlock_client *client, redlock_lock **locks)
+static unsigned acquire_locks(struct bench *bench, redlock_client *client, redlock_lock **locks)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_lock_options options;
@@ -180,7 +180,7 @@ static unsigned acquire_leases(struct bench *bench, redlock_client *client, redl
 
     redlock_lock_options_init(&options);
     options.renew = 1;
-    while (count < bench->options.leases && !bench_is_stopping(bench)) {
+    while (count < bench->options.locks && !bench_is_stopping(bench)) {
         char key[BENCH_KEY_SIZE];
 
         bench_format_key(bench, count, key);
@@ -194,7 +194,7 @@ static unsigned acquire_leases(struct bench *bench, redlock_client *client, redl
 }
 
 /* Let the client renew its locks for HELD_TTLS. Return the CPU usage in percent of one core. */
-static double hold_leases(const struct bench *bench)
+static double hold_locks(const struct bench *bench)
 {
     int64_t duration_ns = clock_ms_to_ns(HELD_TTLS * bench->options.ttl_ms);
     int64_t start_ns = clock_now_ns(), start_cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
@@ -205,10 +205,10 @@ static double hold_leases(const struct bench *bench)
            (double)duration_ns;
 }
 
-static void run_leases(struct bench *bench)
+static void run_renewal(struct bench *bench)
 {
     redlock_options options = bench_client_options();
-    redlock_lock **locks = calloc(bench->options.leases, sizeof *locks);
+    redlock_lock **locks = calloc(bench->options.locks, sizeof *locks);
 
     if (locks == NULL) {
         (void)bench_fail(bench, "out of memory");
@@ -217,11 +217,11 @@ static void run_leases(struct bench *bench)
 
     redlock_client *client = bench_new_client(bench, bench->uris, &options);
     double heap_before = heap_bytes();
-    unsigned count = acquire_leases(bench, client, locks), kept = 0;
+    unsigned count = acquire_locks(bench, client, locks), kept = 0;
 
     record_value(bench, "memory per lock (bytes)",
-                 (heap_bytes() - heap_before) / bench->options.leases);
-    record_value(bench, "CPU (% of one core)", hold_leases(bench));
+                 (heap_bytes() - heap_before) / bench->options.locks);
+    record_value(bench, "CPU (% of one core)", hold_locks(bench));
     for (unsigned i = 0; i < count; i++)
         kept += redlock_release(locks[i], NULL) == REDLOCK_OK;
     /* Unlike a ratio of speeds, this threshold holds for any number of nodes. */
@@ -250,7 +250,7 @@ const struct workload workloads[] = {
      .prepare = require_minority},
     {"minority-slow", "a minority replies after 100 ms, against no fault",
      .run_round = run_minority_slow, .prepare = require_minority},
-    {"leases", "many locks that are renewed for three TTLs", .run_round = run_leases,
+    {"renewal", "many locks that are renewed for three TTLs", .run_round = run_renewal,
      .single_round = true},
     {0},
 };

@@ -76,8 +76,8 @@ def render_settings(data, _names):
     settings = data["settings"]
     noisy = any(item["cost"]["noisy"] for item in data["deployments"])
     return (f"Measured on {data['server']} and {data['cpus']} CPUs, with a "
-            f"{format_seconds(settings['ttl_ms'])} TTL and a {format_seconds(settings['guard_ms'])} "
-            "restart guard in strict mode.\n\\*Calculated for a maximum TTL of one minute."
+            f"{format_seconds(settings['ttl_ms'])} TTL and a {format_seconds(settings['quarantine_ms'])} "
+            "quarantine in strict mode.\n\\*Calculated for a maximum TTL of one minute."
             + (" Latency varied widely between rounds." if noisy else ""))
 
 

@@ -7,11 +7,11 @@
  *
  * Metrics for the whole run and for each phase:
  *   <checker>.violations      counted in the phase in which they occurred
- *   mutex.locks_lost          distinct leases during which another client acquired the same key
- *   mutex.overlap_ms          total time for which a key had two or more holders
+ *   mutex.locks_lost          distinct locks during which another client acquired the same key
+ *   mutex.overlap_ms          total time for which a key had two or more owners
  *   mutex.longest_ms          longest such period
- *   validity.leases           leases whose actual validity was measured on the nodes
- *   validity.margin_{min,p1,p50}_ms    actual end of a lease minus its claimed deadline
+ *   validity.locks            locks whose actual validity was measured on the nodes
+ *   validity.margin_{min,p1,p50}_ms    actual end of a lock minus its claimed deadline
  *   validity.claimed_{min,p50}_ms      validity that the client reported
  *   probe.count               scheduled probes, including those that a blocked client missed
  *   probe.availability        0 to 1, with a 95% Wilson interval in probe.low and probe.high
@@ -19,8 +19,8 @@
  *   probe.{p50,p99}_ms        uncontended acquire latency
  *   acquire.returned          completed calls; acquire.split counts failures despite a grant
  *   acquire.{ok,per_s,jain,attempts}   successes, rate, fairness and mean attempts, without probes
- *   acquire.handovers         acquisitions of a key whose previous holder was another worker
- *   acquire.{p50,p90,p99,p999,max}_ms  latency, excluding the wait for earlier holders
+ *   acquire.handovers         acquisitions of a key whose previous owner was another worker
+ *   acquire.{p50,p90,p99,p999,max}_ms  latency, excluding the wait for earlier owners
  *   extend.{ok,failed}        extensions and renewals
  *   rc.<result>, vote.<node>.<vote>    results of acquire calls
  *
@@ -32,7 +32,7 @@
  *   orphans.{excused,lingering,lingering_p99_ms,late_sets}
  *   deadline.worst_ms, recovery.worst_ms
  *   leaks.{fds,threads,rss_kb}
- *   lost.{true,false}         loss notifications; false if the lease still had a quorum and time
+ *   lost.{true,false}         loss notifications; false if the lock still had a quorum and time
  *   fault.unverified, machine.stalled_ms
  *   every "measure" record
  */

@@ -1,7 +1,7 @@
 /*
  * Checks that fencing tokens protect the shared resource. The resource compares only tokens, so its
- * decisions are checked against the real order of the leases. It must reject an earlier holder
- * once a later one has written, and must never reject a later holder in favour of an earlier one.
+ * decisions are checked against the real order of the leases. It must reject an earlier owner
+ * once a later one has written, and must never reject a later owner in favour of an earlier one.
  */
 #include "chaos/checker/checker.h"
 
@@ -30,13 +30,12 @@ static void check_write(struct analyzer *analyzer, const struct resource_write *
                      : write->fence < last->fence && acquired_before(last_writer, writer);
 
     if (wrong)
-        add_violation(analyzer,
-                      (struct evidence){write->at.t, {last_writer, writer}, write->at.record},
-                      "a write to \"%s\" by %s with token %" PRId64
-                      " was %s holder wrote with token %" PRId64,
-                      write->key, model_worker_name(model, write->at.worker), write->fence,
-                      write->accepted ? "accepted after a later" : "rejected because an earlier",
-                      last->fence);
+        add_violation(
+            analyzer, (struct evidence){write->at.t, {last_writer, writer}, write->at.record},
+            "a write to \"%s\" by %s with token %" PRId64 " was %s owner wrote with token %" PRId64,
+            write->key, model_worker_name(model, write->at.worker), write->fence,
+            write->accepted ? "accepted after a later" : "rejected because an earlier",
+            last->fence);
 }
 
 void check_fenced_writes(struct analyzer *analyzer)

@@ -9,7 +9,7 @@
 /* Allows for converting a deadline from the client's clock to the history's. */
 #define CLOCK_TOLERANCE_NS MS
 
-/* A period in which a key had several holders. */
+/* A period in which a key had several owners. */
 struct overlap {
     const char *key;
     int64_t begin_ns, end_ns;

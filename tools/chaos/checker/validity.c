@@ -152,7 +152,7 @@ static void measure_margins(struct analyzer *analyzer, const char *phase)
         if (hold->lease.actual_end_ns != INT64_MIN)
             *TABLE_ADD(margins) = hold->lease.actual_end_ns - hold->lease.deadline_ns;
     }
-    add_metric(analyzer, "validity.leases", phase, (double)margins.count);
+    add_metric(analyzer, "validity.locks", phase, (double)margins.count);
     add_percentile(analyzer, "validity.margin_min_ms", phase, &margins, 0);
     add_percentile(analyzer, "validity.margin_p1_ms", phase, &margins, 0.01);
     add_percentile(analyzer, "validity.margin_p50_ms", phase, &margins, 0.5);
@@ -181,7 +181,7 @@ void check_validity(struct analyzer *analyzer)
         analyzer->checker->note =
             model_format(model, "compared with the TTL only (%s)",
                          model->observer_error != NULL ? model->observer_error
-                                                       : "no lease was sampled on enough nodes");
+                                                       : "no lock was sampled on enough nodes");
     add_metric(analyzer, "validity.unmeasured", "", (double)unmeasured);
     TABLE_FOREACH (scope, analyzer->scopes)
         measure_margins(analyzer, *scope);

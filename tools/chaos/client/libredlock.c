@@ -308,8 +308,8 @@ struct client *libredlock_client_new(const struct worker_spec *spec, client_even
     options.node_timeout_ms = spec->node_timeout_ms;
     options.replicas = (uint32_t)spec->replicas;
     options.client_name = spec->worker;
-    if (client == NULL ||
-        uris_new_client(spec->nodes.items, spec->nodes.count, &options, &client->redlock, &details) != REDLOCK_OK) {
+    if (client == NULL || uris_new_client(spec->nodes.items, spec->nodes.count, &options,
+                                          &client->redlock, &details) != REDLOCK_OK) {
         (void)snprintf(error, CLIENT_ERROR_SIZE, "%.*s", CLIENT_ERROR_SIZE - 1,
                        client == NULL ? "out of memory" : details.message);
         free(client);

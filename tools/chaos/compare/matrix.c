@@ -7,10 +7,10 @@
 #include "chaos/compare/plan.h"
 #include "chaos/report/document.h"
 
-/* The settings for which outages are calculated: the CLI's default TTL, and the guard that follows
- * from the maximum TTL in the README (1 minute, plus 1% drift, 2 ms and 1 s). */
+/* The settings for which outages are calculated: the CLI's default TTL, and the quarantine that
+ * follows from the maximum TTL in the README (1 minute, plus 1% drift, 2 ms and 1 s). */
 #define DEFAULT_TTL_MS 10000.0
-#define DEFAULT_GUARD_MS 61602.0
+#define DEFAULT_QUARANTINE_MS 61602.0
 
 enum {
     MIN_OUTAGE_MS = 150, /* A single late or failed probe is not an outage. */
@@ -39,17 +39,18 @@ static double get_total(const json_t *run, const char *name)
 }
 
 /* Calculate an outage at the default settings. Probes use a free key, so only a quarantine depends
- * on those settings. No other finite outage in the plan comes close to the length of the guard. */
-static double scale_outage_ms(double outage_ms, double guard_ms)
+ * on those settings. No other finite outage in the plan comes close to the length of the
+ * quarantine. */
+static double scale_outage_ms(double outage_ms, double quarantine_ms)
 {
-    bool quarantined = guard_ms > 0 && outage_ms >= 0.75 * guard_ms;
+    bool quarantined = quarantine_ms > 0 && outage_ms >= 0.75 * quarantine_ms;
 
-    return quarantined ? outage_ms - guard_ms + DEFAULT_GUARD_MS : outage_ms;
+    return quarantined ? outage_ms - quarantine_ms + DEFAULT_QUARANTINE_MS : outage_ms;
 }
 
 static void add_results(json_t *cell, const json_t *run, bool fencing)
 {
-    double guard_ms = doc_get_number(json_object_get(run, "settings"), "guard_ms");
+    double quarantine_ms = doc_get_number(json_object_get(run, "settings"), "quarantine_ms");
     double outage_ms = get_phase_metric(run, "fault", "probe.outage_ms");
     double final_availability = get_phase_metric(run, "settled", "probe.availability");
     double lost = get_total(run, "mutex.locks_lost");
@@ -68,7 +69,8 @@ static void add_results(json_t *cell, const json_t *run, bool fencing)
     if (outage_ms < MIN_OUTAGE_MS)
         outage_ms = 0;
     doc_set(cell, "outage_ms", json_integer(llround(outage_ms)));
-    doc_set(cell, "default_outage_ms", json_integer(llround(scale_outage_ms(outage_ms, guard_ms))));
+    doc_set(cell, "default_outage_ms",
+            json_integer(llround(scale_outage_ms(outage_ms, quarantine_ms))));
 }
 
 static json_t *build_cell(const json_t *runs, const json_t *fault, const json_t *deployment)
@@ -269,9 +271,9 @@ static json_t *build_settings(const json_t *runs, const json_t *plan)
     json_t *settings = json_object();
 
     doc_set(settings, "ttl_ms", doc_round(find_max_setting(runs, "ttl_ms")));
-    doc_set(settings, "guard_ms", doc_round(find_max_setting(runs, "guard_ms")));
+    doc_set(settings, "quarantine_ms", doc_round(find_max_setting(runs, "quarantine_ms")));
     doc_set(settings, "default_ttl_ms", doc_round(DEFAULT_TTL_MS));
-    doc_set(settings, "default_guard_ms", doc_round(DEFAULT_GUARD_MS));
+    doc_set(settings, "default_quarantine_ms", doc_round(DEFAULT_QUARANTINE_MS));
     doc_set(settings, "cost_threads", json_integer(COST_THREADS));
     copy_field(settings, plan, "total_faults");
     return settings;
@@ -280,17 +282,17 @@ static json_t *build_settings(const json_t *runs, const json_t *plan)
 /* Describe the subset and the settings that apply to the matrix. */
 static json_t *build_caption(const json_t *rows, const json_t *settings)
 {
-    double guard_ms = doc_get_number(settings, "guard_ms");
-    char guard[256] = "";
+    double quarantine_ms = doc_get_number(settings, "quarantine_ms");
+    char quarantine[256] = "";
 
-    if (guard_ms > 0)
-        (void)snprintf(guard, sizeof guard,
-                       " Restart guard in strict mode: %.1f s.\n* Calculated for the default %g s "
-                       "TTL and a %.0f s guard (maximum TTL 1 min).",
-                       guard_ms / 1000, DEFAULT_TTL_MS / 1000, DEFAULT_GUARD_MS / 1000);
+    if (quarantine_ms > 0)
+        (void)snprintf(quarantine, sizeof quarantine,
+                       " Quarantine in strict mode: %.1f s.\n* Calculated for the default %g s "
+                       "TTL and a %.0f s quarantine (maximum TTL 1 min).",
+                       quarantine_ms / 1000, DEFAULT_TTL_MS / 1000, DEFAULT_QUARANTINE_MS / 1000);
     return doc_format("%zu of %.0f rows. TTL: %g s.%s", json_array_size(rows),
                       doc_get_number(settings, "total_faults"),
-                      doc_get_number(settings, "ttl_ms") / 1000, guard);
+                      doc_get_number(settings, "ttl_ms") / 1000, quarantine);
 }
 
 void matrix_add(json_t *report, const json_t *plan)

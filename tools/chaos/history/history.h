@@ -20,19 +20,19 @@
  *   measure      name value phase?. A metric that the scenario measured.
  *   violations   checker policy(expected|allowed) phase? text?. An expected violation must occur
  *                and an allowed one may occur. Any other violation fails the run. A phase covers
- *                the violations that occur in it and those of leases acquired in it.
+ *                the violations that occur in it and those of locks acquired in it.
  *   expect       metric op(eq|ne|ge|le|gt|lt) value phase? precondition? text?
  *   expect_error node text phase?. A call must report an error from the node that contains text.
  *   error        text. The harness or a client failed, so the run is inconclusive.
  *   end          The last record. A history without it is inconclusive.
  *
  * Written by the workers:
- *   worker       worker role(contender|holder|prober|scripted)
+ *   worker       worker role(contender|renewer|prober|scripted)
  *   exit         worker how(left|killed|failed)
  *   invoke       worker op(acquire|extend|release) try key ttl_ms? wait_ms? fence? renew?
- *                "try" numbers a worker's acquire calls. All records of one lease share it.
+ *                "try" numbers a worker's acquire calls. All records of one lock share it.
  *   return       worker op try key rc owner? fence? validity_ms? deadline_ns attempts? node[]?
- *                deadline_ns is the claimed end of the lease after a successful acquire or extend.
+ *                deadline_ns is the claimed end of the lock after a successful acquire or extend.
  *                node[] holds {node vote? text?}, with the votes of redlock_vote_name().
  *   event        worker try event(renewed|shortened|failing|lost). The first two add deadline_ns.
  *   check        worker try held. The client's answer to whether it holds the lock.

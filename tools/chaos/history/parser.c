@@ -323,7 +323,7 @@ static void parse_end(struct parser *parser)
 
 static void parse_worker(struct parser *parser)
 {
-    static const char *const roles[] = {"contender", "holder", "prober", "scripted", NULL};
+    static const char *const roles[] = {"contender", "renewer", "prober", "scripted", NULL};
     unsigned index = get_worker(parser);
     struct worker_info *worker = &parser->model->workers.rows[index];
 

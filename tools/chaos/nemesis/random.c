@@ -79,8 +79,8 @@ static void disrupt_node(struct schedule *schedule)
     if (fault.action == ACTION_KILL && !scenario->strict)
         fault.action = ACTION_PAUSE;
     undo_after_pause(schedule, inject_on(schedule, fault, NODE(node)));
-    until_ms[node - 1] =
-        schedule->now_ms + RECONNECT_MS + (fault.action == ACTION_KILL ? scenario->guard_ms : 0);
+    until_ms[node - 1] = schedule->now_ms + RECONNECT_MS +
+                         (fault.action == ACTION_KILL ? scenario->quarantine_ms : 0);
 }
 
 /* Move a clock backward, or forward by half of the drift allowance. */

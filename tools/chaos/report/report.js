@@ -153,7 +153,7 @@ function buildFaultLanes(run) {
 function drawTimeline(parent, run) {
   const phases = run.phases.map(phase => ({...phase, kind: 'phase', caption: phase.name}));
   const states = run.node_states.map(span => ({...span, kind: 'state', caption: span.state}));
-  const holders = run.holders.map(({worker, intervals_ms}) => ({
+  const owners = run.owners.map(({worker, intervals_ms}) => ({
     label: worker,
     bars: intervals_ms.map(([begin_ms, end_ms]) => ({begin_ms, end_ms, kind: 'held'})),
   }));
@@ -161,7 +161,7 @@ function drawTimeline(parent, run) {
     {label: 'phase', bars: phases},
     ...buildFaultLanes(run),
     ...groupIntoLanes(states.sort((a, b) => a.node - b.node), span => `node ${span.node}`),
-    ...holders,
+    ...owners,
   ];
 
   drawLanes(parent, 'Timeline', [0, run.duration_ms], lanes, run.violations);
@@ -191,21 +191,21 @@ function drawSeries(parent, run, title, values, format) {
   }
 }
 
-// Draws a close-up of the leases that a violation involves.
+// Draws a close-up of the locks that a violation involves.
 function drawViolation(parent, violation) {
-  const times = violation.leases.flatMap(lease => [lease.begin_ms, lease.end_ms]);
+  const times = violation.locks.flatMap(lock => [lock.begin_ms, lock.end_ms]);
   const [begin, end] = d3.extent([violation.time_ms, ...times]);
   const margin = (end - begin) / 20 + 0.01;
-  const lanes = violation.leases.map(lease => {
-    const bars = [{...lease, kind: 'held', caption: `holds ${lease.key}`}];
-    if (lease.valid_until_ms !== null && lease.valid_until_ms < lease.end_ms) {
-      bars[0].end_ms = Math.max(lease.valid_until_ms, lease.begin_ms);
-      bars.push({...lease, begin_ms: bars[0].end_ms, kind: 'invalid', caption: 'without a quorum'});
+  const lanes = violation.locks.map(lock => {
+    const bars = [{...lock, kind: 'held', caption: `holds ${lock.key}`}];
+    if (lock.valid_until_ms !== null && lock.valid_until_ms < lock.end_ms) {
+      bars[0].end_ms = Math.max(lock.valid_until_ms, lock.begin_ms);
+      bars.push({...lock, begin_ms: bars[0].end_ms, kind: 'invalid', caption: 'without a quorum'});
     }
-    return {label: lease.worker, bars};
+    return {label: lock.worker, bars};
   });
 
-  drawLanes(parent, 'Leases of a violation', [begin - margin, end + margin], lanes, [violation]);
+  drawLanes(parent, 'Locks of a violation', [begin - margin, end + margin], lanes, [violation]);
 }
 
 // ---- One run ----
@@ -216,7 +216,7 @@ function describeSettings(settings) {
     settings.replicas && formatCount(settings.replicas, 'replica'),
     settings.mode && `${settings.mode} mode`,
     `TTL ${formatDuration(settings.ttl_ms)}`,
-    settings.guard_ms && `restart guard ${formatDuration(settings.guard_ms)}`,
+    settings.quarantine_ms && `quarantine ${formatDuration(settings.quarantine_ms)}`,
   ].filter(Boolean).join(', ');
 }
 
@@ -230,7 +230,7 @@ function renderViolations(section, run) {
     if (examples.length < checker.violations) {
       heading.append('span').text(` (${examples.length} shown)`);
     }
-    if (examples[0]?.leases.length > 0) drawViolation(section, examples[0]);
+    if (examples[0]?.locks.length > 0) drawViolation(section, examples[0]);
     appendEach(section.append('ul'), 'li',
                examples.map(({time_ms, text}) => `At ${(time_ms / 1000).toFixed(3)} s: ${text}`));
   }

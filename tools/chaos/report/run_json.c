@@ -147,12 +147,12 @@ static void add_violations(json_t *run, const struct analysis *analysis)
         doc_set(object, "time_ms", build_time(analysis, violation->t));
 
         json_t *records = doc_set(object, "records", json_array());
-        json_t *leases = doc_set(object, "leases", json_array());
+        json_t *locks = doc_set(object, "locks", json_array());
         for (size_t k = 0; k < 2; k++) {
             if (violation->records[k] >= 0)
                 doc_append(records, json_integer(violation->records[k]));
             if (violation->leases[k] >= 0)
-                append_lease(leases, analysis, &analysis->leases[violation->leases[k]]);
+                append_lease(locks, analysis, &analysis->leases[violation->leases[k]]);
         }
     }
 }
@@ -252,9 +252,9 @@ static bool is_prober(const struct analysis *analysis, size_t worker)
     return strcmp(analysis->roles[worker], "prober") == 0;
 }
 
-static void add_holders(json_t *run, const struct analysis *analysis)
+static void add_owners(json_t *run, const struct analysis *analysis)
 {
-    json_t *array = doc_set(run, "holders", json_array());
+    json_t *array = doc_set(run, "owners", json_array());
 
     for (size_t i = 0; i < analysis->worker_count; i++) {
         if (is_prober(analysis, i))
@@ -337,7 +337,7 @@ json_t *report_add_run(json_t *report, const struct analysis *analysis, const ch
     add_phases(run, analysis);
     add_faults(run, analysis);
     add_node_states(run, analysis);
-    add_holders(run, analysis);
+    add_owners(run, analysis);
     add_series(run, analysis);
     return run;
 }

@@ -217,7 +217,7 @@ static void print_comparison(const json_t *comparison, FILE *stream)
     const json_t *deployments = json_object_get(comparison, "deployments");
     const json_t *conclusion = json_object_get(comparison, "conclusion");
 
-    print_matrix("Locks lost/time with two holders (stale: an expired holder's write was accepted)",
+    print_matrix("Locks lost/time with two owners (stale: an expired owner's write was accepted)",
                  faults, format_safety, stream);
     print_matrix("Outage in seconds (repair: it lasts until the fault is repaired)", faults,
                  format_outage, stream);

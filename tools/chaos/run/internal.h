@@ -51,7 +51,7 @@ struct run {
     pthread_mutex_t mutex; /* The history listener uses the following fields on other threads. */
     struct process processes[RUN_MAX_PROCESSES];
     unsigned process_count;
-    json_t *last_holders; /* Maps each key to the name of its latest holder. */
+    json_t *last_owners; /* Maps each key to the name of its latest owner. */
     int64_t phase_begin_ns;
     unsigned handovers; /* Since phase_begin_ns. */
 };

@@ -132,7 +132,7 @@ void processes_start(struct run *run)
 
     for (unsigned g = scenario->workload_groups; g < scenario->group_count; g++)
         start_process(run, scenario->groups[g].name, "scripted", g);
-    start_role(run, "holder", "holder", scenario->holders);
+    start_role(run, "renewer", "renewer", scenario->renewers);
     start_role(run, "worker", "contender", scenario->workers);
     start_role(run, "probe", "prober", scenario->probes);
 }
@@ -165,7 +165,7 @@ void processes_stop(struct run *run)
 static void track_result(struct run *run, struct process *process, const json_t *record)
 {
     const char *key = doc_get_text(record, "key");
-    const char *previous = doc_get_text(run->last_holders, key);
+    const char *previous = doc_get_text(run->last_owners, key);
 
     if (strcmp(doc_get_text(record, "rc"), "ok") != 0) {
         process->last_failure_ns = process->last_call_ns;
@@ -177,7 +177,7 @@ static void track_result(struct run *run, struct process *process, const json_t 
     run->options->progress->acquired++;
     if (process->last_call_ns >= run->phase_begin_ns && strcmp(previous, process->name) != 0)
         run->handovers++;
-    (void)json_object_set_new(run->last_holders, key, json_string(process->name));
+    (void)json_object_set_new(run->last_owners, key, json_string(process->name));
 }
 
 void processes_track(void *context, const json_t *record)

@@ -116,7 +116,7 @@ static bool initialize_nodes(const struct run *run)
 /* Wait until a quorum can vote. Nodes that no strict client has used are quarantined first. */
 static int await_quorum(const struct run *run, redlock_client *client, redlock_error *error)
 {
-    int64_t begin_ns = history_now(), timeout_ms = run->scenario->guard_ms + SETUP_TIMEOUT_MS;
+    int64_t begin_ns = history_now(), timeout_ms = run->scenario->quarantine_ms + SETUP_TIMEOUT_MS;
     int rc;
 
     do
@@ -213,7 +213,7 @@ static void record_settings(struct run *run)
     (void)json_object_set_new(record, "replicas", json_integer(scenario->replicas));
     (void)json_object_set_new(record, "wait_replicas", json_integer(scenario->wait_replicas));
     (void)json_object_set_new(record, "ttl_ms", json_integer(scenario->ttl_ms));
-    (void)json_object_set_new(record, "guard_ms", json_integer(scenario->guard_ms));
+    (void)json_object_set_new(record, "quarantine_ms", json_integer(scenario->quarantine_ms));
     (void)json_object_set_new(record, "node_timeout_ms", json_integer(scenario->node_timeout_ms));
     (void)json_object_set_new(record, "drift_ppm", json_integer(scenario->drift_ppm));
     (void)json_object_set_new(record, "fenced", json_boolean(scenario->fencing));
@@ -259,7 +259,7 @@ static bool set_up(struct run *run)
 {
     bool external = db_kind(run->db) == DB_EXTERNAL;
 
-    run->last_holders = json_object();
+    run->last_owners = json_object();
     history_listen(run->history, processes_track, run);
     record_settings(run);
     if (!open_links(run) || !nemesis_start(run))
@@ -279,7 +279,7 @@ static void tear_down(struct run *run)
     proxy_stop(run->proxy);
     nemesis_free(run);
     run_record(run, "end", "{}");
-    json_decref(run->last_holders);
+    json_decref(run->last_owners);
 }
 
 int run_scenario(const struct scenario *scenario, const struct run_options *options)

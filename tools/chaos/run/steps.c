@@ -198,7 +198,7 @@ static void run_step(struct run *run, const struct step *step)
 /* Wait until every prober has succeeded. The recovery checker reports any that has not. */
 static void await_probes(struct run *run)
 {
-    int64_t timeout_ms = run->scenario->ttl_ms + run->scenario->guard_ms + RECOVERY_SLACK_MS;
+    int64_t timeout_ms = run->scenario->ttl_ms + run->scenario->quarantine_ms + RECOVERY_SLACK_MS;
 
     while (!processes_probed(run, UINT32_MAX, run->phase_begin_ns, true) &&
            run_keep_waiting(run, run->phase_begin_ns, timeout_ms))
@@ -209,7 +209,7 @@ static void await_probes(struct run *run)
 static void require_evidence(struct run *run)
 {
     if (db_kind(run->db) != DB_EXTERNAL && run->scenario->workers > 0)
-        expect_at_least(run, "validity.leases", "", 1, true,
+        expect_at_least(run, "validity.locks", "", 1, true,
                         "locks must be seen on the nodes, with a TTL and the reported value");
     if (run->scenario->fencing && run->scenario->workers > 0)
         expect_at_least(run, "fencing_order.tokens", "", 1, true, "fencing tokens must be issued");

@@ -69,13 +69,13 @@ static int64_t read_duration(const struct parser *parser, const struct section *
     if (section_get(section, field) == NULL)
         return fallback_ms;
     if (text == NULL ||
-        !parse_duration_sum(text, parser->scenario->ttl_ms, parser->scenario->guard_ms, &ms)) {
+        !parse_duration_sum(text, parser->scenario->ttl_ms, parser->scenario->quarantine_ms, &ms)) {
         section_fail(
             section, field,
             "expected a duration of at most 24h, such as \"500ms\", \"5s\" or \"2*ttl+1s\"");
         return fallback_ms;
     }
-    /* A value such as "guard-1s" stays usable when an override shrinks the guard. */
+    /* A value such as "quarantine-1s" stays usable when an override shrinks the quarantine. */
     if (ms < min_ms && (!duration_is_relative(text) || parser->scenario->ttl_ms == 0))
         section_fail(section, field, "\"%.64s\" is below the minimum of %lldms", text,
                      (long long)min_ms);
@@ -234,7 +234,8 @@ static void read_lock(struct parser *parser, const struct section *root)
     if (scenario->strict) {
         scenario->max_ttl_ms = max_ttl_ms;
         /* The library's quarantine is the maximum TTL, its drift allowance and one second. */
-        scenario->guard_ms = max_ttl_ms + (max_ttl_ms * scenario->drift_ppm / 1000000 + 2) + 1000;
+        scenario->quarantine_ms =
+            max_ttl_ms + (max_ttl_ms * scenario->drift_ppm / 1000000 + 2) + 1000;
     }
     scenario->node_timeout_ms = override_ms(read_duration(parser, &section, "node_timeout", 1, 500),
                                             overrides->node_timeout_ms);
@@ -280,7 +281,7 @@ static void read_workload(struct parser *parser, const struct section *root)
     struct section section = section_child(root, "workload");
     const json_t *groups = section_strings(&section, "groups", SCENARIO_MAX_GROUPS);
 
-    section_allow(&section, "workers keys hold holders probes probe_interval groups");
+    section_allow(&section, "workers keys hold renewers probes probe_interval groups");
     if (groups == NULL)
         (void)add_group(parser, &section, "groups", "workers");
     for (size_t i = 0; i < json_array_size(groups); i++)
@@ -292,7 +293,7 @@ static void read_workload(struct parser *parser, const struct section *root)
         scenario->workers = parser->overrides.workers;
     scenario->keys = section_count(&section, "keys", 1, MAX_KEYS, 3);
     scenario->hold_ms = read_duration(parser, &section, "hold", 1, 0);
-    scenario->holders = section_count(&section, "holders", 0, SCENARIO_MAX_GROUPS, 2);
+    scenario->renewers = section_count(&section, "renewers", 0, SCENARIO_MAX_GROUPS, 2);
     /* Every group needs a prober. */
     scenario->probes = section_count(&section, "probes", scenario->group_count, MAX_PROBES,
                                      scenario->group_count > 4 ? scenario->group_count : 4);
@@ -500,7 +501,7 @@ static void read_script_fields(struct parser *parser, const struct section *sect
                                struct step *step)
 {
     const struct scenario *scenario = parser->scenario;
-    int64_t patience_ms = scenario->ttl_ms + scenario->guard_ms + 10000;
+    int64_t patience_ms = scenario->ttl_ms + scenario->quarantine_ms + 10000;
 
     step->key = section_name(section, "key", "job");
     step->result = read_result(section, step->action == ACTION_RELEASE ? "any" : "ok");

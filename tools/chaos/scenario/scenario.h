@@ -104,11 +104,11 @@ struct scenario {
     enum persistence persistence;
 
     bool strict, fencing;
-    int64_t ttl_ms, max_ttl_ms, guard_ms, node_timeout_ms;
+    int64_t ttl_ms, max_ttl_ms, quarantine_ms, node_timeout_ms;
     unsigned wait_replicas, drift_ppm;
     const char *mutant;
 
-    unsigned workers, holders, probes, keys;
+    unsigned workers, renewers, probes, keys;
     int64_t hold_ms, probe_interval_ms;
 
     struct group groups[SCENARIO_MAX_GROUPS];

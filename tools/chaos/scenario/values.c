@@ -27,8 +27,8 @@ bool parse_node_selector(const char *text, unsigned count, uint32_t *set)
     return index >= 0;
 }
 
-/* Evaluate one term, such as "5s", "ttl" or "1.5*guard". Returns -1 if it is malformed. */
-static double parse_term(const char *term, int64_t ttl_ms, int64_t guard_ms)
+/* Evaluate one term, such as "5s", "ttl" or "1.5*quarantine". Returns -1 if it is malformed. */
+static double parse_term(const char *term, int64_t ttl_ms, int64_t quarantine_ms)
 {
     char problem[DURATION_PROBLEM_LEN];
     char *end;
@@ -41,14 +41,14 @@ static double parse_term(const char *term, int64_t ttl_ms, int64_t guard_ms)
         factor = 1;
     if (strcmp(term, "ttl") == 0)
         ms = ttl_ms;
-    else if (strcmp(term, "guard") == 0)
-        ms = guard_ms;
+    else if (strcmp(term, "quarantine") == 0)
+        ms = quarantine_ms;
     else if (duration_parse(term, &ms, problem) != 0)
         return -1;
     return factor * (double)ms;
 }
 
-bool parse_duration_sum(const char *text, int64_t ttl_ms, int64_t guard_ms, int64_t *ms)
+bool parse_duration_sum(const char *text, int64_t ttl_ms, int64_t quarantine_ms, int64_t *ms)
 {
     int64_t sum = 0;
 
@@ -66,7 +66,7 @@ bool parse_duration_sum(const char *text, int64_t ttl_ms, int64_t guard_ms, int6
             if (*text != ' ')
                 term[length++] = *text;
         }
-        value = parse_term(term, ttl_ms, guard_ms);
+        value = parse_term(term, ttl_ms, quarantine_ms);
         if (isnan(value) || value < 0 || value > (double)SCENARIO_MAX_DURATION_MS)
             return false;
         sum += sign * (int64_t)value;
@@ -77,7 +77,7 @@ bool parse_duration_sum(const char *text, int64_t ttl_ms, int64_t guard_ms, int6
 
 bool duration_is_relative(const char *text)
 {
-    return strstr(text, "ttl") != NULL || strstr(text, "guard") != NULL;
+    return strstr(text, "ttl") != NULL || strstr(text, "quarantine") != NULL;
 }
 
 const char *parse_comparison(const char *text, double *value)

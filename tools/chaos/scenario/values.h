@@ -20,9 +20,9 @@ unsigned next_node(uint32_t set, unsigned node);
 bool parse_node_selector(const char *text, unsigned count, uint32_t *set);
 
 /* Evaluate a sum such as "2*ttl + 500ms". Returns false if it is malformed or exceeds 24 hours. */
-bool parse_duration_sum(const char *text, int64_t ttl_ms, int64_t guard_ms, int64_t *ms);
+bool parse_duration_sum(const char *text, int64_t ttl_ms, int64_t quarantine_ms, int64_t *ms);
 
-/* Return true if a duration refers to the TTL or the guard. */
+/* Return true if a duration refers to the TTL or the quarantine. */
 bool duration_is_relative(const char *text);
 
 /* Parse a comparison such as ">= 10". Returns the name of its operator in a history, or NULL. */

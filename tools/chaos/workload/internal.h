@@ -36,7 +36,7 @@ void worker_record_usage(const struct worker_state *self, const char *when);
 /* Sleep until history_now() reaches the deadline. Returns false as soon as the worker must stop. */
 bool worker_sleep_until(const struct worker_state *self, int64_t deadline_ns);
 
-/* Perform a role until the worker must stop, and release all locks. Holders run as contenders. */
+/* Perform a role until the worker must stop, and release all locks. Renewers run as contenders. */
 void contender_run(struct worker_state *self);
 void prober_run(struct worker_state *self);
 void scripted_run(struct worker_state *self);

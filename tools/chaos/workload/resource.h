@@ -20,7 +20,7 @@ enum {
 struct resource_table;
 struct resource;
 
-/* Identifies a lock holder by its acquire call. */
+/* Identifies a lock owner by its acquire call. */
 struct resource_writer {
     int64_t invoked_ns, returned_ns;
     int64_t fence; /* 0 without a fencing token */
@@ -29,7 +29,7 @@ struct resource_writer {
 struct resource_write {
     uint64_t sequence; /* counts the writes to the register, including rejected ones */
     bool accepted;
-    bool stale; /* A later holder has already written. This does not depend on fencing tokens. */
+    bool stale; /* A later owner has already written. This does not depend on fencing tokens. */
 };
 
 /* Create the shared memory. Returns a descriptor that the caller closes, or -1 and sets errno. */

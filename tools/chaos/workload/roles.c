@@ -1,4 +1,4 @@
-/* The workload of contenders, holders and probers. It is the same for every client. */
+/* The workload of contenders, renewers and probers. It is the same for every client. */
 #include "chaos/history/history.h"
 #include "chaos/workload/ops.h"
 #include "common/clock.h"
@@ -46,14 +46,14 @@ static void keep_lock(struct lock_handle *handle, int64_t end_ns, int64_t extend
 static bool contend_once(struct worker_state *self)
 {
     const struct worker_spec *spec = &self->spec;
-    bool is_holder = spec->role == WORKER_HOLDER;
+    bool is_renewer = spec->role == WORKER_RENEWER;
     int64_t hold_ms = rng_between(&self->rng, spec->hold_ms[0], spec->hold_ms[1]);
-    bool extend_early = !is_holder && rng_below(&self->rng, EXTEND_ONE_IN) == 0;
+    bool extend_early = !is_renewer && rng_below(&self->rng, EXTEND_ONE_IN) == 0;
     struct lock_request request = {
         .key = spec->keys.items[rng_below(&self->rng, spec->keys.count)],
         .ttl_ms = spec->ttl_ms,
         .wait_ms = spec->wait_ms,
-        .renew = is_holder && self->client->ops->can_renew,
+        .renew = is_renewer && self->client->ops->can_renew,
         .fence = spec->fence,
     };
     struct lock_handle handle;
@@ -82,7 +82,7 @@ void contender_run(struct worker_state *self)
         next_ns = deadline_after(rng_between(&self->rng, interval_ms / 2, interval_ms * 3 / 2));
         if (!contend_once(self))
             next_ns += clock_ms_to_ns(RETRY_INTERVAL_MS);
-        else if (self->spec.role == WORKER_HOLDER) /* Let the other holder acquire the lock. */
+        else if (self->spec.role == WORKER_RENEWER) /* Let the other renewer acquire the lock. */
             next_ns = deadline_after(2 * interval_ms + RETRY_INTERVAL_MS);
     }
 }

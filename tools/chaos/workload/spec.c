@@ -7,7 +7,7 @@ static const struct {
     int64_t interval_ms;
 } roles[] = {
     [WORKER_CONTENDER] = {"contender", 25},
-    [WORKER_HOLDER] = {"holder", 50},
+    [WORKER_RENEWER] = {"renewer", 50},
     [WORKER_PROBER] = {"prober", 100},
     [WORKER_SCRIPTED] = {"scripted", 50},
 };
@@ -62,7 +62,7 @@ static json_t *create_default_keys(const struct worker_spec *spec)
 {
     if (spec->role == WORKER_PROBER)
         return json_pack("[s+]", "probe-", spec->worker);
-    if (spec->role == WORKER_HOLDER)
+    if (spec->role == WORKER_RENEWER)
         return json_pack("[s]", "long-job");
     return json_pack("[s, s, s]", "job-1", "job-2", "job-3");
 }
@@ -70,15 +70,15 @@ static json_t *create_default_keys(const struct worker_spec *spec)
 static void parse_timing(const json_t *json, struct worker_spec *spec)
 {
     const json_t *hold = json_object_get(json, "hold_ms");
-    bool is_holder = spec->role == WORKER_HOLDER;
+    bool is_renewer = spec->role == WORKER_RENEWER;
 
     spec->ttl_ms = spec_get_integer(json, "ttl_ms", 2000);
     spec->max_ttl_ms = spec_get_integer(json, "max_ttl_ms", spec->ttl_ms);
     spec->node_timeout_ms = spec_get_integer(json, "node_timeout_ms", 100);
     spec->interval_ms = spec_get_integer(json, "interval_ms", roles[spec->role].interval_ms);
     spec->wait_ms = spec->role == WORKER_CONTENDER ? spec_get_integer(json, "wait_ms", 1000) : 0;
-    spec->hold_ms[0] = is_holder ? spec->ttl_ms : 1;
-    spec->hold_ms[1] = is_holder ? 3 * spec->ttl_ms : 8;
+    spec->hold_ms[0] = is_renewer ? spec->ttl_ms : 1;
+    spec->hold_ms[1] = is_renewer ? 3 * spec->ttl_ms : 8;
     for (size_t i = 0; hold != NULL && i < 2; i++)
         spec->hold_ms[i] = json_integer_value(json_array_get(hold, i));
 }
@@ -100,7 +100,7 @@ const char *spec_parse(json_t *json, struct worker_spec *spec)
     if (spec->worker == NULL || spec->number == 0)
         return "a worker needs a name and a positive number";
     if (!parse_role(get_string(json, "role", ""), &spec->role))
-        return "role must be contender, holder, prober or scripted";
+        return "role must be contender, renewer, prober or scripted";
     if (json_object_get(json, "keys") == NULL)
         (void)json_object_set_new(json, "keys", create_default_keys(spec));
     if (!parse_list(json, "keys", &spec->keys) || spec->keys.count == 0)

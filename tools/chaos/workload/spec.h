@@ -9,9 +9,9 @@
 
 enum worker_role {
     WORKER_CONTENDER, /* Competes for short holds, to cause many handovers. */
-    WORKER_HOLDER,    /* Renews a lock for one to three TTLs, while a second holder polls for it. */
-    WORKER_PROBER,    /* Acquires a private key on a fixed schedule, to measure availability. */
-    WORKER_SCRIPTED   /* Executes the commands listed in worker.h. */
+    WORKER_RENEWER, /* Renews a lock for one to three TTLs, while a second renewer polls for it. */
+    WORKER_PROBER,  /* Acquires a private key on a fixed schedule, to measure availability. */
+    WORKER_SCRIPTED /* Executes the commands listed in worker.h. */
 };
 
 enum {
