@@ -25,7 +25,7 @@ typedef Node {
     bool set_queued = true;   /* a SET is on the current connection */
     bool set_abandoned;       /* a SET is on a connection that the client closed */
 
-    /* The holder's knowledge. */
+    /* The owner's knowledge. */
     bool in_time = true;      /* a reply to the first SET would meet the node timeout */
     bool set_unanswered = true;
     bool known;               /* the node is known to have our key */
@@ -160,7 +160,7 @@ inline finish_extend() {
     state = HOLDING
 }
 
-inline holder_step() {
+inline owner_step() {
     if
     :: state == ACQUIRING && COUNT(COUNTED) >= QUORUM ->
         other_held = COUNT(HAS_OTHER) >= QUORUM;
@@ -175,7 +175,7 @@ inline holder_step() {
 
 active proctype model() {
     do
-    :: atomic { holder_step() }
+    :: atomic { owner_step() }
     :: atomic { ANY_NODE(execute_set) }
     :: atomic { ANY_NODE(execute_extend) }
     :: atomic { ANY_NODE(disturb_network) }

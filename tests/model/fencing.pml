@@ -5,6 +5,7 @@
  *
  * The model has no time. Two clients make one attempt each, on counters that start unequal. Keys
  * disappear at any moment, messages are delayed or lost, and node 0 may lose all its data once.
+ * Recovery is a single step here. recovery.pml divides it into its reads and its write.
  *
  * BROKEN_NO_COMMIT        The largest proposal is returned without the second round.
  * BROKEN_NO_OWNER_CHECK   A node commits although it no longer has the client's key.

@@ -3,7 +3,7 @@
  *
  * Property: two clients never consider the lock valid at the same time.
  *
- * Time advances in ticks. During a lease, the client's clock may lose one tick and each node's clock
+ * Time advances in ticks. During a TTL, the client's clock may lose one tick and each node's clock
  * may gain one. Requests and replies take any time or are lost. Clients try any number of times.
  *
  * BROKEN_NO_DRIFT         The validity ignores clock drift.
@@ -47,7 +47,7 @@ inline forget_grant(c, i) {
     client[c].granted[i] = false
 }
 
-inline end_lease(c) {
+inline end_lock(c) {
     client[c].state = IDLE;
     client[c].validity = 0;
     client[c].may_lose = false;
@@ -71,7 +71,7 @@ inline tick_client(c) {
     if
     :: client[c].may_lose -> client[c].may_lose = false
     :: client[c].validity > 1 -> client[c].validity--
-    :: client[c].validity <= 1 -> end_lease(c)
+    :: client[c].validity <= 1 -> end_lock(c)
     fi
 }
 
@@ -107,7 +107,7 @@ inline client_step(c) {
         client[c].validity = TTL - DRIFT;
 #endif
         EACH_NODE_OF(c, forget_grant)
-    :: client[c].state != IDLE -> end_lease(c)
+    :: client[c].state != IDLE -> end_lock(c)
     :: ANY_NODE_OF(c, execute_release)
     fi
 }

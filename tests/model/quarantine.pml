@@ -1,33 +1,37 @@
 /*
- * The quarantine of strict mode ("Quarantine" in docs/safety.md).
+ * The marker and the quarantine of strict mode ("Quarantine" in docs/safety.md).
  *
- * Property: two clients never consider the lock valid at the same time, although a node loses its
- * data twice, by an empty restart or a flush.
+ * Property: two clients never consider the lock valid at the same time, although node 0 loses its
+ * keys twice. Each loss is a flush, an empty restart, a restart from a snapshot or a failback. The
+ * last two bring back an earlier marker, and a failback keeps the run ID.
  *
- * Node 0 is the one that loses data. Client 0 uses the maximum TTL and client 1 a shorter one. An
- * idle client may be replaced by a new process. Drift is always at its worst: a lease lasts its
- * whole TTL, and a quarantine ends DRIFT ticks early. A client reads the membership record together
- * with its SET, so the model omits the documented risk in the second after a flush.
+ * The clients have different maximum TTLs, and each maximum covers both clients' TTLs. One write of
+ * a marker may be delayed without limit. Drift is always at its worst: a lock lasts its whole TTL,
+ * and a quarantine ends DRIFT ticks early. A client reads the marker together with its SET, so the
+ * model omits the documented risk in the second after a flush. It also omits durable nodes.
  *
- * BROKEN_NO_QUARANTINE    The node votes as soon as a client sees it.
- * BROKEN_OWN_TTL          Each client derives the quarantine from its own TTL.
- * BROKEN_BLIND_RECORD     The record is restored without a compare-and-set.
- * BROKEN_KEEP_OBSERVATION A second loss of data does not restart the quarantine.
+ * BROKEN_NO_QUARANTINE      The node votes as soon as it has a current marker.
+ * BROKEN_UNCOVERED_TTL      One client's maximum TTL is below the TTL that the other uses.
+ * BROKEN_NO_RUN_CHECK       A marker from another run is current.
+ * BROKEN_NO_PROMOTION_CHECK A marker from before a promotion is current.
+ * BROKEN_CLIENT_TIME        The client chooses the marker's time, instead of the script.
+ * BROKEN_BLIND_BACKDATE     "init --assume-no-locks" backdates without a compare-and-set.
  */
 #include "common.inc"
 
-#define MAX_TTL 4
 #define DRIFT 1
-#define TTL(c) (c == 0 -> MAX_TTL : 1)
-#define FULL_QUARANTINE (MAX_TTL + DRIFT + 1)
-
-#if defined(BROKEN_NO_QUARANTINE)
-#define QUARANTINE(c) 0
-#elif defined(BROKEN_OWN_TTL)
-#define QUARANTINE(c) (TTL(c) + DRIFT + 1)
+#define TTL(c) (c == 0 -> 4 : 1)
+#ifdef BROKEN_UNCOVERED_TTL
+#define MAX_TTL(c) TTL(c)
 #else
-#define QUARANTINE(c) FULL_QUARANTINE
+#define MAX_TTL(c) (c == 0 -> 4 : 5)
 #endif
+#ifdef BROKEN_NO_QUARANTINE
+#define QUARANTINE(c) 0
+#else
+#define QUARANTINE(c) (MAX_TTL(c) + DRIFT + 1)
+#endif
+#define OLD 6 /* an age that ends every client's quarantine */
 
 mtype = {IDLE, ACQUIRING, HOLDING};
 
@@ -39,24 +43,53 @@ typedef Node {
 typedef Client {
     mtype state = IDLE;
     byte validity;
-    bool granted[NODES];
-    byte observed /* stopwatch since this process saw node 0 without a record */
+    bool granted[NODES]
+};
+
+typedef Marker {
+    byte id; /* 0 if there is no marker */
+    byte run_id;
+    byte promotion;
+    byte age
 };
 
 Node node[NODES];
 Client client[2];
 
-/* The membership state of node 0. A stopwatch is 0 when stopped, and otherwise 1 + its ticks. */
-bool has_record = true;
-bool record_in_flight;
-byte first_seen; /* stopwatch of the libredlock:seen key */
+/* The server of node 0. */
+byte server_run;
+byte server_promotion;
+Marker marker;
+Marker saved; /* the copy in a snapshot or on a replica */
+byte last_id;
 byte losses_left = 2;
 
-#define WAITED(c) \
-    (client[c].observed > 0 && MAX(client[c].observed, first_seen) - 1 + DRIFT >= QUARANTINE(c))
-#define CAN_VOTE(c, i) (i != 0 || has_record || WAITED(c))
+/* The compare-and-set that is in transit. */
+Marker delayed;
+byte expected_id;
+bool may_delay = true;
+
+#ifdef BROKEN_NO_RUN_CHECK
+#define SAME_RUN true
+#else
+#define SAME_RUN (marker.run_id == server_run)
+#endif
+#ifdef BROKEN_NO_PROMOTION_CHECK
+#define SAME_PROMOTION true
+#else
+#define SAME_PROMOTION (server_promotion == 0 || marker.promotion == server_promotion)
+#endif
+#define CURRENT (marker.id != 0 && SAME_RUN && SAME_PROMOTION)
+#define CAN_VOTE(c, i) (i != 0 || (CURRENT && marker.age + DRIFT >= QUARANTINE(c)))
 #define GRANTED(i) client[c].granted[i]
 #define CONFIRMS(i) (client[c].granted[i] && node[i].ttl > 0 && node[i].owner == c)
+
+inline set_marker(m, new_id, new_run, new_promotion, new_age) {
+    m.id = new_id;
+    m.run_id = new_run;
+    m.promotion = new_promotion;
+    m.age = new_age
+}
 
 inline delete_key(i) {
     node[i].ttl = 0;
@@ -67,15 +100,15 @@ inline forget_grant(c, i) {
     client[c].granted[i] = false
 }
 
-inline end_lease(c) {
+inline end_lock(c) {
     client[c].state = IDLE;
     client[c].validity = 0;
     EACH_NODE_OF(c, forget_grant)
 }
 
-inline tick_stopwatch(stopwatch) {
+inline tick_marker(m) {
     if
-    :: stopwatch > 0 && stopwatch < FULL_QUARANTINE -> stopwatch++
+    :: m.id != 0 && m.age < OLD -> m.age++
     :: else
     fi
 }
@@ -88,17 +121,19 @@ inline tick_node(i) {
 }
 
 inline tick_client(c) {
-    tick_stopwatch(client[c].observed);
     if
     :: client[c].validity > 1 -> client[c].validity--
-    :: else -> end_lease(c)
+    :: else -> end_lock(c)
     fi
 }
 
 inline tick() {
     true -> /* Without a guard, the first "else" would compete with all other steps. */
     EACH_NODE(tick_node);
-    tick_stopwatch(first_seen);
+    tick_marker(marker);
+#ifdef BROKEN_CLIENT_TIME
+    tick_marker(delayed);
+#endif
     tick_client(0);
     tick_client(1)
 }
@@ -133,52 +168,85 @@ inline use_lock(c) {
     :: client[c].state == HOLDING && COUNT(CONFIRMS) >= QUORUM ->
         client[c].validity = TTL(c);
         EACH_NODE_OF(c, execute_extend)
-    :: client[c].state != IDLE -> end_lease(c)
+    :: client[c].state != IDLE -> end_lock(c)
     :: ANY_NODE_OF(c, execute_release)
     fi
 }
 
-inline monitor_node(c) {
+inline create_marker(m) {
+    last_id++;
+    set_marker(m, last_id, server_run, server_promotion, 0)
+}
+
+inline drop_delayed_write() {
+    set_marker(delayed, 0, 0, 0, 0);
+    expected_id = 0
+}
+
+inline send_write() {
     if
-    :: !has_record && client[c].observed == 0 ->
-        client[c].observed = 1;
-        first_seen = MAX(first_seen, 1)
-    :: !has_record && WAITED(c) -> record_in_flight = true
-    :: client[c].state == IDLE -> client[c].observed = 0 /* A new process starts. */
+    :: !CURRENT -> create_marker(marker)
+    :: !CURRENT && may_delay ->
+        may_delay = false;
+        expected_id = marker.id;
+        create_marker(delayed)
+    :: CURRENT && may_delay && client[0].state == IDLE && client[1].state == IDLE ->
+        /* The operator's assumption holds when init reads the marker, but not afterwards. */
+        may_delay = false;
+        expected_id = marker.id;
+        set_marker(delayed, marker.id, marker.run_id, marker.promotion, OLD)
     fi
 }
 
-inline write_record() {
-    record_in_flight ->
-    record_in_flight = false;
-    has_record = true;
-    first_seen = 0;
-    client[0].observed = 0;
-    client[1].observed = 0
+/* marker.lua. */
+inline execute_delayed_write() {
+    delayed.id != 0 ->
+    if
+#ifdef BROKEN_BLIND_BACKDATE
+    :: marker.id == expected_id || delayed.age == OLD ->
+#else
+    :: marker.id == expected_id ->
+#endif
+        set_marker(marker, delayed.id, delayed.run_id, delayed.promotion, delayed.age)
+    :: else
+    fi;
+    drop_delayed_write()
+}
+
+/* The copy may come back at any later time, so it counts as old. */
+inline save_marker() {
+    marker.id != 0 && losses_left > 0 ->
+    set_marker(saved, marker.id, marker.run_id, marker.promotion, OLD)
 }
 
 inline lose_data() {
     losses_left > 0 ->
     losses_left--;
     delete_key(0);
-    has_record = false;
-    first_seen = 0;
-#ifndef BROKEN_BLIND_RECORD
-    record_in_flight = false; /* The compare-and-set will fail. */
-#endif
-#ifndef BROKEN_KEEP_OBSERVATION
-    client[0].observed = 0;
-    client[1].observed = 0
-#endif
+    if
+    :: set_marker(marker, 0, 0, 0, 0)
+    :: set_marker(marker, saved.id, saved.run_id, saved.promotion, saved.age)
+    fi;
+    if
+    :: marker.id == 0 /* a flush */
+    :: server_promotion++ /* a failback */
+    :: server_run++; /* a restart, which closes the connections */
+        server_promotion = 0;
+        drop_delayed_write()
+    fi;
+    if
+    :: losses_left == 0 -> set_marker(saved, 0, 0, 0, 0) /* This only makes the search smaller. */
+    :: else
+    fi
 }
 
 active proctype model() {
     do
     :: atomic { use_lock(0) }
     :: atomic { use_lock(1) }
-    :: atomic { monitor_node(0) }
-    :: atomic { monitor_node(1) }
-    :: atomic { write_record() }
+    :: atomic { send_write() }
+    :: atomic { execute_delayed_write() }
+    :: atomic { save_marker() }
     :: atomic { lose_data() }
     :: atomic { tick() }
     od
