@@ -19,7 +19,6 @@
 #include <chrono>
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -140,7 +139,12 @@ struct lock_options {
     }
 };
 
-/** Owns one lock and releases it on destruction. Move-only. */
+/**
+ * The only owner of one lock, which it releases on destruction. Move-only.
+ *
+ * A temporary releases its lock at the end of the expression, so testing or extending one does not
+ * compile. Store the lock in a variable first.
+ */
 class [[nodiscard]] lock
 {
   public:
@@ -168,11 +172,19 @@ class [[nodiscard]] lock
         (void)redlock_release(handle_, nullptr);
     }
 
+    /** Check that the object is not empty. The lock may have ended since; see is_held(). */
+    explicit operator bool() const &noexcept
+    {
+        return handle_ != nullptr;
+    }
+    explicit operator bool() const && = delete;
+
     /** Check by the local clock whether the lock is valid. */
-    bool is_held() const noexcept
+    bool is_held() const &noexcept
     {
         return redlock_is_held(handle_) != 0;
     }
+    bool is_held() const && = delete;
 
     /** Get the time until the deadline, or zero if the lock is not held. */
     milliseconds remaining() const noexcept
@@ -192,16 +204,17 @@ class [[nodiscard]] lock
     }
 
     /** Make the lock expire `ttl` from now. Zero reuses the current TTL. */
-    void extend(milliseconds ttl = milliseconds::zero())
+    void extend(milliseconds ttl = milliseconds::zero()) &
     {
         detail::call(redlock_extend, handle_, ttl.count());
     }
 
     /** Throw unless a quorum of the nodes still stores the lock. */
-    void verify() const
+    void verify() const &
     {
         detail::call(redlock_verify, handle_);
     }
+    void verify() const && = delete;
 
     /** Release the lock, if any. The object is empty afterwards, even if this throws. */
     void release()
@@ -212,16 +225,16 @@ class [[nodiscard]] lock
             detail::call(redlock_release, std::exchange(handle_, nullptr));
     }
 
-    /** Give up the lock without releasing it, and return the token for client::import_lock(). */
+    /** Give up the lock without releasing it, and return the ticket for client::take_over(). */
     [[nodiscard]] std::string detach()
     {
-        std::string token(REDLOCK_TICKET_LEN, '\0');
+        std::string ticket(REDLOCK_TICKET_LEN, '\0');
 
-        detail::call(redlock_detach, handle_, token.data(), token.size());
+        detail::call(redlock_detach, handle_, ticket.data(), ticket.size());
         handle_ = nullptr;
         client_.reset();
-        token.resize(token.find('\0'));
-        return token;
+        ticket.resize(ticket.find('\0'));
+        return ticket;
     }
 
     /** Get the C handle, which this object still owns, or nullptr if it is empty. */
@@ -268,9 +281,8 @@ class client
         return lock(handle_, handle);
     }
 
-    /** Acquire a lock, or return nothing if another owner holds it. An outage still throws. */
-    [[nodiscard]] std::optional<lock> try_acquire(std::string_view key, milliseconds ttl,
-                                                  lock_options options = {})
+    /** Acquire a lock, or return an empty one if another owner holds it. An outage throws. */
+    lock try_acquire(std::string_view key, milliseconds ttl, lock_options options = {})
     {
         redlock_error details = REDLOCK_ERROR_INIT;
         redlock_lock *handle = nullptr;
@@ -279,7 +291,7 @@ class client
                             &handle, &details) == REDLOCK_OK)
             return lock(handle_, handle);
         if (details.cause == REDLOCK_BUSY)
-            return std::nullopt;
+            return lock();
         throw error(details.code, details.cause, details.message);
     }
 
@@ -305,12 +317,16 @@ class client
         return locks;
     }
 
-    /** Take over a detached lock. It is not held until lock::extend() succeeds. */
-    lock import_lock(std::string_view key, const std::string &token, lock_options options = {})
+    /**
+     * Become the only owner of a detached lock; see redlock_import(). It is not held until
+     * lock::extend() succeeds. Destroying the result releases the lock, so call lock::detach() to
+     * pass it on.
+     */
+    lock take_over(std::string_view key, const std::string &ticket, lock_options options = {})
     {
         redlock_lock *handle = nullptr;
 
-        detail::call(redlock_import, native_handle(), pass_key(key, options), token.c_str(),
+        detail::call(redlock_import, native_handle(), pass_key(key, options), ticket.c_str(),
                      &options.native, &handle);
         return lock(handle_, handle);
     }

@@ -18,6 +18,22 @@ static_assert(!std::is_copy_constructible_v<redlock::lock>);
 static_assert(std::is_nothrow_move_assignable_v<redlock::client>);
 static_assert(std::is_nothrow_move_assignable_v<redlock::lock>);
 
+/* Each use must compile for a variable, but not for a temporary, which releases its lock at once.
+ */
+template <typename Use> constexpr bool needs_variable(Use)
+{
+    using temporary = decltype(std::declval<redlock::client>().try_acquire("k", 1s));
+
+    return std::is_invocable_v<Use, temporary &> && !std::is_invocable_v<Use, temporary>;
+}
+
+#define FORWARD(name) std::forward<decltype(name)>(name)
+
+static_assert(needs_variable([](auto &&lock) -> decltype(FORWARD(lock) ? 1 : 0) { return 0; }));
+static_assert(needs_variable([](auto &&lock) -> decltype(void(FORWARD(lock).is_held())) {}));
+static_assert(needs_variable([](auto &&lock) -> decltype(FORWARD(lock).extend()) {}));
+static_assert(needs_variable([](auto &&lock) -> decltype(FORWARD(lock).verify()) {}));
+
 static void set_up()
 {
     servers_start(1);
@@ -61,10 +77,14 @@ END_TEST
 START_TEST(test_only_contention_does_not_throw)
 {
     auto client = make_client();
-    auto lock = client.try_acquire("a", 10min).value();
+    auto lock = client.try_acquire("a", 10min);
 
-    ck_assert(!client.try_acquire("a", 10min, redlock::lock_options().wait(-1ms)));
-    ck_assert(!client.try_acquire("a", 10min, redlock::lock_options().wait(1ms)));
+    ck_assert(lock);
+    for (auto wait : {-1ms, 1ms}) {
+        auto second = client.try_acquire("a", 10min, redlock::lock_options().wait(wait));
+
+        ck_assert(!second);
+    }
     ck_assert_int_eq(catch_code([&] { return client.acquire("a", 10min); }), REDLOCK_BUSY);
     ck_assert_int_eq(catch_code([&] { return client.acquire({}, 10min); }), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(catch_code([&] { return lock.fencing_token(); }), REDLOCK_ERR_STATE);
@@ -81,7 +101,7 @@ START_TEST(test_one_of_several_locks_can_be_handed_over)
     auto client = make_client();
     auto locks =
         client.acquire_all({"b", "a"}, 10min, redlock::lock_options().wait(redlock::forever));
-    auto imported = client.import_lock("b", locks[0].detach());
+    auto imported = client.take_over("b", locks[0].detach());
 
     locks.clear();
     ck_assert_int_eq(servers_with_key("a"), 0);

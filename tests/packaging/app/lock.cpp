@@ -13,5 +13,6 @@ int main()
 
     const redlock::lock lock = client.acquire("c++", 1h);
     lock.verify();
-    return client.try_acquire("c++", 1h) ? EXIT_FAILURE : EXIT_SUCCESS;
+    const redlock::lock second = client.try_acquire("c++", 1h);
+    return second ? EXIT_FAILURE : EXIT_SUCCESS;
 }
