@@ -125,11 +125,13 @@ class Manual:
         self.headers = {}
         self.fields = {}  # The fields of each struct and the values of each enum, by type name.
         self.members = {}  # The functions and types, by name.
+        structs = {}
         for path in sorted(Path(xml_directory).glob("*redlock*.xml")):
             compound = ElementTree.parse(path).find("compounddef")
             name = text(compound, "compoundname")
             if compound.get("kind") == "struct":
                 self.fields[name] = compound.findall(".//memberdef")
+                structs[name] = compound
                 continue
             self.headers[Path(name).stem] = compound
             for member in compound.iter("memberdef"):
@@ -137,6 +139,11 @@ class Manual:
                     self.fields[text(member, "name")] = member.findall("enumvalue")
                 elif member.get("kind") in ("function", "typedef"):
                     self.members[text(member, "name")] = member
+        # A typedef that precedes the definition of its struct has no comment of its own.
+        for name, struct in structs.items():
+            if not text(self.members[name], "briefdescription"):
+                self.members[name].find("briefdescription").extend(struct.find("briefdescription"))
+                self.members[name].find("detaileddescription").extend(struct.find("detaileddescription"))
 
     def write_page(self, name, element, header, declaration, sections, related):
         synopsis = f".nf\n{bold(f'#include <{header}.h>')}\n"
