@@ -48,10 +48,10 @@ format_command() { # Quote a command for display, and omit the directory of the 
     done
     echo "$line"
 }
-acquire() { # Print and run "redlock acquire", and store its output in $token.
+acquire() { # Print and run "redlock acquire", and store its output in $ticket.
     printf '  $ %s\n' "$(format_command "$redlock" acquire "$@")"
-    token=$("$redlock" acquire "$@")
-    printf '    %s\n' "$token"
+    ticket=$("$redlock" acquire "$@")
+    printf '    %s\n' "$ticket"
 }
 run_quietly() { # Run a command, and print its output only if it fails.
     mkdir -p build
@@ -96,9 +96,9 @@ if [ -z "$stop_on_exit" ] && ! "$redlock" show; then
     exit 69
 fi
 
-print_step "Acquire a lock for 30 seconds. The token is needed to extend or release it:"
+print_step "Acquire a lock for 30 seconds. The ticket is needed to extend or release it:"
 acquire --ttl 30s demo
-first=$token
+first=$ticket
 
 print_step "Show the owner of the lock:"
 demonstrate "$redlock" show demo
@@ -113,8 +113,8 @@ printf '    exit status %s\n' "$status"
 print_step "Kill two nodes. The other three form a majority, so locking still works:"
 demonstrate tools/scripts/dev-nodes.sh kill 2 4
 acquire --ttl 30s demo2
-demonstrate "$redlock" extend --ttl 20s demo2 "$token"
-demonstrate "$redlock" release demo2 "$token"
+demonstrate "$redlock" extend --ttl 20s demo2 "$ticket"
+demonstrate "$redlock" release demo2 "$ticket"
 
 print_step "Run a command under a lock that is renewed and released automatically:"
 # shellcheck disable=SC2016 # the command's own variable

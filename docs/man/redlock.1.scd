@@ -9,13 +9,13 @@ redlock - distributed locks on independent Redis or Valkey nodes
 *redlock run* [_option_...] _key_ [--] _command_ [_argument_...]++
 *redlock run* [_option_...] _key_ *-c* _script_++
 *redlock acquire* [_option_...] _key_++
-*redlock extend* [_option_...] _key_ _token_++
-*redlock release* [_option_...] _key_ _token_++
+*redlock extend* [_option_...] _key_ _ticket_++
+*redlock release* [_option_...] _key_ _ticket_++
 *redlock release* [_option_...] *--force* _key_ [_value_]++
 *redlock show* [_option_...] [_key_]++
 *redlock list* [_option_...] [_pattern_]++
 *redlock doctor* [_option_...]++
-*redlock init* [_option_...] [*--replace* _number_ [_uri_]]
+*redlock init* [_option_...] *--max-ttl* _duration_
 
 # DESCRIPTION
 
@@ -27,35 +27,38 @@ live (TTL) unless it is renewed. A lock alone cannot stop a delayed write; see *
 	lock cannot be kept, terminate the command and its descendants.
 
 *acquire*
-	Acquire the lock and print its token. The lock is not renewed.
+	Acquire the lock and print its ticket. The lock is not renewed. Only one process may use the
+	ticket at a time.
 
 *extend*
-	Reset the TTL and print a token that replaces the old one. An expired lock cannot be extended. A
-	shorter TTL does not free the lock earlier.
+	Reset the TTL and print a ticket that replaces the old one. An expired lock cannot be extended. A
+	shorter TTL does not free the lock earlier. The nodes must permit scripts.
 
 *release*
-	Release the lock if _token_ still owns it.
+	Release the lock if _ticket_ still owns it. The value in *REDLOCK_OWNER* also works here, and
+	ignores *--min-hold*.
 
 *release --force*
-	Read the current holder's value, and delete the key on every node that still has it. A quorum
-	must confirm. The holder may keep running until its deadline, so stop it first. Fencing state is
+	Read the current owner's value, and delete the key on every node that still has it. A quorum
+	must confirm. The owner may keep running until its deadline, so stop it first. Fencing state is
 	kept. A key that libredlock did not write is deleted only if you pass its exact _value_.
 
 *show*
-	Print the holder and remaining time of the lock. With *-v* or without _key_, print the state,
-	eligibility and clock of each node.
+	Print the owner and remaining time of the lock. With *-v* or without _key_, print the
+	eligibility, fencing state and clock of each node.
 
 *list*
-	Print the key, holder, nodes and remaining time of each libredlock lock that matches the glob
+	Print the key, owner, nodes and remaining time of each libredlock lock that matches the glob
 	_pattern_. A quorum must be reachable. The command uses SCAN and reads the start of every
 	matching string, so pass a pattern if the server is also a cache.
 
 *doctor*
 	Check each node's settings, permissions, latency and clock with temporary locks, and suggest
-	fixes. Warnings do not change the exit status.
+	fixes. Warnings do not change the exit status. In strict mode it also reports the fencing state.
+	It never starts a quarantine or changes that state.
 
 *init*
-	Initialize the nodes for strict mode and fencing; see *STRICT MODE*.
+	Start fencing and wait until every node can vote; see *STRICT MODE*.
 
 # OPTIONS
 
@@ -66,14 +69,15 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or
 
 *--ttl* _duration_
 	Lifetime of the lock without renewal (default: 10s, or *--max-ttl* if shorter). *run* renews
-	after a third of it. For *extend*, the default is the TTL in the token.
+	after a third of it. For *extend*, the default is the TTL in the ticket, limited to
+	*--max-ttl*.
 
 *-w*, *--wait*, *--timeout* _duration_
 	Maximum wait for the lock. A plain number means seconds. The default is *forever* for *run* and
 	0 for *acquire*. The wait continues through an outage. A nonzero wait includes the time to connect.
 
 *-n*, *--nonblock*
-	Do not wait for another holder. A vote that simultaneous clients have split is retried up to five
+	Do not wait for another owner. A vote that simultaneous clients have split is retried up to five
 	times. If too few nodes can vote because some may have lost their data, *run* still waits once
 	for them (see *STRICT MODE*). Use *-w 0* to fail instead.
 
@@ -83,12 +87,12 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or
 
 *--key* _key_
 	Use instead of the _key_ operand. Repeat it to lock up to 32 keys, all or none. They are acquired
-	in sorted order, and the earliest deadline applies. *acquire* prints one token per key in the
-	order given, and *extend* and *release* accept the same options followed by those tokens. These
+	in sorted order, and the earliest deadline applies. *acquire* prints one ticket per key in the
+	order given, and *extend* and *release* accept the same options followed by those tickets. These
 	two continue after a key fails, and exit with the status of the first failure.
 
 *--label* _text_
-	Name of the holder, up to 80 printable ASCII characters (default: HOST:PID).
+	Name of the owner, up to 80 printable ASCII characters (default: HOST:PID).
 
 *--min-hold* _duration_
 	Keep the key at least this long after the acquire. An earlier release does not wait, but sets the
@@ -96,7 +100,8 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or
 	is never released expires with its TTL. In strict mode the limit is the maximum TTL.
 
 *--fence*
-	Request a fencing token. *acquire* prints it on the line after each token.
+	Request a fencing token. *acquire* prints it on the line after each ticket. Requires
+	*--max-ttl* and *redlock init*.
 
 *-x*, *--exclusive*
 	Ignored, because every lock is exclusive.
@@ -114,7 +119,8 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or
 
 ## Nodes
 
-Every client must list the same nodes, including any that are down. A node URI is one of:
+Every client must list the same nodes, including any that are down. An unsuitable node, such as a
+replica, loses its vote and causes a warning. A node URI is one of:
 
 ```
 redis://[[user][:password]@]host[:port][/database]
@@ -149,7 +155,7 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 	Prepend _text_ to every key.
 
 *--quorum* _number_
-	Nodes that must agree (default: the value stored by *init*, or a majority).
+	Nodes that must agree (default: a majority).
 
 *--node-timeout* _duration_, *--connect-timeout* _duration_
 	Timeouts for one reply (default: TTL / 20, from 20ms to 500ms) and for connecting (default: 1s).
@@ -162,7 +168,7 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 	timeout (default: 100ms).
 
 *--max-ttl* _duration_
-	Use strict mode and refuse longer TTLs. By default the client follows initialized nodes.
+	Use strict mode and refuse longer TTLs. The value must cover the TTLs of all other clients.
 
 *--allow-eviction*
 	In strict mode, accept nodes whose maxmemory-policy may evict locks.
@@ -173,11 +179,10 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 	Print one JSON object per line; see *JSON*.
 
 *--sample* _duration_
-	For *show* and *doctor*, measure clock rates for this long. At least 10s are needed.
+	For *doctor*, measure clock rates for this long. At least 10s are needed.
 
 *-q*, *--quiet*
-	Print only tokens, listed locks, usage errors, outages that make a lock operation fail, and the
-	warning that a replaced node must stay off.
+	Print only tickets, listed locks, usage errors, and outages that make a lock operation fail.
 
 *-v*, *--verbose*
 	Print details for each node. Repeat the option for debug logging.
@@ -200,31 +205,27 @@ unlimited wait for the lock of an enclosing *run* fails with status 75.
 
 # STRICT MODE
 
-Standard mode, the default, needs no initialization. In strict mode, a node that may have lost its
-data is quarantined for the maximum TTL plus the drift allowance plus 1s.
+Standard mode, the default, needs no initialization. A client uses strict mode if it has a maximum
+TTL. A node that is new or may have lost its data is then quarantined for the maximum TTL plus the
+drift allowance plus 1s. The nodes store no settings, so other applications are not affected.
 
-*init --max-ttl* _duration_ initializes the nodes and prints the setting that every client needs. All
-nodes must be up, and the command is safe to repeat. To raise the maximum, reconfigure the clients
-before running it. To lower the maximum, run it first.
+*init* checks the nodes, starts fencing, and waits until every node can vote and issue fencing tokens.
+All nodes must be up. Repeat the command to wait for a node that was restarted or replaced.
+
+To raise the maximum TTL, raise it on every client and then use longer TTLs. To lower it, use shorter
+TTLs, let the longer locks end, and then lower it on the clients.
 
 *--assume-no-locks*
-	Skip the initial wait for earlier leases. Pass it only if no client holds a lock, and never in a
-	script that also runs after a crash.
-
-*--replace* _number_ [_uri_]
-	Retire the node at this position, counted from 1, and initialize _uri_ in its place. An old node
-	that is unreachable must stay off. Without _uri_, initialize or reinstate the listed node.
-	Any other server that has held this position must then be retired or off.
-	The new node cannot vote for one quarantine, even if it was already initialized, unless
-	*--assume-no-locks* is given. Afterwards, shut the old server down and give the new list to the clients.
+	Skip the first quarantine. Pass it only if no client holds a lock. It has no effect if any node has
+	fencing state, but it does if all nodes are empty. Never use it in a script that runs after a crash.
 
 *--recover-fencing*
 	Restart fencing after a majority has lost its data. No server clock may have been set back.
 
 # FENCING
 
-On initialized nodes, *--fence* gives each holder a 64-bit number that is larger than those of all
-earlier holders of the key. The resource must compare it and write in one atomic step:
+On initialized nodes, *--fence* gives each owner a 64-bit number that is larger than those of all
+earlier owners of the key. The resource must compare it and write in one atomic step:
 
 ```
 UPDATE account SET balance = 7, fence = $REDLOCK_FENCE
@@ -239,7 +240,7 @@ UPDATE account SET balance = 7, fence = $REDLOCK_FENCE
 	Success. For *show*, the lock is held or, without a key, a quorum can vote.
 
 *1*
-	*show* found no holder, or *doctor* found errors that do not prevent locking.
+	*show* found no owner, or *doctor* found errors that do not prevent locking.
 
 *64*
 	The arguments are invalid.
@@ -269,20 +270,20 @@ per key, with the fields command, status and nodes. Times that end in \_ns use t
 field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbreviated.
 
 *acquire*, *extend*, *release*
-	key, text and result, which is ok, busy, no_quorum, quarantined, auth, not_initialized, expired,
-	lost, cancelled, misconfigured, node_list, token, ttl or error. A granted lock adds token, fence,
-	ttl_ms, validity_ms, deadline_ns and clock. A known holder adds owner, label and remaining_ms.
+	key, text and result, which is ok, busy, no_quorum, quarantined, auth, expired, lost, cancelled,
+	misconfigured, invalid or error. A granted lock adds ticket, fence, ttl_ms (for *extend*, only
+	with *--ttl*), validity_ms, deadline_ns and clock. A known owner adds owner, label and remaining_ms.
 
 *show* _key_, and each element of locks in *list*
-	key, holder (one, none or unknown), votes, owner, label and remaining_ms (-1 without a TTL).
+	key, state (held, free or unknown), votes, owner, label and remaining_ms (-1 without a TTL).
 
 *show*, *doctor*
-	mode, initialized, max_ttl_ms, quarantine_ms, voters and quorum. *doctor* adds findings, each with
-	level, a stable id, address, text and advice. In nodes, a negative bound, age or latency means
-	that there is no measurement.
+	mode, max_ttl_ms, voters and quorum. *doctor* adds findings, each with
+	level, a stable id, address, text and advice. In nodes, fencing is ready, missing, foreign or
+	unknown, and a negative bound, age or latency means that there is no measurement.
 
 *init*
-	result, text, max_ttl_ms and, after a replacement, the new list.
+	result, text and max_ttl_ms.
 
 *run*
 	key and event, which is quarantined, waiting, failed, acquired, started, no_exec, renewed,
@@ -295,11 +296,12 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 	The default node list (separated by spaces or commas), password and maximum TTL. The command of
 	*run* inherits them.
 
-*REDLOCK_KEY*, *REDLOCK_TOKEN*, *REDLOCK_FENCE*
-	Set by *run* for the first key. The second key has *REDLOCK_KEY_2*, and so on.
+*REDLOCK_KEY*, *REDLOCK_OWNER*, *REDLOCK_FENCE*
+	Set by *run* to the first key, its value and its fencing token. The second key has
+	*REDLOCK_KEY_2*, and so on.
 
 *REDLOCK_OUTER*
-	Set by *run* to the tokens of all enclosing locks, for deadlock detection.
+	Set by *run* to identify all enclosing locks, for deadlock detection.
 
 # EXAMPLES
 
@@ -313,11 +315,11 @@ redlock run -n -E 0 --min-hold 30s cleanup -- ./cleanup.sh
 Extend a lock between the steps of a script:
 
 ```
-token=$(redlock acquire --ttl 30s deploy) || exit
+ticket=$(redlock acquire --ttl 30s deploy) || exit
 step_one
-token=$(redlock extend deploy "$token") || exit
+ticket=$(redlock extend deploy "$ticket") || exit
 step_two
-redlock release deploy "$token"
+redlock release deploy "$ticket"
 ```
 
 # CAVEATS

@@ -16,8 +16,8 @@
 #include <string.h>
 
 #include "cli/exit_codes.h"
+#include "cli/format.h"
 #include "cli/help.h"
-#include "cli/messages.h"
 #include "common/duration.h"
 #include "common/redact.h"
 #include "redlock.h"
@@ -54,7 +54,7 @@ struct option_spec {
 
 #define AT(field) offsetof(struct cli_args, field)
 #define RUN_OR_ACQUIRE (COMMAND_RUN | COMMAND_ACQUIRE)
-#define WITH_TOKEN (COMMAND_EXTEND | COMMAND_RELEASE)
+#define WITH_TICKET (COMMAND_EXTEND | COMMAND_RELEASE)
 #define WITH_TTL (RUN_OR_ACQUIRE | COMMAND_EXTEND)
 
 static const struct option_spec options[] = {
@@ -69,10 +69,8 @@ static const struct option_spec options[] = {
     {"drift-ppm", 0, VALUE_NUMBER, COMMAND_ALL, AT(drift_ppm), 0, REDLOCK_MAX_DRIFT_PPM},
     {"max-ttl", 0, VALUE_DURATION, COMMAND_ALL, AT(max_ttl_ms), 1, REDLOCK_MAX_TTL_MS},
     {"allow-eviction", 0, VALUE_NONE, COMMAND_ALL, AT(allow_eviction), 0, 0},
-    {"sample", 0, VALUE_DURATION, COMMAND_SHOW | COMMAND_DOCTOR, AT(sample_ms), 1,
-     REDLOCK_MAX_WAIT_MS},
+    {"sample", 0, VALUE_DURATION, COMMAND_DOCTOR, AT(sample_ms), 1, REDLOCK_MAX_WAIT_MS},
     {"assume-no-locks", 0, VALUE_NONE, COMMAND_INIT, AT(assume_no_locks), 0, 0},
-    {"replace", 0, VALUE_NUMBER, COMMAND_INIT, AT(replace), 1, REDLOCK_MAX_NODES},
     {"ttl", 0, VALUE_DURATION, WITH_TTL, AT(ttl_ms), 1, REDLOCK_MAX_TTL_MS},
     {"wait", 'w', VALUE_WAIT, RUN_OR_ACQUIRE, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
     {"timeout", 0, VALUE_WAIT, RUN_OR_ACQUIRE, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
@@ -84,7 +82,7 @@ static const struct option_spec options[] = {
     {"max-hold", 0, VALUE_DURATION, COMMAND_RUN, AT(max_hold_ms), 1, REDLOCK_MAX_WAIT_MS},
     {"min-hold", 0, VALUE_DURATION, RUN_OR_ACQUIRE, AT(min_hold_ms), 0, REDLOCK_MAX_TTL_MS},
     {"label", 0, VALUE_TEXT, RUN_OR_ACQUIRE, AT(label), 0, 0},
-    {"key", 0, VALUE_KEY, RUN_OR_ACQUIRE | WITH_TOKEN, 0, 0, 0},
+    {"key", 0, VALUE_KEY, RUN_OR_ACQUIRE | WITH_TICKET, 0, 0, 0},
     {"force", 0, VALUE_NONE, COMMAND_RELEASE, AT(force), 0, 0},
     {"json", 0, VALUE_NONE, COMMAND_ALL, AT(json), 0, 0},
     {"quiet", 'q', VALUE_NONE, COMMAND_ALL, AT(quiet), 0, 0},
@@ -111,11 +109,11 @@ struct command_spec {
 static const struct command_spec commands[] = {
     {"run", COMMAND_RUN, "a KEY, or --key for each key"},
     {"acquire", COMMAND_ACQUIRE, "a KEY, or --key for each key"},
-    {"extend", COMMAND_EXTEND, "a KEY and a TOKEN, or --key and a TOKEN for each key"},
-    {"release", COMMAND_RELEASE, "a KEY and a TOKEN, or --key and a TOKEN for each key"},
+    {"extend", COMMAND_EXTEND, "a KEY and a TICKET, or --key and a TICKET for each key"},
+    {"release", COMMAND_RELEASE, "a KEY and a TICKET, or --key and a TICKET for each key"},
     {"show", COMMAND_SHOW, "an optional KEY"},
     {"list", COMMAND_LIST, "an optional PATTERN; quote it for the shell"},
-    {"init", COMMAND_INIT, "only a URI, with --replace N"},
+    {"init", COMMAND_INIT, "no arguments; pass the node list with --node"},
     {"doctor", COMMAND_DOCTOR, "no arguments"},
 };
 
@@ -395,7 +393,7 @@ static int64_t default_ttl_ms(const struct cli_args *args)
 /* Set the defaults that depend on the command or on other options. */
 static void set_defaults(struct cli_args *args)
 {
-    if (args->ttl_ms == UNSET) /* With 0, extend uses the TTL in the token. */
+    if (args->ttl_ms == UNSET) /* With 0, extend uses the TTL in the ticket. */
         args->ttl_ms = args->command == COMMAND_EXTEND ? 0 : default_ttl_ms(args);
     if (args->wait_ms == UNSET)
         args->wait_ms = args->command == COMMAND_RUN ? REDLOCK_WAIT_FOREVER : 0;
@@ -409,6 +407,29 @@ static int64_t drift_ms(const struct cli_args *args, int64_t ttl_ms)
     return (ttl_ms * args->drift_ppm + 999999) / 1000000 + 2;
 }
 
+static int check_max_ttl(const struct parser *parser)
+{
+    const struct cli_args *args = parser->args;
+    bool is_hold = args->min_hold_ms > args->ttl_ms;
+    int64_t longest_ms = is_hold ? args->min_hold_ms : args->ttl_ms;
+    const char *option = is_hold ? "--min-hold" : "--ttl";
+    char longest[DURATION_TEXT_LEN], limit[DURATION_TEXT_LEN];
+
+    if (args->max_ttl_ms == 0 && (args->fence || args->command == COMMAND_INIT))
+        return usage_error(parser,
+                           "%s needs the longest TTL that any client uses; pass for example "
+                           "--max-ttl 1m, or set REDLOCK_MAX_TTL",
+                           args->fence ? "--fence" : "init");
+    if (args->max_ttl_ms == 0 || longest_ms <= args->max_ttl_ms)
+        return CLI_CONTINUE;
+    duration_argument(longest_ms, longest);
+    return usage_error(parser,
+                       "%s %s exceeds the maximum TTL of %s. Use a shorter %s%s, or first set "
+                       "--max-ttl %s on every client.",
+                       option, longest, duration_argument(args->max_ttl_ms, limit), option,
+                       is_hold ? "" : " ('redlock run' renews it automatically)", longest);
+}
+
 static int check_times(const struct parser *parser)
 {
     const struct cli_args *args = parser->args;
@@ -416,11 +437,6 @@ static int check_times(const struct parser *parser)
 
     if (!(args->command & WITH_TTL) || args->ttl_ms == 0)
         return CLI_CONTINUE;
-    if (args->max_ttl_ms != 0 &&
-        (args->ttl_ms > args->max_ttl_ms || args->min_hold_ms > args->max_ttl_ms)) {
-        message_ttl_too_long(args, args->max_ttl_ms);
-        return CLI_USAGE;
-    }
     if (args->ttl_ms <= drift_ms(args, args->ttl_ms))
         return usage_error(
             parser,
@@ -464,6 +480,17 @@ static int check_key(const struct parser *parser, const char *key)
     return CLI_CONTINUE;
 }
 
+/* Check a label, or the value for a forced release. `text` may be NULL. */
+static int check_printable(const struct parser *parser, const char *name, const char *text,
+                           size_t max_length)
+{
+    for (size_t i = 0; text && text[i]; i++)
+        if (i == max_length || text[i] < ' ' || text[i] > '~')
+            return usage_error(parser, "%s must consist of at most %zu printable ASCII characters",
+                               name, max_length);
+    return CLI_CONTINUE;
+}
+
 static int check_keys(const struct parser *parser)
 {
     const struct cli_args *args = parser->args;
@@ -471,6 +498,9 @@ static int check_keys(const struct parser *parser)
 
     for (size_t i = 0; i < args->key_count; i++) {
         if (check_key(parser, args->keys[i]) != CLI_CONTINUE)
+            return CLI_USAGE;
+        if (args->force && check_printable(parser, "the VALUE", args->tickets[i],
+                                           REDLOCK_OWNER_LEN - 1) != CLI_CONTINUE)
             return CLI_USAGE;
         for (size_t earlier = 0; earlier < i; earlier++)
             if (strcmp(args->keys[i], args->keys[earlier]) == 0)
@@ -480,11 +510,11 @@ static int check_keys(const struct parser *parser)
     return CLI_CONTINUE;
 }
 
-/* Store the operands as the key, tokens or pattern, and check their number. */
+/* Store the operands as the key, tickets or pattern, and check their number. */
 static int assign_operands(const struct parser *parser)
 {
     struct cli_args *args = parser->args;
-    unsigned needs_key = args->command & (RUN_OR_ACQUIRE | WITH_TOKEN);
+    unsigned needs_key = args->command & (RUN_OR_ACQUIRE | WITH_TICKET);
     size_t used = 0;
 
     if ((needs_key || args->command == COMMAND_SHOW) && args->key_count == 0 &&
@@ -492,26 +522,15 @@ static int assign_operands(const struct parser *parser)
         args->keys[args->key_count++] = parser->operands[used++];
     if (needs_key && args->key_count == 0)
         return usage_error(parser, "the KEY is missing");
-    for (size_t i = 0; (args->command & WITH_TOKEN) && i < args->key_count; i++) {
-        args->tokens[i] = parser->operands[used++];
-        if (!args->tokens[i] && !args->force)
-            return usage_error(parser, "the TOKEN is missing; pass the token that acquire printed");
+    for (size_t i = 0; (args->command & WITH_TICKET) && i < args->key_count; i++) {
+        args->tickets[i] = parser->operands[used++];
+        if (!args->tickets[i] && !args->force)
+            return usage_error(parser,
+                               "the TICKET is missing; pass the ticket that acquire printed");
     }
     if (args->command == COMMAND_LIST)
         args->pattern = parser->operands[used++];
-    if (args->command == COMMAND_INIT)
-        used++; /* see collect_replacement() */
     return parser->operand_count > used ? report_extra_operands(parser) : check_keys(parser);
-}
-
-static int check_init(const struct parser *parser)
-{
-    if (parser->args->replace > 0 && parser->args->recover_fencing)
-        return usage_error(parser, "run --replace and --recover-fencing as separate commands");
-    if (parser->operand_count > 0 && parser->args->replace == 0)
-        return usage_error(
-            parser, "init accepts a URI only with --replace N; pass the node list with --node");
-    return CLI_CONTINUE;
 }
 
 static int check_arguments(const struct parser *parser)
@@ -527,11 +546,11 @@ static int check_arguments(const struct parser *parser)
             return usage_error(parser, "%s has no option --%s", args->name, options[i].name);
     if (assign_operands(parser) != CLI_CONTINUE)
         return CLI_USAGE;
-    if (args->command == COMMAND_INIT)
-        return check_init(parser);
     if (args->command == COMMAND_RUN && (!args->argv || !args->argv[0]))
         return usage_error(parser, "the command to run is missing: redlock run KEY -- CMD");
-    return check_times(parser) == CLI_CONTINUE ? check_grace(parser) : CLI_USAGE;
+    if (check_max_ttl(parser) != CLI_CONTINUE || check_times(parser) != CLI_CONTINUE)
+        return CLI_USAGE;
+    return check_grace(parser);
 }
 
 /* ---- nodes and password -------------------------------------------------- */
@@ -568,23 +587,25 @@ static int collect_nodes(const struct parser *parser)
     return args->nodes.count == 0 ? report_no_nodes(args) : CLI_CONTINUE;
 }
 
-static int collect_replacement(const struct parser *parser)
+/* Check the options that the library would refuse under another name. */
+static int check_client_options(const struct parser *parser)
 {
-    struct cli_args *args = parser->args;
-    char problem[NODES_PROBLEM_LEN];
+    const struct cli_args *args = parser->args;
+    int64_t count = (int64_t)args->nodes.count;
 
-    if (args->replace > (int64_t)args->nodes.count)
-        return usage_error(parser, "--replace %" PRId64 ": the last node is number %zu",
-                           args->replace, args->nodes.count);
-    if (args->replace > 0 && args->nodes.count == 1)
-        return usage_error(
-            parser,
-            "--replace cannot replace the only node. Stop the old server, then run 'redlock init "
-            "--node NEW --max-ttl OLD_MAX_TTL' on an empty server, without --assume-no-locks");
-    if (parser->operand_count > 0 &&
-        nodes_add_argument(&args->replacement, parser->operands[0], problem) != 0)
-        return usage_error(parser, "the URI: %s", problem);
-    return CLI_CONTINUE;
+    if (args->quorum != 0 && (args->quorum <= count / 2 || args->quorum > count))
+        return usage_error(parser,
+                           "--quorum is %" PRId64 "; it must be from %" PRId64 " to %" PRId64,
+                           args->quorum, count / 2 + 1, count);
+    if (args->prefix && strlen(args->prefix) > REDLOCK_MAX_PREFIX_LEN)
+        return usage_error(parser, "--prefix has %zu bytes; it may have at most %d",
+                           strlen(args->prefix), REDLOCK_MAX_PREFIX_LEN);
+    if (!args->cert_file != !args->key_file)
+        return usage_error(parser, "--cert and --key-file must be set together");
+    if ((args->ca_file || args->cert_file || args->server_name) && !nodes_use_tls(&args->nodes))
+        return usage_error(parser,
+                           "--cacert, --cert and --sni require at least one rediss:// node");
+    return check_printable(parser, "--label", args->label, REDLOCK_MAX_LABEL_LEN);
 }
 
 static int collect_password(const struct parser *parser)
@@ -610,8 +631,7 @@ static int collect_max_ttl(const struct parser *parser)
     const char *value = getenv("REDLOCK_MAX_TTL");
     char problem[DURATION_PROBLEM_LEN], limit[DURATION_TEXT_LEN];
 
-    args->has_max_ttl_option = args->max_ttl_ms != 0;
-    if (args->has_max_ttl_option || !value || !*value)
+    if (args->max_ttl_ms != 0 || !value || !*value)
         return CLI_CONTINUE;
     if (duration_parse(value, &args->max_ttl_ms, problem) != 0)
         return usage_error(parser, "REDLOCK_MAX_TTL: %s", problem);
@@ -635,7 +655,6 @@ int args_parse(int argc, char **argv, struct cli_args *args)
                               .drift_ppm = 10000,
                               .busy_status = CLI_BUSY};
     nodes_init(&args->nodes);
-    nodes_init(&args->replacement);
     rc = parse_arguments(&parser);
     if (rc != CLI_CONTINUE)
         return rc;
@@ -655,13 +674,12 @@ int args_parse(int argc, char **argv, struct cli_args *args)
         rc = collect_nodes(&parser);
     if (rc == CLI_CONTINUE)
         rc = collect_password(&parser);
-    if (rc == CLI_CONTINUE && args->command == COMMAND_INIT)
-        rc = collect_replacement(&parser);
+    if (rc == CLI_CONTINUE)
+        rc = check_client_options(&parser);
     return rc;
 }
 
 void args_clear(struct cli_args *args)
 {
     nodes_clear(&args->nodes);
-    nodes_clear(&args->replacement);
 }

@@ -21,36 +21,33 @@ enum cli_command {
     COMMAND_ALL = 255
 };
 
-/* Points into argv and the environment; owns only `nodes` and `replacement`. */
+/* Points into argv and the environment; owns only `nodes`. */
 struct cli_args {
     enum cli_command command;
     const char *name; /* the command's name */
     const char *keys[MAX_KEYS];
     size_t key_count;
-    const char *tokens[MAX_KEYS]; /* extend, release: one per key; with --force, a value or NULL */
-    const char *pattern;          /* list: a glob, or NULL */
-    char **argv;                  /* run: the command and its arguments, NULL at the end */
-    char *shell_argv[4];          /* run -c: the storage for argv */
+    const char *tickets[MAX_KEYS]; /* extend, release: one per key; release: also a value or NULL */
+    const char *pattern;           /* list: a glob, or NULL */
+    char **argv;                   /* run: the command and its arguments, NULL at the end */
+    char *shell_argv[4];           /* run -c: the storage for argv */
 
     struct nodes nodes;
-    struct nodes replacement; /* init --replace N URI: the one URI, or none */
     const char *nodes_file, *password_file, *prefix, *label;
     const char *ca_file, *cert_file, *key_file, *server_name; /* TLS */
 
     int64_t ttl_ms, wait_ms, node_timeout_ms, connect_timeout_ms;
     int64_t max_ttl_ms, quorum; /* 0 if not given */
-    int has_max_ttl_option;     /* max_ttl_ms comes from --max-ttl, not from the environment */
     int nonblock;               /* wait_ms comes from -n, not from --wait */
     int64_t allow_eviction;
     int64_t grace_ms, min_hold_ms, max_hold_ms;
     int64_t drift_ppm;
     int64_t replicas, replica_timeout_ms;
-    int64_t sample_ms;              /* show, doctor */
-    int64_t fence;                  /* run, acquire: with a fencing token */
-    int64_t assume_no_locks, replace; /* init; replace counts from 1, 0: none */
-    int64_t recover_fencing;        /* init */
-    int64_t force;                  /* release */
-    int64_t busy_status;            /* -E */
+    int64_t sample_ms;                        /* doctor */
+    int64_t fence;                            /* run, acquire: with a fencing token */
+    int64_t assume_no_locks, recover_fencing; /* init */
+    int64_t force;                            /* release */
+    int64_t busy_status;                      /* -E */
 
     int64_t json, quiet, verbose, help, version;
 };

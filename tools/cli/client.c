@@ -11,7 +11,6 @@
 
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
-#include "cli/node_status.h"
 #include "cli/password_file.h"
 #include "cli/supervisor/signals.h"
 #include "common/clock.h"
@@ -40,18 +39,18 @@ static const char *format_default_label(char label[REDLOCK_MAX_LABEL_LEN + 1])
     return label;
 }
 
-static int create_handle(struct client *client)
+static int create_handle(struct client *client, bool read_only)
 {
     const struct cli_args *args = client->args;
     redlock_options options;
-    const char *uris[REDLOCK_MAX_NODES];
     char label[REDLOCK_MAX_LABEL_LEN + 1];
+    char *uris = nodes_join(&args->nodes);
+    int rc;
 
-    for (size_t i = 0; i < args->nodes.count; i++)
-        uris[i] = args->nodes.uris[i];
+    if (!uris)
+        return REDLOCK_ERR_MEMORY;
     redlock_options_init(&options);
-    options.nodes = uris;
-    options.node_count = args->nodes.count;
+    options.read_only = read_only;
     options.password = args->nodes.password;
     options.quorum = (uint32_t)args->quorum;
     options.drift_ppm = (uint32_t)args->drift_ppm;
@@ -73,50 +72,9 @@ static int create_handle(struct client *client)
         options.log_level = args->verbose > 1 ? REDLOCK_LOG_DEBUG : REDLOCK_LOG_INFO;
         options.log_context = (void *)(uintptr_t)args;
     }
-    return redlock_client_new(NULL, &options, &client->handle, &client->error);
-}
-
-/* Format the line of --nodes-file to which an error of the library refers, or "" for none. */
-static void format_location(const struct cli_args *args, const char *reason, char *location,
-                            size_t size)
-{
-    size_t number;
-
-    location[0] = '\0';
-    if (args->nodes_file &&
-        (sscanf(reason, "node %zu", &number) == 1 ||
-         sscanf(reason, "nodes %*u (%*[^)]) and %zu", &number) == 1) &&
-        number >= 1 && number <= args->nodes.count)
-        snprintf(location, size, "%.300s, line %zu: ", args->nodes_file,
-                 args->nodes.lines[number - 1]);
-}
-
-/* The library's option names, which begin its error messages, and their CLI equivalents. */
-static const char *const option_names[][2] = {
-    {"cert_file and key_file", "--cert and --key-file"},
-    {"ca_file", "--cacert"},
-    {"cert_file", "--cert"},
-    {"key_file", "--key-file"},
-    {"server_name", "--sni"},
-    {"prefix", "--prefix"},
-    {"label", "--label"},
-    {"quorum", "--quorum"},
-};
-
-/* Return `reason` without its leading option name. Set *name to the CLI's name for it, or to "". */
-static const char *split_reason(const char *reason, const char **name)
-{
-    *name = "";
-    for (size_t i = 0; i < sizeof option_names / sizeof option_names[0]; i++) {
-        size_t length = strlen(option_names[i][0]);
-
-        if (strncmp(reason, option_names[i][0], length) == 0 &&
-            (reason[length] == ' ' || reason[length] == ':')) {
-            *name = option_names[i][1];
-            return reason + length;
-        }
-    }
-    return reason;
+    rc = redlock_client_new(uris, &options, &client->handle, &client->error);
+    nodes_free_secret(uris);
+    return rc;
 }
 
 /* Return CLI_CONTINUE, or report the failure and return an exit status. */
@@ -131,11 +89,9 @@ static int start_password_reload(struct client *client)
     return CLI_INTERNAL;
 }
 
-int client_open(struct client *client, const struct cli_args *args)
+static int open_client(struct client *client, const struct cli_args *args, bool read_only)
 {
     const char *reason = client->error.message;
-    char location[NODES_PROBLEM_LEN];
-    const char *name, *rest;
     int rc, status;
 
     memset(client, 0, sizeof *client);
@@ -143,18 +99,26 @@ int client_open(struct client *client, const struct cli_args *args)
     client->error = (redlock_error)REDLOCK_ERROR_WITH_NODES(client->results, REDLOCK_MAX_NODES);
     client->key = args->keys[0];
     client->node_count = args->nodes.count;
+    client->quorum = args->quorum != 0 ? (size_t)args->quorum : client->node_count / 2 + 1;
     rc = redlock_cancel_new(&client->cancel);
     if (rc == REDLOCK_OK)
-        rc = create_handle(client);
+        rc = create_handle(client, read_only);
     if (rc == REDLOCK_OK)
         return start_password_reload(client);
     status = client_exit_status(client, rc);
-    format_location(args, reason, location, sizeof location);
-    rest = split_reason(reason, &name);
     if (status == CLI_USAGE || !args->quiet)
-        message_print_always("%s%s%s%s%s", location, redlock_strerror(rc), reason[0] ? ": " : "",
-                             name, rest);
+        message_print_always("%s", reason[0] ? reason : redlock_strerror(rc));
     return status;
+}
+
+int client_open(struct client *client, const struct cli_args *args)
+{
+    return open_client(client, args, false);
+}
+
+int client_open_read_only(struct client *client, const struct cli_args *args)
+{
+    return open_client(client, args, true);
 }
 
 void client_close(struct client *client)
@@ -191,16 +155,7 @@ int client_exit_status(const struct client *client, int rc)
         return CLI_LOST;
     case REDLOCK_ERR_AUTH:
     case REDLOCK_ERR_MISCONFIGURED:
-    case REDLOCK_ERR_MISCONFIGURED:
-    case REDLOCK_ERR_MISCONFIGURED:
-    case REDLOCK_ERR_MISCONFIGURED:
         return CLI_MISCONFIGURED;
-    case REDLOCK_ERR_ARGUMENT:
-    case REDLOCK_ERR_ARGUMENT:
-    case REDLOCK_ERR_ARGUMENT:
-    case REDLOCK_ERR_ARGUMENT:
-    case REDLOCK_ERR_ARGUMENT:
-    case REDLOCK_ERR_ARGUMENT:
     case REDLOCK_ERR_ARGUMENT:
     case REDLOCK_ERR_UNSUPPORTED:
     case REDLOCK_ERR_LIMIT: /* an option value is too long */
@@ -217,12 +172,6 @@ int64_t client_reply_timeout_ms(const struct client *client)
     return timeout_ms > REPLY_TIMEOUT_MS ? timeout_ms : REPLY_TIMEOUT_MS;
 }
 
-/* REDLOCK_VOTE_NONE also marks a node that was sent no request, and that will never reply. */
-static int reply_is_pending(const redlock_node_result *result)
-{
-    return result->vote == REDLOCK_VOTE_NONE && strstr(result->text, "not asked") == NULL;
-}
-
 void client_await_replies(const struct client *client, const redlock_lock *lock,
                           redlock_node_result results[REDLOCK_MAX_NODES], int64_t timeout_ms)
 {
@@ -234,7 +183,7 @@ void client_await_replies(const struct client *client, const redlock_lock *lock,
         memset(results, 0, REDLOCK_MAX_NODES * sizeof results[0]);
         redlock_node_results(lock, results, REDLOCK_MAX_NODES);
         for (size_t i = 0; i < client->node_count; i++)
-            pending += (size_t)reply_is_pending(&results[i]);
+            pending += results[i].vote == REDLOCK_VOTE_NONE;
         if (pending == 0 || clock_now_ns() >= end_ns)
             return;
         clock_sleep_ns(REPLY_POLL_NS);
@@ -263,7 +212,7 @@ static const char *find_key_problem(const redlock_node_result *node)
 
 void client_check_key_data(struct client *client, const redlock_node_result *nodes)
 {
-    size_t quorum = node_status_quorum(client), usable = 0, blocked = 0;
+    size_t usable = 0, blocked = 0;
 
     for (size_t i = 0; i < client->node_count; i++) {
         if (find_key_problem(&nodes[i]))
@@ -271,7 +220,7 @@ void client_check_key_data(struct client *client, const redlock_node_result *nod
         else if (nodes[i].vote == REDLOCK_VOTE_FREE || nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             usable++;
     }
-    client->not_a_lock = usable < quorum && usable + blocked >= quorum;
+    client->not_a_lock = usable < client->quorum && usable + blocked >= client->quorum;
     for (size_t i = 0; client->not_a_lock && i < client->node_count; i++) {
         const char *problem = find_key_problem(&nodes[i]);
         redlock_node_result *result = &client->results[i];

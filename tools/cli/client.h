@@ -4,7 +4,7 @@
 
 #include "cli/args.h"
 #include "cli/supervisor/self_pipe.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 struct client {
     const struct cli_args *args;
@@ -14,7 +14,7 @@ struct client {
     redlock_cancel_handle *cancel;
     redlock_node_result results[REDLOCK_MAX_NODES]; /* of the last operation */
     redlock_error error;                            /* of the last operation; fills `results` */
-    size_t node_count;
+    size_t node_count, quorum;
     redlock_inspection conflict; /* the state of `key` after REDLOCK_BUSY */
     int not_a_lock;              /* the operation failed because the key holds other data */
     int nested;                  /* redlock_acquire() was not called: an outer run has the lock */
@@ -23,6 +23,9 @@ struct client {
 /* Create the client. Return CLI_CONTINUE, or print an error and return an exit status. Call
  * client_close() in both cases. */
 int client_open(struct client *client, const struct cli_args *args);
+
+/* Like client_open(), but create a client that never writes to the nodes. */
+int client_open_read_only(struct client *client, const struct cli_args *args);
 
 /* Free the client. Blocks for at most one node timeout while keys are being deleted. */
 void client_close(struct client *client);
@@ -37,7 +40,7 @@ int64_t client_reply_timeout_ms(const struct client *client);
 void client_await_replies(const struct client *client, const redlock_lock *lock,
                           redlock_node_result results[REDLOCK_MAX_NODES], int64_t timeout_ms);
 
-/* Wait up to timeout_ms in total for late grants, so that exported tokens name every node that has
+/* Wait up to timeout_ms in total for late grants, so that the report names every node that has
  * the key. A node that does not reply ends its wait at the node timeout. */
 void client_await_grants(struct client *client, redlock_lock *const *locks, size_t count,
                          int64_t timeout_ms);

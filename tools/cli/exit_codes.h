@@ -9,7 +9,7 @@ enum {
     CLI_USAGE = 64,           /* the command line, or an option's value, is wrong */
     CLI_NO_QUORUM = 69,       /* too few nodes voted */
     CLI_INTERNAL = 70,        /* a resource ran out, or the watchdog failed */
-    CLI_LOST = 73,            /* the lease expired or was lost */
+    CLI_LOST = 73,            /* the lock expired or was lost */
     CLI_BUSY = 75,            /* another client holds the lock; see -E */
     CLI_MISCONFIGURED = 78,   /* unsuitable nodes or rejected credentials */
     CLI_NOT_EXECUTABLE = 126, /* as in the shell */

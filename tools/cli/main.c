@@ -40,7 +40,7 @@ static int run_command(const struct cli_args *args)
 }
 
 /* Occupy closed standard descriptors so that pipes and sockets cannot take their numbers. Each is
- * opened in the wrong direction, so printing a token still fails. They close again on exec. */
+ * opened in the wrong direction, so printing a ticket still fails. They close again on exec. */
 static void fill_standard_fds(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)

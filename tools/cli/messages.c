@@ -24,19 +24,15 @@ struct result_name {
 
 static const struct result_name result_names[] = {
     {REDLOCK_OK, "ok"},
-    {REDLOCK_ERR_ARGUMENT, "ttl"},
     {REDLOCK_BUSY, "busy"},
     {REDLOCK_NO_QUORUM, "no_quorum"},
     {REDLOCK_QUARANTINED, "quarantined"},
     {REDLOCK_ERR_AUTH, "auth"},
-    {REDLOCK_ERR_ARGUMENT, "ttl"},
-    {REDLOCK_ERR_MISCONFIGURED, "not_initialized"},
     {REDLOCK_EXPIRED, "expired"},
     {REDLOCK_LOST, "lost"},
     {REDLOCK_CANCELLED, "cancelled"},
     {REDLOCK_ERR_MISCONFIGURED, "misconfigured"},
-    {REDLOCK_ERR_MISCONFIGURED, "node_list"},
-    {REDLOCK_ERR_ARGUMENT, "token"},
+    {REDLOCK_ERR_ARGUMENT, "invalid"},
 };
 
 const char *message_result_name(int rc)
@@ -47,13 +43,13 @@ const char *message_result_name(int rc)
     return "error";
 }
 
-const char *message_holder_name(redlock_lock_state holder)
+const char *message_state_name(redlock_lock_state state)
 {
-    switch (holder) {
+    switch (state) {
     case REDLOCK_LOCK_HELD:
-        return "one";
+        return "held";
     case REDLOCK_LOCK_FREE:
-        return "none";
+        return "free";
     case REDLOCK_LOCK_UNKNOWN:
         break;
     }
@@ -217,6 +213,22 @@ static void report_nodes(const struct client *client)
         print_nodes(client);
 }
 
+void message_unsuitable_nodes(const struct client *client)
+{
+    char text[FORMAT_QUOTED_LEN];
+    struct node_status health;
+
+    node_status_read(client, &health);
+    for (size_t i = 0; i < health.count; i++) {
+        const redlock_node_health *node = &health.nodes[i];
+
+        if (node_status_is_unsuitable(node))
+            message_print(
+                client->args, "warning: %s cannot vote: %s", node->address,
+                format_escape(node->eligibility_text, strlen(node->eligibility_text), text));
+    }
+}
+
 void message_votes(const struct client *client)
 {
     if (client->args->verbose)
@@ -249,35 +261,35 @@ const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN]
     return format_escape(start, strlen(start), text);
 }
 
-const char *message_format_holder(const struct client *client, const redlock_inspection *found,
-                                  char text[MESSAGE_HOLDER_LEN])
+const char *message_format_lock(const struct client *client, const redlock_inspection *found,
+                                char text[MESSAGE_LOCK_LEN])
 {
     char owner[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
     int expires = found->remaining_ms >= 0;
 
-    snprintf(text, MESSAGE_HOLDER_LEN, "held by %s on %u of %zu nodes, %s%s",
+    snprintf(text, MESSAGE_LOCK_LEN, "held by %s on %u of %zu nodes, %s%s",
              message_format_owner(found->owner, owner), (unsigned)found->votes, client->node_count,
              expires ? duration_text(found->remaining_ms, left) : "no expiry",
              expires ? " left" : "");
     return text;
 }
 
-/* Explain REDLOCK_BUSY. With -E 0, skipping a lock that has a holder is a silent success. */
+/* Explain REDLOCK_BUSY. With -E 0, skipping a lock that has an owner is a silent success. */
 static void report_conflict(const struct client *client, const char *key)
 {
     const struct cli_args *args = client->args;
-    char holder[MESSAGE_HOLDER_LEN] = "held by another client", wait[DURATION_TEXT_LEN];
+    char held[MESSAGE_LOCK_LEN] = "held by another client", wait[DURATION_TEXT_LEN];
 
-    if (client->conflict.holder == REDLOCK_LOCK_HELD)
-        message_format_holder(client, &client->conflict, holder);
-    if (client->conflict.holder == REDLOCK_LOCK_UNKNOWN && client->conflict.votes > 0) {
-        message_print_always("%s may be held, but too few nodes replied to confirm a holder", key);
+    if (client->conflict.state == REDLOCK_LOCK_HELD)
+        message_format_lock(client, &client->conflict, held);
+    if (client->conflict.state == REDLOCK_LOCK_UNKNOWN && client->conflict.votes > 0) {
+        message_print_always("%s may be held, but too few nodes replied to confirm an owner", key);
         print_nodes(client);
         return;
     }
     if (client->nested)
         message_print(args, "an outer 'redlock run' already holds %s; waiting would deadlock", key);
-    else if (client->conflict.holder == REDLOCK_LOCK_FREE && client->conflict.votes > 0)
+    else if (client->conflict.state == REDLOCK_LOCK_FREE && client->conflict.votes > 0)
         message_print(args,
                       "%s is blocked by other clients, but none of them has a quorum; see 'redlock "
                       "show -v KEY'",
@@ -286,16 +298,16 @@ static void report_conflict(const struct client *client, const char *key)
         return;
     else if (args->wait_ms > 0)
         message_print(args, "after %s, %s is still %s", duration_text(args->wait_ms, wait), key,
-                      holder);
+                      held);
     else
-        message_print(args, "%s is %s", key, holder);
+        message_print(args, "%s is %s", key, held);
     message_votes(client);
 }
 
 static void report_no_quorum(const struct client *client, const char *key)
 {
     size_t ineligible = message_count_ineligible(client->results, client->node_count);
-    size_t quorum = node_status_quorum(client);
+    size_t quorum = client->quorum;
     char more[80] = "", left[DURATION_TEXT_LEN];
     struct node_status health;
     int64_t ms;
@@ -322,26 +334,6 @@ static void report_misconfigured(const struct client *client, const char *key)
     else
         message_print(client->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
     report_nodes(client);
-}
-
-void message_ttl_too_long(const struct cli_args *args, int64_t max_ttl_ms)
-{
-    char ttl[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
-
-    if (args->min_hold_ms > args->ttl_ms) {
-        duration_argument(args->min_hold_ms, ttl);
-        message_print_always(
-            "--min-hold %s exceeds the maximum TTL of %s. Use a shorter --min-hold, or set "
-            "--max-ttl %s on every client and then run 'redlock init --max-ttl %s'.",
-            ttl, duration_argument(max_ttl_ms, max_ttl), ttl, ttl);
-        return;
-    }
-    duration_argument(args->ttl_ms, ttl);
-    message_print_always(
-        "TTL %s exceeds the maximum TTL of %s. Use a shorter --ttl ('redlock run' renews "
-        "it automatically), or set --max-ttl %s on every client and then run 'redlock "
-        "init --max-ttl %s'.",
-        ttl, duration_argument(max_ttl_ms, max_ttl), ttl, ttl);
 }
 
 /* Print the library's explanation of `rc`. A usage error is printed even with --quiet. */
@@ -376,7 +368,7 @@ void message_failure(const struct client *client, int rc)
         if (args->command == COMMAND_EXTEND || args->command == COMMAND_RELEASE)
             message_print(args,
                           "the nodes do not have the lock %s: it expired, it was released, or the "
-                          "token is for another key",
+                          "ticket is for another key",
                           key);
         else
             message_print(args, "the TTL of %s expired before a quorum replied", key);
@@ -387,16 +379,10 @@ void message_failure(const struct client *client, int rc)
         report_nodes(client);
         break;
     case REDLOCK_ERR_MISCONFIGURED:
-        message_print(
-            args, "%s: fencing requires initialized nodes. Run 'redlock init --max-ttl DURATION'.",
-            key);
-        report_nodes(client);
-        break;
-    case REDLOCK_ERR_MISCONFIGURED:
-        report_misconfigured(client, key);
-        break;
-    case REDLOCK_ERR_ARGUMENT:
-        message_ttl_too_long(args, node_status_settings(client).max_ttl_ms);
+        if (client->results[0].address[0] == '\0') /* no node was involved */
+            report_library_error(client, key, rc);
+        else
+            report_misconfigured(client, key);
         break;
     case REDLOCK_CANCELLED:
         break;
@@ -427,7 +413,7 @@ void message_add_result(json_t **json, const struct client *client, int rc, int 
                     client->not_a_lock ? "the key holds data that is not a libredlock lock"
                                        : redlock_strerror(rc));
     format_set(json, "status", json_integer(status));
-    if (rc == REDLOCK_BUSY && client->conflict.holder == REDLOCK_LOCK_HELD)
+    if (rc == REDLOCK_BUSY && client->conflict.state == REDLOCK_LOCK_HELD)
         message_add_owner(json, client->conflict.owner, client->conflict.remaining_ms);
 }
 

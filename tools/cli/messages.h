@@ -4,9 +4,9 @@
 
 #include "cli/client.h"
 #include "cli/format.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
-#define MESSAGE_HOLDER_LEN (FORMAT_QUOTED_LEN + 96)
+#define MESSAGE_LOCK_LEN (FORMAT_QUOTED_LEN + 96)
 #define MESSAGE_AUTH_FAILED                                                                        \
     "authentication failed. Check the user and password in the node URIs, --password-file or "     \
     "REDLOCK_PASSWORD."
@@ -36,19 +36,22 @@ int message_print_json(const struct cli_args *args, json_t *json, int status);
 /* Explain why a lock operation failed with `rc`. An outage is printed even with --quiet. */
 void message_failure(const struct client *client, int rc);
 
+/* Warn about each node that cannot vote until the operator corrects it, such as a replica. */
+void message_unsuitable_nodes(const struct client *client);
+
 /* Print each node's vote and latency if --verbose is set. */
 void message_votes(const struct client *client);
 
-/* Return the JSON name of a result or holder state, such as "no_quorum". */
+/* Return the JSON name of a result or lock state, such as "no_quorum". */
 const char *message_result_name(int rc);
-const char *message_holder_name(redlock_lock_state holder);
+const char *message_state_name(redlock_lock_state state);
 
 /* Format the escaped label of a lock's value, or else the value's start. Return `text`. */
 const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN]);
 
 /* Format "held by web1:4242 on 3 of 5 nodes, 7.9 s left". Return `text`. */
-const char *message_format_holder(const struct client *client, const redlock_inspection *found,
-                                  char text[MESSAGE_HOLDER_LEN]);
+const char *message_format_lock(const struct client *client, const redlock_inspection *found,
+                                char text[MESSAGE_LOCK_LEN]);
 
 /* Add fields to a JSON object, as format_set() does. */
 void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms);
@@ -62,8 +65,5 @@ size_t message_count_ineligible(const redlock_node_result *results, size_t count
 /* Format the nodes that failed on one line, such as "redis-a:6379 timeout; redis-b:6379 down". */
 void message_summarize_nodes(const redlock_node_result *results, size_t count, char *text,
                              size_t size);
-
-/* Explain that --ttl or --min-hold exceeds the maximum TTL, even with --quiet. */
-void message_ttl_too_long(const struct cli_args *args, int64_t max_ttl_ms);
 
 #endif

@@ -42,19 +42,6 @@ void node_status_wait(const struct client *client, struct node_status *health)
 
 /* ---- quorum -------------------------------------------------------------- */
 
-redlock_membership node_status_settings(const struct client *client)
-{
-    redlock_membership settings = {.size = sizeof settings};
-
-    (void)redlock_membership_get(client->handle, &settings); /* cannot fail for an open client */
-    return settings;
-}
-
-size_t node_status_quorum(const struct client *client)
-{
-    return node_status_settings(client).quorum;
-}
-
 size_t node_status_count_voters(const struct node_status *health)
 {
     size_t voters = 0;
@@ -93,20 +80,41 @@ int64_t node_status_wait_ms(const struct node_status *health, size_t quorum)
     return min_ms;
 }
 
-static int is_misconfigured(const redlock_node_health *node)
+size_t node_status_count_fencing(const struct node_status *health, redlock_fencing_state state)
 {
-    /* The connection to a replica is replaced every second, so it may not be ready. */
-    return node->eligibility == REDLOCK_ELIGIBILITY_REPLICA ||
-           (node->state == REDLOCK_NODE_READY && node->eligibility > REDLOCK_ELIGIBILITY_REPLICA);
-}
-
-int node_status_misconfigured(const struct node_status *health)
-{
-    int count = 0;
+    size_t count = 0;
 
     for (size_t i = 0; i < health->count; i++)
-        count += is_misconfigured(&health->nodes[i]);
-    return count > 0;
+        count += health->nodes[i].state == REDLOCK_NODE_READY && health->nodes[i].fencing == state;
+    return count;
+}
+
+int node_status_is_unsuitable(const redlock_node_health *node)
+{
+    switch (node->eligibility) {
+    case REDLOCK_ELIGIBILITY_REPLICA: /* Its connection is replaced every second. */
+        return 1;
+    case REDLOCK_ELIGIBILITY_DUPLICATE:
+    case REDLOCK_ELIGIBILITY_EVICTING:
+    case REDLOCK_ELIGIBILITY_UNSUPPORTED:
+        return node->state == REDLOCK_NODE_READY;
+    default:
+        return 0;
+    }
+}
+
+int node_status_misconfigured(const struct node_status *health, size_t quorum)
+{
+    size_t suitable = health->count;
+
+    for (size_t i = 0; i < health->count; i++) {
+        if (!node_status_is_unsuitable(&health->nodes[i]))
+            continue;
+        if (health->nodes[i].eligibility == REDLOCK_ELIGIBILITY_DUPLICATE)
+            return 1;
+        suitable--;
+    }
+    return suitable < quorum;
 }
 
 /* ---- output -------------------------------------------------------------- */
@@ -134,21 +142,22 @@ static void print_clock(FILE *stream, const redlock_node_health *node)
         fprintf(stream, "; jumped %s by %s, %s ago", node->clock_jump_us < 0 ? "back" : "forward",
                 format_milliseconds(node->clock_jump_us, offset),
                 duration_text(node->clock_jump_age_ms, ago));
-    if (node->rate_bound_ppm >= 0)
-        fprintf(stream, "; rate %+" PRId32 " ppm, +-%" PRId32, node->rate_ppm,
-                node->rate_bound_ppm);
-    else
-        fputs("; rate not measured", stream);
     putc('\n', stream);
 }
 
-void node_status_print_reinstate_hint(FILE *stream, const struct node_status *health, size_t i)
+static const char *fencing_name(redlock_fencing_state state)
 {
-    if (health->nodes[i].state == REDLOCK_NODE_READY &&
-        health->nodes[i].eligibility == REDLOCK_ELIGIBILITY_RETIRED)
-        fprintf(stream,
-                INDENT "if no server has replaced it, reinstate it: redlock init --replace %zu\n",
-                i + 1);
+    switch (state) {
+    case REDLOCK_FENCING_READY:
+        return "ready";
+    case REDLOCK_FENCING_MISSING:
+        return "missing";
+    case REDLOCK_FENCING_FOREIGN:
+        return "foreign";
+    case REDLOCK_FENCING_UNKNOWN:
+        break;
+    }
+    return "unknown";
 }
 
 void node_status_print(FILE *stream, const struct cli_args *args, const struct node_status *health,
@@ -162,7 +171,8 @@ void node_status_print(FILE *stream, const struct cli_args *args, const struct n
     format_escape(node->eligibility_text, strlen(node->eligibility_text),
                   text); /* may contain server text */
     fprintf(stream, INDENT "%s: %s\n", node->can_vote ? "can vote" : "cannot vote", text);
-    node_status_print_reinstate_hint(stream, health, i);
+    if (node->fencing != REDLOCK_FENCING_UNKNOWN)
+        fprintf(stream, INDENT "fencing state: %s\n", fencing_name(node->fencing));
     print_clock(stream, node);
     if (args->verbose)
         fprintf(stream, INDENT "run ID: %s\n", node->run_id[0] ? node->run_id : "unknown");
@@ -187,6 +197,7 @@ void node_status_add_json(json_t **json, const redlock_node_health *node)
     format_set(json, "can_vote", json_integer(node->state == REDLOCK_NODE_READY && node->can_vote));
     format_set(json, "can_vote_in_ms", json_integer(node->can_vote_in_ms));
     format_set_text(json, "eligibility", node->eligibility_text);
+    format_set_text(json, "fencing", fencing_name(node->fencing));
     format_set_text(json, "run_id", node->run_id);
     format_set(json, "offset_us", json_integer(node->offset_us));
     format_set(json, "offset_bound_us", json_integer(node->offset_bound_us));
@@ -196,22 +207,19 @@ void node_status_add_json(json_t **json, const redlock_node_health *node)
     format_set(json, "rate_bound_ppm", json_integer(node->rate_bound_ppm));
 }
 
-void node_status_print_mode(FILE *stream, const redlock_membership *settings)
+void node_status_print_mode(FILE *stream, const struct cli_args *args)
 {
-    char max_ttl[DURATION_TEXT_LEN], quarantine[DURATION_TEXT_LEN];
+    char max_ttl[DURATION_TEXT_LEN];
 
-    if (settings->max_ttl_ms == 0)
+    if (args->max_ttl_ms == 0)
         fputs("standard mode, no maximum TTL\n", stream);
     else
-        fprintf(stream, "strict mode, maximum TTL %s, quarantine %s\n",
-                duration_argument(settings->max_ttl_ms, max_ttl),
-                duration_text(settings->quarantine_ms, quarantine));
+        fprintf(stream, "strict mode, maximum TTL %s\n",
+                duration_argument(args->max_ttl_ms, max_ttl));
 }
 
-void node_status_add_mode_json(json_t **json, const redlock_membership *settings)
+void node_status_add_mode_json(json_t **json, const struct cli_args *args)
 {
-    format_set_text(json, "mode", settings->max_ttl_ms == 0 ? "standard" : "strict");
-    format_set(json, "initialized", json_integer(settings->initialized));
-    format_set(json, "max_ttl_ms", json_integer(settings->max_ttl_ms));
-    format_set(json, "quarantine_ms", json_integer(settings->quarantine_ms));
+    format_set_text(json, "mode", args->max_ttl_ms == 0 ? "standard" : "strict");
+    format_set(json, "max_ttl_ms", json_integer(args->max_ttl_ms));
 }

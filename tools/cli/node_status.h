@@ -6,7 +6,7 @@
 
 #include "cli/client.h"
 #include "cli/format.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 struct node_status {
     redlock_node_health nodes[REDLOCK_MAX_NODES];
@@ -20,23 +20,20 @@ void node_status_read(const struct client *client, struct node_status *health);
  * most the connect timeout plus about one node timeout. */
 void node_status_wait(const struct client *client, struct node_status *health);
 
-/* Return the mode, quorum and maximum TTL that the client currently applies. */
-redlock_membership node_status_settings(const struct client *client);
-
-/* Return the number of votes that a lock needs. */
-size_t node_status_quorum(const struct client *client);
-
 /* Return the number of connected nodes that can vote. */
 size_t node_status_count_voters(const struct node_status *health);
 
 /* Return the milliseconds until `quorum` connected nodes can vote, or -1 if waiting cannot help. */
 int64_t node_status_wait_ms(const struct node_status *health, size_t quorum);
 
-/* Return 1 if a node is incompatible with the other nodes or with the client's options. */
-int node_status_misconfigured(const struct node_status *health);
+/* Return the number of connected nodes whose fencing state is `state`. */
+size_t node_status_count_fencing(const struct node_status *health, redlock_fencing_state state);
 
-/* Print the command that reinstates node i, if the node is retired. */
-void node_status_print_reinstate_hint(FILE *stream, const struct node_status *health, size_t i);
+/* Return 1 if the node cannot vote because of the kind of server that it is, such as a replica. */
+int node_status_is_unsuitable(const redlock_node_health *node);
+
+/* Return 1 if a server is listed twice, or if unsuitable nodes by themselves rule out a quorum. */
+int node_status_misconfigured(const struct node_status *health, size_t quorum);
 
 /* Print the eligibility and clock of node i if it is connected. --verbose adds the run ID. */
 void node_status_print(FILE *stream, const struct cli_args *args, const struct node_status *health,
@@ -46,9 +43,9 @@ void node_status_print(FILE *stream, const struct cli_args *args, const struct n
 void node_status_add_json(json_t **json, const redlock_node_health *node);
 
 /* Print one line with the mode and the maximum TTL. */
-void node_status_print_mode(FILE *stream, const redlock_membership *settings);
+void node_status_print_mode(FILE *stream, const struct cli_args *args);
 
 /* Add the mode and the maximum TTL to an open JSON object. */
-void node_status_add_mode_json(json_t **json, const redlock_membership *settings);
+void node_status_add_mode_json(json_t **json, const struct cli_args *args);
 
 #endif

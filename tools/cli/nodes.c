@@ -12,10 +12,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 static const char blanks[] = " \t\r\n\f\v";
+static const char separators[] = " \t\r\n\f\v,";
 
 void nodes_init(struct nodes *nodes)
 {
@@ -31,7 +33,7 @@ static void wipe(char *text, size_t length)
         *at++ = '\0';
 }
 
-static void wipe_and_free(char *text)
+void nodes_free_secret(char *text)
 {
     if (text)
         wipe(text, strlen(text));
@@ -41,8 +43,8 @@ static void wipe_and_free(char *text)
 void nodes_clear(struct nodes *nodes)
 {
     for (size_t i = 0; i < nodes->count; i++)
-        wipe_and_free(nodes->uris[i]);
-    wipe_and_free(nodes->password);
+        nodes_free_secret(nodes->uris[i]);
+    nodes_free_secret(nodes->password);
     nodes_init(nodes);
 }
 
@@ -83,8 +85,6 @@ int nodes_add_argument(struct nodes *nodes, char *argument, char problem[NODES_P
 
 int nodes_add_list(struct nodes *nodes, const char *list, char problem[NODES_PROBLEM_LEN])
 {
-    static const char separators[] = " \t\r\n\f\v,";
-
     list += strspn(list, separators);
     while (*list) {
         size_t length = strcspn(list, separators);
@@ -192,8 +192,6 @@ int nodes_add_file(struct nodes *nodes, const char *path, char problem[NODES_PRO
             rc = -1;
         else if (*word)
             rc = add_uri(nodes, word, strlen(word), reason);
-        if (word && *word && rc == 0)
-            nodes->lines[nodes->count - 1] = number;
         if (rc != 0)
             snprintf(problem, NODES_PROBLEM_LEN, "%.300s, line %zu: %.100s", path, number, reason);
     }
@@ -203,20 +201,33 @@ int nodes_add_file(struct nodes *nodes, const char *path, char problem[NODES_PRO
     return rc;
 }
 
-void nodes_format(const struct nodes *nodes, char *text, size_t size)
+char *nodes_join(const struct nodes *nodes)
 {
-    size_t used = 0;
+    size_t size = 1;
+    char *list, *end;
 
-    text[0] = '\0';
-    for (size_t i = 0; i < nodes->count && used < size; i++) {
-        const char *uri = nodes->uris[i], *at = strrchr(uri, '@'), *host = strstr(uri, "://");
-        int scheme = host ? (int)(host + 3 - uri) : 0;
-
-        used += (size_t)snprintf(text + used, size - used, "%s%.*s%s", i > 0 ? " " : "",
-                                 at ? scheme : 0, uri, at ? "***" : uri);
-        if (at && used < size)
-            used += (size_t)snprintf(text + used, size - used, "%s", at);
+    for (size_t i = 0; i < nodes->count; i++)
+        size += strlen("%2C") * strlen(nodes->uris[i]) + 1;
+    list = end = calloc(1, size);
+    for (size_t i = 0; list && i < nodes->count; i++) {
+        /* A URI from --node or a file may have a separator in its password or path. */
+        for (const char *at = nodes->uris[i]; *at; at++) {
+            if (strchr(separators, *at))
+                end += snprintf(end, sizeof "%2C", "%%%02X", (unsigned char)*at);
+            else
+                *end++ = *at;
+        }
+        *end++ = ' ';
     }
+    return list;
+}
+
+bool nodes_use_tls(const struct nodes *nodes)
+{
+    for (size_t i = 0; i < nodes->count; i++)
+        if (strncasecmp(nodes->uris[i], "rediss://", strlen("rediss://")) == 0)
+            return true;
+    return false;
 }
 
 bool nodes_uri_has_password(const char *uri)
@@ -243,7 +254,7 @@ int nodes_set_password(struct nodes *nodes, const char *password, char problem[N
         snprintf(problem, NODES_PROBLEM_LEN, "out of memory");
         return -1;
     }
-    wipe_and_free(nodes->password);
+    nodes_free_secret(nodes->password);
     nodes->password = copy;
     return 0;
 }

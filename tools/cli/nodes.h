@@ -14,8 +14,7 @@
 struct nodes {
     char *uris[REDLOCK_MAX_NODES];
     size_t count;
-    size_t lines[REDLOCK_MAX_NODES]; /* line numbers in --nodes-file, or 0 */
-    char *password;                  /* NULL: none */
+    char *password; /* NULL: none */
 };
 
 void nodes_init(struct nodes *nodes);
@@ -33,8 +32,15 @@ int nodes_add_list(struct nodes *nodes, const char *list, char problem[NODES_PRO
 
 int nodes_set_password(struct nodes *nodes, const char *password, char problem[NODES_PROBLEM_LEN]);
 
-/* Format the URIs, separated by spaces and with their credentials redacted. */
-void nodes_format(const struct nodes *nodes, char *text, size_t size);
+/* Return the URIs as one list for redlock_client_new(), or NULL if out of memory. The caller passes
+ * it to nodes_free_secret(). */
+char *nodes_join(const struct nodes *nodes);
+
+/* Wipe and free a string that may be NULL. */
+void nodes_free_secret(char *text);
+
+/* Return true if any URI starts with "rediss://". */
+bool nodes_use_tls(const struct nodes *nodes);
 
 /* Return true if a valid URI has its own password, which overrides the common one. */
 bool nodes_uri_has_password(const char *uri);

@@ -40,7 +40,7 @@ struct attempt {
     redlock_node_result refusals[REDLOCK_MAX_NODES]; /* of the last slice; guarded by the mutex */
 };
 
-/* Find the holder of `key` after REDLOCK_BUSY, or the other data that blocks it. */
+/* Find the owner of `key` after REDLOCK_BUSY, or the other data that blocks it. */
 static void inspect_conflict(struct client *client, const char *key)
 {
     redlock_node_result nodes[REDLOCK_MAX_NODES];
@@ -59,21 +59,21 @@ static int acquire_keys(struct attempt *attempt, const redlock_lock_options *opt
     int rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms, options,
                                  attempt->locks, &client->error);
 
-    if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes a holder from an outage. */
+    if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes an owner from an outage. */
         rc = client->error.cause;
     if (rc == REDLOCK_BUSY)
         inspect_conflict(client, args->keys[client->error.key_index]);
     return client->not_a_lock ? REDLOCK_ERR_MISCONFIGURED : rc;
 }
 
-/* Acquire without waiting for a holder. Hosts that start a job at the same instant can split the
+/* Acquire without waiting for an owner. Hosts that start a job at the same instant can split the
  * vote, and all of them would skip the job unless they tried again. */
 static int acquire_without_wait(struct attempt *attempt)
 {
     int rc = acquire_keys(attempt, attempt->options);
 
     for (int retry = 0; retry < SPLIT_RETRIES; retry++) {
-        if (rc != REDLOCK_BUSY || attempt->client->conflict.holder == REDLOCK_LOCK_HELD)
+        if (rc != REDLOCK_BUSY || attempt->client->conflict.state == REDLOCK_LOCK_HELD)
             break;
         /* The microseconds of the clock differ enough between hosts to serve as jitter. */
         poll(NULL, 0, (int)(clock_now_ns() / 1000 % (SPLIT_BACKOFF_MS << retry)));
@@ -146,14 +146,14 @@ static void *attempt_main(void *context)
     return NULL;
 }
 
-static void report_holder(const struct client *client, const redlock_inspection *found)
+static void report_owner(const struct client *client, const redlock_inspection *found)
 {
-    char key[FORMAT_QUOTED_LEN], holder[MESSAGE_HOLDER_LEN];
+    char key[FORMAT_QUOTED_LEN], held[MESSAGE_LOCK_LEN];
 
     format_quote(client->key, key);
-    if (found->holder == REDLOCK_LOCK_HELD)
+    if (found->state == REDLOCK_LOCK_HELD)
         message_print(client->args, "waiting for %s: %s", key,
-                      message_format_holder(client, found, holder));
+                      message_format_lock(client, found, held));
     else
         message_print(client->args, "waiting for %s: other clients are competing for it", key);
 }
@@ -184,22 +184,22 @@ static void report_waiting(const struct client *client, const redlock_inspection
         json = json_object();
         format_set_text(&json, "event", "waiting");
         message_add_key(&json, client);
-        format_set_text(&json, "holder", message_holder_name(found->holder));
+        format_set_text(&json, "state", message_state_name(found->state));
         format_set(&json, "votes", json_integer(found->votes));
-        if (found->holder == REDLOCK_LOCK_HELD)
+        if (found->state == REDLOCK_LOCK_HELD)
             message_add_owner(&json, found->owner, found->remaining_ms);
         message_add_nodes(&json, results, client->node_count);
         format_print_json(json, STDERR_FILENO);
-    } else if (found->holder == REDLOCK_LOCK_UNKNOWN) {
+    } else if (found->state == REDLOCK_LOCK_UNKNOWN) {
         report_outage(client, results);
     } else if (args->verbose || isatty(STDERR_FILENO)) {
-        report_holder(client, found);
+        report_owner(client, found);
     }
 }
 
 enum wait_reason {
     WAIT_UNREPORTED,
-    WAIT_HOLDER,
+    WAIT_OWNER,
     WAIT_OUTAGE
 };
 
@@ -215,7 +215,7 @@ struct notice {
 static void report_no_quorum(struct attempt *attempt, struct notice *notice)
 {
     redlock_node_result results[REDLOCK_MAX_NODES];
-    redlock_inspection unknown = {.holder = REDLOCK_LOCK_UNKNOWN};
+    redlock_inspection unknown = {.state = REDLOCK_LOCK_UNKNOWN};
 
     if (attempt->client->args->quiet ||
         (notice->last == WAIT_OUTAGE && clock_now_ns() < notice->outage_ns + OUTAGE_INTERVAL_NS))
@@ -229,7 +229,7 @@ static void report_no_quorum(struct attempt *attempt, struct notice *notice)
 }
 
 /* Return a key that the running acquire still needs. It holds the earlier keys in byte order
- * itself, so choose the last key that has a holder. */
+ * itself, so choose the last key that has an owner. */
 static const char *find_awaited_key(const struct client *client)
 {
     const struct cli_args *args = client->args;
@@ -256,10 +256,9 @@ static void check_wait_reason(struct client *client, struct notice *notice)
     client->key = find_awaited_key(client);
     if (redlock_inspect(client->handle, client->key, 0, &found, nodes, client->node_count, NULL) ==
         REDLOCK_OK) {
-        enum wait_reason reason =
-            found.holder == REDLOCK_LOCK_UNKNOWN ? WAIT_OUTAGE : WAIT_HOLDER;
+        enum wait_reason reason = found.state == REDLOCK_LOCK_UNKNOWN ? WAIT_OUTAGE : WAIT_OWNER;
         /* A free key does not prove that an outage is over: the nodes may refuse only writes. */
-        int still_failing = notice->last == WAIT_OUTAGE && found.holder == REDLOCK_LOCK_FREE;
+        int still_failing = notice->last == WAIT_OUTAGE && found.state == REDLOCK_LOCK_FREE;
 
         if (reason != notice->last && !still_failing) {
             notice->last = reason;
@@ -311,33 +310,33 @@ static int await_attempt(struct attempt *attempt, int *signal_number)
     }
 }
 
-/* Return 1 if one of the space-separated tokens has this owner. */
-static int has_owner(const char *tokens, const char *owner)
+/* Return 1 if one of the space-separated random parts belongs to this owner. */
+static int has_owner(const char *outer, const char *owner)
 {
     size_t length = strcspn(owner, ":"); /* the random part */
 
-    while (tokens && *tokens) {
-        size_t end = strcspn(tokens, " ");
+    while (outer && *outer) {
+        size_t end = strcspn(outer, " ");
 
-        if (strcspn(tokens, ": ") == length && memcmp(tokens, owner, length) == 0)
+        if (end == length && memcmp(outer, owner, length) == 0)
             return 1;
-        tokens += end + strspn(tokens + end, " ");
+        outer += end + strspn(outer + end, " ");
     }
     return 0;
 }
 
 /* Return 1 and set client->key if an enclosing `redlock run` holds one of the keys. Comparing the
- * stored value with its tokens rules out other node lists and stale environment variables. */
+ * stored value with its own rules out other node lists and stale environment variables. */
 static int is_held_by_outer_run(struct client *client)
 {
-    const char *tokens = getenv("REDLOCK_OUTER");
+    const char *outer = getenv("REDLOCK_OUTER");
     redlock_inspection found;
 
-    for (size_t i = 0; tokens && i < client->args->key_count; i++) {
+    for (size_t i = 0; outer && i < client->args->key_count; i++) {
         const char *key = client->args->keys[i];
 
         if (redlock_inspect(client->handle, key, 0, &found, NULL, 0, NULL) == REDLOCK_OK &&
-            found.holder == REDLOCK_LOCK_HELD && has_owner(tokens, found.owner)) {
+            found.state == REDLOCK_LOCK_HELD && has_owner(outer, found.owner)) {
             client->key = key;
             return 1;
         }
@@ -395,19 +394,19 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
     return rc;
 }
 
-static void announce_quarantine(const struct client *client, int64_t wait_ms)
+static void announce_quarantine(const struct client *client, const struct node_status *health,
+                                int64_t wait_ms)
 {
-    redlock_membership settings = node_status_settings(client);
     char left[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
     json_t *json;
 
     message_print(client->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
                   duration_text(wait_ms, left));
-    if (!settings.initialized && settings.max_ttl_ms > 0)
+    if (node_status_count_fencing(health, REDLOCK_FENCING_MISSING) == health->count)
         message_print(
             client->args,
             "the nodes are not initialized for strict mode; run 'redlock init --max-ttl %s'",
-            duration_argument(settings.max_ttl_ms, max_ttl));
+            duration_argument(client->args->max_ttl_ms, max_ttl));
     if (client->args->json && !client->args->quiet) {
         json = json_object();
         format_set_text(&json, "event", "quarantined");
@@ -422,19 +421,18 @@ static void announce_quarantine(const struct client *client, int64_t wait_ms)
 static int wait_for_quarantine(const struct client *client, const struct self_pipe *events,
                                int *signal_number)
 {
-    size_t quorum = node_status_quorum(client);
     struct node_status health;
     int64_t wait_ms, end_ns;
 
     node_status_wait(client, &health);
-    wait_ms = node_status_wait_ms(&health, quorum);
+    wait_ms = node_status_wait_ms(&health, client->quorum);
     if (wait_ms > 0)
-        announce_quarantine(client, wait_ms);
+        announce_quarantine(client, &health, wait_ms);
     end_ns = clock_now_ns() + clock_ms_to_ns(wait_ms + QUARANTINE_MARGIN_MS);
     while (wait_ms > 0 && *signal_number == 0 && clock_now_ns() < end_ns) {
         *signal_number = client_sleep(events, clock_now_ns() + clock_ms_to_ns(QUARANTINE_POLL_MS));
         node_status_read(client, &health);
-        wait_ms = node_status_wait_ms(&health, quorum);
+        wait_ms = node_status_wait_ms(&health, client->quorum);
     }
     return wait_ms == 0 && *signal_number == 0;
 }

@@ -1,8 +1,9 @@
 /*
  * The doctor command: collect information about the nodes and print the findings.
  *
- * The handshake provides most of the information. Test locks cover acquiring, extending, releasing,
- * fencing and waking a second client.
+ * The handshake provides most of the information. Test locks cover acquiring, extending, releasing
+ * and waking a second client. They use standard mode, and a read-only client adds the view of
+ * strict mode, so doctor never starts a quarantine or changes the fencing state.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,7 +34,7 @@ static void measure_latency(const struct client *client, struct doctor_data *dat
     size_t replies[REDLOCK_MAX_NODES] = {0}, timeouts = 0;
     char key[PROBE_KEY_LEN];
 
-    probe_make_key(client, "redlock-doctor", key);
+    probe_make_key(key);
     for (int sample = 0; sample < LATENCY_SAMPLES && timeouts == 0; sample++) {
         redlock_node_result nodes[REDLOCK_MAX_NODES];
         redlock_inspection found;
@@ -90,7 +91,7 @@ static void try_lock(struct probe *probe, struct doctor_data *data)
     redlock_lock_options options;
     redlock_lock *lock;
 
-    probe_make_key(probe->client, "redlock-doctor", key);
+    probe_make_key(key);
     client_lock_options(probe->client, &options);
     if (acquire_test_lock(probe, key, &options, data->results[PROBE_LOCK], &lock) == REDLOCK_OK) {
         if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK)
@@ -98,18 +99,6 @@ static void try_lock(struct probe *probe, struct doctor_data *data)
         probe_release(probe, lock, data->results[PROBE_RELEASE]);
         return;
     }
-    redlock_release(lock, NULL);
-}
-
-/* Try a fenced lock on a fixed key. BUSY only means that another doctor is running. */
-static void try_fence(struct probe *probe, struct doctor_data *data)
-{
-    redlock_lock_options options;
-    redlock_lock *lock;
-
-    client_lock_options(probe->client, &options);
-    options.fence = 1;
-    acquire_test_lock(probe, "redlock-doctor", &options, data->results[PROBE_FENCE], &lock);
     redlock_release(lock, NULL);
 }
 
@@ -130,7 +119,7 @@ static void try_waking(struct probe *probe, struct client *other, int64_t pause_
         if (probe_acquire(probe, key, &options, results, &locks[i]) != REDLOCK_OK)
             continue;
         options.wait_ms = WAIT_MS;
-        if (redlock_start_acquire(other->handle, key, probe->ttl_ms, &options, &waiting[i], NULL) !=
+        if (redlock_start_acquire(other->handle, key, PROBE_TTL_MS, &options, &waiting[i], NULL) !=
             REDLOCK_OK)
             waiting[i] = NULL;
     }
@@ -188,21 +177,46 @@ static void test_nodes(struct probe *probe, struct doctor_data *data)
 {
     const struct client *client = probe->client;
 
-    data->args = client->args;
     for (size_t i = 0; i < REDLOCK_MAX_NODES; i++)
         data->latency_us[i] = -1;
     measure_latency(client, data);
     refresh_health(client, data);
-    data->settings = node_status_settings(client);
-    if (node_status_misconfigured(&data->health) ||
-        node_status_count_voters(&data->health) < data->settings.quorum)
+    if (node_status_misconfigured(&data->health, data->quorum) ||
+        node_status_count_voters(&data->health) < data->quorum)
         return;
     data->tried = 1;
     try_lock(probe, data);
-    if (data->settings.initialized && client->args->replicas == 0)
-        try_fence(probe, data);
     try_waiting(probe, data);
     refresh_health(client, data);
+}
+
+/* Add what a strict client sees to the health of the nodes that can vote in standard mode. Return
+ * CLI_CONTINUE or an exit status. */
+static int add_strict_view(struct doctor_data *data)
+{
+    struct node_status view = {0};
+    struct client observer;
+    int status = client_open_read_only(&observer, data->args);
+
+    if (status == CLI_CONTINUE)
+        node_status_wait(&observer, &view);
+    client_close(&observer);
+    for (size_t i = 0; i < view.count; i++) {
+        const redlock_node_health *strict = &view.nodes[i];
+        redlock_node_health *node = &data->health.nodes[i];
+
+        if (node->state != REDLOCK_NODE_READY || !node->can_vote)
+            continue;
+        node->state = strict->state;
+        node->eligibility = strict->eligibility;
+        node->can_vote = strict->can_vote;
+        node->can_vote_in_ms = strict->can_vote_in_ms;
+        node->durable = strict->durable;
+        node->fencing = strict->fencing;
+        memcpy(node->text, strict->text, sizeof node->text);
+        memcpy(node->eligibility_text, strict->eligibility_text, sizeof node->eligibility_text);
+    }
+    return status;
 }
 
 /* ---- output -------------------------------------------------------------- */
@@ -239,9 +253,12 @@ static void print_nodes(const struct doctor_data *data)
     const struct node_status *health = &data->health;
     int width = 0;
 
-    node_status_print_mode(stdout, &data->settings);
-    printf("%zu of %zu nodes can vote, quorum is %u\n", node_status_count_voters(health),
-           health->count, (unsigned)data->settings.quorum);
+    node_status_print_mode(stdout, data->args);
+    printf("%zu of %zu nodes can vote, quorum is %zu\n", node_status_count_voters(health),
+           health->count, data->quorum);
+    if (data->args->max_ttl_ms > 0)
+        printf("%zu of %zu nodes have intact fencing state\n",
+               node_status_count_fencing(health, REDLOCK_FENCING_READY), health->count);
     for (size_t i = 0; i < health->count; i++)
         if ((int)strlen(health->nodes[i].address) > width)
             width = (int)strlen(health->nodes[i].address);
@@ -324,8 +341,8 @@ static int print_report_json(const struct doctor_data *data, const struct findin
     format_set_text(&json, "command", data->args->name);
     format_set(&json, "status", json_integer(status));
     format_set(&json, "voters", json_integer((int64_t)node_status_count_voters(health)));
-    format_set(&json, "quorum", json_integer(data->settings.quorum));
-    node_status_add_mode_json(&json, &data->settings);
+    format_set(&json, "quorum", json_integer((int64_t)data->quorum));
+    node_status_add_mode_json(&json, data->args);
     for (size_t i = 0; i < health->count; i++) {
         json_t *entry = json_object();
 
@@ -358,9 +375,9 @@ static int print_report_json(const struct doctor_data *data, const struct findin
 static int choose_exit_status(const struct client *client, const struct doctor_data *data,
                               const struct findings *findings)
 {
-    if (node_status_misconfigured(&data->health))
+    if (node_status_misconfigured(&data->health, data->quorum))
         return CLI_MISCONFIGURED;
-    if (doctor_count_grants(data) < data->settings.quorum)
+    if (doctor_count_grants(data) < data->quorum)
         return client_outage_status(client);
     return findings_count_errors(findings) > 0 ? CLI_ERRORS_FOUND : CLI_OK;
 }
@@ -386,11 +403,15 @@ static int report_findings(const struct client *client, const struct doctor_data
 
 int command_doctor(const struct cli_args *args)
 {
-    struct doctor_data data = {0};
+    struct doctor_data data = {.args = args};
+    struct cli_args standard = *args;
     struct client client;
     struct probe probe;
-    int status = client_open(&client, args);
+    int status;
 
+    standard.max_ttl_ms = 0;
+    status = client_open(&client, &standard);
+    data.quorum = client.quorum;
     if (status == CLI_CONTINUE)
         status = probe_begin(&probe, &client);
     if (status == CLI_CONTINUE) {
@@ -401,6 +422,8 @@ int command_doctor(const struct cli_args *args)
             test_nodes(&probe, &data);
         status = probe_end(&probe);
     }
+    if (status == CLI_CONTINUE && args->max_ttl_ms > 0)
+        status = add_strict_view(&data);
     if (status == CLI_CONTINUE)
         status = report_findings(&client, &data);
     client_close(&client);

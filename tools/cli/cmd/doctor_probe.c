@@ -12,8 +12,6 @@
 #include "common/clock.h"
 #include "common/duration.h"
 
-#define TTL_MS 10000
-#define MIN_TTL_MS 20
 #define AFTER_FAILURE_MS 5 /* the library records few replies after a failure */
 
 int probe_begin(struct probe *probe, struct client *client)
@@ -45,12 +43,9 @@ void probe_sleep(struct probe *probe, int64_t ms)
         redlock_cancel(probe->client->cancel);
 }
 
-void probe_make_key(const struct client *client, const char *label, char key[PROBE_KEY_LEN])
+void probe_make_key(char key[PROBE_KEY_LEN])
 {
-    const char *prefix = client->key;
-
-    snprintf(key, PROBE_KEY_LEN, "%.*s%s%s-%ld-%" PRId64, REDLOCK_MAX_KEY_LEN / 2,
-             prefix ? prefix : "", prefix ? "." : "", label, (long)getpid(), clock_now_ns());
+    snprintf(key, PROBE_KEY_LEN, "redlock-doctor-%ld-%" PRId64, (long)getpid(), clock_now_ns());
 }
 
 int probe_finish(struct probe *probe, const redlock_lock *lock,
@@ -73,15 +68,9 @@ int probe_acquire(struct probe *probe, const char *key, redlock_lock_options *op
 {
     int rc;
 
-    for (probe->ttl_ms = TTL_MS;; probe->ttl_ms /= 2) {
-        *lock = NULL;
-        rc = redlock_start_acquire(probe->client->handle, key, probe->ttl_ms, options, lock, NULL);
-        if (rc == REDLOCK_OK)
-            rc = probe_finish(probe, *lock, results);
-        if (rc != REDLOCK_ERR_ARGUMENT || probe->ttl_ms / 2 < MIN_TTL_MS)
-            return rc;
-        redlock_release(*lock, NULL);
-    }
+    *lock = NULL;
+    rc = redlock_start_acquire(probe->client->handle, key, PROBE_TTL_MS, options, lock, NULL);
+    return rc == REDLOCK_OK ? probe_finish(probe, *lock, results) : rc;
 }
 
 void probe_sample(struct probe *probe)
@@ -93,7 +82,7 @@ void probe_sample(struct probe *probe)
     redlock_lock *lock;
     int rc;
 
-    probe_make_key(probe->client, "sample", key);
+    probe_make_key(key);
     client_lock_options(probe->client, &options);
     options.renew = 1;
     rc = probe_acquire(probe, key, &options, results, &lock);

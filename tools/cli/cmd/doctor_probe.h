@@ -1,18 +1,18 @@
-/* Test locks on temporary keys, for doctor and show. */
+/* Test locks on temporary keys, for doctor. */
 #ifndef CLI_CMD_DOCTOR_PROBE_H
 #define CLI_CMD_DOCTOR_PROBE_H
 
 #include "cli/client.h"
 #include "cli/supervisor/self_pipe.h"
 #include "cli/supervisor/signals.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
-#define PROBE_KEY_LEN (REDLOCK_MAX_KEY_LEN / 2 + 64)
+#define PROBE_KEY_LEN 64
+#define PROBE_TTL_MS 10000
 
 /* A terminating signal ends the probe's waits and cancels its operations. */
 struct probe {
     struct client *client;
-    int64_t ttl_ms; /* chosen by the last probe_acquire() */
     struct signals signals;
     struct self_pipe events;
     int signal_number; /* the terminating signal, or 0 */
@@ -25,11 +25,11 @@ int probe_end(struct probe *probe);
 
 void probe_sleep(struct probe *probe, int64_t ms);
 
-/* Build a unique key from the client's key (if any), `label`, the process ID and the time. */
-void probe_make_key(const struct client *client, const char *label, char key[PROBE_KEY_LEN]);
+/* Build a unique key from the process ID and the time. */
+void probe_make_key(char key[PROBE_KEY_LEN]);
 
-/* Acquire a lock with a TTL of 10 s, or less if the maximum TTL requires it. `results` includes
- * late replies. Return the library's result. The caller releases *lock even after a failure. */
+/* Acquire a lock for PROBE_TTL_MS. `results` includes late replies. Return the library's result.
+ * The caller releases *lock even after a failure. */
 int probe_acquire(struct probe *probe, const char *key, redlock_lock_options *options,
                   redlock_node_result results[REDLOCK_MAX_NODES], redlock_lock **lock);
 

@@ -1,7 +1,7 @@
 /*
  * Turn the measurements of doctor into findings.
  *
- * An error costs a node its vote, makes an operation fail or ends a lease early. A warning is a
+ * An error costs a node its vote, makes an operation fail or ends a lock early. A warning is a
  * risk or a missing optional feature. Text from a server or the library is passed on unchanged.
  */
 #include "cli/cmd/doctor_rules.h"
@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/cmd/doctor_probe.h"
 #include "common/duration.h"
 
 #define MAX_CLOCK_OFFSET_US 1000000 /* synchronized clocks differ by much less */
@@ -83,8 +84,6 @@ static const char *remedy_for(const char *text)
         {"ERR max number of clients", "raise maxclients, or close other connections"},
     };
 
-    if (strstr(text, "grant +")) /* the library has already added a remedy */
-        return NULL;
     for (size_t i = 0; i < sizeof remedies / sizeof remedies[0]; i++)
         if (strncmp(text, remedies[i].prefix, strlen(remedies[i].prefix)) == 0)
             return remedies[i].advice;
@@ -106,17 +105,10 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
     case REDLOCK_ELIGIBILITY_EVICTING:
         break;
     case REDLOCK_ELIGIBILITY_QUARANTINED:
-        /* Waiting does not help new clients if the node cannot record its quarantine. */
-        if (data->settings.initialized && node->can_vote_in_ms >= 0 &&
-            !strstr(node->eligibility_text, "observed by this client"))
-            advice = "wait for the quarantine to end";
+        advice = "run 'redlock init', which waits until every node can vote";
         break;
     case REDLOCK_ELIGIBILITY_CLOCK_JUMP:
         advice = "configure the time service to slew the clock (chrony: maxslewrate 5000)";
-        break;
-    case REDLOCK_ELIGIBILITY_RETIRED:
-        advice = "list the replacement node instead; if there is none, run 'redlock init "
-                 "--replace N', where N is this node's position in the list";
         break;
     case REDLOCK_ELIGIBILITY_REPLICA:
         id = "replica";
@@ -128,10 +120,6 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
         id = "duplicate";
         advice = "list each server only once";
         break;
-    case REDLOCK_ELIGIBILITY_CONFIG_MISMATCH:
-        id = "config_mismatch";
-        advice = "use the same node list and quorum on every client; see docs/operations.md";
-        break;
     }
     add_finding(findings, FINDING_ERROR, id, i, advice, "%s", node->eligibility_text);
 }
@@ -140,9 +128,9 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
 static void check_durability(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    const redlock_membership *settings = &data->settings;
-    const char *effect = settings->max_ttl_ms > 0 ? "the node is quarantined after every restart"
-                                                  : "a restart may lose locks";
+    bool is_strict = data->args->max_ttl_ms > 0;
+    const char *effect =
+        is_strict ? "the node is quarantined after every restart" : "a restart may lose locks";
 
     if (node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
         return;
@@ -164,16 +152,16 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
                     "INFO replication is unavailable or incomplete, so %s", effect);
     else if (node->durable == 0 && node->replicas == 0)
         add_finding(findings, FINDING_WARNING, "not_durable", i,
-                    settings->initialized ? DURABLE_SETTINGS
-                        "; then, one node at a time, run 'redis-cli DEL libredlock:nodes' and "
+                    is_strict ? DURABLE_SETTINGS
+                        "; then, one node at a time, run 'redis-cli DEL libredlock:marker' and "
                         "'redlock init'"
-                                          : DURABLE_SETTINGS,
+                              : DURABLE_SETTINGS,
                     "writes are not known to be durable, so %s", effect);
     if (node->replicas > 0 && data->health.count > 1)
         add_finding(findings, FINDING_WARNING, "replicas", i,
                     "remove the replicas; lock nodes do not need them",
                     "the node has replicas, and a failover may lose locks");
-    if (settings->initialized && node->durable != 1 && data->health.count == 1)
+    if (node->fencing == REDLOCK_FENCING_READY && node->durable != 1 && data->health.count == 1)
         add_finding(findings, FINDING_WARNING, "manual_fencing_recovery", i,
                     "run 'redlock init --recover-fencing' after each restart, or use durable nodes "
                     "without replicas",
@@ -186,13 +174,7 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
 /* Return the node timeout that the library uses for the test locks. */
 static int64_t node_timeout_ms(const struct doctor_data *data)
 {
-    int64_t max_ttl_ms = data->settings.max_ttl_ms;
-    int64_t ttl_ms = max_ttl_ms > 0 && max_ttl_ms < 10000 ? max_ttl_ms : 10000;
-    int64_t ms = ttl_ms / 20;
-
-    if (data->args->node_timeout_ms != 0)
-        return data->args->node_timeout_ms;
-    return ms < 20 ? 20 : ms > 500 ? 500 : ms;
+    return data->args->node_timeout_ms != 0 ? data->args->node_timeout_ms : PROBE_TTL_MS / 20;
 }
 
 static int has_timed_out(const struct doctor_data *data, size_t i)
@@ -218,31 +200,27 @@ static void check_latency(const struct doctor_data *data, size_t i, struct findi
                     ms);
 }
 
-/* Return the remedy for a failed test lock. A key permission error may only mean that doctor was
- * run without the application's prefix. */
-static const char *remedy_for_probe(const struct doctor_data *data, const char *text)
+/* Return the remedy for a failed test lock. A denied acquire may only mean that doctor was run
+ * without the application's prefix. */
+static const char *remedy_for_probe(const struct doctor_data *data, size_t step, const char *text)
 {
-    if (!data->args->prefix && strncmp(text, "NOPERM", 6) == 0 && strstr(text, " key"))
-        return "pass --prefix if the user is restricted to a key prefix; otherwise see \"Access "
-               "control\" in docs/operations.md";
+    if (step == PROBE_LOCK && !data->args->prefix && strncmp(text, "NOPERM", 6) == 0)
+        return "pass --prefix if the user is restricted to a key prefix; otherwise grant the "
+               "permissions listed under \"Access control\" in docs/operations.md";
     return remedy_for(text);
 }
 
 /* Report each test operation that node i refused. */
 static void check_probes(const struct doctor_data *data, size_t i, struct findings *findings)
 {
-    static const char *const steps[] = {"acquire a lock", "extend a lock", "release a lock",
-                                        "issue a fencing token"};
+    static const char *const steps[] = {"acquire a lock", "extend a lock", "release a lock"};
 
     for (size_t step = 0; step < PROBE_STEPS; step++) {
         const redlock_node_result *result = &data->results[step][i];
-        int ineligible = step == PROBE_FENCE && result->vote == REDLOCK_VOTE_INELIGIBLE &&
-                         data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS;
 
-        if (result->vote == REDLOCK_VOTE_ERROR || ineligible)
-            add_finding(findings, step == PROBE_FENCE ? FINDING_WARNING : FINDING_ERROR,
-                        step == PROBE_FENCE ? "no_fencing" : "command_refused", i,
-                        remedy_for_probe(data, result->text), "cannot %s: %s", steps[step],
+        if (result->vote == REDLOCK_VOTE_ERROR)
+            add_finding(findings, FINDING_ERROR, "command_refused", i,
+                        remedy_for_probe(data, step, result->text), "cannot %s: %s", steps[step],
                         result->text);
     }
     if (data->cannot_wake[i] && data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS)
@@ -359,70 +337,56 @@ size_t doctor_count_grants(const struct doctor_data *data)
 {
     size_t granting = 0;
 
-    if (!data->tried)
-        return node_status_count_voters(&data->health);
     for (size_t i = 0; i < data->health.count; i++)
-        granting += data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS;
+        granting += is_ready(data, i) && data->health.nodes[i].can_vote &&
+                    (!data->tried || data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS);
     return granting;
 }
 
 static void check_quorum(const struct doctor_data *data, struct findings *findings)
 {
     size_t granting = doctor_count_grants(data), n = data->health.count;
-    unsigned needed = data->settings.quorum;
+    size_t needed = data->quorum;
     int64_t ms = node_status_wait_ms(&data->health, needed);
     char left[DURATION_TEXT_LEN];
 
-    if (node_status_misconfigured(&data->health))
+    if (node_status_misconfigured(&data->health, needed))
         add_finding(findings, FINDING_ERROR, "misconfigured", ALL_NODES, "fix the errors above",
                     "locks are unavailable because the nodes are misconfigured");
-    else if (granting < needed && !data->tried && ms > 0)
+    else if (granting < needed && ms > 0)
         add_finding(
             findings, FINDING_ERROR, "no_quorum", ALL_NODES, "wait, or fix the errors above",
-            "%zu of %zu nodes can vote and the quorum is %u, so locks are unavailable for %s",
+            "%zu of %zu nodes can vote and the quorum is %zu, so locks are unavailable for %s",
             granting, n, needed, duration_text(ms, left));
     else if (granting < needed)
         add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
-                    "%zu of %zu nodes %s and the quorum is %u, so locks are unavailable", granting,
+                    "%zu of %zu nodes %s and the quorum is %zu, so locks are unavailable", granting,
                     n, data->tried ? "grant locks" : "can vote", needed);
 }
 
-/* Compare the client's maximum TTL with the nodes' membership records. */
-static void check_mode(const struct doctor_data *data, struct findings *findings)
+static void check_fencing(const struct doctor_data *data, struct findings *findings)
 {
-    const redlock_membership *settings = &data->settings;
-    int64_t client_ms = data->args->max_ttl_ms;
-    char client[DURATION_TEXT_LEN], nodes[DURATION_TEXT_LEN], limit[DURATION_TEXT_LEN];
-    size_t readable = 0;
+    const struct node_status *health = &data->health;
+    char max_ttl[DURATION_TEXT_LEN];
 
-    for (size_t i = 0; i < data->health.count; i++)
-        readable += is_ready(data, i) &&
-                    data->health.nodes[i].eligibility != REDLOCK_ELIGIBILITY_UNREADABLE;
-    if (readable == 0 || settings->max_ttl_ms == 0)
+    if (node_status_count_fencing(health, REDLOCK_FENCING_MISSING) == health->count) {
+        add_finding(findings, FINDING_WARNING, "not_initialized", ALL_NODES, NULL,
+                    "the nodes are not initialized, so fencing is unavailable; run 'redlock init "
+                    "--max-ttl %s'",
+                    duration_argument(data->args->max_ttl_ms, max_ttl));
         return;
-    duration_argument(client_ms, client);
-    duration_argument(settings->node_max_ttl_ms, nodes);
-    duration_argument(settings->max_ttl_ms, limit);
-    if (!settings->initialized)
-        add_finding(findings, FINDING_ERROR, "not_initialized", ALL_NODES, NULL,
-                    "this client uses strict mode, but the nodes are not initialized; run 'redlock "
-                    "init --max-ttl %s'",
-                    client);
-    else if (client_ms == 0)
-        add_finding(findings, FINDING_WARNING, "max_ttl_missing", ALL_NODES, NULL,
-                    "the nodes use strict mode, but this client has no maximum TTL and is "
-                    "unprotected if they lose their data; set REDLOCK_MAX_TTL=%s",
-                    nodes);
-    else if (client_ms < settings->node_max_ttl_ms)
-        add_finding(findings, FINDING_WARNING, "max_ttl_too_low", ALL_NODES, NULL,
-                    "this client's maximum TTL is %s, but other clients may hold longer leases; "
-                    "set REDLOCK_MAX_TTL=%s, or run 'redlock init --max-ttl %s'",
-                    client, nodes, client);
-    else if (client_ms > settings->max_ttl_ms)
-        add_finding(findings, FINDING_WARNING, "max_ttl_differs", ALL_NODES,
-                    "finish the steps under \"Changing the maximum TTL\" in docs/operations.md",
-                    "this client's maximum TTL is %s, but the nodes limit TTLs to %s", client,
-                    limit);
+    }
+    for (size_t i = 0; i < health->count; i++) {
+        if (health->nodes[i].fencing == REDLOCK_FENCING_MISSING)
+            add_finding(findings, FINDING_WARNING, "no_fencing", i,
+                        "run 'redlock init', which waits until the state is restored",
+                        "the node has no fencing state, so it cannot issue fencing tokens");
+        else if (health->nodes[i].fencing == REDLOCK_FENCING_FOREIGN)
+            add_finding(findings, FINDING_ERROR, "foreign_fencing", i,
+                        "use the same node list and quorum on every client; if the other list is "
+                        "no longer in use, run 'redis-cli DEL libredlock:epoch' and 'redlock init'",
+                        "the fencing state belongs to another node list or quorum");
+    }
 }
 
 static void check_node_count(const struct doctor_data *data, struct findings *findings)
@@ -433,7 +397,7 @@ static void check_node_count(const struct doctor_data *data, struct findings *fi
         add_finding(findings, FINDING_WARNING, "single_node", ALL_NODES,
                     "use three or five nodes on separate machines",
                     "locks are unavailable whenever the only node is down");
-    else if (n > 1 && n % 2 == 0 && data->settings.quorum == n / 2 + 1)
+    else if (n > 1 && n % 2 == 0 && data->quorum == n / 2 + 1)
         add_finding(findings, FINDING_WARNING, "even_node_count", ALL_NODES,
                     "use an odd number of nodes",
                     "%zu nodes tolerate the loss of %zu, which is no more than %zu would", n,
@@ -477,7 +441,7 @@ static void check_machines(const struct doctor_data *data, struct findings *find
         size_t length = host_of(health->nodes[i].address, &host);
         size_t count = count_nodes_on_host(health, host, length);
 
-        if (count == 1 || health->count - count >= data->settings.quorum)
+        if (count == 1 || health->count - count >= data->quorum)
             continue;
         add_finding(findings, FINDING_WARNING, "same_machine", ALL_NODES,
                     "in production, run each node on its own machine",
@@ -494,7 +458,7 @@ void doctor_evaluate(const struct doctor_data *data, struct findings *findings)
         check_node(data, i, findings);
     check_clocks(data, findings);
     check_quorum(data, findings);
-    check_mode(data, findings);
+    check_fencing(data, findings);
     check_node_count(data, findings);
     check_machines(data, findings);
     if (!data->tried)

@@ -4,21 +4,20 @@
 
 #include "cli/args.h"
 #include "cli/node_status.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 /* The operations that doctor tests. */
 enum probe_step {
     PROBE_LOCK,
     PROBE_EXTEND,
     PROBE_RELEASE,
-    PROBE_FENCE,
     PROBE_STEPS
 };
 
 struct doctor_data {
     const struct cli_args *args;
     struct node_status health;
-    redlock_membership settings;
+    size_t quorum;
     int64_t latency_us[REDLOCK_MAX_NODES]; /* median, or -1 without a reply */
     redlock_node_result results[PROBE_STEPS][REDLOCK_MAX_NODES];
     int tried;                          /* 0 if the test locks were skipped */
@@ -49,7 +48,7 @@ struct findings {
 /* Sort a non-empty array and return its lower median. */
 int64_t doctor_median(int64_t *numbers, size_t count);
 
-/* Return the number of nodes that granted the test lock, or that can vote if it was skipped. */
+/* Return the number of nodes that can vote and, unless it was skipped, granted the test lock. */
 size_t doctor_count_grants(const struct doctor_data *data);
 
 /* Derive the findings, first for each node and then for the whole deployment. Does no I/O. */

@@ -22,11 +22,11 @@ static void print_row(void *context, const char *key, size_t key_len,
     char name[FORMAT_QUOTED_LEN], owner[FORMAT_QUOTED_LEN], nodes[32], left[DURATION_TEXT_LEN];
 
     if (listing->rows++ == 0 && !listing->client->args->quiet)
-        printf(ROW_FORMAT, "KEY", "HOLDER", "NODES", "REMAINING", "");
+        printf(ROW_FORMAT, "KEY", "OWNER", "NODES", "REMAINING", "");
     snprintf(nodes, sizeof nodes, "%u/%zu", (unsigned)lock->votes, listing->client->node_count);
     printf(ROW_FORMAT, format_escape(key, key_len, name), message_format_owner(lock->owner, owner),
            nodes, lock->remaining_ms >= 0 ? duration_text(lock->remaining_ms, left) : "no expiry",
-           lock->holder == REDLOCK_LOCK_HELD ? "" : " (below quorum)");
+           lock->state == REDLOCK_LOCK_HELD ? "" : " (below quorum)");
 }
 
 static void add_json_entry(void *context, const char *key, size_t key_len,
@@ -36,7 +36,7 @@ static void add_json_entry(void *context, const char *key, size_t key_len,
     json_t *entry = json_object();
 
     format_set_key(&entry, key, key_len);
-    format_set_text(&entry, "holder", message_holder_name(lock->holder));
+    format_set_text(&entry, "state", message_state_name(lock->state));
     format_set(&entry, "votes", json_integer(lock->votes));
     message_add_owner(&entry, lock->owner, lock->remaining_ms);
     format_append(&listing->locks, entry);

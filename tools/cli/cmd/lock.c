@@ -1,7 +1,8 @@
 /*
  * The acquire, extend and release commands.
  *
- * A lock cannot be released without its token, so acquire releases the lock if printing fails.
+ * A lock cannot be released without its ticket, so acquire takes the lock back and releases it if
+ * printing fails.
  */
 #include "cli/cmd/commands.h"
 
@@ -18,9 +19,9 @@
 #include "common/duration.h"
 #include "redlock_admin.h"
 
-/* The details of an acquired or extended lock. */
+/* The details of a detached lock. */
 struct grant {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     int64_t fence; /* fencing token, or 0 */
     int64_t validity_ms;
     int64_t deadline_ns;
@@ -36,10 +37,11 @@ static json_t *new_result(const struct client *client, int rc, int status,
     message_add_key(&json, client);
     message_add_result(&json, client, rc, status);
     if (grant) {
-        format_set_text(&json, "token", grant->token);
+        format_set_text(&json, "ticket", grant->ticket);
         if (grant->fence > 0)
             format_set(&json, "fence", json_integer(grant->fence));
-        format_set(&json, "ttl_ms", json_integer(client->args->ttl_ms));
+        if (client->args->ttl_ms > 0)
+            format_set(&json, "ttl_ms", json_integer(client->args->ttl_ms));
         format_set(&json, "validity_ms", json_integer(grant->validity_ms));
         format_set(&json, "deadline_ns", json_integer(grant->deadline_ns));
         format_set_text(&json, "clock", clock_name());
@@ -55,7 +57,7 @@ static int print_grant(const struct client *client, const struct grant *grant)
 
     if (client->args->json)
         return format_print_json(new_result(client, REDLOCK_OK, CLI_OK, grant), STDOUT_FILENO);
-    length = snprintf(lines, sizeof lines, "%s\n", grant->token);
+    length = snprintf(lines, sizeof lines, "%s\n", grant->ticket);
     if (client->args->fence)
         length +=
             snprintf(lines + length, sizeof lines - (size_t)length, "%" PRId64 "\n", grant->fence);
@@ -72,14 +74,33 @@ int command_fail(const struct client *client, int rc)
     return status;
 }
 
-static int read_grant(redlock_lock *lock, struct grant *grant)
+/* Detach a held lock and describe it in `grant` and client->results. Return the library's result.
+ * The handle is freed only on success. */
+static int detach_lock(struct client *client, redlock_lock *lock, struct grant *grant)
 {
+    client_await_grants(client, &lock, 1, redlock_remaining_ms(lock) / 2);
     grant->validity_ms = redlock_remaining_ms(lock);
     grant->deadline_ns = redlock_deadline_ns(lock);
     grant->fence = redlock_fencing_token(lock);
     if (grant->fence < 0) /* The lock has no fencing token. */
         grant->fence = 0;
-    return redlock_export(lock, grant->token, sizeof grant->token, NULL);
+    return redlock_detach(lock, grant->ticket, sizeof grant->ticket, &client->error);
+}
+
+static int import_lock(struct client *client, const char *ticket, redlock_lock **lock)
+{
+    redlock_lock_options options;
+
+    client_lock_options(client, &options);
+    return redlock_import(client->handle, client->key, ticket, &options, lock, &client->error);
+}
+
+static int release_ticket(struct client *client, const char *ticket)
+{
+    redlock_lock *lock;
+    int rc = import_lock(client, ticket, &lock);
+
+    return rc == REDLOCK_OK ? redlock_release(lock, &client->error) : rc;
 }
 
 static void report_grant(const struct client *client, const char *action, const struct grant *grant)
@@ -93,41 +114,47 @@ static void report_grant(const struct client *client, const char *action, const 
 
 /* ---- acquire ------------------------------------------------------------- */
 
-/* Print the token of every lock. Return the exit status. */
-static int print_grants(struct client *client, redlock_lock **locks)
+/* Detach every lock and print its ticket. Set each detached handle to NULL. Return the exit
+ * status. */
+static int print_tickets(struct client *client, redlock_lock **locks, struct grant *grants)
 {
+    int64_t deadline_ns = CLOCK_NEVER;
+
     for (size_t i = 0; i < client->args->key_count; i++) {
-        struct grant grant;
-        int rc = read_grant(locks[i], &grant);
+        int rc;
 
         client->key = client->args->keys[i];
-        redlock_node_results(locks[i], client->results, REDLOCK_MAX_NODES);
+        rc = detach_lock(client, locks[i], &grants[i]);
         if (rc != REDLOCK_OK)
             return command_fail(client, rc);
-        if (print_grant(client, &grant) != 0) {
+        locks[i] = NULL;
+        if (print_grant(client, &grants[i]) != 0) {
             message_output_failed(client->args, "releasing the lock");
             return CLI_INTERNAL;
         }
-        report_grant(client, "acquired", &grant);
+        report_grant(client, "acquired", &grants[i]);
+        if (grants[i].deadline_ns < deadline_ns)
+            deadline_ns = grants[i].deadline_ns;
     }
-    return CLI_OK;
+    if (clock_now_ns() < deadline_ns)
+        return CLI_OK;
+    message_print(client->args, "the lock expired while its ticket was printed; raise --ttl");
+    return CLI_LOST;
 }
 
-/* Print the tokens and return the exit status. After a failure, release all locks. Otherwise the
- * keys stay on the nodes when client_close() frees the handles. */
-static int export_locks(struct client *client, redlock_lock **locks)
+/* Pass the locks to the caller, or release all of them after a failure. Return the exit status. */
+static int hand_over_locks(struct client *client, redlock_lock **locks)
 {
-    size_t count = client->args->key_count;
-    int status;
+    struct grant grants[MAX_KEYS];
+    int status = print_tickets(client, locks, grants);
 
-    client_await_grants(client, locks, count, redlock_remaining_all_ms(locks, count) / 2);
-    status = print_grants(client, locks);
-    if (status == CLI_OK && redlock_remaining_all_ms(locks, count) == 0) {
-        message_print(client->args, "the lock expired while its token was printed; raise --ttl");
-        status = CLI_LOST;
+    for (size_t i = 0; status != CLI_OK && i < client->args->key_count; i++) {
+        client->key = client->args->keys[i];
+        if (locks[i])
+            redlock_release(locks[i], NULL);
+        else
+            release_ticket(client, grants[i].ticket);
     }
-    if (status != CLI_OK)
-        redlock_release_all(locks, count, NULL);
     return status;
 }
 
@@ -156,7 +183,8 @@ int command_acquire(const struct cli_args *args)
             redlock_release_all(locks, args->key_count, NULL);
         status = CLI_SIGNAL_BASE + signal_number;
     } else if (rc == REDLOCK_OK) {
-        status = export_locks(&client, locks);
+        status = hand_over_locks(&client, locks);
+        message_unsuitable_nodes(&client);
     } else {
         status = command_fail(&client, rc);
     }
@@ -168,53 +196,33 @@ out:
 
 /* ---- extend, release ----------------------------------------------------- */
 
-static int import_lock(struct client *client, const char *token, redlock_lock **lock)
-{
-    redlock_lock_options options;
-
-    client_lock_options(client, &options);
-    return redlock_import(client->handle, client->key, token, &options, lock, &client->error);
-}
-
-/* Report a failed extend and return the exit status. The keys are deleted only if the lock has
- * ended. */
-static int fail_extend(const struct client *client, redlock_lock *lock, int rc)
-{
-    char token[REDLOCK_TICKET_LEN];
-    int status = command_fail(client, rc);
-
-    if (rc == REDLOCK_EXPIRED || rc == REDLOCK_LOST ||
-        redlock_detach(lock, token, sizeof token, NULL))
-        redlock_release(lock, NULL);
-    return status;
-}
-
-/* Extend the lock of `token`. Without --ttl, store the token's TTL in `args` for reporting. */
-static int extend_lock(struct client *client, struct cli_args *args, const char *token)
+static int extend_lock(struct client *client, const char *ticket)
 {
     struct grant grant;
-    redlock_lock *lock;
-    int rc = import_lock(client, token, &lock);
-    int status = CLI_OK;
+    redlock_lock *lock = NULL;
+    int rc;
 
+    if (redlock_owner_label(ticket)) {
+        message_print_always("extend needs the ticket that acquire printed, not the lock's value; "
+                             "'redlock run' renews its own lock");
+        return CLI_USAGE;
+    }
+    rc = import_lock(client, ticket, &lock);
+    if (rc == REDLOCK_OK)
+        rc = redlock_extend(lock, client->args->ttl_ms, &client->error);
+    if (rc == REDLOCK_OK)
+        rc = detach_lock(client, lock, &grant);
+    /* After other failures the old ticket stays valid: client_close() leaves the keys alone. */
+    if (rc == REDLOCK_EXPIRED || rc == REDLOCK_LOST)
+        redlock_release(lock, NULL);
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
-    if (args->ttl_ms == 0)
-        args->ttl_ms = redlock_ttl_ms(lock);
-    rc = redlock_extend(lock, args->ttl_ms, &client->error);
-    if (rc == REDLOCK_OK)
-        client_await_grants(client, &lock, 1, redlock_remaining_ms(lock) / 2);
-    if (rc == REDLOCK_OK)
-        rc = read_grant(lock, &grant);
-    if (rc != REDLOCK_OK)
-        return fail_extend(client, lock, rc);
     if (print_grant(client, &grant) != 0) {
-        message_output_failed(client->args, "the token is lost");
-        status = CLI_INTERNAL;
+        message_output_failed(client->args, "the ticket is lost");
+        return CLI_INTERNAL;
     }
     report_grant(client, "extended", &grant);
-    rc = redlock_detach(lock, grant.token, sizeof grant.token, NULL);
-    return rc == REDLOCK_OK ? status : fail_extend(client, lock, rc);
+    return CLI_OK;
 }
 
 /* Report the result of a release, and return the exit status. */
@@ -228,41 +236,40 @@ static int report_release(const struct client *client, int rc)
     return CLI_OK;
 }
 
-static int release_lock(struct client *client, const char *token)
+/* Release a lock by its ticket, or by the value that `run` passes as REDLOCK_OWNER. */
+static int release_lock(struct client *client, const char *ticket)
 {
-    redlock_lock *lock;
-    int rc = import_lock(client, token, &lock);
+    int rc;
 
-    if (rc == REDLOCK_OK)
-        rc = redlock_release(lock, &client->error);
-    return report_release(client, rc);
+    if (!redlock_owner_label(ticket))
+        return report_release(client, release_ticket(client, ticket));
+    rc = redlock_force_release(client->handle, client->key, 0, ticket, NULL, &client->error);
+    return report_release(client, rc == REDLOCK_BUSY ? REDLOCK_LOST : rc);
 }
 
-/* Warn that the holder of a deleted lock has not been stopped. */
-static void warn_about_holder(const char *key, const redlock_inspection *found)
+/* Warn that the owner of a deleted lock has not been stopped. */
+static void warn_about_owner(const char *key, const redlock_inspection *found)
 {
     char owner[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
 
     message_format_owner(found->owner, owner);
     if (found->remaining_ms >= 0)
-        message_print_always("warning: released %s, but its holder %s may keep running until its "
+        message_print_always("warning: released %s, but its owner %s may keep running until its "
                              "deadline, in about %s",
                              key, owner, duration_text(found->remaining_ms, left));
     else
-        message_print_always("warning: released %s, but its holder %s may keep running", key,
-                             owner);
+        message_print_always("warning: released %s, but its owner %s may keep running", key, owner);
 }
 
 /* Report a value that outlasted a forced release, such as another part of a split vote. */
-static void report_next_holder(const struct client *client, const char *key)
+static void report_next_owner(const struct client *client, const char *key)
 {
-    char holder[MESSAGE_HOLDER_LEN];
+    char held[MESSAGE_LOCK_LEN];
     redlock_inspection found;
 
     if (redlock_inspect(client->handle, client->key, 0, &found, NULL, 0, NULL) == REDLOCK_OK &&
         found.votes > 0)
-        message_print(client->args, "%s is now %s", key,
-                      message_format_holder(client, &found, holder));
+        message_print(client->args, "%s is now %s", key, message_format_lock(client, &found, held));
 }
 
 /* Explain why a forced release refused the key, and return the exit status. */
@@ -296,8 +303,8 @@ static int force_release(struct client *client, const char *value)
     if (rc == REDLOCK_ERR_ARGUMENT)
         return report_refused_key(client, key);
     if (rc == REDLOCK_OK && !args->quiet) {
-        warn_about_holder(key, &found);
-        report_next_holder(client, key);
+        warn_about_owner(key, &found);
+        report_next_owner(client, key);
     }
     if (args->json || (rc != REDLOCK_EXPIRED && rc != REDLOCK_BUSY))
         return report_release(client, rc);
@@ -312,9 +319,9 @@ static int force_release(struct client *client, const char *value)
 }
 
 /* Extend or release every key, even after a failure. Return the status of the first failure. */
-static int update_locks(struct client *client, struct cli_args *args)
+static int update_locks(struct client *client)
 {
-    int64_t ttl_ms = args->ttl_ms;
+    const struct cli_args *args = client->args;
     int first_failure = CLI_OK;
 
     for (size_t i = 0; i < args->key_count; i++) {
@@ -323,27 +330,27 @@ static int update_locks(struct client *client, struct cli_args *args)
         client->key = args->keys[i];
         client->not_a_lock = 0;
         memset(client->results, 0, sizeof client->results);
-        args->ttl_ms = ttl_ms;
         if (args->command == COMMAND_EXTEND)
-            status = extend_lock(client, args, args->tokens[i]);
+            status = extend_lock(client, args->tickets[i]);
         else if (args->force)
-            status = force_release(client, args->tokens[i]);
+            status = force_release(client, args->tickets[i]);
         else
-            status = release_lock(client, args->tokens[i]);
+            status = release_lock(client, args->tickets[i]);
         if (first_failure == CLI_OK)
             first_failure = status;
     }
+    if (first_failure == CLI_OK)
+        message_unsuitable_nodes(client);
     return first_failure;
 }
 
 int command_extend_or_release(const struct cli_args *args)
 {
     struct client client;
-    struct cli_args resolved = *args;
-    int status = client_open(&client, &resolved);
+    int status = client_open(&client, args);
 
     if (status == CLI_CONTINUE)
-        status = update_locks(&client, &resolved);
+        status = update_locks(&client);
     client_close(&client);
     return status;
 }

@@ -140,6 +140,7 @@ static int acquire_locks(struct supervisor *supervisor)
     }
     if (rc != REDLOCK_OK)
         return report_failure(supervisor, rc);
+    message_unsuitable_nodes(client);
     for (size_t i = 0; i < supervisor->lock_count; i++)
         report_acquired(supervisor, i);
     return CLI_CONTINUE;
@@ -174,14 +175,14 @@ static void release_lock(struct supervisor *supervisor, size_t i)
     }
     format_quote(supervisor->client->key, key);
     if ((rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED) && supervisor->ended &&
-        !supervisor->lease_ended) {
-        supervisor->lease_ended = 1;
+        !supervisor->lock_ended) {
+        supervisor->lock_ended = 1;
         message_print(
             supervisor->args,
             "the lock %s was lost before it was released; the command may have overlapped "
-            "with another holder",
+            "with another owner",
             key);
-    } else if (client_lacks_quorum(rc) && !supervisor->lease_ended) {
+    } else if (client_lacks_quorum(rc) && !supervisor->lock_ended) {
         report_not_released(supervisor, key);
     }
     message_verbose(supervisor->args, "%s released: %s", key, redlock_strerror(rc));
@@ -190,7 +191,7 @@ static void release_lock(struct supervisor *supervisor, size_t i)
 
 static int choose_exit_status(const struct supervisor *supervisor)
 {
-    if (supervisor->lease_ended)
+    if (supervisor->lock_ended)
         return CLI_LOST;
     if (supervisor->watchdog_failed)
         return CLI_INTERNAL;
@@ -203,7 +204,7 @@ static int get_terminal_signal(const struct supervisor *supervisor, const struct
 {
     int signal_number = -supervisor->status;
 
-    if (!supervisor->ended || supervisor->lease_ended || supervisor->watchdog_failed ||
+    if (!supervisor->ended || supervisor->lock_ended || supervisor->watchdog_failed ||
         !supervisor->terminal.given || (signal_number != SIGINT && signal_number != SIGQUIT))
         return 0;
     return signals_ignored(signals, signal_number) ? 0 : signal_number;

@@ -1,15 +1,13 @@
 /*
- * The show command: print the holder of a lock, or the mode and the state of the nodes.
+ * The show command: print the owner of a lock, or the mode and the state of the nodes.
  *
- * Like any strict client, show may record the start or the end of a quarantine on a node. With
- * --sample it also holds a temporary lock.
+ * Like any strict client, show starts the quarantine of a node that has no current marker.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "cli/cmd/commands.h"
-#include "cli/cmd/doctor_probe.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
 #include "cli/node_status.h"
@@ -17,11 +15,11 @@
 
 /* ---- with a key ---------------------------------------------------------- */
 
-static int holder_status(const struct client *client, const redlock_inspection *found)
+static int lock_status(const struct client *client, const redlock_inspection *found)
 {
-    if (found->holder == REDLOCK_LOCK_UNKNOWN)
+    if (found->state == REDLOCK_LOCK_UNKNOWN)
         return client_outage_status(client);
-    return found->holder == REDLOCK_LOCK_HELD ? CLI_OK : CLI_FREE;
+    return found->state == REDLOCK_LOCK_HELD ? CLI_OK : CLI_FREE;
 }
 
 static void print_key_state(const redlock_node_result *node)
@@ -40,29 +38,30 @@ static void print_key_state(const redlock_node_result *node)
         printf("%s\n", redlock_vote_name(node->vote));
 }
 
-static void print_holder(const struct client *client, const redlock_inspection *found,
-                         const redlock_node_result *nodes)
+static void print_lock(const struct client *client, const redlock_inspection *found,
+                       const redlock_node_result *nodes)
 {
     struct node_status health;
-    char key[FORMAT_QUOTED_LEN], holder[MESSAGE_HOLDER_LEN];
+    char key[FORMAT_QUOTED_LEN], held[MESSAGE_LOCK_LEN];
     size_t keys = 0;
 
     for (size_t i = 0; i < client->node_count; i++)
         keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     format_quote(client->key, key);
-    if (found->holder == REDLOCK_LOCK_UNKNOWN)
+    if (found->state == REDLOCK_LOCK_UNKNOWN)
         printf("%s: unknown, too few nodes replied\n", key);
-    else if (found->holder == REDLOCK_LOCK_FREE && keys > 0)
+    else if (found->state == REDLOCK_LOCK_FREE && keys > 0)
         printf("%s: no owner has a quorum, but the key exists on %zu of %zu nodes and may block an "
                "acquire\n",
                key, keys, client->node_count);
-    else if (found->holder == REDLOCK_LOCK_FREE)
+    else if (found->state == REDLOCK_LOCK_FREE)
         printf("%s: free\n", key);
     else
-        printf("%s: %s\n", key, message_format_holder(client, found, holder));
-    if (!client->args->verbose && client->args->sample_ms == 0 &&
-        found->holder != REDLOCK_LOCK_UNKNOWN)
+        printf("%s: %s\n", key, message_format_lock(client, found, held));
+    if (!client->args->verbose && found->state != REDLOCK_LOCK_UNKNOWN) {
+        message_unsuitable_nodes(client);
         return;
+    }
     node_status_wait(client, &health);
     for (size_t i = 0; i < client->node_count; i++) {
         print_key_state(&nodes[i]);
@@ -70,10 +69,10 @@ static void print_holder(const struct client *client, const redlock_inspection *
     }
 }
 
-static int print_holder_json(const struct client *client, const redlock_inspection *found,
-                             const redlock_node_result *nodes)
+static int print_lock_json(const struct client *client, const redlock_inspection *found,
+                           const redlock_node_result *nodes)
 {
-    int status = holder_status(client, found);
+    int status = lock_status(client, found);
     struct node_status health;
     json_t *node_array = json_array();
     json_t *json = json_object();
@@ -81,10 +80,10 @@ static int print_holder_json(const struct client *client, const redlock_inspecti
     node_status_wait(client, &health);
     format_set_text(&json, "command", client->args->name);
     message_add_key(&json, client);
-    format_set_text(&json, "holder", message_holder_name(found->holder));
+    format_set_text(&json, "state", message_state_name(found->state));
     format_set(&json, "status", json_integer(status));
     format_set(&json, "votes", json_integer(found->votes));
-    if (found->holder == REDLOCK_LOCK_HELD)
+    if (found->state == REDLOCK_LOCK_HELD)
         message_add_owner(&json, found->owner, found->remaining_ms);
     for (size_t i = 0; i < client->node_count; i++) {
         json_t *entry = json_object();
@@ -114,29 +113,28 @@ static int show_key(struct client *client)
                          client->node_count, NULL);
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
-    if (found.holder == REDLOCK_LOCK_UNKNOWN)
+    if (found.state == REDLOCK_LOCK_UNKNOWN)
         client_check_key_data(client, nodes);
     if (client->not_a_lock)
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
     if (args->json)
-        return print_holder_json(client, &found, nodes);
+        return print_lock_json(client, &found, nodes);
     if (!args->quiet)
-        print_holder(client, &found, nodes);
-    return holder_status(client, &found);
+        print_lock(client, &found, nodes);
+    return lock_status(client, &found);
 }
 
 /* ---- without a key ------------------------------------------------------- */
 
 static void print_nodes(const struct client *client, const struct node_status *health)
 {
-    redlock_membership settings = node_status_settings(client);
     char text[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
-    int64_t ms = node_status_wait_ms(health, node_status_quorum(client));
+    int64_t ms = node_status_wait_ms(health, client->quorum);
 
-    node_status_print_mode(stdout, &settings);
+    node_status_print_mode(stdout, client->args);
     printf("%zu of %zu nodes can vote, quorum is %zu", node_status_count_voters(health),
-           health->count, node_status_quorum(client));
-    if (node_status_misconfigured(health))
+           health->count, client->quorum);
+    if (node_status_misconfigured(health, client->quorum))
         printf("; the nodes are misconfigured");
     else if (ms > 0)
         printf("; a quorum can vote in %s", duration_text(ms, left));
@@ -157,14 +155,13 @@ static int print_nodes_json(const struct client *client, const struct node_statu
                             int status)
 {
     json_t *node_array = json_array();
-    redlock_membership settings = node_status_settings(client);
     json_t *json = json_object();
 
     format_set_text(&json, "command", client->args->name);
     format_set(&json, "status", json_integer(status));
-    node_status_add_mode_json(&json, &settings);
+    node_status_add_mode_json(&json, client->args);
     format_set(&json, "voters", json_integer((int64_t)node_status_count_voters(health)));
-    format_set(&json, "quorum", json_integer((int64_t)node_status_quorum(client)));
+    format_set(&json, "quorum", json_integer((int64_t)client->quorum));
     for (size_t i = 0; i < health->count; i++) {
         json_t *entry = json_object();
 
@@ -184,9 +181,9 @@ static int show_nodes(const struct client *client)
     int status = CLI_OK;
 
     node_status_wait(client, &health);
-    if (node_status_misconfigured(&health))
+    if (node_status_misconfigured(&health, client->quorum))
         status = CLI_MISCONFIGURED;
-    else if (node_status_count_voters(&health) < node_status_quorum(client))
+    else if (node_status_count_voters(&health) < client->quorum)
         status = client_outage_status(client);
     if (args->json)
         return print_nodes_json(client, &health, status);
@@ -195,24 +192,11 @@ static int show_nodes(const struct client *client)
     return status;
 }
 
-static int sample_clocks(struct client *client)
-{
-    struct probe probe;
-    int status = probe_begin(&probe, client);
-
-    if (status != CLI_CONTINUE)
-        return status;
-    probe_sample(&probe);
-    return probe_end(&probe);
-}
-
 int command_show(const struct cli_args *args)
 {
     struct client client;
     int status = client_open(&client, args);
 
-    if (status == CLI_CONTINUE && args->sample_ms > 0)
-        status = sample_clocks(&client);
     if (status == CLI_CONTINUE)
         status = client.key ? show_key(&client) : show_nodes(&client);
     client_close(&client);

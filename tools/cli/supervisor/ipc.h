@@ -8,11 +8,11 @@
 
 enum ipc_kind {
     /* supervisor to watchdog */
-    IPC_LOCK = 1, /* value: index of a key; token, fence */
+    IPC_LOCK = 1, /* value: index of a key; owner, fence */
     IPC_START,    /* fork the command: deadline_ns */
     IPC_GO,       /* the terminal is ready, so exec the command */
     IPC_DEADLINE, /* the deadline changed: deadline_ns */
-    IPC_LOST,     /* the lease is gone */
+    IPC_LOST,     /* the lock is gone */
     IPC_SIGNAL,   /* value: signal to forward to the command */
     /* watchdog to supervisor */
     IPC_STARTED,     /* value: the command's process and group */
@@ -29,7 +29,7 @@ struct ipc_message {
     int32_t value;
     int64_t deadline_ns;
     int64_t fence; /* fencing token, or 0 */
-    char token[REDLOCK_TICKET_LEN];
+    char owner[REDLOCK_OWNER_LEN];
 };
 
 /* Create a close-on-exec socket pair. Return 0, or -1 and set errno. */

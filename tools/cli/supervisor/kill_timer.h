@@ -6,7 +6,7 @@
 
 enum kill_timer_state {
     KILL_TIMER_IDLE,        /* no command yet */
-    KILL_TIMER_RUNNING,     /* the lease is kept */
+    KILL_TIMER_RUNNING,     /* the lock is kept */
     KILL_TIMER_TERMINATING, /* shutting down; a renewal cannot undo this */
     KILL_TIMER_KILLING      /* being killed */
 };
@@ -21,7 +21,7 @@ struct kill_timer {
     enum kill_timer_state state;
     int64_t grace_ns;     /* TERM comes this long before the deadline */
     int64_t margin_ns;    /* KILL comes this long before the deadline */
-    int64_t deadline_ns;  /* the lease's deadline */
+    int64_t deadline_ns;  /* the lock's deadline */
     int64_t terminate_ns; /* time of SIGTERM */
     int64_t kill_ns;
 };

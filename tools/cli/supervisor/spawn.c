@@ -27,19 +27,20 @@ static void die_with_parent(pid_t watchdog)
         _exit(CLI_INTERNAL);
 }
 
-/* Append a token to REDLOCK_OUTER, for deadlock detection. Return 0 or -1. */
-static int append_outer_token(const char *token)
+/* Append the random part of a value to REDLOCK_OUTER, for deadlock detection. Return 0 or -1. */
+static int append_outer(const char *owner)
 {
     const char *outer = getenv("REDLOCK_OUTER");
     size_t size;
     char *text;
     int rc;
 
-    size = strlen(token) + (outer ? strlen(outer) : 0) + 2;
+    size = strlen(owner) + (outer ? strlen(outer) : 0) + 2;
     text = malloc(size);
     if (!text)
         return -1;
-    snprintf(text, size, "%s%s%s", outer ? outer : "", outer && outer[0] ? " " : "", token);
+    snprintf(text, size, "%s%s%.*s", outer ? outer : "", outer && outer[0] ? " " : "",
+             (int)strcspn(owner, ":"), owner);
     rc = setenv("REDLOCK_OUTER", text, 1);
     free(text);
     return rc;
@@ -57,7 +58,8 @@ static int set_key_variable(const char *name, size_t index, const char *value)
     return value ? setenv(name, value, 1) : unsetenv(name);
 }
 
-/* Export the locks to the command, and remove the variables of an enclosing run. Return 0 or -1. */
+/* Describe the locks to the command, and remove the variables of an enclosing run. Return 0 or -1.
+ */
 static int set_environment(const struct watchdog_config *config, const struct ipc_message *locks)
 {
     for (size_t i = 0; i < MAX_KEYS; i++) {
@@ -66,9 +68,9 @@ static int set_environment(const struct watchdog_config *config, const struct ip
 
         snprintf(fence, sizeof fence, "%" PRId64, locks[i].fence);
         if (set_key_variable("REDLOCK_KEY", i, key) != 0 ||
-            set_key_variable("REDLOCK_TOKEN", i, key ? locks[i].token : NULL) != 0 ||
+            set_key_variable("REDLOCK_OWNER", i, key ? locks[i].owner : NULL) != 0 ||
             set_key_variable("REDLOCK_FENCE", i, locks[i].fence > 0 ? fence : NULL) != 0 ||
-            (key && append_outer_token(locks[i].token) != 0))
+            (key && append_outer(locks[i].owner) != 0))
             return -1;
     }
     return 0;

@@ -191,16 +191,16 @@ static void report_termination(struct supervisor *supervisor, int64_t deadline_n
     char key[FORMAT_QUOTED_LEN], reason[SUPERVISE_REASON_LEN];
     size_t i = find_earliest_lock(supervisor);
 
-    if (supervisor->lease_ended)
+    if (supervisor->lock_ended)
         return;
-    supervisor->lease_ended = 1;
+    supervisor->lock_ended = 1;
     format_quote(supervisor->args->keys[i], key);
     if (deadline_ns == supervisor->hold_until_ns) {
         message_print(supervisor->args, "%s reached --max-hold: terminating the command", key);
         return;
     }
     get_reason(supervisor, i, reason);
-    message_print(supervisor->args, "the lease on %s %s (%s): terminating the command", key,
+    message_print(supervisor->args, "the lock %s %s (%s): terminating the command", key,
                   redlock_is_held(supervisor->locks[i]) ? "cannot be renewed" : "is lost",
                   reason[0] ? reason : "this process was stopped, or too slow");
 }
@@ -237,10 +237,9 @@ static void on_stopped(struct supervisor *supervisor, int number)
     if (supervisor->terminal.fd < 0) /* no shell could resume this process, so keep renewing */
         return;
     terminal_take(&supervisor->terminal, 0);
-    message_print(
-        supervisor->args,
-        "stopped: the lease on %s is not being renewed, the command will be terminated in %s",
-        quoted_key(supervisor, key), duration_text(command_left_ms(supervisor), left));
+    message_print(supervisor->args,
+                  "stopped: the lock %s is not being renewed, the command will be terminated in %s",
+                  quoted_key(supervisor, key), duration_text(command_left_ms(supervisor), left));
     signals_stop(number, whole_group);
     resume_command(supervisor);
 }
@@ -448,7 +447,7 @@ static void cancel_start(struct supervisor *supervisor)
 {
     char key[FORMAT_QUOTED_LEN];
 
-    supervisor->lease_ended = 1;
+    supervisor->lock_ended = 1;
     supervisor->ended = 1;
     supervisor->client->key = supervisor->args->keys[find_earliest_lock(supervisor)];
     print_event(supervisor, "lost", NULL, 0);
@@ -456,7 +455,7 @@ static void cancel_start(struct supervisor *supervisor)
                   quoted_key(supervisor, key));
 }
 
-/* Send the tokens to the watchdog. Return 0, or -1 if a lock has ended or the watchdog has died. */
+/* Send the values to the watchdog. Return 0, or -1 if a lock has ended or the watchdog has died. */
 static int send_locks(const struct supervisor *supervisor)
 {
     for (size_t i = 0; i < supervisor->lock_count; i++) {
@@ -464,7 +463,7 @@ static int send_locks(const struct supervisor *supervisor)
 
         if (supervisor->args->fence)
             message.fence = redlock_fencing_token(supervisor->locks[i]);
-        if (redlock_export(supervisor->locks[i], message.token, sizeof message.token, NULL) !=
+        if (redlock_owner(supervisor->locks[i], message.owner, sizeof message.owner) !=
                 REDLOCK_OK ||
             ipc_send(supervisor->channel, &message) != 0)
             return -1;

@@ -36,7 +36,7 @@ struct supervisor {
     struct kill_timer backup; /* applies if the watchdog fails */
     int ended;                /* status is valid */
     int status;               /* exit status, or negated signal number */
-    int lease_ended;          /* the lease ended before the release: exit 73 */
+    int lock_ended;           /* the lock ended before the release: exit 73 */
     int watchdog_failed;
 };
 
