@@ -192,6 +192,8 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 
 # SUPERVISION
 
+*run* first extends the lock once. If the nodes refuse, it exits with 69 and does not start the command.
+
 *run* starts the command in its own process group, under a watchdog process named rlk-watchdog. If
 renewals stop, the watchdog sends SIGTERM one grace period before the deadline, and SIGKILL
 min(100ms, TTL / 10) before it. If the lock is lost, or either process dies, the command is killed at

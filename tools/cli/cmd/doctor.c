@@ -85,6 +85,24 @@ static int acquire_test_lock(struct probe *probe, const char *key, redlock_lock_
     }
 }
 
+/* Pass a lock on and extend it, as `redlock acquire` and `redlock extend` do. Return the handle
+ * that now owns the lock, or NULL. */
+static redlock_lock *try_import(struct probe *probe, const char *key, redlock_lock *lock,
+                                struct doctor_data *data)
+{
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock_options options;
+
+    client_lock_options(probe->client, &options);
+    if (redlock_detach(lock, ticket, sizeof ticket, NULL) != REDLOCK_OK)
+        return lock;
+    if (redlock_import(probe->client->handle, key, ticket, &options, &lock, NULL) != REDLOCK_OK)
+        return NULL;
+    if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK)
+        probe_finish(probe, lock, data->results[PROBE_IMPORT]);
+    return lock;
+}
+
 static void try_lock(struct probe *probe, struct doctor_data *data)
 {
     char key[PROBE_KEY_LEN];
@@ -93,13 +111,15 @@ static void try_lock(struct probe *probe, struct doctor_data *data)
 
     probe_make_key(key);
     client_lock_options(probe->client, &options);
-    if (acquire_test_lock(probe, key, &options, data->results[PROBE_LOCK], &lock) == REDLOCK_OK) {
-        if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK)
-            probe_finish(probe, lock, data->results[PROBE_EXTEND]);
-        probe_release(probe, lock, data->results[PROBE_RELEASE]);
+    if (acquire_test_lock(probe, key, &options, data->results[PROBE_LOCK], &lock) != REDLOCK_OK) {
+        redlock_release(lock, NULL);
         return;
     }
-    redlock_release(lock, NULL);
+    if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK &&
+        probe_finish(probe, lock, data->results[PROBE_EXTEND]) == REDLOCK_OK)
+        lock = try_import(probe, key, lock, data);
+    if (lock)
+        probe_release(probe, lock, data->results[PROBE_RELEASE]);
 }
 
 /* Hold and release locks while `other` waits for them. The keys are fixed, because a node with

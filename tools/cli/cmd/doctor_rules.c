@@ -215,7 +215,7 @@ static void check_probes(const struct doctor_data *data, size_t i, struct findin
 {
     static const char *const steps[] = {"acquire a lock", "extend a lock", "release a lock"};
 
-    for (size_t step = 0; step < PROBE_STEPS; step++) {
+    for (size_t step = 0; step < sizeof steps / sizeof steps[0]; step++) {
         const redlock_node_result *result = &data->results[step][i];
 
         if (result->vote == REDLOCK_VOTE_ERROR)
@@ -223,6 +223,12 @@ static void check_probes(const struct doctor_data *data, size_t i, struct findin
                         remedy_for_probe(data, step, result->text), "cannot %s: %s", steps[step],
                         result->text);
     }
+    if (data->results[PROBE_IMPORT][i].vote == REDLOCK_VOTE_ERROR &&
+        data->results[PROBE_EXTEND][i].vote == REDLOCK_VOTE_OURS)
+        add_finding(findings, FINDING_WARNING, "no_scripts", i,
+                    "if an ACL rule denies EVAL, grant +eval +get +pttl +pexpire",
+                    "scripts are unavailable: 'redlock run' works, but 'redlock extend', 'redlock "
+                    "list', strict mode and extending to a longer TTL do not");
     if (data->cannot_wake[i] && data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS)
         add_finding(
             findings, FINDING_WARNING, "no_wakeups", i,

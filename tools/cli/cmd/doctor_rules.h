@@ -11,6 +11,7 @@ enum probe_step {
     PROBE_LOCK,
     PROBE_EXTEND,
     PROBE_RELEASE,
+    PROBE_IMPORT, /* an extend of an imported lock */
     PROBE_STEPS
 };
 

@@ -100,17 +100,28 @@ static int report_failure(struct supervisor *supervisor, int rc)
     return status;
 }
 
-/* Extend a lock whose slow acquire left less than the grace period. Return the library's result. */
-static int ensure_grace_period(const struct supervisor *supervisor, size_t i)
+static bool has_node_error(const struct client *client)
 {
-    int rc;
+    for (size_t i = 0; i < client->node_count; i++)
+        if (client->results[i].vote == REDLOCK_VOTE_ERROR)
+            return true;
+    return false;
+}
 
-    if (redlock_remaining_ms(supervisor->locks[i]) > supervisor->args->grace_ms)
-        return REDLOCK_OK;
-    rc = redlock_extend(supervisor->locks[i], 0, &supervisor->client->error);
-    if (rc == REDLOCK_OK &&
-        redlock_remaining_ms(supervisor->locks[i]) <= supervisor->args->grace_ms)
-        rc = REDLOCK_EXPIRED;
+/* Extend lock i, so that the command does not start under a lock that the nodes refuse to renew or
+ * that a slow acquire left without its grace period. Return the library's result. */
+static int test_renewal(const struct supervisor *supervisor, size_t i)
+{
+    struct client *client = supervisor->client;
+    int rc = redlock_extend(supervisor->locks[i], 0, &client->error);
+
+    if (redlock_remaining_ms(supervisor->locks[i]) <= supervisor->args->grace_ms)
+        return rc == REDLOCK_OK ? REDLOCK_EXPIRED : rc;
+    if (rc == REDLOCK_OK || !has_node_error(client))
+        return REDLOCK_OK; /* Renewal retries after a timeout. */
+    message_print(client->args,
+                  "the command was not started, because the nodes refuse to renew "
+                  "the lock. Renewal needs scripts, or SET IFEQ (Redis 8.4, Valkey 8.1)");
     return rc;
 }
 
@@ -136,7 +147,7 @@ static int acquire_locks(struct supervisor *supervisor)
                         client->args->ttl_ms / 20);
     for (size_t i = 0; i < supervisor->lock_count && rc == REDLOCK_OK; i++) {
         client->key = client->args->keys[i];
-        rc = ensure_grace_period(supervisor, i);
+        rc = test_renewal(supervisor, i);
     }
     if (rc != REDLOCK_OK)
         return report_failure(supervisor, rc);
