@@ -125,16 +125,16 @@ add_library(redlock_objects OBJECT
     src/lock/ticket.c
     src/membership/drift.c
     src/membership/member.c
-    src/membership/membership.c
     src/membership/monitor.c
     src/membership/provision.c
+    src/membership/recovery.c
     src/os/io.c
     src/os/resolver.c
     src/os/system.c
     src/proto/command.c
     src/proto/fence.c
+    src/proto/marker.c
     src/proto/reader.c
-    src/proto/record.c
     src/proto/reply.c
     src/proto/scan.c
     src/proto/scripts.c

@@ -1,4 +1,4 @@
-/* The functions of redlock_admin.h: argument checks and error reports around provision.c. */
+/* redlock_initialize_nodes(): argument checks and error reports around provision.c. */
 #include "redlock_admin.h"
 
 #include <stdio.h>
@@ -8,30 +8,21 @@
 #include "membership/provision.h"
 #include "util/error.h"
 
-/* Check that the client is not forked or driven by an external loop, and that the administrative
- * operation has the maximum TTL or node index that it needs. Return 0, or an error that is
- * explained in `error`. */
-static int check_request(const redlock_client *client, const struct redlock__admin_config *config,
-                         redlock_error *error)
+/* Return 0 if the client can initialize nodes with `flags`, or an error that is explained in
+ * `error`. */
+static int check_request(const redlock_client *client, unsigned flags, redlock_error *error)
 {
     int rc = redlock__client_check_blocking(client, error);
 
     if (rc != 0)
         return rc;
-    if (config->operation == REDLOCK__CHANGE_MAX_TTL && client->settings->max_ttl_ms == 0)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "the client has no max_ttl_ms; set it to the new maximum TTL");
-    if (config->operation != REDLOCK__RETIRE_NODE && config->operation != REDLOCK__REPLACE_NODE)
-        return REDLOCK_OK;
-    if (config->node >= client->settings->node_count)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "node index %zu is not in the range 0 to %u", config->node,
-                             (unsigned)client->settings->node_count - 1);
-    /* A replacement learns the maximum TTL and the fencing state from the other nodes. */
-    if (client->settings->node_count == 1)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "cannot retire or replace the only node; see docs/operations.md");
-    return REDLOCK_OK;
+    if ((flags & ~(REDLOCK_ASSUME_NO_LOCKS | REDLOCK_RECOVER_FENCING)) != 0)
+        return redlock__fail(error, REDLOCK_ERR_UNSUPPORTED, "unknown flag in 0x%x", flags);
+    if (client->settings->max_ttl_ms == 0)
+        return redlock__fail(
+            error, REDLOCK_ERR_ARGUMENT,
+            "only strict mode needs initialized nodes. Set max_ttl_ms to select it.");
+    return redlock__client_check_writable(client, error);
 }
 
 /* Return the static text that begins the message for an administrative result. */
@@ -41,11 +32,9 @@ static const char *describe_result(int code)
     case REDLOCK_OK:
         return "";
     case REDLOCK_PENDING:
-        return "waiting for earlier leases to expire";
+        return "some nodes are not ready yet";
     case REDLOCK_NO_QUORUM:
         return "the operation needs all nodes";
-    case REDLOCK_ERR_ARGUMENT:
-        return "new nodes need a maximum TTL; set max_ttl_ms";
     default:
         return redlock_strerror(code);
     }
@@ -75,28 +64,20 @@ static int report_outcome(const redlock_client *client, const struct redlock__ad
     return rc;
 }
 
-/* Validate and run an administrative operation, such as initializing the nodes, and block until it
- * ends. Fill `error` and return the result. After PENDING, *wait_ms is the time until the call
- * should be repeated; otherwise it is 0. */
-static int run_operation(redlock_client *client, enum redlock__admin_operation operation,
-                         size_t node, unsigned flags, int64_t *wait_ms, redlock_error *error)
+int redlock_initialize_nodes(redlock_client *client, unsigned flags, int64_t *wait_ms,
+                             redlock_error *error)
 {
-    struct redlock__admin_config config = {.operation = operation,
-                                           .node = node,
-                                           .assume_no_locks = (flags & REDLOCK_ASSUME_NO_LOCKS) != 0};
     struct redlock__admin_call *admin;
     int cancel_state, rc;
 
     if (wait_ms != NULL)
         *wait_ms = 0;
-    if ((flags & ~REDLOCK_ASSUME_NO_LOCKS) != 0)
-        return redlock__fail(error, REDLOCK_ERR_UNSUPPORTED, "unknown flag in 0x%x", flags);
-    rc = check_request(client, &config, error);
+    rc = check_request(client, flags, error);
     if (rc != REDLOCK_OK)
         return rc;
 
     cancel_state = redlock__enter(&client->driver);
-    admin = redlock__engine_start_admin(client->driver.engine, &config, redlock__clock_ns(), &rc);
+    admin = redlock__engine_start_admin(client->driver.engine, flags, redlock__clock_ns(), &rc);
     if (admin == NULL) {
         rc = redlock__result(error, rc);
     } else {
@@ -110,32 +91,4 @@ static int run_operation(redlock_client *client, enum redlock__admin_operation o
     }
     redlock__leave(&client->driver, cancel_state);
     return rc;
-}
-
-int redlock_initialize_nodes(redlock_client *client, unsigned flags, int64_t *wait_ms,
-                             redlock_error *error)
-{
-    return run_operation(client, REDLOCK__INITIALIZE_NODES, 0, flags, wait_ms, error);
-}
-
-int redlock_change_max_ttl(redlock_client *client, unsigned flags, int64_t *wait_ms,
-                           redlock_error *error)
-{
-    return run_operation(client, REDLOCK__CHANGE_MAX_TTL, 0, flags, wait_ms, error);
-}
-
-int redlock_retire_node(redlock_client *client, size_t index, redlock_error *error)
-{
-    return run_operation(client, REDLOCK__RETIRE_NODE, index, 0, NULL, error);
-}
-
-int redlock_replace_node(redlock_client *client, size_t index, unsigned flags, int64_t *wait_ms,
-                         redlock_error *error)
-{
-    return run_operation(client, REDLOCK__REPLACE_NODE, index, flags, wait_ms, error);
-}
-
-int redlock_recover_fencing(redlock_client *client, int64_t *wait_ms, redlock_error *error)
-{
-    return run_operation(client, REDLOCK__RECOVER_FENCING, 0, 0, wait_ms, error);
 }

@@ -30,6 +30,7 @@ static struct redlock__engine *create_engine(const redlock_client *client)
                                             .drift_ppm = settings->drift_ppm,
                                             .max_ttl_ms = settings->max_ttl_ms,
                                             .allow_eviction = settings->allow_eviction,
+                                            .read_only = settings->read_only,
                                             .node_timeout_ms = settings->node_timeout_ms,
                                             .replicas = settings->replicas,
                                             .replica_timeout_ms = settings->replica_timeout_ms,
@@ -229,20 +230,18 @@ int redlock__client_check_blocking(const redlock_client *client, redlock_error *
     return client->driver.threaded ? 0 : redlock__fail_blocking(error);
 }
 
+int redlock__client_check_writable(const redlock_client *client, redlock_error *error)
+{
+    if (client->settings->read_only)
+        return redlock__fail(error, REDLOCK_ERR_STATE,
+                             "this call writes to the nodes. Use a client without read_only.");
+    return 0;
+}
+
 /* Return the client's mutex, which queries lock even though the client is const. */
 static pthread_mutex_t *get_mutex(const redlock_client *client)
 {
     return (pthread_mutex_t *)(uintptr_t)&client->driver.mutex;
-}
-
-/* Copy `all` to a caller's struct whose first field holds its size, truncating or zero-padding to
- * that size. The size field is preserved. */
-static void copy_out_versioned(void *to, const void *all, size_t all_size)
-{
-    size_t size = *(size_t *)to;
-
-    redlock__copy_out(to, size, all, all_size);
-    *(size_t *)to = size;
 }
 
 size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes, size_t count,
@@ -278,33 +277,19 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
     return client->settings->node_count;
 }
 
-int redlock_membership_get(const redlock_client *client, redlock_membership *membership)
-{
-    redlock_membership all = {.size = sizeof all};
-
-    if (client == NULL || membership == NULL || membership->size < sizeof membership->size)
-        return REDLOCK_ERR_ARGUMENT;
-    if (redlock__is_forked(&client->driver))
-        return REDLOCK_ERR_FORKED;
-    (void)pthread_mutex_lock(get_mutex(client));
-    redlock__engine_membership(client->driver.engine, &all);
-    (void)pthread_mutex_unlock(get_mutex(client));
-    copy_out_versioned(membership, &all, sizeof all);
-    return 0;
-}
-
 int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
 {
-    redlock_stats all = {.size = sizeof all};
+    redlock_stats all;
 
     if (client == NULL || stats == NULL || stats->size < sizeof stats->size)
         return REDLOCK_ERR_ARGUMENT;
     if (redlock__is_forked(&client->driver))
         return REDLOCK_ERR_FORKED;
+    all.size = stats->size;
     (void)pthread_mutex_lock(get_mutex(client));
     redlock__engine_stats(client->driver.engine, &all);
     (void)pthread_mutex_unlock(get_mutex(client));
-    copy_out_versioned(stats, &all, sizeof all);
+    redlock__copy_out(stats, all.size, &all, sizeof all);
     return 0;
 }
 

@@ -18,4 +18,7 @@ struct redlock_client {
  * ERR_FORKED or ERR_STATE, which is explained in `error`. */
 int redlock__client_check_blocking(const redlock_client *client, redlock_error *error);
 
+/* Return 0, or ERR_STATE with an explanation in `error` if the client is read-only. */
+int redlock__client_check_writable(const redlock_client *client, redlock_error *error);
+
 #endif

@@ -4,11 +4,13 @@
 #include "api/handle.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "api/outcome.h"
+#include "util/error.h"
 
 bool redlock__ensure_extras(redlock_lock *lock)
 {
@@ -135,7 +137,7 @@ static bool result_has_votes(int rc)
 {
     if (rc == REDLOCK_CANCELLED || rc == REDLOCK_PENDING)
         return false;
-    return redlock_is_outcome(rc) || rc == REDLOCK_ERR_MISCONFIGURED;
+    return rc > REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED;
 }
 
 int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error)
@@ -143,15 +145,17 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
     const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
     redlock_node_result nodes[REDLOCK_MAX_NODES];
     bool acquiring = lease != NULL && lease->promised_ns == 0;
-    struct redlock__outcome outcome = {.code = rc,
-                                       .acquiring = acquiring,
-                                       .waited = acquiring && lock->waiting,
-                                       .fenced = lease != NULL && lease->fenced,
-                                       .ttl_ms = lock->requested_ttl_ms};
+    struct redlock__outcome outcome = {
+        .code = rc, .acquiring = acquiring, .waited = acquiring && lock->waiting};
 
-    /* Only an acquire can be refused because of its minimum hold. */
-    if (lock->lease != NULL && lock->lease->state == REDLOCK__LEASE_ENDED)
-        outcome.min_hold_ms = lock->lease->min_hold_ms;
+    /* The engine checks no other argument. A lost lease may have dropped its claim since then. */
+    if (rc == REDLOCK_ERR_ARGUMENT && lock->lease->claim != NULL)
+        return redlock__fail(
+            error, rc,
+            "the TTL cannot exceed %" PRId64
+            " ms, because a node denies scripts and the lock was extended "
+            "without them. Acquire it with a longer TTL, or grant +eval on every node.",
+            lock->lease->claim->pinned_ttl_ms);
     for (uint32_t i = 0; i < lock->settings->node_count; i++)
         nodes[i] = redlock__node_result_locked(lock, lease, i);
     return redlock__report_locked(lock->driver, lock->settings, outcome, nodes, error);

@@ -44,7 +44,6 @@ struct redlock_lock {
     struct redlock__lease *lease;        /* NULL before the acquire and after closing */
     struct redlock__call *call;          /* blocked on the running operation, or NULL */
     struct redlock__lock_extras *extras; /* may be NULL */
-    int64_t requested_ttl_ms;            /* of the latest acquire or extend, for messages */
     enum redlock__handle_phase phase;
     struct redlock__events unread; /* events for redlock_next_event() */
     bool waiting;                  /* its acquire was allowed to wait */

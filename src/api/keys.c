@@ -16,19 +16,21 @@ enum {
 };
 
 /* Read a key from all nodes and wait for the replies. Return 0 with an inspection that the caller
- * frees, ERR_KEY or ERR_MEMORY. */
+ * frees, or an error that is explained in `error`. */
 static int inspect_locked(redlock_client *client, const void *key, size_t key_len,
-                          struct redlock__inspection **inspection)
+                          struct redlock__inspection **inspection, redlock_error *error)
 {
     struct redlock__full_key full;
-    int rc = redlock__full_key(client->settings, key, key_len != 0 ? key_len : strlen(key), &full);
+    int rc = redlock__full_key(client->settings, key, key_len != 0 ? key_len : strlen(key), &full,
+                               error);
 
-    if (rc == 0)
-        rc = redlock__engine_inspect(client->driver.engine, full.text, full.len,
-                                     redlock__clock_ns(), inspection);
+    if (rc != 0)
+        return rc;
+    rc = redlock__engine_inspect(client->driver.engine, full.text, full.len, redlock__clock_ns(),
+                                 inspection);
     if (rc == 0)
         redlock__wait_locked(&client->driver, &(struct redlock__call){.inspection = *inspection});
-    return rc;
+    return redlock__result(error, rc);
 }
 
 /* Return the mask of the nodes whose result in `inspection` is `vote`. */
@@ -68,7 +70,7 @@ int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_le
     if (key == NULL || result == NULL)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "key and inspection must not be NULL");
     cancel_state = redlock__enter(&client->driver);
-    rc = inspect_locked(client, key, key_len, &inspection);
+    rc = inspect_locked(client, key, key_len, &inspection, error);
     if (rc == 0) {
         redlock_inspection summary;
 
@@ -79,7 +81,7 @@ int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_le
         redlock__engine_free_inspection(client->driver.engine, inspection);
     }
     redlock__leave(&client->driver, cancel_state);
-    return redlock__result(error, rc);
+    return rc;
 }
 
 /* ---- listing ------------------------------------------------------------ */
@@ -247,19 +249,19 @@ static int release_target_locked(redlock_client *client,
     redlock_lock lock = {
         .settings = client->settings, .driver = driver, .dispatcher = &client->dispatcher};
     struct redlock__lease_config config = {.ttl_ms = FORCED_TTL_MS};
-    struct redlock__ticket token = {.ttl_ms = FORCED_TTL_MS,
-                                   .counted = find_votes(inspection, REDLOCK_VOTE_OTHER_OWNER)};
+    struct redlock__ticket ticket = {.ttl_ms = FORCED_TTL_MS,
+                                     .counted = find_votes(inspection, REDLOCK_VOTE_OTHER_OWNER)};
     int rc;
 
-    memcpy(token.value, target->owner, sizeof token.value);
+    memcpy(ticket.value, target->owner, sizeof ticket.value);
     rc = redlock__engine_import(driver->engine, inspection->key->bytes, inspection->key->len,
-                                &token, &config, driver->now_ns, &lock.lease);
+                                &ticket, &config, driver->now_ns, &lock.lease);
     if (rc != 0)
         return redlock__result(error, rc);
     lock.lease->user = &lock;
     (void)redlock__engine_release(driver->engine, lock.lease, driver->now_ns);
     redlock__wait_locked(driver, &(struct redlock__call){.lease = lock.lease, .all_votes = true});
-    rc = classify_forced_release(lock.lease, token.counted);
+    rc = classify_forced_release(lock.lease, ticket.counted);
     rc = redlock__report_operation_locked(&lock, rc, error);
     redlock__drop_lease_locked(&lock, false);
     return rc;
@@ -273,6 +275,8 @@ int redlock_force_release_sized(redlock_client *client, const void *key, size_t 
     redlock_inspection target = {0};
     int cancel_state, rc = redlock__client_check_blocking(client, error);
 
+    if (rc == 0)
+        rc = redlock__client_check_writable(client, error);
     if (rc != 0)
         return rc;
     if (key == NULL)
@@ -282,10 +286,10 @@ int redlock_force_release_sized(redlock_client *client, const void *key, size_t 
                              "the value must consist of at most %d printable ASCII characters",
                              REDLOCK_OWNER_LEN - 1);
     cancel_state = redlock__enter(&client->driver);
-    rc = inspect_locked(client, key, key_len, &inspection);
+    rc = inspect_locked(client, key, key_len, &inspection, error);
     if (rc != 0) {
         redlock__leave(&client->driver, cancel_state);
-        return redlock__result(error, rc);
+        return rc;
     }
     rc = choose_target_locked(client, inspection, value, &target, error);
     if (rc == 0)

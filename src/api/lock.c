@@ -17,8 +17,8 @@
 struct request {
     redlock_lock_options options;
     struct redlock__lease_config config;
-    const struct redlock__ticket *token; /* NULL unless the lock is imported */
-    bool blocking;                      /* wait for the result of the acquire */
+    const struct redlock__ticket *ticket; /* NULL unless the lock is imported */
+    bool blocking;                        /* wait for the result of the acquire */
     struct redlock__full_key key;
 };
 
@@ -51,24 +51,21 @@ static int check_request(redlock_client *client, const char *key, int64_t ttl_ms
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client, key and lock must not be NULL");
     if (redlock__is_forked(&client->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
+    rc = redlock__client_check_writable(client, error);
+    if (rc != 0)
+        return rc;
     rc = redlock__lock_options_check(client->settings, options, &request->options, text,
                                      sizeof text);
     if (rc != 0)
         return redlock__fail(error, rc, "%s", text);
     key_len = request->options.key_len != 0 ? request->options.key_len : strlen(key);
-    rc = redlock__full_key(client->settings, key, key_len, &request->key);
+    rc = redlock__full_key(client->settings, key, key_len, &request->key, error);
+    if (rc == 0)
+        rc = redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms, error);
     if (rc != 0)
-        return redlock__fail(error, rc, "%s (it has %zu bytes, and the limit is %zu)",
-                             redlock_strerror(rc), key_len,
-                             REDLOCK_MAX_KEY_LEN - client->settings->prefix_len);
-    if (redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms) != 0)
-        return redlock__fail_ttl(error, ttl_ms, client->settings->max_ttl_ms);
-    if (client->settings->max_ttl_ms != 0 &&
-        request->options.min_hold_ms > client->settings->max_ttl_ms)
-        return redlock__fail_min_hold(error, request->options.min_hold_ms,
-                                      client->settings->max_ttl_ms);
+        return rc;
     request->config = make_lease_config(ttl_ms, &request->options);
-    request->token = NULL;
+    request->ticket = NULL;
     request->blocking = false;
     return 0;
 }
@@ -162,11 +159,11 @@ static int start_lease_locked(redlock_lock *lock, const struct request *request)
     struct redlock__driver *driver = lock->driver;
     int rc;
 
-    lock->requested_ttl_ms = request->config.ttl_ms;
-    lock->waiting = request->token == NULL && request->options.wait_ms != 0;
-    if (request->token != NULL)
-        rc = redlock__engine_import(driver->engine, request->key.text, request->key.len,
-                                    request->token, &request->config, driver->now_ns, &lock->lease);
+    lock->waiting = request->ticket == NULL && request->options.wait_ms != 0;
+    if (request->ticket != NULL)
+        rc =
+            redlock__engine_import(driver->engine, request->key.text, request->key.len,
+                                   request->ticket, &request->config, driver->now_ns, &lock->lease);
     else if (is_cancelled(lock))
         rc = REDLOCK_CANCELLED;
     else
@@ -177,7 +174,7 @@ static int start_lease_locked(redlock_lock *lock, const struct request *request)
     lock->lease->user = lock;
     if (request->blocking)
         return wait_for_operation_locked(lock);
-    if (request->token == NULL)
+    if (request->ticket == NULL)
         continue_async_locked(lock);
     return 0;
 }
@@ -231,7 +228,7 @@ int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_m
     return rc != 0 ? rc : create_lock(client, &request, lock, error);
 }
 
-int redlock_import(redlock_client *client, const char *key, const char *token,
+int redlock_import(redlock_client *client, const char *key, const char *ticket,
                    const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
     struct request request;
@@ -239,18 +236,24 @@ int redlock_import(redlock_client *client, const char *key, const char *token,
     int64_t ttl_ms;
     int rc;
 
-    if (client == NULL || token == NULL)
+    if (client == NULL || ticket == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    rc = redlock__ticket_parse(token, &client->settings->ticket_list, &parsed);
+    rc = redlock__ticket_parse(ticket, &client->settings->ticket_list, &parsed);
+    if (rc == REDLOCK_ERR_MISCONFIGURED)
+        return redlock__fail(error, rc,
+                             "the ticket is for a different set of nodes. Use the same node "
+                             "addresses as the process that detached the lock.");
     if (rc != 0)
-        return redlock__result(error, rc);
-    parsed.hold_ms -= redlock__max(0, redlock__wall_ns() / REDLOCK__MS - parsed.exported_ms);
+        return redlock__fail(error, rc,
+                             "the ticket is malformed. Pass the complete text that was written "
+                             "when the lock was detached.");
+    parsed.hold_ms -= redlock__max(0, redlock__wall_ns() / REDLOCK__MS - parsed.detached_ms);
     ttl_ms = parsed.ttl_ms;
     /* A client with a lower maximum TTL must still be able to release the lock. */
     if (client->settings->max_ttl_ms != 0)
         ttl_ms = redlock__min(ttl_ms, client->settings->max_ttl_ms);
     rc = check_request(client, key, ttl_ms, options, lock, &request, error);
-    request.token = &parsed;
+    request.ticket = &parsed;
     return rc != 0 ? rc : create_lock(client, &request, lock, error);
 }
 
@@ -274,11 +277,12 @@ static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_er
         redlock__leave(driver, cancel_state);
         return redlock__result(error, REDLOCK_ERR_STATE);
     }
-    lock->requested_ttl_ms = ttl_ms != 0 ? ttl_ms : lock->lease->ttl_ms;
-    if (ttl_ms != 0 &&
-        redlock__ttl_check(lock->settings, ttl_ms, lock->lease->min_validity_ms) != 0) {
-        rc = REDLOCK_ERR_ARGUMENT;
-    } else if (is_cancelled(lock)) {
+    if (ttl_ms != 0 && (rc = redlock__ttl_check(lock->settings, ttl_ms,
+                                                lock->lease->min_validity_ms, error)) != 0) {
+        redlock__leave(driver, cancel_state);
+        return rc;
+    }
+    if (is_cancelled(lock)) {
         rc = REDLOCK_CANCELLED;
     } else {
         /* Read first, so that grants that arrived after the quorum are counted. */
@@ -400,30 +404,28 @@ static int check_handover(const redlock_lock *lock)
     return check_held(lock->lease);
 }
 
-/* Return 0 if `token` can hold an exported lock, or else ERR_ARGUMENT, explained in `error`. */
-static int check_token_buffer(const char *token, size_t token_size, redlock_error *error)
+/* Return 0 if `ticket` can hold a ticket, or else ERR_ARGUMENT, explained in `error`. */
+static int check_ticket_buffer(const char *ticket, size_t ticket_size, redlock_error *error)
 {
-    if (token == NULL)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "token must not be NULL");
-    if (token_size < REDLOCK_TICKET_LEN)
+    if (ticket == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "ticket must not be NULL");
+    if (ticket_size < REDLOCK_TICKET_LEN)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "token_size is %zu; it must be at least REDLOCK_TICKET_LEN (%d)",
-                             token_size, REDLOCK_TICKET_LEN);
+                             "ticket_size is %zu; it must be at least REDLOCK_TICKET_LEN (%d)",
+                             ticket_size, REDLOCK_TICKET_LEN);
     return 0;
 }
 
-/* Write the text with which another process can import the lock to `token`, a buffer of
- * REDLOCK_TICKET_LEN bytes, and mark the lock as shared, so that this client does not undo another
- * holder's extend or delete the keys after a loss. */
-static void write_token(const redlock_lock *lock, char *token)
+/* Write the text for redlock_import() to `ticket`, a buffer of REDLOCK_TICKET_LEN bytes. */
+static void write_ticket(const redlock_lock *lock, char *ticket)
 {
-    struct redlock__ticket exported;
+    struct redlock__ticket state;
 
-    redlock__engine_export(lock->driver->engine, lock->lease, &exported);
-    exported.hold_ms = redlock__claim_remaining_hold_ms(lock->lease->claim, redlock__clock_ns());
-    if (exported.hold_ms > 0)
-        exported.exported_ms = redlock__wall_ns() / REDLOCK__MS;
-    redlock__ticket_format(&exported, &lock->settings->ticket_list, token);
+    redlock__engine_write_ticket(lock->driver->engine, lock->lease, &state);
+    state.hold_ms = redlock__claim_remaining_hold_ms(lock->lease->claim, redlock__clock_ns());
+    if (state.hold_ms > 0)
+        state.detached_ms = redlock__wall_ns() / REDLOCK__MS;
+    redlock__ticket_format(&state, &lock->settings->ticket_list, ticket);
 }
 
 /* Stop automatic renewal and wait, with the mutex released, for outstanding acquire or extend
@@ -443,9 +445,9 @@ static int stop_renewal_locked(redlock_lock *lock)
 }
 
 /* Hand over an idle lock: stop renewal, wait for outstanding replies with the mutex released, write
- * the token for redlock_import() and free the lease without deleting its keys. Return 0, or a
+ * the ticket for redlock_import() and free the lease without deleting its keys. Return 0, or a
  * failure that leaves the handle open, possibly with renewal stopped. */
-static int detach_locked(redlock_lock *lock, char *token)
+static int detach_locked(redlock_lock *lock, char *ticket)
 {
     struct redlock__driver *driver = lock->driver;
     int rc = lock->phase == REDLOCK__HANDLE_OPEN ? check_handover(lock) : REDLOCK_ERR_STATE;
@@ -460,15 +462,15 @@ static int detach_locked(redlock_lock *lock, char *token)
         open_handle_locked(lock);
         return rc;
     }
-    write_token(lock, token);
+    write_ticket(lock, ticket);
     redlock__drop_lease_locked(lock, true);
     return 0;
 }
 
-int redlock_detach(redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
+int redlock_detach(redlock_lock *lock, char *ticket, size_t ticket_size, redlock_error *error)
 {
     struct redlock__driver *driver;
-    int cancel_state, rc = check_token_buffer(token, token_size, error);
+    int cancel_state, rc = check_ticket_buffer(ticket, ticket_size, error);
 
     if (rc != 0)
         return rc;
@@ -477,7 +479,7 @@ int redlock_detach(redlock_lock *lock, char *token, size_t token_size, redlock_e
         return redlock__result(error, rc);
     driver = lock->driver;
     cancel_state = redlock__enter(driver);
-    rc = detach_locked(lock, token);
+    rc = detach_locked(lock, ticket);
     if (rc == 0)
         redlock__close_handle_and_leave(lock, cancel_state);
     else
@@ -577,7 +579,8 @@ static int acquire_members(struct key_set *set, redlock_error *error)
         struct set_member *member = &set->members[i];
         int rc;
 
-        (void)redlock__full_key(set->client->settings, member->key, member->len, &request->key);
+        (void)redlock__full_key(set->client->settings, member->key, member->len, &request->key,
+                                NULL);
         request->config.wait_ms = remaining_wait_ms(set);
         rc = create_lock(set->client, request, &member->lock, error);
         /* The earlier keys may have left too little time for one complete attempt. */
@@ -772,17 +775,6 @@ int redlock_margin(const redlock_lock *lock)
     return margin;
 }
 
-int64_t redlock_ttl_ms(const redlock_lock *lock)
-{
-    int64_t ttl_ms;
-
-    if (lock_lease(lock) != 0)
-        return 0;
-    ttl_ms = lock->lease->ttl_ms;
-    (void)pthread_mutex_unlock(&lock->driver->mutex);
-    return ttl_ms;
-}
-
 int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
 {
     int rc =
@@ -848,25 +840,6 @@ int redlock_verify(const redlock_lock *lock, redlock_error *error)
     rc = verify_locked(lock, error);
     redlock__leave(driver, cancel_state);
     return rc;
-}
-
-int redlock_export(redlock_lock *lock, char *token, size_t token_size, redlock_error *error)
-{
-    int rc = check_token_buffer(token, token_size, error);
-
-    if (rc != 0)
-        return rc;
-    if (check_handle(lock) == 0)
-        redlock__read_late_replies(lock->driver);
-    rc = lock_lease(lock);
-    if (rc != 0)
-        return redlock__result(error, rc);
-    if (may_be_held(lock->lease))
-        write_token(lock, token);
-    else
-        rc = REDLOCK_ERR_STATE;
-    (void)pthread_mutex_unlock(&lock->driver->mutex);
-    return redlock__result(error, rc);
 }
 
 size_t redlock_node_results_sized(const redlock_lock *lock, redlock_node_result *results,

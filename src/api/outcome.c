@@ -8,41 +8,12 @@
 
 #include "util/error.h"
 
-int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms)
-{
-    if (ttl_ms > REDLOCK_MAX_TTL_MS)
-        return redlock__fail(
-            error, REDLOCK_ERR_ARGUMENT,
-            "TTL %" PRId64
-            " ms exceeds the limit of 365 days. Use a shorter TTL with automatic renewal.",
-            ttl_ms);
-    if (max_ttl_ms != 0 && ttl_ms > max_ttl_ms)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "TTL %" PRId64 " ms exceeds the maximum TTL of %" PRId64
-                             " ms. Use a shorter TTL with automatic renewal, or raise max_ttl_ms "
-                             "on every client and then run `redlock init --max-ttl %" PRId64 "ms`.",
-                             ttl_ms, max_ttl_ms, ttl_ms);
-    return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                         "TTL %" PRId64 " ms leaves no validity after the clock drift allowance "
-                         "and min_validity_ms. Use a longer TTL.",
-                         ttl_ms);
-}
-
 int redlock__fail_blocking(redlock_error *error)
 {
     return redlock__fail(
         error, REDLOCK_ERR_STATE,
         "this call would block a client with external_loop. Use its "
         "redlock_start_*() form if it has one, or a client without external_loop.");
-}
-
-int redlock__fail_min_hold(redlock_error *error, int64_t min_hold_ms, int64_t max_ttl_ms)
-{
-    return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                         "minimum hold %" PRId64 " ms exceeds the maximum TTL of %" PRId64
-                         " ms. Use a shorter minimum, or raise max_ttl_ms on every client and then "
-                         "run `redlock init --max-ttl %" PRId64 "ms`.",
-                         min_hold_ms, max_ttl_ms, min_hold_ms);
 }
 
 bool redlock__failed_authentication(const redlock_node_result *result)
@@ -90,26 +61,22 @@ static int classify_no_quorum(const struct redlock__outcome *outcome)
         else if (may_be_healthy(node))
             healthy++;
     }
-    if (quarantined > 0 && healthy + quarantined >= outcome->membership.quorum)
+    if (quarantined > 0 && healthy + quarantined >= outcome->quorum)
         return REDLOCK_QUARANTINED;
-    if (unauthenticated > 0 &&
-        healthy + quarantined + unauthenticated >= outcome->membership.quorum)
+    if (unauthenticated > 0 && healthy + quarantined + unauthenticated >= outcome->quorum)
         return REDLOCK_ERR_AUTH;
     return REDLOCK_NO_QUORUM;
 }
 
 /* Return the cause of a lock operation's result: BUSY for a waiting acquire that timed out behind
  * another lock of this client; QUARANTINED, ERR_AUTH or NO_QUORUM for another timeout or a missed
- * quorum; ERR_NOT_INITIALIZED for fencing on uninitialized nodes; or else the result itself. */
+ * quorum; or else the result itself. */
 static int find_cause(const struct redlock__outcome *outcome)
 {
     if (outcome->code == REDLOCK_TIMED_OUT && outcome->waited)
         return REDLOCK_BUSY; /* It made no attempt, being queued behind a lock of this client. */
     if (outcome->code == REDLOCK_NO_QUORUM || outcome->code == REDLOCK_TIMED_OUT)
         return classify_no_quorum(outcome);
-    if (outcome->code == REDLOCK_ERR_MISCONFIGURED && outcome->fenced &&
-        !outcome->membership.initialized)
-        return REDLOCK_ERR_MISCONFIGURED;
     return outcome->code;
 }
 
@@ -138,13 +105,13 @@ static int64_t longest_quarantine_ms(const struct redlock__outcome *outcome)
 }
 
 /* Append the required quorum, the retry time or a remedy to the error message if `cause` is
- * NO_QUORUM, QUARANTINED, ERR_AUTH or ERR_NOT_INITIALIZED. */
+ * NO_QUORUM, QUARANTINED or ERR_AUTH. */
 static void append_advice(const struct redlock__outcome *outcome, int cause, redlock_error *error)
 {
     switch (cause) {
     case REDLOCK_NO_QUORUM:
-        redlock__error_append(error, " (%" PRIu32 " of %" PRIu32 " required)",
-                              outcome->membership.quorum, outcome->node_count);
+        redlock__error_append(error, " (%" PRIu32 " of %" PRIu32 " required)", outcome->quorum,
+                              outcome->node_count);
         break;
     case REDLOCK_QUARANTINED:
         redlock__error_append(error, ". Retry with this client in %" PRId64 " ms",
@@ -155,10 +122,6 @@ static void append_advice(const struct redlock__outcome *outcome, int cause, red
     case REDLOCK_ERR_AUTH:
         redlock__error_append(
             error, ". Check the user and password in the node URIs, or the password option");
-        break;
-    case REDLOCK_ERR_MISCONFIGURED:
-        redlock__error_append(
-            error, ". Fencing requires initialized nodes: run `redlock init --max-ttl DURATION`");
         break;
     default:
         break;
@@ -180,7 +143,8 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
     for (uint32_t i = 0; i < outcome->node_count; i++) {
         const redlock_node_result *node = &outcome->nodes[i].result;
 
-        if (node->vote == REDLOCK_VOTE_NONE || node->vote == REDLOCK_VOTE_OURS)
+        if (node->vote == REDLOCK_VOTE_NONE || node->vote == REDLOCK_VOTE_SKIPPED ||
+            node->vote == REDLOCK_VOTE_OURS)
             continue;
         redlock__error_append(error, "%s%s", separator, node->address);
         separator = ", ";
@@ -192,18 +156,12 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
 
 /* Return a lock operation's code for the application: TIMED_OUT if its wait ran out, or else the
  * most specific cause, such as ERR_AUTH for NO_QUORUM. Fill `error`, which may be NULL, with the
- * cause, a message with advice and the per-node results. A refused TTL gives ERR_TTL or
- * ERR_TTL_TOO_LONG, with only a message. */
+ * cause, a message with advice and the per-node results. */
 static int report_outcome(const struct redlock__outcome *outcome, redlock_error *error)
 {
     int cause = find_cause(outcome);
     int code = wait_timed_out(outcome) ? REDLOCK_TIMED_OUT : cause;
 
-    if (code == REDLOCK_ERR_ARGUMENT && outcome->min_hold_ms > 0 &&
-        outcome->min_hold_ms > outcome->ttl_ms)
-        return redlock__fail_min_hold(error, outcome->min_hold_ms, outcome->membership.max_ttl_ms);
-    if (code == REDLOCK_ERR_ARGUMENT)
-        return redlock__fail_ttl(error, outcome->ttl_ms, outcome->membership.max_ttl_ms);
     if (error == NULL)
         return code;
     redlock__result(error, code);
@@ -238,7 +196,7 @@ int redlock__report_locked(const struct redlock__driver *driver,
             nodes[i].quarantine_ms = health.can_vote_in_ms;
         }
     }
-    redlock__engine_membership(driver->engine, &outcome.membership);
+    outcome.quorum = redlock__engine_quorum(driver->engine);
     outcome.nodes = nodes;
     outcome.node_count = settings->node_count;
     return report_outcome(&outcome, error);

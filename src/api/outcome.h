@@ -12,7 +12,7 @@
 
 #include "api/driver.h"
 #include "config/options.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 struct redlock__node_outcome {
     redlock_node_result result;
@@ -24,9 +24,7 @@ struct redlock__outcome {
     int code;       /* the engine's result */
     bool acquiring; /* the operation was an acquire */
     bool waited;    /* the operation was an acquire with a wait */
-    bool fenced;
-    int64_t ttl_ms, min_hold_ms;
-    redlock_membership membership;
+    uint32_t quorum;
     uint32_t node_count;
     const struct redlock__node_outcome *nodes;
 };
@@ -34,15 +32,8 @@ struct redlock__outcome {
 /* Return true if the node's error text shows missing or wrong credentials. */
 bool redlock__failed_authentication(const redlock_node_result *result);
 
-/* Explain in `error` why a TTL was refused. Return ERR_TTL_TOO_LONG if it exceeds 365 days or a
- * nonzero `max_ttl_ms`. Otherwise it is too short: return ERR_TTL. */
-int redlock__fail_ttl(redlock_error *error, int64_t ttl_ms, int64_t max_ttl_ms);
-
 /* Explain in `error` that a client with external_loop cannot block. Return ERR_STATE. */
 int redlock__fail_blocking(redlock_error *error);
-
-/* Explain in `error` that a minimum hold exceeds the maximum TTL. Return ERR_TTL_TOO_LONG. */
-int redlock__fail_min_hold(redlock_error *error, int64_t min_hold_ms, int64_t max_ttl_ms);
 
 /* Refine an operation's result code (for example NO_QUORUM to ERR_AUTH) from the per-node `results`
  * and the nodes' current state, and return it. Fill `error`, which may be NULL, with the message

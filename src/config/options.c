@@ -38,7 +38,7 @@ static bool is_same_server(const struct redlock__endpoint *a, const struct redlo
     return a->unix_socket == b->unix_socket && a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-/* Compute the hash and sorted order of the node addresses, with which the token of an exported lock
+/* Compute the hash and sorted order of the node addresses, with which a ticket
  * identifies its nodes. */
 static void init_ticket_list(struct redlock__settings *settings)
 {
@@ -111,10 +111,8 @@ static bool check_range(const char *name, int64_t value, int64_t min, int64_t ma
 /* Check that the numeric client options are in range, that an explicit quorum is at least a
  * majority, and that `replicas` is used only with one node. Return 0, or an error that is explained
  * in `text`. */
-static int check_numbers(const redlock_options *options, char *text, size_t size)
+static int check_numbers(const redlock_options *options, uint32_t n, char *text, size_t size)
 {
-    uint32_t n = (uint32_t)options->node_count;
-
     if (!check_range("drift_ppm", options->drift_ppm, 0, REDLOCK_MAX_DRIFT_PPM, text, size) ||
         !check_range("max_ttl_ms", options->max_ttl_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
         !check_range("node_timeout_ms", options->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS, text,
@@ -182,14 +180,12 @@ static int check_strings(const redlock_options *options, char *text, size_t size
  * user without a password, and a proxy with a database or replicas. Return 0, ERR_MEMORY, or an
  * error that is explained in `text`. The node is counted even after a failure, so that its
  * credentials are freed with `settings`. */
-static int add_node(struct redlock__settings *settings, uint32_t i, const redlock_options *options,
-                    char *text, size_t size)
+static int add_node(struct redlock__settings *settings, uint32_t i, const char *uri,
+                    const redlock_options *options, char *text, size_t size)
 {
     struct redlock__endpoint *endpoint = &settings->endpoints[i];
-    const char *reason = "it is NULL";
-    int rc = options->nodes[i] == NULL
-                 ? REDLOCK_ERR_ARGUMENT
-                 : redlock__endpoint_parse(options->nodes[i], endpoint, &reason);
+    const char *reason;
+    int rc = redlock__endpoint_parse(uri, endpoint, &reason);
 
     settings->node_count = i + 1;
     if (rc != 0) {
@@ -231,19 +227,19 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const redloc
  * password. */
 static bool is_uri_tail(const char *uri)
 {
-    return uri != NULL && strchr(uri, '@') != NULL && strstr(uri, "://") == NULL;
+    return strchr(uri, '@') != NULL && strstr(uri, "://") == NULL;
 }
 
 /* Parse all node URIs into `settings`, rejecting duplicates and a list that was split inside a
  * password. Return 0, or an error that is explained in `text`. */
-static int add_nodes(struct redlock__settings *settings, const redlock_options *options, char *text,
-                     size_t size)
+static int add_nodes(struct redlock__settings *settings, const char *const *uris, uint32_t count,
+                     const redlock_options *options, char *text, size_t size)
 {
     int rc = 0;
 
     /* Check this first, because the other part would be reported as a bad host or port. */
-    for (uint32_t i = 1; i < options->node_count; i++)
-        if (is_uri_tail(options->nodes[i])) {
+    for (uint32_t i = 1; i < count; i++)
+        if (is_uri_tail(uris[i])) {
             format_message(
                 text, size,
                 "node %u: the URI has no scheme. If the list was split inside a password, write a "
@@ -252,8 +248,8 @@ static int add_nodes(struct redlock__settings *settings, const redlock_options *
             return REDLOCK_ERR_ARGUMENT;
         }
 
-    for (uint32_t i = 0; rc == 0 && i < options->node_count; i++)
-        rc = add_node(settings, i, options, text, size);
+    for (uint32_t i = 0; rc == 0 && i < count; i++)
+        rc = add_node(settings, i, uris[i], options, text, size);
     return rc;
 }
 
@@ -270,8 +266,8 @@ static int fill_tls_settings(struct redlock__settings *settings, const redlock_o
 }
 
 /* Copy the validated options other than nodes and TLS, defaulting the prefix and client name and
- * raising the response timeout to at least the node timeout. Also hash the node list for exported
- * locks. Return 0 or ERR_MEMORY. */
+ * raising the response timeout to at least the node timeout. Also hash the node list for
+ * tickets. Return 0 or ERR_MEMORY. */
 static int fill_settings(struct redlock__settings *settings, const redlock_options *options)
 {
     const char *prefix = options->prefix == NULL ? "" : options->prefix;
@@ -279,6 +275,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
 
     settings->quorum = options->quorum;
     settings->allow_eviction = options->allow_eviction != 0;
+    settings->read_only = options->read_only != 0;
     settings->drift_ppm = options->drift_ppm;
     settings->max_ttl_ms = options->max_ttl_ms;
     settings->node_timeout_ms = options->node_timeout_ms;
@@ -311,41 +308,40 @@ static int read_options(const redlock_options *options, redlock_options *full, c
     redlock_options_init(full);
     if (options != NULL)
         rc = copy_versioned(full, sizeof *full, options, options->size,
-                            offsetof(redlock_options, password));
+                            offsetof(redlock_options, quorum));
     full->size = sizeof *full;
     return rc == 0 ? 0 : explain_version_error(rc, "redlock_options_init", text, text_size);
 }
 
-int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
-                          char *text, size_t text_size)
+/* Validate the `count` URIs and the complete options `full`, and create the settings. */
+static int create_settings(const char *const *uris, size_t count, const redlock_options *full,
+                           struct redlock__settings **settings, char *text, size_t text_size)
 {
     struct redlock__settings *created;
-    redlock_options full;
-    int rc = read_options(options, &full, text, text_size);
+    int rc;
 
-    if (rc != 0)
-        return rc;
-    if (full.nodes == NULL || full.node_count == 0) {
+    if (count == 0) {
         format_message(text, text_size,
                        "no nodes were given; pass a list such as "
                        "\"redis://a:6379,redis://b:6379,redis://c:6379\"");
         return REDLOCK_ERR_ARGUMENT;
     }
-    if (full.node_count > REDLOCK_MAX_NODES) {
+    if (count > REDLOCK_MAX_NODES) {
         format_message(text, text_size, "the number of nodes is %zu; it must be from 1 to %d",
-                       full.node_count, REDLOCK_MAX_NODES);
+                       count, REDLOCK_MAX_NODES);
         return REDLOCK_ERR_LIMIT;
     }
     created = calloc(1, sizeof *created);
-    rc = created == NULL ? REDLOCK_ERR_MEMORY : check_numbers(&full, text, text_size);
+    rc = created == NULL ? REDLOCK_ERR_MEMORY
+                         : check_numbers(full, (uint32_t)count, text, text_size);
     if (rc == 0)
-        rc = check_strings(&full, text, text_size);
+        rc = check_strings(full, text, text_size);
     if (rc == 0)
-        rc = add_nodes(created, &full, text, text_size);
+        rc = add_nodes(created, uris, (uint32_t)count, full, text, text_size);
     if (rc == 0)
-        rc = fill_tls_settings(created, &full, text, text_size);
+        rc = fill_tls_settings(created, full, text, text_size);
     if (rc == 0)
-        rc = fill_settings(created, &full);
+        rc = fill_settings(created, full);
     if (rc == REDLOCK_ERR_MEMORY)
         format_message(text, text_size, "out of memory");
     if (rc != 0)
@@ -381,23 +377,16 @@ int redlock__settings_parse(const char *uris, const redlock_options *options,
     int rc;
 
     if (uris == NULL)
-        return redlock__settings_new(options, settings, text, text_size);
+        uris = "";
     rc = read_options(options, &full, text, text_size);
     if (rc != 0)
         return rc;
-    if (full.nodes != NULL) {
-        format_message(text, text_size,
-                       "uris and options.nodes are both set. Pass only one of them.");
-        return REDLOCK_ERR_ARGUMENT;
-    }
     list = strdup(uris);
     if (list == NULL) {
         format_message(text, text_size, "out of memory");
         return REDLOCK_ERR_MEMORY;
     }
-    full.nodes = nodes;
-    full.node_count = split_uris(list, nodes);
-    rc = redlock__settings_new(&full, settings, text, text_size);
+    rc = create_settings(nodes, split_uris(list, nodes), &full, settings, text, text_size);
     explicit_bzero(list, strlen(uris)); /* The list may contain passwords. */
     free(list);
     return rc;
@@ -431,14 +420,25 @@ void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size)
 }
 
 int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
-                       int64_t min_validity_ms)
+                       int64_t min_validity_ms, redlock_error *error)
 {
-    int64_t max_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : REDLOCK_MAX_TTL_MS;
-
-    if (ttl_ms < 1 || ttl_ms > max_ms)
-        return REDLOCK_ERR_ARGUMENT;
-    if (redlock__usable_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
-        return REDLOCK_ERR_ARGUMENT;
+    if (ttl_ms > REDLOCK_MAX_TTL_MS)
+        return redlock__fail(
+            error, REDLOCK_ERR_ARGUMENT,
+            "TTL %" PRId64
+            " ms exceeds the limit of 365 days. Use a shorter TTL with automatic renewal.",
+            ttl_ms);
+    if (settings->max_ttl_ms != 0 && ttl_ms > settings->max_ttl_ms)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "TTL %" PRId64 " ms exceeds the maximum TTL of %" PRId64
+                             " ms. Use a shorter TTL with automatic renewal, or first raise the "
+                             "maximum on every client.",
+                             ttl_ms, settings->max_ttl_ms);
+    if (ttl_ms < 1 || redlock__usable_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "TTL %" PRId64 " ms leaves no validity after the clock drift "
+                                            "allowance and min_validity_ms. Use a longer TTL.",
+                             ttl_ms);
     return 0;
 }
 
@@ -479,6 +479,18 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
             "latest fencing tokens");
         return REDLOCK_ERR_UNSUPPORTED;
     }
+    if (checked->fence && settings->max_ttl_ms == 0) {
+        format_message(text, size,
+                       "fence requires strict mode. Set max_ttl_ms, and run `redlock init` once.");
+        return REDLOCK_ERR_ARGUMENT;
+    }
+    if (settings->max_ttl_ms != 0 && checked->min_hold_ms > settings->max_ttl_ms) {
+        format_message(text, size,
+                       "minimum hold %" PRId64 " ms exceeds the maximum TTL of %" PRId64
+                       " ms. Use a shorter minimum, or first raise the maximum on every client.",
+                       checked->min_hold_ms, settings->max_ttl_ms);
+        return REDLOCK_ERR_ARGUMENT;
+    }
     return 0;
 }
 
@@ -491,18 +503,23 @@ static bool is_reserved(const char *key, size_t len)
 }
 
 int redlock__full_key(const struct redlock__settings *settings, const void *key, size_t key_len,
-                      struct redlock__full_key *full)
+                      struct redlock__full_key *full, redlock_error *error)
 {
     size_t prefix_len = settings->prefix_len;
 
-    if (key_len == 0 || key_len > REDLOCK_MAX_KEY_LEN - prefix_len || is_reserved(key, key_len))
-        return REDLOCK_ERR_ARGUMENT;
+    if (key_len == 0 || key_len > REDLOCK_MAX_KEY_LEN - prefix_len)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "the key has %zu bytes; it must have from 1 to %zu", key_len,
+                             REDLOCK_MAX_KEY_LEN - prefix_len);
     full->text = key;
     full->len = prefix_len + key_len;
-    if (prefix_len == 0)
-        return 0;
-    memcpy(full->buffer, settings->prefix, prefix_len);
-    memcpy(full->buffer + prefix_len, key, key_len);
-    full->text = full->buffer;
-    return is_reserved(full->text, full->len) ? REDLOCK_ERR_ARGUMENT : 0;
+    if (prefix_len != 0) {
+        memcpy(full->buffer, settings->prefix, prefix_len);
+        memcpy(full->buffer + prefix_len, key, key_len);
+        full->text = full->buffer;
+    }
+    if (is_reserved(key, key_len) || is_reserved(full->text, full->len))
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "the key must not start with \"%s\"",
+                             reserved);
+    return 0;
 }

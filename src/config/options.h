@@ -15,7 +15,7 @@
 #include "config/tls_options.h"
 #include "config/uri.h"
 #include "lock/ticket.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 enum {
     REDLOCK__MAX_CLIENT_NAME_LEN = 64, /* bytes in client_name */
@@ -26,9 +26,9 @@ enum {
 /* A validated copy of redlock_options. It owns its strings, but not log_context. */
 struct redlock__settings {
     uint32_t node_count, drift_ppm;
-    uint32_t quorum;    /* 0 selects the recorded one, or a majority */
+    uint32_t quorum;    /* 0 selects a majority */
     int64_t max_ttl_ms; /* nonzero turns strict mode on */
-    bool allow_eviction;
+    bool allow_eviction, read_only;
     int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
     uint32_t replicas;
     int64_t replica_timeout_ms;
@@ -45,14 +45,9 @@ struct redlock__settings {
     struct redlock__endpoint endpoints[REDLOCK_MAX_NODES];
 };
 
-/* Validate `options` and create settings that the caller must free. Return 0, or an error that is
- * explained in `text` (may be NULL). A malformed URI is never quoted, because it may contain a
- * password. */
-int redlock__settings_new(const redlock_options *options, struct redlock__settings **settings,
-                          char *text, size_t text_size);
-/* Validate `options`, which may be NULL, and create settings that the caller must free. The nodes
- * come from the comma- or space-separated list `uris` or from options->nodes, but not both. Return
- * 0, or an error that is explained in `text`. */
+/* Validate the comma- or space-separated list `uris` and `options`, which may be NULL, and create
+ * settings that the caller must free. Return 0, or an error that is explained in `text` (may be
+ * NULL). A malformed URI is never quoted, because it may contain a password. */
 int redlock__settings_parse(const char *uris, const redlock_options *options,
                             struct redlock__settings **settings, char *text, size_t text_size);
 /* Wipe the passwords and free the settings, which may be NULL. */
@@ -66,9 +61,9 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
                                 char *text, size_t size);
 
 /* Return 0 if the TTL is within the client's maximum and leaves more than `min_validity_ms` after
- * drift, or else ERR_TTL. The engine checks the nodes' maximum TTL. */
+ * drift, or else ERR_ARGUMENT, which is explained in `error`. */
 int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
-                       int64_t min_validity_ms);
+                       int64_t min_validity_ms, redlock_error *error);
 
 /* A key as stored on the nodes, including the client's prefix. */
 struct redlock__full_key {
@@ -78,9 +73,8 @@ struct redlock__full_key {
 };
 
 /* Set `full` to the client's prefix followed by `key`; without a prefix it borrows `key`. Return 0,
- * or ERR_KEY if the key is empty or if, with or without the prefix, it is too long or starts with
- * "libredlock:". */
+ * or ERR_ARGUMENT, explained in `error`, if the key is empty, too long or reserved. */
 int redlock__full_key(const struct redlock__settings *settings, const void *key, size_t key_len,
-                      struct redlock__full_key *full);
+                      struct redlock__full_key *full, redlock_error *error);
 
 #endif

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 /* Validated TLS options. The struct owns its strings, and is all zero if TLS is unused. */
 struct redlock__tls_settings {

@@ -55,7 +55,7 @@ struct redlock__conn {
     int64_t connecting_since_ns; /* start of the latest connection attempt */
     bool tls_started;            /* that attempt has reached the TLS handshake */
     int64_t lookup_deadline_ns;  /* REDLOCK__NEVER unless the lookup timer is running */
-    int64_t ready_since_ns;
+    int64_t handshake_ns, ready_since_ns;
     int64_t backoff_ms; /* delay after the next failure; 0 reconnects at once */
     uint64_t random;    /* generator state for the jitter */
     uint64_t connects, disconnects;
@@ -145,12 +145,22 @@ static bool queue_handshake_command(struct redlock__conn *conn, enum redlock__co
     return queued;
 }
 
-/* The server info that a node needs before it can vote. TIME is last so that no slow command
+/* The server info that a node needs before it can vote. The marker precedes the replication info,
+ * which reveals a marker that was copied from another server. TIME is last so that no slow command
  * delays its reply. */
 static const enum redlock__command info_queries[] = {
-    REDLOCK__CMD_INFO_SERVER, REDLOCK__CMD_INFO_REPLICATION, REDLOCK__CMD_INFO_MEMORY,
-    REDLOCK__CMD_SETTINGS,    REDLOCK__CMD_READ_RECORD,      REDLOCK__CMD_FENCE_STATE,
+    REDLOCK__CMD_INFO_SERVER, REDLOCK__CMD_READ_MARKER,
+    REDLOCK__CMD_FENCE_STATE, REDLOCK__CMD_INFO_REPLICATION,
+    REDLOCK__CMD_INFO_MEMORY, REDLOCK__CMD_SETTINGS,
     REDLOCK__CMD_TIME};
+
+/* Return true if the handshake includes the server info query `command`. */
+static bool needs_query(const struct redlock__conn_config *config, enum redlock__command command)
+{
+    if (command == REDLOCK__CMD_READ_MARKER || command == REDLOCK__CMD_FENCE_STATE)
+        return config->strict;
+    return !config->skip_server_info;
+}
 
 /* Queue AUTH, SELECT, CLIENT SETNAME and the server info queries, as configured. Return false if
  * out of memory. */
@@ -171,9 +181,9 @@ static bool send_handshake(struct redlock__conn *conn, int64_t now_ns)
     if (!queue_handshake_command(conn, REDLOCK__CMD_SETNAME, redlock__encode_setname(&bytes, name),
                                  now_ns))
         return false;
-    for (size_t i = 0;
-         !config->skip_server_info && i < sizeof(info_queries) / sizeof(info_queries[0]); i++)
-        if (!queue_handshake_command(conn, info_queries[i],
+    for (size_t i = 0; i < sizeof(info_queries) / sizeof(info_queries[0]); i++)
+        if (needs_query(config, info_queries[i]) &&
+            !queue_handshake_command(conn, info_queries[i],
                                      redlock__encode_info_query(&bytes, info_queries[i]), now_ns))
             return false;
     return true;
@@ -330,6 +340,7 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
         conn->lookup_deadline_ns = REDLOCK__NEVER;
         break;
     case REDLOCK__CONN_HANDSHAKE:
+        conn->handshake_ns = now_ns;
         conn->sent = conn->queued = 0;
         conn->handshake_error[0] = conn->select_error[0] = '\0';
         break;
@@ -603,6 +614,11 @@ uint32_t redlock__conn_pending_count(const struct redlock__conn *conn)
     return count_pending(conn) - conn->handshake_pending;
 }
 
+int64_t redlock__conn_handshake_ns(const struct redlock__conn *conn)
+{
+    return conn->handshake_ns;
+}
+
 uint64_t redlock__conn_connects(const struct redlock__conn *conn)
 {
     return conn->connects;
@@ -627,6 +643,7 @@ bool redlock__conn_supports(const struct redlock__conn *conn, enum redlock__comm
     case REDLOCK__CMD_INFO_MEMORY:
     case REDLOCK__CMD_SETTINGS:
     case REDLOCK__CMD_TIME:
+    case REDLOCK__CMD_READ_MARKER:
     case REDLOCK__CMD_SCAN:
     case REDLOCK__CMD_WAKE_POP:
         return !conn->config.proxy;

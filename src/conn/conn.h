@@ -22,7 +22,7 @@
 #include "conn/pending.h"
 #include "proto/command.h"
 #include "proto/server_info.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 enum {
     REDLOCK__CONN_MAX_PENDING = 65536,        /* requests that await a reply */
@@ -52,6 +52,7 @@ struct redlock__conn_config {
     int64_t read_timeout_ns;    /* maximum time without input while a request is pending */
     uint64_t seed;              /* for the backoff jitter */
     bool skip_server_info;      /* omit the server info queries from the handshake */
+    bool strict;                /* also read the marker and the fencing state */
     struct redlock__conn_summary *summary; /* may be NULL */
     uint32_t node_bit;                     /* bit in summary->ready, or 0 if auxiliary */
 };
@@ -114,6 +115,9 @@ const char *redlock__conn_last_error(const struct redlock__conn *conn);
 
 /* Return the number of requests that await a reply, excluding handshake commands. */
 uint32_t redlock__conn_pending_count(const struct redlock__conn *conn);
+
+/* Return when the latest handshake was queued. */
+int64_t redlock__conn_handshake_ns(const struct redlock__conn *conn);
 
 /* Return how many times the connection has become READY. */
 uint64_t redlock__conn_connects(const struct redlock__conn *conn);

@@ -11,7 +11,7 @@
 
 bool redlock__conn_set_init(struct redlock__conn_set *conns,
                             const struct redlock__conn_config *configs, uint32_t count,
-                            int64_t node_timeout_ms)
+                            int64_t node_timeout_ms, bool strict)
 {
     assert(count <= REDLOCK_MAX_NODES);
     conns->node_count = conns->slot_count = count;
@@ -24,6 +24,7 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
         struct redlock__conn_config *config = &conns->configs[i];
 
         *config = configs[i];
+        config->strict = strict;
         config->summary = &conns->summary;
         config->node_bit = UINT32_C(1) << i;
         conns->slots[i] = redlock__conn_new(config);
@@ -202,7 +203,8 @@ struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *c
         if (aux->conn != NULL)
             continue;
         config.skip_server_info = !votes; /* a vote requires the server's identity */
-        config.node_bit = 0;              /* the ready mask covers only main connections */
+        config.strict = false;
+        config.node_bit = 0; /* the ready mask covers only main connections */
         config.read_timeout_ns = redlock__add_saturating(config.read_timeout_ns, extra_timeout_ns);
         config.seed += ++conns->aux_opened * UINT64_C(0xd1342543de82ef95);
         *aux = (struct redlock__aux_conn){.conn = redlock__conn_new(&config), .node = node};

@@ -53,10 +53,11 @@ struct redlock__conn_set {
 
 /* Create one main connection per config in a zeroed set. Return false if out of memory. The caller
  * must destroy the set in either case. The connections point into the set, so it must not move. The
- * configs are copied, but the strings that they point to are borrowed. */
+ * configs are copied, but the strings that they point to are borrowed. With `strict`, each
+ * handshake also reads the marker and the fencing state. */
 bool redlock__conn_set_init(struct redlock__conn_set *conns,
                             const struct redlock__conn_config *configs, uint32_t count,
-                            int64_t node_timeout_ms);
+                            int64_t node_timeout_ms, bool strict);
 
 /* Free all connections of the set. Their sockets are not closed. */
 void redlock__conn_set_destroy(struct redlock__conn_set *conns);

@@ -106,18 +106,14 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
 
 void redlock__claim_table_abandon(struct redlock__claim_table *claims, struct redlock__claim *claim)
 {
-    int64_t cleanup_ms = redlock__membership_cleanup_ms(&claims->monitor->membership);
-
-    if (claim->exported)
-        claim->ttl_ms = redlock__max(claim->ttl_ms, cleanup_ms);
-    redlock__claim_abandon(claim, cleanup_ms);
+    redlock__claim_abandon(claim, redlock__membership_cleanup_ms(&claims->monitor->membership));
 }
 
 uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
                                            struct redlock__claim *claim, uint32_t round_no,
                                            uint32_t nodes, int64_t now_ns)
 {
-    /* The maximum TTL may have been lowered since the lock was acquired. */
+    /* An imported lock may come from a client with a higher maximum TTL. */
     int64_t hold_ms = redlock__min(redlock__claim_remaining_hold_ms(claim, now_ns),
                                    claims->monitor->membership.max_ttl_ms);
     uint32_t wakeup_node = claims->conns->node_count, sent;
@@ -142,32 +138,6 @@ void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
 
     (void)redlock__claim_table_send_release(claims, claim, 0, nodes, now_ns);
     redlock__claim_table_arm_timer(claims, claim, now_ns);
-}
-
-bool redlock__claim_table_add_placeholder(struct redlock__claim_table *claims,
-                                          struct redlock__lease *lease, int64_t now_ns)
-{
-    lease->placeholder = redlock__claim_table_add(claims, lease, NULL, now_ns);
-    if (lease->placeholder == NULL)
-        return false;
-    lease->placeholder->lease = NULL;
-    lease->placeholder->ttl_ms = lease->ttl_ms;
-    lease->placeholder->requests++; /* Keep the claim alive until it is dropped. */
-    return true;
-}
-
-void redlock__claim_table_drop_placeholder(struct redlock__claim_table *claims,
-                                           struct redlock__lease *lease, int64_t now_ns)
-{
-    struct redlock__claim *placeholder = lease->placeholder;
-
-    if (placeholder == NULL)
-        return;
-    lease->placeholder = NULL;
-    placeholder->requests--;
-    redlock__claim_table_abandon(claims, placeholder);
-    redlock__claim_table_send_due_releases(claims, placeholder, now_ns);
-    redlock__claim_table_free_if_done(claims, placeholder);
 }
 
 void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, int64_t now_ns)
@@ -229,8 +199,11 @@ static void apply_reply_to_claim(struct redlock__claim_table *claims, struct red
     switch (event->tag.command) {
     case REDLOCK__CMD_FENCE_ACQUIRE:
         redlock__sender_record_fence(claim, &event->reply);
+        /* Any sample that is still pending was requested after the acquire. */
         if (event->reply.value == REDLOCK__FENCE_REPLY_NO_EPOCH)
-            redlock__monitor_recheck_state(claims->monitor, redlock__first_node(nodes), now_ns);
+            redlock__monitor_refresh(claims->monitor,
+                                     nodes & ~redlock__monitor_pending_nodes(claims->monitor),
+                                     REDLOCK__NEVER, now_ns);
         redlock__claim_handle_set_reply(claim, nodes, vote);
         break;
     case REDLOCK__CMD_SET:
@@ -274,33 +247,16 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
     }
 }
 
-/* Return true if a node's successful reply to `command` must not count. An acquire needs a node
- * that can still vote. An extend only needs a node that is still in service. */
-static bool is_success_rejected(const struct redlock__monitor *monitor, uint32_t node,
-                                enum redlock__command command)
-{
-    if (command == REDLOCK__CMD_EXTEND)
-        return redlock__monitor_may_be_retired(monitor, node);
-    return command != REDLOCK__CMD_RELEASE && (monitor->eligible >> node & 1) == 0;
-}
-
-/* Pass a node's vote to a lease, unless a sample that was read after the request was sent rules the
- * node out. If a grant arrives after the maximum TTL was lowered below the lease's TTL, fail the
- * acquire with REDLOCK_ERR_ARGUMENT instead. */
+/* Pass a node's vote to a lease. A grant counts only if the node can still vote, according to any
+ * sample that was read after the request was sent. */
 static void report_vote(const struct redlock__claim_table *claims, struct redlock__lease *lease,
                         struct redlock__lease_vote vote, int64_t now_ns)
 {
     uint32_t node = redlock__first_node(vote.nodes);
-    bool granted = vote.vote == REDLOCK_VOTE_OURS &&
-                   (vote.command == REDLOCK__CMD_SET || vote.command == REDLOCK__CMD_FENCE_ACQUIRE);
 
-    if (granted && lease->op == REDLOCK__OP_ACQUIRE &&
-        lease->ttl_ms > claims->monitor->membership.max_ttl_ms) {
-        redlock__lease_stop(lease, REDLOCK_ERR_ARGUMENT);
-        return;
-    }
-    if (vote.vote == REDLOCK_VOTE_OURS &&
-        is_success_rejected(claims->monitor, node, vote.command)) {
+    if (vote.vote == REDLOCK_VOTE_OURS && vote.command != REDLOCK__CMD_EXTEND &&
+        vote.command != REDLOCK__CMD_RELEASE &&
+        !redlock__has_node(claims->monitor->eligible, node)) {
         vote.vote = REDLOCK_VOTE_INELIGIBLE;
         vote.text = claims->monitor->eligibility[node].text;
     }

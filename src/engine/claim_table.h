@@ -58,19 +58,9 @@ struct redlock__claim *redlock__claim_table_releasing_at(const struct redlock__c
 void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
                                     struct redlock__claim *claim, int64_t now_ns);
 
-/* Mark the keys written by an attempt as needing a release, without sending it. The release of an
- * exported lock is retried for longer, because another process may have extended it. */
+/* Mark the keys written by an attempt as needing a release, without sending it. */
 void redlock__claim_table_abandon(struct redlock__claim_table *claims,
                                   struct redlock__claim *claim);
-
-/* Create lease->placeholder: a claim with its own random value, whose replies do not vote. Returns
- * false if out of memory. */
-bool redlock__claim_table_add_placeholder(struct redlock__claim_table *claims,
-                                          struct redlock__lease *lease, int64_t now_ns);
-
-/* Separate a lease from its placeholder, if any, and release that value in the background. */
-void redlock__claim_table_drop_placeholder(struct redlock__claim_table *claims,
-                                           struct redlock__lease *lease, int64_t now_ns);
 
 /* Queue a release on `nodes`. During a minimum hold, it keeps the key. Otherwise, if the lock was
  * held and no local lease takes over, also wake a waiting client or make the release check for one.

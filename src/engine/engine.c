@@ -27,8 +27,10 @@
 #include "lock/key_table.h"
 #include "lock/lease_table.h"
 #include "lock/ticket.h"
+#include "lock/validity.h"
 #include "membership/monitor.h"
 #include "membership/provision.h"
+#include "membership/recovery.h"
 #include "util/alarm.h"
 #include "util/arith.h"
 #include "util/log.h"
@@ -39,6 +41,7 @@ struct redlock__engine {
     struct redlock__conn_set conns;
     struct redlock__lease_table leases;
     struct redlock__monitor monitor;
+    struct redlock__recovery recovery;
     struct redlock__provision provision;
     struct redlock__sender sender;
     struct redlock__waiter waiter;
@@ -66,6 +69,13 @@ void redlock__engine_free(struct redlock__engine *engine)
     free(engine);
 }
 
+/* Run the modules that act on the monitor's view of the nodes. */
+static void advance_membership(struct redlock__engine *engine, int64_t now_ns)
+{
+    redlock__recovery_advance(&engine->recovery, now_ns);
+    redlock__provision_advance(&engine->provision, now_ns);
+}
+
 /* Pass the outcome of a server info or membership request on node i to the monitor, which decides
  * whether nodes can vote, and advance any administrative call. INFO server also refreshes the
  * node's identity for routing wake-ups. */
@@ -75,7 +85,7 @@ static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
     if (event->tag.command == REDLOCK__CMD_INFO_SERVER)
         redlock__waiter_handle_handshake(&engine->waiter, i);
     redlock__monitor_handle_event(&engine->monitor, i, event, now_ns);
-    redlock__provision_advance(&engine->provision, now_ns);
+    advance_membership(engine, now_ns);
 }
 
 /* React when node i's connection changes state: log a connect or failure, update which nodes can
@@ -106,7 +116,7 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     redlock__scheduler_start_grace(&engine->scheduler, now_ns);
     redlock__lease_table_schedule_waiting(&engine->leases);
     redlock__inspector_start_waiting(&engine->inspector, now_ns);
-    redlock__provision_advance(&engine->provision, now_ns);
+    advance_membership(engine, now_ns);
 }
 
 /* Route each reply, timeout or dropped request of node i to the module that sent it, then handle
@@ -201,7 +211,7 @@ static bool run_due_timers(struct redlock__engine *engine, int64_t now_ns)
     redlock__scheduler_handle_deadline(&engine->scheduler, now_ns);
     redlock__claim_table_handle_deadline(&engine->claims, now_ns);
     redlock__inspector_start_waiting(&engine->inspector, now_ns);
-    redlock__provision_advance(&engine->provision, now_ns);
+    advance_membership(engine, now_ns);
     return true;
 }
 
@@ -332,6 +342,8 @@ static void connect_modules(struct redlock__engine *engine)
     engine->monitor.conns = &engine->conns;
     engine->monitor.leases = &engine->leases;
 
+    engine->recovery.monitor = &engine->monitor;
+
     engine->provision.alarm = &engine->alarm;
     engine->provision.conns = &engine->conns;
     engine->provision.monitor = &engine->monitor;
@@ -378,11 +390,14 @@ static void connect_modules(struct redlock__engine *engine)
 struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
                                             int64_t now_ns)
 {
-    struct redlock__membership settings = {.node_count = config->node_count,
-                                           .drift_ppm = config->drift_ppm,
-                                           .configured_quorum = config->quorum,
-                                           .configured_max_ttl_ms = config->max_ttl_ms,
-                                           .allow_eviction = config->allow_eviction};
+    struct redlock__membership settings = {
+        .node_count = config->node_count,
+        .quorum = config->quorum != 0 ? config->quorum : redlock__majority(config->node_count),
+        .drift_ppm = config->drift_ppm,
+        .strict = config->max_ttl_ms != 0,
+        .max_ttl_ms = config->max_ttl_ms != 0 ? config->max_ttl_ms : REDLOCK_MAX_TTL_MS,
+        .allow_eviction = config->allow_eviction,
+        .read_only = config->read_only};
     struct redlock__engine *engine = calloc(1, sizeof *engine);
 
     if (engine == NULL)
@@ -400,7 +415,7 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     engine->scheduler.created_ns = now_ns;
     engine->scheduler.grace_ns = REDLOCK__NEVER;
     if (!redlock__conn_set_init(&engine->conns, config->nodes, config->node_count,
-                                config->node_timeout_ms) ||
+                                config->node_timeout_ms, settings.strict) ||
         !redlock__monitor_init(&engine->monitor, &settings)) {
         redlock__engine_free(engine);
         return NULL;
@@ -422,8 +437,8 @@ static int64_t latest_attempt_start(const struct redlock__engine *engine,
     return lease->wait_until_ns - redlock__min(round_ns, (lease->wait_until_ns - now_ns) / 4);
 }
 
-/* Create an idle lease for `key` in the engine's table and store it in *created. It uses the
- * current quorum, and may wait one connect timeout for connections. Returns REDLOCK_OK,
+/* Create an idle lease for `key` in the engine's table and store it in *created. It
+ * may wait one connect timeout for connections. Returns REDLOCK_OK,
  * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 static int create_lease(struct redlock__engine *engine, const void *key, size_t key_len,
                         const struct redlock__lease_config *config, int64_t now_ns,
@@ -452,7 +467,7 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     if (rc != REDLOCK_OK)
         return rc;
     redlock__monitor_reconnect_for_quorum(
-        &engine->monitor, redlock__monitor_acquire_voters(&engine->monitor, lease->fenced), now_ns);
+        &engine->monitor, redlock__monitor_voters(&engine->monitor, lease->fenced), now_ns);
     redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
     redlock__waiter_delay_if_contended(&engine->waiter, lease, now_ns);
     lease->start_deadline_ns =
@@ -474,7 +489,7 @@ void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lea
 }
 
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
-                           const struct redlock__ticket *token,
+                           const struct redlock__ticket *ticket,
                            const struct redlock__lease_config *config, int64_t now_ns,
                            struct redlock__lease **created)
 {
@@ -482,60 +497,51 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
     struct redlock__lease *lease;
     int rc;
 
-    imported.fence = token->fence != 0;
+    imported.fence = ticket->fence != 0;
     redlock__engine_handle_deadline(engine, now_ns);
-    /* The nodes' maximum may not be known yet, so the first extend checks it. */
-    if (engine->monitor.membership.configured_max_ttl_ms != 0)
-        imported.ttl_ms =
-            redlock__min(config->ttl_ms, engine->monitor.membership.configured_max_ttl_ms);
+    imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.membership.max_ttl_ms);
     rc = create_lease(engine, key, key_len, &imported, now_ns, &lease);
     if (rc != REDLOCK_OK)
         return rc;
-    lease->fence = token->fence;
+    lease->fence = ticket->fence;
     redlock__timers_set(&engine->leases.timers, &lease->timer, REDLOCK__NEVER);
-    redlock__lease_start_imported(lease, token->counted);
+    redlock__lease_start_imported(lease, ticket->counted);
     lease->stats_state = lease->state;
-    lease->claim = redlock__claim_table_add(&engine->claims, lease, token->value, now_ns);
-    lease->imported_runs = malloc(sizeof token->runs);
+    lease->claim = redlock__claim_table_add(&engine->claims, lease, ticket->value, now_ns);
+    lease->imported_runs = malloc(sizeof ticket->runs);
     if (lease->claim == NULL || lease->imported_runs == NULL) {
         redlock__engine_free_lease(engine, lease, true, now_ns);
         return REDLOCK_ERR_MEMORY;
     }
-    memcpy(lease->imported_runs, token->runs, sizeof token->runs);
-    lease->claim->distrusted = token->distrusted;
-    redlock__claim_import_ttl_cap(lease->claim, token->capped, token->ttl_cap_ms);
-    redlock__claim_start_hold(lease->claim, token->hold_ms, now_ns);
-    /* The exporter may have written to any node, so all nodes need a release. */
+    memcpy(lease->imported_runs, ticket->runs, sizeof ticket->runs);
+    lease->claim->distrusted = ticket->distrusted;
+    lease->claim->pinned_ttl_ms = ticket->pinned_ttl_ms;
+    redlock__claim_start_hold(lease->claim, ticket->hold_ms, now_ns);
+    /* The previous owner may have written to any node, so all nodes need a release. */
     lease->claim->written = engine->conns.all_nodes;
     redlock__claim_extend_sent(
         lease->claim,
-        redlock__max(token->ttl_ms, redlock__membership_cleanup_ms(&engine->monitor.membership)),
+        redlock__max(ticket->ttl_ms, redlock__membership_cleanup_ms(&engine->monitor.membership)),
         now_ns);
     lease->claim->was_held = true;
-    lease->claim->exported = true; /* Extends must not shorten another holder's TTL. */
     *created = lease;
     return REDLOCK_OK;
 }
 
-void redlock__engine_export(const struct redlock__engine *engine,
-                            const struct redlock__lease *lease, struct redlock__ticket *token)
+void redlock__engine_write_ticket(const struct redlock__engine *engine,
+                                  const struct redlock__lease *lease,
+                                  struct redlock__ticket *ticket)
 {
-    int64_t ttl_cap_ms;
-    uint32_t capped = redlock__claim_export(lease->claim, &ttl_cap_ms);
-
-    *token = (struct redlock__ticket){.ttl_ms = lease->ttl_ms,
-                                     .fence = lease->fence,
-                                     .counted = lease->counted,
-                                     .distrusted = lease->claim->distrusted};
-    memcpy(token->value, redlock__claim_value(lease->claim).text, sizeof token->value);
-    if (capped != 0) {
-        token->capped = capped;
-        token->ttl_cap_ms = ttl_cap_ms;
-    }
+    *ticket = (struct redlock__ticket){.ttl_ms = lease->ttl_ms,
+                                       .fence = lease->fence,
+                                       .counted = lease->counted,
+                                       .distrusted = lease->claim->distrusted,
+                                       .pinned_ttl_ms = lease->claim->pinned_ttl_ms};
+    memcpy(ticket->value, redlock__claim_value(lease->claim).text, sizeof ticket->value);
     for (uint32_t i = 0; i < engine->conns.node_count; i++)
-        token->runs[i] = lease->imported
-                             ? lease->imported_runs[i]
-                             : redlock__ticket_run(engine->monitor.members[i].info.run_id);
+        ticket->runs[i] = lease->imported
+                              ? lease->imported_runs[i]
+                              : redlock__ticket_run(engine->monitor.members[i].info.run_id);
 }
 
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
@@ -603,7 +609,6 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
     redlock__engine_handle_deadline(engine, now_ns);
     if (!leave_keys && lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
-    redlock__claim_table_drop_placeholder(&engine->claims, lease, now_ns);
     claim = lease->claim;
     if (claim != NULL) {
         claim->lease = NULL;
@@ -636,7 +641,7 @@ void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *
     stats->size = size;
     stats->requests = engine->conns.requests;
     stats->late_replies = engine->conns.late_replies;
-    stats->leases = engine->leases.count;
+    stats->locks = engine->leases.count;
     for (uint32_t k = 0; (claim = redlock__claim_table_releasing_at(&engine->claims, k)) != NULL;
          k++)
         stats->cleanups += claim->unreleased != 0;
@@ -661,29 +666,17 @@ void redlock__engine_free_inspection(struct redlock__engine *engine,
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
                            struct redlock__inspection *inspection)
 {
-    uint32_t counted = lease->counted & ~lease->claim->distrusted;
+    uint32_t counted = lease->counted & redlock__scheduler_extend_nodes(&engine->scheduler, lease);
 
-    if (lease->imported)
-        counted &= ~redlock__monitor_restarted_nodes(&engine->monitor, lease);
-    counted &= ~redlock__monitor_retired_nodes(&engine->monitor);
-    for (uint32_t i = 0; i < engine->conns.node_count; i++) {
-        redlock_node_result *node = &inspection->nodes[i];
-
-        if (node->vote == REDLOCK_VOTE_OTHER_OWNER &&
-            redlock__monitor_may_be_retired(&engine->monitor, i)) {
-            node->vote = REDLOCK_VOTE_INELIGIBLE;
-            memcpy(node->text, engine->monitor.eligibility[i].text, sizeof node->text);
-        }
-    }
     return redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).text, counted,
                                       engine->monitor.membership.quorum);
 }
 
 int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns)
 {
-    if (engine->monitor.misconfigured && !engine->leases.ever_held)
+    if (engine->monitor.misconfigured)
         return REDLOCK_ERR_MISCONFIGURED;
-    if (redlock__count_nodes(redlock__monitor_voters(&engine->monitor)) >=
+    if (redlock__count_nodes(redlock__monitor_voters(&engine->monitor, false)) >=
         engine->monitor.membership.quorum)
         return REDLOCK_OK;
     if (now_ns >= until_ns)
@@ -739,13 +732,12 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
 }
 
 struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
-                                                        const struct redlock__admin_config *config,
-                                                        int64_t now_ns, int *rc)
+                                                        unsigned flags, int64_t now_ns, int *rc)
 {
     struct redlock__admin_call *call;
 
     redlock__engine_handle_deadline(engine, now_ns);
-    call = redlock__provision_start(&engine->provision, config, now_ns, rc);
+    call = redlock__provision_start(&engine->provision, flags, now_ns, rc);
     run_until_idle(engine, now_ns);
     return call;
 }
@@ -772,12 +764,6 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
     return redlock__log_pull(&engine->log, level, line);
 }
 
-void redlock__engine_membership(const struct redlock__engine *engine,
-                                redlock_membership *membership)
-{
-    redlock__monitor_describe_membership(&engine->monitor, membership);
-}
-
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns)
 {
@@ -788,7 +774,5 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
 bool redlock__engine_detach_pending(const struct redlock__lease *lease)
 {
     return lease->state == REDLOCK__LEASE_RENEWING ||
-           (lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0) ||
-           (lease->round_command == REDLOCK__CMD_EXTEND && lease->claim != NULL &&
-            (lease->round.pending & lease->claim->native_pending) != 0);
+           (lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0);
 }

@@ -27,16 +27,17 @@
 #include "lock/lease.h"
 #include "lock/ticket.h"
 #include "membership/provision.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 #include "util/log.h"
 
 struct redlock__engine_config {
     uint32_t node_count;
     const struct redlock__conn_config *nodes; /* node_count entries; strings are borrowed */
-    uint32_t quorum;                          /* 0 for the recorded quorum, or else a majority */
+    uint32_t quorum;                          /* 0 for a majority */
     uint32_t drift_ppm;
     int64_t max_ttl_ms; /* nonzero turns strict mode on */
     bool allow_eviction;
+    bool read_only;
     int64_t node_timeout_ms; /* 0 to derive it from each lock's TTL */
     uint32_t replicas;       /* acknowledgements required from a single node's replicas, or 0 */
     int64_t replica_timeout_ms;
@@ -132,11 +133,11 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
 void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lease *lease,
                              bool renew, int64_t now_ns);
 
-/* Run due timers, then create a lease in *lease for a lock that another process exported, without
+/* Run due timers, then create a lease in *lease for a lock that another process detached, without
  * contacting the nodes. Its TTL is limited to the client's maximum, and it is not valid until an
  * extend succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
-                           const struct redlock__ticket *token,
+                           const struct redlock__ticket *ticket,
                            const struct redlock__lease_config *config, int64_t now_ns,
                            struct redlock__lease **lease);
 
@@ -158,18 +159,17 @@ int redlock__engine_release(struct redlock__engine *engine, struct redlock__leas
 void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease *lease, int reason,
                           int64_t now_ns);
 /* Stop renewing a lease in order to pass its lock to another process, then run due timers and
- * process pending events. Returns true if it can be exported without waiting for replies. */
+ * process pending events. Returns true if its ticket can be written without waiting for replies. */
 bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
-/* Return true while passing the lock to another process must wait: for an extend round, for acquire
- * replies that would still count, or for a SET IFEQ extend that the importer must not overtake. */
+/* Return true while passing the lock to another process must wait: for an extend round, or for
+ * acquire replies that would still count. */
 bool redlock__engine_detach_pending(const struct redlock__lease *lease);
 
-/* Fill `token` with the state that another process needs to import the lease. Also mark the lock as
- * shared, so that this client does not undo another holder's extend or delete the keys after a
- * loss. */
-void redlock__engine_export(const struct redlock__engine *engine,
-                            const struct redlock__lease *lease, struct redlock__ticket *token);
+/* Fill `ticket` with the state that another process needs to import the lease. */
+void redlock__engine_write_ticket(const struct redlock__engine *engine,
+                                  const struct redlock__lease *lease,
+                                  struct redlock__ticket *ticket);
 
 /* Free a lease and let the next local waiter proceed. Unless leave_keys is true, cancel its
  * operation and release its keys in the background. Also runs due timers and processes pending
@@ -206,14 +206,14 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
 void redlock__engine_free_inspection(struct redlock__engine *engine,
                                      struct redlock__inspection *inspection);
 /* Check from a finished inspection that a quorum still stores a held or imported lease's value, and
- * mark those nodes in inspection->nodes. Nodes that granted the lock late, have restarted or are
- * retired do not count. Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied
+ * mark those nodes in inspection->nodes. Nodes that granted the lock late or have restarted
+ * do not count. Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied
  * to decide. */
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
                            struct redlock__inspection *inspection);
 
 /* Check whether the client can acquire locks. Returns REDLOCK_ERR_MISCONFIGURED if the nodes are
- * misconfigured and it has never held a lock, REDLOCK_OK if a quorum can vote, or REDLOCK_TIMED_OUT
+ * misconfigured, REDLOCK_OK if a quorum can vote, or REDLOCK_TIMED_OUT
  * from until_ns on. Otherwise returns REDLOCK_PENDING and arms a timer for until_ns. Other timers
  * reset it, so call this on every iteration of the event loop. */
 int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns);
@@ -222,19 +222,14 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
  * set. */
 redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i);
 
-/* Run due timers, then start a call from redlock_admin.h, such as initializing or replacing nodes.
+/* Run due timers, then start redlock_initialize_nodes() with its `flags`.
  * It is complete when its `done` field is set. On failure, returns NULL and sets *rc to
  * REDLOCK_ERR_MEMORY, or to REDLOCK_ERR_STATE if another call is running. */
 struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
-                                                        const struct redlock__admin_config *config,
-                                                        int64_t now_ns, int *rc);
+                                                        unsigned flags, int64_t now_ns, int *rc);
 
 /* End and free an administrative call, whether or not it is complete. */
 void redlock__engine_free_admin(struct redlock__engine *engine, struct redlock__admin_call *call);
-
-/* Fill *membership with the quorum, TTL limit and other membership settings in effect. */
-void redlock__engine_membership(const struct redlock__engine *engine,
-                                redlock_membership *membership);
 
 /* Overwrite *health with the state of node i, leaving the connection fields zero. The clock offset
  * is relative to the engine's clock, not to the time of day. */
@@ -244,7 +239,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
 /* Fill *stats with the client's counters, preserving its `size` field. */
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats);
 
-/* Return the number of nodes that must currently agree for a lock operation to succeed. */
+/* Return the number of nodes that must agree for a lock operation to succeed. */
 uint32_t redlock__engine_quorum(const struct redlock__engine *engine);
 
 #endif

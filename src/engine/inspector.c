@@ -123,9 +123,9 @@ void redlock__inspection_summarize(const struct redlock__inspection *inspection,
             quorum_remaining_ms(inspection, owner, votes >= quorum ? quorum : 1);
     }
     if (votes >= quorum)
-        summary->holder = REDLOCK_LOCK_HELD;
+        summary->state = REDLOCK_LOCK_HELD;
     else if (votes + unknown < quorum)
-        summary->holder = REDLOCK_LOCK_FREE;
+        summary->state = REDLOCK_LOCK_FREE;
 }
 
 int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
@@ -262,7 +262,7 @@ static void start_inspection(struct redlock__inspector *inspector,
     }
     inspection->started = true;
     inspection->start_ns = now_ns;
-    /* redlock_verify() must not count a node that was retired while this client was idle. */
+    /* redlock_verify() must not count a node that was demoted while this client was idle. */
     redlock__monitor_sample_if_overdue(inspector->monitor, now_ns);
     ready = redlock__conn_set_ready(inspector->conns);
     for (uint32_t i = 0; i < inspector->conns->node_count; i++) {

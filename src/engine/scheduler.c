@@ -12,6 +12,7 @@
 
 #include "lock/fanout.h"
 #include "lock/key_table.h"
+#include "membership/recovery.h"
 #include "util/arith.h"
 
 enum {
@@ -58,8 +59,7 @@ static bool uses_wait_connection(const struct redlock__scheduler *scheduler,
     return scheduler->replicas->required != 0 && command != REDLOCK__CMD_RELEASE;
 }
 
-/* Return why a round's command was not sent to `node`. The result may be stored in `text`. The CLI
- * recognizes the prefix "not asked". */
+/* Return why a round's command was not sent to `node`. The result may be stored in `text`. */
 static const char *unsent_text(const struct redlock__scheduler *scheduler, uint32_t node,
                                enum redlock__command command, redlock_vote vote,
                                char text[REDLOCK_TEXT_LEN])
@@ -68,7 +68,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
         return redlock__conn_set_down_reason(scheduler->conns->slots[node]);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
         return (scheduler->monitor->eligible >> node & 1) != 0
-                   ? redlock__monitor_explain_fencing_error(scheduler->monitor, node, text)
+                   ? redlock__recovery_explain(scheduler->monitor, node, text)
                    : scheduler->monitor->eligibility[node].text;
     if (command == REDLOCK__CMD_FENCE_COMMIT)
         return "not asked: the node cannot hold this lock";
@@ -82,22 +82,18 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
 }
 
 /* Return the result for a node that was not sent `command`: DOWN if it is not connected, INELIGIBLE
- * if it may not grant an acquire, lacks the fencing state for it or is retired, otherwise NONE. */
+ * if it may not grant an acquire or lacks the fencing state for it, otherwise SKIPPED. */
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
 {
     if (redlock__conn_phase(scheduler->conns->slots[node]) != REDLOCK__CONN_READY)
         return REDLOCK_VOTE_DOWN;
     if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_FENCE_ACQUIRE) &&
-        (scheduler->monitor->eligible >> node & 1) == 0)
+        !redlock__has_node(
+            redlock__monitor_voters(scheduler->monitor, command == REDLOCK__CMD_FENCE_ACQUIRE),
+            node))
         return REDLOCK_VOTE_INELIGIBLE;
-    if (command == REDLOCK__CMD_FENCE_ACQUIRE &&
-        !redlock__monitor_has_fencing_state(scheduler->monitor, node))
-        return REDLOCK_VOTE_INELIGIBLE;
-    if (command == REDLOCK__CMD_EXTEND &&
-        redlock__member_is_retired(&scheduler->monitor->members[node]))
-        return REDLOCK_VOTE_INELIGIBLE;
-    return REDLOCK_VOTE_NONE;
+    return REDLOCK_VOTE_SKIPPED;
 }
 
 /* Store in `text` why `command` could not be queued for a connected node. Returns false if nothing
@@ -128,10 +124,7 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
     struct redlock__lease_vote vote = {.command = lease->round_command,
                                        .round_no = lease->round_no,
                                        .random = &scheduler->leases->random};
-    uint32_t capped = 0; /* Read before voting, because a vote may end the lease. */
 
-    if (vote.command == REDLOCK__CMD_EXTEND)
-        capped = redlock__claim_capped_nodes(lease->claim, lease->extend_ttl_ms);
     for (; unsent != 0; unsent &= unsent - 1) {
         uint32_t node = redlock__first_node(unsent);
         char text[REDLOCK_TEXT_LEN];
@@ -139,9 +132,7 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
         vote.nodes = UINT32_C(1) << node;
         vote.vote = unsent_vote(scheduler, node, vote.command);
         vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
-        if (vote.vote == REDLOCK_VOTE_NONE && (capped >> node & 1) != 0)
-            vote.text = "not asked: a delayed extend may still shorten the TTL on this node";
-        if (vote.vote == REDLOCK_VOTE_NONE && (targets >> node & 1) != 0 &&
+        if (vote.vote == REDLOCK_VOTE_SKIPPED && (targets >> node & 1) != 0 &&
             describe_send_failure(scheduler, vote.command, text)) {
             vote.vote = REDLOCK_VOTE_DOWN;
             vote.text = text;
@@ -166,29 +157,16 @@ static void record_unsent_reasons(struct redlock__scheduler *scheduler,
     }
 }
 
-/* Refresh the lease's quorum and check its operation against the nodes' configuration. Fail the
- * operation and return false if ttl_ms exceeds the maximum, an acquire needs unavailable fencing,
- * or the nodes are misconfigured and the client has never held a lock. */
-static bool check_membership(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                             int64_t ttl_ms)
+/* Fail the acquire and return false if the node list is wrong, or fencing needs initialization. */
+static bool check_configuration(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
-    lease->quorum = scheduler->monitor->membership.quorum;
-    if (scheduler->monitor->misconfigured && !scheduler->leases->ever_held) {
-        record_unsent_reasons(scheduler, lease, REDLOCK__CMD_SET, 0);
-        redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
-        return false;
-    }
-    if (lease->fenced && lease->op == REDLOCK__OP_ACQUIRE &&
-        !redlock__monitor_supports_fencing(scheduler->monitor)) {
-        record_unsent_reasons(scheduler, lease, REDLOCK__CMD_FENCE_ACQUIRE, 0);
-        redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
-        return false;
-    }
-    if (ttl_ms > scheduler->monitor->membership.max_ttl_ms) {
-        redlock__lease_stop(lease, REDLOCK_ERR_ARGUMENT);
-        return false;
-    }
-    return true;
+    if (!scheduler->monitor->misconfigured &&
+        !(lease->fenced && redlock__recovery_needs_init(scheduler->monitor)))
+        return true;
+    record_unsent_reasons(scheduler, lease,
+                          lease->fenced ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET, 0);
+    redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
+    return false;
 }
 
 /* Take local ownership of the key, and queue a SET or fenced acquire with a new random value on
@@ -201,7 +179,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     uint32_t voters, sent;
     struct redlock__claim *claim = NULL;
 
-    if (!check_membership(scheduler, lease, redlock__max(lease->ttl_ms, lease->min_hold_ms)))
+    if (!check_configuration(scheduler, lease))
         return;
     if (scheduler->claims->count < scheduler->leases->max_locks)
         claim = redlock__claim_table_add(scheduler->claims, lease, NULL, now_ns);
@@ -220,9 +198,9 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     redlock__lease_table_update_counters(scheduler->leases, lease);
     claim->ttl_ms = lease->ttl_ms;
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
-    voters = redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced);
+    voters = redlock__monitor_voters(scheduler->monitor, lease->fenced);
     /* Do not write keys for an attempt that cannot succeed. */
-    if (redlock__count_nodes(voters) < scheduler->monitor->membership.quorum)
+    if (!redlock__monitor_has_quorum(scheduler->monitor, voters))
         voters = 0;
     sent = lease->fenced
                ? redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_ACQUIRE,
@@ -248,33 +226,20 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
         redlock__lease_handle_vote(lease, &vote, now_ns);
 }
 
-/* Return the nodes that hold the lease's key or may still grant it, except those that are retired
- * or may have restored the key from a snapshot. */
-static uint32_t trusted_nodes(const struct redlock__scheduler *scheduler,
-                              const struct redlock__lease *lease)
-{
-    uint32_t untrusted =
-        lease->claim->distrusted | redlock__monitor_retired_nodes(scheduler->monitor);
-
-    if (lease->imported)
-        untrusted |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
-    return (lease->counted | lease->awaited) & ~untrusted;
-}
-
 uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *scheduler,
                                          const struct redlock__lease *lease)
 {
-    int64_t ttl_ms = lease->op == REDLOCK__OP_EXTEND ? lease->wanted_ttl_ms : lease->ttl_ms;
+    uint32_t nodes = lease->counted | lease->awaited;
 
     if (lease->claim == NULL)
         return 0;
-    return trusted_nodes(scheduler, lease) & ~redlock__claim_capped_nodes(lease->claim, ttl_ms);
+    if (lease->imported)
+        nodes &= ~redlock__monitor_restarted_nodes(scheduler->monitor, lease);
+    return nodes & ~lease->claim->distrusted;
 }
 
-/* Open an extend round and queue it on the connected nodes, except where the node is retired, the
- * key may come from a snapshot or a delayed extend could shorten it. If the rest cannot form a
- * quorum, the round fails unsent. The lease's TTL and validity are lowered if the TTL exceeds the
- * current maximum. A manual extend fails if it exceeds that or the nodes are misconfigured. */
+/* Open an extend round and queue it on the connected nodes, except where the key may come from a
+ * snapshot. If the rest cannot form a quorum, the round fails unsent. */
 static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                          int64_t now_ns)
 {
@@ -282,12 +247,9 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
 
     lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
     if (lease->op == REDLOCK__OP_EXTEND &&
-        !check_membership(scheduler, lease, lease->wanted_ttl_ms))
+        !redlock__claim_allows_ttl(lease->claim, lease->wanted_ttl_ms)) {
+        redlock__lease_stop(lease, REDLOCK_ERR_ARGUMENT);
         return;
-    /* The maximum TTL may have been lowered since the lock was acquired. */
-    if (lease->ttl_ms > scheduler->monitor->membership.max_ttl_ms) {
-        lease->ttl_ms = scheduler->monitor->membership.max_ttl_ms;
-        redlock__lease_apply_shorter_ttl(lease, scheduler->monitor->membership.drift_ppm, now_ns);
     }
     redlock__lease_begin_extend(lease, scheduler->monitor->eligible, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
@@ -295,9 +257,7 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
         lease->claim->distrusted |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     ready = redlock__conn_set_ready(scheduler->conns) & ~lease->claim->distrusted;
-    ready &= ~redlock__claim_capped_nodes(lease->claim, lease->extend_ttl_ms);
-    ready &= ~redlock__monitor_retired_nodes(scheduler->monitor);
-    if (redlock__count_nodes(ready & lease->round.counted) < scheduler->monitor->membership.quorum)
+    if (!redlock__monitor_has_quorum(scheduler->monitor, ready & lease->round.counted))
         ready = 0;
     sent =
         send_extend(scheduler, lease->claim, lease->round_no, ready, lease->extend_ttl_ms, now_ns);
@@ -317,7 +277,6 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
 
     assert(claim != NULL && claim->lease == lease);
     lease->wants = 0;
-    redlock__claim_table_drop_placeholder(scheduler->claims, lease, now_ns);
     redlock__lease_begin_release(lease, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__claim_table_abandon(scheduler->claims, claim);
@@ -328,31 +287,21 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
     report_unsent(scheduler, lease, nodes, sent, now_ns);
 }
 
-/* Return true if the lease is lost but its lock was exported. Another process may still hold the
- * lock, so the keys must stay. */
-static bool others_may_hold(const struct redlock__lease *lease, const struct redlock__claim *claim)
-{
-    return claim->exported && lease->state == REDLOCK__LEASE_LOST;
-}
-
 /* Separate a lease from the keys that it wrote, if any, and release them in the background (Redlock
- * step 5), unless the lease is lost and another process may hold them. Also query the other owner's
+ * step 5). Also query the other owner's
  * TTL if the lease requested it. */
 static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                        int64_t now_ns)
 {
     struct redlock__claim *claim = lease->claim;
 
-    redlock__claim_table_drop_placeholder(scheduler->claims, lease, now_ns);
     lease->claim = NULL;
     if (claim == NULL)
         return;
     claim->lease = NULL;
-    if (!others_may_hold(lease, claim)) {
-        if (!claim->abandoned)
-            redlock__claim_table_abandon(scheduler->claims, claim);
-        redlock__claim_table_send_due_releases(scheduler->claims, claim, now_ns);
-    }
+    if (!claim->abandoned)
+        redlock__claim_table_abandon(scheduler->claims, claim);
+    redlock__claim_table_send_due_releases(scheduler->claims, claim, now_ns);
     if ((lease->wants & REDLOCK__WANT_TTL_HINT) != 0)
         redlock__waiter_request_ttl_hint(
             scheduler->waiter, claim, lease->busy_nodes & redlock__conn_set_ready(scheduler->conns),
@@ -360,36 +309,14 @@ static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lea
     redlock__claim_table_free_if_done(scheduler->claims, claim);
 }
 
-/* Restore an exported lock on `nodes` in two steps: set a placeholder, and replace it after the
- * next successful extend. An importer may still count these nodes, so a delayed SET of the lock's
- * value could hide another holder from it. Returns the nodes that were sent the lock's value. */
-static uint32_t refill_shared_lock(struct redlock__scheduler *scheduler,
-                                   struct redlock__lease *lease, uint32_t nodes, int64_t now_ns)
-{
-    struct redlock__claim *placeholder;
-    uint32_t reserved = nodes & lease->reserved, sent;
-
-    if (lease->placeholder == NULL &&
-        !redlock__claim_table_add_placeholder(scheduler->claims, lease, now_ns))
-        return 0;
-    placeholder = lease->placeholder;
-    placeholder->confirmed &= ~nodes;
-    sent = send_set(scheduler, placeholder, 0, nodes & ~reserved & ~placeholder->set_pending,
-                    lease->ttl_ms, now_ns);
-    redlock__claim_set_sent(placeholder, sent, lease->ttl_ms, now_ns);
-    return redlock__sender_replace_placeholder(scheduler->sender, lease, reserved, now_ns);
-}
-
 /* Queue a background SET NX of a held lock's key on the nodes that reported it missing, can vote
  * and have no SET pending. Clears the set of missing nodes, including those that were skipped. */
 static void refill_missing_keys(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
-    uint32_t nodes =
-        lease->refill & redlock__monitor_voters(scheduler->monitor) & ~lease->claim->set_pending;
-    uint32_t sent = lease->claim->exported
-                        ? refill_shared_lock(scheduler, lease, nodes, now_ns)
-                        : send_set(scheduler, lease->claim, 0, nodes, lease->ttl_ms, now_ns);
+    uint32_t nodes = lease->refill & redlock__monitor_voters(scheduler->monitor, false) &
+                     ~lease->claim->set_pending;
+    uint32_t sent = send_set(scheduler, lease->claim, 0, nodes, lease->ttl_ms, now_ns);
 
     redlock__claim_set_sent(lease->claim, sent, lease->ttl_ms, now_ns);
     lease->refill = 0;
@@ -472,7 +399,7 @@ static bool can_start_update(struct redlock__scheduler *scheduler,
     /* Wait for a quorum that still has the key, or the release could report a valid imported lock
      * as expired. */
     if (release && lease->state == REDLOCK__LEASE_IMPORTED)
-        voters &= trusted_nodes(scheduler, lease);
+        voters &= redlock__scheduler_extend_nodes(scheduler, lease);
     return can_start_round(scheduler, voters & counted, counted, lease->start_deadline_ns, now_ns);
 }
 
@@ -526,24 +453,19 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
     return try_begin_round(scheduler, lease, now_ns);
 }
 
-/* Before an acquire is refused for an excessive TTL or unavailable fencing, read the configuration
- * stored on the nodes once more: an idle client does not notice `redlock init`. Returns true while
- * the lease must wait for the replies, and schedules a recheck for the end of that wait:
- * lease->start_deadline_ns, which also limits the wait for connections. */
-static bool await_fresh_records(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+/* Before an acquire is refused because fencing is not initialized, read the nodes once more: an
+ * idle client does not notice `redlock init`. Returns true while the lease must wait for the
+ * replies, which is until lease->start_deadline_ns at most. */
+static bool await_fencing_state(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
-    uint32_t ready = redlock__conn_set_ready(scheduler->conns);
-    bool refused = redlock__max(lease->ttl_ms, lease->min_hold_ms) >
-                       scheduler->monitor->membership.max_ttl_ms ||
-                   (lease->fenced && !redlock__monitor_supports_fencing(scheduler->monitor));
-
-    if (refused && !lease->reread) {
-        lease->reread = true;
-        for (uint32_t rest = ready; rest != 0; rest &= rest - 1)
-            redlock__monitor_recheck_state(scheduler->monitor, redlock__first_node(rest), now_ns);
-    }
-    if (!lease->reread || (scheduler->monitor->rechecks_pending & ready) == 0 ||
+    if (!lease->fenced ||
+        redlock__monitor_has_quorum(scheduler->monitor, scheduler->monitor->fenced))
+        return false;
+    if (!lease->reread)
+        redlock__monitor_refresh(scheduler->monitor, scheduler->conns->all_nodes, now_ns, now_ns);
+    lease->reread = true;
+    if ((redlock__monitor_pending_nodes(scheduler->monitor) & ~scheduler->monitor->fenced) == 0 ||
         now_ns >= lease->start_deadline_ns)
         return false;
     redlock__lease_table_recheck_at(scheduler->leases, lease->start_deadline_ns);
@@ -552,7 +474,7 @@ static bool await_fresh_records(struct redlock__scheduler *scheduler, struct red
 
 /* Return true if a waiting lease can begin an attempt: it is next in line for its key, its delay is
  * over and it need not wait for connections. May schedule a recheck, reread the nodes'
- * configuration or queue the lease for a WAIT connection. */
+ * fencing state or queue the lease for a WAIT connection. */
 static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                         int64_t now_ns)
 {
@@ -569,10 +491,9 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
         redlock__lease_table_recheck_at(scheduler->leases, due_ns);
         return false;
     }
-    /* Reread the records first, because a slow handshake can last until start_deadline_ns. */
-    return !await_fresh_records(scheduler, lease, now_ns) &&
-           can_start_round(scheduler,
-                           redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced),
+    /* Reread the fencing state first, because a slow handshake can last until start_deadline_ns. */
+    return !await_fencing_state(scheduler, lease, now_ns) &&
+           can_start_round(scheduler, redlock__monitor_voters(scheduler->monitor, lease->fenced),
                            scheduler->conns->all_nodes, lease->start_deadline_ns, now_ns) &&
            !await_replica_slot(scheduler, lease, now_ns);
 }
@@ -641,12 +562,11 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
  * attempt while too few nodes can vote, or behind a local acquire that finds no quorum. */
 static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
-    uint32_t voters = redlock__monitor_acquire_voters(scheduler->monitor, lease->fenced);
+    uint32_t voters = redlock__monitor_voters(scheduler->monitor, lease->fenced);
 
     if (lease->state != REDLOCK__LEASE_WAITING || lease->last_reason != REDLOCK_PENDING)
         return;
-    if (lease->key->owner == NULL &&
-        redlock__count_nodes(voters) < scheduler->monitor->membership.quorum) {
+    if (lease->key->owner == NULL && !redlock__monitor_has_quorum(scheduler->monitor, voters)) {
         record_unsent_reasons(scheduler, lease,
                               lease->fenced ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET, 0);
         lease->last_reason = REDLOCK_NO_QUORUM;

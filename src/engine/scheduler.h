@@ -31,9 +31,8 @@ struct redlock__scheduler {
     int64_t grace_ns;   /* end of the grace period; REDLOCK__NEVER until a quorum connects */
 };
 
-/* Return the nodes, connected or not, whose grant would count in the lease's next extend. A node is
- * left out if it is retired, if its key may come from a snapshot, or if a delayed extend could
- * shorten its key. */
+/* Return the nodes, connected or not, that hold the lease's key or may still grant it, except those
+ * that may have restored it from a snapshot. */
 uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *scheduler,
                                          const struct redlock__lease *lease);
 

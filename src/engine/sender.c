@@ -8,11 +8,9 @@
  * A native release that deletes nothing cannot distinguish a missing key from another owner. If a
  * lease waits for the result, a GET follows.
  *
- * The extend script never shortens a key's TTL, but SET does. A native extend therefore requests
- * the longest TTL that any holder of the lock may rely on. If the caller wants less, or the
- * lock is exported, a script is preferred. For an exported lock that TTL is the maximum TTL.
- * Standard mode has no maximum, so it extends exported locks only by script. lock/claim.h tracks
- * the native extends that were left on closed connections, and docs/safety.md has the argument.
+ * The extend script never shortens a key's TTL, but SET IFEQ does. It is therefore used only where
+ * scripts are refused, and only by the process that acquired the lock. lock/claim.h explains the
+ * limit that it puts on later extends.
  */
 #include "engine/sender.h"
 
@@ -59,33 +57,13 @@ static enum method best_method(uint32_t available, int64_t ttl_ms)
     return (available & REDLOCK__CAN_DELEX) != 0 ? BY_DELEX : BY_SCRIPT;
 }
 
-/* Return a server's compare-and-set commands as REDLOCK__CAN_* bits. SET IFEQ is omitted for a
- * held, exported lock if the clients share no maximum TTL, because it could shorten another
- * holder's TTL. */
-static uint32_t safe_commands(const struct redlock__sender *sender,
-                              const struct redlock__claim *claim,
+/* Return the compare-and-set commands, as REDLOCK__CAN_* bits, that the server has and that may
+ * implement `command`. An importer does not know the longest TTL that the lock has had. */
+static uint32_t safe_commands(const struct redlock__claim *claim, enum redlock__command command,
                               const struct redlock__server_info *info)
 {
-    if (claim->exported && !claim->abandoned && !sender->monitor->membership.strict)
-        return info->native_commands & ~(uint32_t)REDLOCK__CAN_SET_IFEQ;
-    return info->native_commands;
-}
-
-/* Return the longest TTL that any holder of the lock may rely on. */
-static int64_t longest_promised_ttl_ms(const struct redlock__sender *sender,
-                                       const struct redlock__claim *claim)
-{
-    return claim->exported ? redlock__max(claim->ttl_ms, sender->monitor->membership.longest_ttl_ms)
-                           : claim->ttl_ms;
-}
-
-/* Return true for an extend that should use the Lua script instead of SET IFEQ: ttl_ms is below an
- * earlier TTL, which SET would have to repeat, or the lock is exported and SET could shorten
- * another holder's TTL. */
-static bool script_is_better(const struct redlock__claim *claim, enum redlock__command command,
-                             int64_t ttl_ms)
-{
-    return command == REDLOCK__CMD_EXTEND && (claim->exported || ttl_ms < claim->ttl_ms);
+    return command == REDLOCK__CMD_EXTEND && claim->imported_value != NULL ? 0
+                                                                           : info->native_commands;
 }
 
 /* Return the mask of the node whose release must also check whether other clients wait for the
@@ -98,13 +76,12 @@ static uint32_t waiter_check_mask(const struct redlock__claim *claim, enum redlo
 }
 
 /* Partition `nodes` in the zeroed array by_method by the command that will extend or release the
- * key. SET IFEQ, DELIFEQ or DELEX is chosen when possible, unless EVAL is allowed and the extend's
- * TTL or a check for waiting clients calls for a script. */
+ * key. Where scripts are permitted, only a release that does not check for waiters is native. */
 static void choose_methods(const struct redlock__sender *sender, const struct redlock__claim *claim,
                            enum redlock__command command, uint32_t nodes, int64_t ttl_ms,
                            uint32_t by_method[METHOD_COUNT])
 {
-    bool prefer_script = script_is_better(claim, command, ttl_ms);
+    bool prefer_script = command == REDLOCK__CMD_EXTEND;
     uint32_t by_script = nodes, check_nodes = waiter_check_mask(claim, command);
 
     for (; nodes != 0; nodes &= nodes - 1) {
@@ -112,7 +89,7 @@ static void choose_methods(const struct redlock__sender *sender, const struct re
         const struct redlock__server_info *info =
             redlock__conn_server_info(sender->conns->slots[i]);
         enum method native =
-            best_method(safe_commands(sender, claim, info) & ~info->rejected_commands, ttl_ms);
+            best_method(safe_commands(claim, command, info) & ~info->rejected_commands, ttl_ms);
 
         if (native == BY_SCRIPT || ((prefer_script || (check_nodes & bit) != 0) &&
                                     (info->rejected_commands & REDLOCK__CAN_EVAL) == 0))
@@ -122,13 +99,6 @@ static void choose_methods(const struct redlock__sender *sender, const struct re
     }
     by_method[BY_WAITER_SCRIPT] = by_script & check_nodes;
     by_method[BY_SCRIPT] = by_script & ~check_nodes;
-}
-
-/* Return the TTL for a SET IFEQ extend: the requested TTL, or the longest TTL that any holder may
- * rely on if that is greater. */
-static int64_t native_ttl_ms(const struct request *request)
-{
-    return redlock__max(request->ttl_ms, longest_promised_ttl_ms(request->sender, request->claim));
 }
 
 /* Encode an extend or release as the script or Redis command that `method` selects. The caller must
@@ -149,7 +119,7 @@ static void encode_request(struct redlock__bytes *bytes, const struct request *r
                                            redlock__value_released(value).text, request->ttl_ms);
         else
             redlock__encode_extend_native(bytes, key->bytes, key->len, value,
-                                          native_ttl_ms(request));
+                                          redlock__claim_pin_ttl(request->claim, request->ttl_ms));
         break;
     case BY_DELIFEQ:
         redlock__encode_delifeq(bytes, key->bytes, key->len, value);
@@ -183,7 +153,7 @@ static int64_t request_deadline(const struct redlock__sender *sender,
 }
 
 /* Queue an extend or release on `nodes` as the script or Redis command that `method` selects.
- * Record a release or SET IFEQ as in flight. Returns the nodes on which it was queued. */
+ * Record a release as in flight. Returns the nodes on which it was queued. */
 static uint32_t send_with_method(const struct request *request, enum method method, uint32_t nodes)
 {
     struct redlock__tag tag = {.owner = request->claim,
@@ -197,7 +167,6 @@ static uint32_t send_with_method(const struct request *request, enum method meth
         tag.command = REDLOCK__CMD_HOLD_NATIVE;
     } else if (method == BY_SET_IFEQ) {
         tag.command = REDLOCK__CMD_EXTEND_NATIVE;
-        tag.ttl_ms = native_ttl_ms(request);
     } else if (method == BY_DELIFEQ || method == BY_DELEX) {
         tag.command = REDLOCK__CMD_RELEASE_NATIVE;
     }
@@ -205,8 +174,7 @@ static uint32_t send_with_method(const struct request *request, enum method meth
     sent = redlock__fanout_send(request->sender->conns, request->claim, &tag, &bytes, nodes,
                                 request->deadline_ns, request->now_ns);
     if (tag.command == REDLOCK__CMD_EXTEND_NATIVE)
-        redlock__claim_native_extend_sent(request->claim, sent, request->round_no, tag.ttl_ms,
-                                          request->now_ns);
+        redlock__claim_extend_sent(request->claim, request->ttl_ms, request->now_ns);
     else if (request->command == REDLOCK__CMD_RELEASE)
         redlock__claim_release_sent(request->claim, sent);
     return sent;
@@ -266,11 +234,10 @@ static bool query_owner(struct redlock__sender *sender, uint32_t node,
 /* Append a remedy (enable EVAL, or the ACL rules to grant) to the error text when the server
  * refuses every usable way to extend or release. A connection keeps trying EVAL, but never retries
  * a refused compare-and-set command. */
-static void append_remedy(const struct redlock__server_info *info, uint32_t safe,
-                          enum redlock__command command, int64_t ttl_ms,
+static void append_remedy(uint32_t safe, enum redlock__command command, int64_t ttl_ms,
                           struct redlock__reply *reply)
 {
-    enum method native = best_method(info->native_commands, ttl_ms);
+    enum method native = best_method(safe, ttl_ms);
     const char *script =
         command == REDLOCK__CMD_EXTEND ? "+eval +get +pttl +pexpire" : "+eval +get +del";
     size_t used = strlen(reply->text), room = sizeof reply->text - used;
@@ -279,9 +246,6 @@ static void append_remedy(const struct redlock__server_info *info, uint32_t safe
         (void)snprintf(reply->text + used, room, "; enable EVAL on the server");
     else if (native == BY_SCRIPT)
         (void)snprintf(reply->text + used, room, "; grant %s", script);
-    else if (best_method(safe, ttl_ms) == BY_SCRIPT)
-        (void)snprintf(reply->text + used, room,
-                       "; grant %s, or use strict mode, to extend an exported lock", script);
     else
         (void)snprintf(reply->text + used, room, "; grant %s, or %s and restart the client", script,
                        permissions[native]);
@@ -295,14 +259,14 @@ static bool try_fallback(struct redlock__sender *sender, uint32_t node,
                          int64_t now_ns)
 {
     const struct redlock__server_info *info = redlock__conn_server_info(sender->conns->slots[node]);
-    uint32_t safe = safe_commands(sender, event->tag.owner, info);
+    uint32_t safe = safe_commands(event->tag.owner, command, info);
     enum method method = best_method(safe & ~info->rejected_commands, event->tag.ttl_ms);
 
     if (event->reply.vote != REDLOCK_VOTE_ERROR ||
         !redlock__error_rejects_command(event->reply.text))
         return false;
     if (method == BY_SCRIPT && (info->rejected_commands & REDLOCK__CAN_EVAL) != 0) {
-        append_remedy(info, safe, command, event->tag.ttl_ms, &event->reply);
+        append_remedy(safe, command, event->tag.ttl_ms, &event->reply);
         return false;
     }
     if (method == BY_SCRIPT && (waiter_check_mask(event->tag.owner, command) >> node & 1) != 0)
@@ -341,27 +305,6 @@ static void interpret_owner_reply(struct redlock__conn_event *event)
     event->reply.vote = REDLOCK_VOTE_ERROR;
     (void)snprintf(event->reply.text, sizeof event->reply.text,
                    "a late SET recreated the key after the release");
-}
-
-/* Rewrite the outcome of SET IFEQ as an EXTEND event, and record whether the command completed or
- * may still arrive from a closed connection. Returns true if the server refused it and a fallback
- * request replaced the event. */
-static bool translate_native_extend(struct redlock__sender *sender, uint32_t node,
-                                    struct redlock__conn_event *event, bool replied, int64_t now_ns)
-{
-    struct redlock__claim *claim = event->tag.owner;
-
-    event->tag.command = REDLOCK__CMD_EXTEND;
-    if (event->result == REDLOCK__RESULT_DROPPED) {
-        claim->native_pending &= ~(UINT32_C(1) << node);
-        if (event->written)
-            redlock__claim_native_extend_orphaned(claim, node, event->tag.ttl_ms);
-    }
-    if (!replied)
-        return false;
-    redlock__claim_native_extend_replied(claim, node, event->tag.round);
-    interpret_extend_reply(event);
-    return try_fallback(sender, node, REDLOCK__CMD_EXTEND, event, now_ns);
 }
 
 /* Rewrite the outcome of a native release or its follow-up GET as a RELEASE event. Returns true if
@@ -409,36 +352,11 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
                               .value = redlock__claim_value(claim)};
     uint32_t by_method[METHOD_COUNT] = {0}, sent = 0;
 
-    /* Choose all methods first, because sending can change the claim's longest TTL. */
     choose_methods(sender, claim, command, nodes, ttl_ms, by_method);
     for (uint32_t method = 0; nodes != 0; nodes &= ~by_method[method++])
         if (by_method[method] != 0)
             sent |= send_with_method(&request, (enum method)method, by_method[method]);
     return sent;
-}
-
-uint32_t redlock__sender_replace_placeholder(struct redlock__sender *sender,
-                                             const struct redlock__lease *lease, uint32_t nodes,
-                                             int64_t now_ns)
-{
-    struct redlock__claim *claim = lease->claim;
-    const struct redlock__key *key = claim->key;
-    struct redlock__value placeholder = redlock__claim_value(lease->placeholder);
-    struct redlock__value value = redlock__claim_value(claim);
-    struct redlock__tag tag = {.owner = claim, .command = REDLOCK__CMD_SET};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(sender->conns, lease->ttl_ms, now_ns);
-    uint32_t by_method[METHOD_COUNT] = {0}, sent;
-    struct redlock__bytes bytes;
-
-    choose_methods(sender, claim, REDLOCK__CMD_EXTEND, nodes, lease->ttl_ms, by_method);
-    redlock__encode_replace(&bytes, key->bytes, key->len, placeholder.text, value.text,
-                            lease->ttl_ms);
-    sent = redlock__fanout_send(sender->conns, claim, &tag, &bytes, by_method[BY_SCRIPT],
-                                deadline_ns, now_ns);
-    redlock__encode_replace_native(&bytes, key->bytes, key->len, placeholder.text, value.text,
-                                   lease->ttl_ms);
-    return sent | redlock__fanout_send(sender->conns, claim, &tag, &bytes, by_method[BY_SET_IFEQ],
-                                       deadline_ns, now_ns);
 }
 
 /* If the server refused a fencing script, append advice to its error text: the ACL rules to grant,
@@ -465,7 +383,9 @@ bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t no
         return event->reply.vote == REDLOCK_VOTE_ERROR && replied &&
                try_fallback(sender, node, event->tag.command, event, now_ns);
     case REDLOCK__CMD_EXTEND_NATIVE:
-        return translate_native_extend(sender, node, event, replied, now_ns);
+        event->tag.command = REDLOCK__CMD_EXTEND;
+        interpret_extend_reply(event);
+        return replied && try_fallback(sender, node, REDLOCK__CMD_EXTEND, event, now_ns);
     case REDLOCK__CMD_RELEASE_NATIVE:
     case REDLOCK__CMD_HOLD_NATIVE:
     case REDLOCK__CMD_CHECK_OWNER:

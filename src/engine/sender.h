@@ -17,18 +17,12 @@ struct redlock__sender {
 };
 
 /* Queue an extend or release on `nodes`, as SET IFEQ, DELIFEQ, DELEX or a script depending on the
- * server. For an extend, SET IFEQ may raise ttl_ms to the lock's longest TTL. A release deletes the
+ * server. An extend by SET IFEQ pins the lock's TTL. A release deletes the
  * key if ttl_ms is 0, and otherwise leaves it to expire after that time. Each request keeps `claim`
  * alive. Returns the nodes on which it was queued. */
 uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__claim *claim,
                               enum redlock__command command, uint32_t round_no, uint32_t nodes,
                               int64_t ttl_ms, int64_t now_ns);
-
-/* Queue on `nodes` the replacement of the lease's placeholder with the lock's value. The replies
- * are those of a background SET. Returns the nodes on which it was queued. */
-uint32_t redlock__sender_replace_placeholder(struct redlock__sender *sender,
-                                             const struct redlock__lease *lease, uint32_t nodes,
-                                             int64_t now_ns);
 
 /* Rewrite the outcome of SET IFEQ, DELIFEQ or DELEX as a plain EXTEND or RELEASE event. If the
  * server refused an extend, release or fencing command, try an alternative or append a remedy to

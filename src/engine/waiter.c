@@ -634,7 +634,7 @@ static uint32_t nth_probe_node(const struct redlock__waiter *waiter, const struc
 static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
                                    const struct redlock__lease *lease)
 {
-    uint32_t voters = redlock__monitor_voters(waiter->monitor), chosen = 0;
+    uint32_t voters = redlock__monitor_voters(waiter->monitor, false), chosen = 0;
     uint32_t count = redlock__count_nodes(voters), wanted;
 
     if (count < waiter->monitor->membership.quorum)

@@ -13,12 +13,6 @@ enum {
     CLEANUP_DRIFT_PPM = 10000 /* allowance for a slow server clock, which delays expiry */
 };
 
-/* Return the mask that contains only `node`. */
-static uint32_t node_bit(uint32_t node)
-{
-    return UINT32_C(1) << node;
-}
-
 struct redlock__value redlock__claim_value(const struct redlock__claim *claim)
 {
     struct redlock__value value;
@@ -31,33 +25,18 @@ struct redlock__value redlock__claim_value(const struct redlock__claim *claim)
 
 /* ---- SET and extend ---- */
 
-/* Raise the longest TTL requested for the lock to ttl_ms, if that is greater. Nodes where a SET
- * IFEQ from a closed connection may still arrive stay limited to the previous TTL. */
-static void raise_longest_ttl(struct redlock__claim *claim, int64_t ttl_ms)
-{
-    if (ttl_ms <= claim->ttl_ms)
-        return;
-    if (claim->orphaned != 0 && (claim->capped == 0 || claim->ttl_ms < claim->ttl_cap_ms))
-        claim->ttl_cap_ms = claim->ttl_ms;
-    claim->capped |= claim->orphaned;
-    claim->orphaned = 0;
-    claim->ttl_ms = ttl_ms;
-}
-
 void redlock__claim_set_sent(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_ms,
                              int64_t now_ns)
 {
-    assert(!claim->abandoned);
     claim->written |= nodes;
     claim->set_pending |= nodes;
-    raise_longest_ttl(claim, ttl_ms);
-    claim->last_write_ns = now_ns;
+    redlock__claim_extend_sent(claim, ttl_ms, now_ns);
 }
 
 void redlock__claim_extend_sent(struct redlock__claim *claim, int64_t ttl_ms, int64_t now_ns)
 {
     assert(!claim->abandoned);
-    raise_longest_ttl(claim, ttl_ms);
+    claim->ttl_ms = redlock__max(claim->ttl_ms, ttl_ms);
     claim->last_write_ns = now_ns;
 }
 
@@ -88,71 +67,21 @@ void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t n
     case REDLOCK_VOTE_TIMEOUT:
     case REDLOCK_VOTE_DOWN:
     case REDLOCK_VOTE_INELIGIBLE:
+    case REDLOCK_VOTE_SKIPPED:
         break;
     }
 }
 
-/* ---- Native extends ---- */
-
-void redlock__claim_native_extend_sent(struct redlock__claim *claim, uint32_t nodes,
-                                       uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
+int64_t redlock__claim_pin_ttl(struct redlock__claim *claim, int64_t ttl_ms)
 {
-    if (nodes == 0)
-        return;
-    redlock__claim_extend_sent(claim, ttl_ms, now_ns);
-    if (claim->native_pending == 0 || ttl_ms < claim->native_min_ttl_ms)
-        claim->native_min_ttl_ms = ttl_ms;
-    claim->native_pending |= nodes;
-    claim->native_round = round_no;
+    assert(claim->imported_value == NULL && redlock__claim_allows_ttl(claim, ttl_ms));
+    claim->pinned_ttl_ms = claim->ttl_ms = redlock__max(claim->ttl_ms, ttl_ms);
+    return claim->pinned_ttl_ms;
 }
 
-void redlock__claim_native_extend_replied(struct redlock__claim *claim, uint32_t node,
-                                          uint32_t round_no)
+bool redlock__claim_allows_ttl(const struct redlock__claim *claim, int64_t ttl_ms)
 {
-    if (!claim->abandoned && round_no == claim->native_round)
-        claim->native_pending &= ~node_bit(node);
-}
-
-void redlock__claim_native_extend_orphaned(struct redlock__claim *claim, uint32_t node,
-                                           int64_t ttl_ms)
-{
-    if (claim->abandoned) /* No further extends will be sent. */
-        return;
-    if (ttl_ms >= claim->ttl_ms) {
-        claim->orphaned |= node_bit(node);
-        return;
-    }
-    if (claim->capped == 0 || ttl_ms < claim->ttl_cap_ms)
-        claim->ttl_cap_ms = ttl_ms;
-    claim->capped |= node_bit(node);
-}
-
-uint32_t redlock__claim_capped_nodes(const struct redlock__claim *claim, int64_t ttl_ms)
-{
-    uint32_t nodes = ttl_ms > claim->ttl_ms ? claim->orphaned : 0;
-
-    assert(!claim->abandoned);
-    return nodes | (ttl_ms > claim->ttl_cap_ms ? claim->capped : 0);
-}
-
-uint32_t redlock__claim_export(struct redlock__claim *claim, int64_t *ttl_cap_ms)
-{
-    uint32_t nodes = claim->native_pending | claim->orphaned | claim->capped;
-
-    assert(!claim->abandoned);
-    claim->exported = true;
-    *ttl_cap_ms = claim->ttl_ms;
-    if (claim->native_pending != 0)
-        *ttl_cap_ms = redlock__min(*ttl_cap_ms, claim->native_min_ttl_ms);
-    if (claim->capped != 0)
-        *ttl_cap_ms = redlock__min(*ttl_cap_ms, claim->ttl_cap_ms);
-    return nodes;
-}
-
-void redlock__claim_import_ttl_cap(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_cap_ms)
-{
-    claim->capped = nodes;
-    claim->ttl_cap_ms = ttl_cap_ms;
+    return claim->pinned_ttl_ms == 0 || ttl_ms <= claim->pinned_ttl_ms;
 }
 
 /* ---- Other events ---- */
@@ -167,27 +96,27 @@ void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t n
 void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node)
 {
     assert(claim->abandoned);
-    claim->unreleased |= node_bit(node);
-    claim->in_flight &= ~node_bit(node);
-    claim->retry &= ~node_bit(node);
+    claim->unreleased |= redlock__node_bit(node);
+    claim->in_flight &= ~redlock__node_bit(node);
+    claim->retry &= ~redlock__node_bit(node);
 }
 
 void redlock__claim_handle_data_loss(struct redlock__claim *claim, uint32_t node)
 {
-    claim->confirmed &= ~node_bit(node);
+    claim->confirmed &= ~redlock__node_bit(node);
     /* A restored key would look like the result of the abandoned SET, which may still arrive. */
-    claim->distrusted |= claim->set_pending & claim->reorderable & node_bit(node);
+    claim->distrusted |= claim->set_pending & claim->reorderable & redlock__node_bit(node);
 }
 
 void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t node, bool is_set,
                                       bool written)
 {
     if (claim->abandoned)
-        claim->in_flight &= ~node_bit(node);
+        claim->in_flight &= ~redlock__node_bit(node);
     if (is_set && !written)
-        claim->set_pending &= ~node_bit(node);
+        claim->set_pending &= ~redlock__node_bit(node);
     else
-        claim->reorderable |= node_bit(node);
+        claim->reorderable |= redlock__node_bit(node);
 }
 
 /* ---- Release (Redlock step 5) ---- */

@@ -11,8 +11,8 @@
  * has two consequences:
  *
  * - A release may overtake its SET, so that release is repeated after one node timeout.
- * - A native extend (SET IFEQ) overwrites the TTL, so an orphaned one could undo a later, longer
- *   extend. The node is then "capped": it is never sent an extend with a longer TTL.
+ * - A native extend (SET IFEQ) overwrites the TTL, so a delayed one could undo a later, longer
+ *   extend. Sending one therefore "pins" the TTL: no node is ever asked for a longer one.
  *
  * This module only keeps records. engine/claim_table.c sends the releases.
  */
@@ -24,7 +24,7 @@
 
 #include "proto/command.h"
 #include "proto/value.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 #include "util/timers.h"
 
 struct redlock__lease;
@@ -49,15 +49,6 @@ struct redlock__claim {
     uint32_t distrusted;  /* the key may come from a snapshot, so extends skip the node */
     uint32_t reorderable; /* a release would use another connection and may overtake the SET */
 
-    /* Used until the claim is abandoned. */
-    uint32_t native_pending; /* nodes with a native extend pending on an open connection */
-    uint32_t native_round;   /* round of the newest native extend */
-    uint32_t orphaned;       /* nodes where an orphaned native extend for ttl_ms may arrive */
-    uint32_t capped; /* nodes where an orphaned native extend for a shorter TTL may arrive */
-    int64_t native_min_ttl_ms; /* shortest TTL of the pending native extends */
-    int64_t ttl_cap_ms;        /* longest TTL that is safe to request on the capped nodes */
-    int64_t last_write_ns;     /* time of the latest SET or extend */
-
     /* Used after the claim is abandoned. */
     uint32_t unreleased; /* nodes that have not confirmed the release */
     uint32_t in_flight;  /* nodes with a pending release */
@@ -67,10 +58,11 @@ struct redlock__claim {
     int64_t expired_ns;  /* time by which all keys have expired */
 
     int64_t ttl_ms;            /* longest TTL requested so far */
+    int64_t pinned_ttl_ms;     /* longest TTL that may be requested, or 0 for no limit */
+    int64_t last_write_ns;     /* time of the latest SET or extend */
     int64_t hold_until_ns;     /* end of the minimum hold, or 0 for none */
     uint8_t waiter_check_node; /* 1 + the node whose release also checks for waiters, or 0 */
     uint8_t wakeup_node;       /* 1 + the node with a waiter that still needs a wake-up, or 0 */
-    bool exported;             /* other processes may know the value and extend the lock */
     bool abandoned;            /* the keys are being released */
     bool was_held;             /* the attempt succeeded, so the release should wake a waiter */
 };
@@ -96,34 +88,12 @@ void redlock__claim_handle_set_reply(struct redlock__claim *claim, uint32_t node
 void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 
-/* Record that a SET IFEQ extend to ttl_ms is pending on `nodes` for round round_no, which prolongs
- * the possible lifetime of the keys. Does nothing if `nodes` is empty. */
-void redlock__claim_native_extend_sent(struct redlock__claim *claim, uint32_t nodes,
-                                       uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
+/* Prepare for a native extend to at least ttl_ms: pin the TTL at the longest one that has been
+ * requested, and return it. */
+int64_t redlock__claim_pin_ttl(struct redlock__claim *claim, int64_t ttl_ms);
 
-/* Record the reply of `node` to the SET IFEQ extend numbered round_no. If that is the newest
- * extend, the node has none pending any more. Does nothing once the keys are being released. */
-void redlock__claim_native_extend_replied(struct redlock__claim *claim, uint32_t node,
-                                          uint32_t round_no);
-
-/* Record that the connection to `node` closed during a SET IFEQ extend to ttl_ms. The command may
- * still arrive, so longer extends must skip the node. Does nothing once the keys are being
- * released. */
-void redlock__claim_native_extend_orphaned(struct redlock__claim *claim, uint32_t node,
-                                           int64_t ttl_ms);
-
-/* Return the nodes that an extend to ttl_ms must skip, because a delayed SET IFEQ from a closed
- * connection or an exporting process could shorten the TTL afterwards. */
-uint32_t redlock__claim_capped_nodes(const struct redlock__claim *claim, int64_t ttl_ms);
-
-/* Mark the lock as shared with other processes. Returns the nodes where an earlier SET IFEQ extend
- * may still arrive and shorten the TTL, and sets *ttl_cap_ms to the longest TTL that the importer
- * may request on them. */
-uint32_t redlock__claim_export(struct redlock__claim *claim, int64_t *ttl_cap_ms);
-
-/* Apply the TTL cap from an imported token: extends above ttl_cap_ms must skip `nodes`. */
-void redlock__claim_import_ttl_cap(struct redlock__claim *claim, uint32_t nodes,
-                                   int64_t ttl_cap_ms);
+/* Return true unless an extend to ttl_ms would exceed the pinned TTL. */
+bool redlock__claim_allows_ttl(const struct redlock__claim *claim, int64_t ttl_ms);
 
 /* Record the reply of `nodes` to a request to store the chosen fencing token. Success confirms that
  * they have the lock's key. Failure is ignored, because their token may simply be higher. */

@@ -87,8 +87,8 @@ static void finish_operation(struct redlock__lease *lease, int result)
 }
 
 /* Enter LOST, end validity and renewal, raise the LOST event and fail any operation with `reason`
- * (REDLOCK_LOST or REDLOCK_EXPIRED). Pending actions are cancelled. The keys are not released yet,
- * and those of an exported lock are left to expire. */
+ * (REDLOCK_LOST or REDLOCK_EXPIRED). Pending actions are cancelled. The keys are not released yet.
+ */
 static void lose_lease(struct redlock__lease *lease, int reason)
 {
     assert(lease->claim != NULL);
@@ -99,8 +99,8 @@ static void lose_lease(struct redlock__lease *lease, int reason)
     lease->renew_ns = REDLOCK__NEVER;
     lease->events &= ~(uint32_t)REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
     /* The application may rely on a deadline that it read earlier, so the keys stay until
-     * promised_ns. An exported claim is dropped at once, because dropping it deletes nothing. */
-    lease->wants = lease->claim->exported ? REDLOCK__WANT_ABANDON : 0;
+     * promised_ns. */
+    lease->wants = 0;
     lease->events |= REDLOCK__EVENT_BIT_LOST;
     finish_operation(lease, reason);
 }
@@ -542,7 +542,6 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
     lease->automatic = lease->op != REDLOCK__OP_EXTEND;
     lease->extend_ttl_ms = lease->automatic ? lease->ttl_ms : lease->wanted_ttl_ms;
     lease->may_join = lease->claim->confirmed & voters;
-    lease->reserved = lease->placeholder != NULL ? lease->placeholder->confirmed : 0;
     lease->state = REDLOCK__LEASE_RENEWING;
     /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
     begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
@@ -561,9 +560,7 @@ static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
      * which nodes are affected. */
     if (lease->imported)
         return;
-    lease->reserved &= ~lease->round.free;
-    lease->refill |= (lease->round.free | (lease->round.other_owner & lease->reserved)) & replied &
-                     ~lease->claim->set_pending;
+    lease->refill |= lease->round.free & replied & ~lease->claim->set_pending;
     if (lease->refill != 0)
         lease->wants |= REDLOCK__WANT_REFILL;
 }

@@ -53,14 +53,14 @@
 #include "lock/claim.h"
 #include "lock/round.h"
 #include "proto/command.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 #include "util/timers.h"
 
 enum redlock__lease_state {
     REDLOCK__LEASE_WAITING,   /* queued, backing off, or waiting for connections */
     REDLOCK__LEASE_ACQUIRING, /* a SET or fencing commit round is open */
     REDLOCK__LEASE_HELD,      /* valid until deadline_ns */
-    REDLOCK__LEASE_IMPORTED,  /* created from a token; not valid until an extend succeeds */
+    REDLOCK__LEASE_IMPORTED,  /* created from a ticket; not valid until an extend succeeds */
     REDLOCK__LEASE_RENEWING,  /* an extend round is open; the previous deadline still applies */
     REDLOCK__LEASE_RELEASING, /* a release round is open */
     REDLOCK__LEASE_LOST,      /* expired, or too few nodes still have the key */
@@ -124,9 +124,8 @@ struct redlock__lease {
     struct redlock__lease *next_work;     /* link in the lease table's work list */
     struct redlock__key *key;             /* holds a reference */
     struct redlock__claim *claim;         /* NULL before an attempt and once it is dropped */
-    struct redlock__claim *placeholder;   /* reserves nodes that lost a shared lock, or NULL */
     const uint32_t *node_ppm;             /* drift allowance of each node; borrowed */
-    uint32_t *imported_runs;     /* owned run ID digests from the token; NULL unless imported */
+    uint32_t *imported_runs;     /* owned run ID digests from the ticket; NULL unless imported */
     void *user;                  /* the public lock handle */
     struct redlock__round round; /* the current or most recent round */
 
@@ -150,7 +149,6 @@ struct redlock__lease {
     int64_t wanted_ttl_ms; /* TTL requested by a manual extend */
     int64_t extend_ttl_ms; /* TTL of the current extend round */
     uint32_t may_join;     /* voters known to have the key before the current round began */
-    uint32_t reserved;     /* nodes known to have the placeholder before that round began */
     uint32_t refill;       /* nodes that lack the key and should be sent a new SET */
 
     int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
@@ -169,14 +167,14 @@ struct redlock__lease {
     enum redlock__lease_op op;
     bool in_events, in_work; /* linked into the event list, the work list */
     bool queued;             /* linked into the key's queue */
-    bool reread;             /* the membership records were read again for this acquire */
+    bool reread;             /* the fencing state was read again for this acquire */
     bool single_attempt;     /* the acquire does not retry */
     bool slowed;             /* the current retry delay was lengthened to rely on a wake-up */
     bool renews;             /* automatic renewal is on */
     bool fenced;             /* the lock has or needs a fencing token */
     bool automatic;          /* the current extend round is a renewal, not a manual extend */
     bool failing;            /* renewals are failing and the event has been raised */
-    bool imported;           /* created from a token; never sets a missing key again */
+    bool imported;           /* created from a ticket; never sets a missing key again */
     bool provisional;        /* held only while other keys are acquired */
     bool detaching;          /* a detach has begun */
     bool saw_other_owner;    /* an extend found another owner's key */
@@ -217,7 +215,8 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
 void redlock__lease_confirm(struct redlock__lease *lease, bool renew, int64_t now_ns);
 
 /* Put a lease created by redlock_import() into the IMPORTED state, in which it is not valid until
- * an extend succeeds. `counted` is the mask of nodes that counted towards the exporter's quorum. */
+ * an extend succeeds. `counted` is the mask of nodes that counted towards the previous owner's
+ * quorum. */
 void redlock__lease_start_imported(struct redlock__lease *lease, uint32_t counted);
 
 /* Start the application's extend to ttl_ms, and request that the scheduler send it. If the lease is

@@ -159,8 +159,7 @@ static void count_failed_attempt(struct redlock__lease_table *leases,
 }
 
 /* Update the statistics and the counts of acquires, extends and releases in progress after a
- * lease's state change. On success, also note that the client has held a lock and, for an acquire,
- * that its release should wake a waiter. */
+ * lease's state change. On success, also note that an acquire's release should wake a waiter. */
 static void count_state_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
 {
     enum redlock__lease_state old_state = lease->stats_state, new_state = lease->state;
@@ -169,7 +168,6 @@ static void count_state_change(struct redlock__lease_table *leases, struct redlo
     leases->open_rounds += redlock__lease_in_round(new_state) - redlock__lease_in_round(old_state);
     if (old_state == REDLOCK__LEASE_ACQUIRING && new_state == REDLOCK__LEASE_HELD) {
         leases->stats.acquired++;
-        leases->ever_held = true;
         lease->claim->was_held = true;
     } else if (old_state == REDLOCK__LEASE_ACQUIRING) {
         count_failed_attempt(leases, lease);
@@ -178,7 +176,6 @@ static void count_state_change(struct redlock__lease_table *leases, struct redlo
         leases->renewing--;
         if (lease->round.verdict == REDLOCK__ROUND_WON && new_state == REDLOCK__LEASE_HELD) {
             leases->stats.extended++;
-            leases->ever_held = true;
         } else {
             leases->stats.extend_failed++;
         }

@@ -27,7 +27,6 @@ struct redlock__lease_table {
     uint32_t open_rounds; /* open acquire and release rounds */
     uint32_t renewing;    /* open extend rounds */
     redlock_stats stats;
-    bool ever_held;  /* a lock was held, so a config mismatch now only costs the node its vote */
     uint64_t random; /* state of random.h's generator */
 };
 
@@ -74,8 +73,8 @@ redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *lease
                                               struct redlock__lease **source);
 
 /* If the lease changed state since the last call, update the statistics and the counts of acquires,
- * extends and releases in progress. On success, also note that the client has held a lock and, for
- * an acquire, that its release should wake a waiter. */
+ * extends and releases in progress. On success, also note that an acquire's release should wake a
+ * waiter. */
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
 

@@ -94,6 +94,7 @@ bool redlock__round_vote(struct redlock__round *round, uint32_t nodes, redlock_v
     case REDLOCK_VOTE_TIMEOUT:
     case REDLOCK_VOTE_DOWN:
     case REDLOCK_VOTE_INELIGIBLE:
+    case REDLOCK_VOTE_SKIPPED:
         break;
     }
     return seal_verdict(round);

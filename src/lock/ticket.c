@@ -1,5 +1,5 @@
 /*
- * Formatting and parsing of exported locks. token.h describes the format.
+ * Formatting and parsing of detached locks. ticket.h describes the format.
  */
 #include "lock/ticket.h"
 
@@ -16,8 +16,7 @@
 enum {
     FLAG_COUNTED = 1,
     FLAG_DISTRUSTED = 2,
-    FLAG_CAPPED = 4,
-    ALL_FLAGS = 7,
+    ALL_FLAGS = 3,
 
     LIST_DIGITS = 8,
     MAX_NUMBER_DIGITS = 14,
@@ -28,12 +27,12 @@ _Static_assert(REDLOCK__VALUE_DIGITS + 2 * REDLOCK_MAX_LABEL_LEN + LIST_DIGITS +
                        5 * MAX_NUMBER_DIGITS + sizeof ":-------" +
                        REDLOCK_MAX_NODES * NODE_DIGITS <=
                    REDLOCK_TICKET_LEN,
-               "the longest token must fit");
+               "the longest ticket must fit");
 
 static const char hex_digits[] = "0123456789abcdef";
 
 void redlock__ticket_list_init(struct redlock__ticket_list *list, const char *const *addresses,
-                              uint32_t count)
+                               uint32_t count)
 {
     uint64_t hash = REDLOCK__HASH_INIT;
 
@@ -62,27 +61,26 @@ uint32_t redlock__ticket_run(const char *run_id)
     return hash != 0 ? hash : 1;
 }
 
-void redlock__ticket_format(const struct redlock__ticket *token,
-                           const struct redlock__ticket_list *list, char text[REDLOCK_TICKET_LEN])
+void redlock__ticket_format(const struct redlock__ticket *ticket,
+                            const struct redlock__ticket_list *list, char text[REDLOCK_TICKET_LEN])
 {
     int used =
         snprintf(text, REDLOCK_TICKET_LEN,
                  "%.*s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
-                 REDLOCK__VALUE_DIGITS, token->value, list->fingerprint, (uint64_t)token->ttl_ms,
-                 (uint64_t)token->fence, (uint64_t)token->ttl_cap_ms, (uint64_t)token->hold_ms,
-                 (uint64_t)token->exported_ms);
+                 REDLOCK__VALUE_DIGITS, ticket->value, list->fingerprint, (uint64_t)ticket->ttl_ms,
+                 (uint64_t)ticket->fence, (uint64_t)ticket->pinned_ttl_ms,
+                 (uint64_t)ticket->hold_ms, (uint64_t)ticket->detached_ms);
 
-    for (const char *label = redlock_owner_label(token->value); *label != '\0'; label++)
+    for (const char *label = redlock_owner_label(ticket->value); *label != '\0'; label++)
         used += snprintf(text + used, REDLOCK_TICKET_LEN - (size_t)used, "%02x", (unsigned)*label);
     text[used++] = '-';
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
-        uint32_t flags = (token->counted >> i & 1) * FLAG_COUNTED |
-                         (token->distrusted >> i & 1) * FLAG_DISTRUSTED |
-                         (token->capped >> i & 1) * FLAG_CAPPED;
+        uint32_t flags = (ticket->counted >> i & 1) * FLAG_COUNTED |
+                         (ticket->distrusted >> i & 1) * FLAG_DISTRUSTED;
 
         used += snprintf(text + used, REDLOCK_TICKET_LEN - (size_t)used, "%" PRIx32 "%08" PRIx32,
-                         flags, token->runs[i]);
+                         flags, ticket->runs[i]);
     }
 }
 
@@ -137,10 +135,10 @@ static bool read_label(const char **text, char label[REDLOCK_MAX_LABEL_LEN + 1])
     return strlen(label) == len && redlock__is_printable(label, len) && *(*text)++ == '-';
 }
 
-/* Parse the last field of an exported lock into `token`: the flags and run ID digest of each node,
+/* Parse the last field of a detached lock into `ticket`: the flags and run ID digest of each node,
  * in address order. Returns false unless it has exactly one valid entry for each node. */
 static bool read_nodes(const char *text, const struct redlock__ticket_list *list,
-                       struct redlock__ticket *token)
+                       struct redlock__ticket *ticket)
 {
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
@@ -149,16 +147,15 @@ static bool read_nodes(const char *text, const struct redlock__ticket_list *list
 
         if (!read_hex(&text, 1, 1, &flags) || flags > ALL_FLAGS || !read_hex(&text, 8, 8, &run))
             return false;
-        token->counted |= (flags & FLAG_COUNTED) != 0 ? bit : 0;
-        token->distrusted |= (flags & FLAG_DISTRUSTED) != 0 ? bit : 0;
-        token->capped |= (flags & FLAG_CAPPED) != 0 ? bit : 0;
-        token->runs[i] = (uint32_t)run;
+        ticket->counted |= (flags & FLAG_COUNTED) != 0 ? bit : 0;
+        ticket->distrusted |= (flags & FLAG_DISTRUSTED) != 0 ? bit : 0;
+        ticket->runs[i] = (uint32_t)run;
     }
     return *text == '\0';
 }
 
 int redlock__ticket_parse(const char *text, const struct redlock__ticket_list *list,
-                         struct redlock__ticket *token)
+                          struct redlock__ticket *ticket)
 {
     struct redlock__ticket parsed = {0};
     int64_t fingerprint;
@@ -170,17 +167,17 @@ int redlock__ticket_parse(const char *text, const struct redlock__ticket_list *l
     if (*text++ != ':' || !read_field(&text, UINT32_MAX, &fingerprint) ||
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_ms) ||
         !read_field(&text, REDLOCK__FENCE_MAX, &parsed.fence) ||
-        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.ttl_cap_ms) ||
+        !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.pinned_ttl_ms) ||
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.hold_ms) ||
-        !read_field(&text, INT64_MAX, &parsed.exported_ms) || !read_label(&text, label))
+        !read_field(&text, INT64_MAX, &parsed.detached_ms) || !read_label(&text, label))
         return REDLOCK_ERR_ARGUMENT;
     if (fingerprint != list->fingerprint)
         return REDLOCK_ERR_MISCONFIGURED;
     if (!read_nodes(text, list, &parsed) || parsed.counted == 0 || parsed.ttl_ms == 0 ||
-        (parsed.capped == 0) != (parsed.ttl_cap_ms == 0))
+        (parsed.pinned_ttl_ms != 0 && parsed.pinned_ttl_ms < parsed.ttl_ms))
         return REDLOCK_ERR_ARGUMENT;
     (void)snprintf(parsed.value, sizeof parsed.value, "%s",
                    redlock__value_format(random, label).text);
-    *token = parsed;
+    *ticket = parsed;
     return 0;
 }

@@ -1,7 +1,7 @@
 /*
- * The exported form of a lock, which lets another process extend or release it.
+ * A ticket, the text form of a detached lock, which lets another process extend or release it.
  *
- * The text is "RANDOM:LIST-TTL-FENCE-CAP-HOLD-TIME-LABEL-NODES" in lower-case hexadecimal. RANDOM
+ * The text is "RANDOM:LIST-TTL-FENCE-PIN-HOLD-TIME-LABEL-NODES" in lower-case hexadecimal. RANDOM
  * and LABEL are the parts of the lock's value. NODES has nine digits for each node: one for the
  * node's flags and eight for its run. The nodes are sorted by address, so the text does not depend
  * on the order in which a client lists them.
@@ -11,46 +11,45 @@
 
 #include <stdint.h>
 
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 struct redlock__ticket {
     char value[REDLOCK_OWNER_LEN];
-    int64_t ttl_ms;      /* of the last successful acquire or extend */
-    int64_t fence;       /* fencing token, or 0 */
-    uint32_t counted;    /* the lease's counted set */
-    uint32_t distrusted; /* nodes whose copy of the key may come from a snapshot */
-    uint32_t capped;     /* nodes where a delayed extend may still lower the TTL to ttl_cap_ms */
-    int64_t ttl_cap_ms;
+    int64_t ttl_ms;                   /* of the last successful acquire or extend */
+    int64_t fence;                    /* fencing token, or 0 */
+    uint32_t counted;                 /* the lease's counted set */
+    uint32_t distrusted;              /* nodes whose copy of the key may come from a snapshot */
+    int64_t pinned_ttl_ms;            /* see lock/claim.h; 0 for none */
     int64_t hold_ms;                  /* remainder of the minimum hold, or 0 */
-    int64_t exported_ms;              /* Unix time from which hold_ms counts, or 0 without a hold */
+    int64_t detached_ms;              /* Unix time from which hold_ms counts, or 0 without a hold */
     uint32_t runs[REDLOCK_MAX_NODES]; /* see redlock__ticket_run() */
 };
 
-/* A client's node list in the order that tokens use. */
+/* A client's node list in the order that tickets use. */
 struct redlock__ticket_list {
     uint32_t count;
     uint32_t fingerprint;             /* digest of the sorted addresses */
     uint8_t order[REDLOCK_MAX_NODES]; /* the client's node indexes, sorted by address */
 };
 
-/* Fill `list` with the sort order and a digest of `count` node addresses, so that exported locks do
+/* Fill `list` with the sort order and a digest of `count` node addresses, so that detached locks do
  * not depend on the configured order. The addresses are not retained. */
 void redlock__ticket_list_init(struct redlock__ticket_list *list, const char *const *addresses,
-                              uint32_t count);
+                               uint32_t count);
 
-/* Return a nonzero 32-bit digest of a server's run ID, or 0 if `run_id` is empty. An exported lock
+/* Return a nonzero 32-bit digest of a server's run ID, or 0 if `run_id` is empty. A detached lock
  * includes it so that the importer can detect a restart. */
 uint32_t redlock__ticket_run(const char *run_id);
 
-/* Serialize an exported lock (its value, TTL, fencing token and per-node state) as NUL-terminated
+/* Serialize a detached lock (its value, TTL, fencing token and per-node state) as NUL-terminated
  * text for another process to import. */
-void redlock__ticket_format(const struct redlock__ticket *token,
-                           const struct redlock__ticket_list *list, char text[REDLOCK_TICKET_LEN]);
+void redlock__ticket_format(const struct redlock__ticket *ticket,
+                            const struct redlock__ticket_list *list, char text[REDLOCK_TICKET_LEN]);
 
-/* Parse the text of an exported lock. Returns 0, REDLOCK_ERR_ARGUMENT if the text is malformed, or
- * REDLOCK_ERR_MISCONFIGURED if it was made for another node list. `token` is written only on
+/* Parse the text of a detached lock. Returns 0, REDLOCK_ERR_ARGUMENT if the text is malformed, or
+ * REDLOCK_ERR_MISCONFIGURED if it was made for another node list. `ticket` is written only on
  * success. */
 int redlock__ticket_parse(const char *text, const struct redlock__ticket_list *list,
-                         struct redlock__ticket *token);
+                          struct redlock__ticket *ticket);
 
 #endif

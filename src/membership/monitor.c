@@ -15,17 +15,17 @@
 
 #include "lock/ticket.h"
 #include "lock/validity.h"
+#include "util/random.h"
 
 enum {
-    SAMPLE_PERIOD_MS = 1000,
-    FIRST_SEEN_TTL_MS = 604800000, /* one week, in addition to the quarantine */
-    STALL_WINDOW_MS = 5000,        /* jumps this close together may be one local clock stall */
+    STALL_WINDOW_MS = 5000, /* jumps this close together may be one local clock stall */
 };
 
 bool redlock__monitor_init(struct redlock__monitor *monitor,
                            const struct redlock__membership *settings)
 {
     assert(settings->node_count == monitor->conns->node_count);
+    assert(settings->quorum >= 1 && settings->quorum <= settings->node_count);
     monitor->membership = *settings;
     monitor->next_sample_ns = monitor->next_update_ns = REDLOCK__NEVER;
     monitor->members = calloc(monitor->conns->node_count, sizeof monitor->members[0]);
@@ -33,8 +33,7 @@ bool redlock__monitor_init(struct redlock__monitor *monitor,
     if (monitor->members == NULL || monitor->eligibility == NULL)
         return false;
     for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
-        redlock__member_init(&monitor->members[i], i + 1,
-                             redlock__conn_address(monitor->conns->slots[i]));
+        redlock__member_init(&monitor->members[i], redlock__conn_address(monitor->conns->slots[i]));
         monitor->node_ppm[i] = settings->drift_ppm;
     }
     redlock__membership_update(&monitor->membership, monitor->members, 0);
@@ -45,13 +44,6 @@ void redlock__monitor_destroy(struct redlock__monitor *monitor)
 {
     free(monitor->members);
     free(monitor->eligibility);
-}
-
-/* Return the mask that contains only `node`. */
-static uint32_t node_bit(uint32_t node)
-{
-    assert(node < REDLOCK_MAX_NODES);
-    return UINT32_C(1) << node;
 }
 
 /* Queue a monitoring request with the per-node timeout and count it as pending. Always free
@@ -77,26 +69,6 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
     return sent;
 }
 
-/* If no record proves that the node kept its locks, queue the script that creates or reads the key
- * in which all clients share the start of its quarantine. The script also stores any clock jump.
- * Until the first reply, a node that cannot vote counts as still in its handshake. */
-static void request_first_seen(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
-{
-    struct redlock__member *member = &monitor->members[node];
-    int64_t ttl_ms = FIRST_SEEN_TTL_MS + monitor->membership.quarantine_ns / REDLOCK__MS;
-    /* Until the client has read a record from a voter, only this key reveals a flush. */
-    bool lacks_record = monitor->eligibility[node].can_vote && member->first_seen[0] != '\0';
-    struct redlock__bytes bytes;
-
-    if ((lacks_record || redlock__member_needs_observation(member, &monitor->membership, now_ns)) &&
-        send_request(monitor, node, REDLOCK__CMD_FIRST_SEEN,
-                     redlock__encode_first_seen(&bytes, member->info.run_id, ttl_ms,
-                                                member->clock_jump_server_us),
-                     now_ns) &&
-        member->first_seen[0] == '\0' && !monitor->eligibility[node].can_vote)
-        member->first_seen_pending = true;
-}
-
 /* Queue a command without arguments that reads server info. Return false if it was not queued. */
 static bool request_info(struct redlock__monitor *monitor, uint32_t node,
                          enum redlock__command command, int64_t now_ns)
@@ -113,25 +85,24 @@ bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uin
            redlock__server_info_should_retry(&monitor->members[node].info, REDLOCK__INFO_SERVER);
 }
 
-/* Queue reads of the node's clock, membership record, role and eviction policy. Where needed, also
- * read its quarantine start, AOF settings, fencing state and identity. */
+/* Queue the reads of everything that can change on the node. */
 static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     const struct redlock__member *member = &monitor->members[node];
 
     monitor->sampled_ns[node] = now_ns;
-    redlock__monitor_read_clock(monitor, node, now_ns);
-    (void)request_info(monitor, node, REDLOCK__CMD_READ_RECORD, now_ns);
-    (void)request_info(monitor, node, REDLOCK__CMD_INFO_REPLICATION, now_ns);
+    if (request_info(monitor, node, REDLOCK__CMD_TIME, now_ns))
+        monitor->times_pending |= redlock__node_bit(node);
     (void)request_info(monitor, node, REDLOCK__CMD_INFO_MEMORY, now_ns);
-    request_first_seen(monitor, node, now_ns);
-    if (member->record.durable || member->info.durable ||
+    if (member->marker.durable || member->info.durable ||
         redlock__server_info_should_retry(&member->info, REDLOCK__INFO_SETTINGS))
         (void)request_info(monitor, node, REDLOCK__CMD_SETTINGS, now_ns);
-    /* Another client may have restored lost fencing state. */
-    if (monitor->recovering_fencing ||
-        redlock__server_info_should_retry(&member->info, REDLOCK__INFO_FENCE_STATE))
+    if (monitor->membership.strict) {
+        (void)request_info(monitor, node, REDLOCK__CMD_READ_MARKER, now_ns);
         (void)request_info(monitor, node, REDLOCK__CMD_FENCE_STATE, now_ns);
+    }
+    /* This completes the sample, because it reveals keys that were copied from another server. */
+    (void)request_info(monitor, node, REDLOCK__CMD_INFO_REPLICATION, now_ns);
     /* Last, because its reply completes the handshake and uses the replies above. */
     if (!member->info.known[REDLOCK__INFO_SERVER])
         (void)request_info(monitor, node, REDLOCK__CMD_INFO_SERVER, now_ns);
@@ -144,44 +115,74 @@ static void sample_nodes(struct redlock__monitor *monitor, uint32_t forced, int6
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if ((ready & node_bit(i)) != 0 &&
-            (monitor->pending_requests[i] == 0 || (forced & node_bit(i)) != 0))
+        if ((ready & redlock__node_bit(i)) != 0 &&
+            (monitor->pending_requests[i] == 0 || (forced & redlock__node_bit(i)) != 0))
             sample_node(monitor, i, now_ns);
 }
 
-bool redlock__monitor_write_record(struct redlock__monitor *monitor, uint32_t node,
-                                   const struct redlock__record *record, const char *first_seen,
-                                   bool reset_fencing, int64_t now_ns)
+void redlock__monitor_refresh(struct redlock__monitor *monitor, uint32_t nodes, int64_t since_ns,
+                              int64_t now_ns)
 {
-    const struct redlock__server_info *info = &monitor->members[node].info;
-    char text[REDLOCK__RECORD_LEN];
+    uint32_t overdue = 0;
+
+    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+        if (monitor->sampled_ns[i] < since_ns)
+            overdue |= redlock__node_bit(i);
+    /* An old sample that is still unanswered may have been executed before a flush. */
+    if ((overdue & nodes & redlock__conn_set_ready(monitor->conns)) != 0)
+        sample_nodes(monitor, overdue & nodes, now_ns);
+}
+
+void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns)
+{
+    redlock__monitor_refresh(monitor, monitor->conns->all_nodes,
+                             now_ns - REDLOCK__SAMPLE_PERIOD_MS * REDLOCK__MS + 1, now_ns);
+}
+
+void redlock__monitor_write_marker(struct redlock__monitor *monitor, uint32_t node,
+                                   const struct redlock__marker *marker, int64_t now_ns)
+{
     struct redlock__bytes bytes;
 
-    redlock__record_format(record, text);
-    if (!send_request(monitor, node, REDLOCK__CMD_WRITE_RECORD,
-                      redlock__encode_write_record(&bytes, info->run_id, info->record_text,
-                                                   first_seen, text, reset_fencing),
-                      now_ns))
-        return false;
-    monitor->records_pending |= node_bit(node);
-    return true;
+    redlock__encode_write_marker(&bytes, monitor->members[node].info.marker_text, marker);
+    if (send_request(monitor, node, REDLOCK__CMD_WRITE_MARKER, &bytes, now_ns))
+        monitor->markers_pending |= redlock__node_bit(node);
+}
+
+void redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t node, uint64_t group,
+                                  int64_t number, int64_t now_ns)
+{
+    const struct redlock__member *member = &monitor->members[node];
+    struct redlock__epoch epoch = {.group = group,
+                                   .node_count = monitor->membership.node_count,
+                                   .quorum = monitor->membership.quorum,
+                                   .marker_id = member->marker.id,
+                                   .number = number};
+    char text[REDLOCK__EPOCH_LEN];
+    struct redlock__bytes bytes;
+
+    assert(member->fencing == REDLOCK_FENCING_MISSING &&
+           member->marker_status >= REDLOCK__MARKER_KEPT);
+    redlock__epoch_format(&epoch, text);
+    redlock__encode_fence_recover(&bytes, member->info.epoch_text, text, number,
+                                  member->info.marker_text);
+    (void)send_request(monitor, node, REDLOCK__CMD_FENCE_RECOVER, &bytes, now_ns);
 }
 
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns)
 {
     if (monitor->next_sample_ns == REDLOCK__NEVER)
-        monitor->next_sample_ns = redlock__add_saturating(now_ns, SAMPLE_PERIOD_MS * REDLOCK__MS);
+        monitor->next_sample_ns =
+            redlock__add_saturating(now_ns, REDLOCK__SAMPLE_PERIOD_MS * REDLOCK__MS);
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
 }
 
 /* Withdraw the node's vote from every lease after a restart or flush, and mark its lock keys as
- * unconfirmed, unless it kept its data. A lease that is left without a quorum is lost. */
+ * unconfirmed. A lease that is left without a quorum is lost. */
 static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__lease *lease;
 
-    if (redlock__member_kept_data(&monitor->members[node], &monitor->membership))
-        return;
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
         if (lease->claim != NULL)
             redlock__claim_handle_data_loss(lease->claim, node);
@@ -241,11 +242,8 @@ static void handle_local_clock_stall(struct redlock__monitor *monitor, int64_t n
             redlock__member_clear_clock_jump(&monitor->members[i]);
 }
 
-/* Process the node's latest TIME reply, update its drift allowance and log any jump. After a
- * forward jump or faster drift, move the node's expiry time earlier in every lease. If a maximum
- * TTL is set, a forward jump also suspends the node's vote and is stored on a quarantined node for
- * other clients. Equal jumps on all nodes indicate a local clock stall and lift their
- * suspensions. */
+/* Process the node's latest TIME reply. A forward jump or faster drift makes its keys expire
+ * earlier, and in strict mode a jump also suspends its vote. */
 static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[node];
@@ -253,7 +251,6 @@ static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node,
     if (redlock__drift_add_sample(&member->clock, &member->info.sample)) {
         if (member->clock.jump_min_ns > 0) {
             redlock__member_record_clock_jump(member, now_ns);
-            request_first_seen(monitor, node, now_ns); /* record the jump for other clients */
             shorten_votes(monitor, node, member->clock.jump_max_ns, now_ns);
         }
         redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address, "its clock jumped");
@@ -262,141 +259,24 @@ static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node,
     handle_local_clock_stall(monitor, now_ns);
 }
 
-bool redlock__monitor_has_fencing_state(const struct redlock__monitor *monitor, uint32_t node)
-{
-    return redlock__member_has_fencing_state(&monitor->members[node]);
-}
-
-const char *redlock__monitor_explain_fencing_error(const struct redlock__monitor *monitor,
-                                                   uint32_t node, char text[REDLOCK_TEXT_LEN])
-{
-    const struct redlock__server_info *info = &monitor->members[node].info;
-    uint32_t sources = 0;
-
-    if (!monitor->membership.initialized)
-        return "fencing needs initialized nodes: run 'redlock init --max-ttl DURATION'";
-    if (!info->known[REDLOCK__INFO_FENCE_STATE])
-        return redlock__explain_error(text, info->errors[REDLOCK__INFO_FENCE_STATE],
-                                      "+eval +zadd +zscore +zrange ~libredlock:*");
-    if (!monitor->membership.fencing_initialized && !info->known[REDLOCK__INFO_CLOCK])
-        return redlock__explain_error(text, info->errors[REDLOCK__INFO_CLOCK],
-                                      REDLOCK__FENCE_TIME_PERMISSION);
-    if (!monitor->membership.fencing_initialized)
-        return "fencing is not initialized: run 'redlock init'";
-    if (info->recover_error[0] != '\0')
-        return redlock__explain_error(text, info->recover_error,
-                                      "+eval +zadd +zrange +get +set +del ~libredlock:*");
-    if (info->record_write_error[0] != '\0' &&
-        !redlock__member_has_current_record(&monitor->members[node]))
-        return redlock__explain_error(text, info->record_write_error,
-                                      "+eval +get +set +del ~libredlock:*");
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        sources += i != node && redlock__monitor_has_fencing_state(monitor, i);
-    if (sources < redlock__membership_recovery_sources(&monitor->membership))
-        return "its fencing state is lost and too few other nodes have theirs; if this persists, "
-               "run redlock init --recover-fencing";
-    return "its fencing state is lost and is being restored from the other nodes";
-}
-
-bool redlock__monitor_read_state(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
-{
-    /* The record is read first, so that a flushed node is quarantined before its missing epoch
-     * can start a recovery. */
-    bool record_sent = request_info(monitor, node, REDLOCK__CMD_READ_RECORD, now_ns);
-
-    request_first_seen(monitor, node, now_ns);
-    return request_info(monitor, node, REDLOCK__CMD_FENCE_STATE, now_ns) || record_sent;
-}
-
-void redlock__monitor_recheck_state(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
-{
-    if ((monitor->rechecks_pending & node_bit(node)) == 0 &&
-        redlock__monitor_read_state(monitor, node, now_ns))
-        monitor->rechecks_pending |= node_bit(node);
-}
-
-void redlock__monitor_read_clock(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
-{
-    if (request_info(monitor, node, REDLOCK__CMD_TIME, now_ns))
-        monitor->times_pending |= node_bit(node);
-}
-
-bool redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t node,
-                                  const struct redlock__epoch *epoch, int64_t now_ns)
-{
-    const struct redlock__server_info *info = &monitor->members[node].info;
-    char text[REDLOCK__EPOCH_LEN];
-    struct redlock__bytes bytes;
-
-    redlock__epoch_format(epoch, text);
-    if (!send_request(monitor, node, REDLOCK__CMD_FENCE_RECOVER,
-                      redlock__encode_fence_recover(&bytes, info->epoch_text, text, epoch->number,
-                                                    info->record_text),
-                      now_ns))
-        return false;
-    monitor->epochs_pending |= node_bit(node);
-    return true;
-}
-
-/* Read the high-water mark of each node in the mask `ready` whose last read is too old to restore
- * the fencing state of `node`. A short-lived client would exit before the next periodic sample. */
-static void read_recovery_sources(struct redlock__monitor *monitor, uint32_t node, uint32_t ready,
-                                  int64_t now_ns)
-{
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if ((ready & node_bit(i)) != 0 &&
-            redlock__member_is_unread_source(&monitor->members[i], &monitor->members[node]))
-            redlock__monitor_recheck_state(monitor, i, now_ns);
-}
-
-/* Queue writes that restore the fencing token state of voting nodes in the mask `ready` that have
- * lost it, at most once a second per node. Do nothing if fencing was never set up. Return true if
- * polling is needed because a node awaits a retry, its membership record or the other nodes'
- * highest tokens. */
-static bool restore_epochs(struct redlock__monitor *monitor, uint32_t ready, int64_t now_ns)
-{
-    bool waiting = false;
-
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
-        const struct redlock__member *member = &monitor->members[i];
-        struct redlock__epoch epoch;
-
-        if ((ready & node_bit(i)) == 0 || member->voter_since_ns == REDLOCK__NEVER ||
-            (monitor->epochs_pending & node_bit(i)) != 0 ||
-            !monitor->membership.fencing_initialized || redlock__member_has_fencing_state(member))
-            continue;
-        if (now_ns < monitor->next_epoch_write_ns[i]) {
-            waiting = true;
-        } else if (redlock__member_needs_epoch(monitor->members, i, &monitor->membership,
-                                               ready & ~monitor->replacements, &epoch)) {
-            monitor->next_epoch_write_ns[i] =
-                redlock__add_saturating(now_ns, SAMPLE_PERIOD_MS * REDLOCK__MS);
-            (void)redlock__monitor_write_epoch(monitor, i, &epoch, now_ns);
-        } else if (!member->info.recover_denied) {
-            read_recovery_sources(monitor, i, ready, now_ns);
-            waiting = true;
-        }
-    }
-    return waiting;
-}
-
 /* Return true if `kind` means that the node list or a server's configuration must be corrected. */
 static bool is_misconfigured(redlock_eligibility kind)
 {
     return kind == REDLOCK_ELIGIBILITY_REPLICA || kind == REDLOCK_ELIGIBILITY_DUPLICATE ||
-           kind == REDLOCK_ELIGIBILITY_CONFIG_MISMATCH || kind == REDLOCK_ELIGIBILITY_EVICTING ||
-           kind == REDLOCK_ELIGIBILITY_UNSUPPORTED;
+           kind == REDLOCK_ELIGIBILITY_EVICTING || kind == REDLOCK_ELIGIBILITY_UNSUPPORTED;
 }
 
-/* Return true if a connected node must be polled even on an idle client, because it is unreadable,
- * misconfigured, no longer durable or being observed after a possible data loss. */
-static bool needs_samples(const struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
+/* Return true if even an idle client must sample the nodes, because a connected one cannot vote or
+ * awaits its fencing state. */
+static bool needs_samples(const struct redlock__monitor *monitor)
 {
-    redlock_eligibility kind = monitor->eligibility[node].kind;
+    uint32_t ready = redlock__conn_set_ready(monitor->conns);
 
-    return kind == REDLOCK_ELIGIBILITY_UNREADABLE || is_misconfigured(kind) ||
-           redlock__member_lost_durability(&monitor->members[node]) ||
-           redlock__member_needs_observation(&monitor->members[node], &monitor->membership, now_ns);
+    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+        if (redlock__has_node(ready, i) && monitor->fenced != 0 &&
+            monitor->members[i].fencing == REDLOCK_FENCING_MISSING)
+            return true;
+    return (ready & ~monitor->eligible) != 0;
 }
 
 /* Store the verdict on whether the node can vote. Log the reason if its kind has changed and the
@@ -409,28 +289,8 @@ static void set_eligibility(struct redlock__monitor *monitor, uint32_t node,
 
     *previous = *current;
     if (changed && ready)
-        redlock__log_write(monitor->log,
-                           current->kind == REDLOCK_ELIGIBILITY_CAN_VOTE ? REDLOCK_LOG_INFO
-                           : is_misconfigured(current->kind)             ? REDLOCK_LOG_ERROR
-                                                                         : REDLOCK_LOG_WARNING,
+        redlock__log_write(monitor->log, current->can_vote ? REDLOCK_LOG_INFO : REDLOCK_LOG_WARNING,
                            monitor->members[node].address, current->text);
-}
-
-/* Schedule the next check of which nodes can vote no later than the end of the quarantine in
- * `eligibility`, if any. If the time is up but no reply has confirmed it yet, check again in a
- * second. */
-static void schedule_quarantine_end(struct redlock__monitor *monitor,
-                                    const struct redlock__eligibility *eligibility, int64_t now_ns)
-{
-    int64_t end_ns = eligibility->can_vote_at_ns;
-
-    if (eligibility->kind == REDLOCK_ELIGIBILITY_QUARANTINED &&
-        end_ns <= redlock__add_saturating(now_ns, 1))
-        end_ns = redlock__add_saturating(now_ns, SAMPLE_PERIOD_MS * REDLOCK__MS);
-    if ((eligibility->kind == REDLOCK_ELIGIBILITY_CLOCK_JUMP ||
-         eligibility->kind == REDLOCK_ELIGIBILITY_QUARANTINED) &&
-        end_ns > now_ns)
-        monitor->next_update_ns = redlock__min(monitor->next_update_ns, end_ns);
 }
 
 /* Remove `nodes` from every lease that counts them or awaits their grants. A lease that is left
@@ -440,48 +300,26 @@ static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int
     struct redlock__lease *lease;
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        for (uint32_t k = 0; (nodes & node_bit(i)) != 0 &&
+        for (uint32_t k = 0; (nodes & redlock__node_bit(i)) != 0 &&
                              (lease = redlock__lease_table_at(monitor->leases, k)) != NULL;
              k++)
-            if (((lease->counted | lease->awaited) & node_bit(i)) != 0) {
+            if (((lease->counted | lease->awaited) & redlock__node_bit(i)) != 0) {
                 redlock__lease_handle_data_loss(lease, i, &monitor->leases->random, now_ns);
                 redlock__lease_table_schedule(monitor->leases, lease);
             }
 }
 
-/* Queue a rewrite of a voting node's membership record if it is missing, predates a restart or
- * wrongly says durable. Try at most once a second, and not while a write is pending. */
-static void restore_record(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
+/* Write the node's marker if its sample, which has just been completed, calls for that. Deciding on
+ * part of a sample could replace a marker that is newer than the cached replication info. */
+static void maintain_marker(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
-    struct redlock__member *member = &monitor->members[node];
-    struct redlock__record record;
+    struct redlock__marker marker;
 
-    if ((monitor->records_pending & node_bit(node)) != 0 ||
-        now_ns < monitor->next_record_write_ns[node] ||
-        !redlock__member_needs_record(member, &monitor->membership, now_ns, &record))
-        return;
-    /* The compare-and-set may fail, so allow time for a new sample before retrying. */
-    monitor->next_record_write_ns[node] =
-        redlock__add_saturating(now_ns, SAMPLE_PERIOD_MS * REDLOCK__MS);
-    (void)redlock__monitor_write_record(
-        monitor, node, &record, member->quarantine_waived ? "" : member->first_seen, false, now_ns);
-}
-
-/* Log a warning once if the nodes store a maximum TTL but the client's options set none. Restart
- * protection then depends on data that the nodes can lose. */
-static void warn_about_missing_max_ttl(struct redlock__monitor *monitor)
-{
-    char text[REDLOCK__LOG_LEN];
-
-    if (!monitor->membership.strict || monitor->membership.configured_max_ttl_ms != 0 ||
-        monitor->max_ttl_warned)
-        return;
-    monitor->max_ttl_warned = true;
-    (void)snprintf(text, sizeof text,
-                   "following the initialized nodes; for the full guarantee, set max_ttl_ms "
-                   "(--max-ttl) to %" PRId64 " ms on this client",
-                   monitor->membership.max_ttl_ms);
-    redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, "strict mode", text);
+    if (!redlock__has_node(monitor->markers_pending, node) &&
+        redlock__member_plan_marker(&monitor->members[node], &monitor->membership,
+                                    redlock__random(&monitor->leases->random) | 1,
+                                    monitor->times_pending == 0, now_ns, &marker))
+        redlock__monitor_write_marker(monitor, node, &marker, now_ns);
 }
 
 /* Warn once per node if it votes although it may evict locks. */
@@ -491,62 +329,66 @@ static void warn_about_eviction(struct redlock__monitor *monitor, uint32_t node)
     char text[REDLOCK__LOG_LEN];
 
     if (member->info.eviction_policy[0] == '\0' || !monitor->eligibility[node].can_vote ||
-        (monitor->eviction_warned & node_bit(node)) != 0)
+        (monitor->eviction_warned & redlock__node_bit(node)) != 0)
         return;
-    monitor->eviction_warned |= node_bit(node);
+    monitor->eviction_warned |= redlock__node_bit(node);
     (void)snprintf(text, sizeof text,
                    "maxmemory-policy %s may evict locks when memory is full; set noeviction",
                    member->info.eviction_policy);
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address, text);
 }
 
+/* Return true if a server is listed twice, or if the `unsuitable` nodes rule out a quorum. */
+static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsuitable)
+{
+    uint32_t usable = monitor->conns->all_nodes;
+
+    for (; unsuitable != 0; unsuitable &= unsuitable - 1) {
+        uint32_t i = redlock__first_node(unsuitable);
+        const struct redlock__member *member = &monitor->members[i], *twin = member->duplicate_of;
+
+        /* A name can briefly lead to another node's server, and a primary can be demoted. Neither
+         * is a mistake in the list. */
+        if (twin != NULL && !member->run_changed && !twin->run_changed)
+            return true;
+        if (twin == NULL && !(member->info.replica && member->was_primary))
+            usable &= ~redlock__node_bit(i);
+    }
+    return !redlock__monitor_has_quorum(monitor, usable);
+}
+
 void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
-    uint32_t eligible = 0, misconfigured = 0, lost_durability = 0, demoted = 0;
-    bool was_strict = monitor->membership.strict, sampling = false;
+    uint32_t eligible = 0, fenced = 0, unsuitable = 0, lost_durability = 0;
 
     redlock__membership_update(&monitor->membership, monitor->members, ready);
-    warn_about_missing_max_ttl(monitor);
     monitor->next_update_ns = REDLOCK__NEVER;
     for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
-        struct redlock__member *member = &monitor->members[i];
+        const struct redlock__member *member = &monitor->members[i];
         struct redlock__eligibility eligibility =
             redlock__member_eligibility(member, &monitor->membership, now_ns);
-        bool is_ready = (ready & node_bit(i)) != 0;
 
-        eligible |= eligibility.can_vote ? node_bit(i) : 0;
-        if (!eligibility.can_vote)
-            member->voter_since_ns = REDLOCK__NEVER;
-        else if (member->voter_since_ns == REDLOCK__NEVER)
-            member->voter_since_ns = now_ns;
-        misconfigured |= is_misconfigured(eligibility.kind) && is_ready ? node_bit(i) : 0;
-        if (eligibility.kind == REDLOCK_ELIGIBILITY_REPLICA && member->was_primary)
-            demoted |= node_bit(i);
-        lost_durability |=
-            redlock__member_lost_durability(member) && !eligibility.can_vote ? node_bit(i) : 0;
-        set_eligibility(monitor, i, &eligibility, is_ready);
+        if (eligibility.can_vote)
+            eligible |= redlock__node_bit(i);
+        else
+            monitor->next_update_ns =
+                redlock__min(monitor->next_update_ns, eligibility.can_vote_at_ns);
+        fenced |= member->fencing == REDLOCK_FENCING_READY ? redlock__node_bit(i) : 0;
+        unsuitable |= is_misconfigured(eligibility.kind) ? redlock__node_bit(i) & ready : 0;
+        lost_durability |= redlock__member_lost_durability(member) ? redlock__node_bit(i) : 0;
+        set_eligibility(monitor, i, &eligibility, redlock__has_node(ready, i));
         warn_about_eviction(monitor, i);
-        schedule_quarantine_end(monitor, &eligibility, now_ns);
-        if (!is_ready)
-            continue;
-        sampling = sampling || needs_samples(monitor, i, now_ns);
-        if (monitor->membership.strict &&
-            !was_strict) /* Its handshake did not start the quarantine. */
-            request_first_seen(monitor, i, now_ns);
-        restore_record(monitor, i, now_ns);
     }
+    assert((eligible & (unsuitable | lost_durability)) == 0);
     redlock__alarm_schedule(monitor->alarm, monitor->next_update_ns);
-    /* A demoted primary is a failover in progress, not a mistake in the node list. */
-    monitor->misconfigured = (misconfigured & ~demoted) != 0;
-    if ((misconfigured | lost_durability) != 0)
-        withdraw_votes(monitor, misconfigured | lost_durability, now_ns);
-    if ((eligible & ~monitor->eligible) != 0)
+    monitor->misconfigured = is_list_wrong(monitor, unsuitable);
+    withdraw_votes(monitor, unsuitable | lost_durability, now_ns);
+    if ((eligible & ~monitor->eligible) != 0 || (fenced & ~monitor->fenced) != 0)
         redlock__lease_table_schedule_waiting(monitor->leases);
-    assert((eligible & (misconfigured | lost_durability)) == 0);
     monitor->eligible = eligible;
-    monitor->recovering_fencing = restore_epochs(monitor, ready, now_ns);
-    if (sampling || monitor->recovering_fencing)
+    monitor->fenced = fenced;
+    if (needs_samples(monitor))
         redlock__monitor_schedule_sample(monitor, now_ns);
 }
 
@@ -557,16 +399,14 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     const struct redlock__server_info *info =
         redlock__conn_server_info(monitor->conns->slots[node]);
 
-    monitor->next_record_write_ns[node] = monitor->next_epoch_write_ns[node] = INT64_MIN;
-    monitor->rechecks_pending &= ~node_bit(node);
-    if (redlock__member_handle_handshake(member, info, now_ns))
+    if (redlock__member_handle_handshake(member, &monitor->membership, info, now_ns))
         handle_data_loss(monitor, node, now_ns);
     /* The replies may have waited in the network or in the socket of a paused process. */
-    monitor->sampled_ns[node] = info->known[REDLOCK__INFO_RECORD] ? info->record_sent_ns : now_ns;
+    monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->conns->slots[node]);
     if (info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);
-    request_first_seen(monitor, node, now_ns);
+    maintain_marker(monitor, node, now_ns);
 }
 
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
@@ -579,65 +419,37 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
 
     assert(node < monitor->conns->node_count);
     if (command == REDLOCK__CMD_TIME)
-        monitor->times_pending &= ~node_bit(node);
-    if (command == REDLOCK__CMD_WRITE_RECORD)
-        monitor->records_pending &= ~node_bit(node);
-    if (command == REDLOCK__CMD_FENCE_RECOVER)
-        monitor->epochs_pending &= ~node_bit(node);
+        monitor->times_pending &= ~redlock__node_bit(node);
+    if (command == REDLOCK__CMD_WRITE_MARKER)
+        monitor->markers_pending &= ~redlock__node_bit(node);
     if (event->result == REDLOCK__RESULT_TIMEOUT)
         return;
     monitor->pending_requests[node] -= monitor->pending_requests[node] > 0;
-    if (event->result == REDLOCK__RESULT_DROPPED) {
-        member->first_seen_pending = false;
+    if (event->result == REDLOCK__RESULT_DROPPED)
         return;
-    }
-    if (command == REDLOCK__CMD_FENCE_STATE)
-        monitor->rechecks_pending &= ~node_bit(node);
-    if (redlock__member_handle_reply(member, command, info, now_ns)) {
+    if (redlock__member_handle_reply(member, &monitor->membership, command, info, now_ns))
         handle_data_loss(monitor, node, now_ns);
-        redlock__monitor_recheck_state(monitor, node,
-                                       now_ns); /* the fencing state may be lost too */
-    }
     if (command == REDLOCK__CMD_TIME && info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);
-    if (redlock__member_needs_handshake(member))
-        redlock__conn_fail(monitor->conns->slots[node],
-                           "reconnecting to check whether the node kept its data", now_ns);
-    if (command == REDLOCK__CMD_FIRST_SEEN ||
-        redlock__info_kind_of(command) == REDLOCK__INFO_FENCE_STATE)
+    if (command == REDLOCK__CMD_INFO_REPLICATION || command == REDLOCK__CMD_INFO_SERVER)
+        maintain_marker(monitor, node, now_ns);
+    /* An acquire may be waiting for a new marker or for fresh fencing state. */
+    if (command == REDLOCK__CMD_WRITE_MARKER ||
+        (monitor->pending_requests[node] == 0 && monitor->membership.strict &&
+         !redlock__has_node(monitor->fenced, node)))
         redlock__lease_table_schedule_waiting(monitor->leases);
 }
 
-void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns)
+/* Return true if periodic samples must continue. */
+static bool should_keep_sampling(const struct redlock__monitor *monitor)
 {
-    uint32_t overdue = 0;
-
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if (redlock__add_saturating(monitor->sampled_ns[i], SAMPLE_PERIOD_MS * REDLOCK__MS) <=
-            now_ns)
-            overdue |= node_bit(i);
-    /* An old sample that is still unanswered may have been executed before a flush. */
-    if ((overdue & redlock__conn_set_ready(monitor->conns)) != 0)
-        sample_nodes(monitor, overdue, now_ns);
-}
-
-/* Return true if periodic polling of the nodes must continue: a lease is held, or a node is waiting
- * to regain its vote or fencing state. */
-static bool should_keep_sampling(const struct redlock__monitor *monitor, int64_t now_ns)
-{
-    uint32_t ready = redlock__conn_set_ready(monitor->conns);
     const struct redlock__lease *lease;
 
-    if (monitor->recovering_fencing)
-        return true;
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++)
         if (lease->deadline_ns != 0)
             return true;
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if ((ready & node_bit(i)) != 0 && needs_samples(monitor, i, now_ns))
-            return true;
-    return false;
+    return needs_samples(monitor);
 }
 
 void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t now_ns)
@@ -647,22 +459,12 @@ void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t 
     redlock__alarm_schedule(monitor->alarm, monitor->next_update_ns);
     if (now_ns >= monitor->next_sample_ns) {
         monitor->next_sample_ns = REDLOCK__NEVER;
-        if (should_keep_sampling(monitor, now_ns)) {
+        if (should_keep_sampling(monitor)) {
             sample_nodes(monitor, 0, now_ns);
             redlock__monitor_schedule_sample(monitor, now_ns);
         }
     }
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
-}
-
-void redlock__monitor_describe_membership(const struct redlock__monitor *monitor,
-                                          redlock_membership *membership)
-{
-    membership->initialized = monitor->membership.initialized;
-    membership->quorum = monitor->membership.quorum;
-    membership->node_max_ttl_ms = monitor->membership.recorded_ttl_ms;
-    membership->max_ttl_ms = monitor->membership.strict ? monitor->membership.max_ttl_ms : 0;
-    membership->quarantine_ms = monitor->membership.quarantine_ns / REDLOCK__MS;
 }
 
 /* Return the midpoint of a nanosecond interval, in microseconds. */
@@ -715,30 +517,25 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
     health->replicas = info->known[REDLOCK__INFO_REPLICATION]
                            ? (int)redlock__min(redlock__max(info->replicas, -1), INT32_MAX)
                            : -1;
+    health->fencing = member->fencing;
     describe_clock(&member->clock, health, now_ns);
 }
 
-uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor)
+uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor, bool fence)
 {
-    return monitor->conns->summary.ready & monitor->eligible;
+    uint32_t voters = redlock__conn_set_ready(monitor->conns) & monitor->eligible;
+
+    return fence ? voters & monitor->fenced : voters;
 }
 
-uint32_t redlock__monitor_retired_nodes(const struct redlock__monitor *monitor)
+uint32_t redlock__monitor_pending_nodes(const struct redlock__monitor *monitor)
 {
-    uint32_t retired = 0;
+    uint32_t pending = 0;
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if (redlock__member_is_retired(&monitor->members[i]))
-            retired |= node_bit(i);
-    return retired;
-}
-
-bool redlock__monitor_may_be_retired(const struct redlock__monitor *monitor, uint32_t node)
-{
-    const struct redlock__member *member = &monitor->members[node];
-
-    return redlock__member_is_retired(member) ||
-           (monitor->membership.strict && !member->info.known[REDLOCK__INFO_RECORD]);
+        if (monitor->pending_requests[i] > 0)
+            pending |= redlock__node_bit(i);
+    return pending & redlock__conn_set_ready(monitor->conns);
 }
 
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,
@@ -749,14 +546,13 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
         redlock__conn_set_reconnect_now(monitor->conns, now_ns);
 }
 
-/* Return true if the node is connecting, due to reconnect, in its handshake, or waiting for the
- * first read of its stored quarantine start time. */
+/* Return true if the node belongs in the result of redlock__monitor_pending_handshakes(). */
 static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_t node,
                                  int64_t now_ns)
 {
     switch (redlock__conn_phase(monitor->conns->slots[node])) {
     case REDLOCK__CONN_READY:
-        return monitor->members[node].first_seen_pending;
+        return redlock__has_node(monitor->markers_pending & ~monitor->eligible, node);
     case REDLOCK__CONN_DOWN:
         /* Wait only for a reconnect that is due, not for the old socket to be closed. */
         return redlock__conn_retry_due(monitor->conns->slots[node], now_ns);
@@ -773,42 +569,21 @@ uint32_t redlock__monitor_pending_handshakes(const struct redlock__monitor *moni
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
         if (handshake_is_pending(monitor, i, now_ns))
-            pending |= node_bit(i);
+            pending |= redlock__node_bit(i);
     return pending;
 }
 
 void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, uint32_t node,
                                             const struct redlock__reply *reply)
 {
-    if (reply->vote != REDLOCK_VOTE_OTHER_OWNER ||
-        reply->value <= monitor->membership.longest_ttl_ms || monitor->long_ttl_warned ||
-        !monitor->membership.strict)
+    if (reply->vote != REDLOCK_VOTE_OTHER_OWNER || reply->value <= monitor->membership.max_ttl_ms ||
+        monitor->long_ttl_warned || !monitor->membership.strict)
         return;
     monitor->long_ttl_warned = true;
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
                        redlock__conn_address(monitor->conns->slots[node]),
                        "another client's TTL is longer than max_ttl_ms, so its lock can outlast "
                        "a quarantine; set the same maximum TTL on every client");
-}
-
-bool redlock__monitor_supports_fencing(const struct redlock__monitor *monitor)
-{
-    uint32_t ready = redlock__conn_set_ready(monitor->conns);
-
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if ((ready >> i & 1) != 0 && monitor->members[i].has_epoch)
-            return monitor->membership.strict;
-    return redlock__count_nodes(ready) < monitor->membership.quorum; /* too few to tell */
-}
-
-uint32_t redlock__monitor_acquire_voters(const struct redlock__monitor *monitor, bool fence)
-{
-    uint32_t eligible = redlock__monitor_voters(monitor);
-
-    for (uint32_t i = 0; fence && i < monitor->conns->node_count; i++)
-        if (!redlock__monitor_has_fencing_state(monitor, i))
-            eligible &= ~node_bit(i);
-    return eligible;
 }
 
 uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, int64_t ttl_ms,
@@ -820,7 +595,7 @@ uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, in
         return 0;
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
         if (redlock__member_is_young(&monitor->members[i], ttl_ms, now_ns))
-            young |= node_bit(i);
+            young |= redlock__node_bit(i);
     return young;
 }
 
@@ -834,8 +609,8 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
         uint32_t run = redlock__ticket_run(member->info.run_id);
 
         if (run != 0 && lease->imported_runs[i] != 0 && run != lease->imported_runs[i] &&
-            !redlock__member_kept_data(member, &monitor->membership))
-            restarted |= node_bit(i);
+            !member->kept_data)
+            restarted |= redlock__node_bit(i);
     }
     return restarted & redlock__conn_set_ready(monitor->conns);
 }

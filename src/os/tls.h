@@ -14,7 +14,7 @@
 #include <stddef.h>
 
 #include "config/tls_options.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 struct redlock__tls;        /* context shared by a client's connections */
 struct redlock__tls_stream; /* one connection */

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "proto/fence.h"
-#include "proto/record.h"
+#include "proto/marker.h"
 #include "proto/value.h"
 #include "util/arith.h"
 
@@ -21,7 +21,6 @@ enum {
     MAX_ARGS = 12,
     MAX_NUMBER_LEN = 24,
     MAX_AFFIX_LEN = 32, /* prefix and suffix of a derived key */
-    MAX_RUN_ID_LEN = 40
 };
 
 #define WAKE_PREFIX "libredlock:wake:"
@@ -245,20 +244,6 @@ struct redlock__bytes *redlock__encode_release_hold(struct redlock__bytes *bytes
     return encode_args(bytes, &args);
 }
 
-struct redlock__bytes *redlock__encode_replace(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *old_value,
-                                               const char *new_value, int64_t ttl_ms)
-{
-    struct args args;
-
-    begin_script(&args, redlock__replace_script, 1);
-    add_bytes(&args, key, key_len);
-    add_text(&args, old_value);
-    add_text(&args, new_value);
-    add_number(&args, ttl_ms);
-    return encode_args(bytes, &args);
-}
-
 struct redlock__bytes *redlock__encode_replace_native(struct redlock__bytes *bytes, const void *key,
                                                       size_t key_len, const char *old_value,
                                                       const char *new_value, int64_t ttl_ms)
@@ -391,15 +376,16 @@ struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
         enum redlock__command command;
         unsigned count;
         const char *words[5];
-    } queries[] = {{REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
-                   {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
-                   {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
-                   {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
-                   {REDLOCK__CMD_READ_RECORD, 2, {"GET", REDLOCK__RECORD_KEY}},
-                   {REDLOCK__CMD_TIME, 1, {"TIME"}},
-                   {REDLOCK__CMD_FENCE_STATE,
-                    5,
-                    {"ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", "WITHSCORES"}}};
+    } queries[] = {
+        {REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
+        {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
+        {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
+        {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
+        {REDLOCK__CMD_READ_MARKER, 4, {"EVAL", redlock__marker_script, "1", REDLOCK__MARKER_KEY}},
+        {REDLOCK__CMD_TIME, 1, {"TIME"}},
+        {REDLOCK__CMD_FENCE_STATE,
+         5,
+         {"ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", "WITHSCORES"}}};
     struct args args;
     size_t row = 0;
 
@@ -467,53 +453,33 @@ struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes
 
 struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
                                                      const char *expected, const char *epoch_text,
-                                                     int64_t number, const char *record)
+                                                     int64_t number, const char *marker)
 {
     struct args args;
 
     begin_script(&args, redlock__fence_recover_script, 2);
     add_text(&args, REDLOCK__HIGH_WATER_KEY);
-    add_text(&args, REDLOCK__RECORD_KEY);
+    add_text(&args, REDLOCK__MARKER_KEY);
     add_text(&args, expected);
     add_text(&args, epoch_text);
     add_number(&args, number);
-    add_text(&args, record);
+    add_text(&args, marker);
     return encode_args(bytes, &args);
 }
 
-/* Append the key libredlock:seen:RUN_ID, which stores when any client first saw that server
- * process. */
-static void add_first_seen_key(struct args *args, const char *run_id)
+struct redlock__bytes *redlock__encode_write_marker(struct redlock__bytes *bytes,
+                                                    const char *expected,
+                                                    const struct redlock__marker *marker)
 {
-    add_derived_key(args, "libredlock:seen:", run_id, strnlen(run_id, MAX_RUN_ID_LEN), "");
-}
-
-struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, const char *run_id,
-                                                  int64_t ttl_ms, int64_t clock_jump_us)
-{
+    char head[REDLOCK__MARKER_LEN];
     struct args args;
 
-    begin_script(&args, redlock__first_seen_script, 1);
-    add_first_seen_key(&args, run_id);
-    add_number(&args, ttl_ms);
-    add_number(&args, clock_jump_us);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
-                                                    const char *run_id, const char *expected,
-                                                    const char *first_seen, const char *record,
-                                                    bool reset_fencing)
-{
-    struct args args;
-
-    begin_script(&args, redlock__write_record_script, reset_fencing ? 3 : 2);
-    add_text(&args, REDLOCK__RECORD_KEY);
-    add_first_seen_key(&args, run_id);
-    if (reset_fencing)
-        add_text(&args, REDLOCK__HIGH_WATER_KEY);
+    redlock__marker_format_head(marker, head);
+    begin_script(&args, redlock__marker_script, 1);
+    add_text(&args, REDLOCK__MARKER_KEY);
     add_text(&args, expected);
-    add_text(&args, first_seen);
-    add_text(&args, record);
+    add_text(&args, head);
+    if (marker->since_us >= 0)
+        add_number(&args, marker->since_us);
     return encode_args(bytes, &args);
 }

@@ -8,9 +8,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 struct redisReply;
+struct redlock__marker;
 
 /* Matches the AOF settings. CONFIG GET accepts only one pattern before Redis 7. */
 #define REDLOCK__SETTINGS_PATTERN "*append*"
@@ -46,11 +47,10 @@ enum redlock__command {
     REDLOCK__CMD_INFO_SERVER,
     REDLOCK__CMD_INFO_REPLICATION,
     REDLOCK__CMD_INFO_MEMORY,
-    REDLOCK__CMD_SETTINGS,    /* CONFIG GET of the AOF settings */
-    REDLOCK__CMD_READ_RECORD, /* GET of the membership record */
+    REDLOCK__CMD_SETTINGS, /* CONFIG GET of the AOF settings */
     REDLOCK__CMD_TIME,
-    REDLOCK__CMD_FIRST_SEEN,   /* first_seen.lua */
-    REDLOCK__CMD_WRITE_RECORD, /* write_record.lua */
+    REDLOCK__CMD_READ_MARKER,  /* marker.lua without arguments */
+    REDLOCK__CMD_WRITE_MARKER, /* marker.lua */
     REDLOCK__CMD_FENCE_STATE,  /* ZRANGE of the epoch record and high-water mark */
     REDLOCK__CMD_FENCE_RECOVER /* fence_recover.lua */
 };
@@ -116,12 +116,6 @@ struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *byte
 struct redlock__bytes *redlock__encode_release_hold(struct redlock__bytes *bytes, const void *key,
                                                     size_t key_len, const char *value,
                                                     int64_t hold_ms);
-
-/* Encode replace.lua, which sets the key to `new_value` if it holds `old_value`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_replace(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *old_value,
-                                               const char *new_value, int64_t ttl_ms);
 
 /* Encode SET IFEQ PX, which sets the key to `new_value` if it holds `old_value`.
  * Return `bytes`, which is empty on failure and which the caller frees. */
@@ -192,33 +186,23 @@ struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes
                                                     size_t key_len, const char *value,
                                                     int64_t fence, const char *epoch_text);
 /* Encode the read-only query that `command` selects: an INFO section, CONFIG GET of the AOF
- * settings, GET libredlock:nodes, TIME, or ZRANGE of the fencing state. Any other command fails an
+ * settings, the marker, TIME, or ZRANGE of the fencing state. Any other command fails an
  * assertion.
  * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
                                                   enum redlock__command command);
-/* Encode first_seen.lua, which creates or refreshes for `ttl_ms` the key that stores when any
- * client first saw the server process `run_id`. `clock_jump_us` is the server time of the last
- * detected forward clock jump, or 0. A jump after the stored time resets the recorded age.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_first_seen(struct redlock__bytes *bytes, const char *run_id,
-                                                  int64_t ttl_ms, int64_t clock_jump_us);
-/* Encode write_record.lua, which sets libredlock:nodes (the node's membership record) to `record`
- * if it holds `expected` ("" for none). Unless `first_seen` is "", it must match the key that
- * stores when the server process `run_id` was first seen. A successful write deletes that key,
- * and with `reset_fencing` also the node's fencing state.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_write_record(struct redlock__bytes *bytes,
-                                                    const char *run_id, const char *expected,
-                                                    const char *first_seen, const char *record,
-                                                    bool reset_fencing);
+/* Encode marker.lua, which replaces the marker if it is `expected` ("" for none). If
+ * marker->since_us is negative, the script uses the server's time. */
+struct redlock__bytes *redlock__encode_write_marker(struct redlock__bytes *bytes,
+                                                    const char *expected,
+                                                    const struct redlock__marker *marker);
 /* Encode fence_recover.lua, which restores a node's fencing state: it stores `epoch_text`
  * ("run=ID base=N") and raises the node's highest token to at least `number`. It writes only if the
- * stored text is `expected` and libredlock:nodes holds `record` ("" for none).
+ * stored text is `expected` and the marker is `marker`.
  * Return `bytes`, which is empty on failure and which the caller frees. */
 struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
                                                      const char *expected, const char *epoch_text,
-                                                     int64_t number, const char *record);
+                                                     int64_t number, const char *marker);
 
 /* Free an encoded request and leave `bytes` empty. */
 void redlock__bytes_free(struct redlock__bytes *bytes);
@@ -232,10 +216,8 @@ extern const char redlock__extend_script[];
 extern const char redlock__release_script[];
 extern const char redlock__release_check_waiters_script[];
 extern const char redlock__release_hold_script[];
-extern const char redlock__replace_script[];
 extern const char redlock__scan_script[];
-extern const char redlock__first_seen_script[];
-extern const char redlock__write_record_script[];
+extern const char redlock__marker_script[];
 extern const char redlock__fence_acquire_script[];
 extern const char redlock__fence_commit_script[];
 extern const char redlock__fence_recover_script[];

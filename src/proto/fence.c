@@ -11,8 +11,10 @@
 
 void redlock__epoch_format(const struct redlock__epoch *epoch, char text[REDLOCK__EPOCH_LEN])
 {
-    (void)snprintf(text, REDLOCK__EPOCH_LEN, "run=%.40s base=%" PRId64, epoch->run_id,
-                   epoch->number);
+    (void)snprintf(text, REDLOCK__EPOCH_LEN,
+                   "group=%016" PRIx64 " n=%" PRIu32 " quorum=%" PRIu32 " marker=%016" PRIx64
+                   " base=%" PRId64,
+                   epoch->group, epoch->node_count, epoch->quorum, epoch->marker_id, epoch->number);
 }
 
 bool redlock__epoch_parse(const char *text, struct redlock__epoch *epoch)
@@ -20,7 +22,11 @@ bool redlock__epoch_parse(const char *text, struct redlock__epoch *epoch)
     struct redlock__epoch parsed = {0};
     char canonical[REDLOCK__EPOCH_LEN];
 
-    if (sscanf(text, "run=%40[0-9a-zA-Z] base=%16" SCNd64, parsed.run_id, &parsed.number) != 2)
+    if (sscanf(text,
+               "group=%16" SCNx64 " n=%2" SCNu32 " quorum=%2" SCNu32 " marker=%16" SCNx64
+               " base=%16" SCNd64,
+               &parsed.group, &parsed.node_count, &parsed.quorum, &parsed.marker_id,
+               &parsed.number) != 5)
         return false;
     redlock__epoch_format(&parsed, canonical);
     if (strcmp(canonical, text) != 0 || parsed.number < 0 || parsed.number > REDLOCK__FENCE_MAX)

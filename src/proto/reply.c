@@ -223,10 +223,9 @@ static redlock_vote decode_vote(enum redlock__command command, const struct redi
     case REDLOCK__CMD_INFO_REPLICATION:
     case REDLOCK__CMD_INFO_MEMORY:
     case REDLOCK__CMD_SETTINGS:
-    case REDLOCK__CMD_READ_RECORD:
+    case REDLOCK__CMD_READ_MARKER:
     case REDLOCK__CMD_TIME:
-    case REDLOCK__CMD_FIRST_SEEN:
-    case REDLOCK__CMD_WRITE_RECORD:
+    case REDLOCK__CMD_WRITE_MARKER:
     case REDLOCK__CMD_FENCE_STATE:
     case REDLOCK__CMD_FENCE_RECOVER:
         if (reply->type != REDIS_REPLY_ERROR || !error_fails_handshake(reply))

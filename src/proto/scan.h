@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 enum {
     REDLOCK__MAX_SCAN_PAGES = 1024 * 1024,      /* per node; enough for a billion keys */

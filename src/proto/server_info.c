@@ -6,11 +6,16 @@
 #include "proto/server_info.h"
 
 #include <hiredis/hiredis.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "util/arith.h"
+
 #define MAX_SECONDS INT64_C(8000000000) /* year 2223 */
+
+static const char hex_digits[] = "0123456789abcdefABCDEF";
 
 enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
 {
@@ -23,11 +28,9 @@ enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
         return REDLOCK__INFO_MEMORY;
     case REDLOCK__CMD_SETTINGS:
         return REDLOCK__INFO_SETTINGS;
-    case REDLOCK__CMD_READ_RECORD:
-    case REDLOCK__CMD_WRITE_RECORD:
-        return REDLOCK__INFO_RECORD;
-    case REDLOCK__CMD_FIRST_SEEN:
-        return REDLOCK__INFO_FIRST_SEEN;
+    case REDLOCK__CMD_READ_MARKER:
+    case REDLOCK__CMD_WRITE_MARKER:
+        return REDLOCK__INFO_MARKER;
     case REDLOCK__CMD_TIME:
         return REDLOCK__INFO_CLOCK;
     case REDLOCK__CMD_FENCE_STATE:
@@ -69,18 +72,15 @@ static bool is_string(const redisReply *reply)
            strlen(reply->str) == reply->len;
 }
 
-/* Parse a decimal integer. Return true if it is in [min, max] and the character `end` follows it.
- * If `rest` is not NULL, point it at the first character after the number. Both outputs are written
- * even on failure. */
-static bool parse_number(const char *text, char end, int64_t min, int64_t max, int64_t *number,
-                         const char **rest)
+/* Parse a reply that is a string with a decimal integer from 0 to `max`. */
+static bool parse_number(const redisReply *reply, int64_t max, int64_t *number)
 {
-    char *stop;
+    char *end;
 
-    *number = strtoll(text, &stop, 10);
-    if (rest != NULL)
-        *rest = stop;
-    return stop != text && *stop == end && *number >= min && *number <= max;
+    if (!is_string(reply))
+        return false;
+    *number = strtoll(reply->str, &end, 10);
+    return end != reply->str && *end == '\0' && *number >= 0 && *number <= max;
 }
 
 /* Return a pointer to the value in the INFO line "name:value", or NULL if there is no such line.
@@ -205,7 +205,7 @@ static bool parse_server(struct redlock__server_info *info, const redisReply *re
     run_id = find_info_field(reply, "run_id");
     len = run_id == NULL ? 0 : strcspn(run_id, "\r\n");
     memset(info->run_id, 0, sizeof info->run_id);
-    if (len > 0 && len < sizeof info->run_id && strspn(run_id, "0123456789abcdefABCDEF") == len)
+    if (len > 0 && len < sizeof info->run_id && strspn(run_id, hex_digits) == len)
         memcpy(info->run_id, run_id, len);
     if (!parse_info_number(reply, "uptime_in_seconds", &info->uptime_s))
         info->uptime_s = -1;
@@ -220,20 +220,39 @@ static bool parse_server(struct redlock__server_info *info, const redisReply *re
     return true;
 }
 
-/* Store the role, replica count and second_repl_offset from INFO replication. If a field is
+/* Identify the server's latest promotion by the replication ID and offset of the history that it
+ * left. Two promotions can have the same offset. */
+static void parse_promotion(struct redlock__server_info *info, const redisReply *reply,
+                            int64_t offset)
+{
+    const char *id = find_info_field(reply, "master_replid2");
+
+    if (id == NULL)
+        id = "";
+    if (offset < 0)
+        (void)snprintf(info->promotion, sizeof info->promotion, REDLOCK__NO_PROMOTION);
+    else
+        (void)snprintf(info->promotion, sizeof info->promotion, "%.*s+%" PRId64,
+                       (int)redlock__min((int64_t)strspn(id, hex_digits), REDLOCK_RUN_ID_LEN - 1),
+                       id, offset);
+}
+
+/* Store the role, replica count and latest promotion from INFO replication. If a field is
  * missing, the node may have replicas or be a promoted one, so the replica count is recorded as
  * unknown. A reported role overrides earlier evidence of being a replica, such as READONLY. Return
  * false if the reply is not a string. */
 static bool parse_replication(struct redlock__server_info *info, const redisReply *reply)
 {
     const char *role = is_string(reply) ? find_info_field(reply, "role") : NULL;
+    int64_t offset;
 
     if (!is_string(reply))
         return false;
     if (role == NULL || !parse_info_number(reply, "connected_slaves", &info->replicas))
         info->replicas = -1;
-    if (!parse_info_number(reply, "second_repl_offset", &info->second_offset))
-        info->replicas = info->second_offset = -1;
+    if (!parse_info_number(reply, "second_repl_offset", &offset))
+        info->replicas = offset = -1;
+    parse_promotion(info, reply, offset);
     info->replica = role != NULL && strncmp(role, "master", 6) != 0;
     if (role != NULL)
         (void)snprintf(info->replica_reason, sizeof info->replica_reason, "%s",
@@ -290,48 +309,29 @@ static bool parse_settings(struct redlock__server_info *info, const redisReply *
     return true;
 }
 
-/* Store the unparsed membership record, the value of libredlock:nodes, truncated to fit. Nil or ""
- * means that the node has none. Return false if the reply is neither nil nor a string. */
-static bool store_record_text(struct redlock__server_info *info, const redisReply *reply)
+/* Store the unparsed marker, truncated to fit, and the server's time from a reply of marker.lua.
+ * Return false if the reply is malformed. */
+static bool parse_marker(struct redlock__server_info *info, const redisReply *reply,
+                         int64_t sent_ns, int64_t read_ns)
 {
-    if (reply->type != REDIS_REPLY_NIL && !is_string(reply))
+    int64_t server_us;
+
+    if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 2 || !is_string(reply->element[0]) ||
+        !parse_number(reply->element[1], MAX_SECONDS * 1000000, &server_us))
         return false;
-    info->has_record = is_string(reply) && reply->str[0] != '\0';
-    info->record_text[0] = '\0';
-    if (info->has_record)
-        (void)snprintf(info->record_text, sizeof info->record_text, "%s", reply->str);
+    (void)snprintf(info->marker_text, sizeof info->marker_text, "%s", reply->element[0]->str);
+    info->marker_clock = (struct redlock__clock_sample){
+        .server_us = server_us, .sent_ns = sent_ns, .read_ns = read_ns};
     return true;
 }
 
-/* Store the value and age of the key that records when any client first saw this server process,
- * from a reply of first_seen.lua. The age counts from the last timestamp in the value. Return false
- * if the reply is malformed. */
-static bool parse_first_seen(struct redlock__server_info *info, const redisReply *reply,
-                             int64_t sent_ns)
-{
-    const char *rest;
-    int64_t since, now, max = MAX_SECONDS * 1000000;
-
-    if (!is_string(reply) || !parse_number(reply->str, ' ', 1, max, &since, &rest) ||
-        (strchr(rest + 1, ' ') != NULL && !parse_number(rest + 1, ' ', 1, max, &since, &rest)) ||
-        (size_t)(rest - reply->str) >= sizeof info->first_seen ||
-        !parse_number(rest + 1, '\0', 1, max, &now, NULL))
-        return false;
-    memcpy(info->first_seen, reply->str, (size_t)(rest - reply->str));
-    info->first_seen[rest - reply->str] = '\0';
-    info->first_seen_age_us = now - since;
-    info->first_seen_sent_ns = sent_ns;
-    return true;
-}
-
-/* Store the node's fencing record ("run=ID base=N", the member), its highest token (the score) and
- * the query time from a ZRANGE WITHSCORES reply. An empty array clears the record and token. A
- * malformed reply or several members also clear them, and return false. */
+/* Store the epoch record (the member) and the high-water mark (the score) from a ZRANGE WITHSCORES
+ * reply. Return false if the reply is malformed or has several members. */
 static bool parse_fence_state(struct redlock__server_info *info, const redisReply *reply,
                               int64_t sent_ns)
 {
     info->high_water = -1;
-    info->high_water_sent_ns = sent_ns;
+    info->fence_sent_ns = sent_ns;
     info->epoch_text[0] = '\0';
     if (reply->type != REDIS_REPLY_ARRAY || (reply->elements != 0 && reply->elements != 2))
         return false;
@@ -351,10 +351,9 @@ static bool parse_time(struct redlock__server_info *info, const redisReply *repl
 {
     int64_t seconds, micros;
 
-    if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 2 || !is_string(reply->element[0]) ||
-        !is_string(reply->element[1]) ||
-        !parse_number(reply->element[0]->str, '\0', 0, MAX_SECONDS, &seconds, NULL) ||
-        !parse_number(reply->element[1]->str, '\0', 0, 999999, &micros, NULL))
+    if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 2 ||
+        !parse_number(reply->element[0], MAX_SECONDS, &seconds) ||
+        !parse_number(reply->element[1], 999999, &micros))
         return false;
     info->sample = (struct redlock__clock_sample){
         .server_us = seconds * 1000000 + micros, .sent_ns = sent_ns, .read_ns = read_ns};
@@ -375,10 +374,8 @@ static bool parse_info(struct redlock__server_info *info, enum redlock__info_kin
         return parse_memory(info, reply);
     case REDLOCK__INFO_SETTINGS:
         return parse_settings(info, reply);
-    case REDLOCK__INFO_RECORD:
-        return store_record_text(info, reply);
-    case REDLOCK__INFO_FIRST_SEEN:
-        return parse_first_seen(info, reply, sent_ns);
+    case REDLOCK__INFO_MARKER:
+        return parse_marker(info, reply, sent_ns, read_ns);
     case REDLOCK__INFO_CLOCK:
         return parse_time(info, reply, sent_ns, read_ns);
     case REDLOCK__INFO_FENCE_STATE:
@@ -410,20 +407,18 @@ static void record_rejected_command(struct redlock__server_info *info,
         info->rejected_commands |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
 }
 
-/* Return true if the cached server info stays valid after `command` failed with `error`. It always
- * does after a failed write of the membership or fencing record. It never does after TIME,
- * first_seen.lua or a membership read, which must be fresh. Otherwise the error must be
- * transient. */
+/* Return true if the cached server info stays valid after `command` failed with `error`. */
 static bool keeps_previous_value(enum redlock__command command, const char *error)
 {
     switch (command) {
-    case REDLOCK__CMD_WRITE_RECORD:
+    case REDLOCK__CMD_WRITE_MARKER:
     case REDLOCK__CMD_FENCE_RECOVER:
         return true; /* a failed write changes nothing */
-    case REDLOCK__CMD_READ_RECORD:
-    case REDLOCK__CMD_FIRST_SEEN:
+    case REDLOCK__CMD_INFO_REPLICATION:
+    case REDLOCK__CMD_READ_MARKER:
+    case REDLOCK__CMD_FENCE_STATE:
     case REDLOCK__CMD_TIME:
-        return false; /* only a fresh value rules out a flush or a clock jump */
+        return false; /* only a fresh value rules out a promotion, a flush or a clock jump */
     default:
         return redlock__error_is_transient(error);
     }
@@ -443,22 +438,12 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
         record_rejected_command(info, command, reply);
         return;
     }
-    if (command == REDLOCK__CMD_WRITE_RECORD) {
-        info->record_write_denied = redlock__error_is_permanent(error);
-        memcpy(info->record_write_error, error, sizeof info->record_write_error);
-    }
-    if (command == REDLOCK__CMD_FENCE_STATE && error[0] != '\0') {
-        info->fence_read_error_sent_ns = sent_ns;
-        memcpy(info->fence_read_error, error, sizeof info->fence_read_error);
-    }
-    if (command == REDLOCK__CMD_FENCE_RECOVER) {
-        info->recover_denied = redlock__error_is_permanent(error);
-        memcpy(info->recover_error, error, sizeof info->recover_error);
-    }
+    if (command == REDLOCK__CMD_WRITE_MARKER)
+        memcpy(info->marker_write_error, error, sizeof info->marker_write_error);
+    if (command == REDLOCK__CMD_FENCE_RECOVER)
+        memcpy(info->epoch_write_error, error, sizeof info->epoch_write_error);
     if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error))
         return;
-    if (kind == REDLOCK__INFO_RECORD)
-        info->record_sent_ns = sent_ns;
     info->known[kind] = parse_info(info, kind, reply, sent_ns, read_ns);
     info->errors[kind][0] = '\0';
     if (!info->known[kind])

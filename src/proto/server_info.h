@@ -12,16 +12,15 @@
 
 #include "proto/command.h"
 #include "proto/fence.h"
-#include "proto/record.h"
-#include "redlock.h"
+#include "proto/marker.h"
+#include "redlock_monitor.h"
 
 enum redlock__info_kind {
     REDLOCK__INFO_SERVER,      /* INFO server: run_id, uptime */
     REDLOCK__INFO_REPLICATION, /* INFO replication */
     REDLOCK__INFO_MEMORY,      /* INFO memory: eviction policy */
     REDLOCK__INFO_SETTINGS,    /* CONFIG GET: persistence */
-    REDLOCK__INFO_RECORD,      /* membership record */
-    REDLOCK__INFO_FIRST_SEEN,  /* first-seen key: the age of this server process */
+    REDLOCK__INFO_MARKER,      /* marker.h */
     REDLOCK__INFO_CLOCK,       /* TIME */
     REDLOCK__INFO_FENCE_STATE, /* epoch record and high-water mark (fence.h) */
     REDLOCK__INFO_KINDS
@@ -33,10 +32,6 @@ enum {
     REDLOCK__CAN_DELIFEQ = 2,
     REDLOCK__CAN_DELEX = 4,
     REDLOCK__CAN_EVAL = 8
-};
-
-enum {
-    REDLOCK__FIRST_SEEN_LEN = 40
 };
 
 enum redlock__server_mode {
@@ -59,32 +54,26 @@ struct redlock__server_info {
     uint32_t rejected_commands;      /* REDLOCK__CAN_* flags rejected on this connection */
     char server[REDLOCK_SERVER_LEN]; /* such as "redis 7.0.15", or "" if unknown */
     enum redlock__server_mode mode;
-    char run_id[REDLOCK_RUN_ID_LEN];          /* "" if unknown */
-    int64_t uptime_s;                         /* -1 if INFO does not report it */
-    int64_t uptime_read_ns;                   /* local time at which uptime_s was received */
-    bool replica;                             /* INFO reports a role other than master */
-    char replica_reason[REDLOCK_TEXT_LEN];    /* latest evidence of being a replica, or "" */
-    int64_t replicas;                         /* connected_slaves, or -1 if unknown */
-    int64_t second_offset;                    /* second_repl_offset, or -1 if none or unknown */
-    bool durable;                             /* writes are synced to disk before the reply */
-    bool aof_disabled;                        /* appendonly is off */
+    char run_id[REDLOCK_RUN_ID_LEN];        /* "" if unknown */
+    int64_t uptime_s;                       /* -1 if INFO does not report it */
+    int64_t uptime_read_ns;                 /* local time at which uptime_s was received */
+    bool replica;                           /* INFO reports a role other than master */
+    char replica_reason[REDLOCK_TEXT_LEN];  /* latest evidence of being a replica, or "" */
+    int64_t replicas;                       /* connected_slaves, or -1 if unknown */
+    char promotion[REDLOCK__PROMOTION_LEN]; /* identifies the last one, or REDLOCK__NO_PROMOTION */
+    bool durable;                           /* writes are synced to disk before the reply */
+    bool aof_disabled;                      /* appendonly is off */
     char eviction_policy[REDLOCK_POLICY_LEN]; /* "" if the server never evicts keys */
-    bool has_record;                          /* record_text holds a membership record */
-    char record_text[REDLOCK__RECORD_LEN];
-    int64_t record_sent_ns;                    /* local time of the query */
-    bool record_write_denied;                  /* record_write_error is permanent */
-    char record_write_error[REDLOCK_TEXT_LEN]; /* from the last write of the record, or "" */
-    char first_seen[REDLOCK__FIRST_SEEN_LEN];  /* value of the first-seen key */
-    int64_t first_seen_age_us;                 /* age of that value on the server's clock */
-    int64_t first_seen_sent_ns;                /* local time of the query */
     struct redlock__clock_sample sample;
-    char epoch_text[REDLOCK__EPOCH_LEN];     /* epoch record, or "" if there is none */
-    int64_t high_water;                      /* -1 if there is no epoch record */
-    int64_t high_water_sent_ns;              /* local time of the query */
-    char fence_read_error[REDLOCK_TEXT_LEN]; /* from the last refused read of the fencing state */
-    int64_t fence_read_error_sent_ns;        /* local time of that query */
-    char recover_error[REDLOCK_TEXT_LEN];    /* from the last write of the epoch, or "" */
-    bool recover_denied;                     /* recover_error is permanent */
+
+    /* Read only in strict mode. */
+    char marker_text[REDLOCK__MARKER_LEN];     /* "" if there is no marker */
+    struct redlock__clock_sample marker_clock; /* the server's clock as it returned marker_text */
+    char marker_write_error[REDLOCK_TEXT_LEN]; /* from the last write of the marker, or "" */
+    char epoch_text[REDLOCK__EPOCH_LEN];       /* epoch record, or "" if there is none */
+    int64_t high_water;                        /* -1 if there is no epoch record */
+    int64_t fence_sent_ns;                     /* local time of the last answered query for it */
+    char epoch_write_error[REDLOCK_TEXT_LEN];  /* from the last write of the epoch, or "" */
 };
 
 /* Return the part of the cached server info that the reply to `command` updates, or
@@ -93,9 +82,8 @@ enum redlock__info_kind redlock__info_kind_of(enum redlock__command command);
 
 /* Update `info` from the reply to `command`. Besides the results of queries, record errors that
  * reveal a replica or a rejected command. A failed query makes its fields unknown, unless the error
- * is transient and an old value is safe to use. A failed write of the membership or fencing record
- * keeps the old value, and stores the error and whether it is permanent. `sent_ns` and `read_ns`
- * are the local times at which the request was queued and the reply was read. */
+ * is transient and an old value is safe to use. A failed write keeps the old value. `sent_ns` and
+ * `read_ns` are the local times at which the request was queued and the reply was read. */
 void redlock__server_info_update(struct redlock__server_info *info, enum redlock__command command,
                                  const struct redisReply *reply, int64_t sent_ns, int64_t read_ns);
 

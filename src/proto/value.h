@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 enum {
     REDLOCK__VALUE_BYTES = 16, /* of randomness */

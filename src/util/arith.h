@@ -28,6 +28,24 @@ static inline int64_t redlock__ms_to_ns(int64_t ms)
     return ms > INT64_MAX / REDLOCK__MS ? INT64_MAX : ms * REDLOCK__MS;
 }
 
+/* Return the time that is `ms` non-negative milliseconds after `time_ns`. */
+static inline int64_t redlock__after_ms(int64_t time_ns, int64_t ms)
+{
+    return redlock__add_saturating(time_ns, redlock__ms_to_ns(ms));
+}
+
+/* Return the mask that contains only `node`. */
+static inline uint32_t redlock__node_bit(uint32_t node)
+{
+    return UINT32_C(1) << node;
+}
+
+/* Return true if `mask` contains `node`. */
+static inline bool redlock__has_node(uint32_t mask, uint32_t node)
+{
+    return (mask >> node & 1) != 0;
+}
+
 /* Return the number of nodes in a mask. */
 static inline uint32_t redlock__count_nodes(uint32_t mask)
 {

@@ -7,10 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    FIRST_ERROR = REDLOCK_ERR_ARGUMENT
-};
-
 static const struct {
     int rc;
     const char *text;
@@ -25,13 +21,6 @@ static const struct {
     {REDLOCK_CANCELLED, "the operation was cancelled"},
     {REDLOCK_QUARANTINED, "too many nodes are in quarantine"},
     {REDLOCK_ERR_ARGUMENT, "invalid argument or option"},
-    {REDLOCK_ERR_ARGUMENT, "invalid node URI"},
-    {REDLOCK_ERR_MISCONFIGURED, "a node is listed twice"},
-    {REDLOCK_ERR_ARGUMENT, "invalid quorum"},
-    {REDLOCK_ERR_ARGUMENT, "the TTL is too short"},
-    {REDLOCK_ERR_ARGUMENT, "the key is empty, too long, or starts with \"libredlock:\""},
-    {REDLOCK_ERR_ARGUMENT, "invalid lock token"},
-    {REDLOCK_ERR_MISCONFIGURED, "the token was exported for a different set of nodes"},
     {REDLOCK_ERR_STATE, "the call is not allowed in the current state of the lock or client"},
     {REDLOCK_ERR_LIMIT, "a library limit was exceeded"},
     {REDLOCK_ERR_MEMORY, "out of memory"},
@@ -40,15 +29,14 @@ static const struct {
     {REDLOCK_ERR_UNSUPPORTED, "not supported by this build or system"},
     {REDLOCK_ERR_MISCONFIGURED, "the nodes are misconfigured"},
     {REDLOCK_ERR_AUTH, "authentication failed"},
-    {REDLOCK_ERR_ARGUMENT, "the TTL exceeds the maximum TTL"},
-    {REDLOCK_ERR_MISCONFIGURED, "the nodes are not initialized"},
 };
 
 static const char *const votes[] = {
-    [REDLOCK_VOTE_NONE] = "no vote", [REDLOCK_VOTE_OURS] = "ours",
-    [REDLOCK_VOTE_FREE] = "free",    [REDLOCK_VOTE_OTHER_OWNER] = "other owner",
-    [REDLOCK_VOTE_ERROR] = "error",  [REDLOCK_VOTE_TIMEOUT] = "timeout",
-    [REDLOCK_VOTE_DOWN] = "down",    [REDLOCK_VOTE_INELIGIBLE] = "ineligible",
+    [REDLOCK_VOTE_NONE] = "no vote",      [REDLOCK_VOTE_OURS] = "ours",
+    [REDLOCK_VOTE_FREE] = "free",         [REDLOCK_VOTE_OTHER_OWNER] = "other owner",
+    [REDLOCK_VOTE_ERROR] = "error",       [REDLOCK_VOTE_TIMEOUT] = "timeout",
+    [REDLOCK_VOTE_DOWN] = "down",         [REDLOCK_VOTE_INELIGIBLE] = "ineligible",
+    [REDLOCK_VOTE_SKIPPED] = "not asked",
 };
 
 const char *redlock_strerror(int rc)
@@ -57,11 +45,6 @@ const char *redlock_strerror(int rc)
         if (results[i].rc == rc)
             return results[i].text;
     return "unknown result";
-}
-
-int redlock_is_outcome(int rc)
-{
-    return rc <= 0 && rc > FIRST_ERROR;
 }
 
 const char *redlock_version(void)

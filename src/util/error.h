@@ -4,7 +4,7 @@
 #ifndef REDLOCK__ERROR_H
 #define REDLOCK__ERROR_H
 
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 /* Overwrite `error`, unless it is NULL, with `code` as both code and cause, a formatted message
  * (truncated to fit) and no node results. Return `code`. */

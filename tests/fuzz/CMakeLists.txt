@@ -16,7 +16,7 @@ add_library(fuzz_cluster STATIC cluster.c)
 target_link_libraries(fuzz_cluster PUBLIC test_simulator)
 
 redlock_fuzz_target(replies fuzz_cluster)
-redlock_fuzz_target(token fuzz_cluster)
+redlock_fuzz_target(ticket fuzz_cluster)
 redlock_fuzz_target(uri redlock_static)
 if(TARGET chaos)
     redlock_fuzz_target(scenario chaos)

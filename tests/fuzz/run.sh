@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../.."
 
 usage() {
     cat <<'USAGE'
-usage: tests/fuzz/run.sh SECONDS [replies|uri|token|scenario]...
+usage: tests/fuzz/run.sh SECONDS [replies|uri|ticket|scenario]...
 Fuzzes the named targets (default: all) for SECONDS each, and reports the CPU time that each got.
 Needs clang and libFuzzer, which tools/scripts/install-deps.sh --for full installs.
 The corpus grows in build/fuzz/corpus.
@@ -19,7 +19,7 @@ case ${1-} in
 esac
 seconds=$1
 shift
-[ $# -gt 0 ] || set -- replies uri token scenario
+[ $# -gt 0 ] || set -- replies uri ticket scenario
 
 cmake --preset fuzz --log-level=WARNING
 for target; do

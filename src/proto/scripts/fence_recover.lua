@@ -1,19 +1,18 @@
--- Replaces the epoch record and raises the high-water mark to the new epoch, unless the records
--- that the client read have changed. See "Fencing" in docs/safety.md.
+-- Replaces the epoch record and raises the high-water mark to the new epoch, unless the epoch
+-- record or the marker has changed since the client read it. See "Fencing" in docs/safety.md.
 --
 -- KEYS[1]  epoch record and high-water mark
--- KEYS[2]  membership record
+-- KEYS[2]  marker
 -- ARGV[1]  expected epoch record, or '' for none
 -- ARGV[2]  new epoch record
 -- ARGV[3]  new epoch
--- ARGV[4]  expected membership record, or '' for none
+-- ARGV[4]  expected marker
 --
 -- Returns {epoch record, high-water mark} as they are afterwards, or {} if there is no epoch record
--- or the membership record has changed.
+-- or the marker has changed.
 
--- A missing epoch record looks the same after a second flush. The membership record reveals that
--- flush, because it stays missing until another quarantine has passed.
-if (redis.call('GET', KEYS[2]) or '') ~= ARGV[4] then
+-- A missing epoch record looks the same after a second flush, but the marker does not.
+if redis.call('GET', KEYS[2]) ~= ARGV[4] then
     return {}
 end
 

@@ -1,5 +1,5 @@
 -- Releases a lock before its minimum hold has passed. The key stays for the remainder, under a value
--- that no client owns, so that a delayed request or an exported token cannot change its expiry.
+-- that no client owns, so that a delayed request or an old ticket cannot change its expiry.
 --
 -- KEYS[1]  lock key
 -- ARGV[1]  the owner's random value
