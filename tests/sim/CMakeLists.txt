@@ -12,7 +12,7 @@ target_link_options(test_sim_bounds PRIVATE "LINKER:--wrap=redlock__conn_request
 target_link_options(test_sim_swarm_controls PRIVATE
     "LINKER:--wrap=redlock__fence_choose,--wrap=redlock__error_is_permanent"
     "LINKER:--wrap=redlock__lease_begin_attempt,--wrap=redlock__lease_handle_deadline"
-    "LINKER:--wrap=redlock__monitor_restarted_nodes,--wrap=redlock__monitor_may_be_retired")
+    "LINKER:--wrap=redlock__monitor_restarted_nodes,--wrap=redlock__marker_is_current")
 # Count how often lease deadlines are handled.
 target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")
 # Count allocated bytes.

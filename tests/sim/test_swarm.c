@@ -23,7 +23,7 @@ enum {
 };
 
 struct totals {
-    uint64_t seeds, failures, acquired, extended, faults;
+    uint64_t seeds, failures, acquired, extended, faults, replacements;
     uint64_t applied[SIM_CHECK_COUNT], waived[SIM_CHECK_COUNT];
 };
 
@@ -61,6 +61,7 @@ static void run_seed(uint64_t seed, struct totals *totals)
     totals->acquired += result.acquired;
     totals->extended += result.extended;
     totals->faults += result.faults;
+    totals->replacements += result.replacements;
     for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++) {
         totals->applied[i] += result.applied >> i & 1;
         totals->waived[i] += result.waived >> i & 1;
@@ -71,8 +72,9 @@ static void print_totals(const struct totals *totals)
 {
     fprintf(stderr,
             "%" PRIu64 " seeds, %" PRIu64 " failed; %" PRIu64 " acquires, %" PRIu64
-            " extends, %" PRIu64 " faults\n",
-            totals->seeds, totals->failures, totals->acquired, totals->extended, totals->faults);
+            " extends, %" PRIu64 " faults, %" PRIu64 " replacements\n",
+            totals->seeds, totals->failures, totals->acquired, totals->extended, totals->faults,
+            totals->replacements);
 }
 
 START_TEST(test_guarantees_hold_under_random_faults)

@@ -3,19 +3,22 @@
  * the nodes or an assumption is removed. The linker wraps the library functions that are broken.
  */
 #include <stdio.h>
+#include <string.h>
 
 #include "lock/validity.h"
 #include "proto/fence.h"
+#include "proto/marker.h"
 #include "scenario.h"
 #include "support.h"
 #include "swarm.h"
 
 enum {
+    DEFAULT_SEEDS = 500,
     MAX_SEEDS = 200000
 };
 
-/* Assert that some seed violates `check`. */
-static void assert_violation(uint32_t check, struct swarm_control control)
+/* Assert that some seed violates `check`, and return the first one. */
+static uint64_t assert_violation(uint32_t check, struct swarm_control control)
 {
     control.checks = check;
     for (uint64_t seed = 1; seed <= MAX_SEEDS; seed++) {
@@ -23,10 +26,11 @@ static void assert_violation(uint32_t check, struct swarm_control control)
 
         if (result.violation[0] != '\0') {
             fprintf(stderr, "found as expected: %s\n", result.violation);
-            return;
+            return seed;
         }
     }
     ck_abort_msg("no violation of %s in %d seeds", sim_check_name(check), MAX_SEEDS);
+    return 0;
 }
 
 /* ---- broken library rules ----------------------------------------------- */
@@ -38,7 +42,7 @@ static enum {
     IGNORES_LATE_GRANTS,
     REMEMBERS_TRANSIENT_ERRORS,
     IGNORES_MAXIMUM_HOLD,
-    COUNTS_RETIRED_NODES
+    IGNORES_PROMOTIONS
 } defect;
 
 typedef void deadline_fn(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
@@ -47,13 +51,14 @@ typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
 typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim,
                         int64_t grant_timeout_ns, int64_t now_ns);
 typedef bool permanent_fn(const char *text);
-typedef bool retired_fn(const struct redlock__monitor *monitor, uint32_t node);
+typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
+                        const char *promotion);
 
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
 attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_attempt;
 permanent_fn __real_redlock__error_is_permanent, __wrap_redlock__error_is_permanent;
-retired_fn __real_redlock__monitor_may_be_retired, __wrap_redlock__monitor_may_be_retired;
+current_fn __real_redlock__marker_is_current, __wrap_redlock__marker_is_current;
 
 void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
                                            int64_t now_ns)
@@ -87,9 +92,12 @@ bool __wrap_redlock__error_is_permanent(const char *text)
                                                 : __real_redlock__error_is_permanent(text);
 }
 
-bool __wrap_redlock__monitor_may_be_retired(const struct redlock__monitor *monitor, uint32_t node)
+bool __wrap_redlock__marker_is_current(const struct redlock__marker *marker, const char *run_id,
+                                       const char *promotion)
 {
-    return defect != COUNTS_RETIRED_NODES && __real_redlock__monitor_may_be_retired(monitor, node);
+    return defect == IGNORES_PROMOTIONS
+               ? strcmp(marker->run_id, run_id) == 0
+               : __real_redlock__marker_is_current(marker, run_id, promotion);
 }
 
 START_TEST(test_finds_a_delete_before_the_reported_deadline)
@@ -99,7 +107,7 @@ START_TEST(test_finds_a_delete_before_the_reported_deadline)
 }
 END_TEST
 
-START_TEST(test_finds_a_token_revived_by_a_snapshot)
+START_TEST(test_finds_a_ticket_revived_by_a_snapshot)
 {
     defect = IMPORTS_RESTORED_KEYS;
     assert_violation(
@@ -134,12 +142,12 @@ START_TEST(test_finds_a_lock_beyond_its_maximum_hold)
 }
 END_TEST
 
-START_TEST(test_finds_an_extend_by_a_retired_server)
+START_TEST(test_finds_a_second_owner_after_an_ignored_promotion)
 {
-    defect = COUNTS_RETIRED_NODES;
-    assert_violation(
-        SIM_CHECK_QUARANTINE,
-        (struct swarm_control){.mode = SWARM_STRICT, .faults = 1 << SWARM_REPLACEMENT});
+    struct swarm_control control = {.mode = SWARM_STRICT, .faults = 1 << SWARM_FAILBACK};
+
+    defect = IGNORES_PROMOTIONS;
+    ck_assert_uint_le(assert_violation(SIM_CHECK_EXCLUSIVE, control), DEFAULT_SEEDS);
 }
 END_TEST
 
@@ -148,12 +156,15 @@ END_TEST
 static const struct swarm_control unprotected[] = {
     {.mode = SWARM_STANDARD, .faults = 1 << SWARM_EMPTY_RESTART, .ignore_assumptions = true},
     {.mode = SWARM_STANDARD, .faults = 1 << SWARM_WRONG_BOOT_CLOCK, .ignore_assumptions = true},
-    {.mode = SWARM_UNINITIALIZED, .faults = 1 << SWARM_FLUSH, .ignore_assumptions = true},
+    {.mode = SWARM_STRICT, .faults = 1 << SWARM_FLUSH, .ignore_assumptions = true},
     {.mode = SWARM_STRICT, .faults = 1 << SWARM_CLOCK_JUMP, .ignore_assumptions = true},
     {.mode = SWARM_STRICT, .faults = 1 << SWARM_PROMOTION, .trust_restarts = true},
+    {.mode = SWARM_STRICT,
+     .faults = 1 << SWARM_REPLACEMENT | 1 << SWARM_REFUSAL,
+     .keep_old_server = true},
 };
 
-START_TEST(test_finds_a_second_holder_after_unprotected_data_loss)
+START_TEST(test_finds_a_second_owner_after_unprotected_data_loss)
 {
     assert_violation(SIM_CHECK_EXCLUSIVE, unprotected[_i]);
 }
@@ -265,13 +276,13 @@ int main(void)
 
     tcase_add_checked_fixture(t, restore_library, NULL);
     tcase_add_test(t, test_finds_a_delete_before_the_reported_deadline);
-    tcase_add_test(t, test_finds_a_token_revived_by_a_snapshot);
+    tcase_add_test(t, test_finds_a_ticket_revived_by_a_snapshot);
     tcase_add_test(t, test_finds_an_extend_that_needs_the_fastest_nodes);
     tcase_add_test(t, test_finds_a_client_that_never_recovers);
     tcase_add_test(t, test_finds_a_lock_beyond_its_maximum_hold);
-    tcase_add_test(t, test_finds_an_extend_by_a_retired_server);
+    tcase_add_test(t, test_finds_a_second_owner_after_an_ignored_promotion);
     tcase_add_test(t, test_finds_a_vote_during_the_quarantine);
-    tcase_add_loop_test(t, test_finds_a_second_holder_after_unprotected_data_loss, 0,
+    tcase_add_loop_test(t, test_finds_a_second_owner_after_unprotected_data_loss, 0,
                         (int)(sizeof unprotected / sizeof unprotected[0]));
     tcase_add_loop_test(t, test_finds_tokens_out_of_order_in_a_simpler_scheme, 0,
                         (int)(sizeof schemes / sizeof schemes[0]));

@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "lock/validity.h"
-#include "proto/record.h"
 #include "proto/server_info.h"
 
 enum {
@@ -36,16 +35,17 @@ bool swarm_chance(struct swarm *swarm, uint32_t percent)
 /* Draw the mode and the size and speed of the workload. */
 static void draw_workload(struct swarm *swarm)
 {
-    static const enum swarm_mode modes[] = {SWARM_STANDARD, SWARM_STANDARD,      SWARM_STANDARD,
-                                            SWARM_STRICT,   SWARM_STRICT,        SWARM_STRICT,
-                                            SWARM_STRICT,   SWARM_UNINITIALIZED, SWARM_FOLLOWING};
+    static const enum swarm_mode modes[] = {SWARM_STANDARD, SWARM_STANDARD, SWARM_STANDARD,
+                                            SWARM_STRICT,   SWARM_STRICT,   SWARM_STRICT,
+                                            SWARM_STRICT,   SWARM_STRICT,   SWARM_UNINITIALIZED};
 
     swarm->mode = modes[swarm_pick(swarm, sizeof modes / sizeof modes[0])];
     if (swarm->control->mode != SWARM_ANY_MODE)
         swarm->mode = swarm->control->mode;
     swarm->clients = 2 + swarm_pick(swarm, swarm_chance(swarm, 80) ? 2 : 3);
     swarm->worker_count = swarm->clients + swarm_pick(swarm, 3);
-    swarm->max_ttl_ms = swarm_between(swarm, 100, swarm_chance(swarm, 50) ? 800 : 4000);
+    swarm->max_ttl_ms =
+        swarm_between(swarm, 100, swarm_chance(swarm, 50) ? 800 : SWARM_STRICT_MAX_TTL_MS);
     swarm->think_ns = swarm_between(swarm, 5, redlock__min(swarm->max_ttl_ms / 2, 800)) * SIM_MS;
     if (swarm->mode == SWARM_STANDARD && swarm_chance(swarm, 35))
         swarm->max_ttl_ms = 60000; /* a key that is not deleted outlives the run */
@@ -58,7 +58,7 @@ static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
 {
     static const uint32_t sizes[] = {1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7};
     uint32_t n = sizes[swarm_pick(swarm, sizeof sizes / sizeof sizes[0])];
-    struct sim_config config = sim_defaults(n, swarm->clients + 1, seed);
+    struct sim_config config = sim_defaults(n, swarm->clients + 2, seed);
 
     config.early = swarm_chance(swarm, 50);
     config.slice = swarm_chance(swarm, 10);
@@ -78,7 +78,7 @@ static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
         config.quorum = (uint32_t)swarm_between(swarm, redlock__majority(n), n);
     if (n == 1 && swarm->fence_percent == 0 && swarm_chance(swarm, 40))
         config.replicas = 1;
-    if (swarm->mode == SWARM_STRICT || swarm->mode == SWARM_UNINITIALIZED)
+    if (swarm->mode != SWARM_STANDARD)
         config.max_ttl_ms = swarm->max_ttl_ms;
     return config;
 }
@@ -88,7 +88,7 @@ static void draw_nodes(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     bool mixed = swarm_chance(swarm, 50);
-    bool needs_scripts = swarm->fence_percent != 0 || sim->config.replicas != 0;
+    bool needs_scripts = swarm->mode != SWARM_STANDARD || sim->config.replicas != 0;
     uint32_t kind = swarm_pick(swarm, 4), durable_percent = swarm_chance(swarm, 40) ? 80 : 0;
 
     for (uint32_t i = 0; i < sim->config.n; i++) {
@@ -128,42 +128,43 @@ static void draw_clock_rates(struct swarm *swarm)
             swarm_chance(swarm, 50) ? node_ppm : swarm_between(swarm, -node_ppm, node_ppm);
 }
 
-/* Write the state that `redlock init` left before any replica was attached. */
+static bool is_operator_idle(struct sim *sim, void *context)
+{
+    const struct swarm *swarm = context;
+
+    return !swarm->operator_busy || sim_violation(sim) != NULL;
+}
+
+/* Wait for the operator's procedure, if any. Report a violation and return false if it is stuck. */
+static bool await_operator(struct swarm *swarm)
+{
+    if (!sim_run_until(swarm->sim, is_operator_idle, swarm, OPERATOR_MS * SIM_MS))
+        sim_violate(swarm->sim, SIM_CHECK_RECOVERY, "the operator's procedure does not finish");
+    return !swarm->operator_busy;
+}
+
+/* Run `redlock init`, or write the state that it left before any replica was attached. */
 static void initialize_nodes(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
-    int64_t clients_max_ttl_ms = sim->config.max_ttl_ms;
     bool outdated = false;
 
-    sim->config.max_ttl_ms = swarm->max_ttl_ms;
+    if (swarm_chance(swarm, 30)) {
+        swarm_start_init(swarm, REDLOCK_ASSUME_NO_LOCKS);
+        (void)await_operator(swarm);
+        return;
+    }
     for (uint32_t i = 0; i < sim->config.n; i++) {
         sim_init_fencing(sim, i, 0);
         outdated |= sim->servers[i].durable && sim->servers[i].replicas != 0;
     }
-    if (swarm_chance(swarm, 50)) { /* A client with the future node list has set up the server. */
-        sim_swap_standby(sim);
-        sim_init_fencing(sim, sim->standby_node, 0);
-        sim_swap_standby(sim);
-    }
-    sim->config.max_ttl_ms = clients_max_ttl_ms;
     if (outdated) /* "Quarantine": a client must see a replica before it is promoted */
         sim_run(sim, 50 * SIM_MS);
 }
 
-/* Choose the node that the operator may replace, and give the standby server the same settings. */
-static void draw_standby(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-
-    sim->standby_node = swarm_pick(swarm, sim->config.n);
-    sim->standby = sim->servers[sim->standby_node];
-    sim->standby.number = sim->config.n;
-}
-
 static void trace_setup(const struct swarm *swarm)
 {
-    static const char *const modes[] = {"", "standard", "strict", "uninitialized strict",
-                                        "following"};
+    static const char *const modes[] = {"", "standard", "strict", "uninitialized strict"};
     struct sim *sim = swarm->sim;
     const struct sim_config *config = &sim->config;
 
@@ -181,55 +182,14 @@ static void trace_setup(const struct swarm *swarm)
 
 /* ---- recovery ----------------------------------------------------------- */
 
-static bool is_operator_idle(struct sim *sim, void *context)
-{
-    const struct swarm *swarm = context;
-
-    (void)sim;
-    return !swarm->operator_busy;
-}
-
-/* Wait for the operator's procedure, if any. Report a violation and return false if it is stuck. */
-static bool await_operator(struct swarm *swarm)
-{
-    if (sim_run_until(swarm->sim, is_operator_idle, swarm, OPERATOR_MS * SIM_MS))
-        return true;
-    sim_violate(swarm->sim, SIM_CHECK_RECOVERY, "the operator's procedure does not finish");
-    return false;
-}
-
-/* Run a procedure to its end. Initialize the nodes first, in case all records were lost. */
-static void run_procedure(struct swarm *swarm, enum redlock__admin_operation operation,
-                          uint32_t node)
-{
-    if (await_operator(swarm))
-        swarm_start_admin(swarm, REDLOCK__INITIALIZE_NODES, 0);
-    if (await_operator(swarm))
-        swarm_start_admin(swarm, operation, node);
-    (void)await_operator(swarm);
-}
-
-/* Reinstate the nodes that are left retired. That takes a data loss, which either interrupts a
- * replacement or brings back an old record. */
-static void reinstate_nodes(struct swarm *swarm)
-{
-    for (uint32_t i = 0; i < swarm->sim->config.n; i++) {
-        const char *text = sim_value(swarm->sim, i, REDLOCK__RECORD_KEY);
-        struct redlock__record record;
-
-        if (swarm->emptied_nodes != 0 && (swarm->retired_nodes >> i & 1) != 0 && text != NULL &&
-            redlock__record_parse(text, &record) && record.retired)
-            run_procedure(swarm, REDLOCK__REPLACE_NODE, i);
-    }
-}
-
 /* Set up fencing as an operator would, but only if the clients cannot restore it themselves. */
 static void repair_fencing(struct swarm *swarm)
 {
-    if (swarm->fence_percent != 0 &&
-        (swarm->mode == SWARM_UNINITIALIZED ||
-         redlock__count_nodes(swarm->fencing_lost) >= sim_quorum(swarm->sim)))
-        run_procedure(swarm, REDLOCK__RECOVER_FENCING, 0);
+    if (swarm->fence_percent == 0 ||
+        redlock__count_nodes(swarm->fencing_lost) < sim_quorum(swarm->sim))
+        return;
+    swarm_start_init(swarm, 0);
+    (void)await_operator(swarm);
 }
 
 /* Acquire, extend and release a free lock. Return true if all succeed and every node grants it. */
@@ -255,7 +215,7 @@ static bool probe_client(struct swarm *swarm, uint32_t client)
 static void check_recovery(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
-    /* The quarantine is followed by samples that restore the record and the epoch. */
+    /* The quarantine is followed by samples that restore the epoch. */
     int64_t quarantine_ms = swarm->mode == SWARM_STANDARD ? 0 : 8000;
     int64_t deadline_ns = sim->now_ns + (SWARM_RECONNECT_MS + quarantine_ms) * SIM_MS;
     uint32_t pending = (UINT32_C(1) << swarm->clients) - 1;
@@ -294,7 +254,7 @@ static void check_cleanup(struct swarm *swarm)
     }
     sim_check_orphans(sim);
     for (uint32_t c = 0; c < swarm->clients; c++)
-        if (sim_stats(sim, c).leases != 0)
+        if (sim_stats(sim, c).locks != 0)
             sim_violate(sim, SIM_CHECK_ORPHANS, "client %u has leaked leases", c);
 }
 
@@ -308,8 +268,6 @@ static void finish_run(struct swarm *swarm)
     sim_run(sim, SIM_S);
     if (!await_operator(swarm))
         return;
-    swarm_distribute_node_list(swarm);
-    reinstate_nodes(swarm);
     repair_fencing(swarm);
     if (sim->clients[0].engine == NULL)
         swarm_restart_client(swarm, 0);
@@ -356,13 +314,14 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
     if (control->checks != 0)
         sim->checks = control->checks;
     sim_kill_client(sim, swarm.clients); /* the operator's client runs only during a procedure */
+    sim_kill_client(sim, swarm.clients + 1); /* the stray client */
     draw_nodes(&swarm);
     draw_clock_rates(&swarm);
-    draw_standby(&swarm);
     trace_setup(&swarm);
     if (swarm.mode == SWARM_UNINITIALIZED) { /* skip most of the first quarantine */
+        swarm.fencing_lost = swarm.emptied_nodes = (UINT32_C(1) << config.n) - 1;
         if (swarm.fence_percent != 0)
-            swarm_start_admin(&swarm, REDLOCK__INITIALIZE_NODES, 0);
+            swarm_start_init(&swarm, 0);
         sim_run(sim, (swarm.max_ttl_ms + swarm_between(&swarm, 900, 2000)) * SIM_MS);
     } else if (swarm.mode != SWARM_STANDARD) {
         initialize_nodes(&swarm);

@@ -9,14 +9,14 @@
 #ifndef SIM_SWARM_H
 #define SIM_SWARM_H
 
+#include "redlock_admin.h"
 #include "sim.h"
 
 enum swarm_mode {
     SWARM_ANY_MODE,
     SWARM_STANDARD,
-    SWARM_STRICT,        /* with initialized nodes */
-    SWARM_UNINITIALIZED, /* strict mode with nodes that start without records */
-    SWARM_FOLLOWING      /* initialized nodes, but the clients state no maximum TTL */
+    SWARM_STRICT,       /* with initialized nodes */
+    SWARM_UNINITIALIZED /* strict mode with nodes that start empty */
 };
 
 enum swarm_fault {
@@ -34,13 +34,16 @@ enum swarm_fault {
     SWARM_EMPTY_RESTART,
     SWARM_WRONG_BOOT_CLOCK, /* an empty restart, after which a correction inflates the uptime */
     SWARM_SNAPSHOT_RESTART,
-    SWARM_PROMOTION,
+    SWARM_PROMOTION, /* of a replica that lags behind, which may be a former primary */
+    SWARM_FAILBACK,  /* the server follows a replica that lags behind, and is promoted again */
     SWARM_FLUSH,
     SWARM_EVICTION,
     SWARM_COUNTER_EXPIRY,
     SWARM_CLOCK_JUMP,
-    SWARM_MEMBERSHIP,  /* the operator starts a procedure from redlock_admin.h */
-    SWARM_REPLACEMENT, /* the operator replaces a running node with a server at another address */
+    SWARM_INIT, /* the operator repeats `redlock init` */
+    SWARM_MAX_TTL_CHANGE,
+    SWARM_REPLACEMENT,
+    SWARM_STRAY_CLIENT, /* a client with another quorum or node count asks for a fenced lock */
     SWARM_FAULT_KINDS
 };
 
@@ -51,7 +54,8 @@ struct swarm_control {
     uint32_t checks; /* mask of SIM_CHECK_*, or 0 for all */
     bool always_fence;
     bool ignore_assumptions; /* require mutual exclusion after any data loss */
-    bool trust_restarts;     /* give a restarted node a current record and epoch 0 */
+    bool trust_restarts;     /* give a restarted node a backdated marker and epoch 0 */
+    bool keep_old_server;    /* do not stop a server that is replaced */
     enum sim_commit_mode commit_mode;
 };
 
@@ -60,7 +64,7 @@ struct swarm_result {
     uint32_t applied;    /* checks that had something to verify */
     uint32_t waived;     /* checks for which a fault broke an assumption of at least one lock */
     uint64_t hash;       /* digest of all events */
-    uint64_t acquired, extended, faults;
+    uint64_t acquired, extended, faults, replacements;
 };
 
 /* Run one seed. */
@@ -71,11 +75,12 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
 enum {
     SWARM_MAX_WORKERS = 6,
     SWARM_MAX_FAULTS = 64,
+    SWARM_STRICT_MAX_TTL_MS = 4000,
     SWARM_SAMPLE_PERIOD_MS = 1000,
     SWARM_RECONNECT_MS = 4000 /* allows for a timeout, the reconnect backoff and a sample */
 };
 
-/* The history of one attempt's random value, across all processes that share it. */
+/* The history of one attempt's random value, across all processes that have owned it. */
 struct swarm_value {
     struct swarm_value *next; /* the previous attempt */
     char key[32], text[REDLOCK_OWNER_LEN];
@@ -87,7 +92,7 @@ struct swarm_value {
     int64_t acquired_ns; /* when the acquire succeeded, or 0 */
     int64_t promised_ns; /* latest deadline reported to any holder */
     int64_t fence;
-    bool exported;
+    bool detached;
     bool restored;   /* a snapshot brought one of its keys back */
     bool may_remain; /* no client is responsible for deleting the keys */
     bool continuity_waived;
@@ -128,23 +133,23 @@ struct swarm {
     int64_t max_ttl_ms; /* longest TTL that the workers request */
     int64_t think_ns;   /* longest pause between a worker's actions */
     int64_t end_ns;     /* end of the workload and the faults */
-    uint32_t clients;   /* number of application clients, and the index of the operator's client */
+    uint32_t clients;   /* application clients; the operator's and the stray client follow them */
 
     /* swarm_workload.c */
     struct swarm_worker workers[SWARM_MAX_WORKERS];
     uint32_t worker_count;
-    uint32_t fence_percent, share_percent, exit_percent, release_percent, force_percent;
-    struct redlock__ticket token; /* the latest exported lock */
-    const char *token_key;        /* NULL before the first export */
-    uint32_t ticket_list;         /* identifies the node list of its exporter */
+    uint32_t fence_percent, detach_percent, exit_percent, release_percent, force_percent;
+    struct redlock__ticket ticket;    /* of the lock that was detached last */
+    struct swarm_value *ticket_value; /* NULL if there is no ticket */
+    uint32_t ticket_list;             /* identifies the node list for which it is valid */
 
     /* swarm_operator.c */
     bool operator_busy;
-    int64_t standby_retired_ns; /* when the standby server was retired, or 0 */
-    bool replacing;             /* the new node list must not be used yet */
-    int64_t operator_max_ttl_ms;
-    struct redlock__admin_config admin;
-    struct redlock__admin_call *admin_call;
+    bool replaces_another; /* another replacement follows the current one */
+    int64_t new_max_ttl_ms, rollout_pause_ms;
+    unsigned init_flags;
+    struct redlock__admin_call *init_call;
+    uint64_t faults_before_call;
 
     /* swarm_faults.c */
     uint32_t durable_nodes; /* nodes that keep every write and never had a replica */
@@ -152,15 +157,14 @@ struct swarm {
     uint32_t injection_count;
     struct swarm_injection *armed; /* begins when a node executes `armed_command`; may be NULL */
     enum sim_command armed_command;
-    struct swarm_loss losses[SWARM_MAX_FAULTS];
+    struct swarm_loss losses[2 * SWARM_MAX_FAULTS];
     uint32_t loss_count;
     uint32_t emptied_nodes; /* nodes that have had a data loss */
     uint32_t damaged_nodes; /* nodes that have had a data loss, an eviction or a forward jump */
-    uint32_t retired_nodes; /* nodes that a procedure has retired at some time */
-    uint32_t unrecorded_flushes; /* nodes flushed while a client may have had no record of them */
-    uint32_t first_seen_refused; /* nodes that have failed the first-seen script */
-    bool restarts_hidden;        /* INFO failed, and standard mode carries on without it */
-    struct sim_server *snapshots[SIM_MAX_NODES];
+    bool restarts_hidden;   /* INFO failed, and standard mode carries on without it */
+    struct sim_server *snapshots[SIM_MAX_NODES]; /* also the data of the replicas */
+    uint32_t snapshot_percent;                   /* probability that a snapshot is refreshed */
+    uint32_t former_runs[SIM_MAX_NODES]; /* the run of a former primary that is a replica, or 0 */
     int64_t disturbed_until_ns[SIM_MAX_CLIENTS][SIM_MAX_NODES];
     uint32_t fencing_lost; /* nodes whose fencing state a fault has invalidated */
     bool clock_set_back;
@@ -187,21 +191,29 @@ void swarm_stop_workers(struct swarm *swarm);
 /* Replace a client with a new process. Its locks are not released. */
 void swarm_restart_client(struct swarm *swarm, uint32_t client);
 
-/* Start a procedure, which the operator repeats until it succeeds. The operator must be idle. */
-void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operation, uint32_t node);
+/* Let a client with another quorum or node count ask for a fenced lock, which must fail. */
+void swarm_run_stray_client(struct swarm *swarm);
 
-/* Retire the node at `standby_node` and initialize the standby server in its place. The operator
- * must be idle. */
-void swarm_start_replacement(struct swarm *swarm);
+/* Run `redlock init` until it succeeds. Like the next two, this needs an idle operator. */
+void swarm_start_init(struct swarm *swarm, unsigned flags);
 
-/* Restart the clients that still have the node list from before a replacement. */
-void swarm_distribute_node_list(struct swarm *swarm);
+/* Raise or lower the maximum TTL, one client at a time. */
+void swarm_start_max_ttl_change(struct swarm *swarm);
+
+/* Replace a node with an empty server at another address, one client at a time. */
+void swarm_start_replacement(struct swarm *swarm, uint32_t node);
+
+/* Make the operator abort an init that uses REDLOCK_ASSUME_NO_LOCKS and repeat it without. */
+void swarm_withdraw_assumption(struct swarm *swarm);
 
 /* Draw the kinds of fault and schedule them. All faults end by `end_ns`. */
 void swarm_schedule_faults(struct swarm *swarm);
 
 /* Record that a lock is about to be released by force, which breaks assumption A4. */
 void swarm_record_forced_release(struct swarm *swarm, struct swarm_value *value);
+
+/* Record that an empty server has just taken the place of `node`. */
+void swarm_record_replacement(struct swarm *swarm, uint32_t node);
 
 /* Begin the fault that waits for a node to execute `command`, if any. */
 void swarm_trigger_fault(struct swarm *swarm, const struct sim_conn *conn,
@@ -216,9 +228,6 @@ void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim
 
 /* Record a lock event in the history and check it. The lock's `user` becomes its swarm_value. */
 void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_event event);
-
-/* Check that no lock outlasts the operator's maximum TTL, whose lowering has just succeeded. */
-void swarm_check_lowered_max_ttl(struct swarm *swarm);
 
 /* Record that the application has learned a lock's current deadline. */
 void swarm_record_deadline(struct swarm *swarm, struct sim_lock *lock);

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "lock/validity.h"
-#include "proto/record.h"
 #include "swarm.h"
 
 enum {
@@ -99,6 +98,8 @@ static void record_data_loss(struct swarm *swarm, uint32_t node, int64_t noticed
     record_key_loss(swarm, node, noticed_ns > sim->now_ns ? noticed_ns : 0);
     swarm->fencing_lost |= UINT32_C(1) << node;
     swarm->emptied_nodes |= UINT32_C(1) << node;
+    if (redlock__count_nodes(swarm->emptied_nodes) == sim->config.n)
+        swarm_withdraw_assumption(swarm);
     swarm->losses[swarm->loss_count++] = (struct swarm_loss){
         node, sim->servers[node].number, sim->now_ns, noticed_ns, swarm->max_ttl_ms};
 }
@@ -127,7 +128,7 @@ static void require_detection(struct sim *sim, void *context)
 
     for (struct swarm_value *value = swarm->values; value != NULL; value = value->next) {
         bool sampled =
-            !value->exported && value->acquired_ns != 0 && value->acquired_ns < fault->begin_ns;
+            !value->detached && value->acquired_ns != 0 && value->acquired_ns < fault->begin_ns;
 
         for (uint32_t i = 0; sampled && i < swarm->injection_count; i++) {
             const struct swarm_injection *other = &swarm->injections[i];
@@ -157,13 +158,6 @@ static void update_fencing_assumption(struct swarm *swarm)
     if (swarm->fence_percent != 0 && swarm->clock_set_back &&
         redlock__count_nodes(swarm->fencing_lost) >= sim_quorum(swarm->sim))
         swarm->result.waived |= SIM_CHECK_FENCING;
-}
-
-/* "Quarantine": without a record, only the first-seen script reveals a flush. */
-static void update_flush_assumption(struct swarm *swarm, uint32_t node)
-{
-    if (((swarm->unrecorded_flushes & swarm->first_seen_refused) >> node & 1) != 0)
-        waive_quarantine(swarm, node);
 }
 
 /* Exempt the lock keys on a node from the cleanup check, because a fault prolonged their lives. */
@@ -293,10 +287,6 @@ static void begin_errors(struct swarm *swarm, const struct swarm_injection *faul
     do {
         sim_set_error(swarm->sim, fault->node, draw_command(swarm), error);
     } while (swarm_chance(swarm, 60));
-    if (server->error[SIM_FIRST_SEEN] != NULL) {
-        swarm->first_seen_refused |= UINT32_C(1) << fault->node;
-        update_flush_assumption(swarm, fault->node);
-    }
     if (server->error[SIM_INFO_SERVER] == error && strncmp(error, "ERR", 3) == 0) {
         /* "Keys restored from a snapshot": only INFO reveals a restart. */
         swarm->restarts_hidden |= swarm->sim->config.max_ttl_ms == 0;
@@ -340,7 +330,6 @@ static bool is_durable(const struct sim_server *server)
 static void stop_node(struct swarm *swarm, const struct swarm_injection *fault)
 {
     sim_stop_server(swarm->sim, fault->node);
-    swarm->sim->servers[fault->node].second_offset = -1;
     if ((swarm->durable_nodes >> fault->node & 1) == 0)
         swarm->fencing_lost |= UINT32_C(1) << fault->node;
 }
@@ -365,16 +354,13 @@ static void stop_and_empty_node(struct swarm *swarm, const struct swarm_injectio
     sim_server_flush(&swarm->sim->servers[fault->node]);
 }
 
-/* Stop a node and put its snapshot in place. A durable node has no snapshot and keeps its data. */
-static void stop_and_restore_node(struct swarm *swarm, const struct swarm_injection *fault)
+/* Put a node's snapshot in place, including the marker and the fencing state that it has. */
+static void load_snapshot(struct swarm *swarm, uint32_t node, int64_t noticed_ns)
 {
-    struct sim_server *server = &swarm->sim->servers[fault->node];
+    struct sim_server *server = &swarm->sim->servers[node];
 
-    stop_node(swarm, fault);
-    if (is_durable(server))
-        return;
-    record_data_loss(swarm, fault->node, swarm->sim->now_ns);
-    sim_server_copy_keys(server, swarm->snapshots[fault->node]);
+    record_data_loss(swarm, node, noticed_ns);
+    sim_server_copy_keys(server, swarm->snapshots[node]);
     waive_cleanup(swarm, server);
     for (size_t i = 0; i < server->entry_count; i++) {
         struct swarm_value *value = swarm_find_value(swarm, server->entries[i].value);
@@ -384,33 +370,65 @@ static void stop_and_restore_node(struct swarm *swarm, const struct swarm_inject
     }
 }
 
-/* Replace a node with a replica that lags behind. Restarting the replica hides the promotion. */
+/* Stop a node and load its snapshot. A durable node has no snapshot and keeps its data. */
+static void stop_and_restore_node(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    stop_node(swarm, fault);
+    if (!is_durable(&swarm->sim->servers[fault->node]))
+        load_snapshot(swarm, fault->node, swarm->sim->now_ns);
+}
+
+/*
+ * Let a node's replica take over. The old primary may become its replica and return later with the
+ * same run ID. Restarting the replica gives it a new run ID and hides the promotion.
+ */
 static void promote_replica(struct swarm *swarm, const struct swarm_injection *fault)
 {
     struct sim_server *server = &swarm->sim->servers[fault->node];
+    uint32_t old_run = server->run, *former_run = &swarm->former_runs[fault->node];
 
-    stop_and_restore_node(swarm, fault);
-    if (server->replicas == 0)
+    if (!server->down)
         return;
-    if (swarm_chance(swarm, 50))
-        server->second_offset = 1000 + server->run;
-    if (swarm->mode == SWARM_STRICT)
+    start_node(swarm, fault);
+    if (server->replicas == 0 || swarm->control->trust_restarts)
+        return;
+    if (swarm_chance(swarm, 70)) {
+        sim_server_promote(server);
+        server->run = *former_run != 0 ? *former_run : server->run;
+    }
+    *former_run = swarm_chance(swarm, 70) ? old_run : 0;
+    if (*former_run == 0 && swarm->mode == SWARM_STRICT)
         server->replicas = swarm->sim->config.replicas;
 }
 
-/* Save the keys of all nodes, and schedule the next snapshot. */
+/* Fail over and back before any client connects. The server keeps its run ID, but loses data. */
+static void fail_back(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim_server *server = &swarm->sim->servers[fault->node];
+
+    if (server->replicas == 0 || server->down)
+        return;
+    sim_stop_server(swarm->sim, fault->node);
+    load_snapshot(swarm, fault->node, swarm->sim->now_ns);
+    sim_server_promote(server);
+    server->down = false;
+}
+
+/* Save the keys of some nodes, and schedule the next snapshot. */
 static void take_snapshots(struct sim *sim, void *context)
 {
     struct swarm *swarm = context;
 
     if (sim->now_ns >= swarm->end_ns)
         return;
-    sim_trace(sim, "the nodes save snapshots");
     for (uint32_t i = 0; i < sim->config.n; i++) {
         if (swarm->snapshots[i] == NULL)
             swarm->snapshots[i] = calloc(1, sizeof(struct sim_server));
+        else if (!swarm_chance(swarm, swarm->snapshot_percent))
+            continue;
         if (swarm->snapshots[i] == NULL)
             abort();
+        sim_trace(sim, "node %u saves a snapshot", i);
         sim_server_copy_keys(swarm->snapshots[i], &sim->servers[i]);
     }
     sim_at(sim, swarm_between(swarm, 1, 8 * swarm->think_ns), take_snapshots, swarm);
@@ -421,15 +439,11 @@ static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
     bool detectable = sim->config.replicas == 0;
-    bool has_record = sim_value(sim, fault->node, REDLOCK__RECORD_KEY) != NULL;
     int64_t noticed_ns = sim->now_ns + sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS);
 
     record_data_loss(swarm, fault->node, detectable ? noticed_ns : INT64_MAX);
-    if (has_record && swarm->mode != SWARM_UNINITIALIZED)
+    if (swarm->mode != SWARM_STANDARD)
         expect_detection(swarm, fault);
-    else
-        swarm->unrecorded_flushes |= UINT32_C(1) << fault->node;
-    update_flush_assumption(swarm, fault->node);
     sim_server_flush(&sim->servers[fault->node]);
 }
 
@@ -467,54 +481,47 @@ static void jump_clock(struct swarm *swarm, const struct swarm_injection *fault)
     sim_server_jump_clock(server, jump_ms * SIM_MS);
 }
 
-/* Record that a node is taken out of service, which idle clients may notice at any later time. */
-static void record_retirement(struct swarm *swarm, const struct swarm_injection *fault)
+/* ---- operator and stray client ------------------------------------------ */
+
+/* Repeat init. A deployment script may claim that no lock is held, unless all nodes are empty. */
+static void repeat_init(struct swarm *swarm, const struct swarm_injection *fault)
 {
-    swarm->fencing_lost |= UINT32_C(1) << fault->node;
-    swarm->retired_nodes |= UINT32_C(1) << fault->node;
-    disturb_links(swarm, fault, INT64_MAX);
+    bool has_state = redlock__count_nodes(swarm->emptied_nodes) < swarm->sim->config.n;
+
+    (void)fault;
+    if (swarm->mode != SWARM_STANDARD && !swarm->operator_busy)
+        swarm_start_init(swarm, has_state && swarm_chance(swarm, 70) ? REDLOCK_ASSUME_NO_LOCKS : 0);
 }
 
-/* Return true if the operator can start a procedure. */
-static bool is_operator_available(const struct swarm *swarm)
+static void change_max_ttl(struct swarm *swarm, const struct swarm_injection *fault)
 {
-    return swarm->mode != SWARM_STANDARD && !swarm->operator_busy && !swarm->replacing;
+    (void)fault;
+    if (swarm->mode != SWARM_STANDARD && !swarm->operator_busy)
+        swarm_start_max_ttl_change(swarm);
 }
 
-static void change_membership(struct swarm *swarm, const struct swarm_injection *fault)
-{
-    enum redlock__admin_operation operation =
-        (enum redlock__admin_operation)swarm_pick(swarm, REDLOCK__RECOVER_FENCING + 1);
-    bool replaces = operation == REDLOCK__RETIRE_NODE || operation == REDLOCK__REPLACE_NODE;
-
-    if (!is_operator_available(swarm) || (replaces && swarm->sim->config.n == 1))
-        return;
-    if (operation == REDLOCK__REPLACE_NODE) { /* a new server takes over the address */
-        stop_and_empty_node(swarm, fault);
-        start_node(swarm, fault);
-    }
-    if (replaces)
-        record_retirement(swarm, fault);
-    swarm_start_admin(swarm, operation, fault->node);
-}
-
-/* Replace a running node. "Replacing a node" assumes that the old server keeps its record. */
+/* Replace a node, unless the wait in standard mode would outlast the run. */
 static void replace_server(struct swarm *swarm, const struct swarm_injection *fault)
 {
-    struct sim *sim = swarm->sim;
-    struct sim_server *server = &sim->servers[fault->node];
+    if (swarm->max_ttl_ms <= SWARM_STRICT_MAX_TTL_MS && !swarm->operator_busy)
+        swarm_start_replacement(swarm, fault->node);
+}
 
-    if (!is_operator_available(swarm) || sim->config.n == 1 || server->down || server->paused)
-        return;
-    record_retirement(swarm, fault);
-    swarm->clock_set_back |= sim->standby.wall_ns < server->wall_ns;
-    swarm_start_replacement(swarm);
-    /* Keep the workload running beyond the new node's quarantine, unless that takes many steps. */
-    if (swarm->think_ns > 40 * SIM_MS)
-        swarm->end_ns =
-            redlock__max(swarm->end_ns, sim->now_ns + (2 * swarm->max_ttl_ms + 2000) * SIM_MS);
-    if (swarm->snapshots[fault->node] != NULL)
-        sim_server_copy_keys(swarm->snapshots[fault->node], server);
+void swarm_record_replacement(struct swarm *swarm, uint32_t node)
+{
+    record_data_loss(swarm, node, swarm->sim->now_ns); /* The new server has no keys to excuse. */
+    for (uint32_t c = 0; c < swarm->clients; c++)
+        swarm->disturbed_until_ns[c][node] = INT64_MAX;
+    swarm->former_runs[node] = 0;
+    if (swarm->snapshots[node] != NULL)
+        sim_server_flush(swarm->snapshots[node]);
+    update_fencing_assumption(swarm);
+}
+
+static void run_stray_client(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    (void)fault;
+    swarm_run_stray_client(swarm);
 }
 
 /* ---- scheduling --------------------------------------------------------- */
@@ -522,7 +529,8 @@ static void replace_server(struct swarm *swarm, const struct swarm_injection *fa
 enum scope {
     LINK,
     CLIENT,
-    NODE
+    NODE,
+    NO_LINK
 };
 
 static const struct {
@@ -546,20 +554,25 @@ static const struct {
     [SWARM_WRONG_BOOT_CLOCK] = {"empty restart, wrong clock", NODE, stop_and_empty_node, start_node,
                                 false},
     [SWARM_SNAPSHOT_RESTART] = {"snapshot restart", NODE, stop_and_restore_node, start_node, false},
-    [SWARM_PROMOTION] = {"replica promotion", NODE, promote_replica, start_node, false},
+    [SWARM_PROMOTION] = {"replica promotion", NODE, stop_and_restore_node, promote_replica, false},
+    [SWARM_FAILBACK] = {"failback", NODE, fail_back, NULL, false},
     [SWARM_FLUSH] = {"flush", NODE, flush_node, NULL, true},
     [SWARM_EVICTION] = {"eviction", NODE, evict_keys, NULL, false},
     [SWARM_COUNTER_EXPIRY] = {"fencing counter expiry", NODE, expire_counter, NULL, false},
     [SWARM_CLOCK_JUMP] = {"clock jump", NODE, jump_clock, NULL, true},
-    [SWARM_MEMBERSHIP] = {"membership change", NODE, change_membership, NULL, false},
-    [SWARM_REPLACEMENT] = {"replacement", NODE, replace_server, NULL, false},
+    [SWARM_INIT] = {"repeated init", NO_LINK, repeat_init, NULL, false},
+    [SWARM_MAX_TTL_CHANGE] = {"new maximum TTL", NO_LINK, change_max_ttl, NULL, false},
+    [SWARM_REPLACEMENT] = {"replacement", NO_LINK, replace_server, NULL, false},
+    [SWARM_STRAY_CLIENT] = {"stray client", NO_LINK, run_stray_client, NULL, false},
 };
 
 static void trace_fault(struct sim *sim, const char *prefix, const struct swarm_injection *fault)
 {
     const char *name = kinds[fault->kind].name;
 
-    if (fault->clients == SIM_ALL)
+    if (kinds[fault->kind].scope == NO_LINK)
+        sim_trace(sim, "%s: %s", prefix, name);
+    else if (fault->clients == SIM_ALL)
         sim_trace(sim, "%s: %s, node %u", prefix, name, fault->node);
     else if (fault->nodes == SIM_ALL)
         sim_trace(sim, "%s: %s, client %u", prefix, name, fault->client);
@@ -587,12 +600,11 @@ static void begin_fault(struct sim *sim, void *context)
         return;
     swarm->result.faults++;
     fault->begin_ns = sim->now_ns;
-    if (fault->kind == SWARM_REPLACEMENT)
-        fault->node = sim->standby_node;
     fault->clients = fault->clients == SIM_ALL ? SIM_ALL : (int)fault->client;
     fault->nodes = fault->nodes == SIM_ALL ? SIM_ALL : (int)fault->node;
     trace_fault(sim, "fault", fault);
-    disturb_links(swarm, fault, kinds[fault->kind].lasting ? INT64_MAX : end_ns + aftermath_ns);
+    if (kinds[fault->kind].scope != NO_LINK)
+        disturb_links(swarm, fault, kinds[fault->kind].lasting ? INT64_MAX : end_ns + aftermath_ns);
     kinds[fault->kind].begin(swarm, fault);
     update_fencing_assumption(swarm);
     if (kinds[fault->kind].end != NULL)
@@ -638,7 +650,8 @@ static void schedule_fault(struct swarm *swarm, enum swarm_fault kind)
     uint32_t n = swarm->sim->config.n;
     enum scope scope =
         kinds[kind].scope == LINK && swarm_chance(swarm, 25) ? NODE : kinds[kind].scope;
-    uint32_t count = scope != CLIENT && swarm_chance(swarm, 25) ? 1 + swarm_pick(swarm, n) : 1;
+    uint32_t count =
+        (scope == LINK || scope == NODE) && swarm_chance(swarm, 25) ? 1 + swarm_pick(swarm, n) : 1;
     int64_t longest_ns = swarm->think_ns * (swarm_chance(swarm, 50) ? 1 : 8);
     struct swarm_injection fault = {0};
 
@@ -686,7 +699,8 @@ void swarm_schedule_faults(struct swarm *swarm)
     /* A few kinds per seed reach deeper states than all kinds at once. */
     for (uint32_t left = enabled == 0 ? 1 + swarm_pick(swarm, 8) : 0; left > 0; left--)
         enabled |= UINT32_C(1) << swarm_pick(swarm, SWARM_FAULT_KINDS);
-    if ((enabled & (1 << SWARM_SNAPSHOT_RESTART | 1 << SWARM_PROMOTION)) != 0)
+    swarm->snapshot_percent = swarm_chance(swarm, 60) ? 100 : 20;
+    if ((enabled & (1 << SWARM_SNAPSHOT_RESTART | 1 << SWARM_PROMOTION | 1 << SWARM_FAILBACK)) != 0)
         take_snapshots(swarm->sim, swarm);
     while (swarm->injection_count < count) {
         enum swarm_fault kind = (enum swarm_fault)swarm_pick(swarm, SWARM_FAULT_KINDS);

@@ -140,23 +140,6 @@ static void check_quarantine(struct swarm *swarm, const struct sim_lock *lock)
     }
 }
 
-/* Check that a client with the old node list stops counting a retired server within a second. */
-static void check_retirement(struct swarm *swarm, const struct sim_lock *lock)
-{
-    struct sim *sim = swarm->sim;
-    const struct sim_client *client = &sim->clients[lock->client];
-    int64_t age_ns = sim_instant(client, lock->lease->round.start_ns) - swarm->standby_retired_ns;
-
-    if (!client->lists_standby || swarm->standby_retired_ns == 0 ||
-        age_ns <= sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS))
-        return;
-    sim->applied |= SIM_CHECK_QUARANTINE;
-    if ((lock->lease->round.ours >> sim->standby_node & 1) != 0)
-        sim_violate(sim, SIM_CHECK_QUARANTINE,
-                    "client %u counts a server that was retired %lld ms ago", lock->client,
-                    (long long)(age_ns / SIM_MS));
-}
-
 /* Check that no other acquire ran and succeeded between a lock's acquire and its latest extend. */
 static void check_continuity(struct swarm *swarm, const struct sim_lock *lock)
 {
@@ -190,18 +173,14 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
                               lock->lease->ttl_ms * SIM_MS <= 4 * round_trip_ns;
     uint32_t healthy = 0;
 
-    /* A token names only the grants that arrived before the export. */
+    /* A ticket names only the grants that arrived before the detach. */
     if (lock->lease->imported || value->exposure.released)
         return;
-    for (uint32_t i = 0; i < sim->config.n; i++) {
-        bool needs_script = value->exported && (sim->servers[i].forbidden & REDLOCK__CAN_EVAL) != 0;
-
-        healthy += (value->granted >> i & 1) != 0 && !needs_script &&
+    for (uint32_t i = 0; i < sim->config.n; i++)
+        healthy += (value->granted >> i & 1) != 0 &&
                    swarm->disturbed_until_ns[lock->client][i] < value->exposure.started_ns;
-    }
     if (healthy < sim_quorum(sim) ||
-        (replies_in_transit &&
-         (value->granted & (swarm->damaged_nodes | swarm->retired_nodes)) != 0)) {
+        (replies_in_transit && (value->granted & swarm->damaged_nodes) != 0)) {
         swarm->result.waived |= SIM_CHECK_EXTEND;
         return;
     }
@@ -240,28 +219,14 @@ static void check_ttl_limit(struct sim *sim, const struct swarm_value *value, in
                     (long long)limit_ms);
 }
 
-void swarm_check_lowered_max_ttl(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-
-    /* A node that loses its record may get the previous maximum back from a client. */
-    if (swarm->emptied_nodes != 0) {
-        swarm->result.waived |= SIM_CHECK_TTL_LIMITS;
-        return;
-    }
-    for (const struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next)
-        if (sim_held(sim, lock))
-            check_ttl_limit(sim, lock->user, get_deadline_ns(sim, lock), sim->now_ns,
-                            swarm->operator_max_ttl_ms);
-}
-
 /* Check a new deadline against the client's maximum TTL and the lock's maximum hold time. */
 static void check_new_deadline(struct sim *sim, const struct sim_lock *lock)
 {
     int64_t deadline_ns = get_deadline_ns(sim, lock);
+    int64_t max_ttl_ms = sim->clients[lock->client].max_ttl_ms;
 
-    if (sim->config.max_ttl_ms != 0)
-        check_ttl_limit(sim, lock->user, deadline_ns, sim->now_ns, sim->config.max_ttl_ms);
+    if (max_ttl_ms != 0)
+        check_ttl_limit(sim, lock->user, deadline_ns, sim->now_ns, max_ttl_ms);
     if (lock->max_hold_ms != 0 && !lock->lease->provisional)
         check_ttl_limit(sim, lock->user, deadline_ns, lock->held_since_ns, lock->max_hold_ms);
 }
@@ -277,7 +242,6 @@ static void record_success(struct swarm *swarm, struct sim_lock *lock)
     if (!lock->lease->provisional)
         swarm_record_deadline(swarm, lock);
     check_new_deadline(sim, lock);
-    check_retirement(swarm, lock);
     sim_check_validity(sim, lock, get_deadline_ns(sim, lock) - 1);
     if (value->acquired_ns == 0) {
         swarm->result.acquired++;

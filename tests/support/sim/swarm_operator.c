@@ -1,144 +1,187 @@
 /*
- * The swarm's operator, who runs the procedures of docs/operations.md with a separate client.
+ * The swarm's operator, who follows the procedures of docs/operations.md one at a time. A procedure
+ * is a chain of scheduled steps, and `operator_busy` is set until its last one.
  */
 #include "lock/validity.h"
 #include "swarm.h"
 
-static void call_admin(struct sim *sim, void *context);
-
-/* Restart every application with the operator's maximum TTL, unless they state none. */
-static void reconfigure_clients(struct swarm *swarm)
+/* Keep the workload running for another `duration_ms`, unless that takes too many steps. */
+static void prolong_run(struct swarm *swarm, int64_t duration_ms)
 {
-    swarm->max_ttl_ms = swarm->operator_max_ttl_ms;
-    if (swarm->mode == SWARM_FOLLOWING)
-        return;
-    swarm->sim->config.max_ttl_ms = swarm->max_ttl_ms;
-    for (uint32_t c = 0; c < swarm->clients; c++)
-        swarm_restart_client(swarm, c);
+    struct sim *sim = swarm->sim;
+
+    if (swarm->think_ns > 40 * SIM_MS && sim->now_ns < swarm->end_ns)
+        swarm->end_ns = redlock__max(swarm->end_ns, sim->now_ns + duration_ms * SIM_MS);
 }
 
-/* Restart a client with the current node list. */
-static void switch_node_list(struct swarm *swarm, uint32_t client)
-{
-    sim_trace(swarm->sim, "client %u gets the new node list", client);
-    swarm->sim->clients[client].lists_standby = false;
-    swarm_restart_client(swarm, client);
-}
+/* ---- redlock init ------------------------------------------------------- */
 
-/* Give the new node list to some clients. The others keep the old one until the next replacement.
- */
-static void finish_replacement(struct swarm *swarm)
-{
-    swarm->replacing = false;
-    for (uint32_t c = 0; c < swarm->clients; c++)
-        if (swarm_chance(swarm, 50))
-            switch_node_list(swarm, c);
-}
+static void call_init(struct sim *sim, void *context);
 
-/* End the operator's client, and continue a successful procedure that has another step. */
-static void finish_admin(struct swarm *swarm, bool succeeded)
+static void finish_init(struct swarm *swarm)
 {
     sim_kill_client(swarm->sim, swarm->clients);
     swarm->operator_busy = false;
-    if (succeeded && swarm->operator_max_ttl_ms < swarm->max_ttl_ms) {
-        swarm_check_lowered_max_ttl(swarm);
-        reconfigure_clients(swarm);
-    }
-    if (succeeded && swarm->admin.operation == REDLOCK__RETIRE_NODE && swarm->replacing)
-        swarm->standby_retired_ns = swarm->sim->now_ns;
-    if (succeeded && swarm->admin.operation == REDLOCK__RETIRE_NODE)
-        swarm_start_admin(swarm, REDLOCK__REPLACE_NODE, (uint32_t)swarm->admin.node);
-    else if (succeeded && swarm->replacing)
-        finish_replacement(swarm);
-}
-
-/* Return true if the faults explain why no node has an active membership record. */
-static bool may_be_uninitialized(const struct swarm *swarm)
-{
-    return swarm->mode == SWARM_UNINITIALIZED ||
-           redlock__count_nodes(swarm->emptied_nodes | swarm->retired_nodes) ==
-               swarm->sim->config.n;
-}
-
-/* Start the operator's client, or replace it with a new process. */
-static void start_operator_client(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-    int64_t clients_max_ttl_ms = sim->config.max_ttl_ms;
-
-    sim->config.max_ttl_ms = swarm->operator_max_ttl_ms;
-    sim->clients[swarm->clients].lists_standby =
-        swarm->replacing && swarm->admin.operation == REDLOCK__RETIRE_NODE;
-    sim_start_client(sim, swarm->clients);
-    sim->config.max_ttl_ms = clients_max_ttl_ms;
+    swarm->init_flags = 0;
+    if (swarm->faults_before_call == swarm->result.faults)
+        swarm->fencing_lost = 0;
+    if (swarm->replaces_another && swarm->sim->now_ns < swarm->end_ns)
+        swarm_start_replacement(swarm, swarm_pick(swarm, swarm->sim->config.n));
 }
 
 /* Collect the result of the operator's call, and repeat a call that is pending or failed. */
-static void poll_admin(struct sim *sim, void *context)
+static void poll_init(struct sim *sim, void *context)
 {
     struct swarm *swarm = context;
-    int result = swarm->admin_call->result;
-    int64_t wait_ms = result == REDLOCK_PENDING ? swarm->admin_call->wait_ms : 500;
+    int result;
+    int64_t wait_ms;
 
     if (sim->now_ns < swarm->end_ns && swarm_chance(swarm, 3)) {
         sim_trace(sim, "fault: the operator's process crashes, and the command is run again");
-        start_operator_client(swarm);
-        call_admin(sim, swarm);
+        sim_kill_client(sim, swarm->clients);
+    }
+    if (sim->clients[swarm->clients].engine == NULL) {
+        call_init(sim, swarm);
         return;
     }
-    if (!swarm->admin_call->done) {
-        sim_at(sim, swarm_between(swarm, 1, 20) * SIM_MS, poll_admin, swarm);
+    if (!swarm->init_call->done) {
+        sim_at(sim, swarm_between(swarm, 1, 20) * SIM_MS, poll_init, swarm);
         return;
     }
+    result = swarm->init_call->result;
+    wait_ms = result == REDLOCK_PENDING ? swarm->init_call->wait_ms : 500;
     sim_trace(sim, "operator: result: %s", redlock_strerror(result));
-    redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->admin_call);
-    if (result == REDLOCK_ERR_MISCONFIGURED && !may_be_uninitialized(swarm))
-        sim_violate(sim, SIM_CHECK_RECOVERY, "the operator finds no membership record");
-    if (result == REDLOCK_OK || result == REDLOCK_ERR_MISCONFIGURED)
-        finish_admin(swarm, result == REDLOCK_OK);
+    redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->init_call);
+    if (result == REDLOCK_ERR_MISCONFIGURED) {
+        if (redlock__count_nodes(swarm->fencing_lost) < sim_quorum(sim))
+            sim_violate(sim, SIM_CHECK_RECOVERY, "init fails, although fencing can recover");
+        swarm->init_flags |= REDLOCK_RECOVER_FENCING;
+    }
+    if (result == REDLOCK_OK)
+        finish_init(swarm);
     else
-        sim_at(sim, wait_ms * SIM_MS, call_admin, swarm);
+        sim_at(sim, wait_ms * SIM_MS, call_init, swarm);
 }
 
-static void call_admin(struct sim *sim, void *context)
+static void call_init(struct sim *sim, void *context)
 {
-    static const char *const names[] = {"initialize", "change the maximum TTL", "retire", "replace",
-                                        "recover fencing"};
     struct swarm *swarm = context;
 
-    sim_trace(sim, "operator (client %u): %s, node %zu, maximum TTL %lld ms", swarm->clients,
-              names[swarm->admin.operation], swarm->admin.node,
-              (long long)swarm->operator_max_ttl_ms);
-    swarm->admin_call = sim_start_admin(sim, swarm->clients, swarm->admin);
-    sim_at(sim, 0, poll_admin, swarm);
+    sim_trace(sim, "operator (client %u): init, flags %u", swarm->clients, swarm->init_flags);
+    sim->clients[swarm->clients].lists_old_server = false;
+    if (sim->clients[swarm->clients].engine == NULL)
+        sim_start_client(sim, swarm->clients);
+    swarm->faults_before_call = swarm->result.faults;
+    swarm->init_call = sim_start_admin(sim, swarm->clients, swarm->init_flags);
+    sim_at(sim, 0, poll_init, swarm);
 }
 
-void swarm_start_admin(struct swarm *swarm, enum redlock__admin_operation operation, uint32_t node)
+void swarm_start_init(struct swarm *swarm, unsigned flags)
 {
     swarm->operator_busy = true;
-    swarm->admin = (struct redlock__admin_config){.operation = operation, .node = node};
-    swarm->operator_max_ttl_ms = swarm->max_ttl_ms;
-    if (operation == REDLOCK__CHANGE_MAX_TTL)
-        swarm->operator_max_ttl_ms = swarm_between(swarm, 100, 3000);
-    if (swarm->operator_max_ttl_ms > swarm->max_ttl_ms)
-        reconfigure_clients(swarm);
-    start_operator_client(swarm);
-    call_admin(swarm->sim, swarm);
+    swarm->init_flags = flags;
+    call_init(swarm->sim, swarm);
 }
 
-void swarm_start_replacement(struct swarm *swarm)
+void swarm_withdraw_assumption(struct swarm *swarm)
 {
-    swarm_distribute_node_list(swarm);
-    sim_swap_standby(swarm->sim);
-    swarm->standby_retired_ns = 0;
-    swarm->replacing = true;
-    swarm_start_admin(swarm, REDLOCK__RETIRE_NODE, swarm->sim->standby_node);
+    if ((swarm->init_flags & REDLOCK_ASSUME_NO_LOCKS) == 0)
+        return;
+    swarm->init_flags &= ~REDLOCK_ASSUME_NO_LOCKS;
+    sim_kill_client(swarm->sim, swarm->clients);
 }
 
-void swarm_distribute_node_list(struct swarm *swarm)
+/* ---- roll-outs ---------------------------------------------------------- */
+
+/* Restart one client that has old settings, and come back later. Return false if there is none. */
+static bool update_next_client(struct swarm *swarm, sim_call_fn *next_step)
 {
-    swarm->replacing = false;
-    for (uint32_t c = 0; c < swarm->clients; c++)
-        if (swarm->sim->clients[c].lists_standby)
-            switch_node_list(swarm, c);
+    struct sim *sim = swarm->sim;
+    uint32_t first = swarm_pick(swarm, swarm->clients);
+
+    for (uint32_t i = 0; i < swarm->clients; i++) {
+        uint32_t c = (first + i) % swarm->clients;
+        struct sim_client *client = &sim->clients[c];
+
+        if (!client->lists_old_server && client->max_ttl_ms == sim->config.max_ttl_ms)
+            continue;
+        sim_trace(sim, "operator: client %u gets the new settings", c);
+        client->lists_old_server = false;
+        swarm_restart_client(swarm, c);
+        sim_at(sim, swarm_between(swarm, 0, swarm->rollout_pause_ms) * SIM_MS, next_step, swarm);
+        return true;
+    }
+    return false;
+}
+
+/* Draw the speed of a roll-out. A slow one outlasts a quarantine. */
+static void begin_rollout(struct swarm *swarm)
+{
+    swarm->operator_busy = true;
+    swarm->rollout_pause_ms = swarm_chance(swarm, 50) ? 100 : swarm->max_ttl_ms + 2000;
+    prolong_run(swarm, 2 * swarm->max_ttl_ms + swarm->rollout_pause_ms + 1500);
+}
+
+/* Give every client the new maximum TTL, and only then let the applications use it. */
+static void roll_out_max_ttl(struct sim *sim, void *context)
+{
+    struct swarm *swarm = context;
+
+    sim->config.max_ttl_ms = swarm->new_max_ttl_ms;
+    if (update_next_client(swarm, roll_out_max_ttl))
+        return;
+    swarm->max_ttl_ms = swarm->new_max_ttl_ms;
+    swarm->operator_busy = false;
+}
+
+/* Wait until no application has a lock whose TTL exceeds the new maximum, or can rely on one. */
+static void await_longer_locks(struct sim *sim, void *context)
+{
+    struct swarm *swarm = context;
+    bool in_use = false;
+
+    if (swarm->ticket.ttl_ms > swarm->new_max_ttl_ms)
+        swarm->ticket_value = NULL;
+    for (const struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next)
+        in_use |= lock->longest_ttl_ms > swarm->new_max_ttl_ms;
+    sim_at(sim, in_use ? swarm->think_ns : 0, in_use ? await_longer_locks : roll_out_max_ttl,
+           swarm);
+}
+
+void swarm_start_max_ttl_change(struct swarm *swarm)
+{
+    begin_rollout(swarm);
+    swarm->new_max_ttl_ms = swarm_between(swarm, 100, SWARM_STRICT_MAX_TTL_MS);
+    sim_trace(swarm->sim, "operator: new maximum TTL %lld ms", (long long)swarm->new_max_ttl_ms);
+    swarm->max_ttl_ms = redlock__min(swarm->max_ttl_ms, swarm->new_max_ttl_ms);
+    await_longer_locks(swarm->sim, swarm);
+}
+
+/* Give every client the new node list, and then wait until the new server has recovered. */
+static void roll_out_node_list(struct sim *sim, void *context)
+{
+    struct swarm *swarm = context;
+
+    (void)sim;
+    if (update_next_client(swarm, roll_out_node_list))
+        return;
+    if (swarm->mode == SWARM_STANDARD)
+        swarm->operator_busy = false;
+    else
+        swarm_start_init(swarm, 0);
+}
+
+void swarm_start_replacement(struct swarm *swarm, uint32_t node)
+{
+    struct sim *sim = swarm->sim;
+    int64_t wait_ms = swarm->mode == SWARM_STANDARD ? swarm->max_ttl_ms : 0;
+
+    sim_trace(sim, "operator: replace node %u", node);
+    begin_rollout(swarm);
+    swarm->replaces_another = swarm->result.replacements++ < 2 && swarm_chance(swarm, 40);
+    if (!swarm->control->keep_old_server)
+        sim_stop_server(sim, node);
+    sim_replace_server(sim, node);
+    swarm_record_replacement(swarm, node);
+    sim_at(sim, sim_client_duration_ns(sim, wait_ms), roll_out_node_list, swarm);
 }

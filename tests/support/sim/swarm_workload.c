@@ -9,7 +9,7 @@
 static int64_t draw_ttl_ms(struct swarm *swarm)
 {
     if (swarm->sim->config.max_ttl_ms != 0 && swarm_chance(swarm, 2))
-        return 2 * swarm->max_ttl_ms; /* The client must refuse this. */
+        return 2 * SWARM_STRICT_MAX_TTL_MS; /* The client must refuse this. */
     if (swarm_chance(swarm, 25))
         return swarm->max_ttl_ms;
     return swarm_between(swarm, redlock__max(swarm->max_ttl_ms / 10, 10), swarm->max_ttl_ms);
@@ -40,17 +40,32 @@ static struct redlock__lease_config draw_lock_options(struct swarm *swarm, int64
 /* Return a number that distinguishes the node lists before and after a replacement. */
 static uint32_t identify_node_list(struct sim *sim, uint32_t client)
 {
-    return sim_server_of(sim, client, sim->standby_node)->number;
+    uint32_t sum = 0;
+
+    for (uint32_t i = 0; i < sim->config.n; i++)
+        sum += sim_server_of(sim, client, i)->number;
+    return sum;
 }
 
-/* Start an acquire, or import the latest token, which may be stale. */
+/* Return true if a client may import the ticket. It may be stale, but it must not be in use. */
+static bool can_import(struct swarm *swarm, uint32_t client)
+{
+    if (swarm->ticket_value == NULL || swarm->ticket.ttl_ms > swarm->max_ttl_ms ||
+        swarm->ticket_list != identify_node_list(swarm->sim, client))
+        return false;
+    for (const struct sim_lock *lock = swarm->sim->locks; lock != NULL; lock = lock->next)
+        if (strcmp(sim_lock_value(lock), swarm->ticket_value->text) == 0)
+            return false;
+    return true;
+}
+
+/* Start an acquire, or import the latest ticket. */
 static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
 {
-    bool imports = swarm->token_key != NULL &&
-                   swarm->ticket_list == identify_node_list(swarm->sim, worker->client) &&
-                   swarm_chance(swarm, swarm->share_percent);
+    bool imports = can_import(swarm, worker->client) &&
+                   swarm_chance(swarm, swarm->ticket_value->exposure.released ? 20 : 60);
     struct redlock__lease_config config =
-        draw_lock_options(swarm, imports ? swarm->token.ttl_ms : draw_ttl_ms(swarm));
+        draw_lock_options(swarm, imports ? swarm->ticket.ttl_ms : draw_ttl_ms(swarm));
 
     worker->detaching = false;
     if (!imports) {
@@ -60,8 +75,9 @@ static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
                                    &config, NULL);
         return;
     }
-    worker->lock =
-        sim_import_with(swarm->sim, worker->client, swarm->token_key, &swarm->token, &config);
+    swarm->ticket_value->promised_ns = 0; /* The previous owner no longer relies on the lock. */
+    worker->lock = sim_import_with(swarm->sim, worker->client, swarm->ticket_value->key,
+                                   &swarm->ticket, &config);
     if (swarm_chance(swarm, 80))
         (void)sim_extend(swarm->sim, worker->lock, 0);
 }
@@ -78,14 +94,14 @@ static void force_release(struct swarm *swarm, struct swarm_worker *worker)
     struct sim *sim = swarm->sim;
     const char *text = sim_value(sim, swarm_pick(swarm, sim->config.n), "a");
     struct swarm_value *value = text != NULL ? swarm_find_value(swarm, text) : NULL;
-    struct redlock__ticket token = {.ttl_ms = 10000, .counted = sim_key_nodes(sim, "a")};
+    struct redlock__ticket ticket = {.ttl_ms = 10000, .counted = sim_key_nodes(sim, "a")};
 
     if (value == NULL)
         return;
     sim_trace(sim, "client %u a: forced release", worker->client);
     swarm_record_forced_release(swarm, value);
-    memcpy(token.value, value->text, sizeof token.value);
-    worker->lock = sim_import(sim, worker->client, "a", &token, token.ttl_ms);
+    memcpy(ticket.value, value->text, sizeof ticket.value);
+    worker->lock = sim_import(sim, worker->client, "a", &ticket, ticket.ttl_ms);
     release_lock(swarm, worker->lock);
 }
 
@@ -99,16 +115,6 @@ static void free_lock(struct swarm *swarm, struct swarm_worker *worker, bool lea
     sim_free_lock(swarm->sim, lock, leave_keys);
 }
 
-static void export_lock(struct swarm *swarm, const struct sim_lock *lock)
-{
-    struct swarm_value *value = lock->user;
-
-    value->exported = value->may_remain = true;
-    swarm->token = sim_export(swarm->sim, lock);
-    swarm->token_key = value->key;
-    swarm->ticket_list = identify_node_list(swarm->sim, lock->client);
-}
-
 /* Begin or continue a handover, as redlock_detach() does with an external loop. */
 static void detach_lock(struct swarm *swarm, struct swarm_worker *worker)
 {
@@ -119,7 +125,10 @@ static void detach_lock(struct swarm *swarm, struct swarm_worker *worker)
     if (redlock__engine_detach(client->engine, worker->lock->lease,
                                sim_clock(client, sim->now_ns)) &&
         sim_held(sim, worker->lock)) {
-        export_lock(swarm, worker->lock);
+        swarm->ticket = sim_write_ticket(sim, worker->lock);
+        swarm->ticket_list = identify_node_list(sim, worker->client);
+        swarm->ticket_value = worker->lock->user;
+        swarm->ticket_value->detached = swarm->ticket_value->may_remain = true;
         free_lock(swarm, worker, true);
     }
     sim_drive(sim, worker->client);
@@ -152,7 +161,7 @@ static void use_provisional_lock(struct swarm *swarm, struct swarm_worker *worke
     }
 }
 
-/* Extend, share, release, free or keep a lock that has no running operation. */
+/* Extend, detach, release, free or keep a lock that has no running operation. */
 static void use_lock(struct swarm *swarm, struct swarm_worker *worker)
 {
     struct sim_lock *lock = worker->lock;
@@ -162,10 +171,8 @@ static void use_lock(struct swarm *swarm, struct swarm_worker *worker)
         use_provisional_lock(swarm, worker);
     else if (lock->lease->state == REDLOCK__LEASE_ENDED || swarm_chance(swarm, held ? 3 : 30))
         free_lock(swarm, worker, false);
-    else if (held && (worker->detaching || swarm_chance(swarm, swarm->share_percent / 3)))
+    else if (held && (worker->detaching || swarm_chance(swarm, swarm->detach_percent)))
         detach_lock(swarm, worker);
-    else if (held && swarm_chance(swarm, swarm->share_percent))
-        export_lock(swarm, lock);
     else if (swarm_chance(swarm, swarm->release_percent))
         release_lock(swarm, lock);
     else if (swarm_chance(swarm, 40))
@@ -199,6 +206,28 @@ void swarm_restart_client(struct swarm *swarm, uint32_t client)
         value->may_remain |= value->client == client && !has_flushed;
     swarm->sim->clients[client].paused = false;
     sim_start_client(swarm->sim, client);
+}
+
+void swarm_run_stray_client(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    struct sim_config config = sim->config;
+    struct redlock__lease_config options = sim_lock_config(100);
+    uint32_t stray = swarm->clients + 1;
+
+    if (config.n < 3 || swarm->fence_percent == 0)
+        return;
+    if (sim_quorum(sim) < config.n && swarm_chance(swarm, 50)) {
+        sim->config.quorum = config.n;
+    } else {
+        sim->config.n = 2;
+        sim->config.quorum = 0;
+    }
+    sim_start_client(sim, stray);
+    sim->config = config;
+    options.fence = true;
+    options.wait_ms = REDLOCK_WAIT_FOREVER;
+    (void)sim_acquire(sim, stray, "s", &options, NULL);
 }
 
 /* Perform a worker's next action and schedule the following one. Client 0 is short-lived. */
@@ -240,6 +269,11 @@ static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event
 {
     struct swarm *swarm = sim->user;
 
+    if (lock->client > swarm->clients) {
+        if (lock->lease->result == REDLOCK_OK)
+            sim_violate(sim, SIM_CHECK_FENCING, "a client with other settings got a token");
+        return;
+    }
     swarm_record_event(swarm, lock, event);
     if (sim->now_ns >= swarm->end_ns || lock->running || lock->lease->provisional ||
         !swarm_chance(swarm, 25))
@@ -254,7 +288,7 @@ static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event
 void swarm_start_workers(struct swarm *swarm)
 {
     swarm->sim->on_event = on_event;
-    swarm->share_percent = swarm_chance(swarm, 40) ? 35 : 0;
+    swarm->detach_percent = swarm_chance(swarm, 40) ? 25 : 0;
     swarm->exit_percent = swarm_chance(swarm, 25) ? 40 : 0;
     swarm->force_percent = swarm_chance(swarm, 10) ? 15 : 0;
     swarm->release_percent = 5 + swarm_pick(swarm, 50);
@@ -266,6 +300,7 @@ void swarm_start_workers(struct swarm *swarm)
 
 void swarm_stop_workers(struct swarm *swarm)
 {
+    sim_kill_client(swarm->sim, swarm->clients + 1);
     for (uint32_t i = 0; i < swarm->worker_count; i++)
         if (swarm->workers[i].lock != NULL)
             free_lock(swarm, &swarm->workers[i], false);
