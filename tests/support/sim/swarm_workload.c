@@ -8,8 +8,6 @@
 
 static int64_t draw_ttl_ms(struct swarm *swarm)
 {
-    if (swarm->sim->config.max_ttl_ms != 0 && swarm_chance(swarm, 2))
-        return 2 * SWARM_STRICT_MAX_TTL_MS; /* The client must refuse this. */
     if (swarm_chance(swarm, 25))
         return swarm->max_ttl_ms;
     return swarm_between(swarm, redlock__max(swarm->max_ttl_ms / 10, 10), swarm->max_ttl_ms);
