@@ -247,20 +247,21 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
     }
 }
 
-/* Pass a node's vote to a lease. A grant counts only if the node can still vote, according to any
- * sample that was read after the request was sent. */
-static void report_vote(const struct redlock__claim_table *claims, struct redlock__lease *lease,
-                        struct redlock__lease_vote vote, int64_t now_ns)
+void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
+                                      struct redlock__lease *lease, struct redlock__lease_vote vote,
+                                      int64_t now_ns)
 {
     uint32_t node = redlock__first_node(vote.nodes);
+    bool is_grant = vote.vote == REDLOCK_VOTE_OURS && vote.command != REDLOCK__CMD_EXTEND &&
+                    vote.command != REDLOCK__CMD_RELEASE;
 
-    if (vote.vote == REDLOCK_VOTE_OURS && vote.command != REDLOCK__CMD_EXTEND &&
-        vote.command != REDLOCK__CMD_RELEASE &&
-        !redlock__has_node(claims->monitor->eligible, node)) {
+    if (is_grant && !redlock__has_node(claims->monitor->eligible, node)) {
         vote.vote = REDLOCK_VOTE_INELIGIBLE;
         vote.text = claims->monitor->eligibility[node].text;
     }
+    vote.random = &claims->leases->random;
     redlock__lease_handle_vote(lease, &vote, now_ns);
+    redlock__lease_table_schedule(claims->leases, lease);
 }
 
 void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint32_t node,
@@ -286,10 +287,8 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
                                                .round_no = event->tag.round,
                                                .vote = event->reply.vote,
                                                .fence = event->reply.value,
-                                               .text = event->reply.text,
-                                               .random = &claims->leases->random};
-            report_vote(claims, lease, vote, now_ns);
-            redlock__lease_table_schedule(claims->leases, lease);
+                                               .text = event->reply.text};
+            redlock__claim_table_report_vote(claims, lease, vote, now_ns);
         }
     }
     redlock__claim_table_free_if_done(claims, claim);

@@ -87,6 +87,12 @@ void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, in
  * its retry delay does not count. */
 uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table *claims);
 
+/* Pass a vote to a lease, and schedule the lease. Every vote takes this path, so that a grant
+ * counts only if its node can still vote according to the samples that were read before it. */
+void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
+                                      struct redlock__lease *lease, struct redlock__lease_vote vote,
+                                      int64_t now_ns);
+
 /* Apply a lock request's reply, timeout or disconnect to the state of the attempt's keys, then pass
  * the vote to its lease, if any, and schedule the lease. A PTTL reply instead checks the other
  * owner's TTL and may advance the next retry. Frees the attempt's state once it is unused. A

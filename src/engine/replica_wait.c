@@ -186,8 +186,7 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
                                        .command = slot->command,
                                        .round_no = event->tag.round,
                                        .vote = reply->vote,
-                                       .text = reply->text,
-                                       .random = &replicas->leases->random};
+                                       .text = reply->text};
 
     if (reply->vote == REDLOCK_VOTE_OURS && reply->value < (int64_t)replicas->required) {
         vote.vote = REDLOCK_VOTE_ERROR;
@@ -197,8 +196,7 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
                        replicas->required, replicas->required == 1 ? "" : "s", reply->value,
                        replicas->timeout_ms);
     }
-    redlock__lease_handle_vote(claim->lease, &vote, now_ns);
-    redlock__lease_table_schedule(replicas->leases, claim->lease);
+    redlock__claim_table_report_vote(replicas->claims, claim->lease, vote, now_ns);
 }
 
 /* Handle a reply, timeout or disconnect for WAIT: pass the first outcome to the lease as its vote,
