@@ -13,7 +13,8 @@
 
 #define MS(n) ((n)*REDLOCK__MS)
 
-/* The handshake replies of an uninitialized node. They are literals so that tests can join them. */
+/* The handshake replies of a node without a marker. They are literals so that tests can join them.
+ */
 #define RUN_ID "0123456789abcdef0123456789abcdef01234567"
 #define SERVER_REPLY "$72\r\nrun_id:" RUN_ID "\r\nuptime_in_seconds:100\r\n\r\n"
 #define REPLICATION_REPLY                                                                          \
@@ -22,11 +23,10 @@
 #define SETTINGS_REPLY                                                                             \
     "*6\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$11\r\nappendfsync\r\n$6\r\nalways\r\n"               \
     "$25\r\nno-appendfsync-on-rewrite\r\n$2\r\nno\r\n"
-#define RECORD_REPLY "$-1\r\n"
+#define MARKER_REPLY "*2\r\n$0\r\n\r\n$16\r\n1700000000123456\r\n"
 #define FENCE_REPLY "*0\r\n" /* no epoch record */
 #define TIME_REPLY "*2\r\n$10\r\n1700000000\r\n$6\r\n123456\r\n"
-#define INFO_REPLIES                                                                               \
-    SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY FENCE_REPLY TIME_REPLY
+#define INFO_REPLIES SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY TIME_REPLY
 #define HANDSHAKE_REPLIES "+OK\r\n" INFO_REPLIES
 
 static int64_t now;

@@ -42,15 +42,12 @@ static const struct redlock__conn_config auth_config = {
     .read_timeout_ns = MS(2000),
 };
 
-/* The server info queries, in handshake order. */
+/* The server info queries of standard mode, in handshake order. */
 #define INFO_QUERIES                                                                               \
     "*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n"                                                         \
     "*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n"                                                   \
     "*2\r\n$4\r\nINFO\r\n$6\r\nmemory\r\n"                                                         \
     "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n"                                        \
-    "*2\r\n$3\r\nGET\r\n$16\r\nlibredlock:nodes\r\n"                                               \
-    "*5\r\n$6\r\nZRANGE\r\n$16\r\nlibredlock:epoch\r\n$1\r\n0\r\n$2\r\n-1\r\n"                     \
-    "$10\r\nWITHSCORES\r\n"                                                                        \
     "*1\r\n$4\r\nTIME\r\n"
 
 START_TEST(test_expired_login_closes_the_connection)
@@ -129,8 +126,8 @@ static const struct {
     {"+OK\r\n+OK\r\n+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY
      "-LOADING Valkey is loading the dataset in memory\r\n",
      "LOADING Valkey is loading the dataset in memory"},
-    {"+OK\r\n+OK\r\n+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY
-         FENCE_REPLY "-NOAUTH Authentication required.\r\n",
+    {"+OK\r\n+OK\r\n+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY
+     "-NOAUTH Authentication required.\r\n",
      "NOAUTH Authentication required."},
     {"-ERR max number of clients reached\r\n", "ERR max number of clients reached"},
     {":1\r\n", "unexpected reply integer 1"},
@@ -209,11 +206,6 @@ END_TEST
 
 /* ---- server info -------------------------------------------------------- */
 
-static bool is_queried_later(int kind)
-{
-    return kind == REDLOCK__INFO_FIRST_SEEN;
-}
-
 START_TEST(test_handshake_records_server_info)
 {
     const struct redlock__server_info *info = redlock__conn_server_info(conn);
@@ -224,60 +216,63 @@ START_TEST(test_handshake_records_server_info)
     receive(HANDSHAKE_REPLIES);
     pull_all();
     for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
-        ck_assert_int_eq(info->known[i], !is_queried_later(i));
+        ck_assert_int_eq(info->known[i],
+                         i != REDLOCK__INFO_MARKER && i != REDLOCK__INFO_FENCE_STATE);
         ck_assert_str_eq(info->errors[i], "");
     }
     ck_assert_str_eq(info->run_id, RUN_ID);
     ck_assert_int_eq(info->uptime_s, 100);
     ck_assert_int_eq(info->uptime_read_ns, now);
-    ck_assert(info->durable && !info->replica && !info->has_record);
+    ck_assert(info->durable && !info->replica);
     ck_assert_int_eq(info->sample.server_us, INT64_C(1700000000123456));
     ck_assert_int_eq(info->sample.sent_ns, queued_ns); /* the time at which it was queued */
     ck_assert_int_eq(info->sample.read_ns, now);
 }
 END_TEST
 
-/* A failed query does not fail the handshake. */
+/* The replies to the queries of strict mode. The marker must be read before the replication info.
+ */
 static const struct {
-    const char *replies;
-    enum redlock__info_kind refused;
-    const char *text;
-} failed_queries[] = {
-    {"+OK\r\n-NOPERM no info\r\n" REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY
-         FENCE_REPLY TIME_REPLY,
-     REDLOCK__INFO_SERVER, "NOPERM no info"},
-    {"+OK\r\n" SERVER_REPLY
-     "-NOPERM no info\r\n" MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY FENCE_REPLY TIME_REPLY,
-     REDLOCK__INFO_REPLICATION, "NOPERM no info"},
-    {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY
-     "-ERR unknown command 'CONFIG'\r\n" RECORD_REPLY FENCE_REPLY TIME_REPLY,
-     REDLOCK__INFO_SETTINGS, "ERR unknown command 'CONFIG'"},
-    {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY
-     "-NOPERM no get\r\n" FENCE_REPLY TIME_REPLY,
-     REDLOCK__INFO_RECORD, "NOPERM no get"},
-    {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY
-     "-WRONGTYPE a hash\r\n" FENCE_REPLY TIME_REPLY,
-     REDLOCK__INFO_RECORD, "WRONGTYPE a hash"},
-    {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY FENCE_REPLY
-     "-NOPERM no time\r\n",
-     REDLOCK__INFO_CLOCK, "NOPERM no time"},
-    {"+OK\r\n" SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY RECORD_REPLY FENCE_REPLY
-     ":1700000000\r\n",
-     REDLOCK__INFO_CLOCK, "malformed reply"},
+    enum redlock__info_kind kind;
+    const char *reply;
+} strict_replies[] = {
+    {REDLOCK__INFO_SERVER, SERVER_REPLY},     {REDLOCK__INFO_MARKER, MARKER_REPLY},
+    {REDLOCK__INFO_FENCE_STATE, FENCE_REPLY}, {REDLOCK__INFO_REPLICATION, REPLICATION_REPLY},
+    {REDLOCK__INFO_MEMORY, MEMORY_REPLY},     {REDLOCK__INFO_SETTINGS, SETTINGS_REPLY},
+    {REDLOCK__INFO_CLOCK, TIME_REPLY},
+};
+
+static const struct {
+    const char *reply, *text;
+} failures[] = {
+    {"-NOPERM no right\r\n", "NOPERM no right"},
+    {"-ERR unknown command\r\n", "ERR unknown command"},
+    {"-WRONGTYPE a hash\r\n", "WRONGTYPE a hash"},
+    {":1700000000\r\n", "malformed reply"},
 };
 
 START_TEST(test_failed_query_does_not_fail_the_handshake)
 {
-    const struct redlock__server_info *info = redlock__conn_server_info(conn);
+    int failed = _i % REDLOCK__INFO_KINDS, failure = _i / REDLOCK__INFO_KINDS;
+    struct redlock__conn_config config = default_config;
+    const struct redlock__server_info *info;
+
+    config.strict = true;
+    teardown();
+    setup_with(&config);
+    info = redlock__conn_server_info(conn);
     start_handshake();
     send_all();
-    receive(failed_queries[_i].replies);
+    receive("+OK\r\n");
+    for (int i = 0; i < REDLOCK__INFO_KINDS; i++)
+        receive(i == failed ? failures[failure].reply : strict_replies[i].reply);
     ck_assert_str_eq(pull_all(), "");
     ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_READY);
     for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
-        bool refused = i == (int)failed_queries[_i].refused;
-        ck_assert_int_eq(info->known[i], !refused && !is_queried_later(i));
-        ck_assert_str_eq(info->errors[i], refused ? failed_queries[_i].text : "");
+        enum redlock__info_kind kind = strict_replies[i].kind;
+
+        ck_assert_int_eq(info->known[kind], i != failed);
+        ck_assert_str_eq(info->errors[kind], i == failed ? failures[failure].text : "");
     }
 }
 END_TEST
@@ -638,7 +633,7 @@ static Suite *conn_suite(void)
     tcase_add_checked_fixture(info, setup, teardown);
     tcase_add_test(info, test_handshake_records_server_info);
     tcase_add_loop_test(info, test_failed_query_does_not_fail_the_handshake, 0,
-                        (int)(sizeof(failed_queries) / sizeof(failed_queries[0])));
+                        REDLOCK__INFO_KINDS * (int)(sizeof failures / sizeof failures[0]));
     tcase_add_test(info, test_reconnect_clears_server_info);
     tcase_add_loop_test(info, test_array_may_be_split_at_every_byte, 0,
                         (int)sizeof(later_time) - 1);

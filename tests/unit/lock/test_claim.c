@@ -1,5 +1,5 @@
 /*
- * Claims: which nodes need a release, when it is retried, and which nodes an extend must skip.
+ * Claims: which nodes need a release, when it is retried, and which TTLs an extend may request.
  */
 #include <check.h>
 #include <stdio.h>
@@ -213,126 +213,20 @@ END_TEST
 
 /* ---- native extends ---- */
 
-/* Send a native extend to `node` and close the connection before the reply. */
-static void orphan_native_extend(struct redlock__claim *claim, uint32_t node, uint32_t round,
-                                 int64_t ttl_ms)
-{
-    redlock__claim_native_extend_sent(claim, UINT32_C(1) << node, round, ttl_ms, now);
-    redlock__claim_native_extend_orphaned(claim, node, ttl_ms);
-    claim->native_pending &= ~(UINT32_C(1) << node);
-}
-
-START_TEST(test_orphaned_extend_caps_only_longer_ttls)
-{
-    struct redlock__claim claim = make_claim(0x7);
-    orphan_native_extend(&claim, 0, 1, TTL_MS);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS), 0);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS + 1), 0x1);
-    redlock__claim_extend_sent(&claim, 2 * TTL_MS, now); /* raised on the others */
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS), 0);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x1);
-    orphan_native_extend(&claim, 1, 2, 2 * TTL_MS); /* does not cap its own TTL */
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x1);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 3 * TTL_MS), 0x3);
-    redlock__claim_extend_sent(&claim, 3 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS + 1),
-                      0x3); /* the lowest cap applies */
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, TTL_MS), 0);
-}
-END_TEST
-
-START_TEST(test_older_orphaned_extend_caps_a_raised_ttl)
-{
-    struct redlock__claim claim = make_claim(0x7);
-    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 0, 1, TTL_MS, now);
-    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 0, 2, 2 * TTL_MS, now);
-    redlock__claim_native_extend_orphaned(&claim, 0, TTL_MS);
-    redlock__claim_native_extend_orphaned(&claim, 0, 2 * TTL_MS);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x1);
-}
-END_TEST
-
-START_TEST(test_shortest_orphaned_extend_sets_the_cap)
+START_TEST(test_native_extend_pins_the_longest_requested_ttl)
 {
     static const struct {
-        int64_t ttl_ms, cap_ms;
-    } orphans[] = {{500, 500}, {700, 500}, {300, 300}};
-    struct redlock__claim claim = make_claim(0x1);
-
-    for (uint32_t i = 0; i < sizeof orphans / sizeof orphans[0]; i++) {
-        orphan_native_extend(&claim, 0, i + 1, orphans[i].ttl_ms);
-        ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, orphans[i].cap_ms), 0);
-        ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, orphans[i].cap_ms + 1), 0x1);
-    }
-}
-END_TEST
-
-START_TEST(test_newest_reply_clears_pending_native_extends)
-{
+        int64_t script_ms, native_ms, pinned_ms;
+    } cases[] = {{1, 1, TTL_MS}, {1, 2 * TTL_MS, 2 * TTL_MS}, {3 * TTL_MS, 2 * TTL_MS, 3 * TTL_MS}};
     struct redlock__claim claim = make_claim(0x7);
-    int64_t ttl_cap_ms;
-    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 0, 1, TTL_MS, now);
-    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 0, 2, TTL_MS, now);
-    redlock__claim_native_extend_replied(&claim, 0, 1);
-    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
-    ck_assert_int_eq(ttl_cap_ms, TTL_MS);
-    redlock__claim_native_extend_replied(&claim, 0, 2);
-    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0);
-    ck_assert(claim.exported);
-}
-END_TEST
+    int64_t pinned_ms = cases[_i].pinned_ms;
 
-START_TEST(test_export_carries_the_lowest_ttl_cap)
-{
-    struct redlock__claim claim = make_claim(0x7), other = {.written = 0x7};
-    int64_t ttl_cap_ms;
-    orphan_native_extend(&claim, 0, 1, TTL_MS);
-    redlock__claim_native_extend_sent(&claim, UINT32_C(1) << 1, 2, 3 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x3);
-    ck_assert_int_eq(ttl_cap_ms, TTL_MS);
-    redlock__claim_import_ttl_cap(&other, 0x3, ttl_cap_ms);
-    redlock__claim_extend_sent(&other, 10 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&other, TTL_MS), 0);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&other, TTL_MS + 1), 0x3);
-}
-END_TEST
-
-START_TEST(test_orphaned_extend_lowers_an_imported_ttl_cap)
-{
-    struct redlock__claim claim = {.written = 0x7};
-
-    redlock__claim_import_ttl_cap(&claim, 0x1, 5 * TTL_MS);
-    orphan_native_extend(&claim, 1, 1, TTL_MS);
-    redlock__claim_extend_sent(&claim, 2 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_capped_nodes(&claim, 2 * TTL_MS), 0x3);
-}
-END_TEST
-
-START_TEST(test_pending_native_extend_caps_the_exported_ttl)
-{
-    struct redlock__claim claim = make_claim(0x7);
-    int64_t ttl_cap_ms;
-
-    redlock__claim_native_extend_sent(&claim, 0x1, 1, TTL_MS, now);
-    redlock__claim_extend_sent(&claim, 2 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
-    ck_assert_int_eq(ttl_cap_ms, TTL_MS);
-}
-END_TEST
-
-START_TEST(test_shortest_unanswered_native_extend_caps_the_exported_ttl)
-{
-    struct redlock__claim claim = make_claim(0x1);
-    int64_t ttl_cap_ms;
-
-    redlock__claim_native_extend_sent(&claim, 0x1, 1, TTL_MS, now);
-    redlock__claim_native_extend_sent(&claim, 0x1, 2, 2 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
-    ck_assert_int_eq(ttl_cap_ms, TTL_MS);
-    redlock__claim_native_extend_replied(&claim, 0, 2);
-    redlock__claim_native_extend_sent(&claim, 0x1, 3, 3 * TTL_MS, now);
-    ck_assert_uint_eq(redlock__claim_export(&claim, &ttl_cap_ms), 0x1);
-    ck_assert_int_eq(ttl_cap_ms, 3 * TTL_MS);
+    redlock__claim_extend_sent(&claim, cases[_i].script_ms, now);
+    ck_assert(redlock__claim_allows_ttl(&claim, REDLOCK_MAX_TTL_MS));
+    ck_assert_int_eq(redlock__claim_pin_ttl(&claim, cases[_i].native_ms), pinned_ms);
+    ck_assert_int_eq(redlock__claim_pin_ttl(&claim, 1), pinned_ms);
+    ck_assert(redlock__claim_allows_ttl(&claim, pinned_ms));
+    ck_assert(!redlock__claim_allows_ttl(&claim, pinned_ms + 1));
 }
 END_TEST
 
@@ -439,14 +333,7 @@ int main(void)
 
     TCase *native = tcase_create("native extends");
     tcase_set_timeout(native, 10);
-    tcase_add_test(native, test_orphaned_extend_caps_only_longer_ttls);
-    tcase_add_test(native, test_older_orphaned_extend_caps_a_raised_ttl);
-    tcase_add_test(native, test_shortest_orphaned_extend_sets_the_cap);
-    tcase_add_test(native, test_newest_reply_clears_pending_native_extends);
-    tcase_add_test(native, test_export_carries_the_lowest_ttl_cap);
-    tcase_add_test(native, test_orphaned_extend_lowers_an_imported_ttl_cap);
-    tcase_add_test(native, test_pending_native_extend_caps_the_exported_ttl);
-    tcase_add_test(native, test_shortest_unanswered_native_extend_caps_the_exported_ttl);
+    tcase_add_loop_test(native, test_native_extend_pins_the_longest_requested_ttl, 0, 3);
     suite_add_tcase(suite, native);
 
     tcase_set_timeout(time, 10);

@@ -1,5 +1,5 @@
 /*
- * The text form of an exported lock.
+ * The text form of a detached lock.
  */
 #include <check.h>
 #include <string.h>
@@ -12,60 +12,60 @@
 #define VALUE RANDOM ":redlock:" RANDOM RANDOM "a-b:c '$~ 123456" /* with the longest label */
 
 static const struct redlock__ticket_list two_nodes = {2, 0x1234abcd, {0, 1}};
-static const char valid[] = RANDOM ":1234abcd-64-7-3e8-0-0-41-10000000a60000000b";
+static const char valid[] = RANDOM ":1234abcd-64-7-3e8-0-0-41-10000000a20000000b";
 
 static void assert_malformed(const char *text)
 {
-    struct redlock__ticket token = {.value = "untouched"};
+    struct redlock__ticket ticket = {.value = "untouched"};
 
-    ck_assert_msg(redlock__ticket_parse(text, &two_nodes, &token) == REDLOCK_ERR_ARGUMENT, "%s", text);
-    ck_assert_str_eq(token.value, "untouched");
+    ck_assert_msg(redlock__ticket_parse(text, &two_nodes, &ticket) == REDLOCK_ERR_ARGUMENT, "%s",
+                  text);
+    ck_assert_str_eq(ticket.value, "untouched");
 }
 
-START_TEST(test_longest_token_survives_a_round_trip)
+START_TEST(test_longest_ticket_survives_a_round_trip)
 {
-    struct redlock__ticket parsed, token = {.value = VALUE,
-                                           .ttl_ms = REDLOCK_MAX_TTL_MS - 1,
-                                           .fence = REDLOCK__FENCE_MAX,
-                                           .hold_ms = REDLOCK_MAX_TTL_MS - 2,
-                                           .exported_ms = INT64_MAX / 1000000,
-                                           .counted = 0x55555555,
-                                           .distrusted = 0x0a,
-                                           .capped = 0x70000003,
-                                           .ttl_cap_ms = REDLOCK_MAX_TTL_MS};
+    struct redlock__ticket parsed, ticket = {.value = VALUE,
+                                             .ttl_ms = REDLOCK_MAX_TTL_MS - 1,
+                                             .fence = REDLOCK__FENCE_MAX,
+                                             .hold_ms = REDLOCK_MAX_TTL_MS - 2,
+                                             .detached_ms = INT64_MAX / 1000000,
+                                             .counted = 0x55555555,
+                                             .distrusted = 0x0a,
+                                             .pinned_ttl_ms = REDLOCK_MAX_TTL_MS};
     struct redlock__ticket_list list = {.count = REDLOCK_MAX_NODES, .fingerprint = UINT32_MAX};
     char text[REDLOCK_TICKET_LEN];
 
     for (uint32_t i = 0; i < REDLOCK_MAX_NODES; i++) {
         list.order[i] = (uint8_t)i;
-        token.runs[i] = UINT32_MAX >> i;
+        ticket.runs[i] = UINT32_MAX >> i;
     }
-    redlock__ticket_format(&token, &list, text);
+    redlock__ticket_format(&ticket, &list, text);
     ck_assert_int_eq(redlock__ticket_parse(text, &list, &parsed), 0);
     ck_assert_str_eq(parsed.value, VALUE);
-    ck_assert_int_eq(parsed.ttl_ms, token.ttl_ms);
-    ck_assert_int_eq(parsed.fence, token.fence);
-    ck_assert_uint_eq(parsed.counted, token.counted);
-    ck_assert_uint_eq(parsed.distrusted, token.distrusted);
-    ck_assert_uint_eq(parsed.capped, token.capped);
-    ck_assert_int_eq(parsed.ttl_cap_ms, token.ttl_cap_ms);
-    ck_assert_int_eq(parsed.hold_ms, token.hold_ms);
-    ck_assert_int_eq(parsed.exported_ms, token.exported_ms);
-    ck_assert_mem_eq(parsed.runs, token.runs, sizeof token.runs);
+    ck_assert_int_eq(parsed.ttl_ms, ticket.ttl_ms);
+    ck_assert_int_eq(parsed.fence, ticket.fence);
+    ck_assert_uint_eq(parsed.counted, ticket.counted);
+    ck_assert_uint_eq(parsed.distrusted, ticket.distrusted);
+    ck_assert_int_eq(parsed.pinned_ttl_ms, ticket.pinned_ttl_ms);
+    ck_assert_int_eq(parsed.hold_ms, ticket.hold_ms);
+    ck_assert_int_eq(parsed.detached_ms, ticket.detached_ms);
+    ck_assert_mem_eq(parsed.runs, ticket.runs, sizeof ticket.runs);
 }
 END_TEST
 
-START_TEST(test_token_for_another_list_is_refused)
+START_TEST(test_ticket_for_another_list_is_refused)
 {
     struct redlock__ticket_list other_nodes = {3, 0x1234abce, {0, 1, 2}};
-    struct redlock__ticket token;
+    struct redlock__ticket ticket;
 
-    ck_assert_int_eq(redlock__ticket_parse(valid, &two_nodes, &token), 0);
-    ck_assert_int_eq(redlock__ticket_parse(valid, &other_nodes, &token), REDLOCK_ERR_MISCONFIGURED);
+    ck_assert_int_eq(redlock__ticket_parse(valid, &two_nodes, &ticket), 0);
+    ck_assert_int_eq(redlock__ticket_parse(valid, &other_nodes, &ticket),
+                     REDLOCK_ERR_MISCONFIGURED);
 }
 END_TEST
 
-START_TEST(test_damaged_or_truncated_token_is_refused)
+START_TEST(test_damaged_or_truncated_ticket_is_refused)
 {
     char text[sizeof valid];
 
@@ -79,7 +79,7 @@ START_TEST(test_damaged_or_truncated_token_is_refused)
 }
 END_TEST
 
-START_TEST(test_inconsistent_token_is_refused)
+START_TEST(test_inconsistent_ticket_is_refused)
 {
     assert_malformed(RANDOM ":1234abcd-0-7-0-0-0-41-10000000a10000000b"); /* no TTL */
     assert_malformed(RANDOM
@@ -87,13 +87,9 @@ START_TEST(test_inconsistent_token_is_refused)
     assert_malformed(RANDOM
                      ":1234abcd-64-7-0-0-0-41-10000000a10000000b10000000c"); /* a third node */
     assert_malformed(RANDOM ":1234abcd-64-7-0-0-0-41-00000000a00000000b");   /* empty counted set */
-    assert_malformed(RANDOM ":1234abcd-64-7-0-0-0-41-10000000a90000000b");   /* unknown flag */
-    assert_malformed(RANDOM
-                     ":1234abcd-64-7-0-0-0-41-10000000a50000000b"); /* capped node without a cap */
-    assert_malformed(
-        RANDOM ":1234abcd-64-7-3e8-0-0-41-10000000a10000000b"); /* cap without a capped node */
-    assert_malformed(RANDOM
-                     ":1234abcd-64-7-ffffffffff-0-0-41-10000000a50000000b"); /* TTL out of range */
+    assert_malformed(RANDOM ":1234abcd-64-7-0-0-0-41-10000000a50000000b");   /* unknown flag */
+    assert_malformed(RANDOM ":1234abcd-64-7-63-0-0-41-10000000a10000000b");  /* pin below the TTL */
+    assert_malformed(RANDOM ":1234abcd-64-7-ffffffffff-0-0-41-10000000a10000000b"); /* huge pin */
 }
 END_TEST
 
@@ -106,16 +102,16 @@ END_TEST
 
 START_TEST(test_node_state_follows_the_address)
 {
-    static const char *const exporter[] = {"b:1", "c:1", "a:1"};
+    static const char *const detacher[] = {"b:1", "c:1", "a:1"};
     static const char *const importer[] = {"c:1", "a:1", "b:1"};
     struct redlock__ticket parsed,
-        token = {
+        ticket = {
             .value = VALUE, .ttl_ms = 100, .counted = 3, .distrusted = 4, .runs = {0xb, 0xc, 0xa}};
     struct redlock__ticket_list list;
     char text[REDLOCK_TICKET_LEN];
 
-    redlock__ticket_list_init(&list, exporter, 3);
-    redlock__ticket_format(&token, &list, text);
+    redlock__ticket_list_init(&list, detacher, 3);
+    redlock__ticket_format(&ticket, &list, text);
     redlock__ticket_list_init(&list, importer, 3);
     ck_assert_int_eq(redlock__ticket_parse(text, &list, &parsed), 0);
     ck_assert_uint_eq(parsed.counted, 5);
@@ -128,14 +124,14 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("token");
-    TCase *tcase = tcase_create("token");
+    Suite *suite = suite_create("ticket");
+    TCase *tcase = tcase_create("ticket");
 
-    tcase_add_test(tcase, test_longest_token_survives_a_round_trip);
-    tcase_add_test(tcase, test_token_for_another_list_is_refused);
-    tcase_add_test(tcase, test_damaged_or_truncated_token_is_refused);
+    tcase_add_test(tcase, test_longest_ticket_survives_a_round_trip);
+    tcase_add_test(tcase, test_ticket_for_another_list_is_refused);
+    tcase_add_test(tcase, test_damaged_or_truncated_ticket_is_refused);
     tcase_add_test(tcase, test_node_state_follows_the_address);
-    tcase_add_test(tcase, test_inconsistent_token_is_refused);
+    tcase_add_test(tcase, test_inconsistent_ticket_is_refused);
     tcase_add_test(tcase, test_unprintable_label_is_refused);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/marker.h"
 #include "support.h"
 
 enum {
@@ -19,6 +20,8 @@ enum {
 
 #define VALUE "0123456789abcdef0123456789abcdef"
 #define WIRE_VALUE "$32\r\n" VALUE "\r\n"
+
+#define EPOCH "group=0000000000000001 n=1 quorum=1 marker=0000000000000001 base=40"
 
 static struct redlock__bytes request;
 
@@ -170,23 +173,13 @@ END_TEST
 /* The simulator models these scripts in tests/support/sim. Change both together. */
 START_TEST(test_scripts_match_the_simulated_versions)
 {
-    ck_assert_str_eq(redlock__first_seen_script,
+    ck_assert_str_eq(redlock__marker_script,
                      "local time = redis.call('TIME') "
                      "local now = string.format('%.0f', time[1] * 1000000 + time[2]) "
-                     "local seen = redis.call('GET', KEYS[1]) "
-                     "if seen then "
-                     "if tonumber(seen:match('%d+$')) < tonumber(ARGV[2]) then "
-                     "seen = seen:match('%d+') .. ' ' .. now end "
-                     "redis.pcall('SET', KEYS[1], seen, 'PX', ARGV[1]) "
-                     "else redis.call('SET', KEYS[1], now, 'PX', ARGV[1]) seen = now end "
-                     "return seen .. ' ' .. now");
-    ck_assert_str_eq(
-        redlock__write_record_script,
-        "local current = redis.call('GET', KEYS[1]) or '' "
-        "if current ~= ARGV[1] then return current end "
-        "if ARGV[2] ~= '' and redis.call('GET', KEYS[2]) ~= ARGV[2] then return current end "
-        "redis.call('SET', KEYS[1], ARGV[3]) redis.call('DEL', KEYS[2]) "
-        "if KEYS[3] then redis.call('DEL', KEYS[3]) end return ARGV[3]");
+                     "local marker = redis.call('GET', KEYS[1]) or '' "
+                     "if marker == ARGV[1] then "
+                     "marker = ARGV[2] .. (ARGV[3] or now) redis.call('SET', KEYS[1], marker) end "
+                     "return {marker, now}");
 }
 END_TEST
 
@@ -198,45 +191,30 @@ START_TEST(test_info_queries_are_encoded)
                 "*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n");
     ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_SETTINGS),
                 "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n");
-    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_READ_RECORD),
-                "*2\r\n$3\r\nGET\r\n$16\r\nlibredlock:nodes\r\n");
     ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_TIME), "*1\r\n$4\r\nTIME\r\n");
 }
 END_TEST
 
-#define RUN_ID "0123456789abcdef0123456789abcdef01234567"
-
-START_TEST(test_first_seen_key_contains_the_run_id)
+START_TEST(test_marker_script_is_encoded)
 {
-    char expected[1024];
-    int len = snprintf(expected, sizeof(expected),
-                       "*6\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$56\r\nlibredlock:seen:" RUN_ID
-                       "\r\n"
-                       "$5\r\n70000\r\n$1\r\n7\r\n",
-                       strlen(redlock__first_seen_script), redlock__first_seen_script);
-    assert_wire(redlock__encode_first_seen(&request, RUN_ID, 70000, 7), expected, (size_t)len);
-    assert_wire(redlock__encode_first_seen(&request, RUN_ID "beyond", 70000, 7), expected,
-                (size_t)len);
-}
-END_TEST
-
-START_TEST(test_record_write_sends_the_expected_values)
-{
+#define WIRE_WRITE                                                                                 \
+    "$3\r\nold\r\n$57\r\nrun=a promotion=none id=00000000000000ff durable=1 since=\r\n"
     static const struct {
-        const char *old, *seen;
-    } cases[] = {{"", ""}, {"old one", ""}, {"", "77"}, {"old one", "1795988578600219"}};
-    char expected[2048];
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        int len = snprintf(
-            expected, sizeof(expected),
-            "*8\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n$16\r\nlibredlock:nodes\r\n"
-            "$56\r\nlibredlock:seen:" RUN_ID "\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n$3\r\nnew\r\n",
-            strlen(redlock__write_record_script), redlock__write_record_script,
-            strlen(cases[i].old), cases[i].old, strlen(cases[i].seen), cases[i].seen);
-        assert_wire(redlock__encode_write_record(&request, RUN_ID, cases[i].old, cases[i].seen,
-                                                 "new", false),
-                    expected, (size_t)len);
-    }
+        int count;
+        int64_t since_us;
+        const char *arguments;
+    } cases[] = {{4, 0, ""}, {6, -1, WIRE_WRITE}, {7, 0, WIRE_WRITE "$1\r\n0\r\n"}};
+    struct redlock__marker marker = {"a", "none", 0xff, true, cases[_i].since_us};
+    char expected[1024];
+    int len =
+        snprintf(expected, sizeof(expected),
+                 "*%d\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$17\r\nlibredlock:marker\r\n%s",
+                 cases[_i].count, strlen(redlock__marker_script), redlock__marker_script,
+                 cases[_i].arguments);
+
+    assert_wire(_i == 0 ? redlock__encode_info_query(&request, REDLOCK__CMD_READ_MARKER)
+                        : redlock__encode_write_marker(&request, "old", &marker),
+                expected, (size_t)len);
 }
 END_TEST
 
@@ -247,23 +225,23 @@ START_TEST(test_fencing_scripts_are_encoded)
     int len = snprintf(expected, sizeof(expected),
                        "*10\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
                        "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:epoch\r\n"
-                       "$1\r\nt\r\n$4\r\n5000\r\n$2\r\n42\r\n$13\r\nrun=a base=40\r\n",
+                       "$1\r\nt\r\n$4\r\n5000\r\n$2\r\n42\r\n$67\r\n" EPOCH "\r\n",
                        strlen(redlock__fence_acquire_script), redlock__fence_acquire_script);
-    assert_wire(redlock__encode_fence_acquire(&request, "k", 1, "t", 5000, 41, "run=a base=40"),
-                expected, (size_t)len);
+    assert_wire(redlock__encode_fence_acquire(&request, "k", 1, "t", 5000, 41, EPOCH), expected,
+                (size_t)len);
 
     len = snprintf(expected, sizeof(expected),
                    "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
                    "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:epoch\r\n"
-                   "$1\r\nt\r\n$2\r\n42\r\n$10\r\nrun=a base\r\n",
+                   "$1\r\nt\r\n$2\r\n42\r\n$67\r\n" EPOCH "\r\n",
                    strlen(redlock__fence_commit_script), redlock__fence_commit_script);
-    assert_wire(redlock__encode_fence_commit(&request, "k", 1, "t", 42, "run=a base"), expected,
+    assert_wire(redlock__encode_fence_commit(&request, "k", 1, "t", 42, EPOCH), expected,
                 (size_t)len);
 
     len =
         snprintf(expected, sizeof(expected),
                  "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n"
-                 "$16\r\nlibredlock:epoch\r\n$16\r\nlibredlock:nodes\r\n$3\r\nold\r\n$3\r\nnew\r\n"
+                 "$16\r\nlibredlock:epoch\r\n$17\r\nlibredlock:marker\r\n$3\r\nold\r\n$3\r\nnew\r\n"
                  "$2\r\n17\r\n$4\r\nmark\r\n",
                  strlen(redlock__fence_recover_script), redlock__fence_recover_script);
     assert_wire(redlock__encode_fence_recover(&request, "old", "new", 17, "mark"), expected,
@@ -277,7 +255,7 @@ START_TEST(test_counter_key_embeds_any_lock_key)
     static const char counter[] = "$25\r\nlibredlock:fence:{a\0}\r\n{}\r\n";
     bool found = false;
 
-    redlock__encode_fence_acquire(&request, key, 6, "t", 1, 0, "run=a base=0");
+    redlock__encode_fence_acquire(&request, key, 6, "t", 1, 0, EPOCH);
     ck_assert_uint_ne(request.len, 0);
     for (size_t i = 0; i + sizeof(counter) - 1 <= request.len; i++)
         found = found || memcmp(request.data + i, counter, sizeof(counter) - 1) == 0;
@@ -287,8 +265,7 @@ START_TEST(test_counter_key_embeds_any_lock_key)
     ck_assert_uint_gt(request.len, 2 * REDLOCK_MAX_KEY_LEN);
     redlock__bytes_free(&request);
     ck_assert_uint_eq(
-        redlock__encode_fence_acquire(&request, key, sizeof(key), "t", 1, 0, "run=a base=0")->len,
-        0);
+        redlock__encode_fence_acquire(&request, key, sizeof(key), "t", 1, 0, EPOCH)->len, 0);
     ck_assert_uint_eq(redlock__encode_fence_commit(&request, key, sizeof(key), "t", 1, "b")->len,
                       0);
 }
@@ -586,7 +563,7 @@ END_TEST
 START_TEST(test_empty_replies_are_decoded_safely)
 {
     struct redlock__reply decoded;
-    for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_WRITE_RECORD; command++) {
+    for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_FENCE_RECOVER; command++) {
         redlock__decode_reply((enum redlock__command)command, NULL, &decoded);
         ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
         ck_assert_str_eq(decoded.text, "no reply");
@@ -661,8 +638,7 @@ static Suite *command_suite(void)
     tcase_add_test(requests, test_scripts_match_the_simulated_versions);
     tcase_add_test(requests, test_embedding_strips_comments_and_indentation);
     tcase_add_test(requests, test_info_queries_are_encoded);
-    tcase_add_test(requests, test_first_seen_key_contains_the_run_id);
-    tcase_add_test(requests, test_record_write_sends_the_expected_values);
+    tcase_add_loop_test(requests, test_marker_script_is_encoded, 0, 3);
     tcase_add_test(requests, test_fencing_scripts_are_encoded);
     tcase_add_test(requests, test_counter_key_embeds_any_lock_key);
     tcase_add_test(requests, test_fencing_scripts_use_only_permitted_commands);

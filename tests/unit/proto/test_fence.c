@@ -12,61 +12,59 @@
 #include "proto/command.h"
 #include "support.h"
 
-#define RUN "89457ccbecf70183a277a64fa256ad1ff9713a15"
+#define HEAD "group=fedcba9876543210 n=31 quorum=16 marker=000000000000000a"
 
 START_TEST(test_epoch_round_trips)
 {
     static const int64_t numbers[] = {0, 1, 1767225600000, REDLOCK__FENCE_MAX};
-    struct redlock__epoch epoch = {.number = numbers[_i], .run_id = RUN}, parsed;
+    struct redlock__epoch epoch = {0xfedcba9876543210, 31, 16, 10, numbers[_i]}, parsed;
     char text[REDLOCK__EPOCH_LEN], expected[REDLOCK__EPOCH_LEN];
 
     redlock__epoch_format(&epoch, text);
-    snprintf(expected, sizeof(expected), "run=" RUN " base=%" PRId64, numbers[_i]);
+    snprintf(expected, sizeof(expected), HEAD " base=%" PRId64, numbers[_i]);
     ck_assert_str_eq(text, expected);
     ck_assert(redlock__epoch_parse(text, &parsed));
-    ck_assert_int_eq(parsed.number, epoch.number);
-    ck_assert_str_eq(parsed.run_id, RUN);
+    ck_assert_mem_eq(&parsed, &epoch, sizeof epoch);
 }
 END_TEST
 
 static const char *const bad[] = {
     "",
     " ",
-    "run=",
-    "run= base=1",
-    "run=" RUN,
-    "run=" RUN " base=",
-    "run=" RUN " base=x",
-    "run=" RUN " base=-1",
-    "run=" RUN " base=+1",
-    "run=" RUN " base=01",
-    "run=" RUN " base= 1",
-    "run=" RUN " base=1 ",
-    "run=" RUN " base=1\n",
-    "run=" RUN " base=1.5",
-    "run=" RUN " base=1e3",
-    "run=" RUN "  base=1",
-    "run=" RUN "\tbase=1",
-    " run=" RUN " base=1",
-    "run=" RUN "a base=1",
-    "run=" RUN " base=4503599627370497", /* 2^52 + 1 */
-    "run=" RUN " base=9999999999999999",
-    "run=" RUN " base=18446744073709551617",
-    "RUN=" RUN " base=1",
-    "run=" RUN " BASE=1",
-    "base=1 run=" RUN,
-    "run=8945_7cc base=1",
-    "run=" RUN " base=1 floor=2",
+    HEAD,
+    HEAD " base=",
+    HEAD " base=x",
+    HEAD " base=-1",
+    HEAD " base=+1",
+    HEAD " base=01",
+    HEAD " base= 1",
+    HEAD " base=1 ",
+    HEAD " base=1\n",
+    HEAD " base=1.5",
+    HEAD " base=1e3",
+    HEAD "  base=1",
+    HEAD "\tbase=1",
+    " " HEAD " base=1",
+    HEAD "a base=1",
+    HEAD " base=4503599627370497", /* 2^52 + 1 */
+    HEAD " base=9999999999999999",
+    HEAD " base=18446744073709551617",
+    "group=FEDCBA9876543210 n=3 quorum=2 marker=000000000000000a base=1",
+    HEAD " BASE=1",
+    "base=1 " HEAD,
+    "group=1 n=3 quorum=2 marker=a base=1",
+    "group=fedcba9876543210 n=03 quorum=2 marker=000000000000000a base=1",
+    "group=fedcba9876543210 n=3 quorum=-2 marker=000000000000000a base=1",
+    HEAD " base=1 floor=2",
     "12",
 };
 
 START_TEST(test_malformed_epoch_is_rejected)
 {
-    struct redlock__epoch epoch = {.number = 77, .run_id = "untouched"};
+    struct redlock__epoch epoch = {.number = 77};
 
     ck_assert(!redlock__epoch_parse(bad[_i], &epoch));
     ck_assert_int_eq(epoch.number, 77);
-    ck_assert_str_eq(epoch.run_id, "untouched");
 }
 END_TEST
 
@@ -160,15 +158,15 @@ START_TEST(test_proposal_exceeds_the_known_token_and_the_epoch)
         int64_t highest_token;
         const char *epoch, *wanted; /* NULL if encoding must fail */
     } cases[] = {
-        {0, "run=a base=0", "\r\n$1\r\n1\r\n$12\r\n"},
-        {0, "run=a base=1764490000000", "\r\n$13\r\n1764490000001\r\n$24\r\n"},
-        {9, "run=a base=10", "\r\n$2\r\n11\r\n$13\r\n"},
-        {10, "run=a base=9", "\r\n$2\r\n11\r\n$12\r\n"},
-        {INT64_C(1) << 52, "run=a base=0", "\r\n$16\r\n4503599627370497\r\n$12\r\n"},
-        {0, "run=a base=4503599627370496", "\r\n$16\r\n4503599627370497\r\n$27\r\n"},
-        {0, "run=a base=4503599627370497", NULL},
-        {0, "run=a base=99999999999999999999999", NULL},
-        {0, "run=a base", NULL},
+        {0, HEAD " base=0", "\r\n$1\r\n1\r\n$68\r\n"},
+        {0, HEAD " base=1764490000000", "\r\n$13\r\n1764490000001\r\n$80\r\n"},
+        {9, HEAD " base=10", "\r\n$2\r\n11\r\n$69\r\n"},
+        {10, HEAD " base=9", "\r\n$2\r\n11\r\n$68\r\n"},
+        {INT64_C(1) << 52, HEAD " base=0", "\r\n$16\r\n4503599627370497\r\n$68\r\n"},
+        {0, HEAD " base=4503599627370496", "\r\n$16\r\n4503599627370497\r\n$83\r\n"},
+        {0, HEAD " base=4503599627370497", NULL},
+        {0, HEAD " base=99999999999999999999999", NULL},
+        {0, HEAD " base", NULL},
         {0, "", NULL},
     };
 

@@ -171,35 +171,38 @@ END_TEST
 static const struct {
     const char *text;
     bool replica;
-    int64_t replicas, second_offset;
+    int64_t replicas;
+    const char *promotion;
 } replications[] = {
     {"# Replication\r\nrole:master\r\nconnected_slaves:0\r\nmaster_failover_state:no-failover\r\n"
      "master_replid:5916913c9588700bb73e0eafa00e6b6288959097\r\n"
      "master_replid2:0000000000000000000000000000000000000000\r\nmaster_repl_offset:0\r\n"
      "second_repl_offset:-1\r\nrepl_backlog_active:0\r\nrepl_backlog_size:1048576\r\n",
-     false, 0, -1},
+     false, 0, "none"},
     {"# Replication\r\nrole:master\r\nconnected_slaves:2\r\n"
      "slave0:ip=10.0.0.2,port=6379,state=online,offset=14,lag=0,type=replica\r\n"
      "slave1:ip=10.0.0.3,port=6379,state=online,offset=14,lag=1,type=replica\r\n"
      "replicas_waiting_psync:0\r\nmaster_failover_state:no-failover\r\n"
      "second_repl_offset:-1\r\n",
-     false, 2, -1},
+     false, 2, "none"},
     {"# Replication\r\nrole:slave\r\nmaster_host:10.0.0.1\r\nmaster_port:6379\r\n"
      "master_link_status:up\r\nslave_read_only:1\r\nreplica_announced:1\r\n"
      "connected_slaves:0\r\nsecond_repl_offset:-1\r\n",
-     true, 0, -1},
+     true, 0, "none"},
     {"# Replication\r\nrole:master\r\nconnected_slaves:0\r\nmaster_repl_offset:812\r\n"
-     "second_repl_offset:799\r\n",
-     false, 0, 799}, /* promoted */
-    {"second_repl_offset:-1\nconnected_slaves:1\nrole:master", false, 1, -1},
-    {"role:master\r\n", false, -1, -1},
-    {"", false, -1, -1},
-    {"connected_slaves:0\r\nsecond_repl_offset:-1\r\n", false, -1, -1},
-    {"role:slave\r\n", true, -1, -1},
-    {"role:master\r\nconnected_slaves:0\r\n", false, -1, -1},
-    {"role:master\r\nsecond_repl_offset:799\r\n", false, -1, 799},
-    {"role:master\r\nconnected_slaves:none\r\nsecond_repl_offset:-1\r\n", false, -1, -1},
-    {"role:master\r\nconnected_slaves:0\r\nsecond_repl_offset:\r\n", false, -1, -1},
+     "master_replid2:" RUN_ID "\r\nsecond_repl_offset:799\r\n",
+     false, 0, RUN_ID "+799"},
+    {"role:master\r\nmaster_replid2:" RUN_ID "00\r\nsecond_repl_offset:0\r\n", false, -1,
+     RUN_ID "+0"},
+    {"second_repl_offset:-1\nconnected_slaves:1\nrole:master", false, 1, "none"},
+    {"role:master\r\n", false, -1, "none"},
+    {"", false, -1, "none"},
+    {"connected_slaves:0\r\nsecond_repl_offset:-1\r\n", false, -1, "none"},
+    {"role:slave\r\n", true, -1, "none"},
+    {"role:master\r\nconnected_slaves:0\r\n", false, -1, "none"},
+    {"role:master\r\nsecond_repl_offset:799\r\n", false, -1, "+799"},
+    {"role:master\r\nconnected_slaves:none\r\nsecond_repl_offset:-1\r\n", false, -1, "none"},
+    {"role:master\r\nconnected_slaves:0\r\nsecond_repl_offset:\r\n", false, -1, "none"},
 };
 
 START_TEST(test_info_replication_is_read)
@@ -208,7 +211,7 @@ START_TEST(test_info_replication_is_read)
     assert_known(REDLOCK__INFO_REPLICATION);
     ck_assert_int_eq(info.replica, replications[_i].replica);
     ck_assert_int_eq(info.replicas, replications[_i].replicas);
-    ck_assert_int_eq(info.second_offset, replications[_i].second_offset);
+    ck_assert_str_eq(info.promotion, replications[_i].promotion);
 }
 END_TEST
 
@@ -277,114 +280,62 @@ START_TEST(test_latest_settings_replace_earlier_ones)
 }
 END_TEST
 
-/* ---- membership record -------------------------------------------------- */
+/* ---- marker ------------------------------------------------------------- */
 
-START_TEST(test_record_may_be_present_or_absent)
+/* Feed an array of two strings. */
+static void feed_pair(enum redlock__command command, const char *first, const char *second)
 {
-    feed_reply(REDLOCK__CMD_READ_RECORD, "$9\r\nredlock=1\r\n");
-    assert_known(REDLOCK__INFO_RECORD);
-    ck_assert(info.has_record);
-    ck_assert_str_eq(info.record_text, "redlock=1");
-    feed_reply(REDLOCK__CMD_READ_RECORD, _i == 0 ? "$-1\r\n" : "$0\r\n\r\n");
-    assert_known(REDLOCK__INFO_RECORD);
-    ck_assert(!info.has_record);
-    ck_assert_str_eq(info.record_text, "");
+    char wire[2048];
+    int len = snprintf(wire, sizeof(wire), "*2\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n", strlen(first),
+                       first, strlen(second), second);
+    feed_bytes(command, wire, (size_t)len);
 }
-END_TEST
 
-START_TEST(test_long_record_is_truncated)
+START_TEST(test_marker_is_stored_with_the_server_time)
 {
-    char text[1000];
+    enum redlock__command command = _i == 0 ? REDLOCK__CMD_READ_MARKER : REDLOCK__CMD_WRITE_MARKER;
+    char text[1000] = "";
+
+    feed_pair(command, "text", "1795988578600219");
+    assert_known(REDLOCK__INFO_MARKER);
+    ck_assert_str_eq(info.marker_text, "text");
+    ck_assert_int_eq(info.marker_clock.server_us, INT64_C(1795988578600219));
+    ck_assert_int_eq(info.marker_clock.sent_ns, 1000);
+    ck_assert_int_eq(info.marker_clock.read_ns, 2000);
     memset(text, 'm', sizeof(text) - 1);
-    text[sizeof(text) - 1] = '\0';
-    feed_string(REDLOCK__CMD_READ_RECORD, text);
-    ck_assert(info.has_record);
-    ck_assert_uint_eq(strlen(info.record_text), REDLOCK__RECORD_LEN - 1);
+    feed_pair(command, text, "7");
+    ck_assert_uint_eq(strlen(info.marker_text), REDLOCK__MARKER_LEN - 1);
+    feed_pair(command, "", "7");
+    assert_known(REDLOCK__INFO_MARKER);
+    ck_assert_str_eq(info.marker_text, "");
 }
 END_TEST
 
-START_TEST(test_record_write_updates_the_record)
+START_TEST(test_denied_write_keeps_the_marker)
 {
-    feed_reply(REDLOCK__CMD_READ_RECORD, "$3\r\nold\r\n");
-    feed_reply(REDLOCK__CMD_WRITE_RECORD, "$3\r\nnew\r\n");
-    ck_assert_str_eq(info.record_text, "new");
-    ck_assert(!info.record_write_denied);
-    feed_reply(REDLOCK__CMD_WRITE_RECORD, "$0\r\n\r\n"); /* the node has no record */
-    ck_assert(!info.has_record);
+    feed_pair(REDLOCK__CMD_READ_MARKER, "old", "7");
+    feed_reply(REDLOCK__CMD_WRITE_MARKER, "-NOPERM no set\r\n");
+    assert_known(REDLOCK__INFO_MARKER);
+    ck_assert_str_eq(info.marker_text, "old");
+    ck_assert_str_eq(info.marker_write_error, "NOPERM no set");
+    feed_pair(REDLOCK__CMD_WRITE_MARKER, "new", "8");
+    ck_assert_str_eq(info.marker_write_error, "");
 }
 END_TEST
 
-START_TEST(test_denied_write_keeps_the_record)
+static const char *const bad_marker_times[] = {"", "x", "7 ", "-7", "1.7e+15", "8000000000000001"};
+
+START_TEST(test_malformed_marker_reply_is_rejected)
 {
-    feed_reply(REDLOCK__CMD_READ_RECORD, _i == 0 ? "$3\r\nold\r\n" : "$-1\r\n");
-    feed_reply(REDLOCK__CMD_WRITE_RECORD, "-NOPERM no eval\r\n");
-    assert_known(REDLOCK__INFO_RECORD);
-    ck_assert_int_eq(info.has_record, _i == 0);
-    ck_assert_str_eq(info.record_text, _i == 0 ? "old" : "");
-    ck_assert(info.record_write_denied);
-}
-END_TEST
-
-START_TEST(test_malformed_write_reply_invalidates_the_record)
-{
-    feed_reply(REDLOCK__CMD_READ_RECORD, "$3\r\nold\r\n");
-    feed_reply(REDLOCK__CMD_WRITE_RECORD, ":1\r\n");
-    assert_failed(REDLOCK__INFO_RECORD, MALFORMED);
-}
-END_TEST
-
-/* ---- first-seen key ----------------------------------------------------- */
-
-static const struct {
-    const char *text, *seen;
-    int64_t age_us;
-} first_seen_cases[] = {
-    {"1795988578600219 1795988578600219", "1795988578600219", 0},
-    {"1795988578600219 1795988588600220", "1795988578600219", 10000001},
-    {"1795988578600219 1795988578600000", "1795988578600219", -219}, /* clock set back */
-    {"1795988578600219 1795988588600220 1795988588600223", "1795988578600219 1795988588600220",
-     3}, /* after a clock jump */
-    {"000000000000000000000000000000000000005 7", "000000000000000000000000000000000000005",
-     2}, /* 39 characters still fit */
-};
-
-START_TEST(test_first_seen_age_is_read)
-{
-    feed_string(REDLOCK__CMD_FIRST_SEEN, first_seen_cases[_i].text);
-    assert_known(REDLOCK__INFO_FIRST_SEEN);
-    ck_assert_str_eq(info.first_seen, first_seen_cases[_i].seen);
-    ck_assert_int_eq(info.first_seen_age_us, first_seen_cases[_i].age_us);
-    ck_assert_int_eq(info.first_seen_sent_ns, 1000);
-}
-END_TEST
-
-static const char *const bad_first_seen[] = {
-    "",        " ",     "5",    "5 ",    " 7",
-    "x 7",     "5 x",   "5\t7", "5x 7",  "0 7",
-    "-5 7",    "5 0",   "5 -7", "nil 7", "0000000000000000000000000000000000000005 7",
-    "5 6 7 8", "5 x 7", "5  7", "5 6 ",
-};
-
-START_TEST(test_malformed_first_seen_reply_is_rejected)
-{
-    feed_string(REDLOCK__CMD_FIRST_SEEN, first_seen_cases[1].text);
-    feed_string(REDLOCK__CMD_FIRST_SEEN, bad_first_seen[_i]);
-    assert_failed(REDLOCK__INFO_FIRST_SEEN, MALFORMED);
-    ck_assert_str_eq(info.first_seen, first_seen_cases[1].seen); /* the last valid value */
+    feed_pair(REDLOCK__CMD_READ_MARKER, "old", "7");
+    feed_pair(REDLOCK__CMD_WRITE_MARKER, "new", bad_marker_times[_i]);
+    assert_failed(REDLOCK__INFO_MARKER, MALFORMED);
 }
 END_TEST
 
 /* ---- fencing state ------------------------------------------------------ */
 
-static void feed_fence_state(enum redlock__command command, const char *epoch, const char *score)
-{
-    char wire[400];
-    int len = snprintf(wire, sizeof(wire), "*2\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n", strlen(epoch),
-                       epoch, strlen(score), score);
-    feed_bytes(command, wire, (size_t)len);
-}
-
-#define EPOCH "run=" RUN_ID " base=5"
+#define EPOCH "epoch record"
 
 START_TEST(test_fencing_state_may_be_present_or_absent)
 {
@@ -394,18 +345,18 @@ START_TEST(test_fencing_state_may_be_present_or_absent)
     assert_known(REDLOCK__INFO_FENCE_STATE);
     ck_assert_str_eq(info.epoch_text, "");
     ck_assert_int_eq(info.high_water, -1);
-    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "0");
+    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "0");
     assert_known(REDLOCK__INFO_FENCE_STATE);
     ck_assert_str_eq(info.epoch_text, EPOCH);
     ck_assert_int_eq(info.high_water, 0);
-    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "4503599627370496");
+    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "4503599627370496");
     ck_assert_int_eq(info.high_water, REDLOCK__FENCE_MAX);
-    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "1.7e+12");
+    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "1.7e+12");
     ck_assert_int_eq(info.high_water, 1700000000000);
-    ck_assert_int_eq(info.high_water_sent_ns, 1000);
+    ck_assert_int_eq(info.fence_sent_ns, 1000);
     memset(longer, 'x', sizeof(longer));
     longer[sizeof(longer) - 1] = '\0';
-    feed_fence_state(REDLOCK__CMD_FENCE_STATE, longer, "7");
+    feed_pair(REDLOCK__CMD_FENCE_STATE, longer, "7");
     ck_assert_uint_eq(strlen(info.epoch_text), REDLOCK__EPOCH_LEN - 1);
     feed_reply(REDLOCK__CMD_FENCE_STATE, "*0\r\n");
     ck_assert_str_eq(info.epoch_text, "");
@@ -418,8 +369,8 @@ static const char *const bad_scores[] = {"",    "x",  "5x", "5 ", "-1", "4503599
 
 START_TEST(test_invalid_high_water_mark_is_rejected)
 {
-    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
-    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, bad_scores[_i]);
+    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
+    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, bad_scores[_i]);
     assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
     ck_assert_int_eq(info.high_water, -1);
     ck_assert_str_eq(info.epoch_text, "");
@@ -438,7 +389,7 @@ static const char *const bad_sets[] = {
 
 START_TEST(test_malformed_fencing_state_is_rejected)
 {
-    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
+    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
     feed_reply(REDLOCK__CMD_FENCE_STATE, bad_sets[_i]);
     assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
     ck_assert_int_eq(info.high_water, -1);
@@ -465,14 +416,14 @@ END_TEST
 START_TEST(test_recovery_updates_the_fencing_state)
 {
     feed_reply(REDLOCK__CMD_FENCE_STATE, "*0\r\n");
-    info.high_water_sent_ns = 7;
-    feed_fence_state(REDLOCK__CMD_FENCE_RECOVER, EPOCH, "6");
+    info.fence_sent_ns = 7;
+    feed_pair(REDLOCK__CMD_FENCE_RECOVER, EPOCH, "6");
     assert_known(REDLOCK__INFO_FENCE_STATE);
     ck_assert_str_eq(info.epoch_text, EPOCH);
     ck_assert_int_eq(info.high_water, 6);
-    ck_assert_int_eq(info.high_water_sent_ns, 1000);
-    ck_assert(!info.recover_denied);
-    feed_reply(REDLOCK__CMD_FENCE_RECOVER, "*0\r\n"); /* the membership record has changed */
+    ck_assert_int_eq(info.fence_sent_ns, 1000);
+    ck_assert_str_eq(info.epoch_write_error, "");
+    feed_reply(REDLOCK__CMD_FENCE_RECOVER, "*0\r\n"); /* the marker has changed */
     ck_assert_str_eq(info.epoch_text, "");
     ck_assert_int_eq(info.high_water, -1);
 }
@@ -480,9 +431,9 @@ END_TEST
 
 START_TEST(test_denied_recovery_keeps_the_epoch)
 {
-    feed_fence_state(REDLOCK__CMD_FENCE_STATE, EPOCH, "6");
+    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "6");
     feed_reply(REDLOCK__CMD_FENCE_RECOVER, "-NOPERM no right\r\n");
-    ck_assert(info.recover_denied);
+    ck_assert_str_eq(info.epoch_write_error, "NOPERM no right");
     assert_known(REDLOCK__INFO_FENCE_STATE);
     ck_assert_str_eq(info.epoch_text, EPOCH);
     ck_assert_int_eq(info.high_water, 6);
@@ -552,8 +503,8 @@ static const struct {
     {REDLOCK__CMD_INFO_REPLICATION, REDLOCK__INFO_REPLICATION},
     {REDLOCK__CMD_INFO_MEMORY, REDLOCK__INFO_MEMORY},
     {REDLOCK__CMD_SETTINGS, REDLOCK__INFO_SETTINGS},
-    {REDLOCK__CMD_READ_RECORD, REDLOCK__INFO_RECORD},
-    {REDLOCK__CMD_FIRST_SEEN, REDLOCK__INFO_FIRST_SEEN},
+    {REDLOCK__CMD_READ_MARKER, REDLOCK__INFO_MARKER},
+    {REDLOCK__CMD_FENCE_STATE, REDLOCK__INFO_FENCE_STATE},
     {REDLOCK__CMD_TIME, REDLOCK__INFO_CLOCK},
 };
 
@@ -565,7 +516,7 @@ START_TEST(test_error_affects_only_its_own_kind)
         ck_assert_str_eq(info.errors[i],
                          i == (int)queries[_i].kind ? "NOPERM this user has ?no permissions" : "");
     }
-    ck_assert(!info.record_write_denied);
+    ck_assert_str_eq(info.marker_write_error, "");
 }
 END_TEST
 
@@ -578,10 +529,8 @@ START_TEST(test_wrong_reply_type_is_rejected)
         feed_reply(queries[_i].command, replies[k]);
         assert_failed(queries[_i].kind, MALFORMED);
     }
-    if (queries[_i].kind != REDLOCK__INFO_RECORD) {
-        feed_reply(queries[_i].command, "$-1\r\n");
-        assert_failed(queries[_i].kind, MALFORMED);
-    }
+    feed_reply(queries[_i].command, "$-1\r\n");
+    assert_failed(queries[_i].kind, MALFORMED);
 }
 END_TEST
 
@@ -597,6 +546,19 @@ START_TEST(test_successful_reply_clears_the_error)
 }
 END_TEST
 
+/* An old value would hide a promotion, a flush or a clock jump. */
+START_TEST(test_transient_error_keeps_only_values_that_may_be_old)
+{
+    enum redlock__info_kind kind = queries[_i].kind;
+
+    info.known[kind] = true;
+    feed_reply(queries[_i].command, "-BUSY running a script\r\n");
+    ck_assert_int_eq(info.known[kind], kind == REDLOCK__INFO_SERVER ||
+                                           kind == REDLOCK__INFO_MEMORY ||
+                                           kind == REDLOCK__INFO_SETTINGS);
+}
+END_TEST
+
 START_TEST(test_other_commands_leave_the_info_unchanged)
 {
     static const struct redlock__server_info none;
@@ -607,7 +569,7 @@ START_TEST(test_other_commands_leave_the_info_unchanged)
         feed_reply((enum redlock__command)command, "-ERR x\r\n");
     }
     ck_assert_mem_eq(&info, &none, sizeof(info));
-    ck_assert_int_eq(redlock__info_kind_of(REDLOCK__CMD_WRITE_RECORD), REDLOCK__INFO_RECORD);
+    ck_assert_int_eq(redlock__info_kind_of(REDLOCK__CMD_WRITE_MARKER), REDLOCK__INFO_MARKER);
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++)
         ck_assert_int_eq(redlock__info_kind_of(queries[i].command), queries[i].kind);
 }
@@ -626,13 +588,9 @@ static void add_reply_tests(TCase *t)
     tcase_add_loop_test(t, test_any_role_but_master_is_a_replica, 0, 5);
     tcase_add_loop_test(t, test_durability_follows_the_aof_settings, 0, LENGTH(settings));
     tcase_add_test(t, test_latest_settings_replace_earlier_ones);
-    tcase_add_loop_test(t, test_record_may_be_present_or_absent, 0, 2);
-    tcase_add_test(t, test_long_record_is_truncated);
-    tcase_add_test(t, test_record_write_updates_the_record);
-    tcase_add_loop_test(t, test_denied_write_keeps_the_record, 0, 2);
-    tcase_add_test(t, test_malformed_write_reply_invalidates_the_record);
-    tcase_add_loop_test(t, test_first_seen_age_is_read, 0, LENGTH(first_seen_cases));
-    tcase_add_loop_test(t, test_malformed_first_seen_reply_is_rejected, 0, LENGTH(bad_first_seen));
+    tcase_add_loop_test(t, test_marker_is_stored_with_the_server_time, 0, 2);
+    tcase_add_test(t, test_denied_write_keeps_the_marker);
+    tcase_add_loop_test(t, test_malformed_marker_reply_is_rejected, 0, LENGTH(bad_marker_times));
     tcase_add_test(t, test_fencing_state_may_be_present_or_absent);
     tcase_add_loop_test(t, test_invalid_high_water_mark_is_rejected, 0, LENGTH(bad_scores));
     tcase_add_loop_test(t, test_malformed_fencing_state_is_rejected, 0, LENGTH(bad_sets));
@@ -649,6 +607,8 @@ static void add_error_tests(TCase *t)
     tcase_add_loop_test(t, test_error_affects_only_its_own_kind, 0, LENGTH(queries));
     tcase_add_loop_test(t, test_wrong_reply_type_is_rejected, 0, LENGTH(queries));
     tcase_add_test(t, test_successful_reply_clears_the_error);
+    tcase_add_loop_test(t, test_transient_error_keeps_only_values_that_may_be_old, 0,
+                        LENGTH(queries));
     tcase_add_test(t, test_other_commands_leave_the_info_unchanged);
 }
 
