@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/info.h"
 #include "locking.h"
-#include "redlock_admin.h"
 #include "servers.h"
 #include "strict_mode.h"
 #include "support.h"
@@ -32,65 +32,53 @@ TCase *add_server_case(Suite *suite, const char *name, void start(void))
     return tcase;
 }
 
-redlock_options strict_options(const char *const *uris, size_t n, int64_t max_ttl_ms)
+redlock_options strict_options(int64_t max_ttl_ms)
 {
-    redlock_options options = options_with_timeouts(uris, n, UNREACHED_MS);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
 
     options.max_ttl_ms = max_ttl_ms;
     options.node_timeout_ms = TOLERANT_MS;
     return options;
 }
 
+redlock_client *strict_client_of(const char *const *uris, size_t n)
+{
+    redlock_options options = strict_options(MAX_TTL_MS);
+
+    return new_client(uris, n, &options);
+}
+
 redlock_client *new_strict_client(void)
 {
-    redlock_options options = strict_options(servers_uris(), N, MAX_TTL_MS);
-
-    return new_client(&options);
+    return strict_client_of(servers_uris(), N);
 }
 
-int initialize_nodes(redlock_client *client, int assume_no_locks, int64_t *wait_ms)
+int initialize_nodes(redlock_client *client, unsigned flags, int64_t *wait_ms)
 {
     memset(results, 0, sizeof results);
-    return redlock_initialize_nodes(client, assume_no_locks ? REDLOCK_ASSUME_NO_LOCKS : 0, wait_ms,
-                                    test_error());
+    return redlock_initialize_nodes(client, flags, wait_ms, test_error());
 }
 
-void initialize_with(const redlock_options *options)
+void initialize_list(const char *const *uris, size_t n)
 {
-    redlock_client *client = new_client(options);
+    redlock_client *client = strict_client_of(uris, n);
 
-    assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
     redlock_client_free(client);
 }
 
 void initialize_all(void)
 {
-    redlock_options options = strict_options(servers_uris(), N, MAX_TTL_MS);
-
-    initialize_with(&options);
+    initialize_list(servers_uris(), N);
 }
 
-const char *membership_record(int i)
+bool marker_is_current(int i)
 {
-    const char *text = servers_command(i, "GET", "libredlock:nodes", NULL);
+    char run_id[REDLOCK_RUN_ID_LEN];
 
-    return text != NULL ? text : "";
-}
-
-bool record_is_current(int i)
-{
-    char wanted[64], run[41];
-    const char *at = strstr(servers_command(i, "INFO", "server", NULL), "run_id:");
-
-    ck_assert_ptr_nonnull(at);
-    (void)snprintf(run, sizeof run, "%.40s", at + strlen("run_id:"));
-    (void)snprintf(wanted, sizeof wanted, "run=%s", run);
-    return strstr(membership_record(i), wanted) != NULL;
-}
-
-bool is_untouched(int i)
-{
-    return strcmp(servers_command(i, "EXISTS", "libredlock:nodes", "job", NULL), "0") == 0;
+    ck_assert(
+        info_get_text(servers_command(i, "INFO", "server", NULL), "run_id", run_id, sizeof run_id));
+    return strstr(servers_marker(i), run_id) != NULL;
 }
 
 bool node_can_vote(const redlock_client *client, int i)
@@ -106,6 +94,14 @@ bool is_ineligible(const redlock_client *client, int i, const char *words)
 
     return health.state == REDLOCK_NODE_READY && !health.can_vote &&
            strstr(health.eligibility_text, words) != NULL;
+}
+
+bool is_quarantined(const redlock_client *client, int i)
+{
+    redlock_node_health health = node_health(client, i);
+
+    return health.state == REDLOCK_NODE_READY &&
+           health.eligibility == REDLOCK_ELIGIBILITY_QUARANTINED;
 }
 
 bool all_can_vote(const redlock_client *client)
@@ -185,7 +181,7 @@ int64_t __wrap_redlock__clock_ns(void)
     return __real_redlock__clock_ns() + skipped_ns;
 }
 
-int64_t lease_clock_ms(void)
+int64_t library_clock_ms(void)
 {
     return __wrap_redlock__clock_ns() / CLOCK_NS_PER_MS;
 }
@@ -193,13 +189,13 @@ int64_t lease_clock_ms(void)
 void skip_time(int64_t ms)
 {
     /* A sample that saw only one side's clock move would look like a clock jump. */
-    for (int i = 0; i < N; i++) {
+    for (int i = 0; i < servers_total(); i++) {
         if (servers_is_running(i))
             servers_suspend(i);
         servers_clock_step(i, ms);
     }
     skipped_ns += ms * CLOCK_NS_PER_MS;
-    for (int i = 0; i < N; i++)
+    for (int i = 0; i < servers_total(); i++)
         if (servers_is_running(i))
             servers_resume(i);
 }
@@ -217,9 +213,9 @@ void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms)
     }
 }
 
-void await_quarantine_start(int i)
+void await_quarantine_start(const redlock_client *client, int i)
 {
-    AWAIT(strcmp(servers_command(i, "KEYS", "libredlock:seen:*", NULL), "") != 0);
+    AWAIT(is_quarantined(client, i) && node_health(client, i).pending == 0);
 }
 
 void restore_margin(redlock_lock *lock)

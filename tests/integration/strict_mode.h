@@ -1,6 +1,6 @@
 /*
  * Fixture for the tests of strict mode on real servers. The maximum TTL outlasts AWAIT, so the
- * speed of the machine ends neither a lease nor a quarantine. Tests skip time to end them.
+ * speed of the machine ends neither a lock nor a quarantine. Tests skip time to end them.
  */
 #ifndef STRICT_MODE_H
 #define STRICT_MODE_H
@@ -8,7 +8,7 @@
 #include <check.h>
 #include <stdbool.h>
 
-#include "redlock.h"
+#include "redlock_admin.h"
 
 enum {
     MAX_TTL_MS = 60000,
@@ -26,35 +26,35 @@ void start_durable(void);
 /* Add a test case to `suite` that calls `start` before each test and stops the servers after it. */
 TCase *add_server_case(Suite *suite, const char *name, void start(void));
 
-/* Return options for `n` nodes with long timeouts. A `max_ttl_ms` of 0 leaves it unset. */
-redlock_options strict_options(const char *const *uris, size_t n, int64_t max_ttl_ms);
+/* Return options with long timeouts. A `max_ttl_ms` of 0 selects standard mode. */
+redlock_options strict_options(int64_t max_ttl_ms);
+
+/* Create a client for `n` nodes with a maximum TTL of MAX_TTL_MS. The caller frees it. */
+redlock_client *strict_client_of(const char *const *uris, size_t n);
 
 /* Create a strict-mode client for all N servers. The caller frees it. */
 redlock_client *new_strict_client(void);
 
 /* Call redlock_initialize_nodes() and return its result. Fills `results`. */
-int initialize_nodes(redlock_client *client, int assume_no_locks, int64_t *wait_ms);
+int initialize_nodes(redlock_client *client, unsigned flags, int64_t *wait_ms);
 
-/* Initialize the nodes in `options` immediately, using a temporary client. */
-void initialize_with(const redlock_options *options);
+/* Initialize `n` nodes immediately, using a temporary client. */
+void initialize_list(const char *const *uris, size_t n);
 
-/* Initialize all N servers immediately with a maximum TTL of MAX_TTL_MS. */
+/* Initialize all N servers immediately. */
 void initialize_all(void);
 
-/* Return the membership record of server `i`, or "". Valid until the next servers_command(). */
-const char *membership_record(int i);
-
-/* Return whether the membership record of server `i` contains the server's current run ID. */
-bool record_is_current(int i);
-
-/* Return whether server `i` has neither a membership record nor the key "job". */
-bool is_untouched(int i);
+/* Return whether the marker of server `i` contains the server's current run ID. */
+bool marker_is_current(int i);
 
 /* Return whether node `i` is connected and can vote. */
 bool node_can_vote(const redlock_client *client, int i);
 
 /* Return whether node `i` is connected but cannot vote, for a reason that contains `words`. */
 bool is_ineligible(const redlock_client *client, int i, const char *words);
+
+/* Return whether node `i` is connected and in quarantine. */
+bool is_quarantined(const redlock_client *client, int i);
 
 /* Return whether all N nodes are connected and can vote. */
 bool all_can_vote(const redlock_client *client);
@@ -78,13 +78,14 @@ redlock_lock *hold_five(redlock_client *client);
 void crash_and_restart(int i);
 
 /* Return the time on the library's clock, which includes skipped time. */
-int64_t lease_clock_ms(void);
-/* Advance the clocks of all clients and of N servers, as if the machine were suspended. */
+int64_t library_clock_ms(void);
+/* Advance the clocks of all clients and servers, as if the machine were suspended. */
 void skip_time(int64_t ms);
 /* Skip time in steps, and extend the client's lock after each step. */
 void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms);
-/* Wait until a client has recorded the start of a quarantine on server `i`. */
-void await_quarantine_start(int i);
+/* Wait until the client has read the marker that starts the quarantine of node `i`. Time that is
+ * skipped before then may not count. */
+void await_quarantine_start(const redlock_client *client, int i);
 /* Extend the lock until all N nodes are in its counted set. */
 void restore_margin(redlock_lock *lock);
 

@@ -43,7 +43,7 @@ static struct lock_request renewing_request(int64_t period_ms)
 
 static redlock_options long_timeout_options(void)
 {
-    return options_with_timeouts(servers_uris(), N, LONG_MS);
+    return options_with_timeouts(LONG_MS);
 }
 
 static void start(void)
@@ -52,7 +52,7 @@ static void start(void)
 
     servers_start(N);
     options = long_timeout_options();
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     AWAIT(is_idle_with_nodes(client, N));
 }
 
@@ -160,7 +160,7 @@ static void resume_until_closed(struct blocker *blocker)
 
 static void use_closed_handle(redlock_lock *lock)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_deadline_ns(lock), 0);
@@ -168,10 +168,9 @@ static void use_closed_handle(redlock_lock *lock)
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_NONE);
     ck_assert_int_eq(redlock_event_fd(lock), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_start_release(lock, NULL, NULL), REDLOCK_ERR_STATE);
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_ERR_STATE);
 }
 
@@ -179,7 +178,7 @@ START_TEST(test_release_and_detach_do_not_wait_for_a_callback)
 {
     struct blocker blocker = {.action = use_closed_handle};
     struct lock_request request = lock_request(LONG_MS, 0), plain = request;
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock, *next;
 
     ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
@@ -189,7 +188,7 @@ START_TEST(test_release_and_detach_do_not_wait_for_a_callback)
                      0); /* Its DONE event must be discarded. */
     AWAIT(redlock_poll_result(lock, NULL) == 0);
     ck_assert_int_eq(_i == 0 ? redlock_release(lock, test_error())
-                             : redlock_detach(lock, token, sizeof token, NULL),
+                             : redlock_detach(lock, ticket, sizeof ticket, NULL),
                      0);
     redlock_cancel_free(request.options.cancel);
 
@@ -235,7 +234,7 @@ START_TEST(test_callbacks_release_each_others_locks)
 {
     struct blocker first = {.action = release_other_lock}, second = {.action = release_other_lock};
     redlock_options options = long_timeout_options();
-    redlock_client *other = new_client(&options);
+    redlock_client *other = new_client(servers_uris(), N, &options);
 
     pair[0] = acquire_blocked(client, "first", &first, lock_request(LONG_MS, 0));
     pair[1] = acquire_blocked(other, "second", &second, lock_request(LONG_MS, 0));
@@ -263,7 +262,7 @@ START_TEST(test_a_blocked_log_callback_does_not_stop_renewal)
 
     options.log = block_on_log;
     options.log_context = &blocker;
-    logging = new_client(&options);
+    logging = new_client(servers_uris(), N, &options);
     AWAIT(atomic_load(&blocker.entered));
     lock = acquire(logging, &renewing);
     later_ns = redlock_deadline_ns(lock) + INT64_C(500000000);
@@ -329,7 +328,7 @@ static void extend_when_renewed(void *context, redlock_lock *lock, redlock_event
 static void *detach_when_renewed(void *key)
 {
     struct lock_request request = renewing_request(20), imported = lock_request(60, 0);
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     request.options.wait_ms = 1000;
@@ -341,10 +340,10 @@ static void *detach_when_renewed(void *key)
             0)
             continue;
         (void)poll(NULL, 0, 15 + i % 10); /* a renewal is due at a third of the ttl */
-        while ((rc = redlock_detach(lock, token, sizeof token, NULL)) == REDLOCK_ERR_STATE)
+        while ((rc = redlock_detach(lock, ticket, sizeof ticket, NULL)) == REDLOCK_ERR_STATE)
             (void)poll(NULL, 0, 1);
         if (rc != 0 ||
-            redlock_import(client, key, token, &imported.options, &lock, test_error()) == 0)
+            redlock_import(client, key, ticket, &imported.options, &lock, test_error()) == 0)
             (void)redlock_release(lock, test_error());
     }
     return NULL;
@@ -438,7 +437,7 @@ START_TEST(test_client_free_delivers_every_closed_event)
     redlock_lock *lock, *refused_lock;
 
     options.external_loop = _i;
-    owner = new_client(&options);
+    owner = new_client(servers_uris(), N, &options);
     counted.options.on_event = count_event;
     counted.options.event_context = events;
     counted.options.key_len = sizeof(int);
@@ -463,7 +462,7 @@ static void switch_to_external_loop(void)
 
     options.external_loop = 1;
     redlock_client_free(client);
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     AWAIT(redlock_process(client) == 0 && is_idle_with_nodes(client, N));
 }
 
@@ -477,7 +476,7 @@ static bool is_awaiting_reply(const redlock_lock *lock)
 START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
 {
     struct lock_request request = renewing_request(1000);
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
     int rc = REDLOCK_PENDING;
 
@@ -488,11 +487,11 @@ START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
     for (int i = 0; i < N; i++)
         servers_suspend(i);
     AWAIT(redlock_process(client) == 0 && is_awaiting_reply(lock));
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_PENDING);
+    ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_PENDING);
     for (int i = 0; i < N; i++)
         servers_resume(i);
     AWAIT(redlock_process(client) == 0 &&
-          (rc = redlock_detach(lock, token, sizeof token, NULL)) != REDLOCK_PENDING);
+          (rc = redlock_detach(lock, ticket, sizeof ticket, NULL)) != REDLOCK_PENDING);
     ck_assert_int_eq(rc, 0);
 }
 END_TEST
@@ -549,13 +548,14 @@ static void process_again(void *context, int level, const char *line)
 
 START_TEST(test_process_is_rejected_in_a_log_callback)
 {
-    redlock_options options = options_for(servers_uris(), N);
+    redlock_options options = default_options();
     redlock_error error = REDLOCK_ERROR_INIT;
 
     servers_kill(0); /* causes a log line */
     options.external_loop = 1;
     options.log = process_again;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &processed, &error), 0);
+    ck_assert_int_eq(redlock_client_new(join_uris(servers_uris(), N), &options, &processed, &error),
+                     0);
     AWAIT(redlock_process(processed) == 0 && lines > 0);
     ck_assert_int_eq(refused, lines);
     redlock_client_free(processed);
@@ -575,7 +575,7 @@ START_TEST(test_client_free_finishes_an_asynchronous_release)
     for (int i = 0; waiting && i < N; i++)
         (void)servers_command(i, "SET", "job", "other", "PX", "60000", NULL);
     options.external_loop = _i & 1;
-    owner = new_client(&options);
+    owner = new_client(servers_uris(), N, &options);
     request.options.on_event = count_event;
     request.options.event_context = events;
     ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);

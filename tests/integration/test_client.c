@@ -46,15 +46,10 @@ int getaddrinfo(const char *restrict name, const char *restrict port,
 
 /* ---- helpers ------------------------------------------------------------ */
 
-static redlock_options long_timeout_options(const char *const *uris, size_t n)
-{
-    return options_with_timeouts(uris, n, TOLERANT_MS);
-}
-
 static redlock_client *client_of_all(void)
 {
-    redlock_options options = long_timeout_options(servers_uris(), N);
-    return new_client(&options);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
+    return new_client(servers_uris(), N, &options);
 }
 
 /* ---- normal operation ---------------------------------------------------- */
@@ -64,16 +59,17 @@ START_TEST(test_acquire_extend_release)
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    char token[REDLOCK_TICKET_LEN];
+    char owner[REDLOCK_OWNER_LEN];
     int64_t before_ns;
 
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_le(redlock_remaining_ms(lock), LONG_TTL_MS - LONG_TTL_MS / 100 - 2);
     ck_assert_int_gt(redlock_remaining_ms(lock), 0);
-    ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), 0);
+    ck_assert_int_eq(redlock_owner(lock, owner, 1), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_owner(lock, owner, sizeof owner), 0);
     AWAIT(servers_with_key("job") == N);
     for (int i = 0; i < N; i++)
-        ck_assert_mem_eq(servers_command(i, "GET", "job", NULL), token, 32);
+        ck_assert_pstr_eq(servers_command(i, "GET", "job", NULL), owner);
     before_ns = redlock_deadline_ns(lock);
     assert_rc(redlock_extend(lock, 2 * LONG_TTL_MS, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_deadline_ns(lock), before_ns);
@@ -88,11 +84,11 @@ END_TEST
 /* The background thread reads replies that arrive after a call has returned. */
 START_TEST(test_late_replies_are_read)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), N, UNREACHED_MS);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     for (int round = 0; round < 30; round++) {
         assert_rc(try_lock(client, &request), REDLOCK_OK);
         AWAIT(is_idle_with_nodes(client, N));
@@ -105,7 +101,6 @@ START_TEST(test_queries_see_a_late_grant_as_soon_as_it_has_arrived)
 {
     redlock_client *client = client_of(servers_uris(), N, UNREACHED_MS);
     struct lock_request request = lock_request(60000, 0);
-    char token[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     AWAIT(is_idle_with_nodes(client, N));
@@ -115,10 +110,7 @@ START_TEST(test_queries_see_a_late_grant_as_soon_as_it_has_arrived)
     AWAIT(servers_with_key("job") == N);
     for (int i = 0; i < N; i++) /* A server sends all earlier replies before it handles this. */
         (void)servers_command(i, "PING", NULL);
-    if (_i == 0)
-        ck_assert_uint_eq(redlock_node_results(lock, results, N), N);
-    else
-        assert_rc(redlock_export(lock, token, sizeof token, test_error()), REDLOCK_OK);
+    ck_assert_uint_eq(redlock_node_results(lock, results, N), N);
     ck_assert_int_eq(redlock_margin(lock), N / 2);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
@@ -128,12 +120,12 @@ END_TEST
 START_TEST(test_keys_are_binary_and_prefixed)
 {
     redlock_lock_options binary;
-    redlock_options options = long_timeout_options(servers_uris(), N);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client;
     redlock_lock *lock = NULL;
 
     options.prefix = "app:";
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     AWAIT(count_ready_nodes(client) == N);
     redlock_lock_options_init(&binary);
     binary.key_len = 4;
@@ -219,7 +211,7 @@ START_TEST(test_inspect_a_long_value)
         ck_assert_str_eq(servers_command(i, "SETRANGE", "long", "3000000", "x", NULL), "3000001");
     for (int i = 0; i < 3; i++) {
         ck_assert_int_eq(redlock_inspect(client, "long", 4, &inspection, NULL, 0, NULL), 0);
-        ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
+        ck_assert_int_eq(inspection.state, REDLOCK_LOCK_HELD);
         ck_assert_uint_eq(inspection.votes, N);
         ck_assert_int_eq(inspection.remaining_ms, -1);
         ck_assert_uint_eq(strspn(inspection.owner, "?"), REDLOCK_OWNER_LEN - 1);
@@ -236,27 +228,27 @@ START_TEST(test_inspect_reports_held_free_and_unknown)
     redlock_lock *lock = acquire(client, &request);
     redlock_inspection inspection;
     redlock_node_result nodes[N];
-    char token[REDLOCK_TICKET_LEN];
+    char owner[REDLOCK_OWNER_LEN];
 
-    ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), 0);
+    ck_assert_int_eq(redlock_owner(lock, owner, sizeof owner), 0);
     AWAIT(servers_with_key("job") == N);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
+    ck_assert_int_eq(inspection.state, REDLOCK_LOCK_HELD);
     ck_assert_uint_eq(inspection.votes, N);
     ck_assert_int_gt(inspection.remaining_ms, 0);
     ck_assert_int_le(inspection.remaining_ms, LONG_TTL_MS);
-    ck_assert_mem_eq(inspection.owner, token, 32);
+    ck_assert_str_eq(inspection.owner, owner);
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(nodes[i].vote, REDLOCK_VOTE_OTHER_OWNER);
         ck_assert_ptr_nonnull(strstr(servers_uri(i), nodes[i].address));
     }
     ck_assert_int_eq(redlock_inspect(client, "free", 4, &inspection, NULL, 0, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_FREE);
+    ck_assert_int_eq(inspection.state, REDLOCK_LOCK_FREE);
     for (int i = 0; i < 3; i++)
         servers_kill(i);
     AWAIT(count_ready_nodes(client) == 2);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_UNKNOWN);
+    ck_assert_int_eq(inspection.state, REDLOCK_LOCK_UNKNOWN);
     (void)redlock_release(lock, test_error());
     redlock_client_free(client);
 }
@@ -275,7 +267,7 @@ START_TEST(test_lock_is_not_held_during_its_release)
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    char token[REDLOCK_TICKET_LEN] = "untouched";
+    char ticket[REDLOCK_TICKET_LEN] = "untouched";
     atomic_bool checked = false;
 
     for (int i = 0; i < 3; i++)
@@ -283,9 +275,8 @@ START_TEST(test_lock_is_not_held_during_its_release)
     ck_assert_int_eq(redlock_start_release(lock, keep_handle_alive, &checked), 0);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_PENDING);
     for (int round = 0; round < 2; round++) { /* during and after the release */
-        ck_assert_int_eq(redlock_export(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
-        ck_assert_str_eq(token, "untouched");
-        ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_ERR_STATE);
+        ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_ERR_STATE);
+        ck_assert_str_eq(ticket, "untouched");
         ck_assert_int_eq(redlock_deadline_ns(lock), 0);
         ck_assert_int_eq(redlock_remaining_ms(lock), 0);
         ck_assert_int_eq(redlock_is_held(lock), 0);
@@ -305,26 +296,26 @@ START_TEST(test_detached_lock_can_be_imported)
     redlock_client *client = client_of_all(), *other = client_of_all(), *mismatched;
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request), *imported = NULL;
-    redlock_options fewer_nodes = long_timeout_options(servers_uris(), N - 2);
-    char token[REDLOCK_TICKET_LEN], again[REDLOCK_TICKET_LEN];
+    redlock_options fewer_nodes = options_with_timeouts(TOLERANT_MS);
+    char ticket[REDLOCK_TICKET_LEN], again[REDLOCK_TICKET_LEN];
 
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token - 1, NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
-    mismatched = new_client(&fewer_nodes);
+    ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket - 1, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), 0);
+    mismatched = new_client(servers_uris(), N - 2, &fewer_nodes);
     ck_assert_int_eq(
-        redlock_import(mismatched, "job", token, &request.options, &imported, test_error()),
+        redlock_import(mismatched, "job", ticket, &request.options, &imported, test_error()),
         REDLOCK_ERR_MISCONFIGURED);
     ck_assert_int_eq(
         redlock_import(other, "job", "nonsense", &request.options, &imported, test_error()),
         REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_import(other, "job", token, &request.options, &imported, test_error()),
-                     0);
+    ck_assert_int_eq(
+        redlock_import(other, "job", ticket, &request.options, &imported, test_error()), 0);
     ck_assert_int_eq(redlock_is_held(imported), 0);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     assert_rc(redlock_extend(imported, 0, test_error()), REDLOCK_OK);
     ck_assert_int_eq(redlock_is_held(imported), 1);
-    ck_assert_int_eq(redlock_export(imported, again, sizeof again, NULL), 0);
-    ck_assert_mem_eq(again, token, 32);
+    ck_assert_int_eq(redlock_detach(imported, again, sizeof again, NULL), 0);
+    assert_rc(redlock_import(client, "job", again, NULL, &imported, test_error()), REDLOCK_OK);
     assert_rc(redlock_release(imported, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(mismatched);
@@ -385,10 +376,10 @@ START_TEST(test_each_unreachable_node_reports_a_reason)
 {
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_refused(),
                            "redis://x.hang", "redis://no.such.name.invalid"};
-    redlock_options options = options_for(uris, N);
+    redlock_options options = default_options();
     struct lock_request once = lock_request(LONG_TTL_MS, 0),
                         short_wait = lock_request(LONG_TTL_MS, 200);
-    redlock_client *client = new_client(&options);
+    redlock_client *client = new_client(uris, N, &options);
     int rc = try_lock(client, &short_wait);
 
     assert_rc(rc, REDLOCK_TIMED_OUT);
@@ -445,12 +436,12 @@ START_TEST(test_second_address_of_a_host_is_tried)
 {
     char uri[64];
     const char *const uris[] = {uri};
-    redlock_options options = long_timeout_options(uris, 1);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
     (void)snprintf(uri, sizeof uri, "redis://pair.test:%d", servers_port(0));
-    client = new_client(&options);
+    client = new_client(uris, 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     servers_kill(0);
     servers_restart(0);
@@ -466,7 +457,7 @@ START_TEST(test_unix_socket_password_and_database)
     static const char *const arguments[] = {"--requirepass", "s3cret", "--unixsocket", path, NULL};
     char right[128], wrong[128];
     const char *uris[] = {right};
-    redlock_options options = long_timeout_options(uris, 1);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
@@ -474,11 +465,11 @@ START_TEST(test_unix_socket_password_and_database)
     servers_start_with(1, arguments);
     (void)snprintf(right, sizeof right, "unix://:s3cret@%s?db=3", path);
     (void)snprintf(wrong, sizeof wrong, "unix://:wr0ng@%s", path);
-    client = new_client(&options);
+    client = new_client(uris, 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
     uris[0] = wrong;
-    client = new_client(&options);
+    client = new_client(uris, 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_ERR_AUTH);
     ck_assert_ptr_nonnull(strstr(results[0].text, "WRONGPASS"));
     ck_assert_ptr_null(strstr(results[0].text, "wr0ng"));
@@ -491,8 +482,8 @@ START_TEST(test_idle_client_with_unreachable_nodes_does_not_spin)
 {
     const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_refused(),
                            "redis://x.hang", servers_uri(4)};
-    redlock_options options = options_for(uris, N);
-    redlock_client *client = new_client(&options);
+    redlock_options options = default_options();
+    redlock_client *client = new_client(uris, N, &options);
     struct rusage before, after;
     int64_t used_us;
 
@@ -515,7 +506,7 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
 {
     redlock_inspection inspection;
     redlock_lock *other = NULL;
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_stats stats = {.size = sizeof stats};
 
     if (redlock_is_held(lock) != 0 || redlock_remaining_ms(lock) != 0)
@@ -524,7 +515,7 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
         return 2;
     if (redlock_extend(lock, 0, test_error()) != REDLOCK_ERR_FORKED)
         return 3;
-    if (redlock_detach(lock, token, sizeof token, NULL) != REDLOCK_ERR_FORKED)
+    if (redlock_detach(lock, ticket, sizeof ticket, NULL) != REDLOCK_ERR_FORKED)
         return 4;
     if (redlock_inspect(client, "x", 1, &inspection, NULL, 0, NULL) != REDLOCK_ERR_FORKED)
         return 5;
@@ -627,13 +618,13 @@ START_TEST(test_child_keeps_no_late_set_alive)
         LOCKS = 200
     };
     redlock_lock *locks[LOCKS];
-    redlock_options options = long_timeout_options(servers_uris(), N);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     struct lock_request request = lock_request(60000, 0);
     char key[REDLOCK_MAX_KEY_LEN + 1];
     redlock_client *client;
     pid_t child;
 
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     AWAIT(count_ready_nodes(client) == N);
     child = fork_idle_child();
     servers_suspend(0);
@@ -680,7 +671,7 @@ int main(void)
     tcase_add_test(plain, test_acquire_extend_release);
     tcase_add_test(plain, test_client_free_closes_the_remaining_handles);
     tcase_add_test(plain, test_late_replies_are_read);
-    tcase_add_loop_test(plain, test_queries_see_a_late_grant_as_soon_as_it_has_arrived, 0, 2);
+    tcase_add_test(plain, test_queries_see_a_late_grant_as_soon_as_it_has_arrived);
     tcase_add_test(plain, test_keys_are_binary_and_prefixed);
     tcase_add_test(plain, test_descriptors_and_threads_stay_constant);
     tcase_add_test(plain, test_plain_set_nx_clients_interoperate);

@@ -15,7 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/client.h"
 #include "locking.h"
 #include "proxy.h"
 #include "redlock.h"
@@ -25,20 +24,19 @@
 
 enum {
     WAIT_MS = 10000,
+    NODE_MS = 20000, /* a node timeout that only skip_time() reaches */
     LONG_MS = 60000
 };
 
 /* ---- helpers ------------------------------------------------------------ */
 
-/* Assert that server `i` stores the lock's value. Avoids redlock_export(), because an exported
- * lock keeps its keys when it is lost. */
+/* Assert that server `i` stores the lock's value. */
 static void assert_owner(int i, const redlock_lock *lock)
 {
-    struct redlock__value token = redlock__claim_value(lock->lease->claim);
-    const char *value = servers_command(i, "GET", "job", NULL);
+    char owner[REDLOCK_OWNER_LEN];
 
-    ck_assert_msg(value != NULL && strcmp(value, token.text) == 0, "server %d has %s, not %s", i,
-                  value == NULL ? "nothing" : value, token.text);
+    assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
+    ck_assert_pstr_eq(servers_command(i, "GET", "job", NULL), owner);
 }
 
 static redlock_event await_event(redlock_lock *lock)
@@ -85,7 +83,7 @@ static int end_call(struct call *call)
 
 static void start_three(void)
 {
-    servers_start(3);
+    servers_start_with_clocks(3);
 }
 
 /* ---- a vanished key on five nodes ---------------------------------------- */
@@ -180,21 +178,13 @@ END_TEST
 
 /* ---- a delayed SET on three nodes ---------------------------------------- */
 
-/* Treat the outstanding SETs as timed out, without waiting for the test's long node timeout. */
-static void time_out_grants(redlock_lock *lock)
-{
-    pthread_mutex_lock(&lock->driver->mutex);
-    lock->lease->grant_timeout_ns = 0;
-    pthread_mutex_unlock(&lock->driver->mutex);
-}
-
 START_TEST(test_delayed_set_does_not_hide_another_holder)
 {
     struct proxy *a1 = proxy_new(servers_port(0)), *a3 = proxy_new(servers_port(2));
     struct proxy *b3 = proxy_new(servers_port(2));
     const char *uris_a[] = {proxy_uri(a1), servers_uri(1), proxy_uri(a3)};
     const char *uris_b[] = {servers_uri(0), servers_uri(1), proxy_uri(b3)};
-    redlock_client *a = client_of(uris_a, 3, LONG_MS), *b = client_of(uris_b, 3, LONG_MS);
+    redlock_client *a = client_of(uris_a, 3, NODE_MS), *b = client_of(uris_b, 3, LONG_MS);
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_node_result now[3];
     struct call extend = {0}, acquire_b = {.client = b, .request = request};
@@ -203,7 +193,7 @@ START_TEST(test_delayed_set_does_not_hide_another_holder)
     /* A's SET to node 0 is delayed. A holds {1,2}. */
     proxy_set(a1, PROXY_REQUESTS, PROXY_HOLD);
     extend.lock = acquire(a, &request);
-    time_out_grants(extend.lock);
+    skip_time(NODE_MS + 1); /* the SET times out */
     proxy_await_command(a1, "SET", 1);
     AWAIT(has_key(1) && has_key(2));
     assert_owner(1, extend.lock);
@@ -253,7 +243,7 @@ START_TEST(test_late_grant_is_counted)
 {
     struct proxy *slow = proxy_new(servers_port(0));
     const char *uris[] = {proxy_uri(slow), servers_uri(1), servers_uri(2)};
-    redlock_client *client = client_of(uris, 3, LONG_MS);
+    redlock_client *client = client_of(uris, 3, NODE_MS);
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 
@@ -261,7 +251,7 @@ START_TEST(test_late_grant_is_counted)
     proxy_set(slow, PROXY_REQUESTS, PROXY_HOLD);
     lock = acquire(client, &request);
     if (_i == 1)
-        time_out_grants(lock);
+        skip_time(NODE_MS + 1);
     proxy_set(slow, PROXY_REQUESTS, PROXY_PASS);
     AWAIT(is_idle_with_nodes(client, 3));
     assert_owner(0, lock);

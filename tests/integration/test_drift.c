@@ -31,12 +31,12 @@ static const int64_t ms = 1000000;
 
 static redlock_client *strict_client(void)
 {
-    redlock_options options = options_for(servers_uris(), N);
+    redlock_options options = default_options();
 
     options.max_ttl_ms = 60000;
     options.node_timeout_ms = NODE_MS;
     options.connect_timeout_ms = TOLERANT_MS;
-    return new_client(&options);
+    return new_client(servers_uris(), N, &options);
 }
 
 static void start_initialized(void)

@@ -4,7 +4,6 @@
  */
 #include <check.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "locking.h"
@@ -18,13 +17,13 @@ START_TEST(test_durable_node_votes_right_after_restart)
     redlock_lock *lock;
 
     initialize_all(); /* a quarantine would outlast AWAIT */
-    ck_assert_ptr_nonnull(strstr(membership_record(0), " durable=1 "));
+    ck_assert_ptr_nonnull(strstr(servers_marker(0), " durable=1 "));
     client = new_strict_client();
     lock = hold_three(client);
     crash_and_restart(0);
     AWAIT(node_can_vote(client, 0) && node_health(client, 0).connects == 2);
-    AWAIT(record_is_current(0));
-    ck_assert_ptr_nonnull(strstr(membership_record(0), " durable=1 "));
+    AWAIT(marker_is_current(0));
+    ck_assert_ptr_nonnull(strstr(servers_marker(0), " durable=1 "));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* needs the vote of node 0 */
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
@@ -32,7 +31,7 @@ START_TEST(test_durable_node_votes_right_after_restart)
     servers_kill(0);
     servers_erase_data(0);
     servers_restart(0);
-    AWAIT(is_ineligible(client, 0, "has no membership record"));
+    AWAIT(is_quarantined(client, 0));
     ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
@@ -68,39 +67,35 @@ START_TEST(test_margin_recovers_after_restarts)
 END_TEST
 
 /* Node 0 is replaced by a replica that was promoted before the lock was acquired. The replica
- * has a copy of the durable record, which proves nothing about its own data. */
+ * has a copy of the durable marker, which proves nothing about its own data. */
 START_TEST(test_promoted_replica_is_quarantined)
 {
     const char *uris[N] = {servers_uri(N), servers_uri(1), servers_uri(2), servers_uri(3),
                            servers_uri(4)};
-    redlock_options options = strict_options(uris, N, MAX_TTL_MS);
+    redlock_options options = strict_options(MAX_TTL_MS);
     struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client, *other;
     redlock_lock *held, *second;
-    const char *offset;
-    char text[300], run[41];
+    char text[300];
 
     initialize_all();
     servers_replicate(N, 0);
     servers_promote(N);
-    (void)snprintf(text, sizeof text, "%s", membership_record(0));
-    ck_assert_str_eq(membership_record(N), text);
+    (void)snprintf(text, sizeof text, "%s", servers_marker(0));
+    ck_assert_str_eq(servers_marker(N), text);
     client = new_strict_client();
     held = hold_three(client);
-    other = new_client(&options);
-    AWAIT(is_ineligible(other, 0, "may have lost a lock"));
+    other = new_client(uris, N, &options);
+    AWAIT(is_quarantined(other, 0));
     ck_assert_int_gt(node_health(other, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
     assert_rc(try_lock(other, &request), REDLOCK_BUSY);
-    assert_node_result(0, REDLOCK_VOTE_INELIGIBLE, "may have lost a lock");
+    assert_node_result(0, REDLOCK_VOTE_INELIGIBLE, "can vote in");
     redlock_client_free(other);
-    /* Negative control: a record forged to match the replica leads to two holders. */
-    (void)snprintf(run, sizeof run, "%.40s",
-                   strstr(servers_command(N, "INFO", "server", NULL), "run_id:") + 7);
-    memcpy(strstr(text, "run=") + 4, run, 40);
-    offset = strstr(servers_command(N, "INFO", "replication", NULL), "second_repl_offset:");
-    (void)snprintf(strstr(text, "offset=") + 7, 20, "%ld", strtol(offset + 19, NULL, 10));
-    (void)servers_command(N, "SET", "libredlock:nodes", text, NULL);
-    other = new_client(&options);
+    /* Negative control: a backdated marker leads to two owners. */
+    (void)snprintf(text, sizeof text, "%s", servers_marker(N));
+    memcpy(strstr(text, "since="), "since=0", sizeof "since=0");
+    (void)servers_command(N, "SET", "libredlock:marker", text, NULL);
+    other = new_client(uris, N, &options);
     AWAIT(all_can_vote(other));
     AWAIT(servers_with_key("job") == 3);
     second = acquire(other, &request);
@@ -122,18 +117,18 @@ START_TEST(test_node_with_a_replica_is_not_durable)
     client = new_strict_client();
     lock = hold_five(client);
     servers_replicate(N, 0);
-    AWAIT(strstr(membership_record(0), " durable=0 "));
+    AWAIT(strstr(servers_marker(0), " durable=0 "));
     ck_assert(node_can_vote(client, 0));
     servers_kill(N);
     crash_and_restart(0);
-    AWAIT(is_ineligible(client, 0, "may have lost a lock"));
+    AWAIT(is_quarantined(client, 0));
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
 END_TEST
 
-/* After a restart, the node would load a stale AOF whose record still claims durability. */
+/* After a restart, the node would load a stale AOF whose marker still claims durability. */
 START_TEST(test_disabling_aof_removes_the_vote)
 {
     redlock_client *client, *later;
@@ -156,7 +151,7 @@ START_TEST(test_disabling_aof_removes_the_vote)
 }
 END_TEST
 
-/* The AOF is still written, so the updated record survives the restart. */
+/* The AOF is still written, so the updated marker survives the restart. */
 START_TEST(test_relaxed_fsync_is_not_durable)
 {
     redlock_client *client;
@@ -166,10 +161,10 @@ START_TEST(test_relaxed_fsync_is_not_durable)
     client = new_strict_client();
     lock = hold_five(client);
     ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendfsync", "everysec", NULL), "OK");
-    AWAIT(strstr(membership_record(0), " durable=0 "));
+    AWAIT(strstr(servers_marker(0), " durable=0 "));
     ck_assert(node_can_vote(client, 0));
     crash_and_restart(0); /* restores appendfsync always */
-    AWAIT(is_ineligible(client, 0, "may have lost a lock"));
+    AWAIT(is_quarantined(client, 0));
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }

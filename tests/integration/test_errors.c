@@ -84,12 +84,6 @@ START_TEST(test_uri_list_is_validated)
     for (int i = 0; i <= REDLOCK_MAX_NODES; i++)
         (void)snprintf(uris + strlen(uris), sizeof uris - strlen(uris), "redis://h%d,", i);
     ck_assert_int_eq(redlock_client_new(uris, NULL, &client, &error), REDLOCK_ERR_LIMIT);
-    options.nodes = servers_uris();
-    options.node_count = NODES;
-    ck_assert_int_eq(redlock_client_new("redis://a", &options, &client, &error),
-                     REDLOCK_ERR_ARGUMENT);
-    ASSERT_MESSAGE("only one of them");
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, &error), 0);
 }
 END_TEST
 
@@ -146,13 +140,9 @@ END_TEST
 
 START_TEST(test_ttl_out_of_range)
 {
-    int64_t wait_ms;
-
     options.max_ttl_ms = TTL_MS;
     connect_client();
     initialize_nodes();
-    options.max_ttl_ms = _i == 0 ? TTL_MS : 0; /* With 0, the limit comes from the nodes. */
-    connect_client();
     ck_assert_int_eq(try_acquire(2), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("TTL 2 ms");
     ck_assert_int_eq(try_acquire(TTL_MS + 1), REDLOCK_ERR_ARGUMENT);
@@ -160,27 +150,23 @@ START_TEST(test_ttl_out_of_range)
     lock_options.renew = 1;
     ck_assert_int_eq(try_acquire(TTL_MS), 0);
 
-    if (options.max_ttl_ms == 0) {
-        ck_assert_int_eq(redlock_change_max_ttl(client, 0, &wait_ms, &error), REDLOCK_ERR_ARGUMENT);
-        ASSERT_MESSAGE("the client has no max_ttl_ms");
-    }
     options.max_ttl_ms = TTL_MS + 1;
     connect_client();
-    ck_assert_int_eq(redlock_change_max_ttl(client, 0, &wait_ms, &error), 0);
     ck_assert_int_eq(try_acquire(TTL_MS + 1), 0);
 }
 END_TEST
 
-START_TEST(test_fencing_requires_initialized_nodes)
+START_TEST(test_fencing_requires_strict_mode_and_initialized_nodes)
 {
     connect_client();
     lock_options.fence = 1;
-    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_MISCONFIGURED);
-    ASSERT_MESSAGE("redlock init --max-ttl");
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_ARGUMENT);
+    ASSERT_MESSAGE("max_ttl_ms");
     options.max_ttl_ms = TTL_MS;
     connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_MISCONFIGURED);
+    ASSERT_MESSAGE("redlock init");
     initialize_nodes();
-    connect_client();
     ck_assert_int_eq(try_acquire(TTL_MS), 0);
 }
 END_TEST
@@ -231,28 +217,24 @@ static int process_until_done(redlock_lock *lock)
     return redlock_poll_result(lock, &error);
 }
 
-START_TEST(test_extend_reports_its_own_ttl)
+START_TEST(test_imported_ttl_is_limited_to_the_maximum)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     connect_client();
     ck_assert_int_eq(redlock_acquire(client, "job", 2 * TTL_MS, NULL, &lock, NULL), 0);
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
+    ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), 0);
     options.max_ttl_ms = TTL_MS;
     connect_client();
     initialize_nodes();
-
-    /* With an external loop, the client cannot learn the maximum TTL before the import. */
-    options.max_ttl_ms = 0;
-    options.external_loop = 1;
-    connect_client();
-    ck_assert_int_eq(redlock_import(client, "job", token, NULL, &lock, NULL), 0);
+    ck_assert_int_eq(redlock_import(client, "job", ticket, NULL, &lock, NULL), 0);
     ck_assert_int_eq(redlock_start_extend(lock, 1, NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);
-    ck_assert_int_eq(process_until_done(lock), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_extend(lock, 2 * TTL_MS, &error), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("TTL 120000 ms");
-    ck_assert_int_eq(redlock_start_release(lock, NULL, NULL), 0);
+    ck_assert_int_eq(redlock_extend(lock, 0, &error), 0);
+    ck_assert_int_le(redlock_remaining_ms(lock), TTL_MS);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
 }
 END_TEST
 
@@ -346,7 +328,7 @@ END_TEST
 
 START_TEST(test_misuse_is_explained)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_inspection inspection;
     redlock_lock *lock;
 
@@ -366,10 +348,8 @@ START_TEST(test_misuse_is_explained)
     ASSERT_MESSAGE("external_loop");
     ck_assert_int_eq(redlock_verify(lock, &error), REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
-    ck_assert_int_eq(redlock_export(lock, token, 100, &error), REDLOCK_ERR_ARGUMENT);
-    ASSERT_MESSAGE("token_size is 100");
-    ck_assert_int_eq(redlock_detach(lock, token, 100, &error), REDLOCK_ERR_ARGUMENT);
-    ASSERT_MESSAGE("token_size is 100");
+    ck_assert_int_eq(redlock_detach(lock, ticket, 100, &error), REDLOCK_ERR_ARGUMENT);
+    ASSERT_MESSAGE("ticket_size is 100");
     (void)redlock_release(lock, NULL);
 }
 END_TEST
@@ -386,12 +366,12 @@ int main(void)
     tcase_add_test(tcase, test_outage_is_not_blamed_on_one_password);
     tcase_add_test(tcase, test_quarantine_ends_by_waiting);
     tcase_add_test(tcase, test_wait_ready_mentions_no_lock_or_lock_option);
-    tcase_add_loop_test(tcase, test_ttl_out_of_range, 0, 2);
-    tcase_add_test(tcase, test_fencing_requires_initialized_nodes);
+    tcase_add_test(tcase, test_ttl_out_of_range);
+    tcase_add_test(tcase, test_fencing_requires_strict_mode_and_initialized_nodes);
     tcase_add_test(tcase, test_every_wait_times_out_with_one_code);
     tcase_add_test(tcase, test_invalid_lock_options_are_named);
     tcase_add_loop_test(tcase, test_log_level_filters_lines, REDLOCK_LOG_ERROR, REDLOCK_LOG_INFO);
-    tcase_add_test(tcase, test_extend_reports_its_own_ttl);
+    tcase_add_test(tcase, test_imported_ttl_is_limited_to_the_maximum);
     tcase_add_test(tcase, test_extend_is_refused_until_the_previous_result_is_delivered);
     tcase_add_test(tcase, test_client_creation_reports_out_of_memory);
     tcase_add_test(tcase, test_symlink_loop_in_a_socket_path_is_named);

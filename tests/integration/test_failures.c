@@ -222,11 +222,11 @@ END_TEST
 /* A resumed server executes queued SETs from a connection that the client has already closed. */
 START_TEST(test_sets_queued_at_a_paused_server_are_released)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), N, 2000);
+    redlock_options options = options_with_timeouts(2000);
     struct lock_request request = lock_request(30000, 0);
     redlock_client *client;
 
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     AWAIT(is_idle_with_nodes(client, N));
     servers_reset_counts();
     servers_suspend(0);

@@ -77,11 +77,20 @@ static void set_counter(int i, int64_t number)
     (void)servers_command(i, "ZADD", FENCED_COUNTER, text, REDLOCK__COUNTER_MEMBER, NULL);
 }
 
-/* Assert that every node ran `each` scripts. */
-static void assert_requests(int n, long each)
+/* Return how often server `i` ran the grant or commit script. Unlike the marker script, which
+ * samples run at any time, each of them reads two scores. */
+static long count_fenced_requests(int i)
 {
-    for (int i = 0; i < n; i++)
-        ck_assert_int_eq(servers_count(i, "eval"), each);
+    return (servers_count(i, "zscore") + 1) / 2;
+}
+
+/* Assert that every node handled `cycles` acquires and releases, with one request each. */
+static void assert_single_requests(int n, long cycles)
+{
+    for (int i = 0; i < n; i++) {
+        ck_assert_int_eq(count_fenced_requests(i), cycles);
+        ck_assert_int_eq(servers_count(i, "del"), cycles);
+    }
 }
 
 /* Acquire and release the lock until the counters of all n nodes agree. */
@@ -108,7 +117,7 @@ START_TEST(test_equal_counters_need_one_round_trip)
         ck_assert_int_eq(fenced_cycle(client), before + 1);
     }
     AWAIT(is_idle_with_nodes(client, N));
-    assert_requests(N, 2 * 20); /* acquire and release */
+    assert_single_requests(N, 20);
     for (int i = 0; i < N; i++) {
         ck_assert_int_eq(servers_count(i, "set"), 20);
         ck_assert_int_eq(servers_count(i, "zadd"), 20 * 2); /* counter and high-water mark */
@@ -135,7 +144,7 @@ START_TEST(test_alternating_clients_keep_counters_equal)
         take_turns(1);
     servers_reset_counts();
     take_turns(20);
-    assert_requests(N, 2 * 40);
+    assert_single_requests(N, 40);
 }
 END_TEST
 
@@ -161,7 +170,7 @@ START_TEST(test_skewed_counters_need_at_most_one_commit)
         (void)fenced_cycle(k % 2 == 0 ? client : other);
         AWAIT(is_idle_with_nodes(client, N) && is_idle_with_nodes(other, N));
         for (int i = 0; i < N; i++)
-            ck_assert_int_le(servers_count(i, "eval"), 3);
+            ck_assert_int_le(count_fenced_requests(i), 2);
     }
     /* A node that replies late with a higher counter stays ahead until it replies in time. */
     for (int k = 0; k < 100 && !fenced_counters_agree(client, N); k++) {
@@ -172,7 +181,7 @@ START_TEST(test_skewed_counters_need_at_most_one_commit)
     servers_reset_counts();
     (void)fenced_cycle(client);
     AWAIT(is_idle_with_nodes(client, N));
-    assert_requests(N, 2);
+    assert_single_requests(N, 1);
 }
 END_TEST
 
@@ -295,7 +304,7 @@ START_TEST(test_single_node_issues_consecutive_tokens)
     servers_reset_counts();
     for (int k = 1; k <= 20; k++)
         ck_assert_int_eq(fenced_cycle(k % 2 == 0 ? client : other), fenced_epoch(0) + k);
-    assert_requests(1, 2 * 20);
+    assert_single_requests(1, 20);
     (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
     ck_assert_int_eq(fenced_cycle(client), fenced_epoch(0) + 21);
     lock = fenced_acquire(client);

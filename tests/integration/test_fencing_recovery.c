@@ -11,9 +11,6 @@
 #include "common/fs.h"
 #include "fenced.h"
 #include "locking.h"
-#include "proto/command.h"
-#include "proto/fence.h"
-#include "redlock_admin.h"
 #include "servers.h"
 #include "strict_mode.h"
 #include "support.h"
@@ -36,7 +33,7 @@ static void set_up(void)
     initialize_and_issue_tokens();
 }
 
-/* Start servers whose data survives a restart, but which are not recorded as durable. */
+/* Start servers whose data survives a restart, but which are not marked as durable. */
 static void set_up_with_files(void)
 {
     servers_start_durable_with_clocks(N);
@@ -118,7 +115,7 @@ static void await_grant_of(redlock_client *holder, int i)
  * minimal quorum. */
 static void assert_recovers(int i, int64_t min_epoch)
 {
-    await_quarantine_start(i);
+    await_quarantine_start(client, i);
     skip_time(QUARANTINE_MS);
     AWAIT(fenced_epoch(i) >= min_epoch && is_idle_with_nodes(client, N));
     ck_assert_int_ge(fenced_score(i, "libredlock:epoch"), 0);
@@ -160,6 +157,7 @@ START_TEST(test_node_with_stale_data_recovers_from_the_others)
     ck_assert_int_eq(fenced_score(0, FENCED_COUNTER), old);
     AWAIT(count_connects(0) > before);
     token = fenced_cycle(client);
+    await_quarantine_start(client, 0);
     ck_assert_int_eq(fenced_epoch(0), -1);
     assert_recovers(0, token);
 }
@@ -171,8 +169,8 @@ START_TEST(test_durable_node_resumes_immediately)
 
     crash_and_restart(0);
     AWAIT(count_connects(0) > before);
-    AWAIT(fenced_epoch(0) == epoch);      /* the same epoch with the new run ID */
-    AWAIT(is_idle_with_nodes(client, N)); /* the client has read the reply too */
+    AWAIT(node_can_vote(client, 0) && is_idle_with_nodes(client, N));
+    ck_assert_int_eq(fenced_epoch(0), epoch);
     pause_all_except(0, 1, 2);
     (void)fenced_cycle(client);
     resume_all();
@@ -200,7 +198,7 @@ START_TEST(test_next_grant_detects_a_flush)
 }
 END_TEST
 
-/* While a lock is held, sampling finds that the record is missing. No grant has to fail first. */
+/* While a lock is held, sampling finds that the marker is missing. No grant has to fail first. */
 START_TEST(test_flush_detected_by_a_sample_starts_recovery)
 {
     struct lock_request request = lock_request(FENCED_TTL_MS, 0);
@@ -225,7 +223,8 @@ START_TEST(test_epoch_written_by_another_client_is_used)
     AWAIT(is_idle_with_nodes(other, N));
     crash_and_restart(0);
     AWAIT(count_connects(0) > before && is_idle_with_nodes(other, N));
-    await_quarantine_start(0);
+    await_quarantine_start(client, 0);
+    await_quarantine_start(other, 0);
     skip_time(QUARANTINE_MS);
     AWAIT(fenced_epoch(0) >= fenced_last());
     await_grant_of(client, 0);
@@ -268,23 +267,13 @@ static int64_t now_us(void)
     return strtoll(seconds, NULL, 10) * 1000000;
 }
 
-static void init_until_done(bool recover)
-{
-    int64_t wait_ms = 0;
-
-    if (recover)
-        AWAIT(redlock_recover_fencing(client, &wait_ms, test_error()) == 0);
-    else
-        AWAIT(redlock_initialize_nodes(client, 0, &wait_ms, test_error()) == 0);
-}
-
 START_TEST(test_majority_data_loss_needs_manual_recovery)
 {
     struct lock_request fenced = fenced_options(0), plain = lock_request(FENCED_TTL_MS, 0);
 
     restart_together(3);
     for (int i = 0; i < 3; i++)
-        await_quarantine_start(i);
+        await_quarantine_start(client, i);
     skip_time(QUARANTINE_MS);
     AWAIT(count_voters(client) == N);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
@@ -293,11 +282,11 @@ START_TEST(test_majority_data_loss_needs_manual_recovery)
         ck_assert_ptr_nonnull(strstr(results[i].text, "redlock init --recover-fencing"));
     }
     assert_rc(try_lock(client, &plain), 0);
-    init_until_done(false);
+    assert_rc(initialize_nodes(client, 0, NULL), REDLOCK_ERR_MISCONFIGURED);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
-    init_until_done(true);
-    ck_assert_ptr_nonnull(strstr(results[0].text, "fencing tokens continue above "));
-    ck_assert_int_eq(results[4].vote, REDLOCK_VOTE_OURS);
+    AWAIT(initialize_nodes(client, REDLOCK_RECOVER_FENCING, NULL) == REDLOCK_OK);
+    for (int i = 0; i < N; i++)
+        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_OURS);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_int_gt(fenced_cycle(client), now_us() - 60000000);
     pause_all_except(0, 3, 4);
@@ -331,8 +320,8 @@ START_TEST(test_missing_fencing_state_is_misconfigured)
     redlock_client_free(client);
     client = fenced_client(servers_uris(), N);
     assert_rc(try_lock(client, &fenced), REDLOCK_ERR_MISCONFIGURED);
-    ck_assert_str_eq(results[0].text, "fencing is not initialized: run 'redlock init'");
-    init_until_done(false);
+    ck_assert_str_eq(results[0].text, "fencing is not initialized; run redlock init");
+    AWAIT(initialize_nodes(client, 0, NULL) == REDLOCK_OK);
     for (int i = 0; i < N; i++)
         ck_assert_int_gt(fenced_epoch(i), fenced_last());
     (void)fenced_cycle(client);
@@ -341,32 +330,21 @@ END_TEST
 
 /* ---- a client with stale information ------------------------------------- */
 
-/* Create a client before the nodes are initialized. It stays idle, so a node that is flushed
- * later looks unchanged to it. */
-static redlock_client *old_client(void)
-{
-    redlock_options options = options_for(servers_uris(), N);
-    redlock_client *old;
-
-    options.node_timeout_ms = TOLERANT_MS;
-    old = new_client(&options);
-    AWAIT(is_idle_with_nodes(old, N));
-    return old;
-}
-
+/* The client connects before the nodes are initialized, and does not see a later flush. */
 START_TEST(test_stale_client_does_not_reset_a_flushed_node)
 {
     redlock_client *old;
     int64_t token;
 
     servers_start_with_clocks(N);
-    old = old_client();
+    old = new_strict_client();
+    AWAIT(is_idle_with_nodes(old, N));
     initialize_and_issue_tokens();
     token = fenced_cycle(client);
     AWAIT(fenced_counters_agree(client, N));
     (void)servers_command(0, "FLUSHALL", NULL);
-    ck_assert_int_eq(initialize_nodes(old, 1, NULL), REDLOCK_PENDING);
-    ck_assert_ptr_null(servers_command(0, "GET", "libredlock:nodes", NULL));
+    ck_assert_int_eq(initialize_nodes(old, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_PENDING);
+    ck_assert(!node_can_vote(old, 0));
     ck_assert_int_eq(fenced_epoch(0), -1);
     redlock_client_free(old);
     (void)fenced_cycle(client); /* detects the flush */
@@ -374,8 +352,66 @@ START_TEST(test_stale_client_does_not_reset_a_flushed_node)
 }
 END_TEST
 
-static void add_case(Suite *suite, const char *name, void (*fixture)(void),
-                     const TTest *const *tests)
+/* ---- a client with other settings ---------------------------------------- */
+
+enum {
+    DOWN = -1 /* a node that the client cannot reach */
+};
+
+/* Nodes 0 to 2 are initialized together, and so are nodes 3 to 5. */
+static const struct node_list {
+    size_t count;
+    uint32_t quorum;
+    int nodes[3];
+} wrong_lists[] = {{2, 2, {0, 2}}, {3, 3, {0, DOWN, 2}}, {3, 2, {0, 2, 4}}, {3, 2, {0, 4, 5}}};
+
+static redlock_client *client_of_list(struct node_list list)
+{
+    redlock_options options = strict_options(MAX_TTL_MS);
+    const char *uris[3];
+
+    for (size_t i = 0; i < list.count; i++)
+        uris[i] = list.nodes[i] == DOWN ? servers_refused() : servers_uri(list.nodes[i]);
+    options.quorum = list.quorum;
+    return new_client(uris, list.count, &options);
+}
+
+/* Only nodes 0 and 1 know the last token, and node 0 loses it. Each wrong list has enough sources,
+ * by its own count, to restore node 0 without node 1. Nodes 0 and 2 would then repeat a token. */
+START_TEST(test_client_with_other_settings_cannot_lower_tokens)
+{
+    struct lock_request fenced = fenced_options(0), plain = lock_request(FENCED_TTL_MS, 0);
+    redlock_client *wrong, *partial;
+
+    servers_start_with_clocks(6);
+    initialize_list(servers_uris() + 3, 3);
+    fenced_initialize_nodes(3);
+    partial = client_of_list((struct node_list){3, 2, {0, 1, DOWN}});
+    for (int k = 0; k < 5; k++)
+        (void)fenced_cycle(partial);
+    redlock_client_free(partial);
+    crash_and_restart(0);
+
+    wrong = client_of_list(wrong_lists[_i]);
+    await_quarantine_start(wrong, 0);
+    skip_time(QUARANTINE_MS);
+    AWAIT(node_can_vote(wrong, 0));
+    (void)try_key(wrong, "other", &fenced);
+    (void)initialize_nodes(wrong, REDLOCK_ASSUME_NO_LOCKS, NULL);
+    redlock_client_free(wrong);
+
+    partial = client_of_list((struct node_list){3, 2, {0, DOWN, 2}});
+    AWAIT(is_idle_with_nodes(partial, 2));
+    assert_rc(try_key(partial, "plain", &plain), REDLOCK_OK);
+    ck_assert_int_ne(try_lock(partial, &fenced), REDLOCK_OK);
+    redlock_client_free(partial);
+    client = fenced_client(servers_uris(), 3);
+    (void)fenced_cycle(client);
+}
+END_TEST
+
+static TCase *add_case(Suite *suite, const char *name, void (*fixture)(void),
+                       const TTest *const *tests)
 {
     TCase *tcase = tcase_create(name);
 
@@ -384,6 +420,7 @@ static void add_case(Suite *suite, const char *name, void (*fixture)(void),
     for (; *tests != NULL; tests++)
         tcase_add_test(tcase, *tests);
     suite_add_tcase(suite, tcase);
+    return tcase;
 }
 
 int main(void)
@@ -403,7 +440,9 @@ int main(void)
     Suite *suite = suite_create("fencing_recovery");
 
     add_case(suite, "plain", set_up, plain);
-    add_case(suite, "bare", NULL, bare);
+    tcase_add_loop_test(add_case(suite, "bare", NULL, bare),
+                        test_client_with_other_settings_cannot_lower_tokens, 0,
+                        sizeof wrong_lists / sizeof wrong_lists[0]);
     add_case(suite, "files", set_up_with_files, files);
     add_case(suite, "durable", set_up_durable, durable);
     return test_run_suite(suite);

@@ -53,8 +53,8 @@ int getaddrinfo(const char *restrict name, const char *restrict port,
 
 static redlock_client *tolerant_client(const char *const *uris, size_t n)
 {
-    redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
-    return new_client(&options);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
+    return new_client(uris, n, &options);
 }
 
 static int try_binary_key(redlock_client *client, const void *key, size_t len)
@@ -70,9 +70,9 @@ static int try_binary_key(redlock_client *client, const void *key, size_t len)
 /* Return a client whose calls hang if they wait for an unresponsive node. */
 static redlock_client *client_without_timeouts(const char *const *uris)
 {
-    redlock_options options = options_with_timeouts(uris, N, UNREACHED_MS);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
 
-    return new_client(&options);
+    return new_client(uris, N, &options);
 }
 
 static void run_cycles(redlock_client *client)
@@ -179,11 +179,11 @@ END_TEST
 /* The default node timeout grows with the TTL, but is capped. */
 START_TEST(test_long_ttl_has_a_short_node_timeout)
 {
-    redlock_options options = options_for(servers_uris(), N);
+    redlock_options options = default_options();
     struct lock_request request = lock_request(36000000, 0);
     redlock_client *client;
 
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     AWAIT(count_ready_nodes(client) == N);
     for (int i = 0; i < 3; i++)
         servers_suspend(i);
@@ -237,7 +237,7 @@ START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
 {
     struct proxy *proxies[3];
     const char *uris[N] = {servers_uri(0), servers_uri(1)};
-    redlock_options options = options_with_timeouts(uris, N, 60000);
+    redlock_options options = options_with_timeouts(60000);
     struct lock_request request = lock_request(10000, 2000);
     redlock_client *client;
 
@@ -247,7 +247,7 @@ START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
         proxies[i] = proxy_new(servers_port(2 + i));
         uris[2 + i] = proxy_uri(proxies[i]);
     }
-    client = new_client(&options);
+    client = new_client(uris, N, &options);
     AWAIT(is_idle_with_nodes(client, N)); /* the first attempt must reach every node */
     for (int i = 0; i < 3; i++)           /* hold replies from the first release onwards */
         proxy_set_at(proxies[i], "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
@@ -265,14 +265,14 @@ END_TEST
 
 START_TEST(test_max_hold_ends_renewal)
 {
-    redlock_options options = options_for(servers_uris(), N);
+    redlock_options options = default_options();
     struct lock_request request = lock_request(3000, 0);
     redlock_client *client;
     redlock_lock *lock;
     int64_t start_ms = servers_now_ms();
 
     options.node_timeout_ms = TOLERANT_MS;
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     request.options.renew = 1;
     request.options.max_hold_ms = 4000;
     lock = acquire(client, &request);
@@ -300,12 +300,12 @@ START_TEST(test_bad_arguments_are_refused_before_anything_is_sent)
     servers_reset_counts();
     ck_assert_int_eq(try_binary_key(client, key, sizeof key), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(try_binary_key(client, "", 0), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(try_binary_key(client, "libredlock:seen", 15), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(try_binary_key(client, "libredlock:marker", 17), REDLOCK_ERR_ARGUMENT);
     for (size_t i = 0; i < sizeof bad_ttls / sizeof bad_ttls[0]; i++) {
         request = lock_request(bad_ttls[i], 0);
         ck_assert_int_eq(
             redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-            bad_ttls[i] > REDLOCK_MAX_TTL_MS ? REDLOCK_ERR_ARGUMENT : REDLOCK_ERR_ARGUMENT);
+            REDLOCK_ERR_ARGUMENT);
     }
     request = lock_request(10000, REDLOCK_MAX_WAIT_MS + 1);
     ck_assert_int_eq(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
@@ -324,7 +324,7 @@ END_TEST
 START_TEST(test_shortest_and_longest_keys_work)
 {
     static char key[REDLOCK_MAX_KEY_LEN], prefix[REDLOCK_MAX_PREFIX_LEN + 1];
-    redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client = tolerant_client(servers_uris(), N), *prefixed;
     redlock_lock_options binary;
     redlock_lock *lock = NULL;
@@ -333,7 +333,7 @@ START_TEST(test_shortest_and_longest_keys_work)
         key[i] = (char)i;
     memset(prefix, '{', sizeof prefix - 1);
     options.prefix = prefix;
-    prefixed = new_client(&options);
+    prefixed = new_client(servers_uris(), N, &options);
     for (size_t len = 1; len <= sizeof key; len += sizeof key - 1)
         ck_assert_int_eq(try_binary_key(client, key, len), REDLOCK_OK);
     ck_assert_int_eq(try_binary_key(prefixed, key, sizeof key - sizeof prefix + 1), REDLOCK_OK);
@@ -378,7 +378,7 @@ END_TEST
 START_TEST(test_even_splits_and_explicit_quorums)
 {
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client = NULL;
 
     for (size_t n = 2; n <= 4; n += 2) {
@@ -392,11 +392,13 @@ START_TEST(test_even_splits_and_explicit_quorums)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "job", NULL);
     options.quorum = 2;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new(join_uris(servers_uris(), N), &options, &client, NULL),
+                     REDLOCK_ERR_ARGUMENT);
     options.quorum = 6;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new(join_uris(servers_uris(), N), &options, &client, NULL),
+                     REDLOCK_ERR_ARGUMENT);
     options.quorum = 5;
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     (void)servers_command(0, "SET", "job", "other", NULL);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
@@ -413,7 +415,7 @@ START_TEST(test_release_while_a_renewal_fires)
     };
     static redlock_lock *locks[LOCKS];
     static int64_t due_ns[LOCKS];
-    redlock_options options = options_for(servers_uris(), N);
+    redlock_options options = default_options();
     struct lock_request request = lock_request(9000, 0);
     redlock_client *client;
     int rounds = test_tier() == TEST_TIER_FULL ? 3 : 1;
@@ -422,7 +424,7 @@ START_TEST(test_release_while_a_renewal_fires)
     request.options.key_len = sizeof(uint32_t);
     options.node_timeout_ms = 5000;
     options.response_timeout_ms = 10000;
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     request.options.renew = 1;
     for (int round = 0; round < rounds; round++) {
         for (uint32_t i = 0; i < LOCKS; i++) {

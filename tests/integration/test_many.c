@@ -41,7 +41,7 @@ START_TEST(test_many_leases_are_renewed)
     release_all(locks, count, AT_ONCE);
     for (int i = 0; i < N; i++)
         AWAIT(strcmp(servers_command(i, "DBSIZE", NULL), "0") == 0);
-    ck_assert_uint_eq(stats_of(client).leases, 0);
+    ck_assert_uint_eq(stats_of(client).locks, 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -84,10 +84,10 @@ static void *hold_one(void *argument)
 START_TEST(test_a_thousand_threads_share_a_client)
 {
     static struct thread all[THREADS];
-    redlock_options slow = options_with_timeouts(servers_uris(), N, UNREACHED_MS);
+    redlock_options slow = options_with_timeouts(UNREACHED_MS);
     pthread_attr_t attributes;
 
-    threads.client = new_client(&slow);
+    threads.client = new_client(servers_uris(), N, &slow);
     AWAIT(is_idle_with_nodes(threads.client, N));
     ck_assert_int_eq(pthread_barrier_init(&threads.all_hold, NULL, THREADS), 0);
     ck_assert_int_eq(pthread_attr_init(&attributes), 0);
@@ -106,7 +106,7 @@ START_TEST(test_a_thousand_threads_share_a_client)
     for (int i = 0; i < N; i++)
         AWAIT(strcmp(servers_command(i, "DBSIZE", NULL), "0") == 0);
     ck_assert_uint_eq(stats_of(threads.client).connects, N); /* one per node */
-    ck_assert_uint_eq(stats_of(threads.client).leases, 0);
+    ck_assert_uint_eq(stats_of(threads.client).locks, 0);
     redlock_client_free(threads.client);
     (void)pthread_attr_destroy(&attributes);
     (void)pthread_barrier_destroy(&threads.all_hold);

@@ -22,9 +22,9 @@ static struct lock_request request;
 static void set_up(void)
 {
     servers_start(1);
-    options = options_with_timeouts(servers_uris(), 1, UNREACHED_MS);
+    options = options_with_timeouts(UNREACHED_MS);
     options.label = "web-1";
-    client = new_client(&options);
+    client = new_client(servers_uris(), 1, &options);
     request = lock_request(TTL_MS, 0);
     request.options.min_hold_ms = HOLD_MS;
 }
@@ -45,11 +45,11 @@ static void assert_key_is_kept(void)
     ck_assert_pstr_eq(redlock_owner_label(servers_command(0, "GET", "job", NULL)), "web-1");
 }
 
-static int import_and_release(const char *token)
+static int import_and_release(const char *ticket)
 {
     redlock_lock *lock;
 
-    assert_rc(redlock_import(client, "job", token, NULL, &lock, NULL), REDLOCK_OK);
+    assert_rc(redlock_import(client, "job", ticket, NULL, &lock, NULL), REDLOCK_OK);
     return redlock_release(lock, test_error());
 }
 
@@ -60,7 +60,7 @@ static const struct {
 
 START_TEST(test_early_release_keeps_the_key_without_an_owner)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     if (!servers_require(servers[_i].version))
@@ -71,52 +71,45 @@ START_TEST(test_early_release_keeps_the_key_without_an_owner)
     servers_command(0, "ACL", "SETUSER", "default", servers[_i].acl_rule, NULL);
     lock = acquire(client, &request);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    assert_rc(redlock_export(lock, token, sizeof token, NULL), REDLOCK_OK);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    assert_rc(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_OK);
+    assert_rc(import_and_release(ticket), REDLOCK_OK);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
-    assert_rc(import_and_release(token), REDLOCK_LOST);
+    assert_rc(import_and_release(ticket), REDLOCK_LOST);
     assert_key_is_kept();
     assert_rc(redlock_force_release(client, "job", 0, NULL, NULL, test_error()), REDLOCK_OK);
     ck_assert(!has_key(0));
 }
 END_TEST
 
-START_TEST(test_importer_keeps_the_key)
+START_TEST(test_acquirer_keeps_the_key)
 {
-    char token[REDLOCK_TICKET_LEN];
-
-    assert_rc(redlock_detach(acquire(client, &request), token, sizeof token, NULL), REDLOCK_OK);
-    assert_rc(import_and_release(token), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     assert_key_is_kept();
 }
 END_TEST
 
-START_TEST(test_time_since_the_export_counts)
+START_TEST(test_time_since_the_detach_counts)
 {
     char text[REDLOCK_TICKET_LEN];
-    struct redlock__ticket token;
+    struct redlock__ticket ticket;
 
     assert_rc(redlock_detach(acquire(client, &request), text, sizeof text, NULL), REDLOCK_OK);
-    assert_rc(redlock__ticket_parse(text, &client->settings->ticket_list, &token), REDLOCK_OK);
-    token.exported_ms -= HOLD_MS;
-    redlock__ticket_format(&token, &client->settings->ticket_list, text);
+    assert_rc(redlock__ticket_parse(text, &client->settings->ticket_list, &ticket), REDLOCK_OK);
+    ticket.detached_ms -= HOLD_MS;
+    redlock__ticket_format(&ticket, &client->settings->ticket_list, text);
     assert_rc(import_and_release(text), REDLOCK_OK);
     ck_assert(!has_key(0));
 }
 END_TEST
 
-/* The first client has its own maximum TTL, and the second reads it from the node. */
 START_TEST(test_strict_mode_refuses_a_minimum_above_the_maximum_ttl)
 {
-    request.ttl_ms = HOLD_MS - 1;
-    for (int i = 0; i < 2; i++) {
-        redlock_client_free(client);
-        options.max_ttl_ms = i == 0 ? request.ttl_ms : 0;
-        client = new_client(&options);
-        assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL), REDLOCK_OK);
-        assert_rc(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
-        ck_assert_ptr_nonnull(strstr(test_error()->message, "minimum hold 600000 ms exceeds"));
-    }
+    redlock_client_free(client);
+    options.max_ttl_ms = request.ttl_ms = HOLD_MS - 1;
+    client = new_client(servers_uris(), 1, &options);
+    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
+    ck_assert_ptr_nonnull(strstr(test_error()->message, "minimum hold 600000 ms exceeds"));
     request.options.min_hold_ms--;
     assert_rc(try_lock(client, &request), REDLOCK_OK);
 }
@@ -131,8 +124,8 @@ int main(void)
     tcase_set_timeout(tcase, 300);
     tcase_add_loop_test(tcase, test_early_release_keeps_the_key_without_an_owner, 0,
                         sizeof servers / sizeof servers[0]);
-    tcase_add_test(tcase, test_importer_keeps_the_key);
-    tcase_add_test(tcase, test_time_since_the_export_counts);
+    tcase_add_test(tcase, test_acquirer_keeps_the_key);
+    tcase_add_test(tcase, test_time_since_the_detach_counts);
     tcase_add_test(tcase, test_strict_mode_refuses_a_minimum_above_the_maximum_ttl);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

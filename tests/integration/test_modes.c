@@ -6,21 +6,13 @@
 #include <string.h>
 
 #include "locking.h"
-#include "redlock_admin.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
     HOUR_MS = 3600000
 };
-
-static redlock_client *connect_client(const redlock_options *options)
-{
-    redlock_client *client = new_client(options);
-
-    AWAIT(is_idle_with_nodes(client, options->node_count));
-    return client;
-}
 
 static int64_t uptime_ms(int node)
 {
@@ -28,18 +20,6 @@ static int64_t uptime_ms(int node)
 
     ck_assert_ptr_nonnull(line);
     return 1000 * strtoll(strchr(line, ':') + 1, NULL, 10);
-}
-
-static void initialize_nodes(redlock_options options)
-{
-    redlock_client *client;
-    int64_t wait_ms;
-
-    options.max_ttl_ms = HOUR_MS;
-    client = new_client(&options);
-    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()),
-              REDLOCK_OK);
-    redlock_client_free(client);
 }
 
 START_TEST(test_first_attempt_succeeds_on_new_servers_and_leaves_no_keys)
@@ -50,8 +30,8 @@ START_TEST(test_first_attempt_succeeds_on_new_servers_and_leaves_no_keys)
     redlock_client *client;
 
     servers_start(count);
-    options = options_with_timeouts(servers_uris(), (size_t)count, TOLERANT_MS);
-    client = new_client(&options);
+    options = options_with_timeouts(TOLERANT_MS);
+    client = new_client(servers_uris(), (size_t)count, &options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, (size_t)count));
     for (int i = 0; i < count; i++)
@@ -63,18 +43,16 @@ END_TEST
 START_TEST(test_empty_restart_does_not_admit_a_second_holder)
 {
     struct lock_request request = lock_request(HOUR_MS, 0);
-    redlock_options options;
     redlock_client *client;
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     servers_start_with_clocks(N);
     for (int i = 0; i < N; i++)
         servers_clock_step(i, 2 * HOUR_MS); /* Redis derives its uptime from the wall clock. */
     for (int i = 3; i < N; i++)
         (void)servers_command(i, "SET", "job", "other", NULL);
-    options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    client = connect_client(&options);
-    assert_rc(redlock_detach(acquire(client, &request), token, sizeof token, NULL), REDLOCK_OK);
+    client = new_connected_client();
+    assert_rc(redlock_detach(acquire(client, &request), ticket, sizeof ticket, NULL), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
     redlock_client_free(client);
     for (int i = 3; i < N; i++)
@@ -85,7 +63,7 @@ START_TEST(test_empty_restart_does_not_admit_a_second_holder)
 
     servers_kill(2);
     servers_restart(2);
-    client = connect_client(&options);
+    client = new_connected_client();
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     redlock_client_free(client);
 }
@@ -98,12 +76,12 @@ START_TEST(test_strict_mode_needs_allow_eviction_or_noeviction)
     redlock_client *client;
 
     servers_start(1);
-    options = options_with_timeouts(servers_uris(), 1, TOLERANT_MS);
+    options = options_with_timeouts(TOLERANT_MS);
     options.max_ttl_ms = HOUR_MS;
-    initialize_nodes(options);
+    initialize_list(servers_uris(), 1);
     (void)servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     (void)servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
-    client = new_client(&options);
+    client = new_client(servers_uris(), 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
     ck_assert_ptr_nonnull(strstr(results[0].text, "set noeviction, or use allow_eviction"));
     redlock_client_free(client);
@@ -112,7 +90,7 @@ START_TEST(test_strict_mode_needs_allow_eviction_or_noeviction)
         options.allow_eviction = 1;
     else
         (void)servers_command(0, "CONFIG", "SET", "maxmemory-policy", "noeviction", NULL);
-    client = new_client(&options);
+    client = new_client(servers_uris(), 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -120,19 +98,60 @@ END_TEST
 
 START_TEST(test_running_client_can_fence_once_the_nodes_are_initialized)
 {
-    struct lock_request request = lock_request(HOUR_MS, 0);
-    redlock_options options;
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
 
     servers_start(N);
-    options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    client = connect_client(&options);
+    client = new_strict_client();
+    AWAIT(is_idle_with_nodes(client, N));
     request.options.fence = 1;
     assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
     ck_assert_ptr_nonnull(strstr(results[0].text, "redlock init"));
-    initialize_nodes(options);
-    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    initialize_all();
+    AWAIT(try_lock(client, &request) == REDLOCK_OK);
     redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_initialized_nodes_do_not_limit_other_applications)
+{
+    struct lock_request request = lock_request(HOUR_MS, 0);
+    redlock_options options = strict_options(3000);
+    redlock_client *client;
+    redlock_lock *lock;
+
+    servers_start(N);
+    client = new_client(servers_uris(), N, &options);
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
+    redlock_client_free(client);
+    for (int i = 0; i < N; i++)
+        (void)servers_command(i, "ACL", "SETUSER", "default", "resetkeys", "~job", NULL);
+
+    client = new_connected_client();
+    lock = acquire(client, &request);
+    ck_assert_int_gt(redlock_remaining_ms(lock), HOUR_MS / 2);
+    for (int i = 0; i < N; i++) /* the client tried to use no other key */
+        ck_assert_str_eq(servers_command(i, "ACL", "LOG", NULL), "");
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_read_only_client_writes_nothing)
+{
+    redlock_options options = strict_options(MAX_TTL_MS);
+    redlock_client *client;
+
+    servers_start(1);
+    options.read_only = 1;
+    client = new_client(servers_uris(), 1, &options);
+    AWAIT(is_idle_with_nodes(client, 1));
+    assert_rc(try_lock_key(client, "job"), REDLOCK_ERR_STATE);
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_ERR_STATE);
+    assert_rc(redlock_force_release(client, "job", 0, NULL, NULL, NULL), REDLOCK_ERR_STATE);
+    ck_assert(!node_can_vote(client, 0));
+    redlock_client_free(client);
+    ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "0");
 }
 END_TEST
 
@@ -147,6 +166,8 @@ int main(void)
     tcase_add_test(tcase, test_empty_restart_does_not_admit_a_second_holder);
     tcase_add_loop_test(tcase, test_strict_mode_needs_allow_eviction_or_noeviction, 0, 2);
     tcase_add_test(tcase, test_running_client_can_fence_once_the_nodes_are_initialized);
+    tcase_add_test(tcase, test_initialized_nodes_do_not_limit_other_applications);
+    tcase_add_test(tcase, test_read_only_client_writes_nothing);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -60,8 +60,8 @@ static void set_up(void)
 
 static redlock_client *connect_client(void)
 {
-    redlock_options options = options_with_timeouts(uris, 1, UNREACHED_MS);
-    redlock_client *client = new_client(&options);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    redlock_client *client = new_client(uris, 1, &options);
 
     AWAIT(stats_of(client).connects == 1);
     return client;
@@ -137,13 +137,13 @@ END_TEST
 
 START_TEST(test_lookup_wakes_an_external_loop)
 {
-    redlock_options options = options_with_timeouts(uris, 1, UNREACHED_MS);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
     redlock_client *client;
     redlock_lock *lock;
 
     dns_state = DNS_HANGS;
     options.external_loop = 1;
-    client = new_client(&options);
+    client = new_client(uris, 1, &options);
     /* Let the short timers expire, so that only the descriptor can wake the loop. */
     AWAIT(redlock_process(client) == 0 && redlock_next_timeout_ms(client) > UNREACHED_MS / 2);
     dns_state = DNS_WORKS;

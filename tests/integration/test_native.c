@@ -35,6 +35,7 @@ static const struct flavour {
                 {"valkey-8.1", true, NULL},
                 {"valkey-9.1", true, "delifeq"}};
 enum {
+    FIRST_WITH_IFEQ = 2,
     FLAVOURS = sizeof flavours / sizeof flavours[0]
 };
 
@@ -56,11 +57,11 @@ static void stop(void)
 
 static redlock_client *client_at(const char *const *uris)
 {
-    redlock_options options = options_with_timeouts(uris, N, TOLERANT_MS);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client;
 
     options.response_timeout_ms = 60000;
-    client = new_client(&options);
+    client = new_client(uris, N, &options);
     AWAIT(is_idle_with_nodes(client, N));
     return client;
 }
@@ -180,16 +181,13 @@ START_TEST(test_every_state_has_its_result)
 
     if (!start(flavour))
         return;
-    client = client_at(servers_uris());
+    /* Without scripts, a server that has both native commands uses them. */
+    client = flavour->release != NULL ? client_without("-@scripting") : client_at(servers_uris());
     servers_reset_counts();
     for (int mask = 0; mask < STATES; mask += stride, tested++) {
         extend_in(client, mask);
         release_in(client, mask);
     }
-    if (flavour->extend && flavour->release != NULL) /* one node checks for waiters */
-        ck_assert_int_le(servers_count_all("eval"), 2 * tested);
-    else
-        ck_assert_int_gt(servers_count_all("eval"), N * tested);
     if (flavour->release != NULL)
         ck_assert_int_gt(servers_count_all(flavour->release), (N - 1) * tested);
     redlock_client_free(client);
@@ -204,7 +202,7 @@ static void assert_counts(const char *command, long wanted)
         ck_abort_msg("%s: %ld times, not %ld", command, servers_count_all(command), wanted);
 }
 
-START_TEST(test_native_commands_are_used_when_available)
+START_TEST(test_extend_uses_a_script_and_release_a_native_command)
 {
     const struct flavour *flavour = &flavours[_i];
     redlock_client *client;
@@ -215,13 +213,13 @@ START_TEST(test_native_commands_are_used_when_available)
     client = client_at(servers_uris());
     servers_reset_counts();
     lock = hold_on_all_nodes(client, LONG_TTL_MS); /* one SET and one extend each */
-    assert_counts("set", flavour->extend ? 2 * N : N);
-    assert_counts("eval", flavour->extend ? 0 : N);
+    assert_counts("set", N);
+    assert_counts("eval", N);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
     /* The release on one node checks for waiters, which requires a script. */
     assert_counts(flavour->release, N - 1);
-    assert_counts("eval", (flavour->extend ? 0 : N) + (flavour->release != NULL ? 1 : N));
+    assert_counts("eval", N + (flavour->release != NULL ? 1 : N));
     redlock_client_free(client);
 }
 END_TEST
@@ -265,7 +263,6 @@ static void exercise_lock(redlock_client *client)
     struct lock_request request = lock_request(2000, 0);
     redlock_lock *lock = hold_on_all_nodes(client, LONG_TTL_MS);
 
-    assert_rc(redlock_extend(lock, 10 * LONG_TTL_MS, test_error()), REDLOCK_OK);
     assert_rc(redlock_extend(lock, LONG_TTL_MS / 2, test_error()), REDLOCK_OK);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N) && servers_with_key("job") == 0);
@@ -319,6 +316,56 @@ START_TEST(test_denied_scripting_leaves_only_native_commands)
 }
 END_TEST
 
+/* Assert that the lock cannot be extended beyond `pin_ms`, and that a shorter TTL leaves the keys
+ * at about that time. */
+static void assert_pinned(redlock_client *client, redlock_lock *lock, int64_t pin_ms)
+{
+    assert_rc(redlock_extend(lock, pin_ms + 1, test_error()), REDLOCK_ERR_ARGUMENT);
+    assert_rc(redlock_extend(lock, pin_ms, test_error()), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, pin_ms / 10, test_error()), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, N));
+    for (int i = 0; i < N; i++) {
+        ck_assert_int_gt(pttl(i), pin_ms / 2);
+        ck_assert_int_le(pttl(i), pin_ms);
+    }
+}
+
+/* A delayed SET IFEQ would cut a longer TTL short, whichever process has set that. */
+START_TEST(test_native_extend_pins_the_ttl)
+{
+    const int64_t pin_ms = 10 * LONG_TTL_MS;
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_client *client, *scripting;
+    redlock_lock *lock;
+
+    if (!start(&flavours[_i]))
+        return;
+    client = client_without("-@scripting");
+    scripting = client_at(servers_uris());
+    lock = acquire(client, &request);
+    AWAIT(is_idle_with_nodes(client, N));
+    assert_rc(redlock_extend(lock, pin_ms, test_error()), REDLOCK_OK);
+    assert_pinned(client, lock, pin_ms);
+
+    assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), REDLOCK_OK);
+    assert_rc(redlock_import(scripting, "job", ticket, NULL, &lock, test_error()), REDLOCK_OK);
+    assert_pinned(scripting, lock, pin_ms);
+
+    /* An importer never falls back to SET IFEQ. */
+    assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), REDLOCK_OK);
+    assert_rc(redlock_import(client, "job", ticket, NULL, &lock, test_error()), REDLOCK_OK);
+    servers_reset_counts();
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
+    assert_errors_name_eval();
+    assert_counts("set", 0);
+    assert_rc(redlock_release(lock, test_error()),
+              flavours[_i].release != NULL ? REDLOCK_OK : REDLOCK_NO_QUORUM);
+    redlock_client_free(scripting);
+    redlock_client_free(client);
+}
+END_TEST
+
 START_TEST(test_denied_native_command_falls_back_to_a_script)
 {
     const struct flavour *flavour = &flavours[_i];
@@ -351,9 +398,10 @@ int main(void)
 
     tcase_add_checked_fixture(cases, NULL, stop);
     tcase_set_timeout(cases, 60);
-    tcase_add_loop_test(cases, test_native_commands_are_used_when_available, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_extend_uses_a_script_and_release_a_native_command, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_extend_never_shortens_the_key_ttl, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_denied_scripting_leaves_only_native_commands, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_native_extend_pins_the_ttl, FIRST_WITH_IFEQ, FLAVOURS);
     tcase_add_loop_test(cases, test_denied_native_command_falls_back_to_a_script, 0, FLAVOURS);
     suite_add_tcase(suite, cases);
     return test_run_suite(suite);

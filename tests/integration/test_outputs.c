@@ -38,10 +38,10 @@ static size_t longest_poison_run(const void *object, size_t size)
 
 static redlock_client *new_external_client(void)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), N, LONG_MS);
+    redlock_options options = options_with_timeouts(LONG_MS);
 
     options.external_loop = 1;
-    return new_client(&options);
+    return new_client(servers_uris(), N, &options);
 }
 
 static void start(void)
@@ -94,7 +94,7 @@ START_TEST(test_outputs_of_a_held_lock)
 {
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    char tokens[2][REDLOCK_TICKET_LEN];
+    char tickets[2][REDLOCK_TICKET_LEN];
 
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
     ck_assert_int_eq(
@@ -108,11 +108,12 @@ START_TEST(test_outputs_of_a_held_lock)
     ck_assert_uint_eq(redlock_node_results(lock, results, N), N);
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
 
-    FILL(tokens);
-    ck_assert_int_eq(redlock_export(lock, tokens[0], sizeof tokens[0], NULL), 0);
-    ck_assert_ptr_nonnull(memchr(tokens[0], '\0', sizeof tokens[0]));
-    ASSERT_UNTOUCHED(tokens[1]);
+    FILL(tickets);
+    ck_assert_int_eq(redlock_detach(lock, tickets[0], sizeof tickets[0], NULL), 0);
+    ck_assert_ptr_nonnull(memchr(tickets[0], '\0', sizeof tickets[0]));
+    ASSERT_UNTOUCHED(tickets[1]);
 
+    ck_assert_int_eq(redlock_import(client, "job", tickets[0], NULL, &lock, NULL), 0);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
 }
@@ -187,24 +188,19 @@ END_TEST
 
 START_TEST(test_init_and_client_queries)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    redlock_membership membership;
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_stats stats;
     int64_t wait_ms;
 
     options.max_ttl_ms = 60000;
     redlock_client_free(client);
-    client = new_client(&options);
+    client = new_client(servers_uris(), N, &options);
     FILL(wait_ms);
     ck_assert_int_eq(
         redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()), 0);
     ck_assert_int_eq(wait_ms, 0);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_OURS), N);
 
-    FILL(membership);
-    membership.size = sizeof membership;
-    ck_assert_int_eq(redlock_membership_get(client, &membership), 0);
-    ASSERT_WRITTEN(membership);
     FILL(stats);
     stats.size = sizeof stats;
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
@@ -215,24 +211,13 @@ END_TEST
 START_TEST(test_invalid_administration_calls)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_client *single;
     int64_t wait_ms = -1;
 
     ck_assert_int_eq(redlock_initialize_nodes(NULL, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_initialize_nodes(client, 2, &wait_ms, NULL), REDLOCK_ERR_UNSUPPORTED);
+    ck_assert_int_eq(redlock_initialize_nodes(client, 4, &wait_ms, NULL), REDLOCK_ERR_UNSUPPORTED);
     ck_assert_int_eq(wait_ms, 0);
     ck_assert_int_eq(redlock_initialize_nodes(client, 0, NULL, &error), REDLOCK_ERR_ARGUMENT);
-    ck_assert_ptr_nonnull(strstr(error.message, "set max_ttl_ms"));
-    ck_assert_int_eq(redlock_change_max_ttl(client, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_recover_fencing(client, NULL, NULL), REDLOCK_ERR_MISCONFIGURED);
-    ck_assert_int_eq(redlock_retire_node(client, N - 1, NULL), REDLOCK_ERR_MISCONFIGURED);
-    ck_assert_int_eq(redlock_retire_node(client, N, NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_replace_node(client, SIZE_MAX, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
-
-    ck_assert_int_eq(redlock_client_new(servers_uri(0), NULL, &single, NULL), REDLOCK_OK);
-    ck_assert_int_eq(redlock_retire_node(single, 0, NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_replace_node(single, 0, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
-    redlock_client_free(single);
+    ck_assert_ptr_nonnull(strstr(error.message, "Set max_ttl_ms"));
 }
 END_TEST
 
@@ -249,7 +234,8 @@ START_TEST(test_options_and_error_text)
     redlock_lock_options_init(&lock);
     ASSERT_WRITTEN(lock);
     FILL(error.message);
-    ck_assert_int_eq(redlock_client_new(NULL, &options, NULL, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new(servers_uri(0), &options, NULL, &error),
+                     REDLOCK_ERR_ARGUMENT);
     ck_assert_str_eq(error.message, "client must not be NULL");
 }
 END_TEST

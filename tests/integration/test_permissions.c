@@ -33,7 +33,7 @@ static char user_uris[N][96];
 static redlock_client *user_client(void)
 {
     const char *uris[N] = {NULL};
-    redlock_options options = strict_options(uris, N, MAX_TTL_MS);
+    redlock_options options = strict_options(MAX_TTL_MS);
 
     for (int i = 0; i < N; i++) {
         (void)snprintf(user_uris[i], sizeof user_uris[i], "redis://u:pw@127.0.0.1:%d",
@@ -41,7 +41,7 @@ static redlock_client *user_client(void)
         uris[i] = user_uris[i];
     }
     options.prefix = "app:";
-    return new_client(&options);
+    return new_client(uris, N, &options);
 }
 
 /* Call grant_permissions() for every server. */
@@ -60,7 +60,7 @@ START_TEST(test_required_permissions_are_sufficient)
 
     grant_all(NULL);
     client = user_client();
-    assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
     lock = acquire(client, &request);
     ck_assert_int_ge(servers_with_key("app:job"), 3);
     assert_rc(redlock_extend(lock, MAX_TTL_MS, test_error()), REDLOCK_OK);
@@ -72,10 +72,9 @@ START_TEST(test_required_permissions_are_sufficient)
     ck_assert_int_ge(node_health(client, 0).offset_bound_us, 0);
     crash_and_restart(0);
     grant_permissions(0, NULL);
-    AWAIT(is_ineligible(client, 0, "has no membership record"));
-    await_quarantine_start(0);
+    await_quarantine_start(client, 0);
     skip_time_holding(client, lock, QUARANTINE_MS);
-    AWAIT(node_can_vote(client, 0) && record_is_current(0));
+    AWAIT(node_can_vote(client, 0) && marker_is_current(0));
     restore_margin(lock);
     for (int i = 0; i < N; i++) { /* no command or key was denied */
         const char *log = servers_command(i, "ACL", "LOG", NULL);
@@ -88,87 +87,75 @@ START_TEST(test_required_permissions_are_sufficient)
 }
 END_TEST
 
-START_TEST(test_denied_info_removes_the_vote)
+/* Assert that the user's client can neither lock nor initialize, and that it names `remedy`. */
+static void assert_no_node_can_vote(const char *remedy)
 {
-    struct lock_request request = lock_request(MAX_TTL_MS, 0);
-    redlock_client *client;
+    redlock_client *client = user_client();
 
-    grant_all("+info");
-    client = user_client();
     AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
-    for (int i = 0; i < N; i++)
-        assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, "grant +info");
-    assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_NO_QUORUM);
-    assert_node_result(0, REDLOCK_VOTE_ERROR, "grant +info");
-    ck_assert(is_untouched(0));
+    assert_rc(try_lock_key(client, "job"), REDLOCK_NO_QUORUM);
+    for (int i = 0; i < N; i++) {
+        assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, remedy);
+        ck_assert_int_eq(node_health(client, i).eligibility, REDLOCK_ELIGIBILITY_UNREADABLE);
+    }
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_NO_QUORUM);
+    ck_assert_msg(strstr(results[0].text, remedy) != NULL, "%s", results[0].text);
     redlock_client_free(client);
+}
+
+START_TEST(test_denied_command_removes_the_vote)
+{
+    static const char *const permissions[] = {"+info", "+time", "+eval", "+get", "+set"};
+
+    grant_all(permissions[_i]);
+    assert_no_node_can_vote(permissions[_i]);
+    ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "0");
 }
 END_TEST
 
-START_TEST(test_unreadable_record_removes_the_vote)
+START_TEST(test_unreadable_marker_removes_the_vote)
 {
-    struct lock_request request = lock_request(MAX_TTL_MS, 0);
-    redlock_client *client;
-
     grant_all(NULL);
     initialize_all();
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "ACL", "SETUSER", "u", "resetkeys", "~app:*", NULL);
-    client = user_client();
-    AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
-    for (int i = 0; i < N; i++)
-        assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, "+get ~libredlock:*");
-    redlock_client_free(client);
+    assert_no_node_can_vote("~libredlock:*");
 }
 END_TEST
 
-START_TEST(test_unwritable_record_is_reported)
+START_TEST(test_unwritable_fencing_state_fails_init)
 {
-    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
 
-    grant_all("+set");
-    for (int i = 0; i < N; i++)
-        ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "u", "(+set +get +del ~app:*)", NULL),
-                         "OK");
+    grant_all("+zadd");
     client = user_client();
-    assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_NO_QUORUM);
-    for (int i = 0; i < N; i++) {
-        assert_node_result(i, REDLOCK_VOTE_ERROR, "grant +eval +set +get +del ~libredlock:*");
-        ck_assert(is_untouched(i));
-    }
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_NO_QUORUM);
+    for (int i = 0; i < N; i++)
+        assert_node_result(i, REDLOCK_VOTE_ERROR, "+zadd");
     skip_time(QUARANTINE_MS);
-    AWAIT(all_can_vote(client)); /* nodes without a record vote after the quarantine */
-    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    AWAIT(all_can_vote(client));
+    assert_rc(try_lock_key(client, "job"), REDLOCK_OK); /* plain locks need no fencing state */
     redlock_client_free(client);
 }
 END_TEST
 
 START_TEST(test_optional_permissions_can_be_denied)
 {
-    static const char *const permissions[] = {"+client|setname", "+time", "+config|get", "+select"};
+    static const char *const permissions[] = {"+client|setname", "+config|get", "+select"};
     struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock;
 
     grant_all(permissions[_i]);
     client = user_client();
-    assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     lock = hold_five(client);
-    ck_assert_int_eq(node_health(client, 0).offset_bound_us == -1, _i == 1);
     crash_and_restart(0);
     grant_permissions(0, permissions[_i]);
-    if (_i == 1) { /* The first-seen key requires TIME. */
-        AWAIT(is_ineligible(client, 0, "grant +eval +set +time ~libredlock:*"));
-    } else {
-        AWAIT(is_ineligible(client, 0, "has no membership record"));
-        await_quarantine_start(0);
-    }
+    await_quarantine_start(client, 0);
     skip_time_holding(client, lock, QUARANTINE_MS);
-    AWAIT(node_can_vote(client, 0) && record_is_current(0));
+    AWAIT(node_can_vote(client, 0) && marker_is_current(0));
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
@@ -181,13 +168,31 @@ START_TEST(test_denied_config_is_not_durable)
 
     grant_all("+config|get");
     client = user_client();
-    assert_rc(initialize_nodes(client, 1, NULL), REDLOCK_OK);
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++)
-        ck_assert_ptr_nonnull(strstr(membership_record(i), " durable=0 "));
+        ck_assert_ptr_nonnull(strstr(servers_marker(i), " durable=0 "));
     crash_and_restart(0);
     grant_permissions(0, "+config|get");
-    AWAIT(is_ineligible(client, 0, "may have lost a lock"));
+    AWAIT(is_quarantined(client, 0));
     ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
+    redlock_client_free(client);
+}
+END_TEST
+
+/* A client that cannot check the settings must not cost the other clients a quarantine. */
+START_TEST(test_denied_config_leaves_a_durable_marker_alone)
+{
+    redlock_client *client, *other;
+
+    initialize_all();
+    crash_and_restart(0);
+    grant_all("+config|get");
+    client = user_client();
+    await_quarantine_start(client, 0);
+    ck_assert(!marker_is_current(0));
+    other = new_strict_client();
+    AWAIT(all_can_vote(other) && all_can_vote(client));
+    redlock_client_free(other);
     redlock_client_free(client);
 }
 END_TEST
@@ -199,10 +204,11 @@ int main(void)
     TCase *permissions = add_server_case(suite, "permissions", start_with_clocks);
 
     tcase_add_test(durable, test_denied_config_is_not_durable);
+    tcase_add_test(durable, test_denied_config_leaves_a_durable_marker_alone);
     tcase_add_test(permissions, test_required_permissions_are_sufficient);
-    tcase_add_test(permissions, test_denied_info_removes_the_vote);
-    tcase_add_test(permissions, test_unreadable_record_removes_the_vote);
-    tcase_add_test(permissions, test_unwritable_record_is_reported);
-    tcase_add_loop_test(permissions, test_optional_permissions_can_be_denied, 0, 4);
+    tcase_add_loop_test(permissions, test_denied_command_removes_the_vote, 0, 5);
+    tcase_add_test(permissions, test_unreadable_marker_removes_the_vote);
+    tcase_add_test(permissions, test_unwritable_fencing_state_fails_init);
+    tcase_add_loop_test(permissions, test_optional_permissions_can_be_denied, 0, 3);
     return test_run_suite(suite);
 }

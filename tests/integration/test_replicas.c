@@ -12,9 +12,8 @@
 #include "common/info.h"
 #include "locking.h"
 #include "proxy.h"
-#include "redlock.h"
-#include "redlock_admin.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -45,20 +44,20 @@ static void add_replica(int i)
 
 static void start(void)
 {
-    servers_start(2);
+    servers_start_with_clocks(2);
     add_replica(REPLICA);
 }
 
 static redlock_client *client_of_uri(const char *uri, int64_t max_ttl_ms, uint32_t replicas,
                                      int64_t timeout_ms)
 {
-    redlock_options options = options_with_timeouts(&uri, 1, TOLERANT_MS);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
 
     options.response_timeout_ms = 60000;
     options.max_ttl_ms = max_ttl_ms;
     options.replicas = replicas;
     options.replica_timeout_ms = timeout_ms;
-    return new_client(&options);
+    return new_client(&uri, 1, &options);
 }
 
 /* Create a standard-mode client of server `i` that waits for `replicas` acknowledgements. */
@@ -182,6 +181,57 @@ START_TEST(test_promoted_server_is_quarantined)
 }
 END_TEST
 
+/* Promote server `i` and make the other server its replica. */
+static void swap_roles(int i)
+{
+    servers_promote(i);
+    add_replica_of(1 - i, i);
+}
+
+/* Create a strict client of server `i` and skip the quarantine, which must have started. */
+static redlock_client *outlast_quarantine(int i)
+{
+    redlock_client *client = strict_client_of(servers_uris() + i, 1);
+
+    await_quarantine_start(client, 0);
+    skip_time(QUARANTINE_MS);
+    AWAIT(node_can_vote(client, 0));
+    return client;
+}
+
+/* The replica was the primary before and has kept its run ID. Replication breaks either before the
+ * replica receives the other server's marker (_i == 0), so that it still has its own, or after. */
+START_TEST(test_second_promotion_of_a_server_is_quarantined)
+{
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
+    redlock_client *client, *after;
+    redlock_lock *lock;
+
+    initialize_list(servers_uris(), 1);
+    swap_roles(REPLICA);
+    redlock_client_free(outlast_quarantine(REPLICA));
+    AWAIT(strstr(servers_marker(PRIMARY), " promotion=none ") == NULL && *servers_marker(PRIMARY));
+    swap_roles(PRIMARY);
+    if (_i == 0)
+        cut_replication();
+    client = outlast_quarantine(PRIMARY);
+    AWAIT(marker_is_current(REPLICA) == (_i == 0));
+    cut_replication();
+    lock = acquire(client, &request);
+    servers_suspend(PRIMARY);
+    servers_promote(REPLICA);
+    ck_assert(!has_key(REPLICA));
+
+    after = strict_client_of(servers_uris() + REPLICA, 1);
+    assert_rc(try_lock(after, &request), REDLOCK_QUARANTINED);
+    ck_assert_int_gt(node_health(after, 0).can_vote_in_ms, redlock_remaining_ms(lock));
+    servers_resume(PRIMARY);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    redlock_client_free(after);
+    redlock_client_free(client);
+}
+END_TEST
+
 /* ---- acknowledgements ---------------------------------------------------- */
 
 START_TEST(test_too_few_replicas_fail_the_acquire)
@@ -250,7 +300,7 @@ START_TEST(test_denied_wait_is_reported)
 {
     char uri[64];
     const char *list[] = {uri};
-    redlock_options client_options = options_with_timeouts(list, 1, TOLERANT_MS);
+    redlock_options client_options = options_with_timeouts(TOLERANT_MS);
     struct lock_request request = lock_request(30000, 0);
     redlock_client *client;
 
@@ -259,9 +309,32 @@ START_TEST(test_denied_wait_is_reported)
     (void)snprintf(uri, sizeof uri, "redis://limited:pw@127.0.0.1:%d", servers_port(PRIMARY));
     client_options.replicas = 1;
     client_options.replica_timeout_ms = 5000;
-    client = new_client(&client_options);
+    client = new_client(list, 1, &client_options);
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_ptr_nonnull(strstr(results[0].text, "wait"));
+    AWAIT(!has_key(PRIMARY));
+    redlock_client_free(client);
+}
+END_TEST
+
+/* The SET and the WAIT succeed, but the sample that accompanies them cannot read the marker. */
+START_TEST(test_acknowledged_grant_of_an_ineligible_node_does_not_count)
+{
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
+    redlock_client *client;
+    redlock_lock *lock;
+
+    initialize_list(servers_uris(), 1);
+    client = client_of_uri(servers_uri(PRIMARY), MAX_TTL_MS, 1, 30000);
+    AWAIT(node_can_vote(client, 0));
+    (void)servers_command(PRIMARY, "ACL", "SETUSER", "default", "resetkeys", "~job", NULL);
+    skip_time(2000); /* a sample is due */
+    servers_suspend(REPLICA);
+    lock = start_acquire(client, "job", &request);
+    AWAIT(!node_can_vote(client, 0) && has_key(PRIMARY));
+    servers_resume(REPLICA);
+    AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
 }
@@ -292,16 +365,17 @@ END_TEST
 
 START_TEST(test_replica_options_are_validated)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), 2, TOLERANT_MS);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client = NULL;
     redlock_error error = REDLOCK_ERROR_INIT;
 
     options.replicas = 1;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new(join_uris(servers_uris(), 2), &options, &client, &error),
+                     REDLOCK_ERR_ARGUMENT);
     ck_assert_str_eq(error.message, "replicas requires a single node, but 2 are configured");
-    options.node_count = 1;
     options.replica_timeout_ms = 0;
-    ck_assert_int_eq(redlock_client_new(NULL, &options, &client, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new(servers_uri(0), &options, &client, &error),
+                     REDLOCK_ERR_ARGUMENT);
 }
 END_TEST
 
@@ -335,7 +409,7 @@ START_TEST(test_wait_does_not_block_release_or_inspect)
     ck_assert_int_eq(pthread_create(&id, NULL, run_caller, &caller), 0);
     AWAIT(strcmp(servers_command(PRIMARY, "EXISTS", "slow", NULL), "1") == 0);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, NULL, 0, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
+    ck_assert_int_eq(inspection.state, REDLOCK_LOCK_HELD);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(caller.rc, 1); /* the acquire is still waiting */
     servers_resume(REPLICA);
@@ -421,10 +495,12 @@ int main(void)
     tcase_add_test(tcase, test_unreplicated_acquire_fails);
     tcase_add_test(tcase, test_release_after_failover_reaches_the_granting_server);
     tcase_add_test(tcase, test_promoted_server_is_quarantined);
+    tcase_add_loop_test(tcase, test_second_promotion_of_a_server_is_quarantined, 0, 2);
     tcase_add_test(tcase, test_too_few_replicas_fail_the_acquire);
     tcase_add_test(tcase, test_extra_acknowledgements_are_accepted);
     tcase_add_test(tcase, test_unsupported_wait_is_reported);
     tcase_add_test(tcase, test_denied_wait_is_reported);
+    tcase_add_test(tcase, test_acknowledged_grant_of_an_ineligible_node_does_not_count);
     tcase_add_test(tcase, test_unacknowledged_extend_keeps_the_deadline);
     tcase_add_test(tcase, test_replica_options_are_validated);
     tcase_add_test(tcase, test_wait_does_not_block_release_or_inspect);

@@ -20,6 +20,7 @@
 #include "redlock.h"
 #include "redlock_admin.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -265,7 +266,7 @@ START_TEST(test_inspect_reports_each_node_and_the_majority)
     for (int i = 0; i < N; i++)
         set_owner(i, owners[i], ttls[i]);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
+    ck_assert_int_eq(inspection.state, REDLOCK_LOCK_HELD);
     ck_assert_uint_eq(inspection.votes, 3);
     ck_assert_str_eq(inspection.owner, "anna");
     assert_remaining(inspection.remaining_ms, 1000000);
@@ -275,7 +276,7 @@ START_TEST(test_inspect_reports_each_node_and_the_majority)
     }
     (void)servers_command(3, "SET", "job", "carl", NULL);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
-    ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_FREE);
+    ck_assert_int_eq(inspection.state, REDLOCK_LOCK_FREE);
     ck_assert_str_eq(nodes[3].owner, "carl");
     ck_assert_int_eq(nodes[3].remaining_ms, -1);
     redlock_client_free(client);
@@ -294,7 +295,7 @@ static bool reports_busy(const redlock_client *client)
 
 START_TEST(test_node_votes_after_a_busy_handshake)
 {
-    redlock_options options = options_for(servers_uris(), 1);
+    redlock_options options = default_options();
     struct lock_request waiting = lock_request(30000, 20000);
     redisContext *script = redisConnect("127.0.0.1", servers_port(0));
     redlock_client *client;
@@ -306,7 +307,7 @@ START_TEST(test_node_votes_after_a_busy_handshake)
         ck_assert_int_eq(redisBufferWrite(script, &written), REDIS_OK);
     AWAIT(strncmp(servers_command(0, "PING", NULL), "-BUSY", 5) == 0);
 
-    client = new_client(&options);
+    client = new_client(servers_uris(), 1, &options);
     AWAIT(reports_busy(client));
     ck_assert_str_eq(servers_command(0, "SCRIPT", "KILL", NULL), "OK");
     assert_rc(try_lock(client, &waiting), REDLOCK_OK);
@@ -319,29 +320,22 @@ END_TEST
 
 START_TEST(test_node_that_may_evict_locks_is_rejected)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), N, TOLERANT_MS);
-    struct lock_request request = lock_request(60000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock;
 
+    initialize_all();
     (void)servers_command(2, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     (void)servers_command(2, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
-    options.max_ttl_ms = 60000;
-    client = new_client(&options);
-    AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-              REDLOCK_ERR_MISCONFIGURED);
-    ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_INELIGIBLE);
-    ck_assert_ptr_nonnull(strstr(results[2].text, "volatile-lru may evict locks"));
-    redlock_client_free(client);
-    (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* disables eviction */
-    client = new_client(&options);
-    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, test_error()),
-              REDLOCK_OK);
+    client = new_strict_client();
     AWAIT(is_idle_with_nodes(client, N));
     lock = acquire(client, &request);
-    AWAIT(servers_with_key("job") == N);
+    assert_node_result(2, REDLOCK_VOTE_INELIGIBLE, "volatile-lru may evict locks");
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    redlock_client_free(client);
+    (void)servers_command(2, "CONFIG", "SET", "maxmemory", "0", NULL); /* disables eviction */
+    client = new_strict_client();
+    AWAIT(all_can_vote(client));
     redlock_client_free(client);
 }
 END_TEST

@@ -39,9 +39,9 @@ static void attempt_acquire(struct contender *contender, redlock_client *client)
         /* Our lock was acquired before the first check, so both were held at that moment. */
         contender->overlaps += redlock_is_held(contender->held) && redlock_is_held(lock);
         if (contender->acquired++ == 0)
-            contender->first_ms = lease_clock_ms();
+            contender->first_ms = library_clock_ms();
         (void)redlock_release(lock, test_error());
-    } else if (!redlock_is_outcome(rc)) {
+    } else if (rc <= REDLOCK_ERR_ARGUMENT) {
         contender->error = rc;
     }
     contender->attempts++;
@@ -54,7 +54,8 @@ static void *run_contender(void *argument)
     redlock_client *client = NULL;
 
     while (!contender->stop) {
-        if (client == NULL && redlock_client_new(NULL, &contender->options, &client, NULL) != 0)
+        if (client == NULL && redlock_client_new(join_uris(servers_uris(), N), &contender->options,
+                                                 &client, NULL) != 0)
             break;
         attempt_acquire(contender, client);
         if (contender->short_lived) {
@@ -104,7 +105,7 @@ enum {
 /* Return a contender, not yet started, with the parameters of `contest`. */
 static struct contender make_contender(const struct contest *contest)
 {
-    return (struct contender){.options = strict_options(servers_uris(), N, MAX_TTL_MS),
+    return (struct contender){.options = strict_options(MAX_TTL_MS),
                               .ttl_ms = contest->contender_ttl_ms,
                               .short_lived = contest->short_lived};
 }
@@ -122,15 +123,15 @@ START_TEST(test_holder_outlives_two_restarts)
     lock = hold_five(client);
     start_contender(&contender, lock);
     crash_and_restart(0);
-    AWAIT(is_ineligible(client, 0, "has no membership record"));
+    AWAIT(is_quarantined(client, 0));
     AWAIT(redlock_margin(lock) == 1);
     crash_and_restart(1);
     AWAIT(redlock_margin(lock) == 0);
-    await_quarantine_start(0);
-    await_quarantine_start(1);
+    await_quarantine_start(client, 0);
+    await_quarantine_start(client, 1);
     skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(all_can_vote(client));
-    AWAIT(record_is_current(0) && record_is_current(1));
+    AWAIT(marker_is_current(0) && marker_is_current(1));
     stop_contender(&contender);
     ck_assert_int_eq(contender.acquired, 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -154,15 +155,15 @@ START_TEST(test_three_restarts_end_the_lease)
     client = new_strict_client();
     lock = hold_five(client);
     start_contender(&contender, lock);
-    first_ms = lease_clock_ms();
+    first_ms = library_clock_ms();
     for (int i = 0; i < 3; i++)
         crash_and_restart(i);
     AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
     for (int i = 0; i < 3; i++)
-        await_quarantine_start(i);
-    skip_time(first_ms + QUARANTINE_MS - UNSKIPPED_MS - lease_clock_ms());
+        await_quarantine_start(client, i);
+    skip_time(first_ms + QUARANTINE_MS - UNSKIPPED_MS - library_clock_ms());
     AWAIT(contender.acquired > 0);
     stop_contender(&contender);
     ck_assert_int_eq(contender.overlaps, 0);
@@ -187,7 +188,7 @@ static void begin_scenario(struct scenario *scenario, struct contender *contende
                            int64_t max_ttl_ms)
 {
     const char *uris[N] = {NULL};
-    redlock_options options = strict_options(uris, N, max_ttl_ms);
+    redlock_options options = strict_options(max_ttl_ms);
 
     if (max_ttl_ms != 0)
         initialize_all();
@@ -196,7 +197,7 @@ static void begin_scenario(struct scenario *scenario, struct contender *contende
     uris[0] = proxy_uri(scenario->proxy);
     for (int i = 1; i < N; i++)
         uris[i] = servers_uri(i);
-    scenario->client = new_client(&options);
+    scenario->client = new_client(uris, N, &options);
     scenario->lock = hold_three(scenario->client);
     start_contender(contender, scenario->lock);
     ck_assert_int_eq(contender->acquired, 0);
@@ -230,13 +231,13 @@ END_TEST
 START_TEST(test_no_overlap_when_the_quarantine_ends)
 {
     struct contender contender = make_contender(&contests[_i]);
-    redlock_options options = strict_options(servers_uris(), N, MAX_TTL_MS);
+    redlock_options options = strict_options(MAX_TTL_MS);
     redlock_client *watcher;
     struct scenario scenario;
 
     begin_scenario(&scenario, &contender, MAX_TTL_MS);
-    watcher = new_client(&options);
-    await_quarantine_start(0);
+    watcher = new_client(servers_uris(), N, &options);
+    await_quarantine_start(watcher, 0);
     skip_time(redlock_remaining_ms(scenario.lock) - UNSKIPPED_MS);
     AWAIT(contender.acquired > 0);
     skip_time(QUARANTINE_MS); /* It outlasts the lease by however long the restart took. */

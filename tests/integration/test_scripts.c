@@ -2,6 +2,7 @@
  * Runs the Lua scripts on a real server, at and on both sides of each boundary.
  */
 #include <check.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -75,24 +76,6 @@ START_TEST(test_only_the_owner_can_extend_or_release)
         else
             ck_assert_str_eq(COMMAND("DBSIZE"), "0");
     }
-}
-END_TEST
-
-static const char *replace_placeholder(void)
-{
-    return COMMAND("EVAL", redlock__replace_script, "1", "lock", "placeholder", "ours", HOUR_MS);
-}
-
-START_TEST(test_only_the_placeholder_is_replaced)
-{
-    ck_assert_ptr_null(replace_placeholder());
-    COMMAND("SET", "lock", "theirs");
-    ck_assert_ptr_null(replace_placeholder());
-    ck_assert_str_eq(COMMAND("GET", "lock"), "theirs");
-    COMMAND("SET", "lock", "placeholder");
-    ck_assert_str_eq(replace_placeholder(), "OK");
-    ck_assert_str_eq(COMMAND("GET", "lock"), "ours");
-    ck_assert_int_gt(read_ttl_ms("lock"), 0);
 }
 END_TEST
 
@@ -183,10 +166,10 @@ static const char *run_commit(const char *token, const char *epoch)
 }
 
 /* Try to replace the epoch record `expected` with "new". */
-static const char *run_recover(const char *expected, const char *number, const char *record)
+static const char *run_recover(const char *expected, const char *number, const char *marker)
 {
-    return COMMAND("EVAL", redlock__fence_recover_script, "2", "high-water", "record", expected,
-                   "new", number, record);
+    return COMMAND("EVAL", redlock__fence_recover_script, "2", "high-water", "marker", expected,
+                   "new", number, marker);
 }
 
 START_TEST(test_acquire_proposes_a_token_above_the_counter)
@@ -285,10 +268,11 @@ START_TEST(test_recovery_never_lowers_the_high_water_mark)
                  {N2, "new\n" N2 "\n"},
                  {N3, "new\n" N3 "\n"}};
 
-    ck_assert_str_eq(run_recover("", N1, ""), "new\n" N1 "\n");
+    COMMAND("SET", "marker", "current");
+    ck_assert_str_eq(run_recover("", N1, "current"), "new\n" N1 "\n");
     for (size_t i = 0; i < LENGTH(cases); i++) {
         set_fence_state((struct fence_state){.high_water = N2});
-        COMMAND("SET", "record", "current");
+        COMMAND("SET", "marker", "current");
         ck_assert_str_eq(run_recover("epoch", cases[i].number, "current"), cases[i].state);
         ck_assert_str_eq(COMMAND("ZRANGE", "high-water", "0", "-1", "WITHSCORES"), cases[i].state);
     }
@@ -297,12 +281,12 @@ END_TEST
 
 START_TEST(test_recovery_requires_unchanged_records)
 {
-    ck_assert_str_eq(run_recover("epoch", N3, ""), "");
+    ck_assert_str_eq(run_recover("", N3, ""), "");
     ck_assert_str_eq(run_recover("", N3, "flushed"), "");
     ck_assert_str_eq(COMMAND("DBSIZE"), "0");
 
     set_fence_state(initial_state);
-    COMMAND("SET", "record", "current");
+    COMMAND("SET", "marker", "current");
     ck_assert_str_eq(run_recover("epoch", N3, ""), "");
     ck_assert_str_eq(run_recover("epoch", N3, "outdated"), "");
     ck_assert_str_eq(run_recover("other epoch", N3, "current"), "epoch\n" N1 "\n");
@@ -316,88 +300,55 @@ START_TEST(test_recovery_requires_unchanged_records)
 }
 END_TEST
 
-/* ---- membership --------------------------------------------------------- */
+/* ---- marker ------------------------------------------------------------- */
 
-/* Try to replace the membership record `expected` with `record`. */
-static const char *run_write_record(const char *expected, const char *first_seen,
-                                    const char *record)
+#define RUN_MARKER(...) COMMAND("EVAL", redlock__marker_script, "1", "marker", __VA_ARGS__)
+
+/* Return the marker in a reply of the marker script. The text is valid until the next call. */
+static const char *get_marker(const char *reply)
 {
-    return COMMAND("EVAL", redlock__write_record_script, "2", "record", "first-seen", expected,
-                   first_seen, record);
+    static char marker[64];
+
+    (void)snprintf(marker, sizeof marker, "%.*s", (int)strcspn(reply, "\n"), reply);
+    return marker;
 }
 
-static const char *run_first_seen(const char *clock_jump_us)
+static long long read_time_us(void)
 {
-    return COMMAND("EVAL", redlock__first_seen_script, "1", "first-seen", HOUR_MS, clock_jump_us);
+    long long seconds, microseconds;
+
+    ck_assert_int_eq(sscanf(COMMAND("TIME"), "%lld %lld", &seconds, &microseconds), 2);
+    return seconds * 1000000 + microseconds;
 }
 
-/* Check that first_seen.lua stores and returns `kept`, followed by the current time if `stamped`.
- */
-static void check_first_seen(const char *clock_jump_us, const char *kept, bool stamped)
+START_TEST(test_marker_is_replaced_only_if_it_matches)
 {
-    char *reply = strdup(run_first_seen(clock_jump_us));
-    char *now;
+    ck_assert_str_eq(get_marker(RUN_MARKER("", "a", N1)), "a" N1);
+    ck_assert_str_eq(get_marker(RUN_MARKER("", "b", N2)), "a" N1);
+    ck_assert_str_eq(get_marker(RUN_MARKER("a" N2, "b", N2)), "a" N1);
+    ck_assert_str_eq(get_marker(RUN_MARKER("a" N1, "b", N2)), "b" N2);
+    ck_assert_str_eq(get_marker(COMMAND("EVAL", redlock__marker_script, "1", "marker")), "b" N2);
+    ck_assert_pstr_eq(COMMAND("GET", "marker"), "b" N2);
+    ck_assert_int_eq(read_ttl_ms("marker"), -1);
 
-    ck_assert_ptr_nonnull(reply);
-    now = strrchr(reply, ' ');
-    ck_assert_ptr_nonnull(now);
-    *now++ = '\0';
-    ck_assert_uint_eq(strspn(now, "0123456789"), 16);
-    ck_assert_int_eq(strncmp(reply, kept, strlen(kept)), 0);
-    ck_assert_str_eq(reply + strlen(kept), stamped ? now : "");
-    ck_assert_str_eq(COMMAND("GET", "first-seen"), reply);
-    ck_assert_int_gt(read_ttl_ms("first-seen"), 0);
-    free(reply);
-}
+    COMMAND("FLUSHALL");
+    ck_assert_str_eq(get_marker(RUN_MARKER("b" N2, "c", N3)), "");
+    ck_assert_str_eq(get_marker(COMMAND("EVAL", redlock__marker_script, "1", "marker")), "");
+    ck_assert_str_eq(COMMAND("DBSIZE"), "0");
 
-START_TEST(test_record_is_written_only_if_both_keys_match)
-{
-    ck_assert_str_eq(run_write_record("flushed", "", "a"), "");
-    ck_assert_str_eq(run_write_record("", N1, "a"), "");
-    ck_assert_str_eq(run_write_record("", "", "a"), "a");
-
-    COMMAND("SET", "first-seen", N1);
-    ck_assert_str_eq(run_write_record("", N1, "b"), "a");
-    ck_assert_str_eq(run_write_record("a", N2, "b"), "a");
-    ck_assert_str_eq(run_write_record("a", N1, "b"), "b");
-    ck_assert_ptr_null(COMMAND("GET", "first-seen"));
-
-    set_wrong_type("first-seen");
-    ck_assert(is_type_error(run_write_record("b", N1, "c")));
-    ck_assert_str_eq(COMMAND("GET", "record"), "b");
-    set_wrong_type("record");
-    ck_assert(is_type_error(run_write_record("", "", "c")));
+    set_wrong_type("marker");
+    ck_assert(is_type_error(RUN_MARKER("", "c")));
 }
 END_TEST
 
-START_TEST(test_fencing_state_is_deleted_only_if_the_record_is_written)
+START_TEST(test_marker_takes_its_time_from_the_server)
 {
-    COMMAND("ZADD", "epoch", N1, "old");
-    ck_assert_str_eq(run_write_record("", "", "a"), "a");
-    for (int matches = 0; matches <= 1; matches++) {
-        COMMAND("EVAL", redlock__write_record_script, "3", "record", "first-seen", "epoch",
-                matches ? "a" : "b", "", "c");
-        ck_assert_str_eq(COMMAND("EXISTS", "epoch"), matches ? "0" : "1");
-    }
-}
-END_TEST
+    long long before_us = read_time_us(), since_us, now_us;
 
-START_TEST(test_only_a_later_clock_jump_restarts_the_quarantine)
-{
-    check_first_seen("0", "", true);
-
-    COMMAND("SET", "first-seen", N2);
-    check_first_seen(N1, N2, false);
-    check_first_seen(N2, N2, false);
-    check_first_seen(N3, N2 " ", true);
-
-    COMMAND("SET", "first-seen", N1 " " N3);
-    check_first_seen(N2, N1 " " N3, false);
-    check_first_seen(N3, N1 " " N3, false);
-    check_first_seen(N4, N1 " ", true);
-
-    set_wrong_type("first-seen");
-    ck_assert(is_type_error(run_first_seen("0")));
+    ck_assert_int_eq(sscanf(RUN_MARKER("", "since="), "since=%lld %lld", &since_us, &now_us), 2);
+    ck_assert_int_eq(since_us, now_us);
+    ck_assert_int_ge(now_us, before_us);
+    ck_assert_int_le(now_us, read_time_us());
 }
 END_TEST
 
@@ -409,7 +360,6 @@ int main(void)
     tcase_add_checked_fixture(tcase, start_server, servers_stop);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_only_the_owner_can_extend_or_release);
-    tcase_add_test(tcase, test_only_the_placeholder_is_replaced);
     tcase_add_test(tcase, test_extend_never_shortens_the_ttl);
     tcase_add_test(tcase, test_release_reports_a_waiter);
     tcase_add_test(tcase, test_scan_stops_at_the_end_of_the_keyspace);
@@ -419,9 +369,8 @@ int main(void)
     tcase_add_test(tcase, test_commit_requires_the_lock_and_the_epoch);
     tcase_add_test(tcase, test_recovery_never_lowers_the_high_water_mark);
     tcase_add_test(tcase, test_recovery_requires_unchanged_records);
-    tcase_add_test(tcase, test_record_is_written_only_if_both_keys_match);
-    tcase_add_test(tcase, test_fencing_state_is_deleted_only_if_the_record_is_written);
-    tcase_add_test(tcase, test_only_a_later_clock_jump_restarts_the_quarantine);
+    tcase_add_test(tcase, test_marker_is_replaced_only_if_it_matches);
+    tcase_add_test(tcase, test_marker_takes_its_time_from_the_server);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

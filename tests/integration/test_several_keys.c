@@ -117,7 +117,7 @@ START_TEST(test_rollback_ignores_the_minimum_hold_and_runs_no_callback)
     assert_rc(acquire_pair(reversed), REDLOCK_TIMED_OUT);
     AWAIT(servers_with_key("a") == 0);
     ck_assert(locks[0] == NULL && locks[1] == NULL);
-    ck_assert_uint_eq(stats_of(client).leases, 0);
+    ck_assert_uint_eq(stats_of(client).locks, 0);
     ck_assert_int_eq(events, 0);
 }
 END_TEST

@@ -49,12 +49,12 @@ static size_t count_ready(redlock_client *client)
 
 static redlock_client *connect_client_to(uint32_t n, int external_loop, int64_t node_timeout_ms)
 {
-    redlock_options options = options_with_timeouts(servers_uris(), n, LONG_TIMEOUT_MS);
+    redlock_options options = options_with_timeouts(LONG_TIMEOUT_MS);
     redlock_client *client;
 
     options.external_loop = external_loop;
     options.node_timeout_ms = node_timeout_ms;
-    client = new_client(&options);
+    client = new_client(servers_uris(), n, &options);
     AWAIT(count_ready(client) == n);
     return client;
 }
@@ -294,7 +294,7 @@ START_TEST(test_long_waiter_does_not_cause_batching)
     pthread_t id;
 
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(stats_of(client).leases == 2);
+    AWAIT(stats_of(client).locks == 2);
     make_busy(client);
     atomic_store(&monitored_client, client);
     for (int i = 0; i < TIMES; i++)
@@ -350,7 +350,7 @@ START_TEST(test_cancel_wakes_waiters)
         waiters[i].request.options.cancel = cancel;
         ck_assert_int_eq(pthread_create(&ids[i], NULL, run_waiter, &waiters[i]), 0);
     }
-    AWAIT(stats_of(client).leases == 5);
+    AWAIT(stats_of(client).locks == 5);
     redlock_cancel(cancel);
     for (int i = 0; i < 4; i++) {
         (void)pthread_join(ids[i], NULL);
@@ -381,7 +381,7 @@ START_TEST(test_cancel_wakes_the_polling_thread)
         pthread_t id;
         ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
         ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-        AWAIT(stats_of(client).leases == 2);
+        AWAIT(stats_of(client).locks == 2);
         redlock_cancel(waiter.request.options.cancel);
         (void)pthread_join(id, NULL);
         ck_assert_int_eq(waiter.rc, REDLOCK_CANCELLED);
@@ -424,10 +424,10 @@ START_TEST(test_inspect_works_while_another_thread_polls)
 
     ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(stats_of(client).leases == 2);
+    AWAIT(stats_of(client).locks == 2);
     for (int round = 0; round < scale_rounds(20); round++) {
         ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, NULL, 0, NULL), 0);
-        ck_assert_int_eq(inspection.holder, REDLOCK_LOCK_HELD);
+        ck_assert_int_eq(inspection.state, REDLOCK_LOCK_HELD);
     }
     redlock_cancel(waiter.request.options.cancel);
     (void)pthread_join(id, NULL);
@@ -534,7 +534,7 @@ START_TEST(test_renewal_outlives_the_ttl)
     AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_CLOSED]) == 1);
     AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(servers_with_key("job"), 0);
-    ck_assert_uint_eq(stats_of(client).leases, 0);
+    ck_assert_uint_eq(stats_of(client).locks, 0);
     ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_LOST]), 0);
     redlock_client_free(client);
 }
@@ -767,7 +767,7 @@ static bool acquire_with_a_stalled_loop(void)
         TIMEOUT_MS = 1000
     };
     int refusals = 0;
-    redlock_options options = options_for(servers_uris(), 3);
+    redlock_options options = default_options();
     redlock_client *client;
     struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = NULL;
@@ -777,7 +777,7 @@ static bool acquire_with_a_stalled_loop(void)
     options.node_timeout_ms = TIMEOUT_MS;
     options.log = count_refusals;
     options.log_context = &refusals;
-    client = new_client(&options);
+    client = new_client(servers_uris(), 3, &options);
     while (refusals < 2 || count_ready(client) < 2)
         run_loop_once(client);
     while (redlock_next_timeout_ms(client) != 0) /* wait until a reconnect is due */

@@ -34,9 +34,9 @@ static void start_five(void)
     tls_servers_start(N);
 }
 
-static redlock_options tls_options(const char *const *uris, size_t n)
+static redlock_options tls_options(void)
 {
-    redlock_options options = options_with_timeouts(uris, n, TOLERANT_MS);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
 
     options.ca_file = tls_file("ca.crt");
     return options;
@@ -44,8 +44,8 @@ static redlock_options tls_options(const char *const *uris, size_t n)
 
 static redlock_client *tls_client(void)
 {
-    redlock_options options = tls_options(tls_uris(), N);
-    redlock_client *client = new_client(&options);
+    redlock_options options = tls_options();
+    redlock_client *client = new_client(tls_uris(), N, &options);
 
     AWAIT(is_idle_with_nodes(client, N));
     return client;
@@ -58,14 +58,14 @@ START_TEST(test_acquire_extend_release)
     redlock_client *client = tls_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = acquire(client, &request);
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     AWAIT(servers_with_key("job") == N);
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     assert_rc(redlock_extend(lock, 2 * LONG_TTL_MS, test_error()), REDLOCK_OK);
     ck_assert_int_gt(redlock_remaining_ms(lock), LONG_TTL_MS);
-    ck_assert_int_eq(redlock_detach(lock, token, sizeof token, NULL), 0);
-    assert_rc(redlock_import(client, "job", token, &request.options, &lock, test_error()),
+    ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), 0);
+    assert_rc(redlock_import(client, "job", ticket, &request.options, &lock, test_error()),
               REDLOCK_OK);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
@@ -104,15 +104,15 @@ START_TEST(test_names_and_mixed_lists)
 {
     const char *uris[N] = {tls_uri_by_name(0), tls_uri_by_name(1), tls_uri(2), tls_uri(3),
                            servers_uri(4)};
-    redlock_options options = tls_options(uris, N);
+    redlock_options options = tls_options();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_client *client = new_client(&options);
+    redlock_client *client = new_client(uris, N, &options);
 
     AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
     options.tls_min = 13;
-    client = new_client(&options);
+    client = new_client(uris, N, &options);
     AWAIT(is_idle_with_nodes(client, N));
     redlock_client_free(client);
 }
@@ -178,13 +178,13 @@ static void *hold_many(void *argument)
 /* 200 locks from eight threads on one connection per server. */
 START_TEST(test_threads_share_tls_connections)
 {
-    redlock_options options = tls_options(tls_uris(), N);
+    redlock_options options = tls_options();
     struct worker workers[THREADS];
     redlock_client *client;
 
     options.node_timeout_ms = 5000;
     options.response_timeout_ms = 60000;
-    client = new_client(&options);
+    client = new_client(tls_uris(), N, &options);
     AWAIT(is_idle_with_nodes(client, N));
     for (int i = 0; i < THREADS; i++) {
         workers[i] = (struct worker){.client = client, .number = i};
@@ -208,13 +208,13 @@ START_TEST(test_partial_writes_are_resumed)
     };
     static char key[REDLOCK_MAX_KEY_LEN];
     static redlock_lock *locks[MANY];
-    redlock_options options = tls_options(tls_uris(), 1);
+    redlock_options options = tls_options();
     struct lock_request request = lock_request(3600000, REDLOCK_WAIT_FOREVER);
     redlock_client *client;
 
     options.node_timeout_ms = 60000;
     options.response_timeout_ms = 60000;
-    client = new_client(&options);
+    client = new_client(tls_uris(), 1, &options);
     AWAIT(is_idle_with_nodes(client, 1));
     memset(key, 'k', sizeof key);
     request.options.key_len = sizeof key;
@@ -251,11 +251,12 @@ static void assert_health_contains(const redlock_client *client, const char *par
     }
 }
 
-/* Assert that a client with `options` cannot use any node, and that each error contains `part`. */
-static void assert_all_fail_with(const redlock_options *options, const char *part)
+/* Assert that a client cannot use any of the N nodes, and that each error contains `part`. */
+static void assert_all_fail_with(const char *const *uris, const redlock_options *options,
+                                 const char *part)
 {
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_client *client = new_client(options);
+    redlock_client *client = new_client(uris, N, options);
 
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     for (int i = 0; i < N; i++)
@@ -265,10 +266,10 @@ static void assert_all_fail_with(const redlock_options *options, const char *par
     redlock_client_free(client);
 }
 
-static void assert_works(const redlock_options *options)
+static void assert_works(const char *const *uris, const redlock_options *options)
 {
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_client *client = new_client(options);
+    redlock_client *client = new_client(uris, N, options);
 
     AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &request), REDLOCK_OK);
@@ -283,78 +284,78 @@ static void use_certificate(const char *certificate, const char *auth_clients)
 
 START_TEST(test_untrusted_and_expired_certificates_are_rejected)
 {
-    redlock_options options = tls_options(tls_uris(), N);
+    redlock_options options = tls_options();
 
     options.ca_file = tls_file("stranger.crt"); /* a CA sent by the server is not trusted */
-    assert_all_fail_with(&options, "TLS: certificate verify failed: self");
+    assert_all_fail_with(tls_uris(), &options, "TLS: certificate verify failed: self");
     options.ca_file = NULL; /* the system trust store lacks the test CA */
-    assert_all_fail_with(&options, "TLS: certificate verify failed: self");
+    assert_all_fail_with(tls_uris(), &options, "TLS: certificate verify failed: self");
     use_certificate("untrusted", "no");
     options.ca_file = tls_file("ca.crt");
-    assert_all_fail_with(&options,
+    assert_all_fail_with(tls_uris(), &options,
                          "TLS: certificate verify failed: unable to get local issuer certificate");
     use_certificate("own", "no");
-    assert_all_fail_with(&options, "TLS: certificate verify failed: self");
+    assert_all_fail_with(tls_uris(), &options, "TLS: certificate verify failed: self");
     options.ca_file = tls_file("own.crt");
-    assert_works(&options);
+    assert_works(tls_uris(), &options);
     use_certificate("expired", "no");
     options.ca_file = tls_file("ca.crt");
-    assert_all_fail_with(&options, "TLS: certificate verify failed: certificate has expired");
+    assert_all_fail_with(tls_uris(), &options,
+                         "TLS: certificate verify failed: certificate has expired");
 }
 END_TEST
 
 START_TEST(test_pinned_certificate)
 {
-    redlock_options options = tls_options(tls_uris(), N);
+    redlock_options options = tls_options();
 
     /* Neither the issuer nor the name of this certificate is acceptable by itself. */
     use_certificate("other", "no");
     options.ca_file = tls_file("other.crt");
-    assert_works(&options);
+    assert_works(tls_uris(), &options);
     options.ca_file = NULL;
-    assert_all_fail_with(&options, "--cacert");
+    assert_all_fail_with(tls_uris(), &options, "--cacert");
 
     options.ca_file = tls_file("other.crt");
     options.server_name = "another.example";
-    assert_all_fail_with(&options, "hostname mismatch");
+    assert_all_fail_with(tls_uris(), &options, "hostname mismatch");
     options.server_name = NULL;
 
     /* A pin does not extend trust to the issuer's other certificates. */
     use_certificate("server", "no");
-    assert_all_fail_with(&options, "certificate verify failed");
+    assert_all_fail_with(tls_uris(), &options, "certificate verify failed");
 
     use_certificate("expired", "no");
     options.ca_file = tls_file("expired.crt");
-    assert_all_fail_with(&options, "certificate has expired");
+    assert_all_fail_with(tls_uris(), &options, "certificate has expired");
 }
 END_TEST
 
 START_TEST(test_server_name_is_verified)
 {
     const char *by_name[N];
-    redlock_options options = tls_options(tls_uris(), N);
+    redlock_options options = tls_options();
 
     for (int i = 0; i < N; i++)
         by_name[i] = tls_uri_by_name(i);
     use_certificate("other", "no");
-    assert_all_fail_with(&options,
+    assert_all_fail_with(tls_uris(), &options,
                          "TLS: certificate verify failed: IP address mismatch for 127.0.0.1");
-    options.nodes = by_name;
-    assert_all_fail_with(&options,
+    assert_all_fail_with(by_name, &options,
                          "TLS: certificate verify failed: hostname mismatch for localhost");
     options.ca_file = tls_file("other.crt");
-    assert_works(&options);
+    assert_works(by_name, &options);
     options.ca_file = tls_file("ca.crt");
     options.server_name = "other.example";
-    assert_works(&options);
+    assert_works(by_name, &options);
     options.server_name = "another.example";
-    assert_all_fail_with(&options,
+    assert_all_fail_with(by_name, &options,
                          "TLS: certificate verify failed: hostname mismatch for another.example");
     use_certificate("server", "no");
     options.server_name = "127.0.0.1";
-    assert_works(&options);
+    assert_works(by_name, &options);
     options.server_name = "127.0.0.2";
-    assert_all_fail_with(&options, "IP address mismatch");
+    assert_all_fail_with(by_name, &options, "IP address mismatch");
 }
 END_TEST
 
@@ -362,28 +363,31 @@ END_TEST
  * 1.2. */
 START_TEST(test_client_certificates)
 {
-    redlock_options options = tls_options(tls_uris(), N);
+    redlock_options options = tls_options();
 
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "CONFIG", "SET", "tls-protocols",
                                          _i == 0 ? "TLSv1.3" : "TLSv1.2", NULL),
                          "OK");
     use_certificate("server", "yes");
-    assert_all_fail_with(&options, "requires a client certificate");
+    assert_all_fail_with(tls_uris(), &options, "requires a client certificate");
     options.cert_file = tls_file("intruder.crt");
     options.key_file = tls_file("intruder.key");
-    assert_all_fail_with(&options, "TLS: the server rejected the client certificate: unknown CA");
+    assert_all_fail_with(tls_uris(), &options,
+                         "TLS: the server rejected the client certificate: unknown CA");
     options.cert_file = tls_file("client.crt");
     options.key_file = tls_file("client.key");
-    assert_works(&options);
+    assert_works(tls_uris(), &options);
     use_certificate("server", "optional");
     options.cert_file = options.key_file = NULL;
-    assert_works(&options);
+    assert_works(tls_uris(), &options);
     options.tls_min = 13;
     if (_i == 1)
-        assert_all_fail_with(&options, "TLS: ");
+        assert_all_fail_with(tls_uris(), &options, "TLS: ");
 }
 END_TEST
+
+static const char *const unused_uri = "rediss://127.0.0.1:1";
 
 /* Assert that creating a client fails with a message that starts with "option file: why". */
 static void assert_no_client(const redlock_options *options, const char *option, const char *file,
@@ -394,15 +398,15 @@ static void assert_no_client(const redlock_options *options, const char *option,
     char wanted[256];
 
     (void)snprintf(wanted, sizeof wanted, "%s %s: %s", option, file, why);
-    ck_assert_int_eq(redlock_client_new(NULL, options, &client, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_client_new(unused_uri, options, &client, &error),
+                     REDLOCK_ERR_ARGUMENT);
     ck_assert_msg(strncmp(error.message, wanted, strlen(wanted)) == 0, "'%s', not '%s'",
                   error.message, wanted);
 }
 
 START_TEST(test_unusable_files_are_reported)
 {
-    const char *const uris[] = {"rediss://127.0.0.1:1"};
-    redlock_options options = tls_options(uris, 1);
+    redlock_options options = tls_options();
     const char *text_file = tls_file("server.ext");
 
     options.ca_file = "/does/not/exist";
@@ -428,13 +432,11 @@ START_TEST(test_unusable_files_are_reported)
 }
 END_TEST
 
-static const char *const unused_uri = "rediss://127.0.0.1:1";
-
 static void exit_with_client_result(void)
 {
-    redlock_options options = tls_options(&unused_uri, 1);
+    redlock_options options = tls_options();
     redlock_client *client;
-    int rc = redlock_client_new(NULL, &options, &client, NULL);
+    int rc = redlock_client_new(unused_uri, &options, &client, NULL);
 
     if (rc == REDLOCK_OK)
         redlock_client_free(client);
@@ -445,13 +447,13 @@ static void exit_with_client_result(void)
  * threads still use. */
 START_TEST(test_tls_works_while_the_process_exits)
 {
-    redlock_options options = tls_options(&unused_uri, 1);
+    redlock_options options = tls_options();
     pid_t child = fork();
     int status;
 
     if (child == 0) {
         (void)atexit(exit_with_client_result);
-        redlock_client_free(new_client(&options));
+        redlock_client_free(new_client(&unused_uri, 1, &options));
         exit(EXIT_FAILURE);
     }
     ck_assert_int_eq(waitpid(child, &status, 0), child);
@@ -464,12 +466,13 @@ END_TEST
 START_TEST(test_wrong_uri_scheme_is_reported)
 {
     const char *uris[N] = {0};
-    redlock_options options = tls_options(uris, N);
+    redlock_options options = tls_options();
 
     for (int i = 0; i < N; i++)
         uris[i] = tls_uri_of(servers_uri(i));
     options.connect_timeout_ms = 1500; /* a plaintext server waits for a newline */
-    assert_all_fail_with(&options, "no connection within 1500 ms: no reply to the TLS handshake");
+    assert_all_fail_with(uris, &options,
+                         "no connection within 1500 ms: no reply to the TLS handshake");
     for (int i = 0; i < N; i++) { /* a plaintext client on a TLS port */
         static char plain[N][64];
         (void)snprintf(plain[i], sizeof plain[i], "redis:%s", tls_uri(i) + strlen("rediss:"));
@@ -477,12 +480,12 @@ START_TEST(test_wrong_uri_scheme_is_reported)
     }
     options.ca_file = NULL;
     options.connect_timeout_ms = TOLERANT_MS;
-    assert_all_fail_with(&options, "check the URI's scheme");
+    assert_all_fail_with(uris, &options, "check the URI's scheme");
 
-    options = tls_options(uris, N);
+    options = tls_options();
     for (int i = 0; i < N; i++)
         uris[i] = tls_uri(i);
-    redlock_client *client = new_client(&options);
+    redlock_client *client = new_client(uris, N, &options);
     ck_assert_int_eq(redlock_wait_ready(client, TOLERANT_MS, NULL), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -491,12 +494,12 @@ END_TEST
 START_TEST(test_stalled_handshake_times_out)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
-    redlock_options options = tls_options(uris, 1);
+    redlock_options options = tls_options();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
 
     options.connect_timeout_ms = 1500;
-    client = new_client(&options);
+    client = new_client(uris, 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
     assert_health_contains(client, "no connection within 1500 ms: no reply to the TLS handshake");
@@ -517,13 +520,13 @@ static int64_t cpu_us(void)
 START_TEST(test_stalled_handshake_does_not_spin)
 {
     const char *uris[] = {tls_uri_of(servers_black_hole())};
-    redlock_options options = tls_options(uris, 1);
+    redlock_options options = tls_options();
     struct lock_request request = lock_request(LONG_TTL_MS, CPU_WAIT_MS);
     redlock_client *client;
     int64_t begun_us;
 
     options.connect_timeout_ms = 60000;
-    client = new_client(&options);
+    client = new_client(uris, 1, &options);
     AWAIT(node_health(client, 0).state == REDLOCK_NODE_CONNECTING);
     (void)poll(NULL, 0, 50);
     begun_us = cpu_us();
@@ -540,9 +543,9 @@ START_TEST(test_two_failed_handshakes_are_tolerated)
 {
     const char *uris[N] = {tls_uri_of(servers_black_hole()), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_uri(4))};
-    redlock_options options = tls_options(uris, N);
+    redlock_options options = tls_options();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_client *client = new_client(&options);
+    redlock_client *client = new_client(uris, N, &options);
     redlock_lock *lock = acquire(client, &request);
 
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
@@ -609,7 +612,7 @@ START_TEST(test_invalid_handshake_replies_are_reported)
                                 .which = _i};
     char uri[64];
     const char *uris[] = {uri};
-    redlock_options options = tls_options(uris, 1);
+    redlock_options options = tls_options();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
     pthread_t thread;
@@ -620,7 +623,7 @@ START_TEST(test_invalid_handshake_replies_are_reported)
     ck_assert_int_eq(getsockname(bad_peer.listener, (struct sockaddr *)&address, &len), 0);
     (void)snprintf(uri, sizeof uri, "rediss://127.0.0.1:%d", ntohs(address.sin_port));
     ck_assert_int_eq(pthread_create(&thread, NULL, serve_bad_reply, &bad_peer), 0);
-    client = new_client(&options);
+    client = new_client(uris, 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
     assert_health_contains(client, reasons[_i]);
@@ -637,13 +640,13 @@ START_TEST(test_external_loop)
 {
     const char *uris[N] = {tls_uri(0), tls_uri(1), tls_uri(2), tls_uri(3),
                            tls_uri_of(servers_black_hole())};
-    redlock_options options = tls_options(uris, N);
+    redlock_options options = tls_options();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock = NULL;
 
     options.external_loop = 1;
-    client = new_client(&options);
+    client = new_client(uris, N, &options);
     lock = start_acquire(client, "job", &request);
     assert_rc(run_until_done(client, lock), REDLOCK_OK);
     ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), 0);

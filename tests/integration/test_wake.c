@@ -51,12 +51,12 @@ static void stop(void)
 /* Create a client with long timeouts and wait until it is connected. `log` may be NULL. */
 static redlock_client *connect_client_to(const char *const *uris, redlock_log_fn *log)
 {
-    redlock_options options = options_with_timeouts(uris, N, TOLERANT_MS);
+    redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client;
 
     options.response_timeout_ms = 60000;
     options.log = log;
-    client = new_client(&options);
+    client = new_client(uris, N, &options);
     AWAIT(is_idle_with_nodes(client, N));
     return client;
 }
@@ -443,7 +443,7 @@ START_TEST(test_waiting_costs_little)
            (unsigned long)(after.requests - before.requests), N, (long)cpu);
     ck_assert_uint_le(after.requests - before.requests, 600);
     ck_assert_int_le(cpu, 3000); /* includes the test's own polling */
-    ck_assert_uint_eq(after.leases, 1);
+    ck_assert_uint_eq(after.locks, 1);
     ck_assert_uint_le(after.cleanups, 2);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);

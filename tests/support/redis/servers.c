@@ -184,6 +184,11 @@ const char *servers_refused(void)
     return open_endpoint(&refused, false);
 }
 
+int servers_total(void)
+{
+    return count;
+}
+
 int servers_port(int i)
 {
     return db_port(db, NODE(i));

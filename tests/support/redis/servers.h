@@ -57,6 +57,7 @@ void servers_start_durable_with_clocks(int n);
 /* Kill all servers, in any state, and delete their files. */
 void servers_stop(void);
 
+int servers_total(void); /* the number of servers, running or not */
 int servers_port(int i);
 const char *servers_uri(int i);        /* redis://127.0.0.1:port */
 const char *servers_address(int i);    /* 127.0.0.1:port, as in node results */

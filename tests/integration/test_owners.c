@@ -1,5 +1,5 @@
 /*
- * Holder labels, listing and forced release.
+ * Owner labels, listing and forced release.
  */
 #include <stdio.h>
 #include <string.h>
@@ -19,6 +19,7 @@ enum {
 };
 
 static redlock_client *client;
+static const char *const *uris;
 static redlock_options options;
 static struct lock_request request;
 
@@ -33,14 +34,15 @@ static struct {
 static void reconnect(void)
 {
     redlock_client_free(client);
-    client = new_client(&options);
+    client = new_client(uris, NODES, &options);
     AWAIT(is_idle_with_nodes(client, NODES));
 }
 
 static void set_up(void)
 {
     servers_start(NODES);
-    options = options_with_timeouts(servers_uris(), NODES, UNREACHED_MS);
+    uris = servers_uris();
+    options = options_with_timeouts(UNREACHED_MS);
     options.label = LABEL;
     request = lock_request(TTL_MS, 0);
     client = NULL;
@@ -61,7 +63,7 @@ static void record_lock(void *context, const char *key, size_t key_len,
     ck_assert_uint_eq(redlock_health(context, NULL, 0), NODES); /* The client is not locked. */
     (void)snprintf(listed.keys + used, sizeof listed.keys - used, "%.*s ", (int)key_len, key);
     listed.count++;
-    listed.held += lock->holder == REDLOCK_LOCK_HELD;
+    listed.held += lock->state == REDLOCK_LOCK_HELD;
     listed.last = *lock;
 }
 
@@ -98,23 +100,23 @@ START_TEST(test_invalid_labels_are_refused)
     redlock_client *refused;
 
     options.label = LABEL "x";
-    assert_rc(redlock_client_new(NULL, &options, &refused, NULL), REDLOCK_ERR_ARGUMENT);
+    assert_rc(redlock_client_new(uris[0], &options, &refused, NULL), REDLOCK_ERR_ARGUMENT);
     options.label = "two\nlines";
-    assert_rc(redlock_client_new(NULL, &options, &refused, NULL), REDLOCK_ERR_ARGUMENT);
+    assert_rc(redlock_client_new(uris[0], &options, &refused, NULL), REDLOCK_ERR_ARGUMENT);
 }
 END_TEST
 
 START_TEST(test_label_survives_fencing_and_import)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_inspection inspection;
     redlock_lock *lock;
 
     enable_fencing();
-    assert_rc(redlock_detach(acquire(client, &request), token, sizeof token, NULL), REDLOCK_OK);
+    assert_rc(redlock_detach(acquire(client, &request), ticket, sizeof ticket, NULL), REDLOCK_OK);
     options.label = "importer";
     reconnect();
-    assert_rc(redlock_import(client, "job", token, NULL, &lock, NULL), REDLOCK_OK);
+    assert_rc(redlock_import(client, "job", ticket, NULL, &lock, NULL), REDLOCK_OK);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
     assert_rc(redlock_verify(lock, test_error()), REDLOCK_OK);
     assert_rc(redlock_inspect(client, "job", 0, &inspection, NULL, 0, NULL), REDLOCK_OK);
@@ -154,7 +156,7 @@ START_TEST(test_list_applies_the_prefix_and_includes_minorities)
     servers_command(0, "SET", "[ab]*:orphan", DIGEST ":redlock", NULL);
     assert_rc(list_locks(NULL), REDLOCK_OK);
     ck_assert_str_eq(listed.keys, "job orphan ");
-    ck_assert_int_eq(listed.last.holder, REDLOCK_LOCK_FREE);
+    ck_assert_int_eq(listed.last.state, REDLOCK_LOCK_FREE);
     ck_assert_int_eq(listed.last.remaining_ms, -1);
     assert_rc(list_locks("j?b"), REDLOCK_OK);
     ck_assert_str_eq(listed.keys, "job ");
@@ -225,7 +227,7 @@ START_TEST(test_new_client_waits_for_a_quorum_beyond_the_node_timeout)
     for (int i = 0; i < NODES; i++)
         servers_command(i, "CLIENT", "PAUSE", "200", NULL);
     options.node_timeout_ms = 1;
-    client = new_client(&options);
+    client = new_client(uris, NODES, &options);
     assert_rc(list_locks(NULL), REDLOCK_OK);
 }
 END_TEST
@@ -259,7 +261,7 @@ START_TEST(test_list_and_forced_release_work_over_tls)
     servers_stop();
     tls_files_make();
     tls_servers_start(NODES);
-    options.nodes = tls_uris();
+    uris = tls_uris();
     options.ca_file = tls_file("ca.crt");
     reconnect();
     for (int i = 0; i < NODES; i++)
@@ -279,7 +281,7 @@ START_TEST(test_forced_release_wakes_a_waiter_with_a_larger_fencing_token)
     enable_fencing();
     stuck = acquire(client, &request);
     AWAIT(is_idle_with_nodes(client, NODES));
-    waiter = new_client(&options);
+    waiter = new_client(uris, NODES, &options);
     AWAIT(is_idle_with_nodes(waiter, NODES));
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
     request.options.retry_base_ms = request.options.retry_cap_ms = UNREACHED_MS;
@@ -299,8 +301,8 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("holders");
-    TCase *tcase = tcase_create("holders");
+    Suite *suite = suite_create("owners");
+    TCase *tcase = tcase_create("owners");
 
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 300);

@@ -1,9 +1,8 @@
 /*
- * Exporting, importing and verifying locks, and waiting until a client is ready.
+ * Detaching, importing and verifying locks, and waiting until a client is ready.
  */
 #include <pthread.h>
 
-#include "api/client.h"
 #include "locking.h"
 #include "servers.h"
 #include "support.h"
@@ -39,7 +38,7 @@ static redlock_lock *acquire_on_all_nodes(void)
 START_TEST(test_import_keeps_the_ttl_and_ignores_the_node_order)
 {
     const char *reversed[N];
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_client *other;
     redlock_lock *lock;
 
@@ -48,27 +47,31 @@ START_TEST(test_import_keeps_the_ttl_and_ignores_the_node_order)
     other = client_of(reversed, N, TOLERANT_MS);
     for (int i = 0; i < N / 2; i++)
         servers_command(i, "SET", "job", "other owner", NULL);
-    assert_rc(redlock_detach(acquire_on_all_nodes(), token, sizeof token, NULL), REDLOCK_OK);
-    assert_rc(redlock_import(other, "job", token, NULL, &lock, NULL), REDLOCK_OK);
+    assert_rc(redlock_detach(acquire_on_all_nodes(), ticket, sizeof ticket, NULL), REDLOCK_OK);
+    assert_rc(redlock_import(other, "job", ticket, NULL, &lock, NULL), REDLOCK_OK);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(redlock_ttl_ms(lock), TTL_MS);
+    ck_assert_int_gt(redlock_remaining_ms(lock), TTL_MS / 2);
+    ck_assert_int_le(redlock_remaining_ms(lock), TTL_MS);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(other);
 }
 END_TEST
 
-START_TEST(test_reading_the_owner_does_not_export_the_lock)
+/* The nodes that still have the key would otherwise block the next owner until it expires. */
+START_TEST(test_lost_import_deletes_its_keys)
 {
-    redlock_lock *lock = acquire_on_all_nodes();
-    char owner[REDLOCK_OWNER_LEN], token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock *lock;
 
-    assert_rc(redlock_owner(lock, owner, 1), REDLOCK_ERR_ARGUMENT);
-    assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
-    ck_assert_str_eq(servers_command(0, "GET", "job", NULL), owner);
-    ck_assert(!lock->lease->claim->exported);
-    assert_rc(redlock_export(lock, token, sizeof token, NULL), REDLOCK_OK);
-    ck_assert(lock->lease->claim->exported);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    assert_rc(redlock_detach(acquire_on_all_nodes(), ticket, sizeof ticket, NULL), REDLOCK_OK);
+    assert_rc(redlock_import(client, "job", ticket, NULL, &lock, NULL), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, N));
+    for (int i = 0; i <= N / 2; i++)
+        servers_command(i, "DEL", "job", NULL);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
+    AWAIT(servers_with_key("job") == 0);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
 }
 END_TEST
 
@@ -98,14 +101,14 @@ END_TEST
 
 START_TEST(test_verify_ignores_late_and_restored_keys)
 {
-    char owner[REDLOCK_OWNER_LEN], token[REDLOCK_TICKET_LEN];
+    char owner[REDLOCK_OWNER_LEN], ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
     for (int i = 0; i < N / 2; i++)
         servers_command(i, "SET", "job", "other owner", NULL);
     lock = acquire_on_all_nodes();
     assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
-    assert_rc(redlock_detach(lock, token, sizeof token, NULL), REDLOCK_OK);
+    assert_rc(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_OK);
     redlock_client_free(client);
     servers_kill(2);
     servers_restart(2);
@@ -113,7 +116,7 @@ START_TEST(test_verify_ignores_late_and_restored_keys)
         servers_command(i, "SET", "job", owner, NULL);
 
     client = new_connected_client();
-    assert_rc(redlock_import(client, "job", token, NULL, &lock, NULL), REDLOCK_OK);
+    assert_rc(redlock_import(client, "job", ticket, NULL, &lock, NULL), REDLOCK_OK);
     assert_rc(redlock_verify(lock, test_error()), REDLOCK_LOST);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(results[i].vote, i <= 2 ? REDLOCK_VOTE_INELIGIBLE : REDLOCK_VOTE_OURS);
@@ -155,8 +158,8 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("export");
-    TCase *tcase = tcase_create("export");
+    Suite *suite = suite_create("tickets");
+    TCase *tcase = tcase_create("tickets");
 
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 60);
@@ -164,7 +167,7 @@ int main(void)
     tcase_add_test(tcase, test_verify_notices_missing_keys_and_changes_nothing);
     tcase_add_test(tcase, test_verify_ignores_late_and_restored_keys);
     tcase_add_test(tcase, test_wait_ready_needs_a_quorum);
-    tcase_add_test(tcase, test_reading_the_owner_does_not_export_the_lock);
+    tcase_add_test(tcase, test_lost_import_deletes_its_keys);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
