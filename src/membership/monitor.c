@@ -232,8 +232,10 @@ static void handle_local_clock_stall(struct redlock__monitor *monitor, int64_t n
 {
     int64_t recent_ns = redlock__ms_to_ns(STALL_WINDOW_MS);
 
-    if (monitor->times_pending != 0 ||
-        !redlock__membership_local_clock_stalled(&monitor->membership, monitor->members,
+    if (monitor->times_pending != 0)
+        return;
+    monitor->unchecked_jumps = 0;
+    if (!redlock__membership_local_clock_stalled(&monitor->membership, monitor->members,
                                                  redlock__conn_set_ready(monitor->conns), recent_ns,
                                                  now_ns))
         return;
@@ -251,6 +253,7 @@ static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node,
     if (redlock__drift_add_sample(&member->clock, &member->info.sample)) {
         if (member->clock.jump_min_ns > 0) {
             redlock__member_record_clock_jump(member, now_ns);
+            monitor->unchecked_jumps |= redlock__node_bit(node);
             shorten_votes(monitor, node, member->clock.jump_max_ns, now_ns);
         }
         redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address, "its clock jumped");
@@ -318,7 +321,8 @@ static void maintain_marker(struct redlock__monitor *monitor, uint32_t node, int
     if (!redlock__has_node(monitor->markers_pending, node) &&
         redlock__member_plan_marker(&monitor->members[node], &monitor->membership,
                                     redlock__random(&monitor->leases->random) | 1,
-                                    monitor->times_pending == 0, now_ns, &marker))
+                                    !redlock__has_node(monitor->unchecked_jumps, node), now_ns,
+                                    &marker))
         redlock__monitor_write_marker(monitor, node, &marker, now_ns);
 }
 
