@@ -9,7 +9,7 @@ struct redlock_cancel_handle {
     struct redlock__process_state *process; /* fork detection */
     atomic_bool cancelled;
     pthread_mutex_t mutex; /* guards the list of targets */
-    struct redlock__cancel_target *targets;
+    struct redlock__list targets;
 };
 
 int redlock_cancel_new(redlock_cancel_handle **cancel)
@@ -73,9 +73,9 @@ void redlock_cancel(redlock_cancel_handle *cancel)
         return;
     (void)pthread_mutex_lock(&cancel->mutex);
     atomic_store(&cancel->cancelled, true);
-    for (struct redlock__cancel_target *target = cancel->targets; target != NULL;
-         target = target->next)
-        cancel_target(target);
+    for (struct redlock__link *at = cancel->targets.first; at != NULL;
+         at = redlock__list_next(&cancel->targets, at))
+        cancel_target(REDLOCK__CONTAINER(at, struct redlock__cancel_target, link));
     (void)pthread_mutex_unlock(&cancel->mutex);
 }
 
@@ -86,10 +86,7 @@ void redlock__cancel_register(struct redlock__cancel_target *target)
     if (cancel == NULL)
         return;
     (void)pthread_mutex_lock(&cancel->mutex);
-    target->next = cancel->targets;
-    if (cancel->targets != NULL)
-        cancel->targets->prev = target;
-    cancel->targets = target;
+    redlock__list_append(&cancel->targets, &target->link);
     (void)pthread_mutex_unlock(&cancel->mutex);
 }
 
@@ -100,11 +97,6 @@ void redlock__cancel_unregister(struct redlock__cancel_target *target)
     if (cancel == NULL)
         return;
     (void)pthread_mutex_lock(&cancel->mutex);
-    if (target->prev != NULL)
-        target->prev->next = target->next;
-    else
-        cancel->targets = target->next;
-    if (target->next != NULL)
-        target->next->prev = target->prev;
+    redlock__list_remove(&cancel->targets, &target->link);
     (void)pthread_mutex_unlock(&cancel->mutex);
 }

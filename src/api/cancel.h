@@ -11,7 +11,7 @@ struct redlock__cancel_target {
     redlock_cancel_handle *cancel; /* NULL if the lock has none */
     struct redlock__driver *driver;
     struct redlock__lease *const *lease; /* the lock's lease pointer; read under the mutex */
-    struct redlock__cancel_target *next, *prev;
+    struct redlock__link link;
 };
 
 /* Add a lock to the list of its cancel handle, if it has one, so that redlock_cancel() reaches it.

@@ -25,23 +25,13 @@ static bool has_deliverable_event(const redlock_lock *lock)
 
 void redlock__queue_callback_locked(redlock_lock *lock)
 {
-    struct redlock__dispatcher *dispatcher = lock->dispatcher;
-    struct redlock__lock_extras *extras = lock->extras;
-
-    if (extras == NULL || extras->queued || !has_deliverable_event(lock))
-        return;
-    extras->queued = true;
-    extras->next_queued = NULL;
-    if (dispatcher->head == NULL)
-        dispatcher->head = lock;
-    else
-        dispatcher->tail->extras->next_queued = lock;
-    dispatcher->tail = lock;
+    if (lock->extras != NULL && has_deliverable_event(lock))
+        redlock__list_append(&lock->dispatcher->queue, &lock->extras->link);
 }
 
 bool redlock__has_callbacks_locked(const struct redlock__dispatcher *dispatcher)
 {
-    return dispatcher->head != NULL || dispatcher->has_line;
+    return !redlock__list_is_empty(&dispatcher->queue) || dispatcher->has_line;
 }
 
 /* Queue a lock's event for its callback and, except for RENEWED, for redlock_next_event() and the
@@ -146,12 +136,11 @@ static void finish_release_locked(redlock_lock *lock)
  * REDLOCK_EVENT_CLOSED frees it. */
 static void deliver_event_locked(struct redlock__dispatcher *dispatcher)
 {
-    redlock_lock *lock = dispatcher->head;
-    struct redlock__lock_extras *extras = lock->extras;
+    struct redlock__lock_extras *extras = REDLOCK__CONTAINER(redlock__list_pop(&dispatcher->queue),
+                                                             struct redlock__lock_extras, link);
+    redlock_lock *lock = extras->lock;
     redlock_event event = REDLOCK_EVENT_CLOSED;
 
-    dispatcher->head = extras->next_queued;
-    extras->queued = false;
     if (!has_deliverable_event(lock))
         return; /* A release or detach is in progress and will queue the lock again. */
     if (lock->phase == REDLOCK__HANDLE_RELEASING) {
@@ -183,11 +172,11 @@ static void deliver_log_line_locked(struct redlock__dispatcher *dispatcher)
 
 void redlock__dispatch_locked(struct redlock__dispatcher *dispatcher)
 {
-    const redlock_lock *last = dispatcher->tail;
-    bool done = dispatcher->head == NULL;
+    bool done = redlock__list_is_empty(&dispatcher->queue);
+    const struct redlock__link *last = done ? NULL : dispatcher->queue.first->prev;
 
     while (!done) {
-        done = dispatcher->head == last;
+        done = dispatcher->queue.first == last;
         deliver_event_locked(dispatcher);
     }
     if (dispatcher->has_line)

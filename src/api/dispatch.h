@@ -9,8 +9,8 @@
 
 struct redlock__dispatcher {
     struct redlock__driver *driver;
-    redlock_lock *head, *tail; /* queue of locks with a callback to run */
-    uint32_t releasing;        /* handles in REDLOCK__HANDLE_RELEASING */
+    struct redlock__list queue; /* the extras of locks with a callback to run */
+    uint32_t releasing;         /* handles in REDLOCK__HANDLE_RELEASING */
 
     redlock_log_fn *log; /* may be NULL */
     void *log_context;

@@ -22,7 +22,7 @@ enum {
 
 /* A follower's semaphore. The driver owns it, because sem_post() may outlast the call. */
 struct redlock__sleeper {
-    struct redlock__sleeper *next; /* in the free list */
+    struct redlock__link link; /* in the free list */
     struct redlock__semaphore semaphore;
     bool signaled; /* a wakeup is queued or posted, and the thread has not resumed */
 };
@@ -80,7 +80,7 @@ static void record_latency_locked(struct redlock__driver *driver, const struct r
  * asleep, record the call's latency and queue a wakeup for when the mutex is released. */
 static void wake_call_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
-    if (call->asleep && !call->woken) {
+    if (redlock__is_linked(&call->link) && !call->woken) {
         call->woken = true;
         driver->woken++;
         record_latency_locked(driver, call);
@@ -123,9 +123,13 @@ static bool call_is_done(struct redlock__driver *driver, const struct redlock__c
  * event, such as an inspection or a detach. */
 static void wake_finished_calls_locked(struct redlock__driver *driver)
 {
-    for (struct redlock__call *call = driver->followers_head; call != NULL; call = call->next)
+    for (struct redlock__link *at = driver->followers.first; at != NULL;
+         at = redlock__list_next(&driver->followers, at)) {
+        struct redlock__call *call = REDLOCK__CONTAINER(at, struct redlock__call, link);
+
         if (call_is_done(driver, call))
             wake_call_locked(driver, call);
+    }
     if (driver->leader != NULL && call_is_done(driver, driver->leader))
         wake_call_locked(driver, driver->leader);
 }
@@ -144,7 +148,7 @@ static void flush_or_defer_locked(struct redlock__driver *driver, bool about_to_
     struct redlock__callers callers = {
         .arriving = atomic_load(&driver->arriving) > 0,
         .waking = driver->woken > 0,
-        .followers_asleep = driver->followers_head != NULL,
+        .followers_asleep = !redlock__list_is_empty(&driver->followers),
         .leader_polling = redlock__io_is_polling(driver->io, REDLOCK__POLLER_LEADER),
         .about_to_wait = about_to_wait,
         .open_rounds = redlock__engine_open_rounds(driver->engine),
@@ -204,8 +208,10 @@ static void hand_over_polling_locked(struct redlock__driver *driver)
 {
     if (driver->leader != NULL)
         return;
-    if (driver->followers_head != NULL)
-        queue_wakeup_locked(driver, driver->followers_head->sleeper);
+    if (!redlock__list_is_empty(&driver->followers))
+        queue_wakeup_locked(
+            driver,
+            REDLOCK__CONTAINER(driver->followers.first, struct redlock__call, link)->sleeper);
     else
         redlock__wake_poller_locked(driver, REDLOCK__POLLER_BACKGROUND,
                                     next_read_ns_locked(driver));
@@ -236,7 +242,8 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
             flush_output_locked(driver);
         redlock__update_locked(driver);
     } while (!call_is_done(driver, call));
-    if (driver->followers_head != NULL) /* A single caller has nothing to batch with. */
+    if (!redlock__list_is_empty(
+            &driver->followers)) /* A single caller has nothing to batch with. */
         record_latency_locked(driver, call);
     redlock__batch_stop_timer(&driver->batch);
     driver->leader = NULL;
@@ -246,12 +253,11 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
  * Return NULL if out of memory. */
 static struct redlock__sleeper *take_sleeper_locked(struct redlock__driver *driver)
 {
-    struct redlock__sleeper *sleeper = driver->free_sleepers;
+    struct redlock__sleeper *sleeper = REDLOCK__CONTAINER(redlock__list_pop(&driver->free_sleepers),
+                                                          struct redlock__sleeper, link);
 
-    if (sleeper != NULL) {
-        driver->free_sleepers = sleeper->next;
+    if (sleeper != NULL)
         return sleeper;
-    }
     sleeper = calloc(1, sizeof *sleeper);
     if (sleeper != NULL)
         redlock__semaphore_init(&sleeper->semaphore);
@@ -272,25 +278,18 @@ static void sleep_as_follower_locked(struct redlock__driver *driver, struct redl
         driver->now_ns = redlock__clock_ns();
         return;
     }
-    call->asleep = true;
-    call->next = NULL;
-    call->prev = driver->followers_tail;
-    *(call->prev != NULL ? &call->prev->next : &driver->followers_head) = call;
-    driver->followers_tail = call;
+    redlock__list_append(&driver->followers, &call->link);
     (void)pthread_mutex_unlock(&driver->mutex);
     redlock__semaphore_wait(&call->sleeper->semaphore);
     (void)pthread_mutex_lock(&driver->mutex);
     driver->now_ns = redlock__clock_ns();
-    *(call->prev != NULL ? &call->prev->next : &driver->followers_head) = call->next;
-    *(call->next != NULL ? &call->next->prev : &driver->followers_tail) = call->prev;
-    call->asleep = false;
+    redlock__list_remove(&driver->followers, &call->link);
     assert(!call->woken || driver->woken > 0);
     if (call->woken)
         driver->woken--;
     call->woken = false;
     call->sleeper->signaled = false;
-    call->sleeper->next = driver->free_sleepers;
-    driver->free_sleepers = call->sleeper;
+    redlock__list_prepend(&driver->free_sleepers, &call->sleeper->link);
 }
 
 void redlock__wait_locked(struct redlock__driver *driver, struct redlock__call *call)
@@ -443,10 +442,10 @@ void redlock__driver_destroy(struct redlock__driver *driver, bool forked)
         (void)pthread_mutex_destroy(&driver->mutex);
     }
     redlock__process_state_free(driver->process);
-    while (driver->free_sleepers != NULL) {
-        struct redlock__sleeper *sleeper = driver->free_sleepers;
+    while (!forked && !redlock__list_is_empty(&driver->free_sleepers)) {
+        struct redlock__sleeper *sleeper = REDLOCK__CONTAINER(
+            redlock__list_pop(&driver->free_sleepers), struct redlock__sleeper, link);
 
-        driver->free_sleepers = sleeper->next;
         redlock__semaphore_destroy(&sleeper->semaphore);
         free(sleeper);
     }

@@ -31,13 +31,12 @@ struct redlock__call {
     bool detaching;      /* wait until the lease can be detached, not for its operation */
     bool all_votes;      /* after the lease's operation, also wait for the remaining nodes */
 
-    bool done;            /* the lease's operation has ended */
-    int result;           /* valid once `done` is set */
-    bool asleep;          /* in the list of followers */
-    bool woken;           /* counted in the driver's `woken` */
-    bool deferred;        /* its request was delayed for batching */
-    int64_t won_round_ns; /* start of the successful round, or 0 */
-    struct redlock__call *next, *prev;
+    bool done;                 /* the lease's operation has ended */
+    int result;                /* valid once `done` is set */
+    bool woken;                /* counted in the driver's `woken` */
+    bool deferred;             /* its request was delayed for batching */
+    int64_t won_round_ns;      /* start of the successful round, or 0 */
+    struct redlock__link link; /* in the list of followers, while it sleeps */
     struct redlock__sleeper *sleeper;
 };
 
@@ -63,8 +62,7 @@ struct redlock__driver {
     uint32_t checked_term;        /* `term` at the background thread's last check */
     bool leader_stalled;          /* the leader missed a deadline and has not run since */
 
-    struct redlock__call *followers_head, *followers_tail;
-    struct redlock__sleeper *free_sleepers;
+    struct redlock__list followers, free_sleepers;
     struct redlock__sleeper *wakeups[REDLOCK__MAX_WAKEUPS]; /* posted after unlocking */
     uint32_t wakeup_count;
     uint32_t woken;           /* followers that have their result but have not resumed */
@@ -77,8 +75,8 @@ struct redlock__driver {
 void redlock__driver_init(struct redlock__driver *driver, void (*on_update)(void *), void *context);
 
 /* Close the connections and free the I/O layer, protocol engine, entropy source and semaphores, but
- * not `driver` itself. A forked child leaves the engine and the mutex alone, because another thread
- * may have been using them. */
+ * not `driver` itself. A forked child leaves the engine, the mutex and the semaphores alone,
+ * because another thread may have been using them. */
 void redlock__driver_destroy(struct redlock__driver *driver, bool forked);
 
 /* Start the background thread that handles timers and I/O between API calls. Return 0 or an errno

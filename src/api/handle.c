@@ -19,8 +19,10 @@ bool redlock__ensure_extras(redlock_lock *lock)
     lock->extras = malloc(sizeof *lock->extras);
     if (lock->extras == NULL)
         return false;
-    *lock->extras = (struct redlock__lock_extras){
-        .target = {.driver = lock->driver, .lease = &lock->lease}, .notifier = {.fds = {-1, -1}}};
+    *lock->extras =
+        (struct redlock__lock_extras){.lock = lock,
+                                      .target = {.driver = lock->driver, .lease = &lock->lease},
+                                      .notifier = {.fds = {-1, -1}}};
     return true;
 }
 

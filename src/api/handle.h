@@ -23,8 +23,8 @@ struct redlock__lock_extras {
     redlock_release_fn *on_released; /* may be NULL */
     void *release_context;
     struct redlock__events undelivered; /* events for on_event */
-    bool queued;                        /* in the dispatcher's queue */
-    redlock_lock *next_queued;
+    redlock_lock *lock;                 /* the handle that owns this struct */
+    struct redlock__link link;          /* in the dispatcher's queue */
     struct redlock__cancel_target target;
     struct redlock__notifier notifier; /* readable while the lock has unread events */
 };

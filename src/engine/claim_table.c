@@ -12,10 +12,10 @@
 
 void redlock__claim_table_destroy(struct redlock__claim_table *claims)
 {
-    while (claims->list != NULL) {
-        struct redlock__claim *claim = claims->list;
+    while (!redlock__list_is_empty(&claims->list)) {
+        struct redlock__claim *claim =
+            REDLOCK__CONTAINER(redlock__list_pop(&claims->list), struct redlock__claim, link);
 
-        claims->list = claim->next;
         free(claim->imported_value);
         free(claim);
     }
@@ -55,10 +55,7 @@ struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *cla
     claim->key = lease->key;
     claim->key->refs++;
     claim->lease = lease;
-    claim->next = claims->list;
-    if (claim->next != NULL)
-        claim->next->prev = claim;
-    claims->list = claim;
+    redlock__list_append(&claims->list, &claim->link);
     claims->count++;
     return claim;
 }
@@ -68,12 +65,7 @@ void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
 {
     if (!redlock__claim_is_done(claim))
         return;
-    if (claim->prev != NULL)
-        claim->prev->next = claim->next;
-    else
-        claims->list = claim->next;
-    if (claim->next != NULL)
-        claim->next->prev = claim->prev;
+    redlock__list_remove(&claims->list, &claim->link);
     claims->count--;
     redlock__timers_stop(&claims->timers, &claim->timer);
     redlock__key_unref(&claims->leases->keys, claim->key);

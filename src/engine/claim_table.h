@@ -23,7 +23,7 @@ struct redlock__claim_table {
     struct redlock__waiter *waiter;
     struct redlock__throttle *throttle;
 
-    struct redlock__claim *list;   /* all claims; owned */
+    struct redlock__list list;     /* all claims; owned */
     struct redlock__timers timers; /* one for each claim with outstanding releases */
     uint32_t count;
     const char *label; /* for new values; borrowed, and may be NULL */

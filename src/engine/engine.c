@@ -472,7 +472,8 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     redlock__waiter_delay_if_contended(&engine->waiter, lease, now_ns);
     lease->start_deadline_ns =
         redlock__min(lease->start_deadline_ns, latest_attempt_start(engine, lease, now_ns));
-    if (config->wait_ms == 0 && (lease->key->owner != NULL || lease->key->tail != NULL))
+    if (config->wait_ms == 0 &&
+        (lease->key->owner != NULL || !redlock__list_is_empty(&lease->key->queue)))
         redlock__lease_stop(lease, redlock__queue_inherit_outage(lease) ? REDLOCK_NO_QUORUM
                                                                         : REDLOCK_BUSY);
     redlock__lease_table_schedule(&engine->leases, lease);
@@ -623,6 +624,7 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
     redlock__queue_yield(lease, now_ns);
     redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->key));
     redlock__throttle_cancel(&engine->throttle, lease);
+    redlock__replica_wait_cancel(&engine->replicas, lease);
     redlock__lease_table_remove(&engine->leases, lease);
     if (redlock__waiter_needs_update(lease->key))
         redlock__waiter_update(&engine->waiter, lease->key, now_ns);

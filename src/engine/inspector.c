@@ -157,12 +157,9 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
 
 void redlock__inspector_destroy(struct redlock__inspector *inspector)
 {
-    while (inspector->inspections != NULL) {
-        struct redlock__inspection *inspection = inspector->inspections;
-
-        inspector->inspections = inspection->next;
-        free(inspection);
-    }
+    while (!redlock__list_is_empty(&inspector->inspections))
+        free(REDLOCK__CONTAINER(redlock__list_pop(&inspector->inspections),
+                                struct redlock__inspection, link));
 }
 
 /* Queue GET and PTTL for the inspected key on `node`, and mark the node as pending if both were
@@ -286,13 +283,9 @@ static void start_inspection(struct redlock__inspector *inspector,
 void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
                                      struct redlock__inspection *inspection)
 {
-    struct redlock__inspection **link = &inspector->inspections;
-
     if (!inspection->abandoned || inspection->requests > 0)
         return;
-    while (*link != inspection)
-        link = &(*link)->next;
-    *link = inspection->next;
+    redlock__list_remove(&inspector->inspections, &inspection->link);
     redlock__key_unref(&inspector->leases->keys, inspection->key);
     free(inspection);
 }
@@ -321,8 +314,7 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
                          inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns),
                      inspection->connect_deadline_ns);
     inspection->scan = scan;
-    inspection->next = inspector->inspections;
-    inspector->inspections = inspection;
+    redlock__list_append(&inspector->inspections, &inspection->link);
     start_inspection(inspector, inspection, now_ns);
     *created = inspection;
     return REDLOCK_OK;
@@ -330,8 +322,11 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
 
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns)
 {
-    for (struct redlock__inspection *at = inspector->inspections; at != NULL; at = at->next)
-        start_inspection(inspector, at, now_ns);
+    const struct redlock__list *list = &inspector->inspections;
+
+    for (struct redlock__link *at = list->first; at != NULL; at = redlock__list_next(list, at))
+        start_inspection(inspector, REDLOCK__CONTAINER(at, struct redlock__inspection, link),
+                         now_ns);
 }
 
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,

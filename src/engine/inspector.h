@@ -15,9 +15,9 @@
 #include "util/alarm.h"
 
 struct redlock__inspection {
-    struct redlock__inspection *next; /* link in the inspector's list */
-    struct redlock__key *key;         /* the pattern, for a scan */
-    struct redlock__scan *scan;       /* borrowed until no node is pending; NULL for a single key */
+    struct redlock__link link;  /* in the inspector's list */
+    struct redlock__key *key;   /* the pattern, for a scan */
+    struct redlock__scan *scan; /* borrowed until no node is pending; NULL for a single key */
     uint32_t node_count;
     uint32_t requests;           /* number of pending requests that refer to this inspection */
     uint32_t pending;            /* nodes without a complete result */
@@ -46,7 +46,7 @@ struct redlock__inspector {
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
 
-    struct redlock__inspection *inspections;
+    struct redlock__list inspections;
 };
 
 /* Free all inspections, including unfinished ones, without dropping their key references. */

@@ -70,6 +70,12 @@ static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
         mark_slot_idle(replicas, unused, now_ns);
 }
 
+void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
+                                  struct redlock__lease *lease)
+{
+    redlock__list_remove(&replicas->queue, &lease->replica_link);
+}
+
 bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns)
 {
@@ -77,40 +83,35 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
 
     if (replicas->required == 0 || redlock__conn_set_ready(replicas->conns) == 0 ||
         find_free_slot(replicas) != NULL || (!can_wait && now_ns >= lease->start_deadline_ns)) {
-        lease->replica_ticket = 0;
+        redlock__replica_wait_cancel(replicas, lease);
         return true;
     }
     open_slot(replicas, now_ns);
-    if (lease->replica_ticket == 0)
-        lease->replica_ticket =
-            ++replicas->last_ticket != 0 ? replicas->last_ticket : ++replicas->last_ticket;
+    redlock__list_append(&replicas->queue, &lease->replica_link);
     if (!can_wait)
         redlock__lease_table_recheck_at(replicas->leases, lease->start_deadline_ns);
     return false;
 }
 
-/* Return true if the lease is queued for a WAIT connection and could otherwise begin its attempt or
- * extend now. */
+/* Return true if only the lack of a WAIT connection delays the lease's attempt or extend. */
 static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_ns)
 {
-    if (lease->replica_ticket == 0)
-        return false;
     return (lease->wants & REDLOCK__WANT_EXTEND) != 0 ||
            (lease->state == REDLOCK__LEASE_WAITING && redlock__queue_head(lease->key) == lease &&
             redlock__queue_next_attempt(lease->key) <= now_ns);
 }
 
-/* Schedule the lease that has waited longest for a WAIT connection and is ready to use it, if
- * any. */
+/* Schedule the lease that has waited longest for a WAIT connection. Leases that no longer need one
+ * leave the queue. */
 static void schedule_next_lease(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
-    struct redlock__lease *first = NULL, *lease;
+    struct redlock__lease *lease;
 
-    for (uint32_t k = 0; (lease = redlock__lease_table_at(replicas->leases, k)) != NULL; k++)
-        if (is_waiting_for_slot(lease, now_ns) &&
-            (first == NULL || (int32_t)(lease->replica_ticket - first->replica_ticket) < 0))
-            first = lease;
-    redlock__lease_table_schedule(replicas->leases, first);
+    while ((lease = REDLOCK__CONTAINER(replicas->queue.first, struct redlock__lease,
+                                       replica_link)) != NULL &&
+           !is_waiting_for_slot(lease, now_ns))
+        redlock__replica_wait_cancel(replicas, lease);
+    redlock__lease_table_schedule(replicas->leases, lease);
 }
 
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,

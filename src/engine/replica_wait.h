@@ -37,10 +37,10 @@ struct redlock__replica_wait {
     struct redlock__lease_table *leases;
     struct redlock__claim_table *claims;
 
-    uint32_t required;    /* replicas that must acknowledge; 0 disables this module */
-    int64_t timeout_ms;   /* timeout argument of WAIT */
-    uint32_t last_ticket; /* last queue position given to a lease */
-    bool open_failed;     /* the latest connection could not be allocated */
+    uint32_t required;          /* replicas that must acknowledge; 0 disables this module */
+    int64_t timeout_ms;         /* timeout argument of WAIT */
+    struct redlock__list queue; /* leases that wait for a slot */
+    bool open_failed;           /* the latest connection could not be allocated */
     struct redlock__replica_slot slots[REDLOCK__REPLICA_SLOTS];
 };
 
@@ -50,6 +50,10 @@ struct redlock__replica_wait {
  * lease->start_deadline_ns, for which a recheck is scheduled. */
 bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns);
+
+/* Remove a lease from the queue for a WAIT connection, if it is in it. */
+void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
+                                  struct redlock__lease *lease);
 
 /* Queue a SET or EXTEND on a free pooled connection and mark that connection as busy. WAIT follows
  * if the write succeeds. The request keeps `claim` alive, and a SET is recorded as one that a

@@ -4,8 +4,6 @@
  */
 #include "engine/throttle.h"
 
-#include <stddef.h>
-
 #include "lock/validity.h"
 
 enum {
@@ -55,8 +53,7 @@ void redlock__throttle_schedule_next(struct redlock__throttle *throttle, int64_t
     if (throttle->deferred.count == 0 || !has_renewal_capacity(throttle))
         return;
     timer = redlock__timers_pop_due(&throttle->deferred, REDLOCK__NEVER);
-    lease =
-        (struct redlock__lease *)((char *)timer - offsetof(struct redlock__lease, throttle_timer));
+    lease = REDLOCK__CONTAINER(timer, struct redlock__lease, throttle_timer);
     lease->start_deadline_ns =
         redlock__conn_set_node_deadline(throttle->conns, lease->ttl_ms, now_ns);
     redlock__lease_table_schedule(throttle->leases, lease);

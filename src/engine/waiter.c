@@ -271,7 +271,7 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
     if (waits == REDLOCK__WAITERS_PRESENT)
         claim->wakeup_node = (uint8_t)(redlock__first_node(nodes) + 1);
     else if (waits == REDLOCK__WAITERS_NONE && checked &&
-             (claim->key->contention != NULL || claim->key->tail != NULL) &&
+             (claim->key->contention != NULL || !redlock__list_is_empty(&claim->key->queue)) &&
              find_wakeup_node(waiter, claim->key) + 1 == claim->waiter_check_node)
         clear_contention(waiter, claim->key, now_ns);
     if (claim->wakeup_node == 0 ||
@@ -533,7 +533,7 @@ void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
     const struct redlock__contention *contention = redlock__key_contention(key);
 
     if (lease->single_attempt || now_ns >= contention->contended_until_ns ||
-        contention->slot == NULL || key->owner != NULL || key->tail != NULL)
+        contention->slot == NULL || key->owner != NULL || !redlock__list_is_empty(&key->queue))
         return;
     lease->retry_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
     if (lease->wait_until_ns != REDLOCK__NEVER)

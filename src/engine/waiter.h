@@ -51,7 +51,7 @@ struct redlock__wait_slot {
  * redlock__waiter_update() may have work to do. */
 static inline bool redlock__waiter_needs_update(const struct redlock__key *key)
 {
-    return key->tail != NULL || redlock__key_contention(key)->slot != NULL;
+    return !redlock__list_is_empty(&key->queue) || redlock__key_contention(key)->slot != NULL;
 }
 
 struct redlock__waiter {

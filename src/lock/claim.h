@@ -25,17 +25,18 @@
 #include "proto/command.h"
 #include "proto/value.h"
 #include "redlock_monitor.h"
+#include "util/list.h"
 #include "util/timers.h"
 
 struct redlock__lease;
 struct redlock__key;
 
 struct redlock__claim {
-    struct redlock__timer timer;        /* armed while releases are outstanding; must be first */
-    uint32_t requests;                  /* number of pending requests that refer to this claim */
-    struct redlock__claim *prev, *next; /* links in the claim table */
-    struct redlock__key *key;           /* holds a reference */
-    struct redlock__lease *lease;       /* receives the votes; NULL after it drops the claim */
+    struct redlock__timer timer;  /* armed while releases are outstanding; must be first */
+    uint32_t requests;            /* number of pending requests that refer to this claim */
+    struct redlock__link link;    /* in the claim table */
+    struct redlock__key *key;     /* holds a reference */
+    struct redlock__lease *lease; /* receives the votes; NULL after it drops the claim */
 
     /* The value is formatted on demand, so that a label costs no memory per lock. */
     uint8_t random[REDLOCK__VALUE_BYTES];

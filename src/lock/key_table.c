@@ -1,5 +1,5 @@
 /*
- * The key table and its wait queues. A queue is a circular list whose tail points to its head.
+ * The key table and its wait queues.
  */
 #include "lock/key_table.h"
 
@@ -156,39 +156,9 @@ struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *
 
 /* ---- Wait queues ---- */
 
-/* Insert a lease at the head or tail of its key's queue. */
-static void enqueue_lease(struct redlock__lease *lease, bool at_head)
-{
-    struct redlock__key *key = lease->key;
-
-    assert(!lease->queued);
-    lease->queued = true;
-    if (key->tail == NULL) {
-        lease->next_waiting = key->tail = lease;
-        return;
-    }
-    lease->next_waiting = key->tail->next_waiting;
-    key->tail->next_waiting = lease;
-    if (!at_head)
-        key->tail = lease;
-}
-
 void redlock__queue_leave(struct redlock__lease *lease)
 {
-    struct redlock__key *key = lease->key;
-    struct redlock__lease *previous = key->tail;
-
-    if (!lease->queued)
-        return;
-    while (previous->next_waiting != lease)
-        previous = previous->next_waiting;
-    previous->next_waiting = lease->next_waiting;
-    if (previous == lease)
-        key->tail = NULL;
-    else if (key->tail == lease)
-        key->tail = previous;
-    lease->queued = false;
-    lease->next_waiting = NULL;
+    redlock__list_remove(&lease->key->queue, &lease->queue_link);
 }
 
 void redlock__queue_take_ownership(struct redlock__lease *lease)
@@ -216,7 +186,7 @@ void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
     if (key->owner != lease)
         return;
     key->owner = NULL;
-    if (key->tail == NULL) {
+    if (redlock__list_is_empty(&key->queue)) {
         key->handovers = 0;
         if (now_ns < redlock__key_contention(key)->contended_until_ns)
             start_fairness_delay(key, lease, now_ns); /* Other clients were waiting first. */
@@ -245,8 +215,10 @@ void redlock__queue_join(struct redlock__lease *lease, bool at_head)
 {
     if (lease->key->owner == lease)
         lease->key->owner = NULL;
-    if (!lease->queued)
-        enqueue_lease(lease, at_head);
+    if (at_head && !redlock__is_linked(&lease->queue_link))
+        redlock__list_prepend(&lease->key->queue, &lease->queue_link);
+    else
+        redlock__list_append(&lease->key->queue, &lease->queue_link);
 }
 
 bool redlock__queue_inherit_outage(struct redlock__lease *lease)
@@ -267,7 +239,7 @@ bool redlock__queue_inherit_outage(struct redlock__lease *lease)
 
 int64_t redlock__queue_next_attempt(const struct redlock__key *key)
 {
-    if (key->owner != NULL || key->tail == NULL)
+    if (key->owner != NULL || redlock__list_is_empty(&key->queue))
         return REDLOCK__NEVER;
     return redlock__max(redlock__queue_head(key)->retry_ns,
                         redlock__key_contention(key)->not_before_ns);

@@ -32,7 +32,7 @@ struct redlock__key {
     struct redlock__key *next; /* next key in the hash bucket */
     uint64_t hash;
     struct redlock__lease *owner;           /* local lease that is acquiring or holding, or NULL */
-    struct redlock__lease *tail;            /* tail of the circular queue, or NULL if it is empty */
+    struct redlock__list queue;             /* the local leases that wait for the key */
     struct redlock__contention *contention; /* owned; NULL until needed */
     uint32_t refs;
     uint16_t len;
@@ -78,7 +78,7 @@ redlock__key_contention(const struct redlock__key *key)
 /* Return the first lease in the key's queue, or NULL if the queue is empty. */
 static inline struct redlock__lease *redlock__queue_head(const struct redlock__key *key)
 {
-    return key->tail == NULL ? NULL : key->tail->next_waiting;
+    return REDLOCK__CONTAINER(key->queue.first, struct redlock__lease, queue_link);
 }
 
 /* Remove a lease from its key's queue. Does nothing if it is not queued. */

@@ -120,8 +120,8 @@ struct redlock__lease_node {
 struct redlock__lease {
     struct redlock__timer timer;          /* next run by the scheduler; must be first */
     struct redlock__timer throttle_timer; /* armed while the throttle defers a renewal */
-    struct redlock__lease *next_event;    /* link in the lease table's event list */
-    struct redlock__lease *next_work;     /* link in the lease table's work list */
+    struct redlock__link event_link;      /* in the lease table's event list */
+    struct redlock__link work_link;       /* in the lease table's work list */
     struct redlock__key *key;             /* holds a reference */
     struct redlock__claim *claim;         /* NULL before an attempt and once it is dropped */
     const uint32_t *node_ppm;             /* drift allowance of each node; borrowed */
@@ -138,11 +138,11 @@ struct redlock__lease {
     int64_t hold_limit_ns;     /* latest deadline that max_hold_ms allows, or REDLOCK__NEVER */
 
     /* Used while acquiring. */
-    struct redlock__lease *next_waiting; /* link in the key's queue */
-    int64_t wait_until_ns;               /* end of a timed wait, or REDLOCK__NEVER */
-    int64_t retry_ns;                    /* earliest time of the next attempt */
-    uint32_t busy_nodes;                 /* nodes with another owner in the last attempt */
-    uint8_t tries;                       /* backoff exponent */
+    struct redlock__link queue_link; /* in the key's queue */
+    int64_t wait_until_ns;           /* end of a timed wait, or REDLOCK__NEVER */
+    int64_t retry_ns;                /* earliest time of the next attempt */
+    uint32_t busy_nodes;             /* nodes with another owner in the last attempt */
+    uint8_t tries;                   /* backoff exponent */
 
     /* Used while held or imported. */
     int64_t renew_ns;      /* time of the next renewal, or REDLOCK__NEVER */
@@ -155,7 +155,7 @@ struct redlock__lease {
     uint32_t counted;         /* the counted set */
     uint32_t awaited;  /* nodes whose reply to the acquire is outstanding and would still count */
     uint32_t round_no; /* current round, from 1; replies to other rounds do not vote */
-    uint32_t replica_ticket; /* position in the queue for a WAIT connection, or 0 if not queued */
+    struct redlock__link replica_link; /* in the queue for a WAIT connection */
 
     int result;      /* result of the last operation, or REDLOCK_PENDING during one */
     int last_reason; /* why the last attempt failed, or REDLOCK_PENDING if none has */
@@ -165,20 +165,18 @@ struct redlock__lease {
     enum redlock__lease_state state;
     enum redlock__lease_state stats_state; /* state at the last update of the statistics */
     enum redlock__lease_op op;
-    bool in_events, in_work; /* linked into the event list, the work list */
-    bool queued;             /* linked into the key's queue */
-    bool reread;             /* the fencing state was read again for this acquire */
-    bool single_attempt;     /* the acquire does not retry */
-    bool slowed;             /* the current retry delay was lengthened to rely on a wake-up */
-    bool renews;             /* automatic renewal is on */
-    bool fenced;             /* the lock has or needs a fencing token */
-    bool automatic;          /* the current extend round is a renewal, not a manual extend */
-    bool failing;            /* renewals are failing and the event has been raised */
-    bool imported;           /* created from a ticket; never sets a missing key again */
-    bool provisional;        /* held only while other keys are acquired */
-    bool detaching;          /* a detach has begun */
-    bool saw_other_owner;    /* an extend found another owner's key */
-    bool expired;            /* the lease was lost because its deadline passed */
+    bool reread;          /* the fencing state was read again for this acquire */
+    bool single_attempt;  /* the acquire does not retry */
+    bool slowed;          /* the current retry delay was lengthened to rely on a wake-up */
+    bool renews;          /* automatic renewal is on */
+    bool fenced;          /* the lock has or needs a fencing token */
+    bool automatic;       /* the current extend round is a renewal, not a manual extend */
+    bool failing;         /* renewals are failing and the event has been raised */
+    bool imported;        /* created from a ticket; never sets a missing key again */
+    bool provisional;     /* held only while other keys are acquired */
+    bool detaching;       /* a detach has begun */
+    bool saw_other_owner; /* an extend found another owner's key */
+    bool expired;         /* the lease was lost because its deadline passed */
 
     uint32_t uncommitted; /* nodes whose counter may be below `fence` */
     int64_t fence;        /* the fencing token, or 0 until one is chosen */

@@ -42,24 +42,8 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
 
 void redlock__lease_table_remove(struct redlock__lease_table *leases, struct redlock__lease *lease)
 {
-    struct redlock__lease **link, *previous = NULL;
-
-    for (link = &leases->work_head; lease->in_work && *link != lease; link = &(*link)->next_work)
-        previous = *link;
-    if (lease->in_work) {
-        *link = lease->next_work;
-        if (leases->work_tail == lease)
-            leases->work_tail = previous;
-    }
-    previous = NULL;
-    for (link = &leases->events_head; lease->in_events && *link != lease;
-         link = &(*link)->next_event)
-        previous = *link;
-    if (lease->in_events) {
-        *link = lease->next_event;
-        if (leases->events_tail == lease)
-            leases->events_tail = previous;
-    }
+    redlock__list_remove(&leases->work, &lease->work_link);
+    redlock__list_remove(&leases->events, &lease->event_link);
     redlock__timers_stop(&leases->timers, &lease->timer);
     leases->renewing -= lease->stats_state == REDLOCK__LEASE_RENEWING;
     leases->open_rounds -= redlock__lease_in_round(lease->stats_state);
@@ -76,25 +60,13 @@ struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table
 void redlock__lease_table_schedule(struct redlock__lease_table *leases,
                                    struct redlock__lease *lease)
 {
-    if (lease == NULL || lease->in_work)
-        return;
-    lease->in_work = true;
-    lease->next_work = NULL;
-    if (leases->work_head == NULL)
-        leases->work_head = lease;
-    else
-        leases->work_tail->next_work = lease;
-    leases->work_tail = lease;
+    if (lease != NULL)
+        redlock__list_append(&leases->work, &lease->work_link);
 }
 
 struct redlock__lease *redlock__lease_table_next_runnable(struct redlock__lease_table *leases)
 {
-    struct redlock__lease *lease = leases->work_head;
-    if (lease != NULL) {
-        leases->work_head = lease->next_work;
-        lease->in_work = false;
-    }
-    return lease;
+    return REDLOCK__CONTAINER(redlock__list_pop(&leases->work), struct redlock__lease, work_link);
 }
 
 void redlock__lease_table_schedule_waiting(struct redlock__lease_table *leases)
@@ -115,15 +87,8 @@ void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_
 void redlock__lease_table_post_events(struct redlock__lease_table *leases,
                                       struct redlock__lease *lease)
 {
-    if (lease->events == 0 || lease->in_events)
-        return;
-    lease->in_events = true;
-    lease->next_event = NULL;
-    if (leases->events_head == NULL)
-        leases->events_head = lease;
-    else
-        leases->events_tail->next_event = lease;
-    leases->events_tail = lease;
+    if (lease->events != 0)
+        redlock__list_append(&leases->events, &lease->event_link);
 }
 
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
@@ -134,7 +99,8 @@ redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *lease
                                            REDLOCK_EVENT_DONE};
     struct redlock__lease *lease;
 
-    while ((lease = leases->events_head) != NULL) {
+    while ((lease = REDLOCK__CONTAINER(leases->events.first, struct redlock__lease, event_link)) !=
+           NULL) {
         if (lease->events != 0) {
             uint32_t first = redlock__first_node(lease->events);
 
@@ -142,8 +108,7 @@ redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *lease
             *source = lease;
             return events[first];
         }
-        leases->events_head = lease->next_event;
-        lease->in_events = false;
+        redlock__list_remove(&leases->events, &lease->event_link);
     }
     return REDLOCK_EVENT_NONE;
 }

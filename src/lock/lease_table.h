@@ -19,10 +19,7 @@ struct redlock__lease_table {
     struct redlock__key_table keys;
     uint32_t count;
     uint32_t max_locks; /* limit on `count` */
-    struct redlock__lease *events_head;
-    struct redlock__lease *events_tail;
-    struct redlock__lease *work_head;
-    struct redlock__lease *work_tail;
+    struct redlock__list events, work;
     int64_t recheck_ns;   /* when to run the scheduler's current lease again */
     uint32_t open_rounds; /* open acquire and release rounds */
     uint32_t renewing;    /* open extend rounds */
