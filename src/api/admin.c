@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "api/client.h"
-#include "api/outcome.h"
 #include "membership/provision.h"
 #include "util/error.h"
 
@@ -52,7 +51,7 @@ static int report_outcome(const redlock_client *client, const struct redlock__ad
     for (uint32_t i = 0; i < client->settings->node_count && used < sizeof reasons; i++) {
         const redlock_node_result *node = &admin->results[i];
 
-        if (rc == REDLOCK_NO_QUORUM && redlock__failed_authentication(node))
+        if (rc == REDLOCK_NO_QUORUM && redlock__engine_auth_failed(client->driver.engine, i))
             rc = REDLOCK_ERR_AUTH;
         if (node->vote != REDLOCK_VOTE_NONE && node->vote != REDLOCK_VOTE_OURS)
             used += (size_t)snprintf(reasons + used, sizeof reasons - used, "; %s: %s",

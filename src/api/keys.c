@@ -196,7 +196,7 @@ static int choose_target_locked(const redlock_client *client,
     uint32_t existing = find_votes(inspection, REDLOCK_VOTE_OTHER_OWNER), wrong_type = 0;
 
     for (uint32_t i = 0; i < inspection->node_count; i++)
-        if (strstr(inspection->nodes[i].text, "WRONGTYPE") != NULL)
+        if (redlock__error_is_wrong_type(inspection->nodes[i].text))
             wrong_type |= UINT32_C(1) << i;
     if (redlock__count_nodes(existing | wrong_type | find_votes(inspection, REDLOCK_VOTE_FREE)) <
         quorum)

@@ -16,17 +16,6 @@ int redlock__fail_blocking(redlock_error *error)
         "redlock_start_*() form if it has one, or a client without external_loop.");
 }
 
-bool redlock__failed_authentication(const redlock_node_result *result)
-{
-    static const char *const replies[] = {"NOAUTH", "WRONGPASS", "ERR AUTH", "ERR invalid password",
-                                          "ERR Client sent AUTH"};
-
-    for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++)
-        if (strstr(result->text, replies[i]) != NULL)
-            return true;
-    return false;
-}
-
 /* Return false if the node returned an error, timed out, may not vote, or is down after a
  * connection failure. A node that has not replied yet counts as healthy, because an attempt ends as
  * soon as a quorum is impossible. */
@@ -54,7 +43,7 @@ static int classify_no_quorum(const struct redlock__outcome *outcome)
     for (uint32_t i = 0; i < outcome->node_count; i++) {
         const struct redlock__node_outcome *node = &outcome->nodes[i];
 
-        if (redlock__failed_authentication(&node->result))
+        if (node->auth_failed)
             unauthenticated++;
         else if (node->quarantine_ms > 0)
             quarantined++;
@@ -184,11 +173,13 @@ int redlock__report_locked(const struct redlock__driver *driver,
     struct redlock__node_outcome nodes[REDLOCK_MAX_NODES];
 
     for (uint32_t i = 0; i < settings->node_count; i++) {
-        const char *last_failure =
-            redlock__conn_last_error(redlock__engine_conn(driver->engine, i));
+        const struct redlock__conn *conn = redlock__engine_conn(driver->engine, i);
 
-        nodes[i] = (struct redlock__node_outcome){.result = results[i],
-                                                  .connecting = last_failure[0] == '\0'};
+        nodes[i] = (struct redlock__node_outcome){
+            .result = results[i],
+            .connecting = redlock__conn_last_failure(conn) == REDLOCK__FAILURE_NONE,
+            .auth_failed = results[i].vote == REDLOCK_VOTE_DOWN &&
+                           redlock__engine_auth_failed(driver->engine, i)};
         if (results[i].vote == REDLOCK_VOTE_INELIGIBLE) {
             redlock_node_health health;
 

@@ -18,6 +18,7 @@ struct redlock__node_outcome {
     redlock_node_result result;
     int64_t quarantine_ms; /* time until the node can vote, if positive */
     bool connecting;       /* its first connection attempt has not finished */
+    bool auth_failed;      /* it is down because it rejected the credentials */
 };
 
 struct redlock__outcome {
@@ -28,9 +29,6 @@ struct redlock__outcome {
     uint32_t node_count;
     const struct redlock__node_outcome *nodes;
 };
-
-/* Return true if the node's error text shows missing or wrong credentials. */
-bool redlock__failed_authentication(const redlock_node_result *result);
 
 /* Explain in `error` that a client with external_loop cannot block. Return ERR_STATE. */
 int redlock__fail_blocking(redlock_error *error);

@@ -32,6 +32,7 @@ struct redlock__conn {
     int64_t retry_ns;                /* time of the next connect, while DOWN */
     int64_t deadline_ns;             /* lower bound of the next deadline */
     struct redlock__conn_config config;
+    enum redlock__conn_failure last_failure;
     char last_error[REDLOCK_TEXT_LEN]; /* reason for the last failure, or "" */
 
     struct redlock__pending_queue queue; /* dropped requests, then pending ones */
@@ -392,6 +393,7 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
     redlock__copy_printable(conn->last_error, sizeof(conn->last_error), conn->last_error,
                             strlen(conn->last_error));
 
+    conn->last_failure = REDLOCK__FAILURE_OTHER;
     conn->closing = drop_requests(conn) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
     free(conn->out);
     conn->out = NULL;
@@ -404,9 +406,13 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
 static void fail_with_server_error(struct redlock__conn *conn, struct redlock__reply *decoded,
                                    int64_t now_ns)
 {
+    bool auth = redlock__error_is_auth(decoded->text);
+
     /* Some servers and proxies repeat the arguments of a command they refuse. */
     redlock__redact(decoded->text, sizeof(decoded->text), conn->config.password);
     fail_connection(conn, now_ns, "%s", decoded->text);
+    if (auth)
+        conn->last_failure = REDLOCK__FAILURE_AUTH;
 }
 
 /* Process one handshake reply. Fail the connection on a fatal error, or enter READY after the
@@ -602,6 +608,11 @@ int64_t redlock__conn_next_deadline(const struct redlock__conn *conn)
 const char *redlock__conn_address(const struct redlock__conn *conn)
 {
     return conn->config.address;
+}
+
+enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn *conn)
+{
+    return conn->last_failure;
 }
 
 const char *redlock__conn_last_error(const struct redlock__conn *conn)

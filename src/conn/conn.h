@@ -64,6 +64,13 @@ enum redlock__conn_phase {
     REDLOCK__CONN_READY
 };
 
+/* Why the connection last failed. redlock__conn_last_error() has the text. */
+enum redlock__conn_failure {
+    REDLOCK__FAILURE_NONE,
+    REDLOCK__FAILURE_AUTH, /* the server rejected the credentials */
+    REDLOCK__FAILURE_OTHER
+};
+
 /* A socket operation that the driver must perform. */
 enum redlock__conn_task {
     REDLOCK__TASK_NONE,
@@ -109,6 +116,9 @@ uint32_t redlock__conn_phase_changes(const struct redlock__conn *conn);
 
 /* Return the node's address without credentials. The connection owns the string. */
 const char *redlock__conn_address(const struct redlock__conn *conn);
+
+/* Return the kind of the last failure. */
+enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn *conn);
 
 /* Return the reason for the last failure, or "". The connection owns the string. */
 const char *redlock__conn_last_error(const struct redlock__conn *conn);

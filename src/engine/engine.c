@@ -703,6 +703,19 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
     return result;
 }
 
+bool redlock__engine_auth_failed(const struct redlock__engine *engine, uint32_t i)
+{
+    for (uint32_t slot = 0; slot < engine->conns.slot_count; slot++) {
+        const struct redlock__conn *conn = engine->conns.slots[slot];
+
+        if (conn != NULL && redlock__engine_conn_node(engine, slot) == i &&
+            redlock__conn_phase(conn) != REDLOCK__CONN_READY &&
+            redlock__conn_last_failure(conn) == REDLOCK__FAILURE_AUTH)
+            return true;
+    }
+    return false;
+}
+
 void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
                                      const char *password, int64_t now_ns)
 {

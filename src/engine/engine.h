@@ -222,6 +222,9 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
  * set. */
 redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i);
 
+/* Return true if a connection to node i is down because the server rejected the credentials. */
+bool redlock__engine_auth_failed(const struct redlock__engine *engine, uint32_t i);
+
 /* Run due timers, then start redlock_initialize_nodes() with its `flags`.
  * It is complete when its `done` field is set. On failure, returns NULL and sets *rc to
  * REDLOCK_ERR_MEMORY, or to REDLOCK_ERR_STATE if another call is running. */

@@ -71,14 +71,13 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                    ? redlock__recovery_explain(scheduler->monitor, node, text)
                    : scheduler->monitor->eligibility[node].text;
     if (command == REDLOCK__CMD_FENCE_COMMIT)
-        return "not asked: the node cannot hold this lock";
+        return "the node cannot hold this lock";
     if (uses_wait_connection(scheduler, command))
-        return "not asked: no connection was available for WAIT";
+        return "no connection was available for WAIT";
     if (command == REDLOCK__CMD_RELEASE)
-        return "not asked: the key was never sent to this node";
-    return command == REDLOCK__CMD_EXTEND
-               ? "not asked: too few of the nodes that hold the lock are available"
-               : "not asked: too few nodes are available for a quorum";
+        return "the key was never sent to this node";
+    return command == REDLOCK__CMD_EXTEND ? "too few of the nodes that hold the lock are available"
+                                          : "too few nodes are available for a quorum";
 }
 
 /* Return the result for a node that was not sent `command`: DOWN if it is not connected, INELIGIBLE
@@ -355,8 +354,8 @@ static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redl
 static bool any_never_failed(const struct redlock__scheduler *scheduler, uint32_t nodes)
 {
     for (; nodes != 0; nodes &= nodes - 1)
-        if (redlock__conn_last_error(scheduler->conns->slots[redlock__first_node(nodes)])[0] ==
-            '\0')
+        if (redlock__conn_last_failure(scheduler->conns->slots[redlock__first_node(nodes)]) ==
+            REDLOCK__FAILURE_NONE)
             return true;
     return false;
 }

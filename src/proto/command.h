@@ -273,6 +273,11 @@ bool redlock__error_is_permanent(const char *text);
  * NOREPLICAS, READONLY or OOM. An unrecognized error is neither permanent nor transient. */
 bool redlock__error_is_transient(const char *text);
 
+/* Return true if the server rejected the credentials, or requires some. */
+bool redlock__error_is_auth(const char *text);
+/* Return true if the key holds something other than a string. */
+bool redlock__error_is_wrong_type(const char *text);
+
 /* Return true if an ACL rule caused the error. */
 bool redlock__error_is_acl(const char *text);
 /* Write the server's `error` to `text`, followed by "; grant `permissions`" if an ACL rule caused

@@ -72,6 +72,19 @@ bool redlock__error_is_transient(const char *text)
     return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
 }
 
+bool redlock__error_is_auth(const char *text)
+{
+    static const char *const prefixes[] = {"NOAUTH", "WRONGPASS", "ERR AUTH",
+                                           "ERR invalid password", "ERR Client sent AUTH"};
+
+    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
+}
+
+bool redlock__error_is_wrong_type(const char *text)
+{
+    return strncmp(text, "WRONGTYPE ", strlen("WRONGTYPE ")) == 0;
+}
+
 bool redlock__error_is_acl(const char *text)
 {
     static const char *const prefixes[] = {"NOPERM", "ERR The user executing the script",
