@@ -93,6 +93,7 @@ struct swarm_value {
     int64_t promised_ns; /* latest deadline reported to any holder */
     int64_t fence;
     bool detached;
+    bool ended;      /* an importer has lost the lock, which deletes its keys like a release */
     bool restored;   /* a snapshot brought one of its keys back */
     bool may_remain; /* no client is responsible for deleting the keys */
     bool continuity_waived;

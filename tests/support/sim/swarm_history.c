@@ -269,6 +269,8 @@ void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_even
 
     if (lock->releasing)
         return;
+    if (lease->imported && (event == REDLOCK_EVENT_LOST || lease->state == REDLOCK__LEASE_ENDED))
+        ((struct swarm_value *)lock->user)->ended = true;
     if (succeeded && lease->deadline_ns != 0)
         record_success(swarm, lock);
     else if (failed && lock->user != NULL)

@@ -52,7 +52,7 @@ static bool can_import(struct swarm *swarm, uint32_t client)
         swarm->ticket_list != identify_node_list(swarm->sim, client))
         return false;
     for (const struct sim_lock *lock = swarm->sim->locks; lock != NULL; lock = lock->next)
-        if (strcmp(sim_lock_value(lock), swarm->ticket_value->text) == 0)
+        if (lock->user == swarm->ticket_value)
             return false;
     return true;
 }
@@ -74,8 +74,10 @@ static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
         return;
     }
     swarm->ticket_value->promised_ns = 0; /* The previous owner no longer relies on the lock. */
+    swarm->ticket_value->exposure.released |= swarm->ticket_value->ended;
     worker->lock = sim_import_with(swarm->sim, worker->client, swarm->ticket_value->key,
                                    &swarm->ticket, &config);
+    worker->lock->user = swarm->ticket_value;
     if (swarm_chance(swarm, 80))
         (void)sim_extend(swarm->sim, worker->lock, 0);
 }
