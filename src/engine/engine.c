@@ -542,7 +542,8 @@ void redlock__engine_write_ticket(const struct redlock__engine *engine,
     for (uint32_t i = 0; i < engine->conns.node_count; i++)
         ticket->runs[i] = lease->imported
                               ? lease->imported_runs[i]
-                              : redlock__ticket_run(engine->monitor.members[i].info.run_id);
+                              : redlock__ticket_run(engine->monitor.members[i].info.run_id,
+                                                    engine->monitor.members[i].last_promotion);
 }
 
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,

@@ -4,12 +4,12 @@
 #include "lock/ticket.h"
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "proto/fence.h"
+#include "proto/marker.h"
 #include "proto/value.h"
 #include "util/hash.h"
 
@@ -20,7 +20,11 @@ enum {
 
     LIST_DIGITS = 8,
     MAX_NUMBER_DIGITS = 14,
-    NODE_DIGITS = 9
+    NODE_DIGITS = 9,
+
+    /* The low bits of a run's digest stand for the promotion, or are 0 for none. */
+    PROMOTION_BITS = 12,
+    PROMOTION_MASK = (1 << PROMOTION_BITS) - 1
 };
 
 _Static_assert(REDLOCK__VALUE_DIGITS + 2 * REDLOCK_MAX_LABEL_LEN + LIST_DIGITS +
@@ -52,13 +56,28 @@ void redlock__ticket_list_init(struct redlock__ticket_list *list, const char *co
     list->fingerprint = redlock__hash_fold(hash);
 }
 
-uint32_t redlock__ticket_run(const char *run_id)
+/* Return a digest of `text` from 1 to `max`. */
+static uint32_t digest_text(const char *text, uint32_t max)
 {
-    uint32_t hash = redlock__hash_fold(redlock__hash_text(run_id));
+    return 1 + redlock__hash_fold(redlock__hash_text(text)) % max;
+}
+
+uint32_t redlock__ticket_run(const char *run_id, const char *promotion)
+{
+    bool promoted = promotion[0] != '\0' && strcmp(promotion, REDLOCK__NO_PROMOTION) != 0;
 
     if (run_id[0] == '\0')
         return 0;
-    return hash != 0 ? hash : 1;
+    return digest_text(run_id, UINT32_MAX >> PROMOTION_BITS) << PROMOTION_BITS |
+           (promoted ? digest_text(promotion, PROMOTION_MASK) : 0);
+}
+
+bool redlock__ticket_run_changed(uint32_t before, uint32_t after)
+{
+    /* Redis forgets a promotion after repl-backlog-ttl, which changes no data. */
+    if ((after & PROMOTION_MASK) == 0)
+        before &= ~(uint32_t)PROMOTION_MASK;
+    return before != 0 && after != 0 && before != after;
 }
 
 void redlock__ticket_format(const struct redlock__ticket *ticket,

@@ -9,6 +9,7 @@
 #ifndef REDLOCK__TICKET_H
 #define REDLOCK__TICKET_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "redlock_monitor.h"
@@ -37,9 +38,11 @@ struct redlock__ticket_list {
 void redlock__ticket_list_init(struct redlock__ticket_list *list, const char *const *addresses,
                                uint32_t count);
 
-/* Return a nonzero 32-bit digest of a server's run ID, or 0 if `run_id` is empty. A detached lock
- * includes it so that the importer can detect a restart. */
-uint32_t redlock__ticket_run(const char *run_id);
+/* Return a nonzero digest of a server's run ID and latest promotion, or 0 if `run_id` is empty. */
+uint32_t redlock__ticket_run(const char *run_id, const char *promotion);
+
+/* Return true if two such digests show that the server restarted or was promoted in between. */
+bool redlock__ticket_run_changed(uint32_t before, uint32_t after);
 
 /* Serialize a detached lock (its value, TTL, fencing token and per-node state) as NUL-terminated
  * text for another process to import. */

@@ -610,10 +610,9 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
         const struct redlock__member *member = &monitor->members[i];
-        uint32_t run = redlock__ticket_run(member->info.run_id);
+        uint32_t run = redlock__ticket_run(member->info.run_id, member->last_promotion);
 
-        if (run != 0 && lease->imported_runs[i] != 0 && run != lease->imported_runs[i] &&
-            !member->kept_data)
+        if (redlock__ticket_run_changed(lease->imported_runs[i], run) && !member->kept_data)
             restarted |= redlock__node_bit(i);
     }
     return restarted & redlock__conn_set_ready(monitor->conns);

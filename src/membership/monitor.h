@@ -138,8 +138,9 @@ uint32_t redlock__monitor_pending_nodes(const struct redlock__monitor *monitor);
 uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, int64_t ttl_ms,
                                       int64_t now_ns);
 
-/* Return the connected nodes that have restarted since an imported lock was first detached, except
- * for durable nodes. A snapshot may have restored the key there after the lock was released. */
+/* Return the connected nodes that restarted or were promoted since an imported lock was first
+ * detached, except for durable nodes. Older data may have restored the key there after its release.
+ */
 uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor,
                                           const struct redlock__lease *lease);
 
