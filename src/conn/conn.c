@@ -801,6 +801,8 @@ void redlock__conn_connected(struct redlock__conn *conn, int64_t now_ns)
     conn->info = (struct redlock__server_info){0};
     if (!redlock__reader_open(&conn->reader) || !send_handshake(conn, now_ns))
         fail_connection(conn, now_ns, "out of memory");
+    else if (conn->handshake_pending == 0) /* A proxy may support none of the commands. */
+        enter_phase(conn, REDLOCK__CONN_READY, now_ns);
 }
 
 void redlock__conn_fail(struct redlock__conn *conn, const char *text, int64_t now_ns)
