@@ -387,6 +387,12 @@ static void check_fencing(const struct doctor_data *data, struct findings *findi
             add_finding(findings, FINDING_WARNING, "no_fencing", i,
                         "run 'redlock init', which waits until the state is restored",
                         "the node has no fencing state, so it cannot issue fencing tokens");
+        else if (health->nodes[i].fencing == REDLOCK_FENCING_UNKNOWN && is_ready(data, i) &&
+                 health->nodes[i].can_vote)
+            add_finding(
+                findings, FINDING_WARNING, "no_fencing", i,
+                "if an ACL rule denies ZRANGE, grant +zrange ~libredlock:*",
+                "the fencing state cannot be read, so the node cannot issue fencing tokens");
         else if (health->nodes[i].fencing == REDLOCK_FENCING_FOREIGN)
             add_finding(findings, FINDING_ERROR, "foreign_fencing", i,
                         "use the same node list and quorum on every client; if the other list is "
@@ -464,7 +470,8 @@ void doctor_evaluate(const struct doctor_data *data, struct findings *findings)
         check_node(data, i, findings);
     check_clocks(data, findings);
     check_quorum(data, findings);
-    check_fencing(data, findings);
+    if (data->args->max_ttl_ms > 0)
+        check_fencing(data, findings);
     check_node_count(data, findings);
     check_machines(data, findings);
     if (!data->tried)

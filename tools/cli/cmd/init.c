@@ -30,7 +30,8 @@ static void announce_wait(const struct client *client, int64_t seconds)
     for (size_t i = 0; i < client->node_count; i++)
         count += client->results[i].vote != REDLOCK_VOTE_OURS;
     node_status_read(client, &health);
-    is_first = node_status_count_fencing(&health, REDLOCK_FENCING_MISSING) == health.count;
+    is_first = !client->args->recover_fencing && !client->args->assume_no_locks &&
+               node_status_count_fencing(&health, REDLOCK_FENCING_MISSING) == health.count;
     message_print(client->args, "waiting %" PRId64 " s for %zu quarantined %s%s", seconds, count,
                   count == 1 ? "node" : "nodes",
                   is_first ? "; if no lock is held, pass --assume-no-locks" : "");
