@@ -41,12 +41,13 @@ void driver_set_nodes(const char *const *uris, size_t count)
         setenv("REDLOCK_NODES", list, 1);
 }
 
-void driver_init_nodes(void)
+void driver_init_nodes(const char *max_ttl)
 {
     static struct driver driver;
-    int status = RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m");
+    int status = RUN(&driver, "init", "--assume-no-locks", "--max-ttl", max_ttl);
 
     ck_assert_msg(status == 0, "init: %d\n%s", status, driver.err.bytes);
+    setenv("REDLOCK_MAX_TTL", max_ttl, 1);
 }
 
 /* ---- processes ------------------------------------------------------------ */
@@ -281,12 +282,12 @@ int driver_run(struct driver *driver, const char *const *args)
     return driver_wait(driver);
 }
 
-void driver_copy_token(const struct driver *driver, char token[REDLOCK_TICKET_LEN])
+void driver_copy_ticket(const struct driver *driver, char ticket[REDLOCK_TICKET_LEN])
 {
     ck_assert_int_eq(driver_count(driver->out.bytes, "\n"), 1);
     ck_assert_uint_lt(driver->out.length, REDLOCK_TICKET_LEN);
-    memcpy(token, driver->out.bytes, driver->out.length);
-    token[driver->out.length - 1] = '\0';
+    memcpy(ticket, driver->out.bytes, driver->out.length);
+    ticket[driver->out.length - 1] = '\0';
 }
 
 void driver_type(const struct driver *driver, const char *keys)

@@ -48,8 +48,8 @@ void driver_use(const char *path);
 /* Set REDLOCK_NODES, or unset it if `uris` is NULL. */
 void driver_set_nodes(const char *const *uris, size_t count);
 
-/* Initialize unused nodes for strict mode with a maximum TTL of one minute. */
-void driver_init_nodes(void);
+/* Initialize unused nodes for strict mode, and set REDLOCK_MAX_TTL for later commands. */
+void driver_init_nodes(const char *max_ttl);
 
 /* Start the CLI with NULL-terminated arguments. */
 void driver_start(struct driver *driver, const char *const *args);
@@ -76,8 +76,8 @@ int driver_run(struct driver *driver, const char *const *args);
 #define START(driver, ...) driver_start(driver, ARGS(__VA_ARGS__))
 #define RUN(driver, ...) driver_run(driver, ARGS(__VA_ARGS__))
 
-/* Copy the token from standard output, which must have exactly one line. */
-void driver_copy_token(const struct driver *driver, char token[REDLOCK_TICKET_LEN]);
+/* Copy the ticket from standard output, which must have exactly one line. */
+void driver_copy_ticket(const struct driver *driver, char ticket[REDLOCK_TICKET_LEN]);
 
 /* A password that must never be printed. */
 #define DRIVER_PASSWORD "Xyzzy-plugh-42"

@@ -48,13 +48,13 @@ static const struct usage_case usage_cases[] = {
     {{"acquire", ""}, "1 to 4096 bytes"},
     {{"acquire", "k", "more"}, "too many arguments"},
     {{"show", "k", "more"}, "too many arguments"},
-    {{"extend", "k"}, "the TOKEN is missing"},
-    {{"release", "k"}, "the TOKEN is missing"},
+    {{"extend", "k"}, "the TICKET is missing"},
+    {{"release", "k"}, "the TICKET is missing"},
     {{"extend", "k", "t", "more"}, "too many arguments"},
     {{"list", "a", "b"}, "quote it"},
     {{"acquire", "--key", "a", "--key", "a"}, "--key 'a' is given twice"},
     {{"acquire", "--key", "a", "b"}, "--key for each key"},
-    {{"release", "--key", "a", "--key", "b", "t"}, "the TOKEN is missing"},
+    {{"release", "--key", "a", "--key", "b", "t"}, "the TICKET is missing"},
     {{"release", "--force"}, "the KEY is missing"},
     {{"acquire", "k", "--label", "a\nb"}, "--label"},
     {{"acquire", "k", "--min-hold", "2m", "--max-ttl", "1m"}, "--min-hold 2m exceeds"},
@@ -79,10 +79,10 @@ static const struct usage_case usage_cases[] = {
     {{"show", "k", "--assume-no-locks"}, "show has no option --assume-no-locks"},
     {{"show", "libredlock:k"}, "is reserved"},
     {{"show", ""}, "1 to 4096 bytes"},
-    {{"init", "redis://user:Xyzzy@h"}, "--replace N"},
-    {{"init", "--replace", "2"}, "the last node is number 1"},
-    {{"init", "--replace", "0"}, "whole number"},
-    {{"init", "--replace", "1", "redis://h", "more"}, "too many arguments"},
+    {{"init", "redis://user:Xyzzy@h"}, "pass the node list with --node"},
+    {{"init"}, "init needs the longest TTL"},
+    {{"acquire", "--fence", "k"}, "--fence needs the longest TTL"},
+    {{"extend", "k", "0123456789abcdef0123456789abcdef:redlock:web1"}, "not the lock's value"},
     {{"init", "--ttl", "1s"}, "init has no option --ttl"},
     {{"run", "k", "--grace", "6s", "true"}, "at most half of the TTL"},
     {{"run", "k", "--max-hold", "2s", "true"}, "longer than the grace period"},
@@ -92,7 +92,7 @@ static const struct usage_case usage_cases[] = {
     {{"acquire", "-q", "libredlock:k"}, "is reserved"},
     {{"acquire", "k", "--ttl", "1ms"}, "raise --ttl, for example to 10s"},
     {{"acquire", "k", "--ttl", "5ms", "--drift-ppm", "500000"}, "raise --ttl, for example to 10s"},
-    {{"extend", "k", "not-a-token"}, "token"},
+    {{"extend", "k", "not-a-ticket"}, "ticket"},
     {{"acquire", "k", "--node", "http://127.0.0.1"}, "node 1"},
     {{"acquire", "k", "--node", DOWN_NODE, "--node", "nonsense"}, "node 2"},
     {{"acquire", "k", "--node", DOWN_NODE, "--nodes-file", "x"}, "not both"},
@@ -292,8 +292,8 @@ START_TEST(test_nodes_file)
     expect_with_file("# none\n\n", USAGE, "lists no nodes");
     expect_with_file("", USAGE, "lists no nodes");
     expect_with_file(DOWN_NODE "\n" DOWN_NODE " " DOWN_NODE "\n", USAGE, "line 2: more than one");
-    expect_with_file("# three\n" DOWN_NODE "\n\nhttp://h\n", USAGE, ", line 4: ");
-    expect_with_file("# three\n" DOWN_NODE "\n\n" DOWN_NODE "\n", MISCONFIGURED, ", line 4: ");
+    expect_with_file("# three\n" DOWN_NODE "\n\nhttp://h\n", USAGE, "node 2: ");
+    expect_with_file("# three\n" DOWN_NODE "\n\n" DOWN_NODE "\n", MISCONFIGURED, "nodes 1 (");
     expect_with_file("\xef\xbb\xbf" DOWN_NODE "\n", NO_QUORUM, "");
 }
 END_TEST
@@ -331,6 +331,7 @@ START_TEST(test_separator_in_a_password)
     expect(USAGE, "a comma as %2C and a space as %20", ARGS("show", "k"));
     setenv("REDLOCK_NODES", "redis://user:a%2Cb%20c@127.0.0.1:1", 1);
     expect(NO_QUORUM, "", ARGS("show", "k"));
+    expect(NO_QUORUM, "", ARGS("show", "k", "--node", "redis://user:a,b@127.0.0.1:1"));
 }
 END_TEST
 
@@ -354,7 +355,7 @@ END_TEST
 
 START_TEST(test_duplicate_uri_is_misconfigured)
 {
-    expect(MISCONFIGURED, "twice", ARGS("show", "k", "--node", DOWN_NODE, "--node", DOWN_NODE));
+    expect(MISCONFIGURED, "only once", ARGS("show", "k", "--node", DOWN_NODE, "--node", DOWN_NODE));
 }
 END_TEST
 

@@ -35,71 +35,71 @@ static void expect_out(const char *text)
     ck_assert_msg(strstr(driver.out.bytes, text) != NULL, "no %s in: %s", text, driver.out.bytes);
 }
 
-/* ---- tokens ------------------------------------------------------------------ */
+/* ---- tickets ------------------------------------------------------------------ */
 
-START_TEST(test_token_of_acquire_extends_and_releases)
+START_TEST(test_ticket_of_acquire_extends_and_releases)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "20s", "k"), 0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     ck_assert_str_eq(driver.err.bytes, "");
     ck_assert_int_ge(servers_with_key("k"), 3);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 75);
     ck_assert_str_eq(driver.out.bytes, "");
 
-    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "50s", "k", token), 0);
-    driver_copy_token(&driver, token);
+    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "50s", "k", ticket), 0);
+    driver_copy_ticket(&driver, ticket);
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
     ck_assert_int_gt(strtol(strstr(driver.out.bytes, "\"remaining_ms\":") + 15, NULL, 10), 21000);
 
-    ck_assert_int_eq(RUN(&driver, "release", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "release", "k", ticket), 0);
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_str_eq(driver.err.bytes, "");
     ck_assert_int_eq(RUN(&driver, "show", "k"), 1);
-    ck_assert_int_eq(RUN(&driver, "release", "k", token), 73);
-    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 73);
+    ck_assert_int_eq(RUN(&driver, "release", "k", ticket), 73);
+    ck_assert_int_eq(RUN(&driver, "extend", "k", ticket), 73);
 }
 END_TEST
 
-START_TEST(test_stale_token_leaves_the_new_owner_alone)
+START_TEST(test_stale_ticket_leaves_the_new_owner_alone)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     for (int i = 0; i < N; i++)
         servers_command(i, "SET", "k", "another owner", NULL);
-    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 73);
+    ck_assert_int_eq(RUN(&driver, "extend", "k", ticket), 73);
     ck_assert_str_eq(driver.out.bytes, "");
-    ck_assert_int_eq(RUN(&driver, "release", "k", token), 73);
+    ck_assert_int_eq(RUN(&driver, "release", "k", ticket), 73);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "GET", "k", NULL), "another owner");
 }
 END_TEST
 
-START_TEST(test_token_of_other_nodes_is_misconfigured)
+START_TEST(test_ticket_of_other_nodes_is_misconfigured)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     driver_set_nodes(servers_uris(), 3);
-    ck_assert_int_eq(RUN(&driver, "release", "k", token), 78);
-    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 78);
+    ck_assert_int_eq(RUN(&driver, "release", "k", ticket), 78);
+    ck_assert_int_eq(RUN(&driver, "extend", "k", ticket), 78);
 }
 END_TEST
 
 START_TEST(test_extend_without_a_quorum_leaves_the_keys)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "50s", "k"), 0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     for (int i = 2; i < N; i++)
         servers_suspend(i);
     ck_assert_int_eq(
-        RUN(&driver, "extend", "--node-timeout", "50ms", "--connect-timeout", "50ms", "k", token),
+        RUN(&driver, "extend", "--node-timeout", "50ms", "--connect-timeout", "50ms", "k", ticket),
         69);
     for (int i = 2; i < N; i++)
         servers_resume(i);
@@ -108,7 +108,7 @@ START_TEST(test_extend_without_a_quorum_leaves_the_keys)
 END_TEST
 
 /* A descriptor that the CLI opens must not take the place of a closed standard output. */
-START_TEST(test_lock_is_released_if_the_token_cannot_be_printed)
+START_TEST(test_lock_is_released_if_the_ticket_cannot_be_printed)
 {
     static const char *const closed[] = {">/dev/full", ">&-", "0<&- 1>&-", "0<&- 1>&- 2>&-"};
     char script[1024];
@@ -140,34 +140,34 @@ START_TEST(test_write_error_is_reported)
 }
 END_TEST
 
-/* The token includes the nodes that replied after the quorum. */
-START_TEST(test_token_includes_every_granting_node)
+/* The ticket includes the nodes that replied after the quorum. */
+START_TEST(test_ticket_includes_every_granting_node)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
-    driver_copy_token(&driver, token);
-    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
+    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", ticket), 0);
+    driver_copy_ticket(&driver, ticket);
     servers_kill(0);
     servers_kill(1);
-    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", ticket), 0);
 }
 END_TEST
 
 START_TEST(test_extend_with_any_two_of_five_killed)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
     ck_assert_int_eq(driver_wait(&driver), 0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     servers_kill(_i);
     servers_kill((_i + 1) % N);
-    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
-    driver_copy_token(&driver, token);
-    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", ticket), 0);
+    driver_copy_ticket(&driver, ticket);
+    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", ticket), 0);
 }
 END_TEST
 
@@ -195,16 +195,16 @@ END_TEST
 
 START_TEST(test_two_of_five_killed_works)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     servers_kill(3);
     servers_kill(4);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
-    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 0);
-    driver_copy_token(&driver, token);
-    ck_assert_int_eq(RUN(&driver, "release", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "extend", "k", ticket), 0);
+    driver_copy_ticket(&driver, ticket);
+    ck_assert_int_eq(RUN(&driver, "release", "k", ticket), 0);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 6"), 6);
 }
 END_TEST
@@ -232,8 +232,7 @@ END_TEST
 
 START_TEST(test_waiting_run_reports_an_outage)
 {
-    for (int i = 0; i < N; i++) /* standard mode, so that a restarted node votes at once */
-        (void)servers_command(i, "FLUSHALL", NULL);
+    unsetenv("REDLOCK_MAX_TTL"); /* so that a restarted node votes at once */
     for (int i = 2; i < N; i++)
         servers_kill(i);
     START(&driver, "run", "k", "--", "sh", "-c", "exit 8");
@@ -262,7 +261,7 @@ START_TEST(test_waiting_event_includes_node_errors)
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-set", NULL);
     START(&driver, "run", "--json", "k", "--", "true");
-    driver_expect(&driver, "\"event\":\"waiting\",\"key\":\"k\",\"holder\":\"unknown\"");
+    driver_expect(&driver, "\"event\":\"waiting\",\"key\":\"k\",\"state\":\"unknown\"");
     driver_expect(&driver, "\"text\":\"NOPERM");
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
@@ -287,7 +286,7 @@ START_TEST(test_waiting_for_an_outer_run_is_refused)
     ck_assert_int_eq(
         RUN(&driver, "run", "k", "--", cli_path, "run", "--prefix", "p", "k", "--", "true"), 0);
     setenv("REDLOCK_KEY", "k", 1);
-    setenv("REDLOCK_OUTER", "0123456789abcdef:7-01234567", 1);
+    setenv("REDLOCK_OUTER", "0123456789abcdef0123456789abcdef", 1);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 4"), 4);
     unsetenv("REDLOCK_KEY");
     unsetenv("REDLOCK_OUTER");
@@ -296,32 +295,32 @@ END_TEST
 
 /* ---- show and JSON -------------------------------------------------------------- */
 
-START_TEST(test_show_prints_holder_and_time)
+START_TEST(test_show_prints_owner_and_time)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(RUN(&driver, "show", "k"), 1);
     expect_out("'k': free");
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     ck_assert_int_eq(RUN(&driver, "show", "-v", "k"), 0);
     expect_out("'k': held by ");
     expect_out(" s left");
     for (int i = 0; i < N; i++)
         expect_out(servers_address(i));
-    *strchr(token, ':') = '\0';
-    ck_assert_ptr_null(strstr(driver.out.bytes, token)); /* the value is abbreviated */
+    *strchr(ticket, ':') = '\0';
+    ck_assert_ptr_null(strstr(driver.out.bytes, ticket)); /* the value is abbreviated */
     ck_assert_int_eq(RUN(&driver, "show", "-q", "k"), 0);
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
-    expect_out("{\"command\":\"show\",\"key\":\"k\",\"holder\":\"one\",\"status\":0,\"votes\":");
-    ck_assert_ptr_null(strstr(driver.out.bytes, token));
+    expect_out("{\"command\":\"show\",\"key\":\"k\",\"state\":\"held\",\"status\":0,\"votes\":");
+    ck_assert_ptr_null(strstr(driver.out.bytes, ticket));
 }
 END_TEST
 
 START_TEST(test_json_is_one_line_with_the_documented_fields)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     const char *at;
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);
@@ -330,16 +329,16 @@ START_TEST(test_json_is_one_line_with_the_documented_fields)
     expect_out("\"ttl_ms\":10000,\"validity_ms\":");
     expect_out("\"clock\":\"CLOCK_BOOTTIME\"");
     expect_out("\"nodes\":[{\"address\":\"127.0.0.1:");
-    at = strstr(driver.out.bytes, "\"token\":\"") + strlen("\"token\":\"");
-    snprintf(token, sizeof token, "%.*s", (int)strcspn(at, "\""), at);
+    at = strstr(driver.out.bytes, "\"ticket\":\"") + strlen("\"ticket\":\"");
+    snprintf(ticket, sizeof ticket, "%.*s", (int)strcspn(at, "\""), at);
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 75);
     expect_out("\"result\":\"busy\",");
     expect_out("\"status\":75,");
-    ck_assert_int_eq(RUN(&driver, "extend", "--json", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "extend", "--json", "k", ticket), 0);
     expect_out("{\"command\":\"extend\",\"key\":\"k\",\"result\":\"ok\",");
-    ck_assert_int_eq(RUN(&driver, "release", "--json", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "release", "--json", "k", ticket), 0);
     expect_out("{\"command\":\"release\",\"key\":\"k\",\"result\":\"ok\",");
-    ck_assert_int_eq(RUN(&driver, "release", "--json", "k", token), 73);
+    ck_assert_int_eq(RUN(&driver, "release", "--json", "k", ticket), 73);
     expect_out("\"result\":\"expired\",");
 }
 END_TEST
@@ -418,14 +417,14 @@ static Suite *commands_suite(void)
 
     tcase_add_checked_fixture(five, set_up, tear_down);
     tcase_set_timeout(five, 60);
-    tcase_add_test(five, test_token_of_acquire_extends_and_releases);
-    tcase_add_test(five, test_stale_token_leaves_the_new_owner_alone);
-    tcase_add_test(five, test_token_of_other_nodes_is_misconfigured);
+    tcase_add_test(five, test_ticket_of_acquire_extends_and_releases);
+    tcase_add_test(five, test_stale_ticket_leaves_the_new_owner_alone);
+    tcase_add_test(five, test_ticket_of_other_nodes_is_misconfigured);
     tcase_add_test(five, test_extend_without_a_quorum_leaves_the_keys);
-    tcase_add_test(five, test_lock_is_released_if_the_token_cannot_be_printed);
+    tcase_add_test(five, test_lock_is_released_if_the_ticket_cannot_be_printed);
     tcase_add_loop_test(five, test_write_error_is_reported, 0,
                         sizeof printing / sizeof printing[0]);
-    tcase_add_test(five, test_token_includes_every_granting_node);
+    tcase_add_test(five, test_ticket_includes_every_granting_node);
     tcase_add_loop_test(five, test_extend_with_any_two_of_five_killed, 0, N);
     tcase_add_test(five, test_signal_ends_a_waiting_acquire);
     tcase_add_loop_test(five, test_key_with_other_data_is_not_a_conflict, 0, 2);
@@ -437,7 +436,7 @@ static Suite *commands_suite(void)
     tcase_add_test(five, test_waiting_run_reports_node_errors);
     tcase_add_test(five, test_waiting_event_includes_node_errors);
     tcase_add_test(five, test_waiting_for_an_outer_run_is_refused);
-    tcase_add_test(five, test_show_prints_holder_and_time);
+    tcase_add_test(five, test_show_prints_owner_and_time);
     tcase_add_test(five, test_json_is_one_line_with_the_documented_fields);
     tcase_add_test(five, test_keys_of_any_bytes);
     suite_add_tcase(suite, five);

@@ -140,26 +140,24 @@ END_TEST
 
 START_TEST(test_twemproxy_supports_every_lock_operation)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     REQUIRE_PROGRAM("nutcracker");
     start_twemproxy();
     use_node(SERVICE, "?proxy=1");
     EXPECT_EXIT(0, "acquire", "--ttl", "10m", "k");
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     EXPECT_EXIT(BUSY, "acquire", "-n", "k");
-    EXPECT_EXIT(0, "extend", "--ttl", "1h", "k", token);
+    EXPECT_EXIT(0, "extend", "--ttl", "1h", "k", ticket);
     ck_assert_int_gt(atol(servers_command(PRIMARY, "TTL", "k", NULL)), 600);
 
     (void)servers_command(PRIMARY, "CONFIG", "RESETSTAT", NULL);
     START(&waiter, "run", "--ttl", "10m", "k", "--", "sleep", "600");
     WAIT_UNTIL(servers_count(PRIMARY, "pttl") >= 3);
-    EXPECT_EXIT(0, "release", "k", token);
+    EXPECT_EXIT(0, "release", "k", ticket);
 
-    /* Hold the lock until the new holder has sampled the server info. */
     WAIT_UNTIL(servers_with_key("k") == 1);
-    (void)servers_command(PRIMARY, "CONFIG", "RESETSTAT", NULL);
-    WAIT_UNTIL(servers_count(PRIMARY, "get") >= 1);
+    clock_sleep_ns(1500 * CLOCK_NS_PER_MS); /* An owner samples the server info every second. */
     (void)kill(waiter.pid, SIGTERM);
     (void)driver_wait(&waiter);
     ck_assert_int_eq(servers_with_key("k"), 0);

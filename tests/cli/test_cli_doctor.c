@@ -20,9 +20,8 @@ static struct driver driver;
 static void set_up(void)
 {
     servers_start_durable(N);
-    setenv("REDLOCK_MAX_TTL", "1m", 1);
     driver_set_nodes(servers_uris(), N);
-    driver_init_nodes();
+    driver_init_nodes("1m");
 }
 
 static void set_up_uninitialized(void)
@@ -35,7 +34,7 @@ static void set_up_clocks(void)
 {
     servers_start_with_clocks(N);
     driver_set_nodes(servers_uris(), N);
-    driver_init_nodes();
+    driver_init_nodes("1m");
 }
 
 /* Expect the JSON output to contain a finding about node i. */
@@ -72,6 +71,7 @@ START_TEST(test_healthy_nodes_have_no_errors_or_leftover_keys)
 {
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
     driver_assert_output(&driver, "5 of 5 nodes can vote, quorum is 3");
+    driver_assert_output(&driver, "5 of 5 nodes have intact fencing state");
     ck_assert_int_eq(driver_count(driver.out.bytes, "  can vote "), N);
     ck_assert_int_eq(driver_count(driver.out.bytes, "  durable "), N);
     driver_assert_output(&driver, "\nNo errors found.\n");
@@ -86,8 +86,7 @@ START_TEST(test_healthy_nodes_have_no_errors_or_leftover_keys)
     ck_assert_str_eq(driver.out.bytes, "");
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "KEYS", "redlock-doctor*", NULL), "");
-        ck_assert_str_eq(servers_command(i, "KEYS", "libredlock:fence:*", NULL),
-                         "libredlock:fence:{redlock-doctor}\n");
+        ck_assert_str_eq(servers_command(i, "KEYS", "libredlock:fence:*", NULL), "");
     }
 }
 END_TEST
@@ -122,8 +121,8 @@ static const struct {
     {"-eval", "error", "command_refused", "'eval' command; grant +eval +get +del", 1},
     {"-pexpire", "error", "command_refused", "; grant +eval +get +pttl +pexpire", 1},
     {"-del", "error", "command_refused", "; grant +eval +get +del", 1},
-    {"-zadd", "warning", "no_fencing", "cannot issue a fencing token: ", 0},
-    {"-time", "warning", "clock_unknown", "TIME is unavailable", 0},
+    {"-zrange", "warning", "no_fencing", "cannot issue fencing tokens", 0},
+    {"-time", "error", "cannot_vote", "+time", 1},
     {"-config", "warning", "durability_unknown", "grant +config|get", 0},
     {"-info", "error", "cannot_vote", "grant +info", 1},
 };
@@ -204,7 +203,7 @@ START_TEST(test_eviction_policy)
     (void)servers_command(FAULTY, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru", NULL);
     /* Managed services usually disable CONFIG. */
     ck_assert_str_eq(servers_command(FAULTY, "ACL", "SETUSER", "default", "-config", NULL), "OK");
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 78);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
     expect_finding("error", "cannot_vote", FAULTY);
     driver_assert_output(&driver, "maxmemory-policy allkeys-lru may evict locks");
 }
@@ -213,10 +212,11 @@ END_TEST
 START_TEST(test_replica_in_the_list)
 {
     servers_replicate(FAULTY, 0);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 78);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
     expect_finding("error", "replica", FAULTY);
-    expect_global_finding("error", "misconfigured");
     expect_finding("warning", "replicas", 0);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--quorum", "5"), 78);
+    expect_global_finding("error", "misconfigured");
 }
 END_TEST
 
@@ -236,7 +236,9 @@ START_TEST(test_empty_restart)
     servers_restart(FAULTY);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
     expect_finding("error", "cannot_vote", FAULTY);
+    expect_finding("warning", "no_fencing", FAULTY);
     ck_assert_int_eq(count_errors(), 1);
+    ck_assert_str_eq(servers_marker(FAULTY), "");
 }
 END_TEST
 
@@ -246,9 +248,8 @@ START_TEST(test_uninitialized_nodes)
 {
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), 69);
     driver_assert_output(&driver, "the nodes are not initialized");
-    driver_assert_output(&driver, "redlock init --assume-no-locks");
-    driver_assert_output(
-        &driver, "0 of 5 nodes can vote and the quorum is 3, so locks are unavailable for ");
+    driver_assert_output(&driver, "0 of 5 nodes can vote and the quorum is 3");
+    ck_assert_int_eq(servers_with_key("libredlock:marker"), 0);
 }
 END_TEST
 
@@ -258,7 +259,7 @@ START_TEST(test_node_count_warnings)
                                            "even_node_count"};
 
     driver_set_nodes(servers_uris(), (size_t)_i);
-    driver_init_nodes();
+    driver_init_nodes("1m");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
     for (int i = 1; i < 5; i++)
         if (warnings[i] != NULL)

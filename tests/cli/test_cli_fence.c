@@ -27,19 +27,19 @@ static void set_up_uninitialized(void)
 static void set_up(void)
 {
     set_up_uninitialized();
-    driver_init_nodes();
+    driver_init_nodes("1m");
 }
 
-/* Return the fencing token that acquire printed. Copy the lock's token unless `token` is NULL. */
-static long long take_fence(char token[REDLOCK_TICKET_LEN])
+/* Return the fencing token that acquire printed. Copy the lock's ticket unless `ticket` is NULL. */
+static long long take_fence(char ticket[REDLOCK_TICKET_LEN])
 {
     char *line = strchr(driver.out.bytes, '\n'), *end;
     long long fence;
 
     ck_assert_ptr_nonnull(line);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 2);
-    if (token != NULL)
-        (void)snprintf(token, REDLOCK_TICKET_LEN, "%.*s", (int)(line - driver.out.bytes),
+    if (ticket != NULL)
+        (void)snprintf(ticket, REDLOCK_TICKET_LEN, "%.*s", (int)(line - driver.out.bytes),
                        driver.out.bytes);
     fence = strtoll(line + 1, &end, 10);
     ck_assert_str_eq(end, "\n");
@@ -64,7 +64,8 @@ static long long epoch(void)
 static void expire_lock(void)
 {
     for (int i = 0; i < N; i++)
-        servers_command(i, "DEL", "k", NULL);
+        if (servers_is_running(i))
+            servers_command(i, "DEL", "k", NULL);
 }
 
 static void await_free(void)
@@ -76,15 +77,15 @@ static void await_free(void)
 
 START_TEST(test_acquire_prints_a_second_line)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     for (long long k = 1; k <= 3; k++) {
         ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-        ck_assert_int_eq(take_fence(token), epoch() + k);
+        ck_assert_int_eq(take_fence(ticket), epoch() + k);
         ck_assert_str_eq(driver.err.bytes, "");
-        ck_assert_int_eq(RUN(&driver, "extend", "k", token), 0);
-        ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
-        ck_assert_int_eq(RUN(&driver, "release", "k", token), 0);
+        ck_assert_int_eq(RUN(&driver, "extend", "k", ticket), 0);
+        driver_copy_ticket(&driver, ticket);
+        ck_assert_int_eq(RUN(&driver, "release", "k", ticket), 0);
         await_free();
     }
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), 0);
@@ -139,24 +140,13 @@ END_TEST
 
 START_TEST(test_fencing_requires_initialized_nodes)
 {
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    ck_assert_int_eq(driver_count(driver.err.bytes, "fencing needs initialized nodes"), N);
-    ck_assert_int_eq(RUN(&driver, "run", "--fence", "k", "--", "true"), MISCONFIGURED);
-    driver_assert_output(&driver, "fencing needs initialized nodes");
-    ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), MISCONFIGURED);
-    driver_assert_output(&driver, "\"result\":\"not_initialized\"");
-    driver_init_nodes();
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-}
-END_TEST
-
-START_TEST(test_init_restores_a_missing_epoch)
-{
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "libredlock:epoch", NULL);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    ck_assert_int_eq(
-        driver_count(driver.err.bytes, "fencing is not initialized: run 'redlock init'"), N);
+    driver_assert_output(&driver, "redlock init");
+    ck_assert_int_eq(RUN(&driver, "run", "--fence", "k", "--", "true"), MISCONFIGURED);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), MISCONFIGURED);
+    driver_assert_output(&driver, "\"result\":\"misconfigured\"");
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "init"), 0);
     expire_lock();
@@ -200,30 +190,29 @@ START_TEST(test_documented_permissions_are_sufficient)
 {
     static char uris[N][80];
     const char *list[N];
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
                                          "~libredlock:wake:app:*", "~libredlock:waiting:app:*",
-                                         "~libredlock:fence:{app:*", "~libredlock:nodes",
-                                         "~libredlock:epoch", "~libredlock:seen:*", PERMISSIONS,
-                                         NULL),
+                                         "~libredlock:fence:{app:*", "~libredlock:marker",
+                                         "~libredlock:epoch", PERMISSIONS, NULL),
                          "OK");
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:secret@127.0.0.1:%d",
                        servers_port(i));
         list[i] = uris[i];
     }
     driver_set_nodes(list, N);
-    driver_init_nodes();
+    driver_init_nodes("1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "--fence", "k"), 0);
-    ck_assert_int_eq(take_fence(token), epoch() + 1);
-    ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", token), 0);
-    ck_assert_int_eq(RUN(&driver, "release", "--prefix", "app:", "k", token), 0);
+    ck_assert_int_eq(take_fence(ticket), epoch() + 1);
+    ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", ticket), 0);
+    ck_assert_int_eq(RUN(&driver, "release", "--prefix", "app:", "k", ticket), 0);
     WAIT_UNTIL(servers_with_key("app:k") == 0);
     ck_assert_int_gt(count_counters("libredlock:fence:{app:k}", epoch() + 1), N / 2);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "resetkeys", "~app:*",
-                                         "%R~libredlock:*", NULL),
+                                         "~libredlock:marker", "%R~libredlock:*", NULL),
                          "OK");
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), NO_QUORUM);
     driver_assert_output(&driver, "access"); /* the server denies access to a key */
@@ -246,7 +235,9 @@ static void skip_quarantine(void)
 
 START_TEST(test_majority_data_loss_needs_manual_recovery)
 {
-    driver_init_nodes();
+    long long base;
+
+    driver_init_nodes("1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     for (int i = 0; i < 3; i++) {
         servers_kill(i);
@@ -256,14 +247,15 @@ START_TEST(test_majority_data_loss_needs_manual_recovery)
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
     ck_assert_int_eq(driver_count(driver.err.bytes, "redlock init --recover-fencing"), 3);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "init"), MISCONFIGURED);
+    driver_assert_output(&driver, "--recover-fencing");
     ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": fencing tokens continue above "), 3);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": already initialized"), 2);
     expire_lock();
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(NULL), epoch());
+    base = epoch();
     ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, ": already initialized"), N);
+    ck_assert_int_eq(epoch(), base);
 }
 END_TEST
 
@@ -272,7 +264,7 @@ START_TEST(test_minority_data_loss_recovers_automatically)
 {
     long long issued;
 
-    driver_init_nodes();
+    driver_init_nodes("1m");
     for (int k = 0; k < 3; k++) {
         ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
         expire_lock();
@@ -296,56 +288,31 @@ START_TEST(test_tokens_increase_after_total_data_loss)
         servers_kill(i);
         servers_restart(i);
     }
-    driver_init_nodes();
+    driver_init_nodes("1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(NULL), before);
     ck_assert_int_gt(before, 1000000000000000LL);
 }
 END_TEST
 
-START_TEST(test_fencing_does_not_start_without_the_time)
-{
-    allow_everywhere("-time");
-    driver_init_nodes();
-    ck_assert_int_eq(RUN(&driver, "acquire", "plain"), 0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    driver_assert_output(&driver, "'time' command; grant +time");
-    ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), NO_QUORUM);
-    driver_assert_output(&driver, "'time' command; grant +time");
-    allow_everywhere("+time");
-    ck_assert_int_eq(RUN(&driver, "init"), 0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-}
-END_TEST
-
-/* Follows "Replacing the only node" in docs/operations.md. */
 START_TEST(test_replacing_the_only_node)
 {
-    int64_t lease_start_ms;
+    int64_t lock_start_ms;
     long long before;
 
     driver_set_nodes(servers_uris(), 1);
-    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "2s"), 0);
-    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "1", servers_uri(1)),
-                     USAGE);
-    driver_assert_output(&driver, "Stop the old server");
-    ck_assert_int_eq(RUN(&driver, "init", "--replace", "1"), USAGE);
-    ck_assert_str_eq(servers_command(1, "DBSIZE", NULL), "0");
-
-    ck_assert_int_eq(
-        number_after(servers_command(0, "GET", "libredlock:nodes", NULL), "max_ttl_ms="), 2000);
-    lease_start_ms = servers_now_ms();
+    driver_init_nodes("2s");
+    lock_start_ms = servers_now_ms();
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
     before = take_fence(NULL);
     servers_kill(0);
     ck_assert_int_eq(RUN(&driver, "init", "--node", servers_uri(1), "--max-ttl", "2s"), 0);
-    /* The old lease has expired. Load cannot break this lower bound. */
-    ck_assert_int_ge(servers_now_ms() - lease_start_ms, 2000);
+    /* The old lock has expired. Load cannot break this lower bound. */
+    ck_assert_int_ge(servers_now_ms() - lock_start_ms, 2000);
 
     driver_set_nodes(servers_uris() + 1, 1);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(NULL), before);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "3s", "other"), USAGE);
 }
 END_TEST
 
@@ -362,26 +329,20 @@ static long long take_fence_from(int first, int second)
     return fence;
 }
 
-/* Put server `to` in place of server `from` in a list that continues with servers 1 and 2. */
-static void replace_first_node(int from, int to)
-{
-    driver_set_nodes((const char *const[]){servers_uri(from), servers_uri(1), servers_uri(2)}, 3);
-    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "1", servers_uri(to)), 0);
-    driver_set_nodes((const char *const[]){servers_uri(to), servers_uri(1), servers_uri(2)}, 3);
-    AWAIT(RUN(&driver, "show") == 0 &&
-          strcmp(servers_command(to, "EXISTS", "libredlock:epoch", NULL), "1") == 0);
-}
-
-START_TEST(test_tokens_increase_after_a_replaced_server_returns)
+/* The new server and server 2 both missed a token. */
+START_TEST(test_tokens_increase_after_a_replacement)
 {
     long long missed;
 
     driver_set_nodes(servers_uris(), 3);
-    driver_init_nodes();
-    replace_first_node(0, 3);
-    missed = take_fence_from(3, 1);
-    replace_first_node(3, 0);
-    ck_assert_int_gt(take_fence_from(0, 2), missed);
+    driver_init_nodes("1m");
+    missed = take_fence_from(0, 1);
+    servers_kill(0);
+    driver_set_nodes(servers_uris() + 1, 3);
+    ck_assert_int_eq(RUN(&driver, "show"), 0);
+    servers_clock_step(3, 70000); /* ends its quarantine */
+    ck_assert_int_eq(RUN(&driver, "init"), 0);
+    ck_assert_int_gt(take_fence_from(3, 2), missed);
 }
 END_TEST
 
@@ -389,9 +350,9 @@ END_TEST
 static void change_node_count(size_t count)
 {
     for (int i = 0; i < 3; i++)
-        servers_command(i, "DEL", "libredlock:nodes", "libredlock:epoch", NULL);
+        servers_command(i, "DEL", "libredlock:epoch", NULL);
     driver_set_nodes(servers_uris(), count);
-    driver_init_nodes();
+    driver_init_nodes("1m");
 }
 
 START_TEST(test_tokens_increase_after_the_node_count_changes)
@@ -399,7 +360,7 @@ START_TEST(test_tokens_increase_after_the_node_count_changes)
     long long before, after;
 
     driver_set_nodes(servers_uris(), 3);
-    driver_init_nodes();
+    driver_init_nodes("1m");
     before = take_fence_from(1, 2);
     for (size_t count = 1; count <= 3; count += 2) {
         change_node_count(count);
@@ -412,33 +373,20 @@ START_TEST(test_tokens_increase_after_the_node_count_changes)
 }
 END_TEST
 
-START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_token)
+START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_ticket)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     int64_t fence;
 
-    driver_init_nodes();
+    driver_init_nodes("1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "47s", "--fence", "k"), 0);
-    fence = take_fence(token);
-    ck_assert_int_eq(RUN(&driver, "extend", "--json", "k", token), 0);
-    ck_assert_int_eq(number_after(driver.out.bytes, "\"ttl_ms\":"), 47000);
+    fence = take_fence(ticket);
+    ck_assert_int_eq(RUN(&driver, "extend", "--json", "k", ticket), 0);
+    ck_assert_int_gt(number_after(driver.out.bytes, "\"validity_ms\":"), 10000);
+    ck_assert_int_le(number_after(driver.out.bytes, "\"validity_ms\":"), 47000);
     ck_assert_int_eq(number_after(driver.out.bytes, "\"fence\":"), fence);
-    ck_assert_int_eq(RUN(&driver, "extend", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "extend", "k", ticket), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
-}
-END_TEST
-
-START_TEST(test_extend_names_a_token_ttl_that_is_too_long)
-{
-    char token[REDLOCK_TICKET_LEN];
-
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2h", "k"), 0);
-    driver_copy_token(&driver, token);
-    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1m", "--assume-no-locks"), 0);
-    ck_assert_int_eq(RUN(&driver, "extend", "k", token), USAGE);
-    driver_assert_output(&driver, "TTL 2h");
-    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "1m", "k", token), 0);
-    ck_assert_int_eq(RUN(&driver, "release", "--max-ttl", "1m", "k", token), 0);
 }
 END_TEST
 
@@ -454,21 +402,18 @@ static Suite *fence_suite(void)
     tcase_add_test(initialized, test_run_exports_the_fencing_token);
     tcase_add_test(initialized, test_inherited_fencing_token_is_unset);
     tcase_add_test(initialized, test_other_commands_reject_fencing_options);
-    tcase_add_test(initialized, test_init_restores_a_missing_epoch);
+    tcase_add_test(initialized, test_fencing_requires_initialized_nodes);
     tcase_add_test(initialized, test_missing_eval_permission_is_named);
     tcase_add_test(initialized, test_tokens_increase_after_total_data_loss);
     suite_add_tcase(suite, initialized);
     tcase_add_checked_fixture(uninitialized, set_up_uninitialized, servers_stop);
     tcase_set_timeout(uninitialized, 60);
-    tcase_add_test(uninitialized, test_fencing_requires_initialized_nodes);
-    tcase_add_test(uninitialized, test_extend_takes_ttl_and_fencing_token_from_the_token);
-    tcase_add_test(uninitialized, test_extend_names_a_token_ttl_that_is_too_long);
+    tcase_add_test(uninitialized, test_extend_takes_ttl_and_fencing_token_from_the_ticket);
     tcase_add_test(uninitialized, test_documented_permissions_are_sufficient);
     tcase_add_test(uninitialized, test_majority_data_loss_needs_manual_recovery);
     tcase_add_test(uninitialized, test_minority_data_loss_recovers_automatically);
-    tcase_add_test(uninitialized, test_fencing_does_not_start_without_the_time);
     tcase_add_test(uninitialized, test_replacing_the_only_node);
-    tcase_add_test(uninitialized, test_tokens_increase_after_a_replaced_server_returns);
+    tcase_add_test(uninitialized, test_tokens_increase_after_a_replacement);
     tcase_add_test(uninitialized, test_tokens_increase_after_the_node_count_changes);
     suite_add_tcase(suite, uninitialized);
     return suite;

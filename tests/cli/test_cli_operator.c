@@ -18,7 +18,7 @@ enum {
     N = 3
 };
 
-static struct driver driver, holder;
+static struct driver driver, owner;
 
 static void set_up(void)
 {
@@ -52,9 +52,9 @@ START_TEST(test_default_label_is_host_and_pid)
 {
     char host[65], expected[128];
 
-    ck_assert_int_eq(RUN(&holder, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
+    ck_assert_int_eq(RUN(&owner, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
     ck_assert_int_eq(gethostname(host, sizeof host), 0);
-    snprintf(expected, sizeof expected, "held by %s:%d on ", host, (int)holder.pid);
+    snprintf(expected, sizeof expected, "held by %s:%d on ", host, (int)owner.pid);
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
     driver_assert_output(&driver, expected);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
@@ -137,13 +137,13 @@ START_TEST(test_forced_release_warns_and_keeps_fencing_state)
 {
     servers_kill(0);
     ck_assert_int_eq(
-        RUN(&holder, "acquire", "--ttl", VIRTUAL_TTL, "--fence", "--label", "web1", "k"), 0);
+        RUN(&owner, "acquire", "--ttl", VIRTUAL_TTL, "--fence", "--label", "web1", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--force", "k"), 0);
     driver_assert_output(&driver, "web1 may keep running until its deadline");
     ck_assert_int_eq(servers_with_key("k"), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--force", "k"), 73);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", VIRTUAL_TTL, "--fence", "k"), 0);
-    ck_assert_int_gt(atoll(strchr(driver.out.bytes, '\n')), atoll(strchr(holder.out.bytes, '\n')));
+    ck_assert_int_gt(atoll(strchr(driver.out.bytes, '\n')), atoll(strchr(owner.out.bytes, '\n')));
     servers_kill(1);
     ck_assert_int_eq(RUN(&driver, "release", "--force", "k"), 69);
 }
@@ -209,7 +209,7 @@ START_TEST(test_min_hold_runs_a_job_once)
 }
 END_TEST
 
-START_TEST(test_min_hold_travels_in_the_token)
+START_TEST(test_min_hold_travels_in_the_ticket)
 {
     ck_assert_int_eq(run_script("$0 release k $($0 acquire --ttl 1m --min-hold 9m k)"), 0);
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
@@ -232,17 +232,17 @@ END_TEST
 
 /* ---- several keys -------------------------------------------------------- */
 
-START_TEST(test_tokens_follow_the_order_of_the_keys)
+START_TEST(test_tickets_follow_the_order_of_the_keys)
 {
-    ck_assert_int_eq(run_script("keys='--key b --key a'; tokens=$($0 acquire --ttl 10m $keys); "
-                                "tokens=$($0 extend $keys $tokens); $0 release $keys $tokens"),
+    ck_assert_int_eq(run_script("keys='--key b --key a'; tickets=$($0 acquire --ttl 10m $keys); "
+                                "tickets=$($0 extend $keys $tickets); $0 release $keys $tickets"),
                      0);
     ck_assert_int_eq(servers_with_key("a") + servers_with_key("b"), 0);
     ck_assert_int_eq(
         RUN(&driver, "run", "--fence", "--key", "b", "--key", "a", "sh", "-ec",
-            "$0 extend a $REDLOCK_TOKEN_2 >&2; test $REDLOCK_FENCE_2 -gt 0; "
+            "test $REDLOCK_OWNER_2 != $REDLOCK_OWNER; test $REDLOCK_FENCE_2 -gt 0; "
             "echo $REDLOCK_KEY $REDLOCK_KEY_2; "
-            "$0 run c sh -c 'echo ${REDLOCK_TOKEN_2-unset}'; $0 run --key c --key a true",
+            "$0 run c sh -c 'echo ${REDLOCK_OWNER_2-unset}'; $0 run --key c --key a true",
             REDLOCK_CLI_PATH),
         75);
     ck_assert_str_eq(driver.out.bytes, "b a\nunset\n");
@@ -288,7 +288,7 @@ START_TEST(test_losing_one_key_kills_the_command)
     set_on_all_nodes("b", "another owner");
     virtual_time_advance(4 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_assert_output(&driver, "the lease on 'b' is lost");
+    driver_assert_output(&driver, "the lock 'b' is lost");
     ck_assert_int_eq(servers_with_key("a"), 0);
 }
 END_TEST
@@ -303,7 +303,7 @@ START_TEST(test_earliest_deadline_applies)
     driver_expect(&driver, "'b' could not be renewed");
     virtual_time_advance(4 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_assert_output(&driver, "the lease on 'b' cannot be renewed");
+    driver_assert_output(&driver, "the lock 'b' cannot be renewed");
 }
 END_TEST
 
@@ -323,9 +323,9 @@ static Suite *operator_suite(void)
     tcase_add_test(tests, test_key_of_another_type_is_explained);
     tcase_add_test(tests, test_forced_release_reports_the_rest_of_a_split_vote);
     tcase_add_test(tests, test_min_hold_runs_a_job_once);
-    tcase_add_test(tests, test_min_hold_travels_in_the_token);
+    tcase_add_test(tests, test_min_hold_travels_in_the_ticket);
     tcase_add_test(tests, test_split_vote_is_retried_and_reported);
-    tcase_add_test(tests, test_tokens_follow_the_order_of_the_keys);
+    tcase_add_test(tests, test_tickets_follow_the_order_of_the_keys);
     tcase_add_test(tests, test_busy_key_is_named_and_the_others_are_released);
     tcase_add_test(tests, test_refused_key_is_named);
     tcase_add_test(tests, test_losing_one_key_kills_the_command);

@@ -20,7 +20,7 @@ static void set_up(void)
     servers_start_with(3, ARGS("--requirepass", PASSWORD));
     driver_set_nodes(servers_uris(), 3);
     setenv("REDLOCK_PASSWORD", PASSWORD, 1);
-    driver_init_nodes();
+    driver_init_nodes("1m");
     unsetenv("REDLOCK_PASSWORD");
     board = worker_board_new();
 }
@@ -41,19 +41,20 @@ static void run_all_commands(const char *option, const char *value, int works)
 {
     const char *const more = option ? option : "-v";
     const char *const more_value = option ? value : "-v";
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     const char *at;
 
     ck_assert_int_eq(RUN(&driver, "acquire", "-vv", "--json", more, more_value, "k"),
                      works ? 0 : 78);
     expect_secret_kept();
-    at = strstr(driver.out.bytes, "\"token\":\"");
-    snprintf(token, sizeof token, "%.*s", at ? (int)strcspn(at + 9, "\"") : 0, at ? at + 9 : "");
+    at = strstr(driver.out.bytes, "\"ticket\":\"");
+    snprintf(ticket, sizeof ticket, "%.*s", at ? (int)strcspn(at + 10, "\"") : 0,
+             at ? at + 10 : "");
     RUN(&driver, "show", "-vv", more, more_value, "k");
     expect_secret_kept();
-    RUN(&driver, "extend", "-vv", more, more_value, "k", token);
+    RUN(&driver, "extend", "-vv", more, more_value, "k", ticket);
     expect_secret_kept();
-    RUN(&driver, "release", "-vv", "--json", more, more_value, "k", token);
+    RUN(&driver, "release", "-vv", "--json", more, more_value, "k", ticket);
     expect_secret_kept();
     RUN(&driver, "run", "-vvn", more, more_value, "k", "--", "true");
     expect_secret_kept();
@@ -71,7 +72,7 @@ END_TEST
 START_TEST(test_password_file_is_read_again)
 {
     static char rule[2002] = ">";
-    const char *token = rule + 1;
+    const char *password = rule + 1;
     char path[64], replacement[64], nodes[512];
 
     /* The first node has its own password, which the file must not replace. */
@@ -83,13 +84,13 @@ START_TEST(test_password_file_is_read_again)
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "app", "on", "~*", "+@all", ">old", NULL);
     setenv("REDLOCK_PASSWORD", "old", 1);
-    driver_init_nodes();
+    driver_init_nodes("1m");
     START(&driver, "run", "--ttl", "1m", "--password-file", driver_file("old\n", path), "k", "--",
           worker_program(), "--worker", worker_board_path(), "-");
     worker_wait(board, 1);
 
     memset(rule + 1, 't', sizeof rule - 2);
-    ck_assert_int_eq(rename(driver_file(token, replacement), path), 0);
+    ck_assert_int_eq(rename(driver_file(password, replacement), path), 0);
     for (int i = 2; i >= 0; i--) {
         if (i > 0)
             servers_command(i, "ACL", "SETUSER", "app", "resetpass", rule, NULL);
@@ -241,8 +242,6 @@ START_TEST(test_usage_errors_do_not_print_the_password)
     expect_secret_kept();
     ck_assert_int_eq(RUN(&driver, "init", secret), 64);
     expect_secret_kept();
-    ck_assert_int_eq(RUN(&driver, "init", "--replace", "4", secret), 64);
-    expect_secret_kept();
     driver_file("redis://user:" PASSWORD "@h:nonsense", path);
     ck_assert_int_eq(RUN(&driver, "show", "k", "--nodes-file", path), 64);
     expect_secret_kept();
@@ -250,19 +249,6 @@ START_TEST(test_usage_errors_do_not_print_the_password)
     setenv("REDLOCK_NODES", "redis://user:" PASSWORD "@h:nonsense", 1);
     ck_assert_int_eq(RUN(&driver, "show", "k"), 64);
     expect_secret_kept();
-}
-END_TEST
-
-START_TEST(test_replace_does_not_print_the_password)
-{
-    char uri[128];
-
-    setenv("REDLOCK_PASSWORD", PASSWORD, 1);
-    snprintf(uri, sizeof uri, "redis://default:%s@%s", PASSWORD, servers_address(0));
-    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--replace", "1", uri), 0);
-    expect_secret_kept();
-    driver_assert_output(&driver, "export REDLOCK_NODES=\"redis://***@127.0.0.1:");
-    driver_assert_output(&driver, servers_uri(2));
 }
 END_TEST
 
@@ -298,7 +284,6 @@ static Suite *passwords_suite(void)
     tcase_add_test(secret, test_misplaced_uri_is_redacted);
     tcase_add_test(secret, test_key_without_credentials_is_printed_unchanged);
     tcase_add_test(secret, test_usage_errors_do_not_print_the_password);
-    tcase_add_test(secret, test_replace_does_not_print_the_password);
     tcase_add_test(secret, test_wrong_password_exits_78);
     suite_add_tcase(suite, secret);
     return suite;

@@ -29,7 +29,8 @@ struct remedy {
     "export REDLOCK_NODES=$A; "
 #define LOCK "redlock run -w 0 --ttl 10m k true"
 #define DOCTOR "redlock doctor"
-#define INIT "redlock init --max-ttl 10m --assume-no-locks; "
+#define STRICT "export REDLOCK_MAX_TTL=10m; "
+#define INIT STRICT "redlock init --assume-no-locks; "
 #define THREE_NODES "REDLOCK_NODES=$A,$B,$C; "
 #define ACL(rules) "redis ACL SETUSER default " rules "; "
 #define CONFIG(setting) "redis CONFIG SET " setting "; "
@@ -52,20 +53,20 @@ static const struct remedy remedies[] = {
      "redlock run --ttl 10m --drift-ppm 200000 --grace 1m k true"},
     {"redlock run -- -k true", "run -- KEY -- CMD", "redlock run -- -k -- true"},
     {"redlock acquire libredlock:k", "use another key", LOCK},
-    {"redlock release k", "token that acquire printed",
+    {"redlock release k", "ticket that acquire printed",
      "redlock release k $(redlock acquire --ttl 10m k)"},
-    {INIT "redlock acquire --fence --replicas 1 k", "remove one", "redlock acquire --fence k"},
+    {INIT "redlock acquire --fence --replicas 1 k", "remove one",
+     STRICT "redlock acquire --fence k"},
     {"redlock show --nodes-file redis://:secret@host", "with --node", "redlock show --node $A"},
     {"redlock show --node $A --nodes-file f", "not both", "redlock show --node $A"},
     {"redlock init $A", "with --node", "redlock init --node $A --max-ttl 1m --assume-no-locks"},
-    {THREE_NODES INIT "redlock init --replace 1 --recover-fencing", "separate commands",
-     THREE_NODES "redlock init --replace 1 --assume-no-locks; redlock init --recover-fencing"},
+    {"redlock acquire --fence k", "set REDLOCK_MAX_TTL", INIT "redlock acquire --fence k"},
     {"export REDLOCK_MAX_TTL=0; " LOCK, "or unset", LOCK},
 
     /* Node lists and credentials. */
     {"REDLOCK_NODES=$A,$A; " LOCK, "only once", LOCK},
     {"REDLOCK_NODES=$A,redis://localhost:${A##*:}; " DOCTOR, "only once", DOCTOR},
-    {THREE_NODES INIT DOCTOR " --node $A", "same node list", THREE_NODES DOCTOR},
+    {THREE_NODES INIT DOCTOR " --node $A", "same node list", THREE_NODES STRICT DOCTOR},
     {DOCTOR " --node redis://127.0.0.1:1", "check the URI", DOCTOR},
     {DOCTOR, "three or five nodes", THREE_NODES DOCTOR},
     {"REDLOCK_NODES=$A,$B; " DOCTOR, "odd number", THREE_NODES DOCTOR},
@@ -85,9 +86,9 @@ static const struct remedy remedies[] = {
     {ACL("-set") DOCTOR, "grant ", ACL("+set") DOCTOR},
     {ACL("-eval") "redlock acquire --ttl 10m k >$FILE; redlock extend k $(cat $FILE)",
      "grant +eval", ACL("+eval") "redlock extend k $(cat $FILE)"},
-    {INIT ACL("-eval") "redlock acquire --fence --ttl 10m k",
+    {INIT ACL("-zscore") "redlock acquire --fence --ttl 10m k",
      "grant +eval +get +set +pexpire +zadd +zscore ~libredlock:*",
-     ACL("+eval") "redlock acquire --fence --ttl 10m k"},
+     ACL("+zscore") STRICT "redlock acquire --fence --ttl 10m k"},
     {ACL("-time") DOCTOR, "grant +time", ACL("+time") DOCTOR},
     {ACL("-config") DOCTOR, "grant +config|get", ACL("'+config|get'") DOCTOR},
     {ACL("-blpop") DOCTOR, "grant +blpop", ACL("+blpop") DOCTOR},
@@ -106,8 +107,9 @@ static const struct remedy remedies[] = {
     {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
      CONFIG("min-replicas-to-write 0") DOCTOR},
     {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
-    {CONFIG("appendfsync no") INIT DOCTOR, "DEL libredlock:nodes",
-     CONFIG("appendfsync always") "redis DEL libredlock:nodes; " INIT DOCTOR},
+    {CONFIG("appendfsync no") INIT DOCTOR, "DEL libredlock:marker",
+     CONFIG("appendfsync always") "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1ms; "
+                                  "redlock init --recover-fencing; " DOCTOR},
     {"redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; until redis-cli -u $A INFO | grep -q "
      "connected_slaves:1; do sleep 0.01; done; REDLOCK_NODES=$A,$C; " DOCTOR,
      "remove the replicas",
@@ -121,16 +123,13 @@ static const struct remedy remedies[] = {
 
     /* Strict mode. */
     {INIT "redlock run --min-hold 1h k true", "--min-hold 1h exceeds the maximum TTL of 10m",
-     "redlock init --max-ttl 1h; redlock run --max-ttl 1h --min-hold 1h k true"},
+     "redlock run --max-ttl 1h --min-hold 1h k true"},
     {INIT CONFIG("appendonly no") "redlock show", "set appendonly yes",
      CONFIG("appendonly yes") "until redis-cli -u $A INFO | grep -q aof_rewrite_in_progress:0; do "
-                              "sleep 0.01; done; redlock show"},
-    {"redlock acquire --max-ttl 10m k", "--assume-no-locks", INIT "redlock acquire --max-ttl 10m k"},
+                              "sleep 0.01; done; redlock show --max-ttl 10m"},
+    {"redlock acquire --max-ttl 10m k", "--assume-no-locks",
+     INIT "redlock acquire --max-ttl 10m k"},
     {INIT "redlock acquire --ttl 1h k", "shorter --ttl", LOCK},
-    {INIT "redlock acquire -vv k", "full guarantee", "redlock acquire -vv --max-ttl 10m other"},
-    {INIT DOCTOR " --max-ttl 1m", "set REDLOCK_MAX_TTL=10m", "export REDLOCK_MAX_TTL=10m; " DOCTOR},
-    {INIT DOCTOR " --max-ttl 1h", "Changing the maximum TTL",
-     "redlock init --max-ttl 1h; " DOCTOR " --max-ttl 1h"},
 };
 
 static struct driver driver;
@@ -256,18 +255,6 @@ START_TEST(test_raising_the_node_timeout_removes_the_finding)
 }
 END_TEST
 
-START_TEST(test_default_ttl_respects_the_maximum)
-{
-    servers_start(1);
-    export_uris(1);
-    ck_assert_int_eq(run_script(INIT), 0);
-    run_script("redlock acquire -w 1m --json --max-ttl 9s a");
-    ck_assert_ptr_nonnull(strstr(driver.out.bytes, "\"ttl_ms\":9000"));
-    run_script("export REDLOCK_MAX_TTL=8s; redlock acquire -w 1m --json b");
-    ck_assert_ptr_nonnull(strstr(driver.out.bytes, "\"ttl_ms\":8000"));
-}
-END_TEST
-
 START_TEST(test_waiting_on_uninitialized_nodes_suggests_init)
 {
     servers_start(1);
@@ -294,7 +281,6 @@ static Suite *remedies_suite(void)
     tcase_add_test(tcase, test_raising_maxclients_removes_the_finding);
     tcase_add_test(tcase, test_waiting_for_a_loading_node_removes_the_finding);
     tcase_add_test(tcase, test_raising_the_node_timeout_removes_the_finding);
-    tcase_add_test(tcase, test_default_ttl_respects_the_maximum);
     tcase_add_test(tcase, test_waiting_on_uninitialized_nodes_suggests_init);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -28,7 +28,7 @@ static void set_up(void)
 {
     servers_start(2);
     driver_set_nodes(servers_uris(), 1);
-    driver_init_nodes();
+    driver_init_nodes("1m");
     servers_replicate(REPLICA, PRIMARY);
     (void)servers_command(PRIMARY, "SET", "probe", "1", NULL); /* shows when replication is live */
     WAIT_UNTIL(strcmp(value_at(REPLICA, "probe"), "1") == 0);
@@ -36,39 +36,39 @@ static void set_up(void)
 
 START_TEST(test_acknowledged_lock_is_on_the_replica)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
     int64_t left_ms;
 
     ck_assert_int_eq(
         RUN(&driver, "acquire", "--ttl", "20s", "--replicas", "1", "--replica-timeout", "10s", "k"),
         0);
-    driver_copy_token(&driver, token);
-    ck_assert_int_eq(strncmp(token, value_at(REPLICA, "k"), 32), 0); /* without waiting */
+    driver_copy_ticket(&driver, ticket);
+    ck_assert_int_eq(strncmp(ticket, value_at(REPLICA, "k"), 32), 0); /* without waiting */
     ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "50s", "--replicas", "1", "--replica-timeout",
-                         "10s", "k", token),
+                         "10s", "k", ticket),
                      0);
     left_ms = atoll(servers_command(REPLICA, "PTTL", "k", NULL));
     ck_assert_int_gt(left_ms, 20000);
-    ck_assert_int_eq(RUN(&driver, "release", "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "release", "k", ticket), 0);
     WAIT_UNTIL(value_at(REPLICA, "k")[0] == '\0');
 }
 END_TEST
 
 START_TEST(test_a_lock_outlives_its_primary)
 {
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
     ck_assert_int_eq(
         RUN(&driver, "acquire", "--ttl", "30s", "--replicas", "1", "--replica-timeout", "10s", "k"),
         0);
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     servers_kill(PRIMARY);
     servers_promote(REPLICA);
     /* Use standard mode, because strict mode would quarantine the promoted replica. */
-    ck_assert_str_eq(servers_command(REPLICA, "DEL", "libredlock:nodes", NULL), "1");
+    unsetenv("REDLOCK_MAX_TTL");
     driver_set_nodes(servers_uris() + REPLICA, 1);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), BUSY);
-    ck_assert_int_eq(strncmp(token, value_at(REPLICA, "k"), 32), 0);
+    ck_assert_int_eq(strncmp(ticket, value_at(REPLICA, "k"), 32), 0);
 }
 END_TEST
 
@@ -78,7 +78,7 @@ START_TEST(test_run_replicates_before_the_command_starts)
 
     (void)driver_file("the command ends without it\n", path);
     (void)snprintf(command, sizeof command,
-                   "echo \"$REDLOCK_TOKEN inside\"; while [ -e %s ]; do sleep 0.02; done; exit 9",
+                   "echo \"$REDLOCK_OWNER inside\"; while [ -e %s ]; do sleep 0.02; done; exit 9",
                    path);
     START(&driver, "run", "--ttl", "1m", "--replicas", "1", "--replica-timeout", "10s", "k", "--",
           "sh", "-c", command);

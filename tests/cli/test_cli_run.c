@@ -1,5 +1,5 @@
 /* The exit status, signals, descriptors and environment of `redlock run`. Lost locks and dead
- * processes are tested in test_cli_lease.c. */
+ * processes are tested in test_cli_loss.c. */
 #include <check.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -93,26 +93,30 @@ END_TEST
 
 /* ---- inherited state ----------------------------------------------------- */
 
-START_TEST(test_environment_names_key_and_token)
+START_TEST(test_environment_names_key_and_owner)
 {
-    const char *out = driver.out.bytes;
-
-    ck_assert_int_eq(
-        RUN(&driver, "run", "the key", "--", "sh", "-c", "echo \"$REDLOCK_KEY=$REDLOCK_TOKEN\""),
-        0);
-    ck_assert_int_eq(strncmp(out, "the key=", 8), 0);
-    ck_assert_ptr_nonnull(strchr(out + 8, ':'));
+    ck_assert_int_eq(RUN(&driver, "run", "--label", "web 1", "the key", "--", "sh", "-c",
+                         "echo \"$REDLOCK_KEY=${REDLOCK_OWNER#*:}\""),
+                     0);
+    ck_assert_str_eq(driver.out.bytes, "the key=redlock:web 1\n");
 }
 END_TEST
 
-START_TEST(test_environment_token_extends_the_lock)
+START_TEST(test_owner_releases_the_lock_but_cannot_extend_it)
 {
-    char script[1024];
+    char owner[REDLOCK_TICKET_LEN];
 
-    snprintf(script, sizeof script,
-             "%s extend --ttl 20s \"$REDLOCK_KEY\" \"$REDLOCK_TOKEN\" >/dev/null && exit 5",
-             REDLOCK_CLI_PATH);
-    ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", script), 5);
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "-c", "echo $REDLOCK_OWNER; exec sleep 100");
+    driver_expect(&driver, "\n");
+    driver_copy_ticket(&driver, owner);
+    ck_assert_int_eq(RUN(&other, "extend", "k", owner), USAGE);
+    ck_assert_int_eq(RUN(&other, "release", "k", owner), 0);
+    ck_assert_str_eq(other.err.bytes, "");
+    ck_assert_int_eq(RUN(&other, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
+    ck_assert_int_eq(RUN(&other, "release", "k", owner), 73);
+    kill(driver.pid, SIGTERM);
+    ck_assert_int_eq(driver_wait(&driver), 73);
+    ck_assert_int_eq(RUN(&other, "show", "k"), 0);
 }
 END_TEST
 
@@ -207,7 +211,7 @@ START_TEST(test_full_stderr_does_not_block_renewal)
 {
     int reader = start_with_full_stderr(verbose_options[_i]);
 
-    for (int i = 0; i < 3; i++) /* outlive the first lease */
+    for (int i = 0; i < 3; i++) /* outlive the first lock */
         virtual_time_renew();
     board->stop = 1 + 6;
     ck_assert_int_eq(driver_wait(&driver), 6);
@@ -356,7 +360,7 @@ END_TEST
 START_TEST(test_failed_release_is_reported)
 {
     for (int i = 0; i < N; i++)
-        servers_command(i, "ACL", "SETUSER", "default", "-eval", "-del", NULL);
+        servers_command(i, "ACL", "SETUSER", "default", "-del", NULL);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 4"), 4);
     driver_assert_output(&driver, "'k' could not be released");
     driver_assert_output(&driver, "grant +eval");
@@ -492,25 +496,6 @@ START_TEST(test_verbose_prints_each_vote)
 }
 END_TEST
 
-START_TEST(test_environment_token_includes_a_late_grant)
-{
-    servers_command(N - 1, "CLIENT", "PAUSE", "60000", "WRITE", NULL);
-    virtual_time_acquire(&driver,
-                         ARGS("run", "--ttl", VIRTUAL_TTL, "k", "--", "sh", "-c",
-                              "echo $REDLOCK_TOKEN; exec sleep 100"),
-                         N - 1);
-    ck_assert_int_eq(RUN(&other, "show", "k"), 0);
-    servers_command(N - 1, "CLIENT", "UNPAUSE", NULL);
-    driver_expect(&driver, "\n");
-    driver.out.bytes[strcspn(driver.out.bytes, "\n")] = '\0';
-
-    servers_kill(0);
-    ck_assert_int_eq(RUN(&other, "extend", "k", driver.out.bytes), 0);
-    kill(driver.pid, SIGTERM);
-    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
-}
-END_TEST
-
 START_TEST(test_flock_options)
 {
     unsetenv("SHELL");
@@ -534,8 +519,8 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_signal_of_the_command_is_128_and_its_number);
     tcase_add_test(tests, test_missing_command_exits_127);
     tcase_add_test(tests, test_a_command_that_cannot_be_executed_is_126);
-    tcase_add_test(tests, test_environment_names_key_and_token);
-    tcase_add_test(tests, test_environment_token_extends_the_lock);
+    tcase_add_test(tests, test_environment_names_key_and_owner);
+    tcase_add_test(tests, test_owner_releases_the_lock_but_cannot_extend_it);
     tcase_add_test(tests, test_standard_input_passes_through);
     tcase_add_test(tests, test_internal_descriptors_are_not_inherited);
     tcase_add_test(tests, test_closed_standard_descriptors_stay_closed);
@@ -560,7 +545,6 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_max_hold_ends_the_command);
     tcase_add_test(tests, test_events_are_printed_in_order);
     tcase_add_test(tests, test_verbose_prints_each_vote);
-    tcase_add_test(tests, test_environment_token_includes_a_late_grant);
     tcase_add_test(tests, test_flock_options);
     suite_add_tcase(suite, tests);
     return suite;

@@ -1,18 +1,22 @@
 /*
- * The CLI in standard mode, on new servers that are configured like a managed service.
+ * The CLI in standard mode, on servers that need no setup and may restrict their commands.
  */
 #include <check.h>
+#include <signal.h>
 #include <stddef.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "worker.h"
 
 enum {
     NODES = 5
 };
 
-static struct driver driver;
+static struct driver driver, other;
 
 #define EVICTING "--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"
 #define DISABLE(command) "--rename-command", command, ""
@@ -40,6 +44,120 @@ START_TEST(test_run_needs_no_setup)
 }
 END_TEST
 
+START_TEST(test_proxy_needs_no_handshake)
+{
+    char uri[128];
+
+    servers_start(1);
+    snprintf(uri, sizeof uri, "%s?proxy=1", servers_uri(0));
+    driver_set_nodes(ARGS(uri), 1);
+    run_job("k");
+}
+END_TEST
+
+START_TEST(test_strict_application_does_not_limit_other_applications)
+{
+    servers_start(NODES);
+    driver_set_nodes(servers_uris(), NODES);
+    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "3s", "--assume-no-locks"), 0);
+    run_job("k");
+}
+END_TEST
+
+START_TEST(test_one_replica_among_five_causes_a_warning)
+{
+    servers_start(NODES + 1);
+    servers_replicate(0, NODES);
+    driver_set_nodes(servers_uris(), NODES);
+    ck_assert_int_eq(RUN(&driver, "show"), 0);
+    driver_assert_output(&driver, "4 of 5 nodes can vote");
+    driver_assert_output(&driver, "cannot vote: a replica");
+
+    /* The command cannot finish its acquire before it has seen the replica. */
+    for (int i = 1; i < NODES; i++)
+        servers_command(i, "SET", "k", "other", "EX", "600", NULL);
+    START(&driver, "run", "-v", "--ttl", "1h", "k", "echo", "ran");
+    driver_expect(&driver, "waiting for 'k'");
+    for (int i = 1; i < NODES; i++)
+        servers_command(i, "DEL", "k", NULL);
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    ck_assert_str_eq(driver.out.bytes, "ran\n");
+    ck_assert_int_eq(driver_count(driver.err.bytes, "warning: 127.0.0.1"), 1);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1h", "other"), 0);
+    ck_assert_int_eq(RUN(&driver, "show", "other"), 0);
+    driver_assert_output(&driver, "warning: 127.0.0.1");
+}
+END_TEST
+
+/* The restart ends the lock, although the key is still there. */
+START_TEST(test_release_after_a_loss_deletes_the_key)
+{
+    servers_start(1);
+    driver_set_nodes(servers_uris(), 1);
+    START(&driver, "run", "--ttl", "1h", "k", "-c", "trap '' TERM; echo started; exec sleep 100");
+    driver_expect(&driver, "started");
+    ck_assert_str_eq(servers_command(0, "SAVE", NULL), "OK");
+    driver_stop_process(driver.pid);
+    servers_kill(0);
+    servers_restart(0);
+    ck_assert_int_eq(servers_with_key("k"), 1);
+    kill(driver.pid, SIGCONT);
+    ck_assert_int_eq(driver_wait(&driver), 73);
+    ck_assert_int_eq(servers_with_key("k"), 0);
+}
+END_TEST
+
+/* ---- without scripts ----------------------------------------------------- */
+
+static void start_without_scripts(void)
+{
+    servers_start(3);
+    driver_set_nodes(servers_uris(), 3);
+    for (int i = 0; i < 3; i++)
+        servers_command(i, "ACL", "SETUSER", "default", "-@scripting", NULL);
+}
+
+START_TEST(test_run_renews_natively_without_scripts)
+{
+    if (!servers_require(_i == 0 ? "redis-8.6" : "valkey-9.1"))
+        return;
+    start_without_scripts();
+    START(&driver, "run", "--json", "--ttl", "3s", "k", "sleep", "100");
+    driver_expect_times(&driver, "\"event\":\"renewed\"", 10); /* three times per TTL */
+    ck_assert_int_eq(RUN(&other, "acquire", "k"), BUSY);
+    kill(driver.pid, SIGTERM);
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+    driver_assert_output(&driver, "\"event\":\"released\",\"key\":\"k\",\"result\":\"ok\"");
+    ck_assert_int_eq(servers_with_key("k"), 0);
+
+    ck_assert_int_eq(RUN(&driver, "doctor"), 0);
+    driver_assert_output(&driver, "'redlock run' works, but 'redlock extend'");
+    for (int i = 0; i < 3; i++) {
+        ck_assert_str_eq(servers_command(i, "KEYS", "redlock-doctor*", NULL), "");
+        servers_command(i, "ACL", "SETUSER", "default", "+eval", NULL);
+    }
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_ptr_null(strstr(driver.out.bytes, "no_scripts"));
+}
+END_TEST
+
+START_TEST(test_run_refuses_a_lock_that_it_cannot_renew)
+{
+    start_without_scripts();
+    if (servers_command(0, "SET", "k", "a", "IFEQ", "b", NULL) == NULL)
+        SKIP("this server does not need scripts");
+    ck_assert_int_eq(RUN(&driver, "run", "--ttl", "1h", "k", "echo", "ran"), NO_QUORUM);
+    ck_assert_str_eq(driver.out.bytes, "");
+    driver_assert_output(&driver, "the command was not started");
+    driver_assert_output(&driver, "grant +eval");
+    ck_assert_int_eq(RUN(&driver, "doctor"), 1);
+    driver_assert_output(&driver, "cannot extend a lock");
+    for (int i = 0; i < 3; i++)
+        servers_command(i, "ACL", "SETUSER", "default", "+eval", NULL);
+    run_job("other");
+}
+END_TEST
+
 static Suite *standard_suite(void)
 {
     Suite *suite = suite_create("cli standard mode");
@@ -48,6 +166,12 @@ static Suite *standard_suite(void)
     tcase_add_checked_fixture(tcase, NULL, servers_stop);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_run_needs_no_setup, 0, 2);
+    tcase_add_test(tcase, test_proxy_needs_no_handshake);
+    tcase_add_test(tcase, test_strict_application_does_not_limit_other_applications);
+    tcase_add_test(tcase, test_one_replica_among_five_causes_a_warning);
+    tcase_add_test(tcase, test_release_after_a_loss_deletes_the_key);
+    tcase_add_loop_test(tcase, test_run_renews_natively_without_scripts, 0, 2);
+    tcase_add_test(tcase, test_run_refuses_a_lock_that_it_cannot_renew);
     suite_add_tcase(suite, tcase);
     return suite;
 }

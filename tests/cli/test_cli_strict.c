@@ -35,12 +35,6 @@ static void expect_no_finding(const char *id)
     ck_assert_ptr_null(strstr(driver.out.bytes, id));
 }
 
-static void initialize_nodes(const char *max_ttl)
-{
-    expect_run(0, "export REDLOCK_MAX_TTL=", ARGS("init", "--assume-no-locks", "--max-ttl", max_ttl));
-    setenv("REDLOCK_MAX_TTL", max_ttl, 1);
-}
-
 static void restart_nodes(int count)
 {
     for (int i = 0; i < count; i++) {
@@ -60,14 +54,13 @@ START_TEST(test_init_needs_a_maximum_and_prints_the_client_setting)
     expect_run(0, "standard mode, no maximum TTL\n", ARGS("show"));
     expect_no_finding("not_initialized");
     expect_run(NO_QUORUM, "run 'redlock init --max-ttl 90s'", ARGS("doctor", "--max-ttl", "90s"));
-    expect_run(USAGE, "redlock init --max-ttl", ARGS("init", "--assume-no-locks"));
+    expect_run(USAGE, "--max-ttl 1m", ARGS("init", "--assume-no-locks"));
     expect_run(0, "export REDLOCK_MAX_TTL=90s\n",
                ARGS("init", "--assume-no-locks", "--max-ttl", "90s"));
-    expect_run(0, "strict mode, maximum TTL 90s,", ARGS("show"));
-    expect_run(0, "set REDLOCK_MAX_TTL=90s", ARGS("doctor"));
-    expect_run(0, "max_ttl_too_low", ARGS("doctor", "--json", "--max-ttl", "1m"));
+    expect_run(0, "standard mode", ARGS("show"));
     setenv("REDLOCK_MAX_TTL", "90s", 1);
-    expect_no_finding("\"id\":\"max_ttl");
+    expect_run(0, "strict mode, maximum TTL 90s\n", ARGS("show"));
+    expect_no_finding("not_initialized");
 }
 END_TEST
 
@@ -84,43 +77,35 @@ START_TEST(test_raising_the_maximum_allows_a_longer_ttl)
 {
     const char *const *job = ARGS("run", "-n", "--ttl", "10m", "k", "--", "true");
 
-    initialize_nodes("1m");
+    driver_init_nodes("1m");
     expect_run(USAGE, "set --max-ttl 10m on every client", job);
     setenv("REDLOCK_MAX_TTL", "10m", 1);
-    expect_run(0, "max_ttl_differs", ARGS("doctor", "--json"));
-    expect_run(0, "REDLOCK_MAX_TTL=1m\n", ARGS("init")); /* only the option changes the nodes */
-    expect_run(USAGE, "run 'redlock init --max-ttl 10m'", job);
-
-    /* A change that reaches only some nodes keeps the old limit and can be repeated. */
-    servers_command(1, "ACL", "SETUSER", "default", "-eval", NULL);
-    expect_run(NO_QUORUM, "grant +eval", ARGS("init", "--max-ttl", "10m"));
-    servers_command(1, "ACL", "SETUSER", "default", "+eval", NULL);
-    expect_run(0, "maximum TTL 1m, quarantine 10 m", ARGS("show"));
-    expect_run(0, "REDLOCK_MAX_TTL=10m\n", ARGS("init", "--max-ttl", "10m"));
     expect_run(0, "", job);
 }
 END_TEST
 
-START_TEST(test_an_interrupted_reduction_keeps_the_long_quarantine)
+START_TEST(test_default_ttl_is_never_refused)
 {
-    initialize_nodes("1h");
-    START(&driver, "init", "--max-ttl", "1m");
-    driver_expect(&driver, "for longer leases to expire");
-    kill(driver.pid, SIGKILL);
-    driver_wait(&driver);
-    expect_run(0, "maximum TTL 1m, quarantine 1 h", ARGS("show", "--max-ttl", "1m"));
-    initialize_nodes("1m");
-    expect_run(0, "maximum TTL 1m, quarantine 1 m", ARGS("show"));
+    char ticket[REDLOCK_TICKET_LEN];
+
+    driver_init_nodes("3s");
+    expect_run(0, "\"ttl_ms\":10000", ARGS("run", "--json", "--max-ttl", "1m", "k", "true"));
+    expect_run(0, "\"ttl_ms\":9000", ARGS("run", "--json", "--max-ttl", "9s", "k", "true"));
+    setenv("REDLOCK_MAX_TTL", "8s", 1);
+    expect_run(0, "\"ttl_ms\":8000", ARGS("acquire", "--json", "other"));
+    expect_run(0, "", ARGS("acquire", "--max-ttl", "2h", "--ttl", "2h", "k"));
+    driver_copy_ticket(&driver, ticket);
+    expect_run(0, "", ARGS("extend", "--max-ttl", "1m", "k", ticket));
 }
 END_TEST
 
-START_TEST(test_the_maximum_survives_the_loss_of_all_reachable_records)
+START_TEST(test_quarantine_lasts_for_the_maximum_ttl)
 {
-    initialize_nodes("1h");
+    driver_init_nodes("1h");
     expect_run(0, "", ARGS("acquire", "--ttl", "1h", "k"));
     servers_kill(2);
     restart_nodes(2);
-    expect_run(NO_QUORUM, "quarantine 1 h", ARGS("show"));
+    expect_run(NO_QUORUM, "a quorum can vote in 1 h", ARGS("show"));
     advance_clocks(2, 1800000);
     expect_run(NO_QUORUM, "", ARGS("acquire", "k"));
     advance_clocks(2, 1900000);
@@ -136,8 +121,10 @@ START_TEST(test_eviction_is_a_warning_unless_the_mode_is_strict)
     expect_run(MISCONFIGURED, "volatile-lru", ARGS("init", "--assume-no-locks", "--max-ttl", "1m"));
     expect_run(0, "", ARGS("init", "--assume-no-locks", "--max-ttl", "1m", "--allow-eviction"));
     setenv("REDLOCK_MAX_TTL", "1m", 1);
-    expect_run(MISCONFIGURED, "--allow-eviction", ARGS("show"));
-    expect_run(0, "", ARGS("acquire", "--allow-eviction", "k"));
+    expect_run(0, "--allow-eviction", ARGS("show"));
+    expect_run(0, "2 of 3 nodes can vote", ARGS("show"));
+    expect_run(MISCONFIGURED, "", ARGS("acquire", "--quorum", "3", "k"));
+    expect_run(0, "", ARGS("acquire", "--quorum", "3", "--allow-eviction", "k"));
     servers_command(0, "CONFIG", "SET", "maxmemory-policy", "noeviction", NULL);
     expect_no_finding("eviction");
 }
@@ -145,13 +132,10 @@ END_TEST
 
 START_TEST(test_only_nonblocking_run_waits_for_a_quarantine)
 {
-    initialize_nodes("1h");
+    driver_init_nodes("1h");
     restart_nodes(2);
     expect_run(NO_QUORUM, "", ARGS("run", "--wait", "0", "k", "--", "true"));
     expect_run(NO_QUORUM, "", ARGS("acquire", "-n", "k"));
-
-    /* After a month, the nodes no longer know that a quarantine had started. */
-    advance_clocks(N, INT64_C(31) * 24 * 3600000);
     START(&driver, "run", "-n", "k", "--", "true");
     driver_expect(&driver, "for quarantined nodes");
     kill(driver.pid, SIGTERM);
@@ -163,7 +147,7 @@ START_TEST(test_nonblocking_run_tries_once_after_the_quarantine)
 {
     int held = _i;
 
-    initialize_nodes("1m");
+    driver_init_nodes("1m");
     restart_nodes(2);
     for (int i = 0; i < N && held; i++)
         servers_command(i, "SET", "k", "other", "EX", "3600", NULL);
@@ -178,18 +162,16 @@ START_TEST(test_doctor_warns_if_fencing_cannot_recover_automatically)
     servers_stop();
     servers_start_durable(2);
     driver_set_nodes(servers_uris(), 1);
-    initialize_nodes("1m");
+    driver_init_nodes("1m");
     expect_no_finding("manual_fencing_recovery");
     servers_replicate(1, 0);
     expect_run(0, "run 'redlock init --recover-fencing' after each restart", ARGS("doctor"));
 
-    initialize_nodes("1ms"); /* keeps the quarantine short */
+    expect_run(0, "", ARGS("show")); /* records that the node is no longer durable */
     restart_nodes(1);
-    expect_run(0, "", ARGS("init"));
-    initialize_nodes("1m");
-    expect_run(NO_QUORUM, "--recover-fencing", ARGS("acquire", "--fence", "k"));
-    expect_run(0, "", ARGS("init", "--recover-fencing"));
-    expect_run(0, "", ARGS("acquire", "--fence", "k"));
+    expect_run(MISCONFIGURED, "--recover-fencing", ARGS("init", "--max-ttl", "1ms"));
+    expect_run(0, "", ARGS("init", "--max-ttl", "1ms", "--recover-fencing"));
+    expect_run(0, "fencing state: ready", ARGS("show", "--max-ttl", "1ms"));
 }
 END_TEST
 
@@ -203,8 +185,8 @@ static Suite *strict_suite(void)
     tcase_add_test(tests, test_init_needs_a_maximum_and_prints_the_client_setting);
     tcase_add_test(tests, test_an_invalid_environment_setting_is_refused);
     tcase_add_test(tests, test_raising_the_maximum_allows_a_longer_ttl);
-    tcase_add_test(tests, test_an_interrupted_reduction_keeps_the_long_quarantine);
-    tcase_add_test(tests, test_the_maximum_survives_the_loss_of_all_reachable_records);
+    tcase_add_test(tests, test_default_ttl_is_never_refused);
+    tcase_add_test(tests, test_quarantine_lasts_for_the_maximum_ttl);
     tcase_add_test(tests, test_eviction_is_a_warning_unless_the_mode_is_strict);
     tcase_add_test(tests, test_only_nonblocking_run_waits_for_a_quarantine);
     tcase_add_loop_test(tests, test_nonblocking_run_tries_once_after_the_quarantine, 0, 2);

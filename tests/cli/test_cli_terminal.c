@@ -156,7 +156,7 @@ START_TEST(test_ctrl_z_and_fg_inside_the_shell)
 }
 END_TEST
 
-START_TEST(test_shell_and_its_jobs_end_with_the_lease)
+START_TEST(test_shell_and_its_jobs_end_with_the_lock)
 {
     start_shell_under_lock();
     type_worker("", "s"); /* the shell puts it into a group of its own */
@@ -165,7 +165,7 @@ START_TEST(test_shell_and_its_jobs_end_with_the_lease)
     servers_kill(0);
     servers_kill(1);
     virtual_time_advance(9 * MINUTE_NS);
-    driver_expect(&driver, "the lease on 'k' cannot be renewed");
+    driver_expect(&driver, "the lock 'k' cannot be renewed");
     virtual_time_advance(1 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_int_eq(driver_is_alive(board->workers[0].pid), 0);
@@ -232,7 +232,7 @@ START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
     type_worker(run, "-");
     driver_type(&driver, CTRL_Z);
     driver_expect(&driver, "Stopped");
-    driver_expect(&driver, "the lease on 'k' is not being renewed");
+    driver_expect(&driver, "the lock 'k' is not being renewed");
     driver_expect(&driver, left);
     expect_status(128 + SIGTSTP);
     ck_assert_double_lt(strtod(strstr(driver.out.bytes, left) + strlen(left), NULL), 40);
@@ -250,7 +250,7 @@ START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
 }
 END_TEST
 
-START_TEST(test_a_job_left_stopped_ends_with_its_lease)
+START_TEST(test_a_job_left_stopped_ends_with_its_lock)
 {
     char run[1024];
 
@@ -389,12 +389,12 @@ static Suite *terminal_suite(void)
     tcase_add_test(tests, test_shell_owns_the_terminal);
     tcase_add_test(tests, test_ctrl_c_reaches_the_job_and_not_the_shell);
     tcase_add_test(tests, test_ctrl_z_and_fg_inside_the_shell);
-    tcase_add_test(tests, test_shell_and_its_jobs_end_with_the_lease);
+    tcase_add_test(tests, test_shell_and_its_jobs_end_with_the_lock);
     tcase_add_test(tests, test_ctrl_c_ends_the_command);
     tcase_add_loop_test(tests, test_ctrl_c_ends_a_loop, 0, 2);
     tcase_add_test(tests, test_ctrl_backslash_ends_the_command);
     tcase_add_test(tests, test_ctrl_z_stops_the_job_and_fg_continues_it);
-    tcase_add_test(tests, test_a_job_left_stopped_ends_with_its_lease);
+    tcase_add_test(tests, test_a_job_left_stopped_ends_with_its_lock);
     tcase_add_test(tests, test_a_pipeline_stays_in_the_foreground);
     tcase_add_test(tests, test_a_command_in_a_pipeline_gets_the_terminal_when_it_reads);
     tcase_add_test(tests, test_terminal_modes_are_restored_after_a_kill);

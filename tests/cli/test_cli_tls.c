@@ -34,16 +34,18 @@ static void expect_err(const char *text)
 START_TEST(test_acquire_extend_release_and_run)
 {
     const char *ca = tls_file("ca.crt");
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
 
-    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--cacert", ca), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--cacert", ca),
+                     0);
+    setenv("REDLOCK_MAX_TTL", "1m", 1);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), 0);
     ck_assert_str_eq(driver.err.bytes, "");
-    driver_copy_token(&driver, token);
+    driver_copy_ticket(&driver, ticket);
     ck_assert_int_eq(RUN(&driver, "show", "--cacert", ca, "k"), 0);
-    ck_assert_int_eq(RUN(&driver, "extend", "--cacert", ca, "k", token), 0);
-    driver_copy_token(&driver, token);
-    ck_assert_int_eq(RUN(&driver, "release", "--cacert", ca, "k", token), 0);
+    ck_assert_int_eq(RUN(&driver, "extend", "--cacert", ca, "k", ticket), 0);
+    driver_copy_ticket(&driver, ticket);
+    ck_assert_int_eq(RUN(&driver, "release", "--cacert", ca, "k", ticket), 0);
     ck_assert_int_eq(servers_with_key("k"), 0);
     ck_assert_int_eq(RUN(&driver, "run", "--cacert", ca, "k", "--", "sh", "-c", "exit 7"), 7);
     ck_assert_int_eq(servers_with_key("k"), 0);
@@ -88,7 +90,7 @@ START_TEST(test_errors_name_their_cause)
     expect_err("--cacert needs a value");
     driver_set_nodes(servers_uris(), N);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), USAGE);
-    expect_err("--cacert requires at least one rediss:// node");
+    expect_err("--cacert, --cert and --sni require at least one rediss:// node");
     ck_assert_int_eq(servers_with_key("k"), 0);
 }
 END_TEST

@@ -26,7 +26,6 @@ static void allow_preloading(void)
 
 void virtual_time_set_up(void)
 {
-    static struct driver init;
     int fd = open(driver_file("", path), O_RDWR | O_CLOEXEC);
 
     ck_assert_int_ge(fd, 0);
@@ -34,7 +33,7 @@ void virtual_time_set_up(void)
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     ck_assert_ptr_ne(shared, MAP_FAILED);
     close(fd);
-    ck_assert_int_eq(RUN(&init, "init", "--assume-no-locks", "--max-ttl", VIRTUAL_TTL), 0);
+    driver_init_nodes(VIRTUAL_TTL);
     allow_preloading();
     setenv(VIRTUAL_CLOCK_VARIABLE, path, 1);
     setenv("LD_PRELOAD", VIRTUAL_CLOCK_LIBRARY, 1);

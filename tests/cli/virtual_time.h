@@ -1,7 +1,7 @@
 /*
  * Virtual time for the CLI processes that a test starts.
  *
- * A test takes a lease of VIRTUAL_TTL, which no slow machine can use up, and then moves the clock
+ * A test takes a lock of VIRTUAL_TTL, which no slow machine can use up, and then moves the clock
  * to the moment of interest. The clocks of the servers do not move with it.
  */
 #ifndef VIRTUAL_TIME_H

@@ -1,8 +1,8 @@
 /*
- * redlock run when the lease is lost, or when one of its processes dies or stops.
+ * redlock run when the lock is lost, or when one of its processes dies or stops.
  *
  * The tests stop the virtual clock before the deadline and wait there for the process tree to die.
- * This proves that the command ends before the lease does, however slow the machine is.
+ * This proves that the command ends before the lock does, however slow the machine is.
  */
 #include <check.h>
 #include <glob.h>
@@ -133,7 +133,7 @@ static void expect_lost(void)
         ck_assert_int_eq(board->workers[i].pid != 0 && driver_is_alive(board->workers[i].pid), 0);
 }
 
-/* Let the lease run down to margin_ns while a majority is paused, and expect the run to end. */
+/* Let the lock run down to margin_ns while a majority is paused, and expect the run to end. */
 static void expect_expiry(int64_t margin_ns)
 {
     expect_dead_before_deadline(margin_ns);
@@ -141,7 +141,7 @@ static void expect_expiry(int64_t margin_ns)
     expect_lost();
 }
 
-/* ---- the lease is lost ------------------------------------------------------ */
+/* ---- the lock is lost ------------------------------------------------------ */
 
 START_TEST(test_majority_paused)
 {
@@ -284,6 +284,7 @@ static void await_renewal_reply(int i)
 /* The deadline is still minutes away, so only the failed renewal can prevent the start. */
 START_TEST(test_lock_lost_before_the_command_starts)
 {
+    unsetenv("REDLOCK_MAX_TTL"); /* In standard mode, only a renewal runs a script. */
     virtual_time_hold_start(1);
     virtual_time_acquire(&driver,
                          ARGS("run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", "echo", "ran"), N);
@@ -315,7 +316,7 @@ START_TEST(test_loss_is_explained_in_one_line)
     virtual_time_advance(4 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "the lease on 'k' "));
+    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "the lock 'k' "));
     driver_assert_output(&driver, servers_address(1));
 }
 END_TEST
@@ -561,9 +562,9 @@ START_TEST(test_watchdog_ignores_signals)
 }
 END_TEST
 
-static Suite *lease_suite(void)
+static Suite *loss_suite(void)
 {
-    Suite *suite = suite_create("cli lease");
+    Suite *suite = suite_create("cli loss");
     TCase *lost = tcase_create("lost");
     TCase *dead = tcase_create("dead");
 
@@ -608,5 +609,5 @@ static Suite *lease_suite(void)
 
 int main(int argc, char **argv)
 {
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, lease_suite);
+    return worker_main(argc, argv, REDLOCK_CLI_PATH, loss_suite);
 }
