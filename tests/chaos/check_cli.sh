@@ -337,7 +337,7 @@ only_user_key_remains() { [ "$(redis KEYS '*')" = job-1 ]; }
 await only_user_key_remains
 
 begin_step "--node in strict mode waits for the first quarantine, and leaves only the marker"
-exits 0 harness run --node "redis://127.0.0.1:$port/2" --mode strict --out strict short.json
+exits 0 harness run --node "redis://127.0.0.1:$port/2" --mode strict --ttl 5s --max-ttl 5s --out strict short.json
 [ "$(redis DEL libredlock:marker)" = 1 ]
 await only_user_key_remains
 

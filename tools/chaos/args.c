@@ -315,8 +315,8 @@ static bool check_run_options(struct args *args)
         return reject(
             "--node uses existing servers; remove --nodes, --runtime, --server and --image");
     if (overrides->mode == MODE_STRICT && overrides->max_ttl_ms == 0)
-        return reject(
-            "--node with --mode strict needs the --max-ttl that `redlock init` was given");
+        return reject("--node with --mode strict needs --max-ttl; use the value of your other "
+                      "strict clients");
     args->runtime = DB_EXTERNAL;
     overrides->external_servers = true;
     overrides->nodes = args->uri_count;
