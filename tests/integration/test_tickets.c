@@ -58,7 +58,7 @@ START_TEST(test_import_keeps_the_ttl_and_ignores_the_node_order)
 END_TEST
 
 /* The nodes that still have the key would otherwise block the next owner until it expires. */
-START_TEST(test_lost_import_deletes_its_keys)
+START_TEST(test_release_of_a_lost_import_deletes_its_keys)
 {
     char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
@@ -70,8 +70,8 @@ START_TEST(test_lost_import_deletes_its_keys)
     for (int i = 0; i <= N / 2; i++)
         servers_command(i, "DEL", "job", NULL);
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
-    AWAIT(servers_with_key("job") == 0);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
+    AWAIT(servers_with_key("job") == 0);
 }
 END_TEST
 
@@ -167,7 +167,7 @@ int main(void)
     tcase_add_test(tcase, test_verify_notices_missing_keys_and_changes_nothing);
     tcase_add_test(tcase, test_verify_ignores_late_and_restored_keys);
     tcase_add_test(tcase, test_wait_ready_needs_a_quorum);
-    tcase_add_test(tcase, test_lost_import_deletes_its_keys);
+    tcase_add_test(tcase, test_release_of_a_lost_import_deletes_its_keys);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
