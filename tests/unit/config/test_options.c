@@ -10,25 +10,28 @@
 #include "support.h"
 
 static char text[256];
+static redlock_error error = REDLOCK_ERROR_INIT;
 
-static redlock_options with_nodes(const char *const *nodes, size_t count)
+static const char *uris; /* the node list of the test */
+
+/* Select the node list, and return the default options. */
+static redlock_options with_nodes(const char *list)
 {
     redlock_options options;
 
+    uris = list;
     redlock_options_init(&options);
-    options.nodes = nodes;
-    options.node_count = count;
     return options;
 }
 
-static const char *const three[] = {"redis://a", "redis://b:7000/2", "unix:///run/c.sock"};
+static const char three[] = "redis://a,redis://b:7000/2,unix:///run/c.sock";
 
-static struct redlock__settings *create_settings(const char *const *nodes, size_t count)
+static struct redlock__settings *create_settings(const char *list)
 {
-    redlock_options options = with_nodes(nodes, count);
+    redlock_options options = with_nodes(list);
     struct redlock__settings *settings;
 
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, text, sizeof text), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, text, sizeof text), 0);
     return settings;
 }
 
@@ -39,7 +42,7 @@ static int validate_options(const redlock_options *options)
     int rc;
 
     memset(text, 0, sizeof text);
-    rc = redlock__settings_new(options, &settings, text, sizeof text);
+    rc = redlock__settings_parse(uris, options, &settings, text, sizeof text);
     ck_assert((rc == 0) == (settings != NULL));
     redlock__settings_free(settings);
     return rc;
@@ -157,7 +160,8 @@ START_TEST(test_invalid_uri_is_rejected)
     const char *reason = NULL;
     struct redlock__endpoint endpoint;
 
-    ck_assert_int_eq(redlock__endpoint_parse(bad[_i].uri, &endpoint, &reason), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__endpoint_parse(bad[_i].uri, &endpoint, &reason),
+                     REDLOCK_ERR_ARGUMENT);
     ck_assert_msg(strstr(reason, bad[_i].part) != NULL, "%s: %s", bad[_i].uri, reason);
 }
 END_TEST
@@ -225,8 +229,7 @@ END_TEST
 
 START_TEST(test_rediss_uri_requires_a_tls_build)
 {
-    const char *const nodes[] = {"rediss://:secret@h"};
-    redlock_options options = with_nodes(nodes, 1);
+    redlock_options options = with_nodes("rediss://:secret@h");
 
     if (REDLOCK__HAS_TLS) {
         ck_assert_int_eq(validate_options(&options), 0);
@@ -247,26 +250,27 @@ START_TEST(test_errors_never_quote_a_password)
         "rediss://u:SECRET@h:x", "redis://u:SECRET%@h",     "redis://u:SECRET@[x]",
         "redis://SECRET@h",
     };
-    const char *nodes[2] = {leaky[_i], "redis://b"};
-    redlock_options options = with_nodes(nodes, 2);
+    char list[64] = "";
+    redlock_options options = with_nodes(list);
 
+    (void)snprintf(list, sizeof list, "%s,redis://b", leaky[_i]);
     ck_assert_int_ne(validate_options(&options), 0);
     ck_assert_ptr_null(strstr(text, "SECRET"));
     ck_assert_ptr_nonnull(strstr(text, "node 1"));
-    ck_assert_int_eq(redlock__settings_new(&options, NULL, NULL, 0), validate_options(&options));
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, NULL, NULL, 0),
+                     validate_options(&options));
 }
 END_TEST
 
 START_TEST(test_error_names_duplicate_nodes)
 {
-    static const char *const pairs[][2] = {
-        {"redis://h", "redis://H:6379"},
-        {"redis://h:7/1", "redis://u:SECRET@h:7/2"},
-        {"redis://[::1]:1", "redis://[::1]:1"},
-        {"unix:///s", "unix://:SECRET@/s?db=1"},
+    static const char *const lists[] = {
+        "redis://h,redis://other,redis://H:6379",
+        "redis://h:7/1,redis://other,redis://u:SECRET@h:7/2",
+        "redis://[::1]:1,redis://other,redis://[::1]:1",
+        "unix:///s,redis://other,unix://:SECRET@/s?db=1",
     };
-    const char *nodes[3] = {pairs[_i][0], "redis://other", pairs[_i][1]};
-    redlock_options options = with_nodes(nodes, 3);
+    redlock_options options = with_nodes(lists[_i]);
 
     assert_rejected(&options, REDLOCK_ERR_MISCONFIGURED, "nodes 1 (");
     ck_assert_ptr_nonnull(strstr(text, "and 3 ("));
@@ -276,13 +280,12 @@ END_TEST
 
 START_TEST(test_password_option_is_for_nodes_without_one)
 {
-    const char *const nodes[] = {"redis://a", "redis://:own@b", "redis://user@c"};
-    redlock_options options = with_nodes(nodes, 3);
+    redlock_options options = with_nodes("redis://a,redis://:own@b,redis://user@c");
     struct redlock__settings *settings;
 
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 3, c:6379: a user needs a password");
     options.password = "common";
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
     ck_assert_str_eq(settings->endpoints[0].password, "common");
     ck_assert_str_eq(settings->endpoints[1].password, "own");
     ck_assert_str_eq(settings->endpoints[2].password, "common");
@@ -324,13 +327,13 @@ END_TEST
 
 START_TEST(test_defaults)
 {
-    struct redlock__settings *settings = create_settings(three, 3);
+    struct redlock__settings *settings = create_settings(three);
 
     ck_assert_uint_eq(settings->node_count, 3);
-    ck_assert_uint_eq(settings->quorum, 0); /* These two default to the membership record. */
+    ck_assert_uint_eq(settings->quorum, 0); /* selects a majority */
     ck_assert_int_eq(settings->max_ttl_ms, 0);
     ck_assert_uint_eq(settings->drift_ppm, 10000);
-    ck_assert(!settings->allow_eviction);
+    ck_assert(!settings->allow_eviction && !settings->read_only);
     ck_assert_int_eq(settings->connect_timeout_ms, 1000);
     ck_assert_int_eq(settings->response_timeout_ms, 2000);
     ck_assert_str_eq(settings->prefix, "");
@@ -346,50 +349,47 @@ START_TEST(test_response_timeout_is_at_least_the_node_timeout)
     static const struct {
         int64_t node_ms, response_ms, expected_ms;
     } cases[] = {{5000, 2000, 5000}, {500, 2000, 2000}, {0, 100, 100}};
-    redlock_options options = with_nodes(three, 3);
+    redlock_options options = with_nodes(three);
     struct redlock__settings *settings;
 
     options.node_timeout_ms = cases[_i].node_ms;
     options.response_timeout_ms = cases[_i].response_ms;
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
     ck_assert_int_eq(settings->response_timeout_ms, cases[_i].expected_ms);
     redlock__settings_free(settings);
 }
 END_TEST
 
+/* Select a list of `count` nodes, and return the default options. */
+static redlock_options with_node_count(uint32_t count)
+{
+    static char list[(REDLOCK_MAX_NODES + 1) * sizeof "redis://h00"];
+
+    list[0] = '\0';
+    for (uint32_t i = 0; i < count; i++)
+        (void)sprintf(list + strlen(list), "redis://h%u,", i);
+    return with_nodes(list);
+}
+
 START_TEST(test_node_count)
 {
-    static char names[REDLOCK_MAX_NODES + 1][32];
-    const char *nodes[REDLOCK_MAX_NODES + 1];
-    redlock_options options;
+    redlock_options options = with_node_count(REDLOCK_MAX_NODES);
 
-    for (int i = 0; i <= REDLOCK_MAX_NODES; i++) {
-        (void)snprintf(names[i], sizeof names[i], "redis://h%d", i);
-        nodes[i] = names[i];
-    }
-    options = with_nodes(nodes, REDLOCK_MAX_NODES);
     ck_assert_int_eq(validate_options(&options), 0);
-    options.node_count++;
+    options = with_node_count(REDLOCK_MAX_NODES + 1);
     assert_rejected(&options, REDLOCK_ERR_LIMIT, "from 1 to 31");
-    options.node_count = 0;
+    options = with_node_count(0);
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "no nodes were given");
-    options = with_nodes(NULL, 3);
+    options = with_nodes(NULL);
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "no nodes were given");
-    nodes[1] = NULL;
-    options = with_nodes(nodes, 3);
-    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 2: it is NULL");
 }
 END_TEST
 
 START_TEST(test_quorum_is_at_least_a_majority)
 {
-    static const char *const nodes[] = {"redis://a", "redis://b", "redis://c",
-                                        "redis://d", "redis://e", "redis://f",
-                                        "redis://g", "redis://h", "redis://i"};
-
     for (uint32_t n = 1; n <= 9; n++)
         for (uint32_t q = 0; q <= 10; q++) {
-            redlock_options options = with_nodes(nodes, n);
+            redlock_options options = with_node_count(n);
             options.quorum = q;
             if (q == 0 || (q >= n / 2 + 1 && q <= n))
                 ck_assert_int_eq(validate_options(&options), 0);
@@ -414,7 +414,7 @@ START_TEST(test_number_out_of_range)
         {"response_timeout_ms", offsetof(redlock_options, response_timeout_ms), 1, INT64_MIN,
          600001},
     };
-    redlock_options options = with_nodes(three, 3);
+    redlock_options options = with_nodes(three);
     int64_t *number = (int64_t *)(void *)((char *)&options + numbers[_i].offset);
 
     *number = numbers[_i].good;
@@ -430,7 +430,7 @@ END_TEST
 START_TEST(test_strings_out_of_range)
 {
     char long_text[8192];
-    redlock_options options = with_nodes(three, 3);
+    redlock_options options = with_nodes(three);
 
     memset(long_text, 'x', sizeof long_text);
     long_text[REDLOCK_MAX_PREFIX_LEN] = '\0';
@@ -458,13 +458,13 @@ START_TEST(test_options_struct_is_versioned_by_size)
         redlock_options known;
         char later[64];
     } newer;
-    redlock_options options = with_nodes(three, 3);
+    redlock_options options = with_nodes(three);
     struct redlock__settings *settings;
 
     options.size = offsetof(redlock_options, connect_timeout_ms);
     options.connect_timeout_ms = -5; /* beyond the size of the caller's struct */
     options.quorum = 3;
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
     ck_assert_int_eq(settings->connect_timeout_ms, 1000);
     ck_assert_uint_eq(settings->quorum, 3);
     redlock__settings_free(settings);
@@ -472,16 +472,16 @@ START_TEST(test_options_struct_is_versioned_by_size)
     options.size = offsetof(redlock_options, allow_eviction);
     options.connect_timeout_ms = 1;
     options.allow_eviction = 1;
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
     ck_assert(!settings->allow_eviction);
     options.size = sizeof options;
     redlock__settings_free(settings);
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
     ck_assert(settings->allow_eviction);
     redlock__settings_free(settings);
 
     memset(&newer, 0, sizeof newer);
-    newer.known = with_nodes(three, 3);
+    newer.known = with_nodes(three);
     newer.known.size = sizeof newer;
     ck_assert_int_eq(validate_options(&newer.known), 0);
     newer.later[60] = 1;
@@ -498,7 +498,7 @@ END_TEST
 
 static int check_lock(const redlock_lock_options *options, redlock_lock_options *checked)
 {
-    struct redlock__settings *settings = create_settings(three, 3);
+    struct redlock__settings *settings = create_settings(three);
     int rc = redlock__lock_options_check(settings, options, checked, text, sizeof text);
 
     redlock__settings_free(settings);
@@ -534,14 +534,41 @@ END_TEST
 
 START_TEST(test_configured_max_ttl_limits_the_ttl)
 {
-    redlock_options options = with_nodes(three, 3);
+    redlock_options options = with_nodes(three);
     struct redlock__settings *settings;
 
     options.max_ttl_ms = 60000;
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
     ck_assert_int_eq(settings->max_ttl_ms, 60000);
-    ck_assert_int_eq(redlock__ttl_check(settings, 60000, 0), 0);
-    ck_assert_int_eq(redlock__ttl_check(settings, 60001, 0), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__ttl_check(settings, 60000, 0, &error), 0);
+    ck_assert_int_eq(redlock__ttl_check(settings, 60001, 0, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_ptr_nonnull(strstr(error.message, "exceeds the maximum TTL of 60000 ms"));
+    redlock__settings_free(settings);
+}
+END_TEST
+
+START_TEST(test_fence_and_minimum_hold_depend_on_the_max_ttl)
+{
+    static const struct {
+        int64_t max_ttl_ms, min_hold_ms;
+        int fence;
+        const char *refusal;
+    } cases[] = {{0, 0, 1, "fence requires strict mode"},
+                 {0, 60001, 0, NULL},
+                 {60000, 60000, 1, NULL},
+                 {60000, 60001, 0, "exceeds the maximum TTL"}};
+    redlock_options options = with_nodes(three);
+    redlock_lock_options lock, checked;
+    struct redlock__settings *settings;
+
+    options.max_ttl_ms = cases[_i].max_ttl_ms;
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    redlock_lock_options_init(&lock);
+    lock.fence = cases[_i].fence;
+    lock.min_hold_ms = cases[_i].min_hold_ms;
+    ck_assert_int_eq(redlock__lock_options_check(settings, &lock, &checked, text, sizeof text),
+                     cases[_i].refusal != NULL ? REDLOCK_ERR_ARGUMENT : 0);
+    ck_assert(cases[_i].refusal == NULL || strstr(text, cases[_i].refusal) != NULL);
     redlock__settings_free(settings);
 }
 END_TEST
@@ -563,11 +590,12 @@ START_TEST(test_ttl_range)
         {10000, 9898, REDLOCK_ERR_ARGUMENT},
         {10000, 9897, 0},
     };
-    struct redlock__settings *settings = create_settings(three, 3);
+    struct redlock__settings *settings = create_settings(three);
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
-        ck_assert_int_eq(redlock__ttl_check(settings, cases[i].ttl_ms, cases[i].min_validity_ms),
-                         cases[i].rc);
+        ck_assert_int_eq(
+            redlock__ttl_check(settings, cases[i].ttl_ms, cases[i].min_validity_ms, &error),
+            cases[i].rc);
     redlock__settings_free(settings);
 }
 END_TEST
@@ -601,49 +629,54 @@ START_TEST(test_lock_options_struct_is_versioned_by_size)
 }
 END_TEST
 
-/* ---- keys and tokens ---------------------------------------------------- */
+/* ---- keys and tickets --------------------------------------------------- */
 
 START_TEST(test_full_key)
 {
     static char key[REDLOCK_MAX_KEY_LEN + 1];
     struct redlock__full_key full;
-    redlock_options options = with_nodes(three, 3);
+    redlock_options options = with_nodes(three);
     struct redlock__settings *settings;
 
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
-    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 1, &full), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 1, &full, &error), 0);
     ck_assert_ptr_eq(full.text, key);
     ck_assert_uint_eq(full.len, sizeof key - 1);
-    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key, &full), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key, &full, &error),
+                     REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full, &error),
+                     REDLOCK_ERR_ARGUMENT);
     /* RedLock.net and pottery use this prefix by default. */
-    ck_assert_int_eq(redlock__full_key(settings, "redlock:foo", 11, &full), 0);
+    ck_assert_int_eq(redlock__full_key(settings, "redlock:foo", 11, &full, &error), 0);
     redlock__settings_free(settings);
     options.prefix = "lib";
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, NULL, 0), 0);
-    ck_assert_int_eq(redlock__full_key(settings, "a\0b", 3, &full), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__full_key(settings, "a\0b", 3, &full, &error), 0);
     ck_assert_uint_eq(full.len, 6);
     ck_assert_mem_eq(full.text, "liba\0b", 6);
-    ck_assert_int_eq(redlock__full_key(settings, "", 0, &full), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 4, &full), 0);
-    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 3, &full), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock__full_key(settings, key, SIZE_MAX, &full), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock__full_key(settings, "redlock:x", 9, &full), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock__full_key(settings, "redlock", 7, &full), 0);
+    ck_assert_int_eq(redlock__full_key(settings, "", 0, &full, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 4, &full, &error), 0);
+    ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 3, &full, &error),
+                     REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, key, SIZE_MAX, &full, &error),
+                     REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, "libredlock:", 11, &full, &error),
+                     REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, "redlock:x", 9, &full, &error),
+                     REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock__full_key(settings, "redlock", 7, &full, &error), 0);
     redlock__settings_free(settings);
 }
 END_TEST
 
 START_TEST(test_fingerprint_depends_on_the_node_list)
 {
-    static const char *const lists[][3] = {
-        {"redis://a", "redis://b:7001/2", "unix:///run/c.sock"}, /* another port */
-        {"redis://a", "redis://b:7000/1", "unix:///run/c.sock"}, /* another database */
-        {"redis://a", "redis://b:7000/2", "unix:///run/d.sock"},
+    static const char *const lists[] = {
+        "redis://a,redis://b:7001/2,unix:///run/c.sock", /* another port */
+        "redis://a,redis://b:7000/1,unix:///run/c.sock", /* another database */
+        "redis://a,redis://b:7000/2,unix:///run/d.sock",
     };
-    struct redlock__settings *here = create_settings(three, 3),
-                             *there = create_settings(lists[_i], 3);
+    struct redlock__settings *here = create_settings(three), *there = create_settings(lists[_i]);
 
     ck_assert_uint_ne(here->ticket_list.fingerprint, there->ticket_list.fingerprint);
     redlock__settings_free(here);
@@ -653,9 +686,8 @@ END_TEST
 
 START_TEST(test_fingerprint_ignores_passwords)
 {
-    static const char *const list[] = {"redis://u:p@A:6379/0", "redis://:q@b:7000/2",
-                                       "unix://:r@/run/c.sock"};
-    struct redlock__settings *here = create_settings(three, 3), *there = create_settings(list, 3);
+    static const char list[] = "redis://u:p@A:6379/0,redis://:q@b:7000/2,unix://:r@/run/c.sock";
+    struct redlock__settings *here = create_settings(three), *there = create_settings(list);
 
     ck_assert_uint_eq(here->ticket_list.fingerprint, there->ticket_list.fingerprint);
     redlock__settings_free(here);
@@ -667,14 +699,12 @@ END_TEST
 
 START_TEST(test_every_result_code_has_a_message)
 {
-    for (int rc = REDLOCK_ERR_MISCONFIGURED; rc <= REDLOCK_OK; rc++) {
+    for (int rc = REDLOCK_ERR_AUTH; rc <= REDLOCK_OK; rc++) {
         bool known = rc >= REDLOCK_QUARANTINED || rc <= REDLOCK_ERR_ARGUMENT;
         ck_assert_msg((strcmp(redlock_strerror(rc), "unknown result") != 0) == known, "%d", rc);
-        ck_assert_int_eq(redlock_is_outcome(rc), rc > REDLOCK_ERR_ARGUMENT);
     }
-    ck_assert_int_eq(redlock_is_outcome(1), 0);
     ck_assert_str_eq(redlock_strerror(INT32_MIN), "unknown result");
-    for (int vote = REDLOCK_VOTE_NONE; vote <= REDLOCK_VOTE_INELIGIBLE; vote++)
+    for (int vote = REDLOCK_VOTE_NONE; vote <= REDLOCK_VOTE_SKIPPED; vote++)
         ck_assert_str_ne(redlock_vote_name((redlock_vote)vote), "unknown");
     ck_assert_str_eq(redlock_vote_name((redlock_vote)77), "unknown");
     ck_assert_str_ne(redlock_version(), "");
@@ -722,6 +752,7 @@ static Suite *options_suite(void)
     tcase_add_loop_test(locks, test_lock_option_out_of_range, 0, 11);
     tcase_add_test(locks, test_configured_max_ttl_limits_the_ttl);
     tcase_add_test(locks, test_lock_options_struct_is_versioned_by_size);
+    tcase_add_loop_test(locks, test_fence_and_minimum_hold_depend_on_the_max_ttl, 0, 4);
     tcase_add_test(locks, test_ttl_range);
     tcase_add_test(locks, test_full_key);
     tcase_add_loop_test(locks, test_fingerprint_depends_on_the_node_list, 0, 3);

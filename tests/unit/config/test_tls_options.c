@@ -10,16 +10,18 @@
 #include "support.h"
 
 static char text[256];
-static const char *const mixed[] = {"redis://a", "rediss://b", "unix:///run/c.sock"};
-static const char *const plain[] = {"redis://a", "unix:///run/c.sock"};
+static const char mixed[] = "redis://a,rediss://b,unix:///run/c.sock";
+static const char plain[] = "redis://a,unix:///run/c.sock";
 
-static redlock_options with_nodes(const char *const *nodes, size_t count)
+static const char *uris; /* the node list of the test */
+
+/* Select the node list, and return the default options. */
+static redlock_options with_nodes(const char *list)
 {
     redlock_options options;
 
+    uris = list;
     redlock_options_init(&options);
-    options.nodes = nodes;
-    options.node_count = count;
     return options;
 }
 
@@ -29,7 +31,7 @@ static int validate_options(const redlock_options *options)
     int rc;
 
     memset(text, 0, sizeof text);
-    rc = redlock__settings_new(options, &settings, text, sizeof text);
+    rc = redlock__settings_parse(uris, options, &settings, text, sizeof text);
     redlock__settings_free(settings);
     return rc;
 }
@@ -103,28 +105,27 @@ START_TEST(test_other_schemes_do_not_use_tls)
     const char *reason = NULL;
 
     for (size_t i = 0; i < 2; i++) {
-        ck_assert_int_eq(redlock__endpoint_parse(plain[i], &endpoint, &reason), 0);
+        ck_assert_int_eq(
+            redlock__endpoint_parse(i == 0 ? "redis://a" : "unix:///s", &endpoint, &reason), 0);
         ck_assert(!endpoint.tls);
         redlock__endpoint_clear(&endpoint);
     }
 }
 END_TEST
 
-/* Enabling TLS changes neither a node's identity nor the fingerprint in exported tokens. */
+/* Enabling TLS changes neither a node's identity nor the fingerprint in tickets. */
 START_TEST(test_address_excludes_the_scheme)
 {
-    static const char *const twice[] = {"redis://h:1", "rediss://H:1"};
-    static const char *const with[] = {"rediss://h:1"}, *const without[] = {"redis://h:1"};
-    redlock_options options = with_nodes(twice, 2);
+    redlock_options options = with_nodes("redis://h:1,rediss://H:1");
     struct redlock__settings *a, *b;
 
     assert_rejected(&options, REDLOCK_ERR_MISCONFIGURED, "one server");
     if (!REDLOCK__HAS_TLS)
         SKIP("built without TLS");
-    options = with_nodes(with, 1);
-    ck_assert_int_eq(redlock__settings_new(&options, &a, NULL, 0), 0);
-    options = with_nodes(without, 1);
-    ck_assert_int_eq(redlock__settings_new(&options, &b, NULL, 0), 0);
+    options = with_nodes("rediss://h:1");
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &a, NULL, 0), 0);
+    options = with_nodes("redis://h:1");
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &b, NULL, 0), 0);
     ck_assert_uint_eq(a->ticket_list.fingerprint, b->ticket_list.fingerprint);
     redlock__settings_free(a);
     redlock__settings_free(b);
@@ -136,7 +137,7 @@ END_TEST
 START_TEST(test_options_are_copied)
 {
     char ca[] = "ca", cert[] = "cert", key[] = "key", name[] = "name";
-    redlock_options options = with_nodes(mixed, 3);
+    redlock_options options = with_nodes(mixed);
     struct redlock__settings *settings;
 
     if (!REDLOCK__HAS_TLS)
@@ -146,7 +147,7 @@ START_TEST(test_options_are_copied)
     options.key_file = key;
     options.server_name = name;
     options.tls_min = 13;
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, text, sizeof text), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, text, sizeof text), 0);
     ca[0] = cert[0] = key[0] = name[0] = 'X';
     ck_assert(settings->tls.enabled);
     ck_assert_str_eq(settings->tls.ca_file, "ca");
@@ -160,10 +161,10 @@ END_TEST
 
 START_TEST(test_default_is_no_tls)
 {
-    redlock_options options = with_nodes(plain, 2);
+    redlock_options options = with_nodes(plain);
     struct redlock__settings *settings;
 
-    ck_assert_int_eq(redlock__settings_new(&options, &settings, text, sizeof text), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, text, sizeof text), 0);
     ck_assert(!settings->tls.enabled);
     ck_assert_ptr_null(settings->tls.ca_file);
     redlock__settings_free(settings);
@@ -176,7 +177,7 @@ END_TEST
 /* Accepting such an option would suggest that the traffic is encrypted. */
 START_TEST(test_tls_options_require_a_tls_node)
 {
-    redlock_options options = with_nodes(plain, 2);
+    redlock_options options = with_nodes(plain);
 
     options.ca_file = "x";
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "ca_file requires at least one rediss:// node");
@@ -200,7 +201,7 @@ END_TEST
 
 START_TEST(test_misplaced_uri_is_rejected_without_being_quoted)
 {
-    redlock_options options = with_nodes(mixed, 3);
+    redlock_options options = with_nodes(mixed);
     const char **fields[] = {&options.ca_file, &options.cert_file, &options.key_file,
                              &options.server_name};
 
@@ -213,7 +214,7 @@ END_TEST
 
 START_TEST(test_values_are_checked)
 {
-    redlock_options options = with_nodes(mixed, 3);
+    redlock_options options = with_nodes(mixed);
     char name[REDLOCK__MAX_HOST_LEN + 2];
 
     options.cert_file = "x";
