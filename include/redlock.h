@@ -399,6 +399,12 @@ struct redlock_options {
     int allow_eviction;
 
     /**
+     * Set to 1 for a client that only observes the nodes. It never writes to them, so it starts no
+     * quarantine, and calls that would write return REDLOCK_ERR_STATE. Default: 0.
+     */
+    int read_only;
+
+    /**
      * PEM file of trusted CAs. The default, NULL, selects the system trust store. Certificates are
      * always verified. A server certificate that is itself in this file is pinned: it needs neither
      * a trusted issuer nor a name that matches the URI. The TLS options require a `rediss://` node.
@@ -442,12 +448,6 @@ struct redlock_options {
      * most REDLOCK_MAX_LABEL_LEN printable ASCII characters. Default: NULL.
      */
     const char *label;
-
-    /**
-     * Set to 1 for a client that only observes the nodes. It never writes to them, so it starts no
-     * quarantine, and calls that would write return REDLOCK_ERR_STATE. Default: 0.
-     */
-    int read_only;
 };
 
 /**
