@@ -137,7 +137,7 @@ rejects "remove --nodes" run no-faults --node redis://127.0.0.1:1 --nodes 3
 rejects "--image applies to containers" run no-faults --runtime process --image redis
 rejects "--server applies to local processes" run no-faults --image redis --server true
 rejects "--cacert needs" run no-faults --node redis://127.0.0.1:1 --cacert ca.pem
-rejects "needs the --max-ttl" run no-faults --node redis://127.0.0.1:1 --mode strict
+rejects "needs --max-ttl" run no-faults --node redis://127.0.0.1:1 --mode strict
 
 begin_step "help and documentation"
 exits 0 harness --version
