@@ -1,5 +1,5 @@
 /*
- * The counted set of a lease, on real servers. Covers two scenarios in which a naive extend
+ * The counted set of a lock, on real servers. Covers two scenarios in which a naive extend
  * would succeed after another client has held the lock (see docs/safety.md), and renewal while
  * nodes fail and return.
  *
@@ -324,7 +324,7 @@ START_TEST(test_extend_restores_missing_keys)
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* adds them to the counted set */
     AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(redlock_margin(lock), 2);
-    servers_kill(0); /* the lease now survives two failures */
+    servers_kill(0); /* the lock now survives two failures */
     servers_kill(1);
     AWAIT(is_idle_with_nodes(client, 3));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);

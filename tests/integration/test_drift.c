@@ -1,5 +1,5 @@
 /*
- * Detection of server clock jumps and drift, and their effect on leases.
+ * Detection of server clock jumps and drift, and their effect on locks.
  *
  * The tests read CLOCK_BOOTTIME, as the library does, before and after each measurement, and
  * assert against the less favourable reading.

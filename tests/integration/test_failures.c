@@ -712,7 +712,7 @@ START_TEST(test_dead_peers_raise_no_signal)
 }
 END_TEST
 
-/* ---- a paused holder ----------------------------------------------------- */
+/* ---- a paused owner ----------------------------------------------------- */
 
 /* Acquire a lock, block in read() while the test pauses this process, and check that the lock
  * has expired. Returns 0, or the number of the first failed check. */
@@ -740,7 +740,7 @@ static int run_paused_holder(int from_test, int to_test)
     return 0;
 }
 
-/* A holder is stopped until another client has acquired the lock. When it resumes, it reports the
+/* A owner is stopped until another client has acquired the lock. When it resumes, it reports the
  * lock as expired and leaves the keys of the next owner alone. */
 START_TEST(test_paused_holder_sees_expiry)
 {
@@ -757,7 +757,7 @@ START_TEST(test_paused_holder_sees_expiry)
     ck_assert_int_eq(read(to_test[0], &byte, 1), 1);
     ck_assert_int_eq(kill(holder, SIGSTOP), 0);
     ck_assert_int_eq(waitpid(holder, &status, WUNTRACED), holder);
-    ck_assert_int_eq(write(to_holder[1], &byte, 1), 1); /* lets the holder continue on SIGCONT */
+    ck_assert_int_eq(write(to_holder[1], &byte, 1), 1); /* lets the owner continue on SIGCONT */
     client = client_of(servers_uris(), N, 2000);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);

@@ -63,7 +63,7 @@ static void record_token(const redlock_lock *lock, int64_t before)
     if (token <= before)
         record_failure("a token did not increase", token, before);
     if (token < largest && redlock_remaining_ms(lock) > TTL_MS / 2)
-        record_failure("a holder was refused", token, largest);
+        record_failure("an owner was refused", token, largest);
     if (latest != NULL && redlock_is_held(latest) && redlock_is_held(lock))
         record_failure("two locks were held at once", token, redlock_fencing_token(latest));
     latest = lock;

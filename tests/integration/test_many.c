@@ -1,5 +1,5 @@
 /*
- * Many leases and many threads of one client, on real servers.
+ * Many locks and many threads of one client, on real servers.
  */
 #include <check.h>
 #include <poll.h>
@@ -19,7 +19,7 @@ enum {
     STACK = 256 * 1024
 };
 
-/* Every lease is renewed twice, at a third of its TTL each time. */
+/* Every lock is renewed twice, at a third of its TTL each time. */
 START_TEST(test_many_leases_are_renewed)
 {
     static redlock_lock *locks[MAX_LEASES];

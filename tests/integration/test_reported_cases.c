@@ -1,6 +1,6 @@
 /*
  * Problems reported by users of other lock libraries: unreachable nodes, wall clock changes,
- * uninterruptible backoff, thread leaks, and finding the holder of a key.
+ * uninterruptible backoff, thread leaks, and finding the owner of a key.
  *
  * This program replaces clock_gettime() so that tests can shift CLOCK_REALTIME.
  */
@@ -254,7 +254,7 @@ static void assert_remaining(int64_t left_ms, int64_t ttl_ms)
 }
 
 /* An owner of three keys holds the lock until the first one expires. A 2-2-1 split has no
- * holder. */
+ * owner. */
 START_TEST(test_inspect_reports_each_node_and_the_majority)
 {
     static const char *const owners[N] = {"anna", "anna", "ben", "anna", "ben"};

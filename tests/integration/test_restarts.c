@@ -1,6 +1,6 @@
 /*
  * Tests of mutual exclusion when nodes restart empty while a lock is held. Negative controls show
- * that the same scenario has two holders without strict mode.
+ * that the same scenario has two owners without strict mode.
  */
 #include <check.h>
 #include <poll.h>
@@ -22,7 +22,7 @@ struct contender {
     bool short_lived; /* a new client for each attempt */
     redlock_lock *held;
     atomic_bool stop;
-    atomic_int attempts, acquired, overlaps; /* `overlaps` counts double holders */
+    atomic_int attempts, acquired, overlaps; /* `overlaps` counts double owners */
     atomic_llong first_ms;                   /* time of the first success */
     int error;                               /* last unexpected error, or 0 */
 };
@@ -110,7 +110,7 @@ static struct contender make_contender(const struct contest *contest)
                               .short_lived = contest->short_lived};
 }
 
-/* Two nodes restart empty in quick succession. The holder keeps renewing on the other three. */
+/* Two nodes restart empty in quick succession. The owner keeps renewing on the other three. */
 START_TEST(test_holder_outlives_two_restarts)
 {
     const struct contest *contest = &contests[_i];
@@ -174,7 +174,7 @@ START_TEST(test_three_restarts_end_the_lease)
 END_TEST
 
 /* The scenario that requires the quarantine. A lock is held on three nodes and one of them
- * restarts empty, so three nodes are free. The holder is partitioned from that node and cannot
+ * restarts empty, so three nodes are free. The owner is partitioned from that node and cannot
  * notice. */
 struct scenario {
     struct proxy *proxy;
@@ -205,7 +205,7 @@ static void begin_scenario(struct scenario *scenario, struct contender *contende
     crash_and_restart(0);
 }
 
-/* Stop the contender and free the holder and its proxy. */
+/* Stop the contender and free the owner and its proxy. */
 static void end_scenario(struct scenario *scenario, struct contender *contender)
 {
     stop_contender(contender);
@@ -240,7 +240,7 @@ START_TEST(test_no_overlap_when_the_quarantine_ends)
     await_quarantine_start(watcher, 0);
     skip_time(redlock_remaining_ms(scenario.lock) - UNSKIPPED_MS);
     AWAIT(contender.acquired > 0);
-    skip_time(QUARANTINE_MS); /* It outlasts the lease by however long the restart took. */
+    skip_time(QUARANTINE_MS); /* It outlasts the lock by however long the restart took. */
     AWAIT(all_can_vote(watcher));
     end_scenario(&scenario, &contender);
     ck_assert_int_eq(contender.overlaps, 0);
@@ -248,7 +248,7 @@ START_TEST(test_no_overlap_when_the_quarantine_ends)
 }
 END_TEST
 
-/* Negative controls: standard mode protects neither new nodes nor a holder with a longer TTL. */
+/* Negative controls: standard mode protects neither new nodes nor an owner with a longer TTL. */
 START_TEST(test_standard_mode_on_new_nodes_has_two_holders)
 {
     struct contender contender = make_contender(&contests[_i]);

@@ -3,7 +3,7 @@
  *
  * In the contention tests, threads acquire and release at random, and are delayed at random after
  * unlocking a mutex and around poll. A lost wake-up makes a call hang, and a counter detects two
- * holders. Failures print the seed.
+ * owners. Failures print the seed.
  */
 #include <dlfcn.h>
 #include <pthread.h>
@@ -153,7 +153,7 @@ struct workload {
     redlock_client *client;
     int key_count; /* number of keys that the threads share */
     _Atomic long acquired, gave_up;
-    _Atomic int holders[MAX_WORKERS]; /* current holders of each key */
+    _Atomic int owners[MAX_WORKERS]; /* current owners of each key */
     _Atomic int max_holders;
     atomic_bool wrong_result;
 };
@@ -169,7 +169,7 @@ static uint32_t random_below(struct worker *worker, uint32_t below)
     return (worker->random >> 16) % below;
 }
 
-/* Hold `lock` for a random time, record the number of concurrent holders, and release it. */
+/* Hold `lock` for a random time, record the number of concurrent owners, and release it. */
 static void hold_and_release(struct workload *workload, struct worker *worker, int key_index,
                              redlock_lock *lock)
 {

@@ -72,7 +72,7 @@ static redlock_client *connect_client(void)
     return connect_client_to(servers_uris(), NULL);
 }
 
-/* Hold "job" for a millisecond, recording errors and concurrent holders in `shared`. */
+/* Hold "job" for a millisecond, recording errors and concurrent owners in `shared`. */
 static void hold_briefly(redlock_client *client, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
@@ -102,7 +102,7 @@ static void await_children(int count)
     }
 }
 
-/* Wait for `count` children, and assert that there were no errors and no overlapping holders. */
+/* Wait for `count` children, and assert that there were no errors and no overlapping owners. */
 static void finish_children(int count)
 {
     await_children(count);
