@@ -143,7 +143,7 @@ START_TEST(test_fencing_requires_initialized_nodes)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "DEL", "libredlock:epoch", NULL);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    driver_assert_output(&driver, "redlock init");
+    driver_assert_output(&driver, "fencing requires initialized nodes; run 'redlock init'");
     ck_assert_int_eq(RUN(&driver, "run", "--fence", "k", "--", "true"), MISCONFIGURED);
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), MISCONFIGURED);
     driver_assert_output(&driver, "\"result\":\"misconfigured\"");

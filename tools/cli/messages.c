@@ -325,12 +325,19 @@ static void report_no_quorum(const struct client *client, const char *key)
 
 static void report_misconfigured(const struct client *client, const char *key)
 {
+    struct node_status health;
+
+    node_status_read(client, &health);
     if (client->not_a_lock)
         message_print(
             client->args,
             "the key %s holds data that is not a lock. Choose another key, or delete this "
             "one with DEL if the data is not needed",
             key);
+    else if (client->args->fence &&
+             node_status_count_fencing(&health, REDLOCK_FENCING_MISSING) >= client->quorum)
+        message_print(client->args, "%s: fencing requires initialized nodes; run 'redlock init'",
+                      key);
     else
         message_print(client->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
     report_nodes(client);

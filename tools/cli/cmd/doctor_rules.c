@@ -360,10 +360,10 @@ static void check_quorum(const struct doctor_data *data, struct findings *findin
         add_finding(findings, FINDING_ERROR, "misconfigured", ALL_NODES, "fix the errors above",
                     "locks are unavailable because the nodes are misconfigured");
     else if (granting < needed && ms > 0)
-        add_finding(
-            findings, FINDING_ERROR, "no_quorum", ALL_NODES, "wait, or fix the errors above",
-            "%zu of %zu nodes can vote and the quorum is %zu, so locks are unavailable for %s",
-            granting, n, needed, duration_text(ms, left));
+        add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
+                    "%zu of %zu nodes can vote and the quorum is %zu, so locks are unavailable for "
+                    "at least %s",
+                    granting, n, needed, duration_text(ms, left));
     else if (granting < needed)
         add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
                     "%zu of %zu nodes %s and the quorum is %zu, so locks are unavailable", granting,
