@@ -1,1253 +1,755 @@
 /*
- * Tests when a node can vote, the reason given to the user, and when its membership record is
- * rewritten. Node 0 is the node under test.
+ * Tests when a node can vote, when its marker is written, and how the nodes are compared. Each test
+ * describes what a server reports, and advances `now` by hand.
  */
+#include "membership/member.h"
+
+#include <check.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
 #include "membership/monitor.h"
-#include "membership_fixture.h"
+#include "support.h"
+#include "util/arith.h"
 
-static struct redlock__server_info info; /* the latest server info of node 0 */
-
-/* Deliver `info` as node 0's reply to `command`. Return true if the node may have lost locks. */
-static bool deliver_reply(enum redlock__command command)
-{
-    return redlock__member_handle_reply(&members[0], command, &info, now);
-}
-
-static bool reply_replicas(int64_t replicas)
-{
-    info.replicas = replicas;
-    info.known[REDLOCK__INFO_REPLICATION] = true;
-    return deliver_reply(REDLOCK__CMD_INFO_REPLICATION);
-}
-
-/* Deliver a first-seen key that is age_s seconds old. Return true if it reveals a flush. */
-static bool reply_first_seen(const char *value, int64_t age_s)
-{
-    info.known[REDLOCK__INFO_FIRST_SEEN] = true;
-    info.errors[REDLOCK__INFO_FIRST_SEEN][0] = '\0';
-    snprintf(info.first_seen, sizeof(info.first_seen), "%s", value);
-    info.first_seen_age_us = age_s * 1000000;
-    info.first_seen_sent_ns = now;
-    return deliver_reply(REDLOCK__CMD_FIRST_SEEN);
-}
-
-static bool reply_no_record(void)
-{
-    info.has_record = false;
-    info.record_text[0] = '\0';
-    info.known[REDLOCK__INFO_RECORD] = true;
-    return deliver_reply(REDLOCK__CMD_READ_RECORD);
-}
-
-static bool reply_record(const struct redlock__record *record)
-{
-    set_record(&info, record);
-    return deliver_reply(REDLOCK__CMD_READ_RECORD);
-}
-
-static bool needs_record(struct redlock__record *record)
-{
-    return redlock__member_needs_record(&members[0], &membership, now, record);
-}
-
-static bool needs_observation(void)
-{
-    return redlock__member_needs_observation(&members[0], &membership, now);
-}
-
-/* Connect node 0 in run b with a record from run a. */
-static void connect_restarted(void)
-{
-    connect_initialized_others();
-    info = make_initialized_info(0, 'b', 'a');
-    info.uptime_s = 5;
-    ck_assert(!complete_handshake(0, &info));
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-}
-
-static void set_durable_settings(void)
-{
-    info.known[REDLOCK__INFO_SETTINGS] = info.durable = true;
-}
-
-/* Prepare `info` for a durable node 0 in run b with a record from run a, without connecting it. */
-static void prepare_durable_restart(void)
-{
-    struct redlock__record record = make_record(0, 'a');
-    connect_initialized_others();
-    record.durable = true;
-    info = make_info(0, 'b');
-    set_durable_settings();
-    set_record(&info, &record);
-}
-
-/* ---- kinds of eligibility ----------------------------------------------- */
-
-static void has_no_handshake(void)
-{
-    members[0].handshake_done = false;
-}
-
-static void is_replica(void)
-{
-    info.replica = true;
-}
-
-static void is_duplicate(void)
-{
-    make_run_id(info.run_id, 3, 'a');
-}
-
-static void has_unknown_record(void)
-{
-    snprintf(info.record_text, sizeof(info.record_text), "redlock=2 anything");
-}
-
-static void is_retired(void)
-{
-    struct redlock__record record = make_record(0, 'a');
-    record.retired = true;
-    set_record(&info, &record);
-}
-
-static void refuse_info(enum redlock__info_kind kind)
-{
-    info.known[kind] = false;
-    snprintf(info.errors[kind], sizeof(info.errors[kind]), "NOPERM this user may not");
-}
-
-static void refuses_server(void)
-{
-    info.run_id[0] = '\0';
-    refuse_info(REDLOCK__INFO_SERVER);
-}
-
-static void refuses_replication(void)
-{
-    refuse_info(REDLOCK__INFO_REPLICATION);
-}
-
-static void refuses_record(void)
-{
-    info.has_record = false;
-    refuse_info(REDLOCK__INFO_RECORD);
-}
-
-static void is_healthy(void)
-{
-}
-
-static void has_no_record(void)
-{
-    info.has_record = false;
-    info.record_text[0] = '\0';
-}
-
-static const struct {
-    void (*change)(void);
-    redlock_eligibility kind;
-    bool votes_eventually;
-    const char *reason;
-} kinds[] = {
-    {has_no_handshake, REDLOCK_ELIGIBILITY_UNKNOWN, false, "not connected yet"},
-    {is_replica, REDLOCK_ELIGIBILITY_REPLICA, false, "list its primary instead"},
-    {is_duplicate, REDLOCK_ELIGIBILITY_DUPLICATE, false,
-     "the same server as 10.0.0.4:6379 (run id 000000000000...)"},
-    {has_unknown_record, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH, false,
-     "cannot be parsed; a newer libredlock may have written it"},
-    {is_retired, REDLOCK_ELIGIBILITY_RETIRED, false, "list its replacement instead"},
-    {refuses_server, REDLOCK_ELIGIBILITY_UNREADABLE, false,
-     "strict mode needs server info: NOPERM this user may not; grant +info"},
-    {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +info"},
-    {refuses_record, REDLOCK_ELIGIBILITY_UNREADABLE, false, "; grant +get ~libredlock:*"},
-    {is_healthy, REDLOCK_ELIGIBILITY_CAN_VOTE, true, "its membership record is current"},
-    {has_no_record, REDLOCK_ELIGIBILITY_QUARANTINED, true,
-     "has no membership record, so it is new or lost its data; can vote in 62 s"},
-};
+#define S(n) ((n)*INT64_C(1000) * REDLOCK__MS)
+#define QUARANTINE (61602 * REDLOCK__MS) /* 60 s + 1% + 2 ms + 1 s */
+#define LENGTH(array) ((int)(sizeof(array) / sizeof(array)[0]))
 
 enum {
-    HEALTHY = 8 /* index of is_healthy in kinds[] */
+    MEMBERS = 5,
+    ALL = (1 << MEMBERS) - 1,
+    NEW_ID = 9
 };
 
-/* Connect all nodes, with node 0 in the state kinds[kind]. */
-static void connect_as(size_t kind)
+/* Stored markers. The servers' clocks start at 2000 s, so OLD is mature and NEW is 10 s old. */
+#define MARKER(run, promotion, id, durable, since)                                                 \
+    "run=" #run " promotion=" #promotion " id=000000000000000" #id " durable=" #durable            \
+    " since=" since
+#define OLD "1000000000"
+#define NEW "1990000000"
+#define FUTURE "3000000000"
+#define SERVER_TIME "-1" /* in a planned marker */
+#define PLAIN_MARKER MARKER(a, none, 1, 0, OLD)
+#define DURABLE_MARKER MARKER(a, none, 1, 1, OLD)
+
+/* How a server differs from a primary that has no AOF and does not replicate. */
+enum {
+    DURABLE = 1 << 0,
+    EVERYSEC = 1 << 1,
+    REPLICA = 1 << 2,
+    HAS_REPLICAS = 1 << 3,
+    HIDES_REPLICAS = 1 << 4,
+    PROMOTED = 1 << 5,       /* reports the promotion p */
+    PROMOTED_AGAIN = 1 << 6, /* reports the promotion q */
+    EVICTS = 1 << 7,
+    SENTINEL = 1 << 8,
+    CLUSTER = 1 << 9,
+    REFUSES_WRITE = 1 << 10,
+    NO_SERVER_INFO = 1 << (16 + REDLOCK__INFO_SERVER),
+    NO_ROLE = 1 << (16 + REDLOCK__INFO_REPLICATION),
+    NO_CONFIG = 1 << (16 + REDLOCK__INFO_SETTINGS),
+    NO_SCRIPTS = 1 << (16 + REDLOCK__INFO_MARKER),
+    NO_ZRANGE = 1 << (16 + REDLOCK__INFO_FENCE_STATE)
+};
+
+struct server {
+    const char *run_id, *marker;
+    unsigned traits;
+};
+
+static const struct server healthy = {"a", PLAIN_MARKER, 0};
+
+static struct redlock__membership membership;
+static struct redlock__member members[MEMBERS];
+static int64_t now, server_offset_ns;
+
+static void setup(void)
 {
-    for (uint32_t i = MEMBERS; i-- > 1;) {
-        struct redlock__server_info others = make_initialized_info(i, 'a', 'a');
-        complete_handshake(i, &others);
+    now = server_offset_ns = S(1000);
+    membership = (struct redlock__membership){.node_count = MEMBERS,
+                                              .quorum = 3,
+                                              .drift_ppm = 10000,
+                                              .strict = true,
+                                              .max_ttl_ms = 60000};
+    for (uint32_t i = 0; i < MEMBERS; i++)
+        redlock__member_init(&members[i], (char[]){'n', (char)('0' + i), '\0'});
+}
+
+/* Return the server info that `server` reports. Standard mode does not read the marker. */
+static struct redlock__server_info make_info(struct server server)
+{
+    unsigned traits = server.traits;
+    struct redlock__server_info info = {
+        .mode = traits & SENTINEL  ? REDLOCK__SERVER_SENTINEL
+                : traits & CLUSTER ? REDLOCK__SERVER_CLUSTER
+                                   : REDLOCK__SERVER_STANDALONE,
+        .uptime_s = 1000000,
+        .uptime_read_ns = now,
+        .replica = traits & REPLICA,
+        .replicas = traits & HIDES_REPLICAS ? -1 : (traits & HAS_REPLICAS) != 0,
+        .durable = traits & DURABLE,
+        .aof_disabled = !(traits & (DURABLE | EVERYSEC | NO_CONFIG)),
+        .marker_clock = {(now + server_offset_ns) / 1000, now - REDLOCK__MS, now}};
+
+    strcpy(info.run_id, server.run_id);
+    strcpy(info.marker_text, server.marker);
+    strcpy(info.promotion, traits & PROMOTED ? "p" : traits & PROMOTED_AGAIN ? "q" : "none");
+    strcpy(info.eviction_policy, traits & EVICTS ? "volatile-lru" : "");
+    strcpy(info.marker_write_error, traits & REFUSES_WRITE ? "NOPERM no" : "");
+    for (int kind = 0; kind < REDLOCK__INFO_KINDS; kind++) {
+        info.known[kind] = (traits >> (16 + kind) & 1) == 0;
+        strcpy(info.errors[kind], info.known[kind] ? "" : "NOPERM no");
     }
-    info = make_initialized_info(0, 'a', 'a');
-    kinds[kind].change();
-    complete_handshake(0, &info);
-    if (kinds[kind].change == has_no_handshake)
-        has_no_handshake();
-    update_membership();
-    if (kinds[kind].kind == REDLOCK_ELIGIBILITY_DUPLICATE) /* node 0 is never flagged itself */
-        members[0].duplicate_of = &members[3];
+    info.known[REDLOCK__INFO_MARKER] &= membership.strict;
+    return info;
 }
 
-START_TEST(test_each_eligibility_has_a_reason)
+/* Complete a handshake of node i. Return true if it may have lost locks. */
+static bool connect_node(uint32_t i, struct server server)
 {
-    connect_as((size_t)_i);
-    struct redlock__eligibility eligibility = eligibility_of(0);
-    assert_kind(0, kinds[_i].kind);
-    ck_assert_int_eq(eligibility.can_vote_at_ns != REDLOCK__NEVER, kinds[_i].votes_eventually);
-    assert_reason(0, kinds[_i].reason);
+    struct redlock__server_info info = make_info(server);
+
+    return redlock__member_handle_handshake(&members[i], &membership, &info, now);
+}
+
+/* Deliver the reply of node 0 to `command`. Return true if the node may have lost locks. */
+static bool deliver(enum redlock__command command, struct server server)
+{
+    struct redlock__server_info info = make_info(server);
+
+    return redlock__member_handle_reply(&members[0], &membership, command, &info, now);
+}
+
+static bool sample(struct server server)
+{
+    return deliver(REDLOCK__CMD_INFO_REPLICATION, server);
+}
+
+/* Assert the kind of node i's eligibility, and that the reason contains `part`. */
+static void assert_eligibility(uint32_t i, redlock_eligibility kind, const char *part)
+{
+    struct redlock__eligibility found = redlock__member_eligibility(&members[i], &membership, now);
+
+    ck_assert_msg(found.kind == kind && strstr(found.text, part) != NULL, "kind %d: %s",
+                  (int)found.kind, found.text);
+    ck_assert_int_eq(found.can_vote, kind == REDLOCK_ELIGIBILITY_CAN_VOTE);
+}
+
+/* Assert the time until node 0 can vote. */
+static void assert_wait(int64_t wait_ns)
+{
+    struct redlock__eligibility found = redlock__member_eligibility(&members[0], &membership, now);
+
+    ck_assert_int_eq(found.can_vote_at_ns, redlock__add_saturating(now, wait_ns));
+    ck_assert_int_eq(found.can_vote, wait_ns == 0);
+}
+
+/* Return the marker that node 0 is to be given, or NULL. */
+static const char *plan_marker(bool clocks_compared)
+{
+    static char text[REDLOCK__MARKER_LEN];
+    struct redlock__marker marker;
+
+    if (!redlock__member_plan_marker(&members[0], &membership, NEW_ID, clocks_compared, now,
+                                     &marker))
+        return NULL;
+    redlock__marker_format_head(&marker, text);
+    (void)sprintf(text + strlen(text), "%" PRId64, marker.since_us);
+    return text;
+}
+
+/* ---- the first handshake ------------------------------------------------ */
+
+#define REPLACED(run, promotion, durable)                                                          \
+    QUARANTINE, MARKER(run, promotion, 9, durable, SERVER_TIME)
+
+static const struct {
+    struct server server;
+    int64_t wait_ns;
+    const char *written;
+} markers[] = {
+    /* Current. */
+    {{"a", PLAIN_MARKER, 0}, 0, NULL},
+    {{"a", PLAIN_MARKER, DURABLE}, 0, NULL},
+    {{"a", MARKER(a, none, 1, 0, "0"), 0}, 0, NULL},
+    {{"a", MARKER(a, none, 1, 0, NEW), 0}, QUARANTINE - S(10), NULL},
+    {{"a", MARKER(a, none, 1, 0, "2000000000"), 0}, QUARANTINE, NULL},
+    {{"a", MARKER(a, none, 1, 0, FUTURE), 0}, QUARANTINE, MARKER(a, none, 1, 0, SERVER_TIME)},
+    {{"a", MARKER(a, p, 1, 0, OLD), PROMOTED}, 0, NULL},
+    {{"a", MARKER(a, p, 1, 0, OLD), 0}, 0, NULL}, /* the backlog has expired */
+    /* Current and durable. */
+    {{"a", DURABLE_MARKER, DURABLE}, 0, NULL},
+    {{"a", DURABLE_MARKER, NO_CONFIG}, 0, NULL},
+    {{"a", DURABLE_MARKER, EVERYSEC}, 0, PLAIN_MARKER},
+    {{"a", DURABLE_MARKER, DURABLE | HAS_REPLICAS}, 0, PLAIN_MARKER},
+    {{"a", DURABLE_MARKER, NO_CONFIG | HAS_REPLICAS}, 0, PLAIN_MARKER},
+    {{"a", DURABLE_MARKER, 0}, REDLOCK__NEVER, NULL},
+    /* Missing. */
+    {{"a", "", 0}, REPLACED(a, none, 0)},
+    {{"a", "", DURABLE}, REPLACED(a, none, 1)},
+    {{"a", "", NO_CONFIG}, REPLACED(a, none, 0)},
+    {{"a", "", DURABLE | HAS_REPLICAS}, REPLACED(a, none, 0)},
+    /* From before a promotion. */
+    {{"a", PLAIN_MARKER, PROMOTED}, REPLACED(a, p, 0)},
+    {{"a", MARKER(a, p, 1, 0, OLD), PROMOTED_AGAIN}, REPLACED(a, q, 0)},
+    {{"a", DURABLE_MARKER, DURABLE | PROMOTED}, REPLACED(a, p, 0)},
+    /* From another run. */
+    {{"b", PLAIN_MARKER, 0}, REPLACED(b, none, 0)},
+    {{"b", PLAIN_MARKER, DURABLE}, REPLACED(b, none, 0)},
+    {{"b", PLAIN_MARKER, NO_CONFIG}, REPLACED(b, none, 0)},
+    {{"b", DURABLE_MARKER, 0}, REPLACED(b, none, 0)},
+    {{"b", DURABLE_MARKER, EVERYSEC}, REPLACED(b, none, 0)},
+    {{"b", DURABLE_MARKER, DURABLE | HAS_REPLICAS}, REPLACED(b, none, 0)},
+    {{"b", DURABLE_MARKER, DURABLE | HIDES_REPLICAS}, REPLACED(b, none, 0)},
+    {{"b", DURABLE_MARKER, DURABLE | PROMOTED}, REPLACED(b, p, 0)},
+    {{"b", DURABLE_MARKER, NO_CONFIG | PROMOTED}, REPLACED(b, p, 0)},
+    /* Kept, or unverified. */
+    {{"b", DURABLE_MARKER, DURABLE}, 0, MARKER(b, none, 1, 1, OLD)},
+    {{"b", MARKER(a, none, 1, 1, NEW), DURABLE}, QUARANTINE - S(10), MARKER(b, none, 1, 1, NEW)},
+    {{"b", DURABLE_MARKER, NO_CONFIG}, QUARANTINE, NULL},
+};
+
+START_TEST(test_marker_decides_the_quarantine_and_the_write)
+{
+    ck_assert(!connect_node(0, markers[_i].server));
+    assert_wait(markers[_i].wait_ns);
+    ck_assert_pstr_eq(plan_marker(true), markers[_i].written);
+    membership.read_only = true;
+    ck_assert_pstr_eq(plan_marker(true), NULL);
 }
 END_TEST
 
-START_TEST(test_remaining_quarantine_is_rounded_up)
+START_TEST(test_standard_mode_ignores_the_marker)
 {
-    connect_restarted();
-    reply_first_seen("1", 0);
-    ck_assert_int_eq(members[0].first_seen_ns, now);
-    now += quarantine_ns - 1;
-    assert_reason(0, "can vote in 1 s");
-}
-END_TEST
-
-static int64_t can_vote_in_ms(uint32_t node)
-{
-    struct redlock__monitor monitor = {.members = members, .membership = membership};
-    redlock_node_health health;
-
-    redlock__monitor_describe_node(&monitor, node, &health, now);
-    return health.can_vote_in_ms;
-}
-
-START_TEST(test_health_reports_the_time_until_a_node_can_vote)
-{
-    ck_assert_int_eq(can_vote_in_ms(0), -1); /* not connected */
-    connect_restarted();
-    ck_assert_int_eq(can_vote_in_ms(0), quarantine_ns / REDLOCK__MS);
-    ck_assert_int_eq(can_vote_in_ms(1), 0);
-    now += quarantine_ns - 1;
-    ck_assert_int_eq(can_vote_in_ms(0), 1);
-}
-END_TEST
-
-START_TEST(test_standard_mode_needs_no_quarantine_or_server_info)
-{
-    connect_as((size_t)_i);
-    membership.strict = membership.initialized = false;
-    redlock_eligibility kind = kinds[_i].kind;
-    if (kind == REDLOCK_ELIGIBILITY_UNREADABLE || kind == REDLOCK_ELIGIBILITY_QUARANTINED)
-        kind = REDLOCK_ELIGIBILITY_CAN_VOTE;
-    assert_kind(0, kind);
-    if (kinds[_i].kind == REDLOCK_ELIGIBILITY_UNREADABLE)
-        assert_reason(0, "standard mode needs no server info: NOPERM this user may not");
-    if (kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED)
-        assert_reason(0, "standard mode has no quarantine");
-    struct redlock__record record;
-    ck_assert(!needs_record(&record));
-    ck_assert(!needs_observation());
-}
-END_TEST
-
-START_TEST(test_standard_mode_keeps_the_vote_after_a_clock_jump)
-{
-    connect_as(HEALTHY);
-    membership.strict = membership.initialized = false;
+    membership.strict = false;
+    connect_node(0, markers[_i].server);
     redlock__member_record_clock_jump(&members[0], now);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+    assert_wait(0);
+    ck_assert_pstr_eq(plan_marker(true), NULL);
 }
 END_TEST
 
-/* ---- restarts ----------------------------------------------------------- */
+static const struct {
+    struct server server;
+    redlock_eligibility kind;
+    bool votes_in_standard_mode;
+    const char *reason;
+} unsuitable[] = {
+    {{"a", "", REPLICA}, REDLOCK_ELIGIBILITY_REPLICA, false, "list its primary instead"},
+    {{"a", "", SENTINEL}, REDLOCK_ELIGIBILITY_UNSUPPORTED, false, "Sentinel"},
+    {{"a", "", CLUSTER}, REDLOCK_ELIGIBILITY_UNSUPPORTED, false, "cluster-enabled no"},
+    {{"a", "", EVICTS}, REDLOCK_ELIGIBILITY_EVICTING, true, "volatile-lru may evict locks"},
+    {{"", "", NO_SERVER_INFO}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "NOPERM no; grant +info"},
+    {{"", "", 0}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "no run_id"},
+    {{"a", "", NO_ROLE}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "grant +info"},
+    {{"a", "", NO_SCRIPTS}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "grant +eval +time"},
+    {{"a", "version=2", 0}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "is malformed; delete it"},
+};
 
-START_TEST(test_current_record_allows_voting_immediately)
+START_TEST(test_unsuitable_node_gets_no_vote_and_no_marker)
 {
-    connect_initialized_others();
-    info = make_initialized_info(0, 'a', 'a');
-    info.uptime_s = 0;
-    ck_assert(!complete_handshake(0, &info)); /* a first handshake reports no loss */
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!needs_observation());
-    now += S(1);
-    ck_assert(!complete_handshake(0, &info)); /* a new connection to the same run */
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+    assert_eligibility(0, REDLOCK_ELIGIBILITY_UNKNOWN, "not connected yet");
+    connect_node(0, unsuitable[_i].server);
+    assert_eligibility(0, unsuitable[_i].kind, unsuitable[_i].reason);
+    assert_wait(REDLOCK__NEVER);
+    ck_assert_pstr_eq(plan_marker(true), NULL);
+    membership.strict = false;
+    connect_node(0, unsuitable[_i].server);
+    assert_wait(unsuitable[_i].votes_in_standard_mode ? 0 : REDLOCK__NEVER);
 }
 END_TEST
 
-START_TEST(test_record_of_another_run_starts_a_quarantine)
+START_TEST(test_evicting_node_votes_if_allowed)
 {
-    connect_restarted();
-    assert_reason(0, "restarted and may have lost a lock; can vote in 62 s");
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    ck_assert(needs_observation());
-    now += S(10);
-    assert_reason(0, "restarted and may have lost a lock; can vote in 52 s");
+    membership.allow_eviction = true;
+    connect_node(0, (struct server){"a", PLAIN_MARKER, EVICTS});
+    assert_wait(0);
 }
 END_TEST
 
-START_TEST(test_restart_reports_data_loss_once)
+static const struct {
+    struct server server;
+    bool initialized;
+    redlock_eligibility kind;
+    const char *reason;
+} reasons[] = {
+    {{"a", "", 0},
+     false,
+     REDLOCK_ELIGIBILITY_QUARANTINED,
+     "62 s; if no lock is held, run redlock init --assume-no-locks --max-ttl 60000ms"},
+    {{"a", "", 0}, true, REDLOCK_ELIGIBILITY_QUARANTINED, "failover or flush; can vote in 62 s"},
+    {{"a", "", REFUSES_WRITE},
+     true,
+     REDLOCK_ELIGIBILITY_UNREADABLE,
+     "cannot write the marker: NOPERM no; grant"},
+    {{"a", MARKER(a, none, 1, 0, NEW), REFUSES_WRITE},
+     true,
+     REDLOCK_ELIGIBILITY_QUARANTINED,
+     "in 52 s"},
+    {{"a", DURABLE_MARKER, 0}, true, REDLOCK_ELIGIBILITY_QUARANTINED, "set appendonly yes"},
+    {{"b", DURABLE_MARKER, NO_CONFIG}, true, REDLOCK_ELIGIBILITY_QUARANTINED, "+config|get"},
+};
+
+START_TEST(test_quarantine_is_explained)
 {
-    connect_as(HEALTHY);
-    now += S(1);
-    info = make_initialized_info(0, 'b', 'a');
-    ck_assert(complete_handshake(0, &info));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += S(1);
-    ck_assert(!complete_handshake(0, &info)); /* the loss is reported once */
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
+    membership.initialized = reasons[_i].initialized;
+    connect_node(0, reasons[_i].server);
+    assert_eligibility(0, reasons[_i].kind, reasons[_i].reason);
+}
+END_TEST
+
+/* ---- later changes ------------------------------------------------------ */
+
+/* A node reports `before`, and 5 s later `after`. */
+static const struct {
+    struct server before, after;
+    bool lost; /* held locks lose the node's vote */
+    int64_t wait_ns;
+} changes[] = {
+    /* In one run. */
+    {{"a", PLAIN_MARKER, 0}, {"a", PLAIN_MARKER, 0}, false, 0},
+    {{"a", PLAIN_MARKER, 0}, {"a", "", 0}, true, QUARANTINE},
+    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 2, 0, NEW), 0}, true, QUARANTINE - S(15)},
+    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 2, 0, OLD), 0}, true, 0},
+    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 1, 0, NEW), 0}, false, QUARANTINE - S(15)},
+    {{"a", MARKER(a, none, 1, 0, NEW), 0}, {"a", MARKER(a, none, 1, 0, "0"), 0}, false, 0},
+    {{"a", "", 0}, {"a", "", 0}, false, QUARANTINE},
+    {{"a", "", 0}, {"a", MARKER(a, none, 2, 0, NEW), 0}, false, QUARANTINE - S(15)},
+    {{"a", DURABLE_MARKER, DURABLE}, {"a", "", DURABLE}, true, QUARANTINE},
+    {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, NO_CONFIG}, false, QUARANTINE - S(5)},
+    {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", MARKER(b, none, 1, 1, OLD), NO_CONFIG}, false, 0},
+    {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, DURABLE}, false, 0},
+    {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, EVERYSEC}, true, QUARANTINE},
+    /* Replication. */
+    {{"a", PLAIN_MARKER, 0}, {"a", PLAIN_MARKER, REPLICA}, true, REDLOCK__NEVER},
+    {{"a", PLAIN_MARKER, 0}, {"a", PLAIN_MARKER, PROMOTED}, true, QUARANTINE},
+    {{"a", MARKER(a, p, 1, 0, OLD), PROMOTED}, {"a", MARKER(a, p, 1, 0, OLD), 0}, false, 0},
+    /* A restart. */
+    {{"a", PLAIN_MARKER, 0}, {"b", PLAIN_MARKER, 0}, true, QUARANTINE},
+    {{"a", "", 0}, {"b", "", 0}, true, QUARANTINE},
+    {{"a", DURABLE_MARKER, DURABLE}, {"b", DURABLE_MARKER, DURABLE}, false, 0},
+    {{"a", DURABLE_MARKER, DURABLE}, {"b", MARKER(b, none, 1, 1, OLD), DURABLE}, false, 0},
+    {{"a", DURABLE_MARKER, DURABLE}, {"b", MARKER(b, none, 2, 1, OLD), DURABLE}, true, 0},
+    {{"a", DURABLE_MARKER, DURABLE}, {"b", "", DURABLE}, true, QUARANTINE},
+    {{"a", DURABLE_MARKER, DURABLE}, {"b", "", DURABLE | NO_SCRIPTS}, true, REDLOCK__NEVER},
+    {{"a", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, NO_CONFIG}, true, QUARANTINE},
+    {{"a", DURABLE_MARKER, DURABLE | HAS_REPLICAS},
+     {"b", DURABLE_MARKER, DURABLE},
+     true,
+     QUARANTINE},
+    {{"a", DURABLE_MARKER, DURABLE | REPLICA}, {"b", DURABLE_MARKER, DURABLE}, true, QUARANTINE},
+};
+
+/* A change within one run is seen in a sample or in a handshake. */
+START_TEST(test_change_reveals_data_loss_once)
+{
+    struct server before = changes[_i / 2].before, after = changes[_i / 2].after;
+    bool reconnects = _i % 2 == 0 || strcmp(before.run_id, after.run_id) != 0;
+
+    connect_node(0, before);
+    now += S(5);
+    ck_assert_int_eq(reconnects ? connect_node(0, after) : sample(after), changes[_i / 2].lost);
+    assert_wait(changes[_i / 2].wait_ns);
+    ck_assert(!sample(after) || after.traits == REPLICA);
+}
+END_TEST
+
+static const struct {
+    struct server before, after;
+    bool lost;
+} standard_changes[] = {
+    {{"a", "", 0}, {"a", "", 0}, false},
+    {{"a", "", 0}, {"b", "", 0}, true},
+    {{"a", "", 0}, {"b", "", DURABLE}, true},
+    {{"a", "", DURABLE}, {"b", "", DURABLE}, false},
+    {{"a", "", DURABLE}, {"b", "", NO_CONFIG}, true},
+    {{"a", "", DURABLE}, {"b", "", DURABLE | NO_ROLE}, true},
+    {{"a", "", DURABLE | HAS_REPLICAS}, {"b", "", DURABLE}, true},
+    {{"a", "", 0}, {"a", "", PROMOTED}, true},
+    {{"a", "", PROMOTED}, {"a", "", PROMOTED}, false},
+    {{"a", "", PROMOTED}, {"a", "", PROMOTED_AGAIN}, true},
+    {{"a", "", PROMOTED}, {"a", "", 0}, false},
+};
+
+START_TEST(test_standard_mode_detects_restarts_and_promotions)
+{
+    membership.strict = false;
+    ck_assert(!connect_node(0, standard_changes[_i].before));
+    ck_assert_int_eq(connect_node(0, standard_changes[_i].after), standard_changes[_i].lost);
+    assert_wait(0);
+}
+END_TEST
+
+START_TEST(test_failed_read_neither_is_nor_hides_data_loss)
+{
+    struct server unreadable = {"a", "", _i == 0 ? NO_SCRIPTS : NO_ROLE};
+
+    connect_node(0, healthy);
+    ck_assert(!sample(unreadable));
+    assert_wait(REDLOCK__NEVER);
+    ck_assert(!sample(healthy));
+    assert_wait(0);
+    ck_assert(!connect_node(0, unreadable));
+    ck_assert(sample((struct server){"a", MARKER(a, none, 2, 0, OLD), 0}));
 }
 END_TEST
 
 START_TEST(test_reply_before_its_handshake_is_ignored)
 {
-    connect_restarted();
-    struct redlock__server_info newer = make_initialized_info(0, 'c', 'c');
-    ck_assert(!redlock__member_handle_reply(&members[0], REDLOCK__CMD_READ_RECORD, &newer, now));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_str_eq(members[0].info.run_id, info.run_id);
+    connect_node(0, (struct server){"a", "", 0});
+    ck_assert(!sample((struct server){"b", MARKER(b, none, 1, 0, OLD), 0}));
+    assert_wait(QUARANTINE);
+}
+END_TEST
+
+START_TEST(test_late_run_id_completes_the_handshake)
+{
+    connect_node(0, (struct server){"", PLAIN_MARKER, NO_SERVER_INFO});
+    ck_assert(!deliver(REDLOCK__CMD_INFO_SERVER, healthy));
+    assert_wait(0);
+}
+END_TEST
+
+/* ---- time --------------------------------------------------------------- */
+
+static int64_t reported_wait_ms(void)
+{
+    struct redlock__monitor monitor = {.members = members, .membership = membership};
+    redlock_node_health health;
+
+    redlock__monitor_describe_node(&monitor, 0, &health, now);
+    return health.can_vote_in_ms;
+}
+
+START_TEST(test_quarantine_ends_by_the_local_clock)
+{
+    struct server server = {"a", MARKER(a, none, 1, 0, NEW), 0};
+
+    ck_assert_int_eq(reported_wait_ms(), -1);
+    connect_node(0, server);
+    ck_assert_int_eq(reported_wait_ms(), (QUARANTINE - S(10)) / REDLOCK__MS);
+    now += QUARANTINE - S(10) - 1;
+    server_offset_ns += _i == 0 ? S(500) : -S(500);
+    connect_node(0, server);
+    assert_eligibility(0, REDLOCK_ELIGIBILITY_QUARANTINED, "can vote in 1 s");
+    ck_assert_int_eq(reported_wait_ms(), 1);
+    now++;
+    assert_wait(0);
+    ck_assert_int_eq(reported_wait_ms(), 0);
+    ck_assert_pstr_eq(plan_marker(true), NULL);
+}
+END_TEST
+
+START_TEST(test_drift_allowance_can_only_lengthen_the_quarantine)
+{
+    membership.drift_ppm = 0;
+    ck_assert_int_eq(redlock__membership_quarantine_ms(&membership), 61602);
+    membership.drift_ppm = 100000;
+    ck_assert_int_eq(redlock__membership_quarantine_ms(&membership), 67002);
+}
+END_TEST
+
+START_TEST(test_cleanup_lasts_for_the_maximum_ttl_or_a_minute)
+{
+    membership.max_ttl_ms = 5000;
+    ck_assert_int_eq(redlock__membership_cleanup_ms(&membership), 5000);
+    membership.strict = false;
+    ck_assert_int_eq(redlock__membership_cleanup_ms(&membership), 60000);
+}
+END_TEST
+
+START_TEST(test_clock_jump_quarantines_a_mature_node_only_for_this_client)
+{
+    connect_node(0, healthy);
+    redlock__member_record_clock_jump(&members[0], now);
+    now += S(2);
+    assert_eligibility(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP, "2 s ago, can vote in 60 s");
+    assert_wait(QUARANTINE - S(2));
+    ck_assert_pstr_eq(plan_marker(true), NULL);
+    if (_i == 0)
+        now += QUARANTINE - S(2);
+    else
+        redlock__member_clear_clock_jump(&members[0]);
+    assert_wait(0);
+}
+END_TEST
+
+START_TEST(test_clock_jump_restarts_a_running_quarantine_once)
+{
+    connect_node(0, (struct server){"a", MARKER(a, none, 1, 0, NEW), 0});
+    redlock__member_record_clock_jump(&members[0], now);
+    ck_assert_pstr_eq(plan_marker(false), NULL);
+    ck_assert_pstr_eq(plan_marker(true), MARKER(a, none, 1, 0, SERVER_TIME));
+    ck_assert(!sample((struct server){"a", MARKER(a, none, 1, 0, "2000000000"), 0}));
+    ck_assert_pstr_eq(plan_marker(true), NULL);
+}
+END_TEST
+
+/* Keys that survive still depend on the clock that jumped. */
+START_TEST(test_clock_jump_is_forgotten_only_with_the_keys)
+{
+    static const struct {
+        struct server server;
+        bool keeps_keys;
+    } cases[] = {{{"a", PLAIN_MARKER, 0}, true},
+                 {{"b", DURABLE_MARKER, DURABLE}, true},
+                 {{"b", DURABLE_MARKER, NO_CONFIG}, true},
+                 {{"b", MARKER(b, none, 2, 0, OLD), 0}, false}};
+    struct redlock__clock_sample reading = {1, now, now};
+
+    connect_node(0, (struct server){"a", DURABLE_MARKER, DURABLE});
+    redlock__drift_add_sample(&members[0].clock, &reading);
+    redlock__member_record_clock_jump(&members[0], now);
+    connect_node(0, cases[_i].server);
+    assert_eligibility(
+        0, cases[_i].keeps_keys ? REDLOCK_ELIGIBILITY_CLOCK_JUMP : REDLOCK_ELIGIBILITY_CAN_VOTE,
+        "");
+    ck_assert_uint_eq(members[0].clock.samples, cases[_i].keeps_keys);
 }
 END_TEST
 
 START_TEST(test_node_is_young_until_its_uptime_reaches_the_ttl)
 {
-    info = make_info(0, 'a');
+    struct redlock__server_info info = make_info(healthy);
+
     info.uptime_s = 0;
-    complete_handshake(0, &info);
+    redlock__member_handle_handshake(&members[0], &membership, &info, now);
     ck_assert(redlock__member_is_young(&members[0], 1, now));
     info.uptime_s = 2;
-    complete_handshake(0, &info);
+    redlock__member_handle_handshake(&members[0], &membership, &info, now);
     ck_assert(redlock__member_is_young(&members[0], 5000, now + S(3) - 1));
     ck_assert(!redlock__member_is_young(&members[0], 5000, now + S(3)));
     info.uptime_s = -1; /* INFO has no uptime */
-    complete_handshake(0, &info);
+    redlock__member_handle_handshake(&members[0], &membership, &info, now);
     ck_assert(!redlock__member_is_young(&members[0], 5000, now));
 }
 END_TEST
 
-/* ---- quarantine --------------------------------------------------------- */
+/* ---- comparing the nodes ------------------------------------------------ */
 
-START_TEST(test_quarantine_does_not_end_without_a_sample)
+/* A disconnected address may lead to a different server by now. */
+START_TEST(test_one_server_has_one_vote)
 {
-    connect_restarted();
-    now += 2 * quarantine_ns;
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_gt(eligibility_of(0).can_vote_at_ns, now);
+    connect_node(1, healthy);
+    connect_node(2, (struct server){"b", MARKER(b, none, 2, 0, OLD), 0});
+    connect_node(3, healthy);
+    connect_node(4, healthy);
+    redlock__membership_update(&membership, members, ALL);
+    assert_eligibility(1, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
+    assert_eligibility(2, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
+    assert_eligibility(3, REDLOCK_ELIGIBILITY_DUPLICATE, "the same server as n1 (run id a...)");
+    assert_eligibility(4, REDLOCK_ELIGIBILITY_DUPLICATE, "the same server as n1");
+    redlock__membership_update(&membership, members, ALL & ~(1u << 1));
+    assert_eligibility(3, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
+    redlock__membership_update(&membership, members, ALL & ~(1u << 3));
+    assert_eligibility(3, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
 }
 END_TEST
 
-START_TEST(test_quarantine_ends_if_the_first_seen_key_survives)
+START_TEST(test_nodes_without_run_ids_are_not_duplicates)
 {
-    int64_t since = now;
-    connect_restarted();
-    reply_first_seen("77", 0);
-    now = since + quarantine_ns - 1;
-    reply_first_seen("77", (now - since) / S(1));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now = since + quarantine_ns;
-    reply_first_seen("77", (now - since) / S(1));
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_reason(0, "its quarantine has ended");
-    ck_assert(needs_observation()); /* until its record is restored */
+    membership.strict = false;
+    connect_node(0, (struct server){"", "", NO_SERVER_INFO});
+    connect_node(1, (struct server){"", "", NO_SERVER_INFO});
+    redlock__membership_update(&membership, members, ALL);
+    assert_eligibility(1, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
 }
 END_TEST
 
-/* The node may have been flushed at any time before the key was created. */
-START_TEST(test_quarantine_starts_no_earlier_than_the_first_seen_key)
+#define EPOCH(group, n, quorum, marker)                                                            \
+    "group=000000000000000" #group " n=" #n " quorum=" #quorum " marker=000000000000000" #marker   \
+    " base=5"
+
+static void connect_with_epoch(uint32_t i, struct server server, const char *epoch)
 {
-    connect_restarted();
-    now += quarantine_ns;
-    reply_first_seen("77", 0);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-}
-END_TEST
+    struct redlock__server_info info = make_info(server);
 
-/* The node may have been flushed while the reply was in transit. */
-START_TEST(test_delayed_first_seen_reply_does_not_end_the_quarantine)
-{
-    connect_restarted();
-    reply_first_seen("77", 0);
-    now += 2 * quarantine_ns;
-    deliver_reply(REDLOCK__CMD_FIRST_SEEN);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-}
-END_TEST
-
-/* Another client created the key, so the quarantine is one second longer. */
-START_TEST(test_first_seen_key_shortens_the_wait_of_a_new_client)
-{
-    connect_restarted();
-    reply_first_seen("77", 61);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now - S(61) + quarantine_ns + S(1));
-    now += S(1);
-    reply_first_seen("77", 62);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += S(1);
-    reply_first_seen("77", 63);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-START_TEST(test_extreme_first_seen_ages_are_clamped)
-{
-    connect_restarted();
-    reply_first_seen("77", -1000); /* the node's clock went back */
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    reply_first_seen("77", INT64_MAX / 1000000);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE); /* no overflow */
-}
-END_TEST
-
-START_TEST(test_new_first_seen_key_restarts_the_quarantine)
-{
-    connect_restarted();
-    reply_first_seen("77", 0);
-    now += quarantine_ns - S(1);
-    reply_first_seen("88", 0); /* flushed, and the script wrote it again */
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    now += S(2);
-    reply_first_seen("88", 2);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += quarantine_ns - S(2);
-    reply_first_seen("99", 0); /* a second flush */
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += quarantine_ns;
-    reply_first_seen("99", 61);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-START_TEST(test_restart_discards_the_first_seen_key_of_the_previous_run)
-{
-    connect_restarted();
-    reply_first_seen("77", 300);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    info = make_initialized_info(0, 'c', 'a');
-    ck_assert(complete_handshake(0, &info));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert(!reply_first_seen("88", 0)); /* the new key is not a second loss */
-}
-END_TEST
-
-/* A client that detects a clock jump adds a second field to the key. */
-START_TEST(test_clock_jump_in_first_seen_key_is_not_a_flush)
-{
-    connect_restarted();
-    reply_first_seen("77", 300);
-    ck_assert(!reply_first_seen("77 99", 0));
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    ck_assert(!reply_first_seen("77 111", 0)); /* a second jump */
-    ck_assert(reply_first_seen("78 111", 0));
-    ck_assert(reply_first_seen("7 111", 0));
-}
-END_TEST
-
-START_TEST(test_reconnect_requires_new_confirmation)
-{
-    connect_restarted();
-    reply_first_seen("77", 0);
-    now += quarantine_ns;
-    reply_first_seen("77", 61);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!complete_handshake(0, &info));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* it may have been flushed meanwhile */
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + 1);
-    assert_reason(0, "can vote in 1 s");
-    reply_first_seen("77", 61);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    complete_handshake(0, &info);
-    reply_first_seen("88", 0);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-}
-END_TEST
-
-START_TEST(test_record_confirms_quarantine_if_first_seen_key_is_refused)
-{
-    struct redlock__record record = make_record(0, 'a');
-    connect_restarted();
-    now += quarantine_ns;
-    reply_record(&record);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED); /* still waiting for the key */
-    refuse_info(REDLOCK__INFO_FIRST_SEEN);
-    deliver_reply(REDLOCK__CMD_FIRST_SEEN);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    reply_record(&record);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    reply_no_record();
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    assert_reason(0, "may have lost a lock; must be observed by this client for 62 s more: "
-                     "NOPERM this user may not; grant +eval +set +time ~libredlock:*");
-    (void)snprintf(info.errors[REDLOCK__INFO_FIRST_SEEN], REDLOCK_TEXT_LEN,
-                   "MISCONF its disk is full");
-    deliver_reply(REDLOCK__CMD_FIRST_SEEN);
-    assert_reason(0, "for 62 s more: MISCONF its disk is full");
-}
-END_TEST
-
-/* ---- lost records ------------------------------------------------------- */
-
-START_TEST(test_missing_record_reports_data_loss)
-{
-    connect_as(HEALTHY);
-    now += S(5);
-    ck_assert(_i == 0 ? reply_no_record() : (has_no_record(), complete_handshake(0, &info)));
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    assert_reason(0, "has no membership record, so it is new or lost its data; can vote in 62 s");
-    ck_assert(!reply_no_record()); /* the loss is reported once */
-}
-END_TEST
-
-/* A short period as a replica leaves the same run with another server's record. */
-START_TEST(test_replaced_record_reports_data_loss)
-{
-    struct redlock__record others = make_record(0, 'c');
-    connect_as(HEALTHY);
-    now += S(500);
-    ck_assert(reply_record(&others));
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    ck_assert(!reply_record(&others));
-}
-END_TEST
-
-/* The run ID and the record stay the same, but the data has been replaced. */
-START_TEST(test_demotion_and_promotion_start_a_quarantine)
-{
-    connect_as(HEALTHY);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    now += S(500);
-    if (_i == 0) { /* a sample sees the replica role */
-        info.replica = true;
-        ck_assert(deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
-        update_membership();
-        assert_kind(0, REDLOCK_ELIGIBILITY_REPLICA);
-        info.replica = false;
-    }
-    info.second_offset = 4711;
-    ck_assert(_i == 2 ? complete_handshake(0, &info)
-                      : deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    now += quarantine_ns;
-    reply_first_seen("77", 62);
-    reply_first_seen("77", 62);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-/* Redis resets second_repl_offset to -1 when it frees the replication backlog. */
-START_TEST(test_expired_backlog_is_not_a_promotion)
-{
-    struct redlock__record record = make_record(0, 'a');
-    connect_initialized_others();
-    record.second_offset = 4711;
-    info = make_info(0, 'a');
-    set_record(&info, &record);
-    if (_i == 0) {
-        info.second_offset = 4711;
-        complete_handshake(0, &info);
-        update_membership();
-        assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-        info.second_offset = -1;
-        ck_assert(!deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
-    } else {
-        complete_handshake(0, &info); /* a new client sees the offset only in the record */
-        update_membership();
-    }
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!needs_record(&record));
-    info.second_offset = 5000; /* a new promotion */
-    ck_assert(deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-}
-END_TEST
-
-/* Writing a record deletes the key, so the next compare-and-set must not expect it. */
-START_TEST(test_record_write_discards_the_first_seen_key)
-{
-    struct redlock__record record;
-    connect_restarted();
-    info.durable = true;
-    now += quarantine_ns;
-    reply_first_seen("77", 62);
-    reply_first_seen("77", 62);
-    ck_assert(needs_record(&record));
-    reply_record(&record);
-    ck_assert_str_eq(members[0].first_seen, "");
-}
-END_TEST
-
-START_TEST(test_failed_record_read_is_not_data_loss)
-{
-    connect_initialized_others();
-    info = make_initialized_info(0, 'a', 'a');
-    complete_handshake(0, &info);
-    refuse_info(REDLOCK__INFO_RECORD);
-    ck_assert(!deliver_reply(REDLOCK__CMD_READ_RECORD));
-    struct redlock__record record = make_record(0, 'a');
-    info.errors[REDLOCK__INFO_RECORD][0] = '\0';
-    ck_assert(!reply_record(&record));
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-/* GET fails with -BUSY while a slow script runs. */
-START_TEST(test_failed_record_read_is_not_a_mismatch)
-{
-    connect_as(HEALTHY);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    refuse_info(REDLOCK__INFO_RECORD);
-    deliver_reply(REDLOCK__CMD_READ_RECORD);
-    update_membership();
-    ck_assert_str_eq(members[0].mismatch, "");
-    assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
-}
-END_TEST
-
-START_TEST(test_strict_mode_survives_losing_the_last_record)
-{
-    info = make_initialized_info(0, 'a', 'a');
-    complete_handshake(0, &info);
-    update_membership();
-    reply_no_record();
-    update_membership();
-    ck_assert(membership.initialized);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += quarantine_ns;
-    reply_first_seen("77", 62);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-START_TEST(test_losing_an_unreadable_record_starts_a_quarantine)
-{
-    membership.configured_max_ttl_ms = 60000;
-    info = make_info(0, 'a');
-    info.has_record = true;
-    strcpy(info.record_text, "redlock=2 of a later version");
-    complete_handshake(0, &info);
-    update_membership();
-    ck_assert(!membership.initialized);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CONFIG_MISMATCH);
-    ck_assert(reply_no_record());
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-}
-END_TEST
-
-START_TEST(test_second_flush_restarts_the_quarantine)
-{
-    connect_restarted();
-    reply_first_seen("77", 0);
-    ck_assert(reply_no_record());
-    reply_first_seen("88", 0);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    now += quarantine_ns - S(1);
-    reply_first_seen("88", 60);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    reply_first_seen("99", 0);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    now += quarantine_ns;
-    reply_first_seen("99", 61);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-/* ---- durability --------------------------------------------------------- */
-
-START_TEST(test_durable_node_votes_after_a_restart)
-{
-    prepare_durable_restart();
-    ck_assert(!complete_handshake(0, &info));
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_reason(0, "restarted, but is durable and kept its data");
-    ck_assert(!needs_observation());
-    complete_handshake(0, &info); /* the same run again */
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-START_TEST(test_durable_restart_keeps_locks_and_clock_state)
-{
-    struct redlock__record record = make_record(0, 'a');
-    connect_initialized_others();
-    record.durable = true;
-    info = make_info(0, 'a');
-    set_record(&info, &record);
-    set_durable_settings();
-    complete_handshake(0, &info);
-    redlock__member_record_clock_jump(&members[0], now);
-    members[0].clock.samples = 7;
-    make_run_id(info.run_id, 0, 'b');
-    ck_assert(!complete_handshake(0, &info));
-    update_membership();
-    ck_assert_uint_eq(members[0].clock.samples, 7); /* its keys still depend on that clock */
-    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
-    now += quarantine_ns;
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-static void record_is_not_durable(void)
-{
-    struct redlock__record record = make_record(0, 'a');
-    set_record(&info, &record);
-}
-
-static void settings_are_not_durable(void)
-{
-    info.durable = false;
-}
-
-static void settings_are_unknown(void)
-{
-    info.known[REDLOCK__INFO_SETTINGS] = false;
-}
-
-static void has_replicas(void)
-{
-    info.replicas = 1;
-}
-
-static void was_promoted(void)
-{
-    info.second_offset = 14;
-}
-
-static void had_replicas_before(void)
-{
-    struct redlock__server_info earlier = info;
-    make_run_id(earlier.run_id, 0, 'a');
-    complete_handshake(0, &earlier);
-    earlier.replicas = 1;
-    redlock__member_handle_reply(&members[0], REDLOCK__CMD_INFO_REPLICATION, &earlier, now);
-}
-
-static void was_a_replica_before(void)
-{
-    struct redlock__server_info earlier = info;
-    make_run_id(earlier.run_id, 0, 'a');
-    earlier.replica = true;
-    complete_handshake(0, &earlier);
-}
-
-static void record_is_missing(void)
-{
-    info.has_record = false;
-}
-
-static void record_is_retired(void)
-{
-    struct redlock__record record = make_record(0, 'a');
-    record.durable = record.retired = true;
-    set_record(&info, &record);
+    strcpy(info.epoch_text, epoch);
+    redlock__member_handle_handshake(&members[i], &membership, &info, now);
+    redlock__membership_update(&membership, members, 0);
 }
 
 static const struct {
-    void (*change)(void);
-    redlock_eligibility kind;
-} breaks_durable[] = {
-    {record_is_not_durable, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {settings_are_not_durable, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {settings_are_unknown, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {has_replicas, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {was_promoted, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {had_replicas_before, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {was_a_replica_before, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {record_is_missing, REDLOCK_ELIGIBILITY_QUARANTINED},
-    {record_is_retired, REDLOCK_ELIGIBILITY_RETIRED},
-    {refuses_replication, REDLOCK_ELIGIBILITY_UNREADABLE},
-    {is_replica, REDLOCK_ELIGIBILITY_REPLICA},
+    struct server server;
+    const char *epoch;
+    redlock_fencing_state state;
+} epochs[] = {
+    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_READY},
+    {{"b", DURABLE_MARKER, DURABLE}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_READY},
+    {{"a", PLAIN_MARKER, 0}, "", REDLOCK_FENCING_MISSING},
+    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 5, 3, 2), REDLOCK_FENCING_MISSING},
+    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 3, 2, 2), REDLOCK_FENCING_MISSING},
+    {{"b", PLAIN_MARKER, 0}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_MISSING},
+    {{"a", PLAIN_MARKER, PROMOTED}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_MISSING},
+    {{"a", PLAIN_MARKER, REPLICA}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_MISSING},
+    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 4, 3, 1), REDLOCK_FENCING_FOREIGN},
+    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 5, 4, 1), REDLOCK_FENCING_FOREIGN},
+    {{"a", PLAIN_MARKER, 0}, "version=2", REDLOCK_FENCING_FOREIGN},
+    {{"a", PLAIN_MARKER, NO_ZRANGE}, "", REDLOCK_FENCING_UNKNOWN},
+    {{"a", PLAIN_MARKER, NO_ROLE}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_UNKNOWN},
+    {{"b", DURABLE_MARKER, NO_CONFIG}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_UNKNOWN},
 };
 
-START_TEST(test_durability_requires_every_condition)
+START_TEST(test_fencing_state_must_match_the_marker_and_the_settings)
 {
-    prepare_durable_restart();
-    breaks_durable[_i].change();
-    complete_handshake(0, &info);
-    update_membership();
-    assert_kind(0, breaks_durable[_i].kind);
+    connect_with_epoch(0, epochs[_i].server, epochs[_i].epoch);
+    ck_assert_int_eq(members[0].fencing, epochs[_i].state);
+    ck_assert_int_eq(membership.initialized, epochs[_i].epoch[0] != '\0');
 }
 END_TEST
 
-/* A restart would load an old AOF whose record still says durable. */
-START_TEST(test_durable_node_cannot_vote_with_appendonly_off)
+START_TEST(test_fencing_state_of_a_smaller_group_is_foreign)
 {
-    struct redlock__record record = make_record(0, 'a');
-    prepare_durable_restart();
-    if (_i == 1) { /* the record is from this run */
-        record.durable = true;
-        make_run_id(info.run_id, 0, 'a');
-        set_record(&info, &record);
+    connect_with_epoch(0, healthy, EPOCH(7, 5, 3, 1));
+    connect_with_epoch(1, healthy, EPOCH(8, 5, 3, 1));
+    connect_with_epoch(2, healthy, EPOCH(8, 5, 3, 2)); /* lost state has no say */
+    ck_assert_uint_eq(membership.group, 7);
+    ck_assert_int_eq(members[1].fencing, REDLOCK_FENCING_FOREIGN);
+    connect_with_epoch(4, healthy, EPOCH(8, 5, 3, 1));
+    ck_assert_uint_eq(membership.group, 8);
+    ck_assert_int_eq(members[0].fencing, REDLOCK_FENCING_FOREIGN);
+    ck_assert_int_eq(members[1].fencing, REDLOCK_FENCING_READY);
+}
+END_TEST
+
+/* ---- local clock stalls ------------------------------------------------- */
+
+static const int64_t recent_ns = S(5);
+
+/* Record a jump of 30 s +- 2 ms on every node, detected one second ago. */
+static void jump_all_clocks(void)
+{
+    for (uint32_t i = 0; i < MEMBERS; i++) {
+        struct redlock__drift *clock = &members[i].clock;
+        clock->samples = 2;
+        clock->jump_min_ns = S(30) - 2 * REDLOCK__MS;
+        clock->jump_max_ns = S(30) + 2 * REDLOCK__MS;
+        clock->jump_detected_ns = now - S(1);
     }
-    complete_handshake(0, &info);
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    info.durable = false;
-    info.aof_disabled = true;
-    ck_assert(!deliver_reply(REDLOCK__CMD_SETTINGS));
-    ck_assert(redlock__member_lost_durability(&members[0]));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, REDLOCK__NEVER);
-    assert_reason(0, "appendonly is off, so a restart would lose locks; set appendonly yes");
-    ck_assert(!needs_record(&record)); /* the write would not reach the disk */
-    info.aof_disabled = false;
-    info.durable = true;
-    deliver_reply(REDLOCK__CMD_SETTINGS);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+}
+
+static bool clock_stalled(uint32_t ready)
+{
+    return redlock__membership_local_clock_stalled(&membership, members, ready, recent_ns, now);
+}
+
+static void shift_jump(uint32_t i, int64_t by_ns)
+{
+    members[i].clock.jump_min_ns += by_ns;
+    members[i].clock.jump_max_ns += by_ns;
+}
+
+START_TEST(test_equal_jumps_on_all_nodes_are_a_local_stall)
+{
+    jump_all_clocks();
+    ck_assert(clock_stalled(ALL));
+    shift_jump(1, 4 * REDLOCK__MS); /* the intervals still touch */
+    ck_assert(clock_stalled(ALL));
 }
 END_TEST
 
-START_TEST(test_flushed_durable_node_is_quarantined)
+START_TEST(test_one_steady_clock_rules_out_a_stall)
 {
-    prepare_durable_restart();
-    complete_handshake(0, &info);
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(reply_no_record());
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
+    jump_all_clocks();
+    members[2].clock.jump_detected_ns = 0;
+    ck_assert(!clock_stalled(ALL));
+    ck_assert(clock_stalled(ALL & ~(1u << 2))); /* disconnected nodes are ignored */
+    members[2].clock.samples = 1;               /* so are unmeasured nodes */
+    ck_assert(clock_stalled(ALL));
 }
 END_TEST
 
-START_TEST(test_demoted_durable_node_is_quarantined)
+START_TEST(test_stall_requires_a_quorum)
 {
-    prepare_durable_restart();
-    complete_handshake(0, &info);
-    update_membership();
-    ck_assert(redlock__member_kept_data(&members[0], &membership));
-    info.second_offset = 4711; /* it was a replica between two samples */
-    ck_assert(deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
-    ck_assert(!redlock__member_kept_data(&members[0], &membership));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
+    jump_all_clocks();
+    ck_assert(clock_stalled(0x7));
+    ck_assert(!clock_stalled(0x3));
+    ck_assert(!clock_stalled(0));
+    members[0].clock.samples = 1;
+    ck_assert(!clock_stalled(0x7));
+    membership.quorum = 2;
+    ck_assert(clock_stalled(0x7));
 }
 END_TEST
 
-START_TEST(test_only_standard_mode_trusts_durable_settings_without_a_record)
+START_TEST(test_unequal_jumps_are_not_a_stall)
 {
-    info = make_info(0, 'a');
-    set_durable_settings();
-    complete_handshake(0, &info);
-    ck_assert(redlock__member_kept_data(&members[0], &membership));
-    membership.configured_max_ttl_ms = 60000;
-    update_membership();
-    ck_assert(!redlock__member_kept_data(&members[0], &membership));
+    jump_all_clocks();
+    shift_jump(1, 4 * REDLOCK__MS + 1);
+    ck_assert(!clock_stalled(ALL));
+    jump_all_clocks();
+    shift_jump(0, 3 * REDLOCK__MS); /* only nodes 0 and 1 do not overlap */
+    shift_jump(1, -3 * REDLOCK__MS);
+    ck_assert(!clock_stalled(ALL));
 }
 END_TEST
 
-START_TEST(test_flush_is_detected_after_a_handshake_without_the_record)
+START_TEST(test_old_jumps_are_not_a_stall)
 {
-    prepare_durable_restart();
-    complete_handshake(0, &info);
-    update_membership();
-    info.known[REDLOCK__INFO_RECORD] = info.has_record = false;
-    info.record_text[0] = '\0';
-    ck_assert(!complete_handshake(0, &info));
-    ck_assert(reply_no_record());
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-}
-END_TEST
-
-START_TEST(test_promotion_is_detected_after_a_failed_read_of_the_role)
-{
-    prepare_durable_restart();
-    complete_handshake(0, &info);
-    update_membership();
-    info.known[REDLOCK__INFO_REPLICATION] = false;
-    ck_assert(!deliver_reply(REDLOCK__CMD_INFO_REPLICATION));
-    info.second_offset = 5000;
-    ck_assert(reply_replicas(0));
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-}
-END_TEST
-
-/* ---- uninitialized nodes ------------------------------------------------ */
-
-START_TEST(test_only_strict_mode_needs_a_run_id)
-{
-    info = make_info(0, 'a');
-    info.run_id[0] = '\0';
-    complete_handshake(0, &info);
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    membership.configured_max_ttl_ms = 60000;
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_UNREADABLE);
-    assert_reason(0, "no run_id");
-    assert_reason(0, "use standard mode");
-    membership.configured_max_ttl_ms = 0;
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-START_TEST(test_strict_mode_does_not_trust_uptime)
-{
-    membership.configured_max_ttl_ms = 60000;
-    connect_uninitialized_others();
-    info = make_info(0, 'a');
-    complete_handshake(0, &info);
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    assert_reason(0, "not initialized, can vote in 62 s");
-    ck_assert(needs_observation());
-    reply_first_seen("77", 63); /* another client has observed it */
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert(!needs_observation());
-}
-END_TEST
-
-START_TEST(test_first_seen_key_reveals_flush_of_uninitialized_node)
-{
-    membership.configured_max_ttl_ms = 60000;
-    info = make_info(0, 'b');
-    info.uptime_s = 0;
-    complete_handshake(0, &info);
-    update_membership();
-    reply_first_seen("77", 0);
-    now += quarantine_ns - S(1);
-    reply_first_seen("88", 0);
-    now += S(1);
-    reply_first_seen("88", 1);
-    assert_kind(0, REDLOCK_ELIGIBILITY_QUARANTINED);
-    now += quarantine_ns - S(1);
-    reply_first_seen("88", 61);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-/* ---- clock jumps -------------------------------------------------------- */
-
-START_TEST(test_clock_jump_starts_a_quarantine)
-{
-    connect_as(HEALTHY);
-    members[0].clock.jump_min_ns = S(30) - REDLOCK__MS;
-    members[0].clock.jump_max_ns = S(30) + REDLOCK__MS;
-    redlock__member_record_clock_jump(&members[0], now);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
-    assert_reason(0, "its clock jumped by +30000 ms 0 s ago, can vote in 62 s");
-    ck_assert_int_eq(eligibility_of(0).can_vote_at_ns, now + quarantine_ns);
-    now += quarantine_ns - 1;
-    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP);
+    jump_all_clocks();
+    now += S(4);
+    ck_assert(clock_stalled(ALL));
     now++;
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+    ck_assert(!clock_stalled(ALL));
+    for (uint32_t i = 1; i < MEMBERS; i++)
+        members[i].clock.jump_detected_ns = now;
+    ck_assert(!clock_stalled(ALL)); /* the jump of node 0 is still too old */
 }
 END_TEST
 
-START_TEST(test_clock_jump_can_be_cleared)
+START_TEST(test_stall_requires_a_forward_jump)
 {
-    connect_as(HEALTHY);
-    redlock__member_record_clock_jump(&members[0], now);
-    redlock__member_clear_clock_jump(&members[0]);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
+    jump_all_clocks();
+    for (uint32_t i = 0; i < MEMBERS; i++)
+        shift_jump(i, -S(60));
+    ck_assert(!clock_stalled(ALL));
+    jump_all_clocks();
+    shift_jump(3, 2 * REDLOCK__MS - S(30)); /* the lower bound becomes 0 */
+    members[3].clock.jump_max_ns = S(31);
+    ck_assert(clock_stalled(ALL));
+    for (uint32_t i = 0; i < MEMBERS; i++)
+        members[i].clock.jump_min_ns = 0;
+    ck_assert(!clock_stalled(ALL));
 }
 END_TEST
-
-/* The keys that the jump affected are gone after the restart. */
-START_TEST(test_restart_clears_a_clock_jump)
-{
-    connect_as(HEALTHY);
-    members[0].clock.samples = 7;
-    redlock__member_record_clock_jump(&members[0], now);
-    complete_handshake(0, &info);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP); /* a reconnect is not enough */
-    ck_assert_uint_eq(members[0].clock.samples, 7);
-    info = make_initialized_info(0, 'b', 'b');
-    complete_handshake(0, &info);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    ck_assert_uint_eq(members[0].clock.samples, 0);
-}
-END_TEST
-
-/* ---- rewriting records -------------------------------------------------- */
-
-/* Assert that node 0 needs a new record with the given run, durable flag and node number. */
-static void assert_needs_record(char run, bool durable, uint32_t number)
-{
-    struct redlock__record record, expected = make_record(0, run);
-    ck_assert(needs_record(&record));
-    ck_assert_uint_eq(record.membership_id, expected.membership_id);
-    ck_assert_uint_eq(record.node_count, expected.node_count);
-    ck_assert_uint_eq(record.quorum, expected.quorum);
-    ck_assert_int_eq(record.max_ttl_ms, expected.max_ttl_ms);
-    ck_assert_str_eq(record.run_id, expected.run_id);
-    ck_assert_uint_eq(record.member, number);
-    ck_assert_int_eq(record.durable, durable);
-    ck_assert(!record.retired);
-}
-
-static void end_quarantine(void)
-{
-    now += quarantine_ns;
-    reply_first_seen("77", 62);
-    reply_first_seen("77", 62);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-
-START_TEST(test_current_record_is_not_rewritten)
-{
-    struct redlock__record record;
-    connect_as(HEALTHY);
-    ck_assert(!needs_record(&record));
-}
-END_TEST
-
-START_TEST(test_uninitialized_nodes_get_no_record)
-{
-    struct redlock__record record;
-    info = make_info(0, 'a');
-    complete_handshake(0, &info);
-    update_membership();
-    end_quarantine();
-    ck_assert(!needs_record(&record));
-}
-END_TEST
-
-START_TEST(test_record_is_restored_after_the_quarantine)
-{
-    struct redlock__record record;
-    connect_restarted();
-    ck_assert(!needs_record(&record));
-    set_durable_settings();
-    end_quarantine();
-    assert_needs_record('b', false, 1); /* only initialization sets the durable flag again */
-}
-END_TEST
-
-START_TEST(test_restored_record_keeps_the_node_number)
-{
-    struct redlock__record record = make_record(0, 'a');
-    connect_restarted();
-    record.member = 4; /* its position in the initializing client's list */
-    reply_record(&record);
-    end_quarantine();
-    assert_needs_record('b', false, 4);
-}
-END_TEST
-
-START_TEST(test_new_node_inherits_the_membership)
-{
-    connect_initialized_others();
-    info = make_info(0, 'a');
-    if (_i == 1)
-        set_durable_settings();
-    if (_i == 2) {
-        set_durable_settings();
-        info.replicas = 1;
-    }
-    if (_i == 3) {
-        set_durable_settings();
-        refuse_info(REDLOCK__INFO_SETTINGS);
-    }
-    complete_handshake(0, &info);
-    update_membership();
-    end_quarantine();
-    assert_needs_record('a', _i == 1, 1);
-}
-END_TEST
-
-START_TEST(test_restored_record_keeps_the_durable_flag)
-{
-    prepare_durable_restart();
-    complete_handshake(0, &info);
-    update_membership();
-    assert_needs_record('b', true, 1);
-    reply_replicas(1);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_needs_record('b', false, 1);
-}
-END_TEST
-
-START_TEST(test_replicas_clear_the_durable_flag)
-{
-    struct redlock__record record = make_record(0, 'a');
-    prepare_durable_restart();
-    record.durable = true;
-    make_run_id(info.run_id, 0, 'a');
-    complete_handshake(0, &info);
-    update_membership();
-    ck_assert(!needs_record(&record));
-    reply_replicas(1);
-    assert_needs_record('a', false, 1);
-    reply_replicas(0); /* past replicas still rule out durability */
-    assert_needs_record('a', false, 1);
-    record = make_record(0, 'a');
-    reply_record(&record);
-    ck_assert(!needs_record(&record));
-}
-END_TEST
-
-START_TEST(test_weaker_settings_clear_the_durable_flag)
-{
-    struct redlock__record record = make_record(0, 'a');
-    prepare_durable_restart();
-    make_run_id(info.run_id, 0, 'a');
-    complete_handshake(0, &info);
-    update_membership();
-    ck_assert(!needs_record(&record));
-    info.durable = false; /* for example, appendfsync everysec */
-    deliver_reply(REDLOCK__CMD_SETTINGS);
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-    assert_needs_record('a', false, 1);
-    refuse_info(REDLOCK__INFO_SETTINGS); /* a transient error */
-    deliver_reply(REDLOCK__CMD_SETTINGS);
-    ck_assert(!needs_record(&record));
-}
-END_TEST
-
-START_TEST(test_refused_record_write_is_retried_only_after_reconnect)
-{
-    struct redlock__record record;
-    connect_restarted();
-    end_quarantine();
-    ck_assert(needs_record(&record));
-    info.record_write_denied = true;
-    deliver_reply(REDLOCK__CMD_WRITE_RECORD);
-    ck_assert(!needs_record(&record));
-    info.record_write_denied = false; /* a new connection clears the refusal */
-    complete_handshake(0, &info);
-    reply_first_seen("77", 62);
-    ck_assert(needs_record(&record));
-}
-END_TEST
-
-START_TEST(test_evicting_node_votes_only_if_allowed)
-{
-    connect_initialized_others();
-    info = make_initialized_info(0, 'a', 'a');
-    (void)snprintf(info.eviction_policy, sizeof(info.eviction_policy), "allkeys-lru");
-    complete_handshake(0, &info);
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_EVICTING);
-    assert_reason(0, "maxmemory-policy allkeys-lru may evict locks");
-    membership.allow_eviction = true;
-    update_membership();
-    assert_kind(0, REDLOCK_ELIGIBILITY_CAN_VOTE);
-}
-END_TEST
-
-START_TEST(test_ineligible_node_gets_no_record)
-{
-    struct redlock__record record;
-    connect_as((size_t)_i);
-    ck_assert(!needs_record(&record));
-    ck_assert_int_eq(needs_observation(), kinds[_i].kind == REDLOCK_ELIGIBILITY_QUARANTINED);
-}
-END_TEST
-
-START_TEST(test_record_is_not_restored_after_a_clock_jump)
-{
-    struct redlock__record record;
-    connect_restarted();
-    end_quarantine();
-    redlock__member_record_clock_jump(&members[0], now);
-    ck_assert(!needs_record(&record));
-}
-END_TEST
-
-/* ------------------------------------------------------------------------- */
-
-#define LENGTH(array) ((int)(sizeof(array) / sizeof(array)[0]))
-
-static void add_runs(TCase *t)
-{
-    tcase_add_loop_test(t, test_each_eligibility_has_a_reason, 0, LENGTH(kinds));
-    tcase_add_test(t, test_remaining_quarantine_is_rounded_up);
-    tcase_add_test(t, test_health_reports_the_time_until_a_node_can_vote);
-    tcase_add_loop_test(t, test_standard_mode_needs_no_quarantine_or_server_info, 0, LENGTH(kinds));
-    tcase_add_test(t, test_standard_mode_keeps_the_vote_after_a_clock_jump);
-    tcase_add_test(t, test_current_record_allows_voting_immediately);
-    tcase_add_test(t, test_record_of_another_run_starts_a_quarantine);
-    tcase_add_test(t, test_restart_reports_data_loss_once);
-    tcase_add_test(t, test_reply_before_its_handshake_is_ignored);
-    tcase_add_test(t, test_node_is_young_until_its_uptime_reaches_the_ttl);
-}
-
-static void add_quarantine(TCase *t)
-{
-    tcase_add_test(t, test_quarantine_does_not_end_without_a_sample);
-    tcase_add_test(t, test_quarantine_ends_if_the_first_seen_key_survives);
-    tcase_add_test(t, test_quarantine_starts_no_earlier_than_the_first_seen_key);
-    tcase_add_test(t, test_delayed_first_seen_reply_does_not_end_the_quarantine);
-    tcase_add_test(t, test_first_seen_key_shortens_the_wait_of_a_new_client);
-    tcase_add_test(t, test_extreme_first_seen_ages_are_clamped);
-    tcase_add_test(t, test_new_first_seen_key_restarts_the_quarantine);
-    tcase_add_test(t, test_restart_discards_the_first_seen_key_of_the_previous_run);
-    tcase_add_test(t, test_clock_jump_in_first_seen_key_is_not_a_flush);
-    tcase_add_test(t, test_reconnect_requires_new_confirmation);
-    tcase_add_test(t, test_record_confirms_quarantine_if_first_seen_key_is_refused);
-    tcase_add_loop_test(t, test_missing_record_reports_data_loss, 0, 2);
-    tcase_add_test(t, test_replaced_record_reports_data_loss);
-    tcase_add_loop_test(t, test_demotion_and_promotion_start_a_quarantine, 0, 3);
-    tcase_add_loop_test(t, test_expired_backlog_is_not_a_promotion, 0, 2);
-    tcase_add_test(t, test_record_write_discards_the_first_seen_key);
-    tcase_add_test(t, test_failed_record_read_is_not_data_loss);
-    tcase_add_test(t, test_failed_record_read_is_not_a_mismatch);
-    tcase_add_test(t, test_strict_mode_survives_losing_the_last_record);
-    tcase_add_test(t, test_losing_an_unreadable_record_starts_a_quarantine);
-    tcase_add_test(t, test_second_flush_restarts_the_quarantine);
-}
-
-static void add_durable(TCase *t)
-{
-    tcase_add_test(t, test_durable_node_votes_after_a_restart);
-    tcase_add_test(t, test_durable_restart_keeps_locks_and_clock_state);
-    tcase_add_loop_test(t, test_durability_requires_every_condition, 0, LENGTH(breaks_durable));
-    tcase_add_loop_test(t, test_durable_node_cannot_vote_with_appendonly_off, 0, 2);
-    tcase_add_test(t, test_flushed_durable_node_is_quarantined);
-    tcase_add_test(t, test_demoted_durable_node_is_quarantined);
-    tcase_add_test(t, test_only_standard_mode_trusts_durable_settings_without_a_record);
-    tcase_add_test(t, test_flush_is_detected_after_a_handshake_without_the_record);
-    tcase_add_test(t, test_promotion_is_detected_after_a_failed_read_of_the_role);
-}
-
-static void add_others(TCase *t)
-{
-    tcase_add_test(t, test_only_strict_mode_needs_a_run_id);
-    tcase_add_test(t, test_strict_mode_does_not_trust_uptime);
-    tcase_add_test(t, test_first_seen_key_reveals_flush_of_uninitialized_node);
-    tcase_add_test(t, test_clock_jump_starts_a_quarantine);
-    tcase_add_test(t, test_clock_jump_can_be_cleared);
-    tcase_add_test(t, test_restart_clears_a_clock_jump);
-}
-
-static void add_records(TCase *t)
-{
-    tcase_add_test(t, test_current_record_is_not_rewritten);
-    tcase_add_test(t, test_uninitialized_nodes_get_no_record);
-    tcase_add_test(t, test_record_is_restored_after_the_quarantine);
-    tcase_add_test(t, test_restored_record_keeps_the_node_number);
-    tcase_add_loop_test(t, test_new_node_inherits_the_membership, 0, 4);
-    tcase_add_test(t, test_restored_record_keeps_the_durable_flag);
-    tcase_add_test(t, test_replicas_clear_the_durable_flag);
-    tcase_add_test(t, test_weaker_settings_clear_the_durable_flag);
-    tcase_add_test(t, test_evicting_node_votes_only_if_allowed);
-    tcase_add_test(t, test_refused_record_write_is_retried_only_after_reconnect);
-    tcase_add_loop_test(t, test_ineligible_node_gets_no_record, 0, LENGTH(kinds));
-    tcase_add_test(t, test_record_is_not_restored_after_a_clock_jump);
-}
-
-static void add_case(Suite *suite, const char *name, void (*add)(TCase *))
-{
-    TCase *tcase = tcase_create(name);
-    tcase_add_checked_fixture(tcase, setup, NULL);
-    add(tcase);
-    suite_add_tcase(suite, tcase);
-}
 
 int main(void)
 {
     Suite *suite = suite_create("member");
-    add_case(suite, "runs", add_runs);
-    add_case(suite, "quarantine", add_quarantine);
-    add_case(suite, "durable", add_durable);
-    add_case(suite, "others", add_others);
-    add_case(suite, "records", add_records);
+    TCase *t = tcase_create("member");
+
+    tcase_add_checked_fixture(t, setup, NULL);
+    tcase_add_loop_test(t, test_marker_decides_the_quarantine_and_the_write, 0, LENGTH(markers));
+    tcase_add_loop_test(t, test_standard_mode_ignores_the_marker, 0, LENGTH(markers));
+    tcase_add_loop_test(t, test_unsuitable_node_gets_no_vote_and_no_marker, 0, LENGTH(unsuitable));
+    tcase_add_test(t, test_evicting_node_votes_if_allowed);
+    tcase_add_loop_test(t, test_quarantine_is_explained, 0, LENGTH(reasons));
+    tcase_add_loop_test(t, test_change_reveals_data_loss_once, 0, 2 * LENGTH(changes));
+    tcase_add_loop_test(t, test_standard_mode_detects_restarts_and_promotions, 0,
+                        LENGTH(standard_changes));
+    tcase_add_loop_test(t, test_failed_read_neither_is_nor_hides_data_loss, 0, 2);
+    tcase_add_test(t, test_reply_before_its_handshake_is_ignored);
+    tcase_add_test(t, test_late_run_id_completes_the_handshake);
+    tcase_add_loop_test(t, test_quarantine_ends_by_the_local_clock, 0, 2);
+    tcase_add_test(t, test_drift_allowance_can_only_lengthen_the_quarantine);
+    tcase_add_test(t, test_cleanup_lasts_for_the_maximum_ttl_or_a_minute);
+    tcase_add_loop_test(t, test_clock_jump_quarantines_a_mature_node_only_for_this_client, 0, 2);
+    tcase_add_test(t, test_clock_jump_restarts_a_running_quarantine_once);
+    tcase_add_loop_test(t, test_clock_jump_is_forgotten_only_with_the_keys, 0, 4);
+    tcase_add_test(t, test_node_is_young_until_its_uptime_reaches_the_ttl);
+    tcase_add_test(t, test_one_server_has_one_vote);
+    tcase_add_test(t, test_nodes_without_run_ids_are_not_duplicates);
+    tcase_add_loop_test(t, test_fencing_state_must_match_the_marker_and_the_settings, 0,
+                        LENGTH(epochs));
+    tcase_add_test(t, test_fencing_state_of_a_smaller_group_is_foreign);
+    tcase_add_test(t, test_equal_jumps_on_all_nodes_are_a_local_stall);
+    tcase_add_test(t, test_one_steady_clock_rules_out_a_stall);
+    tcase_add_test(t, test_stall_requires_a_quorum);
+    tcase_add_test(t, test_unequal_jumps_are_not_a_stall);
+    tcase_add_test(t, test_old_jumps_are_not_a_stall);
+    tcase_add_test(t, test_stall_requires_a_forward_jump);
+    suite_add_tcase(suite, t);
     return test_run_suite(suite);
 }
