@@ -2,6 +2,7 @@
  * The blocking bounds documented in redlock.h, measured in virtual time while a majority of the
  * nodes does not reply.
  */
+#include "redlock_admin.h"
 #include "scenario.h"
 
 enum {
@@ -104,13 +105,11 @@ START_TEST(test_single_attempt_is_bounded_during_a_fairness_delay)
 }
 END_TEST
 
-START_TEST(test_release_is_bounded_after_an_export)
+START_TEST(test_release_is_bounded)
 {
     struct sim *sim = new_sim();
-    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
 
-    (void)sim_export(sim, lock);
-    assert_release_is_bounded(sim, lock, _i);
+    assert_release_is_bounded(sim, scenario_hold_all(sim, TTL_MS), _i);
     finish(sim);
 }
 END_TEST
@@ -199,11 +198,10 @@ END_TEST
 /* The nodes reply just within their timeout, and fail at each stage in turn. */
 START_TEST(test_init_is_bounded_with_slow_nodes)
 {
-    const int64_t bound_ms = CONNECT_MS + 4 * MAX_NODE_MS;
+    const int64_t bound_ms = CONNECT_MS + 5 * MAX_NODE_MS;
 
     for (int64_t fail_ms = 0; fail_ms < bound_ms; fail_ms += 100) {
         struct sim *sim = new_sim();
-        struct redlock__admin_config config = {.assume_no_locks = true};
         struct redlock__admin_call *init;
         int64_t end_ns;
 
@@ -212,7 +210,7 @@ START_TEST(test_init_is_bounded_with_slow_nodes)
         scenario_connect(sim);
         end_ns = sim->now_ns + bound_ms * SIM_MS;
         sim_latency(sim, 0, SIM_ALL, 240 * SIM_MS, 245 * SIM_MS);
-        init = sim_start_admin(sim, 0, config);
+        init = sim_start_admin(sim, 0, REDLOCK_ASSUME_NO_LOCKS);
         sim_run(sim, fail_ms * SIM_MS);
         sim_run(sim, end_ns - fail_majority(sim, _i));
         ck_assert(init->done);
@@ -268,7 +266,7 @@ int main(void)
 
     tcase_add_loop_test(t, test_acquire_is_bounded_with_and_without_a_wait, 0, FAULTS);
     tcase_add_test(t, test_single_attempt_is_bounded_during_a_fairness_delay);
-    tcase_add_loop_test(t, test_release_is_bounded_after_an_export, 0, FAULTS);
+    tcase_add_loop_test(t, test_release_is_bounded, 0, FAULTS);
     tcase_add_loop_test(t, test_release_is_bounded_after_the_ttl_was_shortened, 0, FAULTS);
     tcase_add_loop_test(t, test_extend_is_bounded_around_a_renewal, 0, FAULTS);
     tcase_add_test(t, test_detach_waits_only_for_the_renewal_in_flight);

@@ -190,7 +190,7 @@ START_TEST(test_freeing_a_lock_releases_its_keys)
     sim_free_lock(sim, lock, false);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
-    ck_assert_uint_eq(sim_stats(sim, 0).leases, 0);
+    ck_assert_uint_eq(sim_stats(sim, 0).locks, 0);
     ck_assert_uint_eq(sim_stats(sim, 0).cleanups, 0);
     scenario_end(sim);
 }
@@ -328,17 +328,15 @@ START_TEST(test_detached_lock_keeps_its_keys_and_is_not_renewed)
 }
 END_TEST
 
-/* ---- exported locks ----------------------------------------------------- */
+/* ---- detached locks ----------------------------------------------------- */
 
 /* Acquire and detach a lock with client 0. Return it as imported by client 1. */
 static struct sim_lock *transfer_lock(struct sim *sim, int64_t ttl_ms)
 {
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
-    sim_run(sim, 5 * SIM_MS);
-    struct redlock__ticket token = sim_export(sim, lock);
-    sim_free_lock(sim, lock, true);
-    lock = sim_import(sim, 1, "k", &token, ttl_ms);
+    struct redlock__ticket ticket = sim_detach(sim, lock);
+    lock = sim_import(sim, 1, "k", &ticket, ttl_ms);
     ck_assert_ptr_nonnull(lock);
     return lock;
 }
@@ -394,50 +392,21 @@ START_TEST(test_stale_import_reports_lost_or_expired)
 }
 END_TEST
 
-/* The exporter's lease expires after the importer has extended the lock. */
-START_TEST(test_expiring_exporter_leaves_the_keys_to_the_importer)
+/* The loss is found by the first extend, or by a later one. */
+START_TEST(test_lost_imported_lock_deletes_its_keys)
 {
-    struct sim *sim = scenario_new(5, 3, 1170 + (uint64_t)_i);
-    struct sim_lock *first = sim_lock_now(sim, 0, "k", 500), *other;
-    struct redlock__ticket token;
+    struct sim *sim = scenario_new(5, 2, 1190 + (uint64_t)_i);
+    struct sim_lock *lock = transfer_lock(sim, 60000);
 
-    sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both clients have the token */
-    token = sim_export(sim, first);
-    other = sim_import(sim, 1, "k", &token, 5000);
-    ck_assert_int_eq(sim_extend_now(sim, other, 0), REDLOCK_OK);
-    sim_run(sim, SIM_S);
-    ck_assert_uint_eq(first->lost, 1);
-    ck_assert(sim_held(sim, other));
-    ck_assert_int_eq(sim_try(sim, 2, "k", 1000), REDLOCK_BUSY);
-    ck_assert_int_eq(sim_release_now(sim, first), REDLOCK_EXPIRED);
-    ck_assert_int_eq(sim_release_now(sim, other), REDLOCK_OK);
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the test deletes keys */
+    if (_i % 2 == 1)
+        ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    for (uint32_t i = 0; i < 3; i++)
+        sim_delete_key(sim, i, "k");
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), _i % 2 == 1 ? REDLOCK_LOST : REDLOCK_EXPIRED);
+    sim_free_lock(sim, lock, false);
     sim_run(sim, 10 * SIM_MS);
     ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
-    scenario_end(sim);
-}
-END_TEST
-
-/* The token names only three nodes, while the holder counts all five. */
-START_TEST(test_failed_import_leaves_the_keys_to_the_holder)
-{
-    struct sim *sim = scenario_new(5, 3, 1190 + (uint64_t)_i);
-    struct sim_lock *holder = scenario_hold_renewed(sim, 0, 10000), *other;
-    uint32_t first_three = 0x7;
-    struct redlock__ticket token;
-
-    token = sim_export(sim, holder);
-    sim_run(sim, 100 * SIM_MS);
-    ck_assert_uint_eq(holder->lease->counted, 0x1f);
-    sim_delete_key(sim, (uint32_t)_i % 3, "k");
-    token.counted = first_three;
-    other = sim_import(sim, 1, "k", &token, 10000);
-    ck_assert_int_ne(sim_extend_now(sim, other, 0), REDLOCK_OK);
-    sim_run(sim, 5 * SIM_MS);
-    ck_assert(sim_held(sim, holder));
-    ck_assert_int_eq(sim_try(sim, 2, "k", 1000), REDLOCK_BUSY);
-    (void)sim_release_now(sim, other);
-    ck_assert_int_eq(sim_release_now(sim, holder), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
@@ -507,11 +476,10 @@ int main(void)
     tcase_add_loop_test(t, test_release_with_a_paused_majority_ends_at_the_node_timeout, 0, 5);
     tcase_add_test(t, test_detached_lock_keeps_its_keys_and_is_not_renewed);
 
-    t = scenario_case(suite, "exported", 20);
+    t = scenario_case(suite, "detached", 20);
     tcase_add_loop_test(t, test_imported_lock_is_held_only_after_an_extend, 0, 10);
     tcase_add_loop_test(t, test_imported_lock_does_not_restore_missing_keys, 0, 10);
     tcase_add_loop_test(t, test_stale_import_reports_lost_or_expired, 0, 10);
-    tcase_add_loop_test(t, test_expiring_exporter_leaves_the_keys_to_the_importer, 0, 10);
-    tcase_add_loop_test(t, test_failed_import_leaves_the_keys_to_the_holder, 0, 9);
+    tcase_add_loop_test(t, test_lost_imported_lock_deletes_its_keys, 0, 10);
     return scenario_main(suite);
 }

@@ -3,45 +3,22 @@
  * initialized, so all of them can vote from the start.
  */
 #include "lock/validity.h"
-#include "membership/member.h"
 #include "scenario.h"
 
 enum {
     MAX_TTL_MS = 30000
 };
 
-static struct sim *create_with_drift(uint32_t n, uint32_t clients, uint64_t seed,
-                                     uint32_t drift_ppm)
-{
-    struct sim_config config = sim_defaults(n, clients, scenario_seed(seed));
-
-    config.max_ttl_ms = MAX_TTL_MS;
-    config.drift_ppm = drift_ppm;
-    struct sim *sim = sim_new(&config);
-    for (uint32_t i = 0; i < n; i++)
-        sim_write_record(sim, i, false);
-    scenario_connect(sim);
-    return sim;
-}
-
 static struct sim *create_initialized(uint32_t n, uint32_t clients, uint64_t seed)
 {
-    return create_with_drift(n, clients, seed, 10000);
-}
-
-static redlock_node_health node_health(struct sim *sim, uint32_t client, uint32_t node)
-{
-    redlock_node_health health = {.state = REDLOCK_NODE_READY};
-    redlock__engine_health(sim->clients[client].engine, node, &health,
-                           sim_clock(&sim->clients[client], sim->now_ns));
-    return health;
+    return scenario_initialized(sim_defaults(n, clients, scenario_seed(seed)), MAX_TTL_MS, false);
 }
 
 static uint32_t count_voters(struct sim *sim, uint32_t client)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < sim->config.n; i++)
-        count += node_health(sim, client, i).can_vote != 0;
+        count += scenario_health(sim, client, i).can_vote != 0;
     return count;
 }
 
@@ -64,8 +41,8 @@ START_TEST(test_forward_jump_costs_one_vote)
     ck_assert(sim_held(sim, lock));
     ck_assert_int_eq(lock->lease->deadline_ns, deadline_ns);
     ck_assert_int_eq(spare_votes(sim, lock), 1);
-    ck_assert_int_eq(node_health(sim, 0, 2).can_vote, 0);
-    ck_assert_ptr_nonnull(strstr(node_health(sim, 0, 2).eligibility_text, "jumped"));
+    ck_assert_int_eq(scenario_health(sim, 0, 2).can_vote, 0);
+    ck_assert_ptr_nonnull(strstr(scenario_health(sim, 0, 2).eligibility_text, "jumped"));
     ck_assert_uint_eq(count_voters(sim, 0), 4);
 
     /* The node gets no SET until every lease that it may have dropped early has expired. */
@@ -109,7 +86,7 @@ START_TEST(test_backward_jump_costs_no_vote)
     ck_assert(sim_held(sim, lock));
     ck_assert_int_eq(spare_votes(sim, lock), 2);
     ck_assert_uint_eq(count_voters(sim, 0), 5);
-    redlock_node_health report = node_health(sim, 0, 0);
+    redlock_node_health report = scenario_health(sim, 0, 0);
     ck_assert_int_lt(report.clock_jump_us, -29000000);
     ck_assert_int_gt(report.clock_jump_us, -31000000);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
@@ -200,7 +177,7 @@ START_TEST(test_local_clock_stall_is_recognized_after_a_dropped_sample)
     sim_run(sim, 2 * SIM_S);
     pause_machine(sim, 0, 3 * SIM_S);
     sim_run(sim, 2 * SIM_S);
-    ck_assert(node_health(sim, 0, 1).can_vote && node_health(sim, 0, 2).can_vote);
+    ck_assert(scenario_health(sim, 0, 1).can_vote && scenario_health(sim, 0, 2).can_vote);
     scenario_end(sim);
 }
 END_TEST
@@ -234,7 +211,7 @@ START_TEST(test_drift_is_measured_and_not_mistaken_for_a_jump)
     sim_server_set_rate(&sim->servers[1], rates[_i], sim->now_ns);
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 5000);
     sim_run(sim, 25 * SIM_S);
-    redlock_node_health report = node_health(sim, 0, 1);
+    redlock_node_health report = scenario_health(sim, 0, 1);
     ck_assert_int_eq(report.clock_jump_age_ms, -1);
     ck_assert_int_ge(report.rate_bound_ppm, 0);
     ck_assert_int_lt(report.rate_bound_ppm, 1000);

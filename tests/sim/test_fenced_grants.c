@@ -3,8 +3,6 @@
  */
 #include <string.h>
 
-#include "proto/fence.h"
-#include "proto/record.h"
 #include "scenario.h"
 
 enum {
@@ -20,12 +18,8 @@ static void setup(void)
 {
     struct sim_config config = sim_defaults(N, 1, scenario_seed(2100));
 
-    config.max_ttl_ms = 600;
     config.node_timeout_ms = 400;
-    sim = sim_new(&config);
-    for (uint32_t i = 0; i < N; i++)
-        sim_init_fencing(sim, i, 0);
-    scenario_connect(sim);
+    sim = scenario_initialized(config, 600, false);
 }
 
 static void teardown(void)
@@ -41,22 +35,12 @@ static struct sim_lock *start_acquire(uint32_t client)
     return sim_acquire(sim, client, "k", &config, NULL);
 }
 
-static int64_t token_of(const struct sim_lock *lock)
-{
-    return lock->lease->fence;
-}
-
 /* Acquire and release a fenced lock. Return its fencing token. */
 static int64_t run_cycle(uint32_t client)
 {
-    struct sim_lock *lock = start_acquire(client);
-    int64_t token;
+    int64_t token = scenario_take_token(sim, client);
 
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    sim_run(sim, 5 * SIM_MS); /* wait for the remaining replies */
-    token = token_of(lock);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 5 * SIM_MS);
+    ck_assert_int_gt(token, 0);
     return token;
 }
 
@@ -164,30 +148,6 @@ START_TEST(test_lost_request_or_reply_costs_one_vote)
 }
 END_TEST
 
-static void retire_node(uint32_t node)
-{
-    struct redlock__record record;
-    char text[REDLOCK__RECORD_LEN];
-
-    ck_assert(redlock__record_parse(sim_value(sim, node, REDLOCK__RECORD_KEY), &record));
-    record.retired = true;
-    redlock__record_format(&record, text);
-    sim_server_set(&sim->servers[node], REDLOCK__RECORD_KEY, text, 0, sim->now_ns);
-}
-
-/* An idle client learns of the retirement only after it has sent its acquire. If node 2 could
- * commit, node 0 and the replacement of node 2 would form a quorum that lacks the token. */
-START_TEST(test_retired_node_does_not_commit_a_token)
-{
-    sim_server_set_score(&sim->servers[1], COUNTER, REDLOCK__COUNTER_MEMBER, 100, sim->now_ns);
-    retire_node(2);
-    sim_run(sim, 2 * SIM_S);
-    sim_trigger(sim, CLIENT, 0, SIM_COMMIT, 1, SIM_CUT_AT_REQUEST);
-    ck_assert_int_eq(sim_wait(sim, start_acquire(CLIENT)), REDLOCK_NO_QUORUM);
-    sim_run(sim, SIM_S);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("fenced_grants");
@@ -199,6 +159,5 @@ int main(void)
     tcase_add_test(t, test_unfenced_holder_blocks_a_fenced_acquire);
     tcase_add_test(t, test_error_reply_costs_one_vote);
     tcase_add_loop_test(t, test_lost_request_or_reply_costs_one_vote, 0, 5);
-    tcase_add_test(t, test_retired_node_does_not_commit_a_token);
     return scenario_main(suite);
 }

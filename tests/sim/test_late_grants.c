@@ -138,12 +138,12 @@ START_TEST(test_detach_waits_for_late_grants)
     lock = sim_acquire(sim, 0, "k", &config, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert(sim_run_until(sim, can_detach, lock, NODE_TIMEOUT_MS * SIM_MS));
-    ck_assert_uint_eq(sim_export(sim, lock).counted, ALL_NODES & ~(1u << SLOWEST));
+    ck_assert_uint_eq(sim_write_ticket(sim, lock).counted, ALL_NODES & ~(1u << SLOWEST));
     scenario_end(sim);
 }
 END_TEST
 
-/* Acquire, detach immediately, and check the counted set of the token. Ends the simulation. */
+/* Acquire, detach immediately, and check the counted set of the ticket. Ends the simulation. */
 static void check_detach(struct sim *sim, int64_t ttl_ms, int64_t max_wait_ms, uint32_t counted)
 {
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
@@ -153,7 +153,7 @@ static void check_detach(struct sim *sim, int64_t ttl_ms, int64_t max_wait_ms, u
         sim_drive(sim, 0);
         ck_assert(sim_run_until(sim, can_detach, lock, max_wait_ms * SIM_MS));
     }
-    ck_assert_uint_eq(sim_export(sim, lock).counted, counted);
+    ck_assert_uint_eq(sim_write_ticket(sim, lock).counted, counted);
     ck_assert(sim_held(sim, lock));
     sim_heal(sim);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);

@@ -1,6 +1,9 @@
 /*
- * Standard mode, its best-effort restart protection, and the switch to strict mode.
+ * Standard mode, its best-effort restart protection, and its independence of strict mode.
  */
+#include <string.h>
+
+#include "redlock_admin.h"
 #include "scenario.h"
 
 enum {
@@ -21,17 +24,6 @@ static struct sim *create_nodes(uint32_t old, int seed)
         if ((old >> i & 1) != 0)
             sim->servers[i].started_wall_s -= 86400;
     return sim;
-}
-
-/* Write membership records without giving the maximum TTL to the clients. */
-static void initialize_nodes(struct sim *sim, int64_t max_ttl_ms)
-{
-    sim->config.max_ttl_ms = max_ttl_ms;
-    for (uint32_t i = 0; i < NODES; i++) {
-        sim_server_flush(&sim->servers[i]);
-        sim_write_record(sim, i, false);
-    }
-    sim->config.max_ttl_ms = 0;
 }
 
 /* Let client 0 hold "k" on nodes 0 to 2. Then restart node 2 empty, unnoticed by the holder. */
@@ -116,32 +108,64 @@ START_TEST(test_held_lock_loses_the_vote_of_a_duplicate)
     sim_refuse(sim, 0, 0, false);
     sim_run(sim, 10 * SIM_S);
     ck_assert_uint_eq(lock->lease->counted, 0x0e);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     finish(sim);
 }
 END_TEST
 
-START_TEST(test_exported_lock_is_extended_only_by_script)
-{
-    struct sim *sim = create_nodes(ALL, _i);
-    struct redlock__ticket token;
-    struct sim_lock *imported;
-    bool scripts = _i == 0;
+/* ---- unsuitable nodes --------------------------------------------------- */
 
-    sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both clients have the token */
-    for (uint32_t i = 0; i < NODES; i++) {
-        sim->servers[i].native = REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELIFEQ;
-        sim->servers[i].forbidden = scripts ? 0 : REDLOCK__CAN_EVAL;
+/* The first `_i` nodes are replicas. */
+START_TEST(test_replicas_only_lose_their_votes_unless_they_rule_out_a_quorum)
+{
+    struct sim *sim = create_nodes(ALL, 0);
+
+    sim->log_pattern = "node0: a replica";
+    for (int i = 0; i < _i; i++)
+        sim->servers[i].replica = true;
+    scenario_connect(sim);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), _i < 3 ? REDLOCK_OK : REDLOCK_ERR_MISCONFIGURED);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_SET), 0);
+    ck_assert_uint_ge(sim->log_matches, 1);
+    sim_stop_server(sim, 3); /* An outage is not a mistake in the list. */
+    sim_stop_server(sim, 4);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS),
+                     _i < 3 ? REDLOCK_NO_QUORUM : REDLOCK_ERR_MISCONFIGURED);
+    sim_heal(sim);
+    sim_run(sim, 5 * SIM_S);
+    finish(sim);
+}
+END_TEST
+
+START_TEST(test_demoted_primaries_are_not_a_mistake_in_the_list)
+{
+    struct sim *sim = create_nodes(ALL, 0);
+
+    scenario_connect(sim);
+    for (uint32_t i = 0; i < 3; i++)
+        sim->servers[i].replica = true;
+    for (int call = 0; call < 3; call++) {
+        sim_run(sim, 2 * SIM_S);
+        ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_NO_QUORUM);
     }
-    token = sim_export(sim, scenario_hold_all(sim, HOUR_MS));
-    imported = sim_import(sim, 1, "k", &token, HOUR_MS / 2);
-    for (int attempt = 0; attempt < 2; attempt++) /* before and after EVAL is known to fail */
-        ck_assert_int_eq(sim_extend_now(sim, imported, HOUR_MS / 2),
-                         scripts ? REDLOCK_OK : REDLOCK_NO_QUORUM);
-    for (uint32_t i = 0; i < NODES; i++) {
-        ck_assert_int_gt(sim_pttl(sim, i, "k"), HOUR_MS - 1000);
-        sim->servers[i].forbidden = 0;
-    }
-    ck_assert_int_eq(sim_extend_now(sim, imported, HOUR_MS / 2), REDLOCK_OK);
+    sim_run(sim, TTL_MS * SIM_MS);
+    finish(sim);
+}
+END_TEST
+
+/* In iteration 1, the first address has led to another server before. */
+START_TEST(test_server_that_is_listed_twice_is_a_mistake_in_the_list)
+{
+    struct sim *sim = create_nodes(ALL, 0);
+
+    if (_i == 1)
+        scenario_connect(sim);
+    sim->servers[0].number = sim->servers[4].number;
+    sim_cut(sim, SIM_ALL, 0, false);
+    sim_run(sim, SIM_S);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS),
+                     _i == 0 ? REDLOCK_ERR_MISCONFIGURED : REDLOCK_OK);
+    ck_assert_uint_eq(sim_count(sim, 4, SIM_SET), 0);
     finish(sim);
 }
 END_TEST
@@ -270,107 +294,42 @@ START_TEST(test_young_nodes_count_once_the_lock_is_held)
 }
 END_TEST
 
-/* ---- initialized nodes -------------------------------------------------- */
+/* ---- nodes that strict clients also use --------------------------------- */
 
-START_TEST(test_client_follows_initialized_nodes_and_logs_once)
+START_TEST(test_standard_client_ignores_markers_and_fencing_state)
 {
-    struct sim *sim = create_nodes(0x07, 0);
+    struct sim *sim = create_nodes(ALL, 0);
 
-    initialize_nodes(sim, TTL_MS);
-    sim->log_pattern = "set max_ttl_ms (--max-ttl) to 10000 ms";
-    sim_set_other_owner(sim, 0, "k", 500); /* A record is better evidence than the uptime. */
-    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_OK);
-    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS + 1), REDLOCK_ERR_ARGUMENT);
-    for (uint32_t i = 0; i < NODES; i++)
-        sim_restart_server(sim, i, false);
-    sim_run(sim, 3 * SIM_S);
-    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim->log_matches, sim->config.clients);
-
-    /* A new process needs the setting, because no record is left. */
     sim->config.max_ttl_ms = TTL_MS;
     sim_start_client(sim, 1);
-    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim->log_matches, sim->config.clients);
-    finish(sim);
-}
-END_TEST
-
-START_TEST(test_new_client_waits_for_the_handshake_of_initialized_nodes)
-{
-    struct sim *sim = create_nodes(ALL, _i);
-
-    initialize_nodes(sim, TTL_MS);
-    for (uint32_t i = 2; i < NODES; i++)
-        sim_restart_server(sim, i, false);
-    delay_first_two_nodes(sim, 5);
-    sim_refuse(sim, 0, SIM_ALL, true);
-    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_NO_QUORUM);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_SET), 0);
-
-    /* That short-lived process has started the quarantine for later ones. */
+    ck_assert_int_eq(scenario_init(sim, 1, REDLOCK_ASSUME_NO_LOCKS), REDLOCK_OK);
     sim_kill_client(sim, 1);
-    sim_run(sim, TTL_MS * SIM_MS + 3 * SIM_S);
-    sim_start_client(sim, 1);
-    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
-    finish(sim);
-}
-END_TEST
-
-START_TEST(test_idle_client_sees_a_raised_maximum)
-{
-    struct sim *sim = create_nodes(ALL, _i);
-
-    initialize_nodes(sim, TTL_MS);
-    ck_assert_int_eq(sim_try(sim, 0, "k", HOUR_MS), REDLOCK_ERR_ARGUMENT);
-    initialize_nodes(sim, HOUR_MS);
-    ck_assert_int_eq(sim_try(sim, 0, "k", HOUR_MS), REDLOCK_OK);
+    sim_run(sim, SIM_S);
+    for (uint32_t i = 0; i < NODES; i++) {
+        sim_restart_server(sim, i, true);
+        memset(sim->servers[i].count, 0, sizeof sim->servers[i].count);
+    }
+    sim_run(sim, SIM_S);
+    (void)scenario_hold_all(sim, HOUR_MS);
+    sim_run(sim, 5 * SIM_S);
+    for (enum sim_command command = SIM_READ_MARKER; command <= SIM_RECOVER; command++)
+        ck_assert_uint_eq(sim_count(sim, SIM_ALL, command), 0);
     finish(sim);
 }
 END_TEST
 
 START_TEST(test_importer_with_a_lower_maximum_does_not_shorten_the_lock)
 {
-    struct sim *sim = create_nodes(ALL, _i);
-    struct redlock__ticket token;
-    struct sim_lock *lock;
-    bool scripts = _i == 0;
+    struct sim *sim = create_nodes(ALL, 0);
+    struct redlock__ticket ticket = sim_detach(sim, scenario_hold_all(sim, HOUR_MS));
 
-    sim->checks &= ~(uint32_t)SIM_CHECK_EXCLUSIVE; /* both clients have the token */
-    for (uint32_t i = 0; i < NODES; i++) {
-        sim->servers[i].native = REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELIFEQ;
-        sim->servers[i].forbidden = scripts ? 0 : REDLOCK__CAN_EVAL;
-    }
-    lock = scenario_hold_all(sim, scripts ? TTL_MS : HOUR_MS);
-    token = sim_export(sim, lock);
-    if (scripts) /* The token does not reveal this longer TTL. */
-        ck_assert_int_eq(sim_extend_now(sim, lock, HOUR_MS), REDLOCK_OK);
     sim->config.max_ttl_ms = TTL_MS;
     sim_start_client(sim, 1);
-    ck_assert_int_eq(sim_extend_now(sim, sim_import(sim, 1, "k", &token, TTL_MS), 0), REDLOCK_OK);
+    ck_assert_int_eq(sim_extend_now(sim, sim_import(sim, 1, "k", &ticket, HOUR_MS), 0), REDLOCK_OK);
     sim_run(sim, SIM_S);
     for (uint32_t i = 0; i < NODES; i++)
         ck_assert_int_gt(sim_pttl(sim, i, "k"), HOUR_MS - 5000);
     finish(sim);
-}
-END_TEST
-
-/* The client learns the nodes' maximum TTL in the handshake, which races with the import. */
-START_TEST(test_imported_ttl_does_not_depend_on_the_handshake)
-{
-    struct sim_config config = sim_defaults(3, 1, scenario_seed(1));
-    struct redlock__ticket token = {.value = "0123456789abcdef0123456789abcdef", .counted = 7};
-    struct sim *sim;
-
-    config.max_ttl_ms = 0;
-    sim = sim_new(&config);
-    sim->config.max_ttl_ms = 1000; /* for the records only */
-    for (uint32_t i = 0; i < 3; i++)
-        sim_write_record(sim, i, false);
-    ck_assert_int_eq(sim_import(sim, 0, "before", &token, 5000)->lease->ttl_ms, 5000);
-    scenario_connect(sim);
-    ck_assert_int_eq(sim_import(sim, 0, "after", &token, 5000)->lease->ttl_ms, 5000);
-    scenario_end(sim);
 }
 END_TEST
 
@@ -383,19 +342,17 @@ int main(void)
     tcase_add_test(tcase, test_eviction_policy_is_logged_once);
     tcase_add_loop_test(tcase, test_restart_withdraws_a_vote_unless_both_runs_are_durable, 0, 4);
     tcase_add_test(tcase, test_held_lock_loses_the_vote_of_a_duplicate);
-    tcase_add_loop_test(tcase, test_exported_lock_is_extended_only_by_script, 0, 2);
+    tcase_add_loop_test(tcase, test_replicas_only_lose_their_votes_unless_they_rule_out_a_quorum, 1,
+                        4);
+    tcase_add_test(tcase, test_demoted_primaries_are_not_a_mistake_in_the_list);
+    tcase_add_loop_test(tcase, test_server_that_is_listed_twice_is_a_mistake_in_the_list, 0, 2);
     tcase_add_loop_test(tcase, test_restarted_node_does_not_complete_a_second_majority, 0,
                         REPLY_ORDERS);
     tcase_add_test(tcase, test_end_of_the_wait_does_not_grant_a_young_majority);
     tcase_add_test(tcase, test_holder_with_a_longer_ttl_is_not_protected);
     tcase_add_loop_test(tcase, test_result_and_duration_of_an_attempt, 0, ATTEMPTS * REPLY_ORDERS);
     tcase_add_test(tcase, test_young_nodes_count_once_the_lock_is_held);
-    tcase_add_test(tcase, test_client_follows_initialized_nodes_and_logs_once);
-    tcase_add_loop_test(tcase, test_new_client_waits_for_the_handshake_of_initialized_nodes, 0,
-                        REPLY_ORDERS);
-    tcase_add_test(tcase, test_idle_client_sees_a_raised_maximum);
-    tcase_add_loop_test(tcase, test_importer_with_a_lower_maximum_does_not_shorten_the_lock, 0, 2);
-    tcase_add_test(scenario_case(suite, "import", 60),
-                   test_imported_ttl_does_not_depend_on_the_handshake);
+    tcase_add_test(tcase, test_standard_client_ignores_markers_and_fencing_state);
+    tcase_add_test(tcase, test_importer_with_a_lower_maximum_does_not_shorten_the_lock);
     return scenario_main(suite);
 }

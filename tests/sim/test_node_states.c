@@ -134,9 +134,9 @@ static void check_extend(uint32_t mask, int outage, uint32_t kind)
 {
     struct sim *sim = create_nodes(mask, outage, kind);
     struct sim_lock *lock = hold_in_state(sim, mask, outage);
-    char token[64];
-    strncpy(token, sim_lock_value(lock), sizeof(token) - 1);
-    token[sizeof(token) - 1] = '\0';
+    char ours[64];
+    strncpy(ours, sim_lock_value(lock), sizeof(ours) - 1);
+    ours[sizeof(ours) - 1] = '\0';
     int64_t before_ns = lock->deadline_ns;
     int result = sim_extend_now(sim, lock, 0);
     int expected = expected_extend(mask);
@@ -145,7 +145,7 @@ static void check_extend(uint32_t mask, int outage, uint32_t kind)
     uint32_t keys = 0;
     for (uint32_t i = 0; i < N; i++) {
         const char *value = sim_value(sim, i, "k");
-        if (value != NULL && strcmp(value, token) == 0)
+        if (value != NULL && strcmp(value, ours) == 0)
             keys |= UINT32_C(1) << i;
     }
     bool matches = result == expected || (expected == REDLOCK_LOST && result == REDLOCK_NO_QUORUM);

@@ -2,7 +2,7 @@
  * A long-lived client follows changes in a node's condition. It recovers from temporary server
  * errors, and it does not rely on outdated server info.
  */
-#include "membership/member.h"
+#include "redlock_admin.h"
 #include "scenario.h"
 
 #define LENGTH(array) ((int)(sizeof(array) / sizeof((array)[0])))
@@ -23,16 +23,7 @@ static const char *const errors[] = {
 
 static int run_init(struct sim *sim)
 {
-    struct sim_client *client = &sim->clients[0];
-    struct redlock__admin_config config = {.assume_no_locks = true};
-    int rc;
-    struct redlock__admin_call *init = sim_start_admin(sim, 0, config);
-
-    sim_run(sim, 100 * SIM_MS);
-    ck_assert(init->done);
-    rc = init->result;
-    redlock__engine_free_admin(client->engine, init);
-    return rc;
+    return scenario_init(sim, 0, REDLOCK_ASSUME_NO_LOCKS);
 }
 
 /* Create durable nodes with native commands, and two clients in strict mode. */
@@ -115,10 +106,7 @@ static void start_occasion(struct sim *sim, enum occasion occasion)
 static void check_recovery(enum sim_command command, const char *error, enum occasion occasion)
 {
     struct sim *sim = create_initialized();
-    /* A durable node also serves a quarantine while failed reads hide that it kept its data. */
-    bool quarantined =
-        occasion == AFTER_DATA_LOSS || (occasion == AFTER_DURABLE_RESTART && error != busy);
-    int64_t quarantine_ns = quarantined ? (TTL_MS + 3000) * SIM_MS : 0;
+    int64_t quarantine_ns = occasion == AFTER_DATA_LOSS ? (TTL_MS + 3000) * SIM_MS : 0;
 
     sim_kill_client(sim, 1);
     set_error(sim, command, error);
@@ -135,10 +123,7 @@ static void check_recovery(enum sim_command command, const char *error, enum occ
     ck_assert_msg(run_cycle(sim, "plain", false) == REDLOCK_OK, "no lock after %s", error);
     ck_assert_msg(run_cycle(sim, "fenced", true) == REDLOCK_OK, "no fenced lock after %s", error);
     ck_assert_msg(sim->servers[0].natives > 0, "no native commands after %s", error);
-    redlock_node_health health;
-    redlock__engine_health(sim->clients[0].engine, 1, &health,
-                           sim_clock(&sim->clients[0], sim->now_ns));
-    ck_assert_int_eq(health.durable, 1);
+    ck_assert_int_eq(scenario_health(sim, 0, 1).durable, 1);
     scenario_end(sim);
 }
 
@@ -182,11 +167,11 @@ START_TEST(test_lease_survives_busy_nodes)
 }
 END_TEST
 
-static const enum sim_command durability_reads[] = {SIM_READ_RECORD, SIM_INFO_REPLICATION,
+static const enum sim_command durability_reads[] = {SIM_READ_MARKER, SIM_INFO_REPLICATION,
                                                     SIM_CONFIG_GET};
 
 /* Restart every node with its data, and let one read of client 0's handshakes fail. Client 1 is
- * stopped, because it would update the records. */
+ * stopped, because it would update the markers. */
 static struct sim *restart_with_failing_read(enum sim_command command)
 {
     struct sim *sim = create_initialized();
@@ -231,13 +216,13 @@ static void set_durable(struct sim *sim, bool durable)
 START_TEST(test_repeated_read_does_not_trust_nodes_that_changed)
 {
     enum change change = (enum change)_i;
-    struct sim *sim = restart_with_failing_read(SIM_READ_RECORD);
+    struct sim *sim = restart_with_failing_read(SIM_READ_MARKER);
 
     for (uint32_t i = 0; i < NODES; i++) {
         if (change == FLUSHED)
-            sim_delete_key(sim, i, REDLOCK__RECORD_KEY);
+            sim_delete_key(sim, i, REDLOCK__MARKER_KEY);
         else if (change == PROMOTED || change == PROMOTED_AND_BUSY)
-            sim->servers[i].second_offset = 1000;
+            sim_server_promote(&sim->servers[i]);
     }
     if (change == NOT_DURABLE || change == BRIEFLY_NOT_DURABLE)
         set_durable(sim, false);
@@ -248,7 +233,7 @@ START_TEST(test_repeated_read_does_not_trust_nodes_that_changed)
     }
     if (change == PROMOTED_AND_BUSY)
         set_error(sim, SIM_INFO_REPLICATION, busy);
-    set_error(sim, SIM_READ_RECORD, NULL);
+    set_error(sim, SIM_READ_MARKER, NULL);
     sim_run(sim, RECOVERY_NS);
     ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_NO_QUORUM);
     scenario_end(sim);
@@ -259,9 +244,9 @@ START_TEST(test_init_can_be_repeated_after_an_error)
 {
     struct sim *sim = create_uninitialized();
 
-    set_error(sim, SIM_WRITE_RECORD, errors[_i]);
+    set_error(sim, SIM_RECOVER, errors[_i]);
     ck_assert_int_eq(run_init(sim), REDLOCK_NO_QUORUM);
-    set_error(sim, SIM_WRITE_RECORD, NULL);
+    set_error(sim, SIM_RECOVER, NULL);
     ck_assert_int_eq(run_init(sim), REDLOCK_OK);
     scenario_end(sim);
 }
@@ -337,7 +322,7 @@ START_TEST(test_idle_client_gets_no_quorum_from_flushed_nodes)
         scenario_connect(sim);
     }
     if (_i == CHECK_FAILS)
-        set_error(sim, SIM_READ_RECORD, busy);
+        set_error(sim, SIM_READ_MARKER, busy);
 
     config.fence = _i == FENCED;
     lock = sim_acquire(sim, 0, "k", &config, NULL);
@@ -397,15 +382,15 @@ START_TEST(test_idle_client_gets_no_quorum_after_a_clock_jump)
 }
 END_TEST
 
-START_TEST(test_membership_check_adds_no_round_trip)
+START_TEST(test_marker_check_adds_no_round_trip)
 {
     struct sim *sim = create_initialized();
     int64_t start_ns = sim->now_ns;
-    uint64_t checks = sim_count(sim, 0, SIM_READ_RECORD);
+    uint64_t checks = sim_count(sim, 0, SIM_READ_MARKER);
 
     sim_latency(sim, 0, SIM_ALL, 5 * SIM_MS, 5 * SIM_MS);
     ck_assert_int_eq(sim_lock_now(sim, 0, "k", TTL_MS)->result, REDLOCK_OK);
-    ck_assert_uint_eq(sim_count(sim, 0, SIM_READ_RECORD), checks + 1);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_READ_MARKER), checks + 1);
     ck_assert_int_lt(sim->now_ns - start_ns, 11 * SIM_MS);
     scenario_end(sim);
 }
@@ -519,7 +504,7 @@ int main(void)
     tcase_add_test(t, test_client_that_missed_the_initialization_notices_a_flush);
     tcase_add_test(t, test_client_paused_in_its_handshake_notices_a_flush);
     tcase_add_test(t, test_idle_client_gets_no_quorum_after_a_clock_jump);
-    tcase_add_test(t, test_membership_check_adds_no_round_trip);
+    tcase_add_test(t, test_marker_check_adds_no_round_trip);
     tcase_add_loop_test(t, test_eviction_policy_changes_are_noticed_without_config, 0, 2);
     tcase_add_test(t, test_node_that_hides_its_replicas_votes_but_is_not_durable);
     tcase_add_test(t, test_lease_survives_a_run_id_that_is_read_late);

@@ -326,33 +326,6 @@ START_TEST(test_renewal_precedes_the_minimum_validity)
 }
 END_TEST
 
-/* The quarantine covers only the recorded maximum TTL, so renewals must not exceed it. */
-START_TEST(test_renewal_obeys_a_newly_recorded_maximum_ttl)
-{
-    struct sim_config sim_config = sim_defaults(3, 1, 765 + (uint64_t)_i);
-    struct redlock__lease_config config = sim_lock_config(30000);
-    struct sim_lock *lock;
-    struct sim *sim;
-
-    sim_config.max_ttl_ms = 0; /* follow the membership records */
-    sim = sim_new(&sim_config);
-    for (uint32_t i = 0; i < 3; i++)
-        sim->servers[i].started_wall_s -= 100000;
-    scenario_connect(sim);
-    lock = hold_with_renewal(sim, &config);
-    sim->config.max_ttl_ms = 5000;
-    for (uint32_t i = 0; i < 3; i++)
-        sim_write_record(sim, i, false);
-    sim_run(sim, 15 * SIM_S);
-    ck_assert(sim_held(sim, lock));
-    ck_assert_int_le(
-        redlock__remaining_ms(lock->deadline_ns, sim_clock(&sim->clients[0], sim->now_ns)), 5000);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
-}
-END_TEST
-
 static void disconnect_majority(struct sim *sim)
 {
     for (int i = 2; i < 5; i++) {
@@ -562,7 +535,6 @@ static void add_holds(TCase *t)
     tcase_add_loop_test(t, test_failed_extend_does_not_release_a_valid_lease, 0, 10);
     tcase_add_loop_test(t, test_failed_long_extend_does_not_delay_renewal, 0, 10);
     tcase_add_loop_test(t, test_renewal_precedes_the_minimum_validity, 0, 10);
-    tcase_add_loop_test(t, test_renewal_obeys_a_newly_recorded_maximum_ttl, 0, 10);
 }
 
 /* A renewal that becomes due during an extend is merged into it. */

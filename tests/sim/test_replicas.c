@@ -37,7 +37,7 @@ START_TEST(test_unnoticed_restart_is_quarantined)
     struct sim_lock *lock;
 
     sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the holder cannot see the restart */
-    sim_write_record(sim, 0, false);
+    sim_write_marker(sim, 0, false);
     sim_run(sim, 2 * SIM_S);
     lock = sim_lock_now(sim, 0, "k", 30000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
@@ -48,6 +48,21 @@ START_TEST(test_unnoticed_restart_is_quarantined)
     ck_assert(sim_held(sim, lock));
     (void)sim_release_now(sim, lock);
     sim_run(sim, 5 * SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_grant_of_a_node_that_cannot_vote_is_not_counted)
+{
+    struct sim *sim = create_replicated_node(1, 60000, 30);
+
+    sim_write_marker(sim, 0, false);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 5000), REDLOCK_OK);
+    sim_run(sim, 2 * SIM_S);
+    sim_set_error(sim, 0, SIM_READ_MARKER, "NOPERM no permissions to access a key");
+    ck_assert_int_eq(sim_try(sim, 0, "k", 5000), REDLOCK_NO_QUORUM);
+    sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
@@ -125,6 +140,7 @@ int main(void)
 
     tcase_add_loop_test(t, test_lock_is_held_renewed_and_released, 0, 10);
     tcase_add_loop_test(t, test_unnoticed_restart_is_quarantined, 0, 10);
+    tcase_add_test(t, test_grant_of_a_node_that_cannot_vote_is_not_counted);
     tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
     tcase_add_test(t, test_batched_renewal_waits_for_a_connection);
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);

@@ -467,12 +467,12 @@ START_TEST(test_max_locks_is_enforced)
     for (uint32_t i = 0; i < LIMIT; i++)
         ck_assert_int_eq(start_acquire(i, &config), REDLOCK_OK);
     ck_assert_int_eq(start_acquire(LIMIT, &config), REDLOCK_ERR_LIMIT);
-    ck_assert_uint_eq(engine_stats().leases, LIMIT);
+    ck_assert_uint_eq(engine_stats().locks, LIMIT);
     redlock__engine_free_lease(world.engine, world.leases[LIMIT - 1], false, world.now_ns);
     ck_assert_int_eq(start_acquire(LIMIT, &config), REDLOCK_OK);
     world.leases[LIMIT - 1] = world.leases[LIMIT];
     free_leases(LIMIT);
-    ck_assert_uint_eq(engine_stats().leases, 0);
+    ck_assert_uint_eq(engine_stats().locks, 0);
     destroy_world();
 }
 END_TEST

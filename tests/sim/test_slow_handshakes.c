@@ -4,7 +4,6 @@
  */
 #include <string.h>
 
-#include "proto/fence.h"
 #include "scenario.h"
 
 enum {
@@ -21,7 +20,6 @@ static struct sim *sim;
 
 static void initialize_nodes(void)
 {
-    sim->config.max_ttl_ms = TTL_MS; /* for the records and for clients that start later */
     for (uint32_t i = 0; i < N; i++)
         sim_init_fencing(sim, i, 0);
 }
@@ -30,10 +28,12 @@ static void create_nodes(bool initialized)
 {
     struct sim_config config = sim_defaults(N, 2, scenario_seed(1));
 
-    config.max_ttl_ms = initialized ? TTL_MS : 0;
+    config.max_ttl_ms = TTL_MS;
     sim = sim_new(&config);
     if (initialized)
         initialize_nodes();
+    for (uint32_t i = 0; i < N && !initialized; i++)
+        sim_write_marker(sim, i, false);
     scenario_connect(sim);
 }
 
@@ -107,7 +107,7 @@ START_TEST(test_refused_fencing_gives_the_reason_of_every_node)
 }
 END_TEST
 
-/* The wait for the unresponsive node must not use up the time for reading the records again. */
+/* The wait for the unresponsive node must not use up the time for reading the epochs again. */
 START_TEST(test_idle_client_notices_initialization_despite_an_endless_handshake)
 {
     create_nodes(false);
@@ -152,7 +152,7 @@ START_TEST(test_acquire_does_not_await_a_reconnect_that_cannot_help)
         int64_t start_ns = sim->now_ns;
 
         ck_assert_int_eq(acquire_fenced()->result, REDLOCK_NO_QUORUM);
-        ck_assert_int_eq(sim->now_ns, start_ns);
+        ck_assert_int_le(sim->now_ns - start_ns, 2 * SIM_MS); /* to read the near nodes again */
         sim_run(sim, 100 * SIM_MS);
     }
 }
@@ -202,59 +202,37 @@ START_TEST(test_failed_read_of_a_source_is_not_repeated_at_once)
 
     delay_recovery_sources();
     for (uint32_t i = FIRST_SLOW; i < N; i++)
-        sim_set_error(sim, i, SIM_READ_RECORD, "BUSY Redis is busy running a script");
-    reads = sim_count(sim, FIRST_SLOW, SIM_READ_RECORD);
+        sim_set_error(sim, i, SIM_READ_EPOCH, "BUSY Redis is busy running a script");
+    reads = sim_count(sim, FIRST_SLOW, SIM_READ_EPOCH);
     sim_deliver(sim, NEW_CLIENT, SIM_ALL);
     sim_run(sim, 100 * SIM_MS);
-    /* One GET of the record and one ZRANGE of the epoch. */
-    ck_assert_uint_eq(sim_count(sim, FIRST_SLOW, SIM_READ_RECORD), reads + 2);
+    ck_assert_uint_eq(sim_count(sim, FIRST_SLOW, SIM_READ_EPOCH), reads + 1);
     ck_assert_ptr_null(sim_value(sim, 0, REDLOCK__HIGH_WATER_KEY));
 }
 END_TEST
 
-static void retire_node(uint32_t node)
-{
-    struct redlock__admin_config config = {.operation = REDLOCK__RETIRE_NODE, .node = node};
-    struct redlock__admin_call *call = sim_start_admin(sim, OTHER_CLIENT, config);
-
-    sim_run(sim, 10 * SIM_MS);
-    ck_assert(call->done);
-    ck_assert_int_eq(call->result, REDLOCK_OK);
-    redlock__engine_free_admin(sim->clients[OTHER_CLIENT].engine, call);
-}
-
 /* The reasons why a connected node cannot vote to extend an imported lock. */
 enum exclusion {
-    RETIRED,
     RESTARTED,
-    TTL_CAPPED,
     NOT_GRANTED,
     EXCLUSIONS
 };
 
-/* Export a lock, make node 0 unable to vote for it, and import it into a new client. */
+/* Detach a lock, make node 0 unable to vote for it, and import it into a new client. */
 static struct sim_lock *import_without_first_node(enum exclusion exclusion)
 {
-    struct redlock__ticket token;
-    struct sim_lock *exporter;
+    struct redlock__ticket ticket;
 
     create_nodes(true);
-    exporter = scenario_hold_all(sim, TTL_MS);
-    token = sim_export(sim, exporter);
-    sim_free_lock(sim, exporter, true);
-    if (exclusion == RETIRED) {
-        retire_node(0);
-    } else if (exclusion == RESTARTED) {
+    ticket = sim_detach(sim, scenario_hold_all(sim, TTL_MS));
+    if (exclusion == RESTARTED) {
         sim_restart_server(sim, 0, false);
-    } else if (exclusion == TTL_CAPPED) {
-        token.capped = 1;
-        token.ttl_cap_ms = TTL_MS / 2;
     } else {
-        token.counted &= ~UINT32_C(1);
+        ticket.counted &= ~UINT32_C(1);
         sim_delete_key(sim, 0, "k");
     }
     start_new_client();
-    return sim_import(sim, NEW_CLIENT, "k", &token, TTL_MS);
+    return sim_import(sim, NEW_CLIENT, "k", &ticket, TTL_MS);
 }
 
 START_TEST(test_imported_extend_waits_for_nodes_that_count)
@@ -273,23 +251,18 @@ START_TEST(test_imported_release_waits_for_nodes_that_count)
 }
 END_TEST
 
-/* A capped node, on which a delayed extend may shorten the key, can still confirm a release. */
-START_TEST(test_imported_release_waits_for_capped_nodes_to_reconnect)
+START_TEST(test_imported_release_waits_for_nodes_to_reconnect)
 {
-    struct redlock__ticket token;
+    struct redlock__ticket ticket;
     struct sim_lock *lock;
 
     create_nodes(true);
-    lock = scenario_hold_all(sim, TTL_MS);
-    token = sim_export(sim, lock);
-    sim_free_lock(sim, lock, true);
-    token.capped = (1 << N) - 1;
-    token.ttl_cap_ms = TTL_MS / 2;
+    ticket = sim_detach(sim, scenario_hold_all(sim, TTL_MS));
     sim_refuse(sim, OTHER_CLIENT, SIM_ALL, true);
     sim_cut(sim, OTHER_CLIENT, SIM_ALL, false);
     sim_run(sim, CONNECT_MS * SIM_MS);
     sim_refuse(sim, OTHER_CLIENT, SIM_ALL, false);
-    lock = sim_import(sim, OTHER_CLIENT, "k", &token, TTL_MS);
+    lock = sim_import(sim, OTHER_CLIENT, "k", &ticket, TTL_MS);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
 }
 END_TEST
@@ -313,6 +286,6 @@ int main(void)
     tcase_add_test(t, test_failed_read_of_a_source_is_not_repeated_at_once);
     tcase_add_loop_test(t, test_imported_extend_waits_for_nodes_that_count, 0, EXCLUSIONS);
     tcase_add_loop_test(t, test_imported_release_waits_for_nodes_that_count, 0, EXCLUSIONS);
-    tcase_add_test(t, test_imported_release_waits_for_capped_nodes_to_reconnect);
+    tcase_add_test(t, test_imported_release_waits_for_nodes_to_reconnect);
     return scenario_main(suite);
 }

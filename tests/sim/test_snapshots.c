@@ -28,7 +28,7 @@ static struct sim *create_nodes(bool durable)
     for (uint32_t i = 0; i < NODES; i++) {
         sim->servers[i].durable = durable;
         if (strict)
-            sim_write_record(sim, i, durable);
+            sim_write_marker(sim, i, durable);
     }
     scenario_connect(sim);
     return sim;
@@ -41,42 +41,42 @@ static void restore_snapshot(struct sim *sim, uint32_t node, const char *value)
     sim_server_set(&sim->servers[node], "k", value, 60000, sim->now_ns);
 }
 
-START_TEST(test_released_token_stays_invalid_after_a_restore)
+START_TEST(test_released_ticket_stays_invalid_after_a_restore)
 {
     struct sim *sim = create_nodes(false);
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
-    struct redlock__ticket token = sim_export(sim, lock);
+    struct redlock__ticket ticket = sim_detach(sim, lock);
 
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    ck_assert_int_eq(sim_release_now(sim, sim_import(sim, 0, "k", &ticket, TTL_MS)), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
-    restore_snapshot(sim, 0, token.value);
-    restore_snapshot(sim, 1, token.value);
+    restore_snapshot(sim, 0, ticket.value);
+    restore_snapshot(sim, 1, ticket.value);
     sim_run(sim, (_i == 1 ? QUARANTINE_MS : 1) * SIM_MS);
     sim_start_client(sim, 2);
-    lock = sim_import(sim, 2, "k", &token, TTL_MS);
-    if (_i == 2) { /* Exporting the lock again must not adopt the new runs. */
+    lock = sim_import(sim, 2, "k", &ticket, TTL_MS);
+    if (_i == 2) { /* Detaching the lock again must not adopt the new runs. */
         scenario_connect(sim);
-        token = sim_export(sim, lock);
-        lock = sim_import(sim, 2, "k", &token, TTL_MS);
+        ticket = sim_write_ticket(sim, lock);
+        sim_free_lock(sim, lock, true);
+        lock = sim_import(sim, 2, "k", &ticket, TTL_MS);
     }
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_EXPIRED);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(test_token_survives_restarts_of_a_minority_or_of_durable_nodes)
+START_TEST(test_ticket_survives_restarts_of_a_minority_or_of_durable_nodes)
 {
     bool durable = _i == 1;
     struct sim *sim = create_nodes(durable);
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
-    struct redlock__ticket token = sim_export(sim, lock);
+    struct redlock__ticket ticket = sim_detach(sim, lock);
 
-    sim_free_lock(sim, lock, true);
     for (uint32_t i = 0; i < (durable ? NODES : 1); i++)
         sim_restart_server(sim, i, true);
     sim_start_client(sim, 2);
-    lock = sim_import(sim, 2, "k", &token, TTL_MS);
+    lock = sim_import(sim, 2, "k", &ticket, TTL_MS);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(lock->lease->counted, durable ? 0x7 : 0x6);
@@ -113,8 +113,8 @@ END_TEST
 
 static void add_tests(TCase *tcase)
 {
-    tcase_add_loop_test(tcase, test_released_token_stays_invalid_after_a_restore, 0, 3);
-    tcase_add_loop_test(tcase, test_token_survives_restarts_of_a_minority_or_of_durable_nodes, 0,
+    tcase_add_loop_test(tcase, test_released_ticket_stays_invalid_after_a_restore, 0, 3);
+    tcase_add_loop_test(tcase, test_ticket_survives_restarts_of_a_minority_or_of_durable_nodes, 0,
                         2);
     tcase_add_test(tcase, test_restored_key_is_not_taken_for_an_abandoned_set);
 }

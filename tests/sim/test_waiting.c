@@ -197,7 +197,7 @@ START_TEST(test_unlimited_wait_has_bounded_traffic_and_state)
     for (int k = 0; k < 600; k++) {
         sim_run(sim, SIM_S);
         ck_assert_uint_le(sim_stats(sim, 0).cleanups, 2);
-        ck_assert_uint_eq(sim_stats(sim, 0).leases, 1);
+        ck_assert_uint_eq(sim_stats(sim, 0).locks, 1);
     }
     ck_assert(lock->running);
     ck_assert_uint_le(sim_count(sim, 0, SIM_ANY) - before, 600 * 9);

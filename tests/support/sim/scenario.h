@@ -8,6 +8,8 @@
 
 #include <check.h>
 
+#include "proto/fence.h"
+#include "proto/marker.h"
 #include "sim.h"
 
 /* Return REDLOCK_SIM_SEED if it is set, else `otherwise`. */
@@ -22,6 +24,9 @@ struct sim *scenario_new(uint32_t n, uint32_t clients, uint64_t seed);
 /* Create a simulation from `config` and let its clients connect. */
 struct sim *scenario_with(const struct sim_config *config);
 
+/* Create a strict-mode simulation with initialized nodes, and let its clients connect. */
+struct sim *scenario_initialized(struct sim_config config, int64_t max_ttl_ms, bool durable);
+
 /* Run long enough for the clients to connect. */
 void scenario_connect(struct sim *sim);
 
@@ -33,6 +38,27 @@ struct sim_lock *scenario_hold_all(struct sim *sim, int64_t ttl_ms);
 
 /* Acquire "k" with automatic renewal and assert success. */
 struct sim_lock *scenario_hold_renewed(struct sim *sim, uint32_t client, int64_t ttl_ms);
+
+/* Acquire and release "k" with fencing. Return the token, or the negative result of the acquire. */
+int64_t scenario_take_token(struct sim *sim, uint32_t client);
+
+/* Run until a call from sim_start_admin() is done, free it, and return its result. */
+int scenario_finish_init(struct sim *sim, uint32_t client, struct redlock__admin_call *call);
+
+/* Run redlock_initialize_nodes() once, and return its result. */
+int scenario_init(struct sim *sim, uint32_t client, unsigned flags);
+
+/* Repeat redlock_initialize_nodes() after each wait that it asks for, and assert success. */
+void scenario_await_init(struct sim *sim, uint32_t client, unsigned flags);
+
+/* Return a client's view of a node. */
+redlock_node_health scenario_health(struct sim *sim, uint32_t client, uint32_t node);
+
+/* Return a node's marker, which must exist. */
+struct redlock__marker scenario_marker(struct sim *sim, uint32_t node);
+
+/* Return a node's epoch record, which must exist. */
+struct redlock__epoch scenario_epoch(struct sim *sim, uint32_t node);
 
 /* Assert that a renewed lock survives eight brief outages of all links, then free `sim`. */
 void scenario_outlive_flaps(struct sim *sim);

@@ -67,6 +67,7 @@ static void make_client(struct sim *sim, uint32_t c)
                                             .max_ttl_ms = config->max_ttl_ms,
                                             .label = config->label,
                                             .allow_eviction = config->allow_eviction,
+                                            .read_only = config->read_only,
                                             .node_timeout_ms = config->node_timeout_ms,
                                             .replicas = config->replicas,
                                             .replica_timeout_ms = SIM_REPLICA_TIMEOUT_MS,

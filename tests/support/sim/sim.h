@@ -217,7 +217,7 @@ struct sim_config {
     int64_t max_ttl_ms; /* 0: standard mode */
     uint32_t replicas;  /* replicas per node; clients wait for all of them */
     int64_t latency_min_ns, latency_max_ns;
-    bool allow_eviction;
+    bool allow_eviction, read_only;
     const char *label;
     const char *password;
     uint32_t database;
