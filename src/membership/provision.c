@@ -73,7 +73,9 @@ static void report_node(const struct redlock__provision *provision,
     char text[REDLOCK_TEXT_LEN];
     const char *reason = redlock__recovery_explain(monitor, node, text);
 
-    if (missing && member->info.epoch_write_error[0] != '\0')
+    /* Nothing is written during a quarantine, so an error from before it may be out of date. */
+    if (missing && member->info.epoch_write_error[0] != '\0' &&
+        (eligibility->can_vote || call->skip_quarantine))
         set_result(call, node, REDLOCK_NO_QUORUM, REDLOCK_VOTE_ERROR, reason);
     else if (missing && !call->starts_fencing && !redlock__recovery_is_possible(monitor))
         set_result(call, node, REDLOCK_ERR_MISCONFIGURED, REDLOCK_VOTE_INELIGIBLE, reason);
