@@ -452,14 +452,15 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
     return try_begin_round(scheduler, lease, now_ns);
 }
 
-/* Before an acquire is refused because fencing is not initialized, read the nodes once more: an
+/* Before an acquire is refused for lack of fencing state, read the nodes once more: an
  * idle client does not notice `redlock init`. Returns true while the lease must wait for the
  * replies, which is until lease->start_deadline_ns at most. */
 static bool await_fencing_state(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
     if (!lease->fenced ||
-        redlock__monitor_has_quorum(scheduler->monitor, scheduler->monitor->fenced))
+        redlock__monitor_has_quorum(scheduler->monitor,
+                                    redlock__monitor_voters(scheduler->monitor, true)))
         return false;
     if (!lease->reread)
         redlock__monitor_refresh(scheduler->monitor, scheduler->conns->all_nodes, now_ns, now_ns);
