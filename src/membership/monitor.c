@@ -275,10 +275,14 @@ static bool needs_samples(const struct redlock__monitor *monitor)
 {
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if (redlock__has_node(ready, i) && monitor->fenced != 0 &&
-            monitor->members[i].fencing == REDLOCK_FENCING_MISSING)
+    for (uint32_t i = 0; i < monitor->conns->node_count && monitor->membership.strict; i++) {
+        const struct redlock__member *member = &monitor->members[i];
+
+        if (redlock__has_node(ready, i) &&
+            ((monitor->fenced != 0 && member->fencing == REDLOCK_FENCING_MISSING) ||
+             redlock__server_info_should_retry(&member->info, REDLOCK__INFO_FENCE_STATE)))
             return true;
+    }
     return (ready & ~monitor->eligible) != 0;
 }
 
