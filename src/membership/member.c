@@ -89,7 +89,7 @@ static enum redlock__marker_status classify_marker(const struct redlock__member 
         return REDLOCK__MARKER_LOST;
     if (redlock__marker_is_current(&member->marker, info->run_id, info->promotion))
         return REDLOCK__MARKER_CURRENT;
-    if (!member->marker.durable || !may_be_durable(member))
+    if (!member->marker.durable || !may_be_durable(member) || member->was_volatile)
         return REDLOCK__MARKER_LOST;
     return info->known[REDLOCK__INFO_SETTINGS] ? REDLOCK__MARKER_KEPT : REDLOCK__MARKER_UNVERIFIED;
 }
@@ -126,6 +126,7 @@ static bool update_info(struct redlock__member *member, const struct redlock__se
     bool lost;
 
     member->info = *info;
+    member->was_volatile |= info->known[REDLOCK__INFO_SETTINGS] && !info->durable;
     lost = update_replication(member);
     lost = update_marker(member) || lost;
     member->kept_data &= !lost;
@@ -138,17 +139,18 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
 {
     bool reconnected = member->handshake_done;
     bool new_run = !reconnected || strcmp(member->info.run_id, info->run_id) != 0;
-    bool was_volatile = member->info.known[REDLOCK__INFO_SETTINGS] && !member->info.durable;
+    bool ended_volatile = member->info.known[REDLOCK__INFO_SETTINGS] && !member->info.durable;
     bool lost;
 
     member->run_changed |= new_run && member->info.run_id[0] != '\0';
+    member->was_volatile &= !new_run;
     member->handshake_done = true;
     member->checked_ns = info->fence_sent_ns;
     lost = update_info(member, info);
     if (!new_run)
         return lost;
     member->run_seen_ns = now_ns;
-    member->kept_data = !lost && !was_volatile && redlock__member_is_durable(member) &&
+    member->kept_data = !lost && !ended_volatile && redlock__member_is_durable(member) &&
                         (!membership->strict || member->marker_status >= REDLOCK__MARKER_KEPT);
     /* Keys that survive a restart are affected by a clock jump during it. */
     if (membership->strict ? !may_be_durable(member) : !member->kept_data) {
