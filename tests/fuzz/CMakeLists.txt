@@ -13,6 +13,7 @@ function(redlock_fuzz_target name)
 endfunction()
 
 add_library(fuzz_cluster STATIC cluster.c)
+target_include_directories(fuzz_cluster PUBLIC .)
 target_link_libraries(fuzz_cluster PUBLIC test_simulator)
 
 redlock_fuzz_target(replies fuzz_cluster)

@@ -63,10 +63,11 @@ static void deliver(struct cluster *cluster, uint32_t conn, const char *data, si
 static void deliver_corrupted(struct cluster *cluster, uint32_t conn, const struct sim_reply *reply,
                               const struct corruption *corruption)
 {
-    bool in_string = corruption->in_string && reply->data[0] == '$' && reply->data[1] != '-';
-    const char *start = in_string ? strchr(reply->data, '\n') + 1 : reply->data;
+    const char *string = reply->data + (strncmp(reply->data, "*2\r\n", 4) == 0 ? 4 : 0);
+    bool in_string = corruption->in_string && string[0] == '$' && string[1] != '-';
+    const char *start = in_string ? strchr(string, '\n') + 1 : reply->data;
     const char *end = reply->data + reply->len;
-    size_t len = (size_t)(end - start) - (in_string ? 2 : 0);
+    size_t len = in_string ? strtoul(string + 1, NULL, 10) : reply->len;
     size_t offset = corruption->offset % (len + 1);
     size_t removed = corruption->removed < len - offset ? corruption->removed : len - offset;
     const char *rest = start + offset + removed;
@@ -76,6 +77,7 @@ static void deliver_corrupted(struct cluster *cluster, uint32_t conn, const stru
         char header[32];
 
         (void)snprintf(header, sizeof header, "$%zu\r\n", len - removed + corruption->text_len);
+        deliver(cluster, conn, reply->data, (size_t)(string - reply->data));
         deliver(cluster, conn, header, strlen(header));
     }
     deliver(cluster, conn, start, offset);

@@ -14,7 +14,7 @@ enum {
 /* Replaces `removed` bytes at `offset` of a reply with `text`, which is borrowed. */
 struct corruption {
     uint32_t nodes; /* mask of the nodes whose replies are changed */
-    bool in_string; /* edit the content of a bulk string, and correct its length */
+    bool in_string; /* edit a bulk string, or the first of a pair, and correct its length */
     size_t offset, removed, text_len;
     const char *text;
 };

@@ -11,6 +11,7 @@
 #include "cluster.h"
 #include "fuzz.h"
 #include "proto/scan.h"
+#include "redlock_admin.h"
 
 enum {
     TTL_MS = 1000,
@@ -23,6 +24,7 @@ struct input {
 };
 
 struct application {
+    bool strict;
     struct redlock__lease *lease;
     struct redlock__inspection *inspection, *listing;
     struct redlock__scan scan;
@@ -78,7 +80,8 @@ static void start_acquire(struct cluster *cluster, struct application *app, uint
                                            .wait_ms = (flags & 1) ? 3 * TTL_MS : 0,
                                            .renew = flags & 2,
                                            .min_hold_ms = (flags & 64) ? TTL_MS / 2 : 0,
-                                           .fence = (flags & 4) && cluster->node_count > 1};
+                                           .fence = (flags & 4) && app->strict &&
+                                                    cluster->node_count > 1};
     bool leave_keys = flags & 8; /* The new lease then finds the lock busy. */
 
     if (app->lease != NULL)
@@ -97,19 +100,22 @@ static void start_inspection(struct cluster *cluster, struct application *app)
 
 static void start_admin_call(struct cluster *cluster, struct application *app, uint8_t flags)
 {
-    struct redlock__admin_config config = {
-        .operation = (enum redlock__admin_operation)((flags & 7) % (REDLOCK__RECOVER_FENCING + 1)),
-        .assume_no_locks = !(flags & 8)};
     int rc;
 
+    if (!app->strict)
+        return;
     if (app->admin_call != NULL)
         redlock__engine_free_admin(cluster->engine, app->admin_call);
-    app->admin_call = redlock__engine_start_admin(cluster->engine, &config, cluster->now_ns, &rc);
+    app->admin_call = redlock__engine_start_admin(
+        cluster->engine, flags & (REDLOCK_ASSUME_NO_LOCKS | REDLOCK_RECOVER_FENCING),
+        cluster->now_ns, &rc);
 }
 
 /* Run one step, which is a letter followed by its arguments. Unknown letters are ignored. */
 static void run_step(struct cluster *cluster, struct application *app, struct input *input)
 {
+    uint32_t node;
+
     switch (take_byte(input)) {
     case 'a':
         start_acquire(cluster, app, take_byte(input));
@@ -145,6 +151,14 @@ static void run_step(struct cluster *cluster, struct application *app, struct in
         break;
     case 'k':
         cluster_restart(cluster, take_byte(input) % cluster->node_count);
+        break;
+    case 'b': /* a restart that keeps the data */
+        node = take_byte(input) % cluster->node_count;
+        sim_server_start(&cluster->servers[node], cluster->now_ns);
+        redlock__engine_conn_failed(cluster->engine, node, "connection reset", cluster->now_ns);
+        break;
+    case 'p':
+        sim_server_promote(&cluster->servers[take_byte(input) % cluster->node_count]);
         break;
     case 't':
         cluster->now_ns += take_byte(input) * INT64_C(10000000);
@@ -193,7 +207,7 @@ static void check_inspection(const struct cluster *cluster,
 
     check_node_results(cluster, inspection->nodes);
     redlock__inspection_summarize(inspection, quorum, &summary);
-    FUZZ_CHECK(summary.holder != REDLOCK_LOCK_HELD || summary.votes >= quorum);
+    FUZZ_CHECK(summary.state != REDLOCK_LOCK_HELD || summary.votes >= quorum);
 }
 
 static void check_outputs(struct cluster *cluster, const struct application *app)
@@ -240,8 +254,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                             .max_ttl_ms = strict ? TTL_MS : 0,
                                             .drift_ppm = 10000};
     struct cluster *cluster = cluster_new(config, (flags >> 2) & 3);
-    struct application app = {0};
+    struct application app = {.strict = strict};
 
+    for (uint32_t i = 0; i < cluster->node_count; i++)
+        cluster->servers[i].durable = flags & 64;
     for (int step = 0; step < MAX_STEPS && input.size > 0; step++) {
         run_step(cluster, &app, &input);
         check_outputs(cluster, &app);
