@@ -94,7 +94,9 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
     if (request_info(monitor, node, REDLOCK__CMD_TIME, now_ns))
         monitor->times_pending |= redlock__node_bit(node);
     (void)request_info(monitor, node, REDLOCK__CMD_INFO_MEMORY, now_ns);
+    /* In strict mode, a node that has become durable gets the flag with its next marker. */
     if (member->marker.durable || member->info.durable ||
+        (monitor->membership.strict && member->info.known[REDLOCK__INFO_SETTINGS]) ||
         redlock__server_info_should_retry(&member->info, REDLOCK__INFO_SETTINGS))
         (void)request_info(monitor, node, REDLOCK__CMD_SETTINGS, now_ns);
     if (monitor->membership.strict) {
