@@ -137,7 +137,6 @@ add_library(redlock_objects OBJECT
     src/proto/reader.c
     src/proto/reply.c
     src/proto/scan.c
-    src/proto/scripts.c
     src/proto/server_info.c
     src/proto/value.c
     src/util/alarm.c

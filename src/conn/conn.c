@@ -127,22 +127,23 @@ void redlock__conn_sent(struct redlock__conn *conn, size_t len)
 
 /* ---- handshake ---------------------------------------------------------- */
 
-/* Queue a handshake command and free `bytes`. If the node is a proxy that lacks the command, record
- * it as skipped instead. Return false if out of memory. */
+/* Queue a handshake command. If the node is a proxy that lacks the command, record it as skipped
+ * instead. Return false if out of memory. */
 static bool queue_handshake_command(struct redlock__conn *conn, enum redlock__command command,
-                                    struct redlock__bytes *bytes, int64_t now_ns)
+                                    const struct redlock__args *args, int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
+    struct redlock__bytes bytes;
     bool queued;
 
     if (!redlock__conn_supports(conn, command)) {
         redlock__server_info_skip(&conn->info, command, "disabled by ?proxy=1");
-        redlock__bytes_free(bytes);
         return true;
     }
-    queued = append_request(conn, &tag, bytes, REDLOCK__NEVER, now_ns);
+    queued =
+        append_request(conn, &tag, redlock__encode(&bytes, command, args), REDLOCK__NEVER, now_ns);
     conn->handshake_pending += queued ? 1 : 0;
-    redlock__bytes_free(bytes);
+    redlock__bytes_free(&bytes);
     return queued;
 }
 
@@ -168,24 +169,21 @@ static bool needs_query(const struct redlock__conn_config *config, enum redlock_
 static bool send_handshake(struct redlock__conn *conn, int64_t now_ns)
 {
     const struct redlock__conn_config *config = &conn->config;
-    const char *name = config->client_name != NULL ? config->client_name : "";
-    struct redlock__bytes bytes;
+    struct redlock__args auth = {.texts = {config->user, config->password}},
+                         database = {.numbers = {config->database}},
+                         name = {.texts = {config->client_name != NULL ? config->client_name : ""}};
+
     if (config->password != NULL &&
-        !queue_handshake_command(conn, REDLOCK__CMD_AUTH,
-                                 redlock__encode_auth(&bytes, config->user, config->password),
-                                 now_ns))
+        !queue_handshake_command(conn, REDLOCK__CMD_AUTH, &auth, now_ns))
         return false;
     if (config->database != 0 &&
-        !queue_handshake_command(conn, REDLOCK__CMD_SELECT,
-                                 redlock__encode_select(&bytes, config->database), now_ns))
+        !queue_handshake_command(conn, REDLOCK__CMD_SELECT, &database, now_ns))
         return false;
-    if (!queue_handshake_command(conn, REDLOCK__CMD_SETNAME, redlock__encode_setname(&bytes, name),
-                                 now_ns))
+    if (!queue_handshake_command(conn, REDLOCK__CMD_SETNAME, &name, now_ns))
         return false;
     for (size_t i = 0; i < sizeof(info_queries) / sizeof(info_queries[0]); i++)
         if (needs_query(config, info_queries[i]) &&
-            !queue_handshake_command(conn, info_queries[i],
-                                     redlock__encode_info_query(&bytes, info_queries[i]), now_ns))
+            !queue_handshake_command(conn, info_queries[i], NULL, now_ns))
             return false;
     return true;
 }
@@ -489,7 +487,8 @@ static void consume_reply(struct redlock__conn *conn, const struct redlock__pend
                           redisReply *reply, int64_t now_ns, struct redlock__reply *decoded)
 {
     redlock__decode_reply(request->tag.command, reply, decoded);
-    if (reply->type == REDIS_REPLY_ERROR || request->tag.command >= REDLOCK__CMD_INFO_SERVER)
+    if (reply->type == REDIS_REPLY_ERROR ||
+        redlock__commands[request->tag.command].handler == REDLOCK__HANDLER_MONITOR)
         redlock__server_info_update(&conn->info, request->tag.command, reply, request->queued_ns,
                                     now_ns);
     if (failover_deadline(conn) < conn->deadline_ns)
@@ -647,20 +646,7 @@ const struct redlock__server_info *redlock__conn_server_info(const struct redloc
 
 bool redlock__conn_supports(const struct redlock__conn *conn, enum redlock__command command)
 {
-    switch (command) {
-    case REDLOCK__CMD_SETNAME:
-    case REDLOCK__CMD_INFO_SERVER:
-    case REDLOCK__CMD_INFO_REPLICATION:
-    case REDLOCK__CMD_INFO_MEMORY:
-    case REDLOCK__CMD_SETTINGS:
-    case REDLOCK__CMD_TIME:
-    case REDLOCK__CMD_READ_MARKER:
-    case REDLOCK__CMD_SCAN:
-    case REDLOCK__CMD_WAKE_POP:
-        return !conn->config.proxy;
-    default:
-        return true;
-    }
+    return !conn->config.proxy || !redlock__commands[command].direct_only;
 }
 
 bool redlock__conn_awaits_reply(const struct redlock__conn *conn)

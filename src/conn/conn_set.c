@@ -72,18 +72,26 @@ void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t no
     conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 
-bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
-                               const struct redlock__tag *tag, const struct redlock__bytes *bytes,
-                               int64_t deadline_ns, int64_t now_ns)
+uint32_t redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t nodes,
+                                   const struct redlock__tag *tag, const struct redlock__args *args,
+                                   int64_t deadline_ns, int64_t now_ns)
 {
-    bool queued = redlock__conn_request(conns->slots[i], tag, bytes, deadline_ns, now_ns);
+    struct redlock__bytes bytes;
+    uint32_t sent = 0;
 
-    conns->dirty |= (uint32_t)queued << i;
-    conns->pending += queued;
-    conns->requests += queued;
-    if (!queued)
-        conns->readable |= UINT32_C(1) << i;
-    return queued;
+    if (nodes == 0)
+        return 0;
+    redlock__encode(&bytes, tag->command, args);
+    for (uint32_t i = 0; i < conns->node_count; i++)
+        if (redlock__has_node(nodes, i) &&
+            redlock__conn_request(conns->slots[i], tag, &bytes, deadline_ns, now_ns))
+            sent |= redlock__node_bit(i);
+    redlock__bytes_free(&bytes);
+    conns->dirty |= sent;
+    conns->pending += redlock__count_nodes(sent);
+    conns->requests += redlock__count_nodes(sent);
+    conns->readable |= nodes & ~sent; /* A full queue fails the connection. */
+    return sent;
 }
 
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
@@ -228,12 +236,14 @@ void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock
 }
 
 bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
-                                   const struct redlock__tag *tag,
-                                   const struct redlock__bytes *bytes, int64_t deadline_ns,
-                                   int64_t now_ns)
+                                   const struct redlock__tag *tag, const struct redlock__args *args,
+                                   int64_t deadline_ns, int64_t now_ns)
 {
-    bool queued = redlock__conn_request(aux->conn, tag, bytes, deadline_ns, now_ns);
+    struct redlock__bytes bytes;
+    bool queued = redlock__conn_request(aux->conn, tag, redlock__encode(&bytes, tag->command, args),
+                                        deadline_ns, now_ns);
 
+    redlock__bytes_free(&bytes);
     conns->dirty |= REDLOCK__ALL_DIRTY;
     conns->requests += queued;
     return queued;

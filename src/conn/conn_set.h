@@ -68,12 +68,11 @@ uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns);
 /* Skip the backoff of every main connection that is DOWN and has not tried to connect recently. */
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* Queue a copy of `bytes` on the main connection of node `i`, and flag it as having output. Return
- * false if it is not READY, memory runs out or its queue is full. A full queue fails the
- * connection, so a failure also flags the node as having events. */
-bool redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t i,
-                               const struct redlock__tag *tag, const struct redlock__bytes *bytes,
-                               int64_t deadline_ns, int64_t now_ns);
+/* Encode tag->command with `args` and queue it on the main connections of `nodes`. Return the nodes
+ * that took it. A node does not if it is not READY, memory runs out or its queue is full. */
+uint32_t redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t nodes,
+                                   const struct redlock__tag *tag, const struct redlock__args *args,
+                                   int64_t deadline_ns, int64_t now_ns);
 
 /* Return a borrowed, non-empty text that explains why a connection took no request. */
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
@@ -123,12 +122,11 @@ struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *c
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns);
 
-/* Queue a copy of `bytes` on an auxiliary (BLPOP or WAIT) connection, and flag all connections for
- * the socket layer to check. Return false if it is not READY, memory runs out or its queue is full.
- * A full queue also fails the connection. */
+/* Encode and queue a request on an auxiliary (BLPOP or WAIT) connection, and flag all connections
+ * for the socket layer to check. Return false if it is not READY, memory runs out or its queue is
+ * full. A full queue also fails the connection. */
 bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
-                                   const struct redlock__tag *tag,
-                                   const struct redlock__bytes *bytes, int64_t deadline_ns,
-                                   int64_t now_ns);
+                                   const struct redlock__tag *tag, const struct redlock__args *args,
+                                   int64_t deadline_ns, int64_t now_ns);
 
 #endif

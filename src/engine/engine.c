@@ -119,6 +119,32 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     advance_membership(engine, now_ns);
 }
 
+/* Pass the outcome of a request on node i's main connection to the module that sent it. */
+static void route_event(struct redlock__engine *engine, uint32_t i,
+                        struct redlock__conn_event *event, int64_t now_ns)
+{
+    switch (redlock__commands[event->tag.command].handler) {
+    case REDLOCK__HANDLER_CLAIMS:
+        if (!redlock__sender_translate_event(&engine->sender, i, event, now_ns))
+            redlock__claim_table_handle_event(&engine->claims, i, event, now_ns);
+        break;
+    case REDLOCK__HANDLER_INSPECTOR:
+        redlock__inspector_handle_event(&engine->inspector, i, event, now_ns);
+        break;
+    case REDLOCK__HANDLER_PROBES:
+        redlock__waiter_handle_probe_event(&engine->waiter, i, event, now_ns);
+        break;
+    case REDLOCK__HANDLER_WAKEUPS:
+        redlock__waiter_handle_push_event(&engine->waiter, i, event, now_ns);
+        break;
+    case REDLOCK__HANDLER_MONITOR:
+        handle_monitor_event(engine, i, event, now_ns);
+        break;
+    case REDLOCK__HANDLER_CONN:
+        assert(false);
+    }
+}
+
 /* Route each reply, timeout or dropped request of node i to the module that sent it, then handle
  * any change of connection state. Returns false if there was neither. */
 static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
@@ -130,18 +156,7 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
     engine->conns.readable &= ~(UINT32_C(1) << i);
     while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
         progress = true;
-        if (event.tag.command >= REDLOCK__CMD_INFO_SERVER)
-            handle_monitor_event(engine, i, &event, now_ns);
-        else if (event.tag.command == REDLOCK__CMD_GET || event.tag.command == REDLOCK__CMD_PTTL ||
-                 event.tag.command == REDLOCK__CMD_SCAN)
-            redlock__inspector_handle_event(&engine->inspector, i, &event, now_ns);
-        else if (event.tag.command == REDLOCK__CMD_WAKE_PUSH ||
-                 event.tag.command == REDLOCK__CMD_WAKE_EXPIRE)
-            redlock__waiter_handle_push_event(&engine->waiter, i, &event, now_ns);
-        else if (event.tag.command == REDLOCK__CMD_PROBE)
-            redlock__waiter_handle_probe_event(&engine->waiter, i, &event, now_ns);
-        else if (!redlock__sender_translate_event(&engine->sender, i, &event, now_ns))
-            redlock__claim_table_handle_event(&engine->claims, i, &event, now_ns);
+        route_event(engine, i, &event, now_ns);
     }
     if (redlock__conn_phase_changes(conn) != engine->changes[i]) {
         handle_phase_change(engine, i, now_ns);

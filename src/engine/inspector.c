@@ -4,6 +4,7 @@
  */
 #include "engine/inspector.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -162,30 +163,36 @@ void redlock__inspector_destroy(struct redlock__inspector *inspector)
                                 struct redlock__inspection, link));
 }
 
+/* Queue `command` for the inspected key or pattern on `node`. The request keeps the inspection
+ * alive. Returns false if it could not be queued. */
+static bool send_request(struct redlock__inspector *inspector,
+                         struct redlock__inspection *inspection, uint32_t node,
+                         enum redlock__command command, struct redlock__args args,
+                         int64_t deadline_ns, int64_t now_ns)
+{
+    struct redlock__tag tag = {.owner = inspection, .command = command};
+
+    args.key = inspection->key->bytes;
+    args.key_len = inspection->key->len;
+    if (redlock__conn_set_request(inspector->conns, redlock__node_bit(node), &tag, &args,
+                                  deadline_ns, now_ns) == 0)
+        return false;
+    inspection->requests++;
+    return true;
+}
+
 /* Queue GET and PTTL for the inspected key on `node`, and mark the node as pending if both were
- * queued. Each request keeps the inspection alive. Failures are not reported. */
+ * queued. */
 static void query_node(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
                        uint32_t node, int64_t now_ns)
 {
-    const struct redlock__key *key = inspection->key;
-    struct redlock__tag tag = {.owner = inspection, .command = REDLOCK__CMD_GET};
-    struct redlock__bytes get, pttl;
-    int64_t deadline = redlock__conn_set_node_deadline(
+    struct redlock__args args = {0};
+    int64_t deadline_ns = redlock__conn_set_node_deadline(
         inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns);
 
-    redlock__encode_get(&get, key->bytes, key->len);
-    redlock__encode_pttl(&pttl, key->bytes, key->len);
-    if (get.len != 0 && pttl.len != 0 &&
-        redlock__conn_set_request(inspector->conns, node, &tag, &get, deadline, now_ns)) {
-        inspection->requests++;
-        tag.command = REDLOCK__CMD_PTTL;
-        if (redlock__conn_set_request(inspector->conns, node, &tag, &pttl, deadline, now_ns)) {
-            inspection->requests++;
-            inspection->pending |= UINT32_C(1) << node;
-        }
-    }
-    redlock__bytes_free(&get);
-    redlock__bytes_free(&pttl);
+    if (send_request(inspector, inspection, node, REDLOCK__CMD_GET, args, deadline_ns, now_ns) &&
+        send_request(inspector, inspection, node, REDLOCK__CMD_PTTL, args, deadline_ns, now_ns))
+        inspection->pending |= redlock__node_bit(node);
 }
 
 /* Record that the scan of `node` failed, with the missing permissions if an ACL is the reason. */
@@ -201,22 +208,18 @@ static void fail_scan(struct redlock__inspection *inspection, uint32_t node, con
 static void request_page(struct redlock__inspector *inspector,
                          struct redlock__inspection *inspection, uint32_t node, int64_t now_ns)
 {
-    struct redlock__tag tag = {.owner = inspection, .command = REDLOCK__CMD_SCAN};
-    struct redlock__bytes bytes;
+    char cursor[sizeof "18446744073709551615"]; /* It may not fit a signed number. */
+    struct redlock__args args = {.texts = {cursor},
+                                 .numbers = {REDLOCK_MAX_KEY_LEN, REDLOCK_OWNER_LEN - 1}};
 
-    if (!redlock__conn_supports(inspector->conns->slots[node], tag.command)) {
+    (void)snprintf(cursor, sizeof cursor, "%" PRIu64, inspection->scan->nodes[node].cursor);
+    if (!redlock__conn_supports(inspector->conns->slots[node], REDLOCK__CMD_SCAN))
         fail_scan(inspection, node, "?proxy=1 disables SCAN; connect to the server directly");
-        return;
-    }
-    redlock__encode_scan(&bytes, inspection->key->bytes, inspection->key->len,
-                         inspection->scan->nodes[node].cursor);
-    if (redlock__conn_set_request(inspector->conns, node, &tag, &bytes, REDLOCK__NEVER, now_ns)) {
-        inspection->requests++;
-        inspection->pending |= UINT32_C(1) << node;
-    } else {
+    else if (send_request(inspector, inspection, node, REDLOCK__CMD_SCAN, args, REDLOCK__NEVER,
+                          now_ns))
+        inspection->pending |= redlock__node_bit(node);
+    else
         fail_scan(inspection, node, "out of memory, or too many pending requests");
-    }
-    redlock__bytes_free(&bytes);
 }
 
 /* Record the outcome of a scan request, and continue the scan of `node` unless it has ended. */

@@ -119,23 +119,18 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
 {
     struct redlock__replica_slot *slot = find_free_slot(replicas);
-    const struct redlock__key *key = claim->key;
     struct redlock__tag tag = {.owner = claim, .command = command, .round = round_no};
-    struct redlock__bytes bytes;
-    bool sent;
+    struct redlock__value value = redlock__claim_value(claim);
+    /* The text makes the extend script write even if the TTL is long enough. */
+    struct redlock__args args = {.key = claim->key->bytes,
+                                 .key_len = claim->key->len,
+                                 .value = value.text,
+                                 .texts = {"write"},
+                                 .numbers = {ttl_ms}};
 
-    if (slot == NULL)
-        return 0;
-    if (command == REDLOCK__CMD_SET)
-        redlock__encode_set(&bytes, key->bytes, key->len, redlock__claim_value(claim).text, ttl_ms);
-    else
-        redlock__encode_extend_for_wait(&bytes, key->bytes, key->len,
-                                        redlock__claim_value(claim).text, ttl_ms);
-    sent = bytes.len != 0 && redlock__conn_set_request_aux(
-                                 replicas->conns, slot->aux, &tag, &bytes,
-                                 redlock__fanout_deadline(replicas->conns, claim, now_ns), now_ns);
-    redlock__bytes_free(&bytes);
-    if (!sent)
+    if (slot == NULL || !redlock__conn_set_request_aux(
+                            replicas->conns, slot->aux, &tag, &args,
+                            redlock__fanout_deadline(replicas->conns, claim, now_ns), now_ns))
         return 0;
     slot->busy = true;
     slot->command = command;
@@ -161,16 +156,13 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__re
 {
     struct redlock__tag tag = {
         .owner = claim, .command = REDLOCK__CMD_WAIT_REPLICAS, .round = slot->round_no};
-    struct redlock__bytes bytes;
+    struct redlock__args args = {.numbers = {replicas->required, replicas->timeout_ms}};
     int64_t until_ns =
         redlock__add_saturating(redlock__fanout_deadline(replicas->conns, claim, now_ns),
                                 redlock__ms_to_ns(replicas->timeout_ms));
-    bool sent;
+    bool sent =
+        redlock__conn_set_request_aux(replicas->conns, slot->aux, &tag, &args, until_ns, now_ns);
 
-    redlock__encode_wait(&bytes, replicas->required, replicas->timeout_ms);
-    sent = bytes.len != 0 && redlock__conn_set_request_aux(replicas->conns, slot->aux, &tag, &bytes,
-                                                           until_ns, now_ns);
-    redlock__bytes_free(&bytes);
     claim->requests += sent;
     return sent;
 }

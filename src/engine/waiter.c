@@ -38,7 +38,6 @@ enum {
     CONTENDED_MS = 1000,   /* how long a key counts as contended */
     REFUSED_MS = 10000,    /* backoff after a permanent error */
     RETRY_MS = 1000,       /* backoff after any other error */
-    PUSH_COMMANDS = 3      /* commands in one wake-up */
 };
 
 /* Return true if this entry of the per-key wake-up table is not assigned to a key. */
@@ -110,34 +109,27 @@ static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], 
 void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock__key *key,
                                  uint32_t node, int64_t now_ns)
 {
+    static const enum redlock__command commands[] = {
+        REDLOCK__CMD_WAKE_CLEAR, REDLOCK__CMD_WAKE_PUSH, REDLOCK__CMD_WAKE_EXPIRE};
+    const struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
+    struct redlock__tag tag = {.owner = key, .round = slot != NULL && slot->blocked};
+    struct redlock__args args = {
+        .key = key->bytes, .key_len = key->len, .numbers = {WAKEUP_TTL_MS}};
     int64_t deadline_ns = redlock__conn_set_node_deadline(
         waiter->conns, waiter->monitor->membership.max_ttl_ms, now_ns);
-
-    const struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
-    uint32_t self_blocked = slot != NULL && slot->blocked; /* This client may take the element. */
 
     if (now_ns < waiter->no_push_until_ns[node])
         return;
     /* DEL, LPUSH and PEXPIRE keep at most one element in the list. If PEXPIRE is lost, the stale
      * element costs a later waiter one extra attempt. A script would be atomic, but could not
      * observe whether a blocked client took the element. */
-    for (uint32_t part = 0; part < PUSH_COMMANDS; part++) {
-        bool last = part + 1 == PUSH_COMMANDS;
-        struct redlock__tag tag = {.owner = last ? key : NULL,
-                                   .command =
-                                       last ? REDLOCK__CMD_WAKE_EXPIRE : REDLOCK__CMD_WAKE_PUSH,
-                                   .round = self_blocked};
-        struct redlock__bytes bytes;
-        bool sent = redlock__conn_set_request(
-            waiter->conns, node, &tag,
-            redlock__encode_wake_push(&bytes, key->bytes, key->len, part, WAKEUP_TTL_MS),
-            deadline_ns, now_ns);
-
-        redlock__bytes_free(&bytes);
-        if (!sent)
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        tag.command = commands[i];
+        if (redlock__conn_set_request(waiter->conns, redlock__node_bit(node), &tag, &args,
+                                      deadline_ns, now_ns) == 0)
             return;
-        key->refs += last;
     }
+    key->refs++;
 }
 
 /* Reset a free entry of the per-key wake-up table, link it with `key`, and take a reference to the
@@ -215,7 +207,7 @@ void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t 
         return;
     if (event->result != REDLOCK__RESULT_DROPPED && event->reply.vote == REDLOCK_VOTE_ERROR)
         suspend_wakeups(waiter, waiter->no_push_until_ns, node, event->reply.text, now_ns);
-    if (key == NULL)
+    if (event->tag.command != REDLOCK__CMD_WAKE_EXPIRE)
         return;
     if (event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_OURS) {
         if (event->reply.value != 0)
@@ -421,18 +413,18 @@ static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_sl
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* Queue a request on the connection that waits in BLPOP for a key's wake-ups, and always free
- * `bytes`. Returns false if it could not be queued. */
+/* Queue a command for the slot's key, with one number, on the slot's connection. Returns false if
+ * it could not be queued. */
 static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
-                         enum redlock__command command, struct redlock__bytes *bytes,
-                         int64_t deadline_ns, int64_t now_ns)
+                         enum redlock__command command, int64_t number, int64_t deadline_ns,
+                         int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
-    bool sent = bytes->len != 0 && redlock__conn_set_request_aux(waiter->conns, slot->aux, &tag,
-                                                                 bytes, deadline_ns, now_ns);
+    struct redlock__args args = {
+        .key = slot->key->bytes, .key_len = slot->key->len, .numbers = {number}};
 
-    redlock__bytes_free(bytes);
-    return sent;
+    return redlock__conn_set_request_aux(waiter->conns, slot->aux, &tag, &args, deadline_ns,
+                                         now_ns);
 }
 
 /* Queue BLPOP for the key's wake-up list on its dedicated connection, and record whether it is
@@ -441,20 +433,17 @@ static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_sl
 static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                        int64_t now_ns)
 {
-    struct redlock__key *key = slot->key;
     int64_t deadline_ns = redlock__conn_set_node_deadline(
         waiter->conns, waiter->monitor->membership.max_ttl_ms, now_ns);
-    struct redlock__bytes bytes;
 
     if (now_ns >= slot->announce_ns) {
-        redlock__encode_set_waiting(&bytes, key->bytes, key->len, WAITING_TTL_MS);
-        if (!send_on_slot(waiter, slot, REDLOCK__CMD_SET_WAITING, &bytes, deadline_ns, now_ns))
+        if (!send_on_slot(waiter, slot, REDLOCK__CMD_SET_WAITING, WAITING_TTL_MS, deadline_ns,
+                          now_ns))
             return;
         slot->announce_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(ANNOUNCE_MS));
     }
-    slot->blocked = send_on_slot(waiter, slot, REDLOCK__CMD_WAKE_POP,
-                                 redlock__encode_wake_pop(&bytes, key->bytes, key->len, BLOCK_S),
-                                 REDLOCK__NEVER, now_ns);
+    slot->blocked =
+        send_on_slot(waiter, slot, REDLOCK__CMD_WAKE_POP, BLOCK_S, REDLOCK__NEVER, now_ns);
 }
 
 /* Keep a dedicated connection to the node that carries the key's wake-ups, closing one to any other
@@ -659,18 +648,12 @@ static bool send_probe(struct redlock__waiter *waiter, struct redlock__lease *le
     struct redlock__wait_slot *slot = key->contention->slot;
     struct redlock__tag tag = {
         .owner = key, .command = REDLOCK__CMD_PROBE, .round = slot->probe_no};
-    struct redlock__bytes bytes;
+    struct redlock__args args = {.key = key->bytes, .key_len = key->len};
     int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, lease->ttl_ms, now_ns);
 
-    redlock__encode_pttl(&bytes, key->bytes, key->len);
-    for (uint32_t i = 0; i < waiter->conns->node_count && bytes.len != 0; i++) {
-        if ((nodes >> i & 1) == 0 ||
-            !redlock__conn_set_request(waiter->conns, i, &tag, &bytes, deadline_ns, now_ns))
-            continue;
-        slot->probing |= UINT32_C(1) << i;
-        key->refs++;
-    }
-    redlock__bytes_free(&bytes);
+    slot->probing =
+        redlock__conn_set_request(waiter->conns, nodes, &tag, &args, deadline_ns, now_ns);
+    key->refs += redlock__count_nodes(slot->probing);
     return nodes != 0 && slot->probing == nodes;
 }
 
@@ -714,10 +697,9 @@ void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct red
 {
     struct redlock__tag tag = {.owner = claim, .command = REDLOCK__CMD_EXPIRY_HINT};
     int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, claim->ttl_ms, now_ns);
-    struct redlock__bytes bytes;
 
-    redlock__encode_pttl(&bytes, claim->key->bytes, claim->key->len);
-    (void)redlock__fanout_send(waiter->conns, claim, &tag, &bytes, nodes, deadline_ns, now_ns);
+    (void)redlock__fanout_send(waiter->conns, claim, tag, (struct redlock__args){0}, nodes,
+                               deadline_ns, now_ns);
 }
 
 bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns)

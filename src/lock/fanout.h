@@ -14,11 +14,11 @@
 #include "conn/conn_set.h"
 #include "lock/claim.h"
 
-/* Queue the encoded request on `nodes`, then free `bytes`. Each queued request holds a reference to
- * `claim`, the state of the attempt's keys. Returns the nodes whose connection accepted it. */
+/* Queue tag.command on `nodes`, with the claim's key and value and the other `args`. Each queued
+ * request holds a reference to `claim`. Returns the nodes whose connection accepted it. */
 uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__claim *claim,
-                              const struct redlock__tag *tag, struct redlock__bytes *bytes,
-                              uint32_t nodes, int64_t deadline_ns, int64_t now_ns);
+                              struct redlock__tag tag, struct redlock__args args, uint32_t nodes,
+                              int64_t deadline_ns, int64_t now_ns);
 
 /* Queue "SET key value NX PX ttl_ms" on `nodes`, with one node timeout for the reply. Each request
  * holds a reference to `claim`, which supplies the key and value. round_no identifies the attempt,

@@ -46,11 +46,11 @@ void redlock__monitor_destroy(struct redlock__monitor *monitor)
     free(monitor->eligibility);
 }
 
-/* Queue a monitoring request with the per-node timeout and count it as pending. Always free
- * `bytes`. Return false if the node is a proxy that lacks the command, or is not connected
- * afterwards: a full queue or a lack of memory fails the connection. */
+/* Queue a monitoring request with the per-node timeout and count it as pending. Return false if the
+ * node is a proxy that lacks the command, or is not connected afterwards: a full queue or a lack of
+ * memory fails the connection. */
 static bool send_request(struct redlock__monitor *monitor, uint32_t node,
-                         enum redlock__command command, struct redlock__bytes *bytes,
+                         enum redlock__command command, const struct redlock__args *args,
                          int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
@@ -58,25 +58,14 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
         redlock__conn_set_node_deadline(monitor->conns, monitor->membership.max_ttl_ms, now_ns);
     struct redlock__conn *conn = monitor->conns->slots[node];
     bool supported = redlock__conn_supports(conn, command);
-    bool sent = supported &&
-                redlock__conn_set_request(monitor->conns, node, &tag, bytes, deadline_ns, now_ns);
+    bool sent = supported && redlock__conn_set_request(monitor->conns, redlock__node_bit(node),
+                                                       &tag, args, deadline_ns, now_ns) != 0;
 
     /* A skipped read could hide a flush or a clock jump. The next handshake reads everything. */
     if (supported && !sent && redlock__conn_phase(conn) == REDLOCK__CONN_READY)
         redlock__conn_fail(conn, "out of memory", now_ns);
-    redlock__bytes_free(bytes);
     monitor->pending_requests[node] += sent;
     return sent;
-}
-
-/* Queue a command without arguments that reads server info. Return false if it was not queued. */
-static bool request_info(struct redlock__monitor *monitor, uint32_t node,
-                         enum redlock__command command, int64_t now_ns)
-{
-    struct redlock__bytes bytes;
-
-    return send_request(monitor, node, command, redlock__encode_info_query(&bytes, command),
-                        now_ns);
 }
 
 bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uint32_t node)
@@ -91,23 +80,23 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
     const struct redlock__member *member = &monitor->members[node];
 
     monitor->sampled_ns[node] = now_ns;
-    if (request_info(monitor, node, REDLOCK__CMD_TIME, now_ns))
+    if (send_request(monitor, node, REDLOCK__CMD_TIME, NULL, now_ns))
         monitor->times_pending |= redlock__node_bit(node);
-    (void)request_info(monitor, node, REDLOCK__CMD_INFO_MEMORY, now_ns);
+    (void)send_request(monitor, node, REDLOCK__CMD_INFO_MEMORY, NULL, now_ns);
     /* In strict mode, a node that has become durable gets the flag with its next marker. */
     if (member->marker.durable || member->info.durable ||
         (monitor->membership.strict && member->info.known[REDLOCK__INFO_SETTINGS]) ||
         redlock__server_info_should_retry(&member->info, REDLOCK__INFO_SETTINGS))
-        (void)request_info(monitor, node, REDLOCK__CMD_SETTINGS, now_ns);
+        (void)send_request(monitor, node, REDLOCK__CMD_SETTINGS, NULL, now_ns);
     if (monitor->membership.strict) {
-        (void)request_info(monitor, node, REDLOCK__CMD_READ_MARKER, now_ns);
-        (void)request_info(monitor, node, REDLOCK__CMD_FENCE_STATE, now_ns);
+        (void)send_request(monitor, node, REDLOCK__CMD_READ_MARKER, NULL, now_ns);
+        (void)send_request(monitor, node, REDLOCK__CMD_FENCE_STATE, NULL, now_ns);
     }
     /* This completes the sample, because it reveals keys that were copied from another server. */
-    (void)request_info(monitor, node, REDLOCK__CMD_INFO_REPLICATION, now_ns);
+    (void)send_request(monitor, node, REDLOCK__CMD_INFO_REPLICATION, NULL, now_ns);
     /* Last, because its reply completes the handshake and uses the replies above. */
     if (!member->info.known[REDLOCK__INFO_SERVER])
-        (void)request_info(monitor, node, REDLOCK__CMD_INFO_SERVER, now_ns);
+        (void)send_request(monitor, node, REDLOCK__CMD_INFO_SERVER, NULL, now_ns);
 }
 
 /* Queue clock and server info queries on every connected node that has no monitoring request
@@ -144,10 +133,12 @@ void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_
 void redlock__monitor_write_marker(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__marker *marker, int64_t now_ns)
 {
-    struct redlock__bytes bytes;
+    char head[REDLOCK__MARKER_LEN];
+    struct redlock__args args = {.texts = {monitor->members[node].info.marker_text, head},
+                                 .numbers = {marker->since_us}};
 
-    redlock__encode_write_marker(&bytes, monitor->members[node].info.marker_text, marker);
-    if (send_request(monitor, node, REDLOCK__CMD_WRITE_MARKER, &bytes, now_ns))
+    redlock__marker_format_head(marker, head);
+    if (send_request(monitor, node, REDLOCK__CMD_WRITE_MARKER, &args, now_ns))
         monitor->markers_pending |= redlock__node_bit(node);
 }
 
@@ -161,14 +152,13 @@ void redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t nod
                                    .marker_id = member->marker.id,
                                    .number = number};
     char text[REDLOCK__EPOCH_LEN];
-    struct redlock__bytes bytes;
+    struct redlock__args args = {.texts = {member->info.epoch_text, text, member->info.marker_text},
+                                 .numbers = {number}};
 
     assert(member->fencing == REDLOCK_FENCING_MISSING &&
            member->marker_status >= REDLOCK__MARKER_KEPT);
     redlock__epoch_format(&epoch, text);
-    redlock__encode_fence_recover(&bytes, member->info.epoch_text, text, number,
-                                  member->info.marker_text);
-    (void)send_request(monitor, node, REDLOCK__CMD_FENCE_RECOVER, &bytes, now_ns);
+    (void)send_request(monitor, node, REDLOCK__CMD_FENCE_RECOVER, &args, now_ns);
 }
 
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns)

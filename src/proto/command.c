@@ -1,5 +1,6 @@
 /*
- * Builds the argument list of each request. hiredis encodes the list, and reply.c decodes replies.
+ * The table of requests, and the code that fills in their arguments. hiredis encodes the result,
+ * and reply.c decodes replies. Each script documents its arguments in src/proto/scripts/.
  *
  * Scripts are sent with EVAL rather than EVALSHA. They are short, and a node that has restarted or
  * flushed its script cache then needs no retry.
@@ -12,100 +13,240 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lua_scripts.h"
 #include "proto/fence.h"
 #include "proto/marker.h"
-#include "proto/value.h"
-#include "util/arith.h"
 
 enum {
-    MAX_ARGS = 12,
     MAX_NUMBER_LEN = 24,
-    MAX_AFFIX_LEN = 32, /* prefix and suffix of a derived key */
+    MAX_AFFIX_LEN = 32 /* prefix and suffix of a derived key */
 };
 
-#define WAKE_PREFIX "libredlock:wake:"
+const char redlock__extend_script[] = REDLOCK__LUA_EXTEND;
+const char redlock__release_script[] = REDLOCK__LUA_RELEASE;
+const char redlock__release_check_waiters_script[] = REDLOCK__LUA_RELEASE_CHECK_WAITERS;
+const char redlock__release_hold_script[] = REDLOCK__LUA_RELEASE_HOLD;
+const char redlock__scan_script[] = REDLOCK__LUA_SCAN;
+const char redlock__marker_script[] = REDLOCK__LUA_MARKER;
+const char redlock__fence_acquire_script[] = REDLOCK__LUA_FENCE_ACQUIRE;
+const char redlock__fence_commit_script[] = REDLOCK__LUA_FENCE_COMMIT;
+const char redlock__fence_recover_script[] = REDLOCK__LUA_FENCE_RECOVER;
 
-/* ---- argument lists ----------------------------------------------------- */
+/* Placeholders for the fields of struct redlock__args. They are recognized by their address. */
+static const char KEY[] = "key", VALUE[] = "value", TEXT[] = "text", NUMBER[] = "number";
 
-/* The arguments of one request, with storage for the arguments that are generated. */
-struct args {
+/* Placeholders for the keys that are derived from the lock's key, which replaces the asterisk. */
+static const char WAITING_KEY[] = "libredlock:waiting:*", WAKE_KEY[] = "libredlock:wake:*",
+                  COUNTER_KEY[] = "libredlock:fence:{*}";
+
+/* clang-format off */
+const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
+    [REDLOCK__CMD_AUTH] = {
+        .words = {"AUTH", TEXT, TEXT},
+        .decoder = REDLOCK__DECODE_OK, .handler = REDLOCK__HANDLER_CONN},
+    [REDLOCK__CMD_SELECT] = {
+        .words = {"SELECT", NUMBER},
+        .decoder = REDLOCK__DECODE_OK, .handler = REDLOCK__HANDLER_CONN},
+    [REDLOCK__CMD_SETNAME] = {
+        .words = {"CLIENT", "SETNAME", TEXT},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_CONN, .direct_only = true},
+
+    [REDLOCK__CMD_SET] = {
+        .words = {"SET", KEY, VALUE, "NX", "PX", NUMBER},
+        .decoder = REDLOCK__DECODE_SET_NX, .handler = REDLOCK__HANDLER_CLAIMS},
+    [REDLOCK__CMD_FENCE_ACQUIRE] = {
+        .words = {"EVAL", redlock__fence_acquire_script, "3", KEY, COUNTER_KEY,
+                  REDLOCK__HIGH_WATER_KEY, VALUE, NUMBER, NUMBER, TEXT},
+        .decoder = REDLOCK__DECODE_PROPOSAL, .handler = REDLOCK__HANDLER_CLAIMS},
+    [REDLOCK__CMD_FENCE_COMMIT] = {
+        .words = {"EVAL", redlock__fence_commit_script, "3", KEY, COUNTER_KEY,
+                  REDLOCK__HIGH_WATER_KEY, VALUE, NUMBER, TEXT},
+        .decoder = REDLOCK__DECODE_COMMIT, .handler = REDLOCK__HANDLER_CLAIMS},
+    [REDLOCK__CMD_EXTEND] = {
+        .words = {"EVAL", redlock__extend_script, "1", KEY, VALUE, NUMBER, TEXT},
+        .decoder = REDLOCK__DECODE_EXTEND, .handler = REDLOCK__HANDLER_CLAIMS,
+        .needs = REDLOCK__CAN_EVAL},
+    [REDLOCK__CMD_RELEASE] = {
+        .words = {"EVAL", redlock__release_script, "1", KEY, VALUE},
+        .decoder = REDLOCK__DECODE_RELEASE, .handler = REDLOCK__HANDLER_CLAIMS,
+        .needs = REDLOCK__CAN_EVAL},
+
+    [REDLOCK__CMD_EXTEND_NATIVE] = {
+        .words = {"SET", KEY, VALUE, "IFEQ", VALUE, "GET", "PX", NUMBER},
+        .decoder = REDLOCK__DECODE_VALUE, .handler = REDLOCK__HANDLER_CLAIMS,
+        .needs = REDLOCK__CAN_SET_IFEQ},
+    [REDLOCK__CMD_RELEASE_CHECK_WAITERS] = {
+        .words = {"EVAL", redlock__release_check_waiters_script, "1", KEY, VALUE},
+        .decoder = REDLOCK__DECODE_RELEASE, .handler = REDLOCK__HANDLER_CLAIMS,
+        .needs = REDLOCK__CAN_EVAL},
+    [REDLOCK__CMD_DELIFEQ] = {
+        .words = {"DELIFEQ", KEY, VALUE},
+        .decoder = REDLOCK__DECODE_DELETED, .handler = REDLOCK__HANDLER_CLAIMS,
+        .needs = REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX},
+    [REDLOCK__CMD_DELEX] = {
+        .words = {"DELEX", KEY, "IFEQ", VALUE},
+        .decoder = REDLOCK__DECODE_DELETED, .handler = REDLOCK__HANDLER_CLAIMS,
+        .needs = REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX},
+    [REDLOCK__CMD_HOLD] = {
+        .words = {"EVAL", redlock__release_hold_script, "1", KEY, VALUE, TEXT, NUMBER},
+        .decoder = REDLOCK__DECODE_RELEASE, .handler = REDLOCK__HANDLER_CLAIMS,
+        .needs = REDLOCK__CAN_EVAL},
+    [REDLOCK__CMD_HOLD_NATIVE] = {
+        .words = {"SET", KEY, TEXT, "IFEQ", VALUE, "PX", NUMBER},
+        .decoder = REDLOCK__DECODE_SET_IFEQ, .handler = REDLOCK__HANDLER_CLAIMS,
+        .needs = REDLOCK__CAN_SET_IFEQ},
+    [REDLOCK__CMD_CHECK_OWNER] = {
+        .words = {"GET", KEY},
+        .decoder = REDLOCK__DECODE_VALUE, .handler = REDLOCK__HANDLER_CLAIMS},
+
+    [REDLOCK__CMD_WAIT_REPLICAS] = {
+        .words = {"WAIT", NUMBER, NUMBER},
+        .decoder = REDLOCK__DECODE_INTEGER, .handler = REDLOCK__HANDLER_CONN},
+
+    [REDLOCK__CMD_GET] = {
+        .words = {"GET", KEY},
+        .decoder = REDLOCK__DECODE_VALUE, .handler = REDLOCK__HANDLER_INSPECTOR},
+    [REDLOCK__CMD_PTTL] = {
+        .words = {"PTTL", KEY},
+        .decoder = REDLOCK__DECODE_TTL, .handler = REDLOCK__HANDLER_INSPECTOR},
+    [REDLOCK__CMD_SCAN] = {
+        .words = {"EVAL", redlock__scan_script, "0", TEXT, KEY, NUMBER, NUMBER},
+        .decoder = REDLOCK__DECODE_PAGE, .handler = REDLOCK__HANDLER_INSPECTOR,
+        .direct_only = true},
+
+    [REDLOCK__CMD_EXPIRY_HINT] = {
+        {"PTTL", KEY},
+        REDLOCK__DECODE_TTL, REDLOCK__HANDLER_CLAIMS},
+    [REDLOCK__CMD_PROBE] = {
+        .words = {"PTTL", KEY},
+        .decoder = REDLOCK__DECODE_TTL, .handler = REDLOCK__HANDLER_PROBES},
+    [REDLOCK__CMD_SET_WAITING] = {
+        .words = {"SET", WAITING_KEY, "1", "PX", NUMBER},
+        .decoder = REDLOCK__DECODE_OK, .handler = REDLOCK__HANDLER_CONN},
+    [REDLOCK__CMD_WAKE_POP] = {
+        .words = {"BLPOP", WAKE_KEY, NUMBER},
+        .decoder = REDLOCK__DECODE_POPPED, .handler = REDLOCK__HANDLER_CONN, .direct_only = true},
+    [REDLOCK__CMD_WAKE_CLEAR] = {
+        .words = {"DEL", WAKE_KEY},
+        .decoder = REDLOCK__DECODE_INTEGER, .handler = REDLOCK__HANDLER_WAKEUPS},
+    [REDLOCK__CMD_WAKE_PUSH] = {
+        .words = {"LPUSH", WAKE_KEY, "1"},
+        .decoder = REDLOCK__DECODE_INTEGER, .handler = REDLOCK__HANDLER_WAKEUPS},
+    [REDLOCK__CMD_WAKE_EXPIRE] = {
+        .words = {"PEXPIRE", WAKE_KEY, NUMBER},
+        .decoder = REDLOCK__DECODE_INTEGER, .handler = REDLOCK__HANDLER_WAKEUPS},
+
+    [REDLOCK__CMD_INFO_SERVER] = {
+        .words = {"INFO", "server"},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_SERVER, .direct_only = true},
+    [REDLOCK__CMD_INFO_REPLICATION] = {
+        .words = {"INFO", "replication"},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_REPLICATION, .direct_only = true},
+    [REDLOCK__CMD_INFO_MEMORY] = {
+        .words = {"INFO", "memory"},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_MEMORY, .direct_only = true},
+    [REDLOCK__CMD_SETTINGS] = {
+        .words = {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_SETTINGS, .direct_only = true},
+    [REDLOCK__CMD_TIME] = {
+        .words = {"TIME"},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_CLOCK, .direct_only = true},
+    [REDLOCK__CMD_READ_MARKER] = {
+        .words = {"EVAL", redlock__marker_script, "1", REDLOCK__MARKER_KEY},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_MARKER, .direct_only = true},
+    [REDLOCK__CMD_WRITE_MARKER] = {
+        .words = {"EVAL", redlock__marker_script, "1", REDLOCK__MARKER_KEY, TEXT, TEXT, NUMBER},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_MARKER, .direct_only = true},
+    [REDLOCK__CMD_FENCE_STATE] = {
+        .words = {"ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", "WITHSCORES"},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_FENCE_STATE},
+    [REDLOCK__CMD_FENCE_RECOVER] = {
+        .words = {"EVAL", redlock__fence_recover_script, "2", REDLOCK__HIGH_WATER_KEY,
+                  REDLOCK__MARKER_KEY, TEXT, TEXT, NUMBER, TEXT},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_FENCE_STATE},
+};
+/* clang-format on */
+
+/* The arguments of one request, with storage for those that are generated. */
+struct argv {
     int count;
-    const char *values[MAX_ARGS];
-    size_t lengths[MAX_ARGS];
-    char numbers[MAX_ARGS][MAX_NUMBER_LEN];
+    const char *values[REDLOCK__MAX_WORDS];
+    size_t lengths[REDLOCK__MAX_WORDS];
+    char numbers[REDLOCK__MAX_WORDS][MAX_NUMBER_LEN];
     char derived_key[REDLOCK_MAX_KEY_LEN + MAX_AFFIX_LEN];
-    bool invalid; /* the request must not be sent */
 };
 
 /* Append an argument without copying it. */
-static void add_bytes(struct args *args, const void *data, size_t len)
+static void add_bytes(struct argv *argv, const void *data, size_t len)
 {
-    assert(args->count < MAX_ARGS);
-    args->values[args->count] = data;
-    args->lengths[args->count] = len;
-    args->count++;
+    argv->values[argv->count] = data;
+    argv->lengths[argv->count] = len;
+    argv->count++;
 }
 
-/* Append a NUL-terminated argument without copying it. */
-static void add_text(struct args *args, const char *text)
+/* Append a NUL-terminated argument without copying it, unless it is NULL. */
+static void add_text(struct argv *argv, const char *text)
 {
-    add_bytes(args, text, strlen(text));
+    if (text != NULL)
+        add_bytes(argv, text, strlen(text));
 }
 
-/* Append a non-negative integer argument in decimal. */
-static void add_number(struct args *args, int64_t value)
+/* Append an integer argument in decimal, unless it is negative. */
+static void add_number(struct argv *argv, int64_t value)
 {
-    assert(args->count < MAX_ARGS && value >= 0);
-    (void)snprintf(args->numbers[args->count], MAX_NUMBER_LEN, "%" PRId64, value);
-    add_text(args, args->numbers[args->count]);
-}
-
-/* Append prefix + key + suffix as one argument. Call this at most once per request, because `args`
- * has one buffer for the result. A key longer than REDLOCK_MAX_KEY_LEN makes the request fail to
- * encode. */
-static void add_derived_key(struct args *args, const char *prefix, const void *key, size_t key_len,
-                            const char *suffix)
-{
-    size_t prefix_len = strlen(prefix), suffix_len = strlen(suffix);
-
-    assert(prefix_len + suffix_len <= MAX_AFFIX_LEN);
-    if (key_len > REDLOCK_MAX_KEY_LEN) {
-        args->invalid = true;
+    if (value < 0)
         return;
-    }
-    memcpy(args->derived_key, prefix, prefix_len);
-    memcpy(args->derived_key + prefix_len, key, key_len);
-    memcpy(args->derived_key + prefix_len + key_len, suffix, suffix_len);
-    add_bytes(args, args->derived_key, prefix_len + key_len + suffix_len);
+    (void)snprintf(argv->numbers[argv->count], MAX_NUMBER_LEN, "%" PRId64, value);
+    add_text(argv, argv->numbers[argv->count]);
 }
 
-/* Initialize `args` with the command name as its only argument. */
-static void begin_command(struct args *args, const char *name)
+/* Append `pattern` with the key in place of its asterisk. A request has at most one such key. */
+static void add_derived_key(struct argv *argv, const char *pattern, const void *key, size_t key_len)
 {
-    args->count = 0;
-    args->invalid = false;
-    add_text(args, name);
+    size_t prefix_len = strcspn(pattern, "*"), suffix_len = strlen(pattern) - prefix_len - 1;
+
+    assert(prefix_len + suffix_len <= MAX_AFFIX_LEN && key_len <= REDLOCK_MAX_KEY_LEN);
+    memcpy(argv->derived_key, pattern, prefix_len);
+    memcpy(argv->derived_key + prefix_len, key, key_len);
+    memcpy(argv->derived_key + prefix_len + key_len, pattern + prefix_len + 1, suffix_len);
+    add_bytes(argv, argv->derived_key, prefix_len + key_len + suffix_len);
 }
 
-/* Initialize `args` with "EVAL script key_count". The caller appends the keys and arguments. */
-static void begin_script(struct args *args, const char *script, int key_count)
+struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redlock__command command,
+                                       const struct redlock__args *args)
 {
-    begin_command(args, "EVAL");
-    add_text(args, script);
-    add_number(args, key_count);
-}
-
-/* Encode `args` as a RESP command into `bytes` and return `bytes`, which the caller frees. It is
- * empty if the arguments are invalid or memory runs out. */
-static struct redlock__bytes *encode_args(struct redlock__bytes *bytes, struct args *args)
-{
+    const char *const *words = redlock__commands[command].words;
+    size_t texts = 0, numbers = 0;
+    struct argv argv;
     char *data;
     long long len;
 
+    argv.count = 0;
+    for (size_t i = 0; i < REDLOCK__MAX_WORDS && words[i] != NULL; i++) {
+        if (words[i] == KEY)
+            add_bytes(&argv, args->key, args->key_len);
+        else if (words[i] == VALUE)
+            add_text(&argv, args->value);
+        else if (words[i] == TEXT)
+            add_text(&argv, args->texts[texts++]);
+        else if (words[i] == NUMBER)
+            add_number(&argv, args->numbers[numbers++]);
+        else if (words[i] == WAITING_KEY || words[i] == WAKE_KEY || words[i] == COUNTER_KEY)
+            add_derived_key(&argv, words[i], args->key, args->key_len);
+        else
+            add_text(&argv, words[i]);
+    }
+    len = redisFormatCommandArgv(&data, argv.count, argv.values, argv.lengths);
     *bytes = (struct redlock__bytes){0};
-    if (args->invalid)
-        return bytes;
-    len = redisFormatCommandArgv(&data, args->count, args->values, args->lengths);
     if (len > 0)
         *bytes = (struct redlock__bytes){.data = data, .len = (size_t)len};
     return bytes;
@@ -115,371 +256,4 @@ void redlock__bytes_free(struct redlock__bytes *bytes)
 {
     redisFreeCommand(bytes->data);
     *bytes = (struct redlock__bytes){0};
-}
-
-/* ---- requests ----------------------------------------------------------- */
-
-struct redlock__bytes *redlock__encode_auth(struct redlock__bytes *bytes, const char *user,
-                                            const char *password)
-{
-    struct args args;
-
-    begin_command(&args, "AUTH");
-    if (user != NULL)
-        add_text(&args, user);
-    add_text(&args, password);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_select(struct redlock__bytes *bytes, uint32_t database)
-{
-    struct args args;
-
-    begin_command(&args, "SELECT");
-    add_number(&args, database);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_setname(struct redlock__bytes *bytes, const char *name)
-{
-    struct args args;
-
-    begin_command(&args, "CLIENT");
-    add_text(&args, "SETNAME");
-    add_text(&args, name);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, const void *key,
-                                           size_t key_len, const char *value, int64_t ttl_ms)
-{
-    struct args args;
-
-    begin_command(&args, "SET");
-    add_bytes(&args, key, key_len);
-    add_text(&args, value);
-    add_text(&args, "NX");
-    add_text(&args, "PX");
-    add_number(&args, ttl_ms);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, const void *key,
-                                              size_t key_len, const char *value, int64_t ttl_ms)
-{
-    struct args args;
-
-    begin_script(&args, redlock__extend_script, 1);
-    add_bytes(&args, key, key_len);
-    add_text(&args, value);
-    add_number(&args, ttl_ms);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_extend_for_wait(struct redlock__bytes *bytes,
-                                                       const void *key, size_t key_len,
-                                                       const char *value, int64_t ttl_ms)
-{
-    struct args args;
-
-    begin_script(&args, redlock__extend_script, 1);
-    add_bytes(&args, key, key_len);
-    add_text(&args, value);
-    add_number(&args, ttl_ms);
-    add_text(&args, "write");
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_wait(struct redlock__bytes *bytes, uint32_t replicas,
-                                            int64_t timeout_ms)
-{
-    struct args args;
-
-    begin_command(&args, "WAIT");
-    add_number(&args, replicas);
-    add_number(&args, timeout_ms);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *value)
-{
-    struct args args;
-
-    begin_script(&args, redlock__release_script, 1);
-    add_bytes(&args, key, key_len);
-    add_text(&args, value);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *bytes, const void *key,
-                                                     size_t key_len, const char *value,
-                                                     int64_t ttl_ms)
-{
-    struct args args;
-
-    begin_command(&args, "SET");
-    add_bytes(&args, key, key_len);
-    add_text(&args, value);
-    add_text(&args, "IFEQ");
-    add_text(&args, value);
-    add_text(&args, "GET");
-    add_text(&args, "PX");
-    add_number(&args, ttl_ms);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_release_hold(struct redlock__bytes *bytes, const void *key,
-                                                    size_t key_len, const char *value,
-                                                    int64_t hold_ms)
-{
-    struct redlock__value released = redlock__value_released(value);
-    struct args args;
-
-    begin_script(&args, redlock__release_hold_script, 1);
-    add_bytes(&args, key, key_len);
-    add_text(&args, value);
-    add_text(&args, released.text);
-    add_number(&args, hold_ms);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_replace_native(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *old_value,
-                                                      const char *new_value, int64_t ttl_ms)
-{
-    struct args args;
-
-    begin_command(&args, "SET");
-    add_bytes(&args, key, key_len);
-    add_text(&args, new_value);
-    add_text(&args, "IFEQ");
-    add_text(&args, old_value);
-    add_text(&args, "PX");
-    add_number(&args, ttl_ms);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_delifeq(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *value)
-{
-    struct args args;
-
-    begin_command(&args, "DELIFEQ");
-    add_bytes(&args, key, key_len);
-    add_text(&args, value);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_delex(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, const char *value)
-{
-    struct args args;
-
-    begin_command(&args, "DELEX");
-    add_bytes(&args, key, key_len);
-    add_text(&args, "IFEQ");
-    add_text(&args, value);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_release_check_waiters(struct redlock__bytes *bytes,
-                                                             const void *key, size_t key_len,
-                                                             const char *value)
-{
-    struct args args;
-
-    begin_script(&args, redlock__release_check_waiters_script, 1);
-    add_bytes(&args, key, key_len);
-    add_text(&args, value);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_set_waiting(struct redlock__bytes *bytes, const void *key,
-                                                   size_t key_len, int64_t ttl_ms)
-{
-    struct args args;
-
-    begin_command(&args, "SET");
-    add_derived_key(&args, REDLOCK__WAITING_PREFIX, key, key_len, "");
-    add_text(&args, "1");
-    add_text(&args, "PX");
-    add_number(&args, ttl_ms);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_wake_pop(struct redlock__bytes *bytes, const void *key,
-                                                size_t key_len, int64_t seconds)
-{
-    struct args args;
-
-    begin_command(&args, "BLPOP");
-    add_derived_key(&args, WAKE_PREFIX, key, key_len, "");
-    add_number(&args, seconds);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_wake_push(struct redlock__bytes *bytes, const void *key,
-                                                 size_t key_len, uint32_t part, int64_t ttl_ms)
-{
-    static const char *const names[] = {"DEL", "LPUSH", "PEXPIRE"};
-    struct args args;
-
-    begin_command(&args, names[part]);
-    add_derived_key(&args, WAKE_PREFIX, key, key_len, "");
-    if (part == 1)
-        add_text(&args, "1");
-    if (part == 2)
-        add_number(&args, ttl_ms);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const void *key,
-                                            size_t key_len)
-{
-    struct args args;
-
-    begin_command(&args, "PTTL");
-    add_bytes(&args, key, key_len);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_scan(struct redlock__bytes *bytes, const void *pattern,
-                                            size_t pattern_len, uint64_t cursor)
-{
-    char cursor_text[MAX_NUMBER_LEN];
-    struct args args;
-
-    (void)snprintf(cursor_text, sizeof cursor_text, "%" PRIu64, cursor);
-    begin_script(&args, redlock__scan_script, 0);
-    add_text(&args, cursor_text);
-    add_bytes(&args, pattern, pattern_len);
-    add_number(&args, REDLOCK_MAX_KEY_LEN);
-    add_number(&args, REDLOCK_OWNER_LEN - 1);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const void *key,
-                                           size_t key_len)
-{
-    struct args args;
-
-    begin_command(&args, "GET");
-    add_bytes(&args, key, key_len);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
-                                                  enum redlock__command command)
-{
-    static const struct {
-        enum redlock__command command;
-        unsigned count;
-        const char *words[5];
-    } queries[] = {
-        {REDLOCK__CMD_INFO_SERVER, 2, {"INFO", "server"}},
-        {REDLOCK__CMD_INFO_REPLICATION, 2, {"INFO", "replication"}},
-        {REDLOCK__CMD_INFO_MEMORY, 2, {"INFO", "memory"}},
-        {REDLOCK__CMD_SETTINGS, 3, {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN}},
-        {REDLOCK__CMD_READ_MARKER, 4, {"EVAL", redlock__marker_script, "1", REDLOCK__MARKER_KEY}},
-        {REDLOCK__CMD_TIME, 1, {"TIME"}},
-        {REDLOCK__CMD_FENCE_STATE,
-         5,
-         {"ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", "WITHSCORES"}}};
-    struct args args;
-    size_t row = 0;
-
-    while (queries[row].command != command && row + 1 < sizeof queries / sizeof queries[0])
-        row++;
-    assert(queries[row].command == command);
-    begin_command(&args, queries[row].words[0]);
-    for (unsigned i = 1; i < queries[row].count; i++)
-        add_text(&args, queries[row].words[i]);
-    return encode_args(bytes, &args);
-}
-
-/* Append the keys of a fenced lock: the lock, its token counter and the key that holds the node's
- * highest token. */
-static void add_fencing_keys(struct args *args, const void *key, size_t key_len)
-{
-    add_bytes(args, key, key_len);
-    add_derived_key(args, "libredlock:fence:{", key, key_len, "}");
-    add_text(args, REDLOCK__HIGH_WATER_KEY);
-}
-
-/* Return the lowest fencing token that exceeds both `highest_token` and the base number in
- * `epoch_text` ("run=ID base=N"), or 0 if that text is malformed. */
-static int64_t min_fencing_token(int64_t highest_token, const char *epoch_text)
-{
-    struct redlock__epoch epoch;
-
-    if (!redlock__epoch_parse(epoch_text, &epoch))
-        return 0;
-    return redlock__max(highest_token, epoch.number) + 1;
-}
-
-struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *bytes, const void *key,
-                                                     size_t key_len, const char *value,
-                                                     int64_t ttl_ms, int64_t highest_token,
-                                                     const char *epoch_text)
-{
-    int64_t number = min_fencing_token(highest_token, epoch_text);
-    struct args args;
-
-    begin_script(&args, redlock__fence_acquire_script, 3);
-    add_fencing_keys(&args, key, key_len);
-    add_text(&args, value);
-    add_number(&args, ttl_ms);
-    add_number(&args, number);
-    add_text(&args, epoch_text);
-    if (number == 0)
-        args.invalid = true;
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes, const void *key,
-                                                    size_t key_len, const char *value,
-                                                    int64_t fence, const char *epoch_text)
-{
-    struct args args;
-
-    begin_script(&args, redlock__fence_commit_script, 3);
-    add_fencing_keys(&args, key, key_len);
-    add_text(&args, value);
-    add_number(&args, fence);
-    add_text(&args, epoch_text);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
-                                                     const char *expected, const char *epoch_text,
-                                                     int64_t number, const char *marker)
-{
-    struct args args;
-
-    begin_script(&args, redlock__fence_recover_script, 2);
-    add_text(&args, REDLOCK__HIGH_WATER_KEY);
-    add_text(&args, REDLOCK__MARKER_KEY);
-    add_text(&args, expected);
-    add_text(&args, epoch_text);
-    add_number(&args, number);
-    add_text(&args, marker);
-    return encode_args(bytes, &args);
-}
-
-struct redlock__bytes *redlock__encode_write_marker(struct redlock__bytes *bytes,
-                                                    const char *expected,
-                                                    const struct redlock__marker *marker)
-{
-    char head[REDLOCK__MARKER_LEN];
-    struct args args;
-
-    redlock__marker_format_head(marker, head);
-    begin_script(&args, redlock__marker_script, 1);
-    add_text(&args, REDLOCK__MARKER_KEY);
-    add_text(&args, expected);
-    add_text(&args, head);
-    if (marker->since_us >= 0)
-        add_number(&args, marker->since_us);
-    return encode_args(bytes, &args);
 }

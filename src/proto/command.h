@@ -11,48 +11,136 @@
 #include "redlock_monitor.h"
 
 struct redisReply;
-struct redlock__marker;
 
 /* Matches the AOF settings. CONFIG GET accepts only one pattern before Redis 7. */
 #define REDLOCK__SETTINGS_PATTERN "*append*"
 
-/* Prefix of the key that exists while a client waits for a lock. The lock key follows it. */
-#define REDLOCK__WAITING_PREFIX "libredlock:waiting:"
-
-/* The purpose of a request, which determines how its reply is decoded. */
+/* The requests that the library sends. command.c has the arguments of each. */
 enum redlock__command {
-    REDLOCK__CMD_AUTH,           /* handshake */
-    REDLOCK__CMD_SELECT,         /* handshake */
-    REDLOCK__CMD_SETNAME,        /* handshake */
-    REDLOCK__CMD_SET,            /* SET key value NX PX ttl */
-    REDLOCK__CMD_EXTEND,         /* extend.lua */
-    REDLOCK__CMD_RELEASE,        /* one of the release scripts */
-    REDLOCK__CMD_PTTL,           /* PTTL, to inspect a lock */
-    REDLOCK__CMD_EXPIRY_HINT,    /* PTTL, to time a waiter's next attempt */
-    REDLOCK__CMD_GET,            /* GET, to inspect a lock */
-    REDLOCK__CMD_SCAN,           /* scan.lua */
-    REDLOCK__CMD_EXTEND_NATIVE,  /* SET key value IFEQ value GET PX ttl */
-    REDLOCK__CMD_RELEASE_NATIVE, /* DELIFEQ key value, or DELEX key IFEQ value */
-    REDLOCK__CMD_HOLD_NATIVE,    /* SET key released IFEQ value PX remainder */
-    REDLOCK__CMD_CHECK_OWNER,    /* GET, after a native release that deleted nothing */
-    REDLOCK__CMD_FENCE_ACQUIRE,  /* fence_acquire.lua */
-    REDLOCK__CMD_FENCE_COMMIT,   /* fence_commit.lua */
-    REDLOCK__CMD_SET_WAITING,    /* SET of the waiting key */
-    REDLOCK__CMD_WAKE_POP,       /* BLPOP on the wake list */
-    REDLOCK__CMD_WAKE_PUSH,      /* DEL or LPUSH on the wake list */
-    REDLOCK__CMD_WAIT_REPLICAS,  /* WAIT */
-    REDLOCK__CMD_WAKE_EXPIRE,    /* PEXPIRE on the wake list; 0 if a waiter was woken */
-    REDLOCK__CMD_PROBE,          /* PTTL, to check whether a lock still exists */
-    /* The remaining commands update the server info (server_info.h). They must stay last. */
+    /* Handshake. */
+    REDLOCK__CMD_AUTH,
+    REDLOCK__CMD_SELECT,
+    REDLOCK__CMD_SETNAME,
+
+    /* The commands of a round. */
+    REDLOCK__CMD_SET,
+    REDLOCK__CMD_FENCE_ACQUIRE,
+    REDLOCK__CMD_FENCE_COMMIT,
+    REDLOCK__CMD_EXTEND,
+    REDLOCK__CMD_RELEASE,
+
+    /* Other ways to extend or release, which engine/sender.c reports as EXTEND and RELEASE. */
+    REDLOCK__CMD_EXTEND_NATIVE,
+    REDLOCK__CMD_RELEASE_CHECK_WAITERS,
+    REDLOCK__CMD_DELIFEQ,
+    REDLOCK__CMD_DELEX,
+    REDLOCK__CMD_HOLD, /* release, but keep the key for the rest of the minimum hold */
+    REDLOCK__CMD_HOLD_NATIVE,
+    REDLOCK__CMD_CHECK_OWNER, /* follows a native release that deleted nothing */
+
+    REDLOCK__CMD_WAIT_REPLICAS,
+
+    /* Inspection. */
+    REDLOCK__CMD_GET,
+    REDLOCK__CMD_PTTL,
+    REDLOCK__CMD_SCAN,
+
+    /* Waiting for a lock (engine/waiter.h). */
+    REDLOCK__CMD_EXPIRY_HINT,
+    REDLOCK__CMD_PROBE,
+    REDLOCK__CMD_SET_WAITING,
+    REDLOCK__CMD_WAKE_POP,
+    REDLOCK__CMD_WAKE_CLEAR,
+    REDLOCK__CMD_WAKE_PUSH,
+    REDLOCK__CMD_WAKE_EXPIRE,
+
+    /* Monitoring. */
     REDLOCK__CMD_INFO_SERVER,
     REDLOCK__CMD_INFO_REPLICATION,
     REDLOCK__CMD_INFO_MEMORY,
-    REDLOCK__CMD_SETTINGS, /* CONFIG GET of the AOF settings */
+    REDLOCK__CMD_SETTINGS,
     REDLOCK__CMD_TIME,
-    REDLOCK__CMD_READ_MARKER,  /* marker.lua without arguments */
-    REDLOCK__CMD_WRITE_MARKER, /* marker.lua */
-    REDLOCK__CMD_FENCE_STATE,  /* ZRANGE of the epoch record and high-water mark */
-    REDLOCK__CMD_FENCE_RECOVER /* fence_recover.lua */
+    REDLOCK__CMD_READ_MARKER,
+    REDLOCK__CMD_WRITE_MARKER,
+    REDLOCK__CMD_FENCE_STATE,
+    REDLOCK__CMD_FENCE_RECOVER,
+
+    REDLOCK__COMMANDS
+};
+
+/* The expected replies to a command, and their votes. Any other reply is an ERROR. */
+enum redlock__decoder {
+    REDLOCK__DECODE_OK,       /* +OK: OURS */
+    REDLOCK__DECODE_SET_NX,   /* +OK: OURS; nil: OTHER_OWNER */
+    REDLOCK__DECODE_SET_IFEQ, /* +OK: OURS; nil: FREE, or the key has another owner */
+    REDLOCK__DECODE_DELETED,  /* 1: OURS; 0: FREE, or the key has another owner */
+    REDLOCK__DECODE_EXTEND,   /* 1: OURS; 0: FREE; -1: OTHER_OWNER */
+    REDLOCK__DECODE_RELEASE,  /* the same, plus 3 if a client is waiting */
+    REDLOCK__DECODE_PROPOSAL, /* a fencing token: OURS; -1: OTHER_OWNER */
+    REDLOCK__DECODE_COMMIT,   /* 1: OURS; 0 or -1: FREE */
+    REDLOCK__DECODE_TTL,      /* -2: FREE; any other integer: OTHER_OWNER */
+    REDLOCK__DECODE_VALUE,    /* nil: FREE; a string: OTHER_OWNER, until the caller compares it */
+    REDLOCK__DECODE_PAGE,     /* a string: OURS */
+    REDLOCK__DECODE_POPPED,   /* an array: OURS; nil: FREE */
+    REDLOCK__DECODE_INTEGER,  /* an integer: OURS */
+    REDLOCK__DECODE_OPTIONAL  /* anything but an error that must fail a handshake: OURS */
+};
+
+/* The module that handles the outcome of a command. */
+enum redlock__handler {
+    REDLOCK__HANDLER_CONN, /* the connection, or whoever opened an auxiliary one */
+    REDLOCK__HANDLER_CLAIMS,
+    REDLOCK__HANDLER_INSPECTOR,
+    REDLOCK__HANDLER_PROBES,
+    REDLOCK__HANDLER_WAKEUPS,
+    REDLOCK__HANDLER_MONITOR
+};
+
+/* The parts of the server info (server_info.h). */
+enum redlock__info_kind {
+    REDLOCK__INFO_SERVER, /* run ID, uptime and version */
+    REDLOCK__INFO_REPLICATION,
+    REDLOCK__INFO_MEMORY,   /* eviction policy */
+    REDLOCK__INFO_SETTINGS, /* persistence */
+    REDLOCK__INFO_MARKER,   /* marker.h */
+    REDLOCK__INFO_CLOCK,
+    REDLOCK__INFO_FENCE_STATE, /* epoch record and high-water mark (fence.h) */
+    REDLOCK__INFO_KINDS
+};
+
+/* Flags for the commands that can extend or release a lock atomically. */
+enum {
+    REDLOCK__CAN_SET_IFEQ = 1, /* SET with IFEQ and GET */
+    REDLOCK__CAN_DELIFEQ = 2,
+    REDLOCK__CAN_DELEX = 4,
+    REDLOCK__CAN_EVAL = 8
+};
+
+enum {
+    REDLOCK__MAX_WORDS = 10,
+    REDLOCK__MAX_TEXTS = 3,
+    REDLOCK__MAX_NUMBERS = 2
+};
+
+struct redlock__command_spec {
+    const char *words[REDLOCK__MAX_WORDS]; /* literal arguments and placeholders */
+    enum redlock__decoder decoder;
+    enum redlock__handler handler;
+    enum redlock__info_kind info; /* what the reply updates, if the handler is the monitor */
+    uint32_t needs;               /* REDLOCK__CAN_* flags to withdraw if the server rejects it */
+    bool direct_only;             /* it blocks or has no key, so a proxy does not forward it */
+};
+
+extern const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS];
+
+/* The values for a command's placeholders. Texts and numbers are used in order. A NULL text or a
+ * negative number omits an optional argument. */
+struct redlock__args {
+    const void *key; /* binary */
+    size_t key_len;
+    const char *value; /* identifies the lock's owner */
+    const char *texts[REDLOCK__MAX_TEXTS];
+    int64_t numbers[REDLOCK__MAX_NUMBERS];
 };
 
 /* An encoded request. Free it with redlock__bytes_free(). */
@@ -61,148 +149,10 @@ struct redlock__bytes {
     size_t len; /* 0 if encoding failed */
 };
 
-/* Each encoder overwrites `bytes` and returns it, and the caller frees it. The result is empty
- * on failure. Keys are binary; other strings end with NUL. `value` identifies the lock's owner. */
-
-/* Encode AUTH. `user` is NULL for the default user.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_auth(struct redlock__bytes *bytes, const char *user,
-                                            const char *password);
-
-/* Encode SELECT, which chooses the connection's database.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_select(struct redlock__bytes *bytes, uint32_t database);
-
-/* Encode CLIENT SETNAME, which labels the connection in CLIENT LIST.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_setname(struct redlock__bytes *bytes, const char *name);
-
-/* Encode SET NX PX, which acquires the lock on one node if the key does not exist.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_set(struct redlock__bytes *bytes, const void *key,
-                                           size_t key_len, const char *value, int64_t ttl_ms);
-
-/* Encode extend.lua, which raises the key's TTL to at least `ttl_ms` if the key holds `value`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_extend(struct redlock__bytes *bytes, const void *key,
-                                              size_t key_len, const char *value, int64_t ttl_ms);
-/* Encode extend.lua, which raises the key's TTL to at least `ttl_ms` if the key holds `value`. This
- * form writes even if the TTL is long enough, so that a following WAIT has a write to wait for.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_extend_for_wait(struct redlock__bytes *bytes,
-                                                       const void *key, size_t key_len,
-                                                       const char *value, int64_t ttl_ms);
-
-/* Encode WAIT, which blocks until `replicas` replicas have the connection's writes or it times
- * out.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_wait(struct redlock__bytes *bytes, uint32_t replicas,
-                                            int64_t timeout_ms);
-
-/* Encode release.lua, which deletes the key if it holds `value`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_release(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *value);
-
-/* Encode SET IFEQ GET PX, which sets the TTL if the key holds `value`, and replies with the key's
- * value. Unlike extend.lua, it can shorten the TTL.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_extend_native(struct redlock__bytes *bytes, const void *key,
-                                                     size_t key_len, const char *value,
-                                                     int64_t ttl_ms);
-
-/* Encode release_hold.lua, which keeps the key for `hold_ms` without an owner if it holds `value`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_release_hold(struct redlock__bytes *bytes, const void *key,
-                                                    size_t key_len, const char *value,
-                                                    int64_t hold_ms);
-
-/* Encode SET IFEQ PX, which sets the key to `new_value` if it holds `old_value`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_replace_native(struct redlock__bytes *bytes, const void *key,
-                                                      size_t key_len, const char *old_value,
-                                                      const char *new_value, int64_t ttl_ms);
-
-/* Encode DELIFEQ (Valkey), which deletes the key if it holds `value`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_delifeq(struct redlock__bytes *bytes, const void *key,
-                                               size_t key_len, const char *value);
-
-/* Encode DELEX IFEQ, which deletes the key if it holds `value`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_delex(struct redlock__bytes *bytes, const void *key,
-                                             size_t key_len, const char *value);
-/* Encode release_check_waiters.lua, which deletes the key if it holds `value` and reports
- * whether a client is waiting.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_release_check_waiters(struct redlock__bytes *bytes,
-                                                             const void *key, size_t key_len,
-                                                             const char *value);
-/* Encode the SET that announces, for `ttl_ms`, that a client is waiting for the lock `key`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_set_waiting(struct redlock__bytes *bytes, const void *key,
-                                                   size_t key_len, int64_t ttl_ms);
-
-/* Encode the BLPOP that waits up to `seconds` for a notification that `key` was released.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_wake_pop(struct redlock__bytes *bytes, const void *key,
-                                                size_t key_len, int64_t seconds);
-/* Encode one of the three commands that wake a single waiter for `key`. `part` selects DEL (0),
- * LPUSH (1) or PEXPIRE (2). Together they leave at most one element in the list on which waiters
- * call BLPOP. The list expires after `ttl_ms`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_wake_push(struct redlock__bytes *bytes, const void *key,
-                                                 size_t key_len, uint32_t part, int64_t ttl_ms);
-
-/* Encode PTTL, which reads the key's remaining TTL.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_pttl(struct redlock__bytes *bytes, const void *key,
-                                            size_t key_len);
-
-/* Encode scan.lua, which returns the next page of locks that match `pattern`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_scan(struct redlock__bytes *bytes, const void *pattern,
-                                            size_t pattern_len, uint64_t cursor);
-
-/* Encode GET, which reads the key's value.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_get(struct redlock__bytes *bytes, const void *key,
-                                           size_t key_len);
-/* Encode fence_acquire.lua, which acquires the lock and proposes a fencing token. The proposal
- * exceeds `highest_token`, the highest known for this key, so that lagging nodes catch up.
- * `epoch_text` is the fencing epoch record that the node must still have, as proof that it kept its
- * counters. Encoding fails if it is malformed.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_fence_acquire(struct redlock__bytes *bytes, const void *key,
-                                                     size_t key_len, const char *value,
-                                                     int64_t ttl_ms, int64_t highest_token,
-                                                     const char *epoch_text);
-
-/* Encode fence_commit.lua, which raises the key's fencing counter to `fence` if the key holds
- * `value` and the node still has `epoch_text`, the record that proves its fencing state intact. The
- * script refuses if the counter is already higher.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_fence_commit(struct redlock__bytes *bytes, const void *key,
-                                                    size_t key_len, const char *value,
-                                                    int64_t fence, const char *epoch_text);
-/* Encode the read-only query that `command` selects: an INFO section, CONFIG GET of the AOF
- * settings, the marker, TIME, or ZRANGE of the fencing state. Any other command fails an
- * assertion.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_info_query(struct redlock__bytes *bytes,
-                                                  enum redlock__command command);
-/* Encode marker.lua, which replaces the marker if it is `expected` ("" for none). If
- * marker->since_us is negative, the script uses the server's time. */
-struct redlock__bytes *redlock__encode_write_marker(struct redlock__bytes *bytes,
-                                                    const char *expected,
-                                                    const struct redlock__marker *marker);
-/* Encode fence_recover.lua, which restores a node's fencing state: it stores `epoch_text`
- * ("run=ID base=N") and raises the node's highest token to at least `number`. It writes only if the
- * stored text is `expected` and the marker is `marker`.
- * Return `bytes`, which is empty on failure and which the caller frees. */
-struct redlock__bytes *redlock__encode_fence_recover(struct redlock__bytes *bytes,
-                                                     const char *expected, const char *epoch_text,
-                                                     int64_t number, const char *marker);
+/* Encode `command` into `bytes` and return `bytes`, which the caller frees. It is empty if memory
+ * runs out. `args` may be NULL if the command has no placeholders. */
+struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redlock__command command,
+                                       const struct redlock__args *args);
 
 /* Free an encoded request and leave `bytes` empty. */
 void redlock__bytes_free(struct redlock__bytes *bytes);
@@ -231,35 +181,16 @@ enum redlock__waiter_report {
 
 /* A decoded reply. */
 struct redlock__reply {
-    redlock_vote vote; /* OURS, FREE, OTHER_OWNER or ERROR */
-    int64_t value;     /* integer result of PTTL, PEXPIRE, WAIT or fence_acquire.lua */
+    redlock_vote vote;                   /* OURS, FREE, OTHER_OWNER or ERROR */
+    int64_t value;                       /* the reply, if it is an expected integer */
     enum redlock__waiter_report waiters; /* set by the release scripts */
     char text[REDLOCK_TEXT_LEN];         /* error or the key's value, printable and truncated */
     const char *page;                    /* result of scan.lua; points into the hiredis reply */
     size_t page_len;
 };
 
-/*
- * Convert the reply to `command` into a vote and its details. The caller still owns `reply`.
- *
- *   Request             OURS         FREE     OTHER_OWNER
- *   SET NX              +OK                   nil
- *   extend script       1            0        -1
- *   release scripts     1, 4         0, 3     -1, 2 (2 to 4: a client is waiting)
- *   fenced acquire      proposal              -1
- *   fencing commit      1            0, -1
- *   PTTL                             -2       any other integer
- *   GET, native extend               nil      any string (the caller compares it)
- *   native release      1            0 (the key may also have another owner)
- *   native hold         +OK          nil (likewise)
- *   scan script         any string
- *   BLPOP               array        nil
- *   wake push, WAIT     any integer
- *   AUTH, SELECT, SET   +OK
- *
- * CLIENT SETNAME and server info queries yield OURS unless the error is transient or the server
- * rejects the client. Any other reply, including NULL, yields ERROR and a description.
- */
+/* Convert the reply to `command` into a vote and its details. The caller still owns `reply`. An
+ * unexpected reply, including NULL, yields ERROR and a description. */
 void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
                            struct redlock__reply *decoded);
 

@@ -1,7 +1,7 @@
 /*
  * Decodes replies and classifies server errors. The functions are declared in command.h.
  *
- * decode_vote() lists the expected replies to each command. Any other reply is an error, including
+ * enum redlock__decoder lists the expected replies. Any other reply is an error, including
  * a reply of the wrong type and an integer that the script cannot return.
  */
 #include <hiredis/hiredis.h>
@@ -181,10 +181,8 @@ static redlock_vote decode_nullable(const struct redisReply *reply, int type, re
 #define DECODE_INTEGER(votes, first)                                                               \
     decode_integer(reply, votes, sizeof(votes) / sizeof((votes)[0]), first)
 
-/* Classify the reply to `command` as OURS (success), FREE (no key, or no effect), OTHER_OWNER (the
- * key exists; values are not compared here) or ERROR. For CLIENT SETNAME and server info commands,
- * even an error yields OURS unless it is transient or rejects the client. */
-static redlock_vote decode_vote(enum redlock__command command, const struct redisReply *reply)
+/* Return the vote for `reply`, as enum redlock__decoder describes it. */
+static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redisReply *reply)
 {
     static const redlock_vote release[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
                                            REDLOCK_VOTE_OURS,        REDLOCK_VOTE_OTHER_OWNER,
@@ -194,53 +192,36 @@ static redlock_vote decode_vote(enum redlock__command command, const struct redi
     static const redlock_vote commit[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
     static const redlock_vote native[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
 
-    switch (command) {
-    case REDLOCK__CMD_SET:
+    switch (decoder) {
+    case REDLOCK__DECODE_OK:
+        return decode_ok(reply);
+    case REDLOCK__DECODE_SET_NX:
         return reply->type == REDIS_REPLY_NIL ? REDLOCK_VOTE_OTHER_OWNER : decode_ok(reply);
-    case REDLOCK__CMD_RELEASE:
-        return DECODE_INTEGER(release, -1);
-    case REDLOCK__CMD_EXTEND:
-        return DECODE_INTEGER(extend, -1);
-    case REDLOCK__CMD_FENCE_ACQUIRE:
-        return decode_proposal(reply);
-    case REDLOCK__CMD_FENCE_COMMIT:
-        return DECODE_INTEGER(commit, -1);
-    case REDLOCK__CMD_RELEASE_NATIVE:
-        return DECODE_INTEGER(native, 0);
-    case REDLOCK__CMD_HOLD_NATIVE:
+    case REDLOCK__DECODE_SET_IFEQ:
         return reply->type == REDIS_REPLY_NIL ? REDLOCK_VOTE_FREE : decode_ok(reply);
-    case REDLOCK__CMD_PTTL:
-    case REDLOCK__CMD_EXPIRY_HINT:
-    case REDLOCK__CMD_PROBE:
+    case REDLOCK__DECODE_DELETED:
+        return DECODE_INTEGER(native, 0);
+    case REDLOCK__DECODE_EXTEND:
+        return DECODE_INTEGER(extend, -1);
+    case REDLOCK__DECODE_RELEASE:
+        return DECODE_INTEGER(release, -1);
+    case REDLOCK__DECODE_PROPOSAL:
+        return decode_proposal(reply);
+    case REDLOCK__DECODE_COMMIT:
+        return DECODE_INTEGER(commit, -1);
+    case REDLOCK__DECODE_TTL:
         if (reply->type == REDIS_REPLY_INTEGER && reply->integer == -2)
             return REDLOCK_VOTE_FREE;
         return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_OTHER_OWNER : REDLOCK_VOTE_ERROR;
-    case REDLOCK__CMD_GET:
-    case REDLOCK__CMD_CHECK_OWNER:
-    case REDLOCK__CMD_EXTEND_NATIVE:
+    case REDLOCK__DECODE_VALUE:
         return decode_nullable(reply, REDIS_REPLY_STRING, REDLOCK_VOTE_OTHER_OWNER);
-    case REDLOCK__CMD_SCAN:
+    case REDLOCK__DECODE_PAGE:
         return reply->type == REDIS_REPLY_STRING ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
-    case REDLOCK__CMD_WAKE_POP:
+    case REDLOCK__DECODE_POPPED:
         return decode_nullable(reply, REDIS_REPLY_ARRAY, REDLOCK_VOTE_OURS);
-    case REDLOCK__CMD_WAKE_PUSH:
-    case REDLOCK__CMD_WAKE_EXPIRE:
-    case REDLOCK__CMD_WAIT_REPLICAS:
+    case REDLOCK__DECODE_INTEGER:
         return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
-    case REDLOCK__CMD_AUTH:
-    case REDLOCK__CMD_SELECT:
-    case REDLOCK__CMD_SET_WAITING:
-        return decode_ok(reply);
-    case REDLOCK__CMD_SETNAME:
-    case REDLOCK__CMD_INFO_SERVER:
-    case REDLOCK__CMD_INFO_REPLICATION:
-    case REDLOCK__CMD_INFO_MEMORY:
-    case REDLOCK__CMD_SETTINGS:
-    case REDLOCK__CMD_READ_MARKER:
-    case REDLOCK__CMD_TIME:
-    case REDLOCK__CMD_WRITE_MARKER:
-    case REDLOCK__CMD_FENCE_STATE:
-    case REDLOCK__CMD_FENCE_RECOVER:
+    case REDLOCK__DECODE_OPTIONAL:
         if (reply->type != REDIS_REPLY_ERROR || !error_fails_handshake(reply))
             return REDLOCK_VOTE_OURS;
         break;
@@ -325,25 +306,24 @@ static void init_reply(struct redlock__reply *decoded)
 void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
                            struct redlock__reply *decoded)
 {
+    enum redlock__decoder decoder = redlock__commands[command].decoder;
+
     init_reply(decoded);
     if (reply == NULL) {
         snprintf(decoded->text, sizeof(decoded->text), "no reply");
         return;
     }
-    decoded->vote = decode_vote(command, reply);
-    if (command == REDLOCK__CMD_SCAN && decoded->vote == REDLOCK_VOTE_OURS) {
+    decoded->vote = decode_vote(decoder, reply);
+    if (decoded->vote == REDLOCK_VOTE_ERROR) {
+        decode_error(command, reply, decoded);
+    } else if (decoder == REDLOCK__DECODE_PAGE) {
         decoded->page = reply->str;
         decoded->page_len = reply->len;
-    }
-    if (decoded->vote == REDLOCK_VOTE_ERROR)
-        decode_error(command, reply, decoded);
-    else if (command == REDLOCK__CMD_RELEASE)
+    } else if (decoder == REDLOCK__DECODE_RELEASE) {
         decoded->waiters = reply->integer > 1 ? REDLOCK__WAITERS_PRESENT : REDLOCK__WAITERS_NONE;
-    else if (command == REDLOCK__CMD_PTTL || command == REDLOCK__CMD_EXPIRY_HINT ||
-             command == REDLOCK__CMD_FENCE_ACQUIRE || command == REDLOCK__CMD_WAKE_EXPIRE ||
-             command == REDLOCK__CMD_PROBE || command == REDLOCK__CMD_WAIT_REPLICAS)
-        decoded->value = reply->integer;
-    else if (command == REDLOCK__CMD_GET || command == REDLOCK__CMD_CHECK_OWNER ||
-             command == REDLOCK__CMD_EXTEND_NATIVE)
+    } else if (decoder == REDLOCK__DECODE_VALUE) {
         copy_text(decoded, reply);
+    } else if (reply->type == REDIS_REPLY_INTEGER) {
+        decoded->value = reply->integer;
+    }
 }

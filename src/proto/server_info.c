@@ -17,52 +17,6 @@
 
 static const char hex_digits[] = "0123456789abcdefABCDEF";
 
-enum redlock__info_kind redlock__info_kind_of(enum redlock__command command)
-{
-    switch (command) {
-    case REDLOCK__CMD_INFO_SERVER:
-        return REDLOCK__INFO_SERVER;
-    case REDLOCK__CMD_INFO_REPLICATION:
-        return REDLOCK__INFO_REPLICATION;
-    case REDLOCK__CMD_INFO_MEMORY:
-        return REDLOCK__INFO_MEMORY;
-    case REDLOCK__CMD_SETTINGS:
-        return REDLOCK__INFO_SETTINGS;
-    case REDLOCK__CMD_READ_MARKER:
-    case REDLOCK__CMD_WRITE_MARKER:
-        return REDLOCK__INFO_MARKER;
-    case REDLOCK__CMD_TIME:
-        return REDLOCK__INFO_CLOCK;
-    case REDLOCK__CMD_FENCE_STATE:
-    case REDLOCK__CMD_FENCE_RECOVER:
-        return REDLOCK__INFO_FENCE_STATE;
-    case REDLOCK__CMD_AUTH:
-    case REDLOCK__CMD_SELECT:
-    case REDLOCK__CMD_SETNAME:
-    case REDLOCK__CMD_SET:
-    case REDLOCK__CMD_EXTEND:
-    case REDLOCK__CMD_RELEASE:
-    case REDLOCK__CMD_PTTL:
-    case REDLOCK__CMD_EXPIRY_HINT:
-    case REDLOCK__CMD_GET:
-    case REDLOCK__CMD_SCAN:
-    case REDLOCK__CMD_EXTEND_NATIVE:
-    case REDLOCK__CMD_RELEASE_NATIVE:
-    case REDLOCK__CMD_HOLD_NATIVE:
-    case REDLOCK__CMD_CHECK_OWNER:
-    case REDLOCK__CMD_FENCE_ACQUIRE:
-    case REDLOCK__CMD_FENCE_COMMIT:
-    case REDLOCK__CMD_SET_WAITING:
-    case REDLOCK__CMD_WAKE_POP:
-    case REDLOCK__CMD_WAKE_PUSH:
-    case REDLOCK__CMD_WAKE_EXPIRE:
-    case REDLOCK__CMD_PROBE:
-    case REDLOCK__CMD_WAIT_REPLICAS:
-        break;
-    }
-    return REDLOCK__INFO_KINDS;
-}
-
 /* ---- parsing ------------------------------------------------------------ */
 
 /* Return true if the reply is a bulk string without embedded NUL bytes. */
@@ -386,27 +340,6 @@ static bool parse_info(struct redlock__server_info *info, enum redlock__info_kin
     return false;
 }
 
-/* If the reply to an extend or release shows that the server lacks or denies the command, flag it
- * in info->rejected_commands so that later requests prefer another form. A refused script flags
- * EVAL for both operations. A refused native release flags both DELIFEQ and DELEX. */
-static void record_rejected_command(struct redlock__server_info *info,
-                                    enum redlock__command command, const redisReply *reply)
-{
-    char text[REDLOCK_TEXT_LEN];
-
-    if (reply->type != REDIS_REPLY_ERROR || reply->str == NULL)
-        return;
-    redlock__copy_printable(text, sizeof text, reply->str, reply->len);
-    if (!redlock__error_rejects_command(text))
-        return;
-    if (command == REDLOCK__CMD_EXTEND || command == REDLOCK__CMD_RELEASE)
-        info->rejected_commands |= REDLOCK__CAN_EVAL;
-    else if (command == REDLOCK__CMD_EXTEND_NATIVE || command == REDLOCK__CMD_HOLD_NATIVE)
-        info->rejected_commands |= REDLOCK__CAN_SET_IFEQ;
-    else if (command == REDLOCK__CMD_RELEASE_NATIVE)
-        info->rejected_commands |= REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX;
-}
-
 /* Return true if the cached server info stays valid after `command` failed with `error`. */
 static bool keeps_previous_value(enum redlock__command command, const char *error)
 {
@@ -427,17 +360,18 @@ static bool keeps_previous_value(enum redlock__command command, const char *erro
 void redlock__server_info_update(struct redlock__server_info *info, enum redlock__command command,
                                  const struct redisReply *reply, int64_t sent_ns, int64_t read_ns)
 {
-    enum redlock__info_kind kind = redlock__info_kind_of(command);
+    const struct redlock__command_spec *spec = &redlock__commands[command];
+    enum redlock__info_kind kind = spec->info;
     char error[REDLOCK_TEXT_LEN] = "";
 
     if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
         redlock__copy_printable(error, sizeof error, reply->str, reply->len);
     if (redlock__error_is_from_replica(error))
         memcpy(info->replica_reason, error, sizeof info->replica_reason);
-    if (kind >= REDLOCK__INFO_KINDS) {
-        record_rejected_command(info, command, reply);
+    if (redlock__error_rejects_command(error))
+        info->rejected_commands |= spec->needs;
+    if (spec->handler != REDLOCK__HANDLER_MONITOR)
         return;
-    }
     if (command == REDLOCK__CMD_WRITE_MARKER)
         memcpy(info->marker_write_error, error, sizeof info->marker_write_error);
     if (command == REDLOCK__CMD_FENCE_RECOVER)
@@ -460,10 +394,10 @@ bool redlock__server_info_should_retry(const struct redlock__server_info *info,
 void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,
                                const char *reason)
 {
-    enum redlock__info_kind kind = redlock__info_kind_of(command);
+    const struct redlock__command_spec *spec = &redlock__commands[command];
 
-    if (kind < REDLOCK__INFO_KINDS)
-        (void)snprintf(info->errors[kind], sizeof info->errors[kind], "%s", reason);
+    if (spec->handler == REDLOCK__HANDLER_MONITOR)
+        (void)snprintf(info->errors[spec->info], sizeof info->errors[spec->info], "%s", reason);
 }
 
 const char *redlock__server_info_cluster_error(const struct redlock__server_info *info)

@@ -15,25 +15,6 @@
 #include "proto/marker.h"
 #include "redlock_monitor.h"
 
-enum redlock__info_kind {
-    REDLOCK__INFO_SERVER,      /* INFO server: run_id, uptime */
-    REDLOCK__INFO_REPLICATION, /* INFO replication */
-    REDLOCK__INFO_MEMORY,      /* INFO memory: eviction policy */
-    REDLOCK__INFO_SETTINGS,    /* CONFIG GET: persistence */
-    REDLOCK__INFO_MARKER,      /* marker.h */
-    REDLOCK__INFO_CLOCK,       /* TIME */
-    REDLOCK__INFO_FENCE_STATE, /* epoch record and high-water mark (fence.h) */
-    REDLOCK__INFO_KINDS
-};
-
-/* Flags for the commands that can extend or release a lock atomically. */
-enum {
-    REDLOCK__CAN_SET_IFEQ = 1, /* SET with IFEQ and GET */
-    REDLOCK__CAN_DELIFEQ = 2,
-    REDLOCK__CAN_DELEX = 4,
-    REDLOCK__CAN_EVAL = 8
-};
-
 enum redlock__server_mode {
     REDLOCK__SERVER_STANDALONE, /* or unknown */
     REDLOCK__SERVER_CLUSTER,
@@ -75,10 +56,6 @@ struct redlock__server_info {
     int64_t fence_sent_ns;                     /* local time of the last answered query for it */
     char epoch_write_error[REDLOCK_TEXT_LEN];  /* from the last write of the epoch, or "" */
 };
-
-/* Return the part of the cached server info that the reply to `command` updates, or
- * REDLOCK__INFO_KINDS if there is none. */
-enum redlock__info_kind redlock__info_kind_of(enum redlock__command command);
 
 /* Update `info` from the reply to `command`. Besides the results of queries, record errors that
  * reveal a replica or a rejected command. A failed query makes its fields unknown, unless the error

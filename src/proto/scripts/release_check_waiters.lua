@@ -12,7 +12,7 @@ if owner == ARGV[1] then
 end
 
 -- This key is undeclared and read with pcall, so that a user without access to it can still
--- release. The prefix is REDLOCK__WAITING_PREFIX in command.h.
+-- release. It is WAITING_KEY in command.c.
 if redis.pcall('GET', 'libredlock:waiting:' .. KEYS[1]) == '1' then
     return result + 3
 end
