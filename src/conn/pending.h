@@ -16,11 +16,19 @@
 #include "proto/command.h"
 #include "util/arith.h"
 
+enum {
+    REDLOCK__NO_ROUND = 0 /* a request that runs in the background and does not vote */
+};
+
 /* The caller's identification of a request, returned with each of its events. */
 struct redlock__tag {
     void *owner; /* the object that sent the request */
     enum redlock__command command;
-    uint32_t round; /* lets the owner recognize a reply to an earlier round */
+    union {
+        uint32_t round;    /* a claim's request: its round, or REDLOCK__NO_ROUND */
+        uint32_t probe_no; /* a waiter's PTTL: its probe, or 0 if it is only a hint */
+        bool self_blocked; /* a wake-up: this client's own BLPOP may take it */
+    };
     int64_t ttl_ms; /* the requested TTL, for an extension or a minimum hold */
 };
 

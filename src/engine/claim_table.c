@@ -113,8 +113,8 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
     if (nodes == 0)
         return 0;
     if (hold_ms == 0)
-        wakeup_node =
-            redlock__waiter_prepare_release(claims->waiter, claim, nodes, round_no != 0, now_ns);
+        wakeup_node = redlock__waiter_prepare_release(claims->waiter, claim, nodes,
+                                                      round_no != REDLOCK__NO_ROUND, now_ns);
     sent = redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes,
                                 hold_ms, now_ns);
     if (wakeup_node < claims->conns->node_count && (sent >> wakeup_node & 1) != 0)
@@ -128,7 +128,7 @@ void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
     uint32_t nodes = redlock__claim_due_releases(claim, now_ns) &
                      redlock__throttle_release_nodes(claims->throttle);
 
-    (void)redlock__claim_table_send_release(claims, claim, 0, nodes, now_ns);
+    (void)redlock__claim_table_send_release(claims, claim, REDLOCK__NO_ROUND, nodes, now_ns);
     redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
@@ -268,20 +268,15 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
     assert(claim->requests > 0);
     if (event->result != REDLOCK__RESULT_TIMEOUT)
         claim->requests--;
-    if (event->tag.command == REDLOCK__CMD_EXPIRY_HINT) {
-        redlock__monitor_check_other_owner_ttl(claims->monitor, node, &event->reply);
-        redlock__waiter_handle_ttl_hint(claims->waiter, claim, &event->reply, now_ns);
-    } else {
-        apply_event_to_claim(claims, claim, nodes, event, now_ns);
-        if (lease != NULL && !already_reported) {
-            struct redlock__lease_vote vote = {.nodes = nodes,
-                                               .command = event->tag.command,
-                                               .round_no = event->tag.round,
-                                               .vote = event->reply.vote,
-                                               .fence = event->reply.value,
-                                               .text = event->reply.text};
-            redlock__claim_table_report_vote(claims, lease, vote, now_ns);
-        }
+    apply_event_to_claim(claims, claim, nodes, event, now_ns);
+    if (lease != NULL && !already_reported) {
+        struct redlock__lease_vote vote = {.nodes = nodes,
+                                           .command = event->tag.command,
+                                           .round_no = event->tag.round,
+                                           .vote = event->reply.vote,
+                                           .fence = event->reply.value,
+                                           .text = event->reply.text};
+        redlock__claim_table_report_vote(claims, lease, vote, now_ns);
     }
     redlock__claim_table_free_if_done(claims, claim);
 }

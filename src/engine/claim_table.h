@@ -94,9 +94,8 @@ void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
                                       int64_t now_ns);
 
 /* Apply a lock request's reply, timeout or disconnect to the state of the attempt's keys, then pass
- * the vote to its lease, if any, and schedule the lease. A PTTL reply instead checks the other
- * owner's TTL and may advance the next retry. Frees the attempt's state once it is unused. A
- * request that times out keeps it in use until the reply or a disconnect. */
+ * the vote to its lease, if any, and schedule the lease. Frees the attempt's state once it is
+ * unused. A request that times out keeps it in use until the reply or a disconnect. */
 void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint32_t node,
                                        const struct redlock__conn_event *event, int64_t now_ns);
 

@@ -1,6 +1,6 @@
 /*
  * Replica acknowledgement with WAIT. The claim learns of a successful write at once, because the
- * key will need a release. That reply is relabelled as round 0 so that it does not vote. The reply
+ * key will need a release. That reply is removed from its round so that it does not vote. The reply
  * to WAIT supplies the vote.
  */
 #include "engine/replica_wait.h"
@@ -229,7 +229,7 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
         event->result == REDLOCK__RESULT_REPLY) {
         if (send_wait(replicas, slot, claim, now_ns)) {
             slot->busy = true;
-            event->tag.round = 0;
+            event->tag.round = REDLOCK__NO_ROUND;
         } else { /* The write must not count without WAIT. */
             event->reply.vote = REDLOCK_VOTE_DOWN;
             (void)snprintf(event->reply.text, sizeof event->reply.text, "out of memory");

@@ -302,9 +302,7 @@ static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lea
         redlock__claim_table_abandon(scheduler->claims, claim);
     redlock__claim_table_send_due_releases(scheduler->claims, claim, now_ns);
     if ((lease->wants & REDLOCK__WANT_TTL_HINT) != 0)
-        redlock__waiter_request_ttl_hint(
-            scheduler->waiter, claim, lease->busy_nodes & redlock__conn_set_ready(scheduler->conns),
-            now_ns);
+        redlock__waiter_request_ttl_hint(scheduler->waiter, lease, now_ns);
     redlock__claim_table_free_if_done(scheduler->claims, claim);
 }
 
@@ -315,7 +313,8 @@ static void refill_missing_keys(struct redlock__scheduler *scheduler, struct red
 {
     uint32_t nodes = lease->refill & redlock__monitor_voters(scheduler->monitor, false) &
                      ~lease->claim->set_pending;
-    uint32_t sent = send_set(scheduler, lease->claim, 0, nodes, lease->ttl_ms, now_ns);
+    uint32_t sent =
+        send_set(scheduler, lease->claim, REDLOCK__NO_ROUND, nodes, lease->ttl_ms, now_ns);
 
     redlock__claim_set_sent(lease->claim, sent, lease->ttl_ms, now_ns);
     lease->refill = 0;
@@ -334,8 +333,9 @@ static void send_fencing_commit(struct redlock__scheduler *scheduler, struct red
 
     if (acquiring)
         redlock__lease_begin_commit(lease);
-    sent = redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_COMMIT,
-                                       acquiring ? lease->round_no : 0, nodes, now_ns);
+    sent =
+        redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_COMMIT,
+                                    acquiring ? lease->round_no : REDLOCK__NO_ROUND, nodes, now_ns);
     if (acquiring)
         report_unsent(scheduler, lease, nodes, sent | ~lease->uncommitted, now_ns);
     lease->uncommitted &= ~sent; /* Each node gets one try. Only a quorum is required. */

@@ -254,7 +254,6 @@ bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t no
 
     switch (command) {
     case REDLOCK__CMD_SET:
-    case REDLOCK__CMD_EXPIRY_HINT:
         return false;
     case REDLOCK__CMD_FENCE_ACQUIRE:
     case REDLOCK__CMD_FENCE_COMMIT:

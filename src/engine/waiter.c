@@ -21,7 +21,6 @@
 #include <stdio.h>
 
 #include "lock/backoff.h"
-#include "lock/fanout.h"
 #include "lock/key_table.h"
 #include "util/arith.h"
 #include "util/hash.h"
@@ -112,7 +111,7 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
     static const enum redlock__command commands[] = {
         REDLOCK__CMD_WAKE_CLEAR, REDLOCK__CMD_WAKE_PUSH, REDLOCK__CMD_WAKE_EXPIRE};
     const struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
-    struct redlock__tag tag = {.owner = key, .round = slot != NULL && slot->blocked};
+    struct redlock__tag tag = {.owner = key, .self_blocked = slot != NULL && slot->blocked};
     struct redlock__args args = {
         .key = key->bytes, .key_len = key->len, .numbers = {WAKEUP_TTL_MS}};
     int64_t deadline_ns = redlock__conn_set_node_deadline(
@@ -212,7 +211,7 @@ void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t 
     if (event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_OURS) {
         if (event->reply.value != 0)
             clear_contention(waiter, key, now_ns);
-        else if (event->tag.round == 0)
+        else if (!event->tag.self_blocked)
             mark_contended(waiter, key, now_ns);
         redlock__waiter_update(waiter, key, now_ns);
     }
@@ -639,22 +638,20 @@ static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
     return chosen;
 }
 
-/* Queue PTTL for the lease's key on `nodes`. Returns false if `nodes` is empty or any request could
- * not be queued. Each queued request is marked as pending and holds a reference to the key. */
-static bool send_probe(struct redlock__waiter *waiter, struct redlock__lease *lease, uint32_t nodes,
-                       int64_t now_ns)
+/* Queue PTTL for the lease's key on `nodes`, and return those that took it. Each request holds a
+ * reference to the key. */
+static uint32_t send_pttl(struct redlock__waiter *waiter, const struct redlock__lease *lease,
+                          uint32_t nodes, uint32_t probe_no, int64_t now_ns)
 {
     struct redlock__key *key = lease->key;
-    struct redlock__wait_slot *slot = key->contention->slot;
-    struct redlock__tag tag = {
-        .owner = key, .command = REDLOCK__CMD_PROBE, .round = slot->probe_no};
+    struct redlock__tag tag = {.owner = key, .command = REDLOCK__CMD_PROBE, .probe_no = probe_no};
     struct redlock__args args = {.key = key->bytes, .key_len = key->len};
     int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, lease->ttl_ms, now_ns);
-
-    slot->probing =
+    uint32_t sent =
         redlock__conn_set_request(waiter->conns, nodes, &tag, &args, deadline_ns, now_ns);
-    key->refs += redlock__count_nodes(slot->probing);
-    return nodes != 0 && slot->probing == nodes;
+
+    key->refs += redlock__count_nodes(sent);
+    return sent;
 }
 
 /* Move the first local waiter's retry earlier after a PTTL check, and schedule the waiter: to the
@@ -676,30 +673,24 @@ static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__l
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
-                                     const struct redlock__claim *claim,
-                                     const struct redlock__reply *reply, int64_t now_ns)
+/* Move the first local waiter's retry earlier, to the expiry of the other owner's key. A missing
+ * key causes a prompt retry, unless the release has probably woken another client. */
+static void apply_ttl_hint(struct redlock__waiter *waiter, struct redlock__lease *head,
+                           const struct redlock__reply *reply, int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(claim->key);
+    bool is_free = reply->vote == REDLOCK_VOTE_FREE && !expects_wakeup(head->key, now_ns);
 
-    if (reply->vote == REDLOCK_VOTE_FREE && expects_wakeup(claim->key, now_ns))
-        return; /* The release woke another client. */
-    if (head == NULL ||
-        (reply->vote != REDLOCK_VOTE_FREE && reply->vote != REDLOCK_VOTE_OTHER_OWNER))
+    if (!is_free && reply->vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    redlock__backoff_limit_to_ttl(head, reply->vote == REDLOCK_VOTE_FREE ? 0 : reply->value,
-                                  &waiter->leases->random, now_ns);
+    redlock__backoff_limit_to_ttl(head, reply->value, &waiter->leases->random, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *claim,
-                                      uint32_t nodes, int64_t now_ns)
+void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter,
+                                      const struct redlock__lease *lease, int64_t now_ns)
 {
-    struct redlock__tag tag = {.owner = claim, .command = REDLOCK__CMD_EXPIRY_HINT};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, claim->ttl_ms, now_ns);
-
-    (void)redlock__fanout_send(waiter->conns, claim, tag, (struct redlock__args){0}, nodes,
-                               deadline_ns, now_ns);
+    (void)send_pttl(waiter, lease, lease->busy_nodes & redlock__conn_set_ready(waiter->conns), 0,
+                    now_ns);
 }
 
 bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns)
@@ -711,6 +702,7 @@ bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease
                            int64_t now_ns)
 {
     struct redlock__wait_slot *slot = redlock__key_contention(lease->key)->slot;
+    uint32_t nodes;
     bool attempt;
 
     if (slot == NULL)
@@ -720,7 +712,11 @@ bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease
     slot->probe_no = ++waiter->probes;
     slot->probing = 0;
     slot->maybe_free = false;
-    if (attempt || !send_probe(waiter, lease, choose_probe_nodes(waiter, lease), now_ns))
+    if (attempt)
+        return false;
+    nodes = choose_probe_nodes(waiter, lease);
+    slot->probing = send_pttl(waiter, lease, nodes, slot->probe_no, now_ns);
+    if (nodes == 0 || slot->probing != nodes)
         return false;
     lease->slowed = false;
     redlock__backoff_prolong(lease, slot->blocked, &waiter->leases->random, now_ns);
@@ -735,7 +731,12 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
     struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
     uint32_t bit = UINT32_C(1) << node;
 
-    if (slot != NULL && slot->probe_no == event->tag.round && (slot->probing & bit) != 0) {
+    redlock__monitor_check_other_owner_ttl(waiter->monitor, node, &event->reply);
+    if (event->tag.probe_no == 0) {
+        if (head != NULL)
+            apply_ttl_hint(waiter, head, &event->reply, now_ns);
+    } else if (slot != NULL && slot->probe_no == event->tag.probe_no &&
+               (slot->probing & bit) != 0) {
         slot->probing &= ~bit;
         if (head != NULL && head->state == REDLOCK__LEASE_WAITING)
             apply_probe_result(waiter, head, event, now_ns);

@@ -120,16 +120,10 @@ bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns);
  * for its idle timeout. Re-arm the timer for the other idle keys. */
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);
 
-/* Use a PTTL reply to move the next local attempt earlier, to the expiry of the other owner's key.
- * A missing key causes a prompt retry, unless a BLPOP wake-up is expected. Errors are ignored. */
-void redlock__waiter_handle_ttl_hint(struct redlock__waiter *waiter,
-                                     const struct redlock__claim *claim,
-                                     const struct redlock__reply *reply, int64_t now_ns);
-
-/* Send PTTL to `nodes` after a failed attempt, to learn when the other owner's key expires. Each
- * request keeps `claim` alive. A failure to queue one is ignored. */
-void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter, struct redlock__claim *claim,
-                                      uint32_t nodes, int64_t now_ns);
+/* Send PTTL to the nodes that refused the lease's last attempt, to learn when the other owner's key
+ * expires. A failure to queue it is ignored. */
+void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter,
+                                      const struct redlock__lease *lease, int64_t now_ns);
 
 /* Return true if release notifications by LPUSH and BLPOP are supported on `node` and not suspended
  * after an error. */
@@ -142,9 +136,8 @@ bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t nod
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns);
 
-/* Handle the outcome of a waiter's PTTL check on `node`. Unless the check is outdated, move the
- * next attempt earlier if the lock may be free or expires sooner. Drops the request's key
- * reference, except after a timeout. */
+/* Handle the outcome of a waiter's PTTL on `node`: move the next attempt earlier if the lock may be
+ * free or expires sooner. */
 void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t node,
                                         const struct redlock__conn_event *event, int64_t now_ns);
 

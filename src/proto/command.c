@@ -114,9 +114,6 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .decoder = REDLOCK__DECODE_PAGE, .handler = REDLOCK__HANDLER_INSPECTOR,
         .direct_only = true},
 
-    [REDLOCK__CMD_EXPIRY_HINT] = {
-        {"PTTL", KEY},
-        REDLOCK__DECODE_TTL, REDLOCK__HANDLER_CLAIMS},
     [REDLOCK__CMD_PROBE] = {
         .words = {"PTTL", KEY},
         .decoder = REDLOCK__DECODE_TTL, .handler = REDLOCK__HANDLER_PROBES},

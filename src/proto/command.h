@@ -46,7 +46,6 @@ enum redlock__command {
     REDLOCK__CMD_SCAN,
 
     /* Waiting for a lock (engine/waiter.h). */
-    REDLOCK__CMD_EXPIRY_HINT,
     REDLOCK__CMD_PROBE,
     REDLOCK__CMD_SET_WAITING,
     REDLOCK__CMD_WAKE_POP,
