@@ -249,14 +249,13 @@ static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(inspector->conns);
-    bool has_quorum = redlock__count_nodes(ready) >= inspector->monitor->membership.quorum;
-    int64_t deadline_ns =
-        has_quorum ? inspection->start_deadline_ns : inspection->connect_deadline_ns;
+    int64_t deadline_ns = redlock__monitor_handshake_deadline(
+        inspector->monitor, ready, inspector->conns->all_nodes, inspection->grace_ns,
+        inspection->start_deadline_ns, now_ns);
 
     if (inspection->started || inspection->abandoned)
         return;
-    if (now_ns < deadline_ns &&
-        redlock__monitor_pending_handshakes(inspector->monitor, now_ns) != 0) {
+    if (now_ns < deadline_ns) {
         redlock__alarm_schedule(inspector->alarm, deadline_ns);
         return;
     }
@@ -310,12 +309,10 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
     }
     redlock__monitor_reconnect_for_quorum(inspector->monitor, inspector->conns->all_nodes, now_ns);
     inspection->node_count = inspector->conns->node_count;
-    inspection->connect_deadline_ns =
-        redlock__add_saturating(now_ns, inspector->conns->connect_timeout_ns);
     inspection->start_deadline_ns =
-        redlock__min(redlock__conn_set_node_deadline(
-                         inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns),
-                     inspection->connect_deadline_ns);
+        redlock__add_saturating(now_ns, inspector->conns->connect_timeout_ns);
+    inspection->grace_ns = redlock__conn_set_node_deadline(
+        inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns);
     inspection->scan = scan;
     redlock__list_append(&inspector->inspections, &inspection->link);
     start_inspection(inspector, inspection, now_ns);

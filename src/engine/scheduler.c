@@ -350,41 +350,17 @@ static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redl
            !redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
 }
 
-/* Return true if the connection to one of `nodes` has never failed. */
-static bool any_never_failed(const struct redlock__scheduler *scheduler, uint32_t nodes)
-{
-    for (; nodes != 0; nodes &= nodes - 1)
-        if (redlock__conn_last_failure(scheduler->conns->slots[redlock__first_node(nodes)]) ==
-            REDLOCK__FAILURE_NONE)
-            return true;
-    return false;
-}
-
-/*
- * Return true if an operation should stop waiting for handshakes. Otherwise schedule a recheck, at
- * start_deadline_ns at the latest. `voters` are the connected nodes that can grant the operation,
- * and `counted` the nodes whose grant could count once they are connected.
- *
- * With a quorum of voters, the wait ends with the grace period. Without one, it continues while the
- * pending nodes could complete a quorum. A pending node whose connection has never failed is
- * awaited in any case, so that the error does not rest on a new client's incomplete view.
- */
+/* Return true if an operation should stop waiting for handshakes, and otherwise schedule a recheck.
+ * The arguments are those of redlock__monitor_handshake_deadline(). */
 static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t voters, uint32_t counted,
                             int64_t start_deadline_ns, int64_t now_ns)
 {
-    uint32_t quorum = scheduler->monitor->membership.quorum, pending;
-    int64_t end_ns = redlock__count_nodes(voters) >= quorum
-                         ? redlock__min(start_deadline_ns, scheduler->grace_ns)
-                         : start_deadline_ns;
+    int64_t end_ns = redlock__monitor_handshake_deadline(
+        scheduler->monitor, voters, counted, scheduler->grace_ns, start_deadline_ns, now_ns);
 
-    if (now_ns >= end_ns)
-        return true;
-    pending = redlock__monitor_pending_handshakes(scheduler->monitor, now_ns);
-    if (pending == 0 || (redlock__count_nodes(voters | (pending & counted)) < quorum &&
-                         !any_never_failed(scheduler, pending)))
-        return true;
-    redlock__lease_table_recheck_at(scheduler->leases, end_ns);
-    return false;
+    if (now_ns < end_ns)
+        redlock__lease_table_recheck_at(scheduler->leases, end_ns);
+    return now_ns >= end_ns;
 }
 
 /* Return true if the lease's release or extend should stop waiting for handshakes. */

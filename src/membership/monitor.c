@@ -546,7 +546,8 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
         redlock__conn_set_reconnect_now(monitor->conns, now_ns);
 }
 
-/* Return true if the node belongs in the result of redlock__monitor_pending_handshakes(). */
+/* Return true if the node is connecting, due to reconnect, in its handshake, or cannot vote and is
+ * being given a marker. */
 static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_t node,
                                  int64_t now_ns)
 {
@@ -563,14 +564,26 @@ static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_
     return true;
 }
 
-uint32_t redlock__monitor_pending_handshakes(const struct redlock__monitor *monitor, int64_t now_ns)
+int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monitor, uint32_t voters,
+                                            uint32_t counted, int64_t grace_ns, int64_t deadline_ns,
+                                            int64_t now_ns)
 {
     uint32_t pending = 0;
+    bool first_attempt = false;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if (handshake_is_pending(monitor, i, now_ns))
-            pending |= redlock__node_bit(i);
-    return pending;
+    if (redlock__monitor_has_quorum(monitor, voters))
+        deadline_ns = redlock__min(deadline_ns, grace_ns);
+    for (uint32_t i = 0; i < monitor->conns->node_count && now_ns < deadline_ns; i++) {
+        if (!handshake_is_pending(monitor, i, now_ns))
+            continue;
+        pending |= redlock__node_bit(i);
+        first_attempt |=
+            redlock__conn_last_failure(monitor->conns->slots[i]) == REDLOCK__FAILURE_NONE;
+    }
+    if (first_attempt ||
+        (pending != 0 && redlock__monitor_has_quorum(monitor, voters | (pending & counted))))
+        return deadline_ns;
+    return now_ns;
 }
 
 void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, uint32_t node,

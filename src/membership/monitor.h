@@ -125,10 +125,17 @@ static inline bool redlock__monitor_has_quorum(const struct redlock__monitor *mo
 /* Return the connected nodes that can vote for a new lock, with or without a fencing token. */
 uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor, bool fence);
 
-/* Return the nodes that are connecting, due to reconnect, in their handshake, or cannot vote and
- * are being given a marker. */
-uint32_t redlock__monitor_pending_handshakes(const struct redlock__monitor *monitor,
-                                             int64_t now_ns);
+/* Return the time until which an operation waits for handshakes, which is at most now_ns if it
+ * should start. `voters` are the connected nodes that can grant the operation, and `counted` the
+ * nodes whose grant could count once they are connected.
+ *
+ * With a quorum of voters, the wait ends at grace_ns. Without one, it continues while the pending
+ * nodes could complete a quorum. A pending node whose connection has never failed is awaited in any
+ * case, so that an error does not rest on a new client's incomplete view. No wait exceeds
+ * deadline_ns. */
+int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monitor, uint32_t voters,
+                                            uint32_t counted, int64_t grace_ns, int64_t deadline_ns,
+                                            int64_t now_ns);
 
 /* Return the connected nodes that have not answered all monitoring requests. */
 uint32_t redlock__monitor_pending_nodes(const struct redlock__monitor *monitor);

@@ -187,16 +187,20 @@ static void backdate_markers(struct redlock__provision *provision,
 static bool is_stage_over(struct redlock__provision *provision, struct redlock__admin_call *call,
                           int64_t now_ns)
 {
-    uint32_t pending;
+    uint32_t ready = redlock__conn_set_ready(provision->conns);
+    bool waiting;
 
     if (call->stage == REDLOCK__ADMIN_CONNECTING) {
-        pending = redlock__monitor_pending_handshakes(provision->monitor, now_ns);
-        call->disconnected = ~redlock__conn_set_ready(provision->conns);
+        waiting = now_ns < redlock__monitor_handshake_deadline(
+                               provision->monitor, ready, provision->conns->all_nodes,
+                               REDLOCK__NEVER, call->deadline_ns, now_ns);
+        call->disconnected = ~ready;
     } else {
-        pending = call->awaited &= redlock__monitor_pending_nodes(provision->monitor);
-        call->disconnected |= ~redlock__conn_set_ready(provision->conns);
+        call->awaited &= redlock__monitor_pending_nodes(provision->monitor);
+        waiting = call->awaited != 0 && now_ns < call->deadline_ns;
+        call->disconnected |= ~ready;
     }
-    if (pending == 0 || now_ns >= call->deadline_ns)
+    if (!waiting)
         return true;
     redlock__alarm_schedule(provision->alarm, call->deadline_ns);
     return false;
