@@ -98,6 +98,7 @@ add_library(redlock_objects OBJECT
     src/api/dispatch.c
     src/api/driver.c
     src/api/handle.c
+    src/api/key_set.c
     src/api/keys.c
     src/api/lock.c
     src/api/outcome.c

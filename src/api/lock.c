@@ -2,25 +2,14 @@
  * The public lock functions. Each validates its arguments and calls the engine under the client's
  * mutex. The clock is read before a request is queued, so validity is never overestimated.
  */
+#include "api/lock.h"
+
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "api/client.h"
-#include "api/handle.h"
 #include "api/outcome.h"
 #include "lock/key_table.h"
-#include "lock/validity.h"
 #include "util/error.h"
-
-/* Validated arguments of an acquire or import. */
-struct request {
-    redlock_lock_options options;
-    struct redlock__lease_config config;
-    const struct redlock__ticket *ticket; /* NULL unless the lock is imported */
-    bool blocking;                        /* wait for the result of the acquire */
-    struct redlock__full_key key;
-};
 
 /* Convert a TTL and validated options to the form that the engine takes. */
 static struct redlock__lease_config make_lease_config(int64_t ttl_ms,
@@ -37,11 +26,9 @@ static struct redlock__lease_config make_lease_config(int64_t ttl_ms,
                                           .fence = options->fence != 0};
 }
 
-/* Validate the arguments of an acquire or import, and fill `request` with the TTL, options and
- * prefixed key. Fail in a forked child. Return 0, or an error that is explained in `error`. */
-static int check_request(redlock_client *client, const char *key, int64_t ttl_ms,
-                         const redlock_lock_options *options, redlock_lock *const *lock,
-                         struct request *request, redlock_error *error)
+int redlock__check_lock_request(redlock_client *client, const char *key, int64_t ttl_ms,
+                                const redlock_lock_options *options, redlock_lock *const *lock,
+                                struct redlock__lock_request *request, redlock_error *error)
 {
     char text[REDLOCK_TEXT_LEN];
     size_t key_len;
@@ -87,9 +74,7 @@ static int discard_in_child(redlock_lock *lock)
     return REDLOCK_ERR_FORKED;
 }
 
-/* Allow operations on the lock handle, and queue the callback for any events that were held
- * back. */
-static void open_handle_locked(redlock_lock *lock)
+void redlock__open_handle_locked(redlock_lock *lock)
 {
     lock->phase = REDLOCK__HANDLE_OPEN;
     redlock__queue_callback_locked(lock);
@@ -109,9 +94,7 @@ static bool may_be_held(const struct redlock__lease *lease)
             lease->state == REDLOCK__LEASE_IMPORTED);
 }
 
-/* Return 0 if the lock may still be held, judging by local state only. Otherwise return LOST,
- * EXPIRED, or ERR_STATE if it is not acquired or is released. */
-static int check_held(const struct redlock__lease *lease)
+int redlock__check_held(const struct redlock__lease *lease)
 {
     if (lease->state == REDLOCK__LEASE_LOST)
         return redlock__lease_lost_reason(lease);
@@ -154,7 +137,7 @@ static void continue_async_locked(redlock_lock *lock)
 /* Create the lease of a new handle by importing or acquiring it. Return the result of a blocking
  * acquire, or else 0 once the lease exists. An acquire fails without starting if it is already
  * cancelled. */
-static int start_lease_locked(redlock_lock *lock, const struct request *request)
+static int start_lease_locked(redlock_lock *lock, const struct redlock__lock_request *request)
 {
     struct redlock__driver *driver = lock->driver;
     int rc;
@@ -179,10 +162,8 @@ static int start_lease_locked(redlock_lock *lock, const struct request *request)
     return 0;
 }
 
-/* Create a handle and run a validated acquire or import. Return 0 with the handle in *lock. On
- * failure, free the handle, delete any written keys in the background and fill `error`. */
-static int create_lock(redlock_client *client, const struct request *request, redlock_lock **lock,
-                       redlock_error *error)
+int redlock__create_lock(redlock_client *client, const struct redlock__lock_request *request,
+                         redlock_lock **lock, redlock_error *error)
 {
     redlock_lock *created;
     int cancel_state, rc;
@@ -203,7 +184,7 @@ static int create_lock(redlock_client *client, const struct request *request, re
     }
     *lock = created; /* A callback may release the handle as soon as the mutex is free. */
     if (!request->config.provisional)
-        open_handle_locked(created);
+        redlock__open_handle_locked(created);
     redlock__leave(&client->driver, cancel_state);
     return rc;
 }
@@ -211,27 +192,27 @@ static int create_lock(redlock_client *client, const struct request *request, re
 int redlock_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
                     const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
-    struct request request;
-    int rc = check_request(client, key, ttl_ms, options, lock, &request, error);
+    struct redlock__lock_request request;
+    int rc = redlock__check_lock_request(client, key, ttl_ms, options, lock, &request, error);
 
     request.blocking = true;
-    return rc != 0 ? rc : create_lock(client, &request, lock, error);
+    return rc != 0 ? rc : redlock__create_lock(client, &request, lock, error);
 }
 
 int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
                           const redlock_lock_options *options, redlock_lock **lock,
                           redlock_error *error)
 {
-    struct request request;
-    int rc = check_request(client, key, ttl_ms, options, lock, &request, error);
+    struct redlock__lock_request request;
+    int rc = redlock__check_lock_request(client, key, ttl_ms, options, lock, &request, error);
 
-    return rc != 0 ? rc : create_lock(client, &request, lock, error);
+    return rc != 0 ? rc : redlock__create_lock(client, &request, lock, error);
 }
 
 int redlock_import(redlock_client *client, const char *key, const char *ticket,
                    const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
-    struct request request;
+    struct redlock__lock_request request;
     struct redlock__ticket parsed;
     int64_t ttl_ms;
     int rc;
@@ -252,9 +233,9 @@ int redlock_import(redlock_client *client, const char *key, const char *ticket,
     /* A client with a lower maximum TTL must still be able to release the lock. */
     if (client->settings->max_ttl_ms != 0)
         ttl_ms = redlock__min(ttl_ms, client->settings->max_ttl_ms);
-    rc = check_request(client, key, ttl_ms, options, lock, &request, error);
+    rc = redlock__check_lock_request(client, key, ttl_ms, options, lock, &request, error);
     request.ticket = &parsed;
-    return rc != 0 ? rc : create_lock(client, &request, lock, error);
+    return rc != 0 ? rc : redlock__create_lock(client, &request, lock, error);
 }
 
 /* Extend the lock to `ttl_ms`, or to its current TTL if 0, after reading any late replies. Block
@@ -401,7 +382,7 @@ static int check_handover(const redlock_lock *lock)
 {
     if (lock->lease == NULL || lock->lease->op != REDLOCK__OP_NONE)
         return REDLOCK_ERR_STATE;
-    return check_held(lock->lease);
+    return redlock__check_held(lock->lease);
 }
 
 /* Return 0 if `ticket` can hold a ticket, or else ERR_ARGUMENT, explained in `error`. */
@@ -459,7 +440,7 @@ static int detach_locked(redlock_lock *lock, char *ticket)
         redlock__update_locked(driver);
     rc = stop_renewal_locked(lock);
     if (rc != 0) {
-        open_handle_locked(lock);
+        redlock__open_handle_locked(lock);
         return rc;
     }
     write_ticket(lock, ticket);
@@ -485,221 +466,6 @@ int redlock_detach(redlock_lock *lock, char *ticket, size_t ticket_size, redlock
     else
         redlock__leave(driver, cancel_state);
     return redlock__result(error, rc);
-}
-
-/* ---- several keys ------------------------------------------------ */
-
-struct set_member {
-    const char *key;
-    size_t len;
-    redlock_lock *lock; /* provisional handle, or NULL */
-    size_t index;       /* position in the caller's arrays */
-};
-
-/* The state of one redlock_acquire_all(). */
-struct key_set {
-    redlock_client *client;
-    struct request request; /* reused for each key */
-    int64_t wait_until_ns;
-    struct set_member *members; /* sorted by key */
-    redlock_lock **locks;       /* the caller's array */
-    size_t count;
-};
-
-/* Order two set members by the bytes of their keys, for qsort(). */
-static int compare_members(const void *left, const void *right)
-{
-    const struct set_member *a = left, *b = right;
-    int order = memcmp(a->key, b->key, a->len < b->len ? a->len : b->len);
-
-    return order != 0 ? order : (a->len > b->len) - (a->len < b->len);
-}
-
-/* Store the member's index in `error`, start the message with its key, and return `rc`. */
-static int name_failed_key(const struct set_member *member, int rc, redlock_error *error)
-{
-    char key[REDLOCK_TEXT_LEN], reason[REDLOCK_MESSAGE_LEN];
-
-    if (error == NULL)
-        return rc;
-    redlock__copy_printable(key, sizeof key, member->key, member->len);
-    memcpy(reason, error->message, sizeof reason);
-    error->message[0] = '\0';
-    redlock__error_append(error, "key \"%s\": %s", key, reason);
-    error->key_index = member->index;
-    return rc;
-}
-
-/* Validate the arguments of redlock_acquire_all(), and fill the request and the sorted members of
- * `set`. Return 0, or an error that is explained in `error`. */
-static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl_ms,
-                       const redlock_lock_options *options, redlock_error *error)
-{
-    struct redlock__lease_config *config = &set->request.config;
-
-    for (size_t i = 0; i < set->count; i++) {
-        int rc =
-            check_request(set->client, keys[i], ttl_ms, options, set->locks, &set->request, error);
-
-        if (rc != 0)
-            return rc;
-        set->members[i].key = keys[i];
-        set->members[i].len = set->request.key.len - set->client->settings->prefix_len;
-        set->members[i].index = i;
-    }
-    qsort(set->members, set->count, sizeof set->members[0], compare_members);
-    for (size_t i = 1; i < set->count; i++) {
-        if (compare_members(&set->members[i - 1], &set->members[i]) == 0) {
-            int rc = redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                                   "it is listed twice. List each key only once.");
-
-            return name_failed_key(&set->members[i], rc, error);
-        }
-    }
-    config->provisional = true;
-    set->request.blocking = true;
-    set->wait_until_ns = redlock__clock_ns() + redlock__ms_to_ns(redlock__max(0, config->wait_ms));
-    return 0;
-}
-
-/* Return the unused part of the set's wait, or REDLOCK_WAIT_FOREVER. */
-static int64_t remaining_wait_ms(const struct key_set *set)
-{
-    if (set->request.options.wait_ms == REDLOCK_WAIT_FOREVER)
-        return REDLOCK_WAIT_FOREVER;
-    return redlock__remaining_ms(set->wait_until_ns, redlock__clock_ns());
-}
-
-/* Acquire a provisional lock for each member in turn. Return 0 or the first failure. */
-static int acquire_members(struct key_set *set, redlock_error *error)
-{
-    struct request *request = &set->request;
-
-    for (size_t i = 0; i < set->count; i++) {
-        struct set_member *member = &set->members[i];
-        int rc;
-
-        (void)redlock__full_key(set->client->settings, member->key, member->len, &request->key,
-                                NULL);
-        request->config.wait_ms = remaining_wait_ms(set);
-        rc = create_lock(set->client, request, &member->lock, error);
-        /* The earlier keys may have left too little time for one complete attempt. */
-        if (rc == REDLOCK_TIMED_OUT && i > 0 && request->config.wait_ms != 0) {
-            request->config.wait_ms = 0;
-            rc = create_lock(set->client, request, &member->lock, error);
-        }
-        if (rc != 0)
-            return name_failed_key(member, rc, error);
-    }
-    return 0;
-}
-
-/* If every member is still held, pass all handles to the caller and return true. Events from the
- * time in which they were provisional are discarded. */
-static bool publish_members(struct key_set *set)
-{
-    struct redlock__driver *driver = &set->client->driver;
-    int cancel_state = redlock__enter(driver);
-    bool held = true;
-
-    redlock__update_locked(driver);
-    for (size_t i = 0; held && i < set->count; i++)
-        held = check_held(set->members[i].lock->lease) == 0;
-    for (size_t i = 0; held && i < set->count; i++) {
-        redlock_lock *lock = set->members[i].lock;
-
-        redlock__engine_confirm(driver->engine, lock->lease, set->request.config.renew,
-                                driver->now_ns);
-        lock->unread.count = 0;
-        if (lock->extras != NULL)
-            lock->extras->undelivered.count = 0;
-        set->locks[set->members[i].index] = lock;
-        open_handle_locked(lock);
-    }
-    redlock__leave(driver, cancel_state);
-    return held;
-}
-
-/* Free the members' provisional handles, and delete their keys in the background. */
-static void roll_back_members(struct key_set *set)
-{
-    for (size_t i = 0; i < set->count && set->members[i].lock != NULL; i++) {
-        int cancel_state = redlock__enter(&set->client->driver);
-
-        redlock__drop_lease_locked(set->members[i].lock, false);
-        redlock__close_handle_and_leave(set->members[i].lock, cancel_state);
-        set->members[i].lock = NULL;
-    }
-}
-
-/* Acquire all members of a prepared set, starting again if one is lost before the last is granted.
- * Return 0, or a failure after which none is held. */
-static int acquire_set(struct key_set *set, redlock_error *error)
-{
-    int rc;
-
-    do {
-        rc = acquire_members(set, error);
-        if (rc == 0 && publish_members(set))
-            return 0;
-        roll_back_members(set);
-        if (rc != 0)
-            return rc;
-    } while (remaining_wait_ms(set) != 0);
-    rc = redlock__fail(
-        error, set->request.options.wait_ms != 0 ? REDLOCK_TIMED_OUT : REDLOCK_EXPIRED,
-        "a key expired or was lost before all keys were acquired. Use a longer TTL or wait.");
-    if (error != NULL)
-        error->cause = REDLOCK_EXPIRED;
-    return rc;
-}
-
-int redlock_acquire_all(redlock_client *client, const char *const *keys, size_t count,
-                        int64_t ttl_ms, const redlock_lock_options *options, redlock_lock **locks,
-                        redlock_error *error)
-{
-    struct key_set set = {.client = client, .locks = locks, .count = count};
-    int rc;
-
-    if (keys == NULL || count == 0)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "at least one key is required");
-    if (count == 1)
-        return redlock_acquire(client, keys[0], ttl_ms, options, locks, error);
-    set.members = calloc(count, sizeof set.members[0]);
-    if (set.members == NULL)
-        return redlock__result(error, REDLOCK_ERR_MEMORY);
-    rc = prepare_set(&set, keys, ttl_ms, options, error);
-    if (rc == 0)
-        rc = acquire_set(&set, error);
-    free(set.members);
-    return rc;
-}
-
-int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t count)
-{
-    int64_t deadline_ns = REDLOCK__NEVER;
-
-    if (locks == NULL || count == 0)
-        return 0;
-    for (size_t i = 0; i < count; i++) {
-        if (!redlock_is_held(locks[i]))
-            return 0;
-        deadline_ns = redlock__min(deadline_ns, redlock_deadline_ns(locks[i]));
-    }
-    return redlock__remaining_ms(deadline_ns, redlock__clock_ns());
-}
-
-int redlock_release_all(redlock_lock *const *locks, size_t count, redlock_error *error)
-{
-    int rc = redlock__result(error, locks == NULL && count > 0 ? REDLOCK_ERR_ARGUMENT : REDLOCK_OK);
-
-    for (size_t i = 0; locks != NULL && i < count; i++) {
-        if (rc == REDLOCK_OK)
-            rc = redlock_release(locks[i], error);
-        else
-            (void)redlock_release(locks[i], NULL);
-    }
-    return rc;
 }
 
 /* ---- queries ------------------------------------------------------ */
@@ -790,12 +556,12 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
     return rc;
 }
 
-/* Return ERR_STATE if the handle is not open, and otherwise the result of check_held(). */
+/* Return ERR_STATE if the handle is not open, and otherwise the result of redlock__check_held(). */
 static int check_verifiable_locked(const redlock_lock *lock)
 {
     if (lock->phase != REDLOCK__HANDLE_OPEN)
         return REDLOCK_ERR_STATE;
-    return check_held(lock->lease);
+    return redlock__check_held(lock->lease);
 }
 
 /* Read the key from the nodes and wait for the replies. Return 0 if a quorum still stores this

@@ -1,0 +1,222 @@
+/*
+ * Several keys at once. They are acquired in byte order, which rules out deadlock. Their leases are
+ * provisional until the last one is granted.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/lock.h"
+#include "util/error.h"
+
+struct set_member {
+    const char *key;
+    size_t len;
+    redlock_lock *lock; /* provisional handle, or NULL */
+    size_t index;       /* position in the caller's arrays */
+};
+
+/* The state of one redlock_acquire_all(). */
+struct key_set {
+    redlock_client *client;
+    struct redlock__lock_request request; /* reused for each key */
+    int64_t wait_until_ns;
+    struct set_member *members; /* sorted by key */
+    redlock_lock **locks;       /* the caller's array */
+    size_t count;
+};
+
+/* Order two set members by the bytes of their keys, for qsort(). */
+static int compare_members(const void *left, const void *right)
+{
+    const struct set_member *a = left, *b = right;
+    int order = memcmp(a->key, b->key, a->len < b->len ? a->len : b->len);
+
+    return order != 0 ? order : (a->len > b->len) - (a->len < b->len);
+}
+
+/* Store the member's index in `error`, start the message with its key, and return `rc`. */
+static int name_failed_key(const struct set_member *member, int rc, redlock_error *error)
+{
+    char key[REDLOCK_TEXT_LEN], reason[REDLOCK_MESSAGE_LEN];
+
+    if (error == NULL)
+        return rc;
+    redlock__copy_printable(key, sizeof key, member->key, member->len);
+    memcpy(reason, error->message, sizeof reason);
+    error->message[0] = '\0';
+    redlock__error_append(error, "key \"%s\": %s", key, reason);
+    error->key_index = member->index;
+    return rc;
+}
+
+/* Validate the arguments of redlock_acquire_all(), and fill the request and the sorted members of
+ * `set`. Return 0, or an error that is explained in `error`. */
+static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl_ms,
+                       const redlock_lock_options *options, redlock_error *error)
+{
+    struct redlock__lease_config *config = &set->request.config;
+
+    for (size_t i = 0; i < set->count; i++) {
+        int rc = redlock__check_lock_request(set->client, keys[i], ttl_ms, options, set->locks,
+                                             &set->request, error);
+
+        if (rc != 0)
+            return rc;
+        set->members[i].key = keys[i];
+        set->members[i].len = set->request.key.len - set->client->settings->prefix_len;
+        set->members[i].index = i;
+    }
+    qsort(set->members, set->count, sizeof set->members[0], compare_members);
+    for (size_t i = 1; i < set->count; i++) {
+        if (compare_members(&set->members[i - 1], &set->members[i]) == 0) {
+            int rc = redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                                   "it is listed twice. List each key only once.");
+
+            return name_failed_key(&set->members[i], rc, error);
+        }
+    }
+    config->provisional = true;
+    set->request.blocking = true;
+    set->wait_until_ns = redlock__clock_ns() + redlock__ms_to_ns(redlock__max(0, config->wait_ms));
+    return 0;
+}
+
+/* Return the unused part of the set's wait, or REDLOCK_WAIT_FOREVER. */
+static int64_t remaining_wait_ms(const struct key_set *set)
+{
+    if (set->request.options.wait_ms == REDLOCK_WAIT_FOREVER)
+        return REDLOCK_WAIT_FOREVER;
+    return redlock__remaining_ms(set->wait_until_ns, redlock__clock_ns());
+}
+
+/* Acquire a provisional lock for each member in turn. Return 0 or the first failure. */
+static int acquire_members(struct key_set *set, redlock_error *error)
+{
+    struct redlock__lock_request *request = &set->request;
+
+    for (size_t i = 0; i < set->count; i++) {
+        struct set_member *member = &set->members[i];
+        int rc;
+
+        (void)redlock__full_key(set->client->settings, member->key, member->len, &request->key,
+                                NULL);
+        request->config.wait_ms = remaining_wait_ms(set);
+        rc = redlock__create_lock(set->client, request, &member->lock, error);
+        /* The earlier keys may have left too little time for one complete attempt. */
+        if (rc == REDLOCK_TIMED_OUT && i > 0 && request->config.wait_ms != 0) {
+            request->config.wait_ms = 0;
+            rc = redlock__create_lock(set->client, request, &member->lock, error);
+        }
+        if (rc != 0)
+            return name_failed_key(member, rc, error);
+    }
+    return 0;
+}
+
+/* If every member is still held, pass all handles to the caller and return true. Events from the
+ * time in which they were provisional are discarded. */
+static bool publish_members(struct key_set *set)
+{
+    struct redlock__driver *driver = &set->client->driver;
+    int cancel_state = redlock__enter(driver);
+    bool held = true;
+
+    redlock__update_locked(driver);
+    for (size_t i = 0; held && i < set->count; i++)
+        held = redlock__check_held(set->members[i].lock->lease) == 0;
+    for (size_t i = 0; held && i < set->count; i++) {
+        redlock_lock *lock = set->members[i].lock;
+
+        redlock__engine_confirm(driver->engine, lock->lease, set->request.config.renew,
+                                driver->now_ns);
+        lock->unread.count = 0;
+        if (lock->extras != NULL)
+            lock->extras->undelivered.count = 0;
+        set->locks[set->members[i].index] = lock;
+        redlock__open_handle_locked(lock);
+    }
+    redlock__leave(driver, cancel_state);
+    return held;
+}
+
+/* Free the members' provisional handles, and delete their keys in the background. */
+static void roll_back_members(struct key_set *set)
+{
+    for (size_t i = 0; i < set->count && set->members[i].lock != NULL; i++) {
+        int cancel_state = redlock__enter(&set->client->driver);
+
+        redlock__drop_lease_locked(set->members[i].lock, false);
+        redlock__close_handle_and_leave(set->members[i].lock, cancel_state);
+        set->members[i].lock = NULL;
+    }
+}
+
+/* Acquire all members of a prepared set, starting again if one is lost before the last is granted.
+ * Return 0, or a failure after which none is held. */
+static int acquire_set(struct key_set *set, redlock_error *error)
+{
+    int rc;
+
+    do {
+        rc = acquire_members(set, error);
+        if (rc == 0 && publish_members(set))
+            return 0;
+        roll_back_members(set);
+        if (rc != 0)
+            return rc;
+    } while (remaining_wait_ms(set) != 0);
+    rc = redlock__fail(
+        error, set->request.options.wait_ms != 0 ? REDLOCK_TIMED_OUT : REDLOCK_EXPIRED,
+        "a key expired or was lost before all keys were acquired. Use a longer TTL or wait.");
+    if (error != NULL)
+        error->cause = REDLOCK_EXPIRED;
+    return rc;
+}
+
+int redlock_acquire_all(redlock_client *client, const char *const *keys, size_t count,
+                        int64_t ttl_ms, const redlock_lock_options *options, redlock_lock **locks,
+                        redlock_error *error)
+{
+    struct key_set set = {.client = client, .locks = locks, .count = count};
+    int rc;
+
+    if (keys == NULL || count == 0)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "at least one key is required");
+    if (count == 1)
+        return redlock_acquire(client, keys[0], ttl_ms, options, locks, error);
+    set.members = calloc(count, sizeof set.members[0]);
+    if (set.members == NULL)
+        return redlock__result(error, REDLOCK_ERR_MEMORY);
+    rc = prepare_set(&set, keys, ttl_ms, options, error);
+    if (rc == 0)
+        rc = acquire_set(&set, error);
+    free(set.members);
+    return rc;
+}
+
+int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t count)
+{
+    int64_t deadline_ns = REDLOCK__NEVER;
+
+    if (locks == NULL || count == 0)
+        return 0;
+    for (size_t i = 0; i < count; i++) {
+        if (!redlock_is_held(locks[i]))
+            return 0;
+        deadline_ns = redlock__min(deadline_ns, redlock_deadline_ns(locks[i]));
+    }
+    return redlock__remaining_ms(deadline_ns, redlock__clock_ns());
+}
+
+int redlock_release_all(redlock_lock *const *locks, size_t count, redlock_error *error)
+{
+    int rc = redlock__result(error, locks == NULL && count > 0 ? REDLOCK_ERR_ARGUMENT : REDLOCK_OK);
+
+    for (size_t i = 0; locks != NULL && i < count; i++) {
+        if (rc == REDLOCK_OK)
+            rc = redlock_release(locks[i], error);
+        else
+            (void)redlock_release(locks[i], NULL);
+    }
+    return rc;
+}

@@ -1,0 +1,38 @@
+/*
+ * The steps of creating a lock handle, which api/key_set.c shares with api/lock.c.
+ */
+#ifndef REDLOCK__LOCK_H
+#define REDLOCK__LOCK_H
+
+#include "api/client.h"
+#include "api/handle.h"
+
+/* Validated arguments of an acquire or import. */
+struct redlock__lock_request {
+    redlock_lock_options options;
+    struct redlock__lease_config config;
+    const struct redlock__ticket *ticket; /* NULL unless the lock is imported */
+    bool blocking;                        /* wait for the result of the acquire */
+    struct redlock__full_key key;
+};
+
+/* Validate the arguments of an acquire or import, and fill `request` with the TTL, options and
+ * prefixed key. Fail in a forked child. Return 0, or an error that is explained in `error`. */
+int redlock__check_lock_request(redlock_client *client, const char *key, int64_t ttl_ms,
+                                const redlock_lock_options *options, redlock_lock *const *lock,
+                                struct redlock__lock_request *request, redlock_error *error);
+
+/* Create a handle and run a validated acquire or import. Return 0 with the handle in *lock. On
+ * failure, free the handle, delete any written keys in the background and fill `error`. */
+int redlock__create_lock(redlock_client *client, const struct redlock__lock_request *request,
+                         redlock_lock **lock, redlock_error *error);
+
+/* Allow operations on the lock handle, and queue the callback for any events that were held
+ * back. */
+void redlock__open_handle_locked(redlock_lock *lock);
+
+/* Return 0 if the lock may still be held, judging by local state only. Otherwise return LOST,
+ * EXPIRED, or ERR_STATE if it is not acquired or is released. */
+int redlock__check_held(const struct redlock__lease *lease);
+
+#endif
