@@ -248,7 +248,7 @@ static int release_target_locked(redlock_client *client,
     struct redlock__driver *driver = &client->driver;
     redlock_lock lock = {
         .settings = client->settings, .driver = driver, .dispatcher = &client->dispatcher};
-    struct redlock__lease_config config = {.ttl_ms = FORCED_TTL_MS};
+    struct redlock__lease_config config = {.ttl_ms = FORCED_TTL_MS, .user = &lock};
     struct redlock__ticket ticket = {.ttl_ms = FORCED_TTL_MS,
                                      .counted = find_votes(inspection, REDLOCK_VOTE_OTHER_OWNER)};
     int rc;
@@ -258,7 +258,6 @@ static int release_target_locked(redlock_client *client,
                                 &ticket, &config, driver->now_ns, &lock.lease);
     if (rc != 0)
         return redlock__result(error, rc);
-    lock.lease->user = &lock;
     (void)redlock__engine_release(driver->engine, lock.lease, driver->now_ns);
     redlock__wait_locked(driver, &(struct redlock__call){.lease = lock.lease, .all_votes = true});
     rc = classify_forced_release(lock.lease, ticket.counted);

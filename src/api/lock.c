@@ -86,21 +86,13 @@ static bool is_cancelled(const redlock_lock *lock)
     return lock->extras != NULL && redlock__cancel_requested(&lock->extras->target);
 }
 
-/* Return true if the lease was acquired or imported, and is neither lost nor being released. */
-static bool may_be_held(const struct redlock__lease *lease)
-{
-    return lease->op != REDLOCK__OP_RELEASE &&
-           (lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_RENEWING ||
-            lease->state == REDLOCK__LEASE_IMPORTED);
-}
-
 int redlock__check_held(const struct redlock__lease *lease)
 {
     if (lease->state == REDLOCK__LEASE_LOST)
         return redlock__lease_lost_reason(lease);
-    if (!may_be_held(lease))
+    if (!redlock__lease_has_counted_set(lease))
         return REDLOCK_ERR_STATE;
-    if (lease->deadline_ns != 0 && !redlock__lease_is_held(lease, redlock__clock_ns()))
+    if (redlock__lease_has_deadline(lease) && !redlock__lease_is_held(lease, redlock__clock_ns()))
         return REDLOCK_EXPIRED;
     return 0;
 }
@@ -140,21 +132,21 @@ static void continue_async_locked(redlock_lock *lock)
 static int start_lease_locked(redlock_lock *lock, const struct redlock__lock_request *request)
 {
     struct redlock__driver *driver = lock->driver;
+    struct redlock__lease_config config = request->config;
     int rc;
 
+    config.user = lock;
     lock->waiting = request->ticket == NULL && request->options.wait_ms != 0;
     if (request->ticket != NULL)
-        rc =
-            redlock__engine_import(driver->engine, request->key.text, request->key.len,
-                                   request->ticket, &request->config, driver->now_ns, &lock->lease);
+        rc = redlock__engine_import(driver->engine, request->key.text, request->key.len,
+                                    request->ticket, &config, driver->now_ns, &lock->lease);
     else if (is_cancelled(lock))
         rc = REDLOCK_CANCELLED;
     else
-        rc = redlock__engine_acquire(driver->engine, request->key.text, request->key.len,
-                                     &request->config, driver->now_ns, &lock->lease);
+        rc = redlock__engine_acquire(driver->engine, request->key.text, request->key.len, &config,
+                                     driver->now_ns, &lock->lease);
     if (rc != 0)
         return rc;
-    lock->lease->user = lock;
     if (request->blocking)
         return wait_for_operation_locked(lock);
     if (request->ticket == NULL)
@@ -524,8 +516,9 @@ int64_t redlock_fencing_token(const redlock_lock *lock)
     if (rc != 0)
         return rc;
     lease = lock->lease;
-    if (lease->fenced && lease->fence != 0 && lease->state != REDLOCK__LEASE_ACQUIRING)
-        fence = lease->fence;
+    if (lease->fencing.enabled && lease->fencing.token != 0 &&
+        lease->state != REDLOCK__LEASE_ACQUIRING)
+        fence = lease->fencing.token;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return fence;
 }
@@ -548,7 +541,7 @@ int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
 
     if (rc != 0)
         return rc;
-    if (may_be_held(lock->lease))
+    if (redlock__lease_has_counted_set(lock->lease))
         (void)snprintf(owner, owner_size, "%s", redlock__claim_value(lock->lease->claim).text);
     else
         rc = REDLOCK_ERR_STATE;

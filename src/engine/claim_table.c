@@ -4,57 +4,49 @@
 #include "engine/claim_table.h"
 
 #include <assert.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "lock/key_table.h"
 #include "util/arith.h"
 
 void redlock__claim_table_destroy(struct redlock__claim_table *claims)
 {
-    while (!redlock__list_is_empty(&claims->list)) {
-        struct redlock__claim *claim =
-            REDLOCK__CONTAINER(redlock__list_pop(&claims->list), struct redlock__claim, link);
-
-        free(claim->imported_value);
-        free(claim);
-    }
+    while (!redlock__list_is_empty(&claims->list))
+        redlock__claim_free(
+            REDLOCK__CONTAINER(redlock__list_pop(&claims->list), struct redlock__claim, link));
     redlock__timers_destroy(&claims->timers);
 }
 
-/* Generate the random value that an attempt stores at the lock's key. The time is mixed in because
- * clones of a virtual machine snapshot may produce the same random bytes. */
-static void generate_value(struct redlock__claim_table *claims, struct redlock__claim *claim,
-                           int64_t now_ns)
+/* Create a claim with a new random value. The time is mixed in because clones of a virtual machine
+ * snapshot may produce the same random bytes. */
+static struct redlock__claim *new_random_claim(struct redlock__claim_table *claims,
+                                               struct redlock__lease *lease, int64_t now_ns)
 {
-    uint64_t prefix;
+    uint64_t random[REDLOCK__VALUE_BYTES / sizeof(uint64_t)];
 
-    claims->entropy(claims->entropy_context, claim->random, sizeof claim->random);
-    memcpy(&prefix, claim->random, sizeof prefix);
-    prefix ^= (uint64_t)now_ns;
-    memcpy(claim->random, &prefix, sizeof prefix);
-    claim->label = claims->label;
+    claims->entropy(claims->entropy_context, random, sizeof random);
+    random[0] ^= (uint64_t)now_ns;
+    return redlock__claim_new(lease, (const uint8_t *)random, claims->label, lease->ttl_ms);
 }
 
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
-                                                struct redlock__lease *lease, const char *value,
+                                                struct redlock__lease *lease,
+                                                const struct redlock__ticket *ticket,
                                                 int64_t now_ns)
 {
-    struct redlock__claim *claim = NULL;
+    struct redlock__claim *claim;
 
-    if (redlock__timers_reserve(&claims->timers, claims->count + 1))
-        claim = calloc(1, sizeof *claim);
+    if (!redlock__timers_reserve(&claims->timers, claims->count + 1))
+        return NULL;
+    if (ticket != NULL)
+        claim = redlock__claim_import(lease, ticket, claims->conns->all_nodes,
+                                      redlock__membership_cleanup_ms(&claims->monitor->membership),
+                                      now_ns);
+    else
+        claim = new_random_claim(claims, lease, now_ns);
     if (claim == NULL)
         return NULL;
-    if (value == NULL) {
-        generate_value(claims, claim, now_ns);
-    } else if ((claim->imported_value = strdup(value)) == NULL) {
-        free(claim);
-        return NULL;
-    }
     claim->key = lease->key;
     claim->key->refs++;
-    claim->lease = lease;
     redlock__list_append(&claims->list, &claim->link);
     claims->count++;
     return claim;
@@ -69,8 +61,7 @@ void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
     claims->count--;
     redlock__timers_stop(&claims->timers, &claim->timer);
     redlock__key_unref(&claims->leases->keys, claim->key);
-    free(claim->imported_value);
-    free(claim);
+    redlock__claim_free(claim);
 }
 
 struct redlock__claim *redlock__claim_table_releasing_at(const struct redlock__claim_table *claims,
@@ -132,6 +123,20 @@ void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
     redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
+void redlock__claim_table_drop(struct redlock__claim_table *claims, struct redlock__lease *lease,
+                               bool leave_keys, int64_t now_ns)
+{
+    struct redlock__claim *claim = redlock__lease_drop_claim(lease);
+
+    if (claim == NULL)
+        return;
+    if (!leave_keys && !claim->abandoned) {
+        redlock__claim_table_abandon(claims, claim);
+        redlock__claim_table_send_due_releases(claims, claim, now_ns);
+    }
+    redlock__claim_table_free_if_done(claims, claim);
+}
+
 void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, int64_t now_ns)
 {
     struct redlock__timer *timer;
@@ -172,9 +177,10 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
                      (redlock__error_is_transient(event->reply.text) ||
                       redlock__monitor_awaits_version(claims->monitor, redlock__first_node(nodes)));
 
-    if (redlock__claim_handle_release_reply(claim, nodes, event->reply.vote, transient) != 0)
-        claim->retry_ns = redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns);
-    if (claim->waiter_check_node != 0)
+    redlock__claim_handle_release_reply(
+        claim, nodes, event->reply.vote, transient,
+        redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns));
+    if (claim->wakeup.check != 0)
         redlock__waiter_handle_release_reply(claims->waiter, claim, nodes, event->reply.waiters,
                                              now_ns);
 }
@@ -265,9 +271,8 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
     bool already_reported = event->result == REDLOCK__RESULT_DROPPED && event->timed_out;
 
     /* A request stays pending after a timeout, until its late reply or a disconnect. */
-    assert(claim->requests > 0);
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        claim->requests--;
+        redlock__claim_unref(claim);
     apply_event_to_claim(claims, claim, nodes, event, now_ns);
     if (lease != NULL && !already_reported) {
         struct redlock__lease_vote vote = {.nodes = nodes,

@@ -35,11 +35,11 @@ struct redlock__claim_table {
  * nodes. */
 void redlock__claim_table_destroy(struct redlock__claim_table *claims);
 
-/* Create a claim, which tracks the keys that a lease writes with one value: a copy of
- * `value`, or a random one if that is NULL. The table owns the claim, which points to `lease` and
- * holds a reference to its key. Returns NULL if out of memory. */
+/* Create a claim for `lease`: for the lock in `ticket`, or with a new random value if that is NULL.
+ * The table owns the claim. Returns NULL if out of memory. */
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
-                                                struct redlock__lease *lease, const char *value,
+                                                struct redlock__lease *lease,
+                                                const struct redlock__ticket *ticket,
                                                 int64_t now_ns);
 
 /* Unlink and free the state that tracks an attempt's keys, with its timer and key reference, if it
@@ -61,6 +61,11 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
 /* Mark the keys written by an attempt as needing a release, without sending it. */
 void redlock__claim_table_abandon(struct redlock__claim_table *claims,
                                   struct redlock__claim *claim);
+
+/* Separate a lease from its claim, if it has one. Unless leave_keys is true, release the keys in
+ * the background (Redlock step 5). */
+void redlock__claim_table_drop(struct redlock__claim_table *claims, struct redlock__lease *lease,
+                               bool leave_keys, int64_t now_ns);
 
 /* Queue a release on `nodes`. During a minimum hold, it keeps the key. Otherwise, if the lock was
  * held and no local lease takes over, also wake a waiting client or make the release check for one.

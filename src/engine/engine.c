@@ -421,6 +421,8 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     engine->log.muted_levels = config->muted_log_levels;
     engine->alarm.deadline_ns = REDLOCK__NEVER;
     config->entropy(config->entropy_context, &engine->leases.random, sizeof engine->leases.random);
+    engine->leases.node_count = settings.node_count;
+    engine->leases.node_ppm = engine->monitor.node_ppm;
     engine->leases.max_locks = config->max_locks != 0 ? config->max_locks : REDLOCK_MAX_LOCKS;
     engine->claims.label = config->label;
     engine->claims.entropy = config->entropy;
@@ -435,39 +437,8 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
         redlock__engine_free(engine);
         return NULL;
     }
+    engine->leases.quorum = engine->monitor.membership.quorum;
     return engine;
-}
-
-/* Return the latest start for the first attempt of a timed acquire: one node timeout or a quarter
- * of the wait before its end, whichever is less. Even a wait shorter than the connect timeout thus
- * gets per-node results. Returns REDLOCK__NEVER for other acquires. */
-static int64_t latest_attempt_start(const struct redlock__engine *engine,
-                                    const struct redlock__lease *lease, int64_t now_ns)
-{
-    int64_t round_ns =
-        redlock__conn_set_node_deadline(&engine->conns, lease->ttl_ms, now_ns) - now_ns;
-
-    if (lease->wait_until_ns == REDLOCK__NEVER)
-        return REDLOCK__NEVER;
-    return lease->wait_until_ns - redlock__min(round_ns, (lease->wait_until_ns - now_ns) / 4);
-}
-
-/* Create an idle lease for `key` in the engine's table and store it in *created. It
- * may wait one connect timeout for connections. Returns REDLOCK_OK,
- * REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
-static int create_lease(struct redlock__engine *engine, const void *key, size_t key_len,
-                        const struct redlock__lease_config *config, int64_t now_ns,
-                        struct redlock__lease **created)
-{
-    int rc = redlock__lease_table_add(&engine->leases, key, key_len, config,
-                                      engine->conns.node_count, engine->monitor.node_ppm, created);
-
-    if (rc != REDLOCK_OK)
-        return rc;
-    (*created)->quorum = engine->monitor.membership.quorum;
-    (*created)->start_deadline_ns =
-        redlock__add_saturating(now_ns, engine->conns.connect_timeout_ns);
-    return REDLOCK_OK;
 }
 
 int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
@@ -478,20 +449,16 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
-    rc = create_lease(engine, key, key_len, config, now_ns, &lease);
+    rc = redlock__lease_table_add(&engine->leases, key, key_len, config, &lease);
     if (rc != REDLOCK_OK)
         return rc;
-    redlock__monitor_reconnect_for_quorum(
-        &engine->monitor, redlock__monitor_voters(&engine->monitor, lease->fenced), now_ns);
     redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
     redlock__waiter_delay_if_contended(&engine->waiter, lease, now_ns);
-    lease->start_deadline_ns =
-        redlock__min(lease->start_deadline_ns, latest_attempt_start(engine, lease, now_ns));
+    redlock__scheduler_start_operation(&engine->scheduler, lease, now_ns);
     if (config->wait_ms == 0 &&
         (lease->key->owner != NULL || !redlock__list_is_empty(&lease->key->queue)))
         redlock__lease_stop(lease, redlock__queue_inherit_outage(lease) ? REDLOCK_NO_QUORUM
                                                                         : REDLOCK_BUSY);
-    redlock__lease_table_schedule(&engine->leases, lease);
     run_until_idle(engine, now_ns);
     *created = lease;
     return REDLOCK_OK;
@@ -501,7 +468,7 @@ void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lea
                              bool renew, int64_t now_ns)
 {
     redlock__lease_confirm(lease, renew, now_ns);
-    redlock__timers_set(&engine->leases.timers, &lease->timer, now_ns);
+    redlock__lease_table_set_timer(&engine->leases, lease, now_ns);
 }
 
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
@@ -511,35 +478,19 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
 {
     struct redlock__lease_config imported = *config;
     struct redlock__lease *lease;
+    struct redlock__claim *claim;
     int rc;
 
-    imported.fence = ticket->fence != 0;
     redlock__engine_handle_deadline(engine, now_ns);
     imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.membership.max_ttl_ms);
-    rc = create_lease(engine, key, key_len, &imported, now_ns, &lease);
+    rc = redlock__lease_table_add(&engine->leases, key, key_len, &imported, &lease);
     if (rc != REDLOCK_OK)
         return rc;
-    lease->fence = ticket->fence;
-    redlock__timers_set(&engine->leases.timers, &lease->timer, REDLOCK__NEVER);
-    redlock__lease_start_imported(lease, ticket->counted);
-    lease->stats_state = lease->state;
-    lease->claim = redlock__claim_table_add(&engine->claims, lease, ticket->value, now_ns);
-    lease->imported_runs = malloc(sizeof ticket->runs);
-    if (lease->claim == NULL || lease->imported_runs == NULL) {
+    claim = redlock__claim_table_add(&engine->claims, lease, ticket, now_ns);
+    if (claim == NULL || !redlock__lease_start_imported(lease, claim, ticket)) {
         redlock__engine_free_lease(engine, lease, true, now_ns);
         return REDLOCK_ERR_MEMORY;
     }
-    memcpy(lease->imported_runs, ticket->runs, sizeof ticket->runs);
-    lease->claim->distrusted = ticket->distrusted;
-    lease->claim->pinned_ttl_ms = ticket->pinned_ttl_ms;
-    redlock__claim_start_hold(lease->claim, ticket->hold_ms, now_ns);
-    /* The previous owner may have written to any node, so all nodes need a release. */
-    lease->claim->written = engine->conns.all_nodes;
-    redlock__claim_extend_sent(
-        lease->claim,
-        redlock__max(ticket->ttl_ms, redlock__membership_cleanup_ms(&engine->monitor.membership)),
-        now_ns);
-    lease->claim->was_held = true;
     *created = lease;
     return REDLOCK_OK;
 }
@@ -549,14 +500,14 @@ void redlock__engine_write_ticket(const struct redlock__engine *engine,
                                   struct redlock__ticket *ticket)
 {
     *ticket = (struct redlock__ticket){.ttl_ms = lease->ttl_ms,
-                                       .fence = lease->fence,
+                                       .fence = lease->fencing.token,
                                        .counted = lease->counted,
                                        .distrusted = lease->claim->distrusted,
                                        .pinned_ttl_ms = lease->claim->pinned_ttl_ms};
     memcpy(ticket->value, redlock__claim_value(lease->claim).text, sizeof ticket->value);
     for (uint32_t i = 0; i < engine->conns.node_count; i++)
-        ticket->runs[i] = lease->imported
-                              ? lease->imported_runs[i]
+        ticket->runs[i] = lease->ticket.imported
+                              ? lease->ticket.runs[i]
                               : redlock__ticket_run(engine->monitor.members[i].info.run_id,
                                                     engine->monitor.members[i].last_promotion);
 }
@@ -568,13 +519,8 @@ int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease
     if (lease->op != REDLOCK__OP_NONE || lease->state == REDLOCK__LEASE_ENDED ||
         lease->state == REDLOCK__LEASE_RELEASING)
         return REDLOCK_ERR_STATE;
-    if (ttl_ms == 0)
-        ttl_ms = lease->ttl_ms;
-    lease->start_deadline_ns = redlock__add_saturating(now_ns, engine->conns.connect_timeout_ns);
-    redlock__lease_start_extend(lease, ttl_ms);
-    redlock__monitor_reconnect_for_quorum(
-        &engine->monitor, redlock__scheduler_extend_nodes(&engine->scheduler, lease), now_ns);
-    redlock__lease_table_schedule(&engine->leases, lease);
+    redlock__lease_start_extend(lease, ttl_ms != 0 ? ttl_ms : lease->ttl_ms);
+    redlock__scheduler_start_operation(&engine->scheduler, lease, now_ns);
     run_until_idle(engine, now_ns);
     return REDLOCK_OK;
 }
@@ -587,14 +533,8 @@ int redlock__engine_release(struct redlock__engine *engine, struct redlock__leas
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
     if (lease->state == REDLOCK__LEASE_ENDED || lease->state == REDLOCK__LEASE_RELEASING)
         return REDLOCK_ERR_STATE;
-    redlock__monitor_reconnect_for_quorum(&engine->monitor, engine->conns.all_nodes, now_ns);
-    lease->start_deadline_ns =
-        redlock__conn_set_node_deadline(&engine->conns, lease->ttl_ms, now_ns);
-    if (lease->state == REDLOCK__LEASE_IMPORTED)
-        lease->start_deadline_ns =
-            redlock__add_saturating(now_ns, engine->conns.connect_timeout_ns);
     redlock__lease_start_release(lease);
-    redlock__lease_table_schedule(&engine->leases, lease);
+    redlock__scheduler_start_operation(&engine->scheduler, lease, now_ns);
     run_until_idle(engine, now_ns);
     return REDLOCK_OK;
 }
@@ -621,21 +561,10 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
 void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__lease *lease,
                                 bool leave_keys, int64_t now_ns)
 {
-    struct redlock__claim *claim;
-
     redlock__engine_handle_deadline(engine, now_ns);
     if (!leave_keys && lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
-    claim = lease->claim;
-    if (claim != NULL) {
-        claim->lease = NULL;
-        if (!leave_keys && !claim->abandoned) {
-            redlock__claim_table_abandon(&engine->claims, claim);
-            redlock__claim_table_send_due_releases(&engine->claims, claim, now_ns);
-        }
-        redlock__claim_table_free_if_done(&engine->claims, claim);
-    }
-    lease->claim = NULL;
+    redlock__claim_table_drop(&engine->claims, lease, leave_keys, now_ns);
     redlock__queue_leave(lease);
     redlock__queue_yield(lease, now_ns);
     redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->key));
@@ -646,7 +575,7 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
         redlock__waiter_update(&engine->waiter, lease->key, now_ns);
     redlock__key_unref(&engine->leases.keys, lease->key);
     redlock__lease_free(lease);
-    redlock__throttle_schedule_next(&engine->throttle, now_ns);
+    redlock__scheduler_resume_renewal(&engine->scheduler, now_ns);
     run_until_idle(engine, now_ns);
 }
 

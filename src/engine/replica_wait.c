@@ -79,7 +79,7 @@ void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
 bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns)
 {
-    bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->single_attempt;
+    bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->backoff.single_attempt;
 
     if (replicas->required == 0 || redlock__conn_set_ready(replicas->conns) == 0 ||
         find_free_slot(replicas) != NULL || (!can_wait && now_ns >= lease->start_deadline_ns)) {
@@ -135,9 +135,9 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     slot->busy = true;
     slot->command = command;
     slot->round_no = round_no;
-    claim->requests++;
+    redlock__claim_ref(claim, 1);
     if (command == REDLOCK__CMD_SET) /* A release on the main connection may overtake it. */
-        claim->reorderable |= UINT32_C(1) << ONLY_NODE;
+        redlock__claim_allow_reordering(claim, redlock__node_bit(ONLY_NODE));
     return UINT32_C(1) << ONLY_NODE;
 }
 
@@ -163,7 +163,8 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__re
     bool sent =
         redlock__conn_set_request_aux(replicas->conns, slot->aux, &tag, &args, until_ns, now_ns);
 
-    claim->requests += sent;
+    if (sent)
+        redlock__claim_ref(claim, 1);
     return sent;
 }
 
@@ -203,7 +204,7 @@ static void handle_wait_event(struct redlock__replica_wait *replicas,
     bool already_reported = event->result == REDLOCK__RESULT_LATE || event->timed_out;
 
     if (event->result != REDLOCK__RESULT_TIMEOUT) {
-        claim->requests--;
+        redlock__claim_unref(claim);
         mark_slot_idle(replicas, slot, now_ns);
     }
     if (claim->lease != NULL && !already_reported)
@@ -235,13 +236,13 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
             (void)snprintf(event->reply.text, sizeof event->reply.text, "out of memory");
         }
     }
-    claim->requests++; /* Keep the claim alive during the calls below. */
+    redlock__claim_ref(claim, 1); /* Keep the claim alive during the calls below. */
     redlock__claim_table_handle_event(replicas->claims, ONLY_NODE, event, now_ns);
     if (ours && claim->abandoned && event->tag.command == REDLOCK__CMD_SET) {
         redlock__claim_handle_late_set(claim, ONLY_NODE);
         redlock__claim_table_send_due_releases(replicas->claims, claim, now_ns);
     }
-    claim->requests--;
+    redlock__claim_unref(claim);
     redlock__claim_table_free_if_done(replicas->claims, claim);
 }
 

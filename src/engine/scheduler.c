@@ -160,10 +160,11 @@ static void record_unsent_reasons(struct redlock__scheduler *scheduler,
 static bool check_configuration(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
     if (!scheduler->monitor->misconfigured &&
-        !(lease->fenced && redlock__recovery_needs_init(scheduler->monitor)))
+        !(lease->fencing.enabled && redlock__recovery_needs_init(scheduler->monitor)))
         return true;
     record_unsent_reasons(scheduler, lease,
-                          lease->fenced ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET, 0);
+                          lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
+                          0);
     redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
     return false;
 }
@@ -191,17 +192,15 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     scheduler->leases->stats.attempts++;
     redlock__queue_take_ownership(lease);
     redlock__lease_begin_attempt(
-        lease, claim, redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns),
-        now_ns);
-    lease->round.young = redlock__monitor_young_nodes(scheduler->monitor, lease->ttl_ms, now_ns);
+        lease, claim, redlock__monitor_young_nodes(scheduler->monitor, lease->ttl_ms, now_ns),
+        redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns), now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
-    claim->ttl_ms = lease->ttl_ms;
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
-    voters = redlock__monitor_voters(scheduler->monitor, lease->fenced);
+    voters = redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled);
     /* Do not write keys for an attempt that cannot succeed. */
     if (!redlock__monitor_has_quorum(scheduler->monitor, voters))
         voters = 0;
-    sent = lease->fenced
+    sent = lease->fencing.enabled
                ? redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_ACQUIRE,
                                              lease->round_no, voters, now_ns)
                : send_set(scheduler, claim, lease->round_no, voters, lease->ttl_ms, now_ns);
@@ -232,7 +231,7 @@ uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *schedu
 
     if (lease->claim == NULL)
         return 0;
-    if (lease->imported)
+    if (lease->ticket.imported)
         nodes &= ~redlock__monitor_restarted_nodes(scheduler->monitor, lease);
     return nodes & ~lease->claim->distrusted;
 }
@@ -244,24 +243,25 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
 {
     uint32_t ready, sent;
 
-    lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
+    (void)redlock__lease_take_wants(lease, REDLOCK__WANT_EXTEND);
     if (lease->op == REDLOCK__OP_EXTEND &&
-        !redlock__claim_allows_ttl(lease->claim, lease->wanted_ttl_ms)) {
+        !redlock__claim_allows_ttl(lease->claim, lease->renewal.wanted_ttl_ms)) {
         redlock__lease_stop(lease, REDLOCK_ERR_ARGUMENT);
         return;
     }
     redlock__lease_begin_extend(lease, scheduler->monitor->eligible, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
-    if (lease->imported)
-        lease->claim->distrusted |= redlock__monitor_restarted_nodes(scheduler->monitor, lease);
+    if (lease->ticket.imported)
+        redlock__claim_distrust(lease->claim,
+                                redlock__monitor_restarted_nodes(scheduler->monitor, lease));
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     ready = redlock__conn_set_ready(scheduler->conns) & ~lease->claim->distrusted;
     if (!redlock__monitor_has_quorum(scheduler->monitor, ready & lease->round.counted))
         ready = 0;
-    sent =
-        send_extend(scheduler, lease->claim, lease->round_no, ready, lease->extend_ttl_ms, now_ns);
+    sent = send_extend(scheduler, lease->claim, lease->round_no, ready, lease->renewal.round_ttl_ms,
+                       now_ns);
     if (sent != 0)
-        redlock__claim_extend_sent(lease->claim, lease->extend_ttl_ms, now_ns);
+        redlock__claim_extend_sent(lease->claim, lease->renewal.round_ttl_ms, now_ns);
     report_distrusted(scheduler, lease, now_ns);
     report_unsent(scheduler, lease, ready, sent | lease->claim->distrusted, now_ns);
 }
@@ -275,7 +275,6 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
     uint32_t nodes, sent;
 
     assert(claim != NULL && claim->lease == lease);
-    lease->wants = 0;
     redlock__lease_begin_release(lease, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__claim_table_abandon(scheduler->claims, claim);
@@ -286,38 +285,18 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
     report_unsent(scheduler, lease, nodes, sent, now_ns);
 }
 
-/* Separate a lease from the keys that it wrote, if any, and release them in the background (Redlock
- * step 5). Also query the other owner's
- * TTL if the lease requested it. */
-static void drop_claim(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                       int64_t now_ns)
-{
-    struct redlock__claim *claim = lease->claim;
-
-    lease->claim = NULL;
-    if (claim == NULL)
-        return;
-    claim->lease = NULL;
-    if (!claim->abandoned)
-        redlock__claim_table_abandon(scheduler->claims, claim);
-    redlock__claim_table_send_due_releases(scheduler->claims, claim, now_ns);
-    if ((lease->wants & REDLOCK__WANT_TTL_HINT) != 0)
-        redlock__waiter_request_ttl_hint(scheduler->waiter, lease, now_ns);
-    redlock__claim_table_free_if_done(scheduler->claims, claim);
-}
-
 /* Queue a background SET NX of a held lock's key on the nodes that reported it missing, can vote
  * and have no SET pending. Clears the set of missing nodes, including those that were skipped. */
 static void refill_missing_keys(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
-    uint32_t nodes = lease->refill & redlock__monitor_voters(scheduler->monitor, false) &
+    uint32_t nodes = redlock__lease_take_refill(lease) &
+                     redlock__monitor_voters(scheduler->monitor, false) &
                      ~lease->claim->set_pending;
     uint32_t sent =
         send_set(scheduler, lease->claim, REDLOCK__NO_ROUND, nodes, lease->ttl_ms, now_ns);
 
     redlock__claim_set_sent(lease->claim, sent, lease->ttl_ms, now_ns);
-    lease->refill = 0;
 }
 
 /* Queue the chosen fencing token, once per node, on the connected nodes that may have the key but
@@ -328,7 +307,8 @@ static void send_fencing_commit(struct redlock__scheduler *scheduler, struct red
 {
     bool acquiring = lease->state == REDLOCK__LEASE_ACQUIRING;
     uint32_t may_be_ours = acquiring ? lease->claim->written : lease->claim->confirmed;
-    uint32_t nodes = lease->uncommitted & may_be_ours & redlock__conn_set_ready(scheduler->conns),
+    uint32_t nodes = lease->fencing.uncommitted & may_be_ours &
+                     redlock__conn_set_ready(scheduler->conns),
              sent;
 
     if (acquiring)
@@ -337,8 +317,8 @@ static void send_fencing_commit(struct redlock__scheduler *scheduler, struct red
         redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_COMMIT,
                                     acquiring ? lease->round_no : REDLOCK__NO_ROUND, nodes, now_ns);
     if (acquiring)
-        report_unsent(scheduler, lease, nodes, sent | ~lease->uncommitted, now_ns);
-    lease->uncommitted &= ~sent; /* Each node gets one try. Only a quorum is required. */
+        report_unsent(scheduler, lease, nodes, sent | ~lease->fencing.uncommitted, now_ns);
+    redlock__lease_commit_sent(lease, sent);
 }
 
 /* Return true if an attempt or extend must wait for a free connection on which to run WAIT for
@@ -402,30 +382,23 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
     return true;
 }
 
-/* Perform the first action that the lease has requested: clean up its keys, set missing keys again,
- * commit its fencing token, or begin a release or extend. Returns false if none can be performed
- * now. */
+/* Perform the first action that the lease has requested. Returns false if none is possible now. */
 static bool perform_next_action(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
     if (lease->wants == 0)
         return false;
-    if ((lease->wants & (REDLOCK__WANT_ABANDON | REDLOCK__WANT_TTL_HINT)) != 0) {
-        drop_claim(scheduler, lease, now_ns);
-        lease->wants &= ~(uint32_t)(REDLOCK__WANT_ABANDON | REDLOCK__WANT_TTL_HINT);
-        return true;
-    }
-    if ((lease->wants & REDLOCK__WANT_REFILL) != 0) {
-        lease->wants &= ~(uint32_t)REDLOCK__WANT_REFILL;
+    if (redlock__lease_take_wants(lease, REDLOCK__WANT_ABANDON) != 0)
+        redlock__claim_table_drop(scheduler->claims, lease, false, now_ns);
+    else if (redlock__lease_take_wants(lease, REDLOCK__WANT_TTL_HINT) != 0)
+        redlock__waiter_request_ttl_hint(scheduler->waiter, lease, now_ns);
+    else if (redlock__lease_take_wants(lease, REDLOCK__WANT_REFILL) != 0)
         refill_missing_keys(scheduler, lease, now_ns);
-        return true;
-    }
-    if ((lease->wants & REDLOCK__WANT_COMMIT) != 0) {
-        lease->wants &= ~(uint32_t)REDLOCK__WANT_COMMIT;
+    else if (redlock__lease_take_wants(lease, REDLOCK__WANT_COMMIT) != 0)
         send_fencing_commit(scheduler, lease, now_ns);
-        return true;
-    }
-    return try_begin_round(scheduler, lease, now_ns);
+    else
+        return try_begin_round(scheduler, lease, now_ns);
+    return true;
 }
 
 /* Before an acquire is refused for lack of fencing state, read the nodes once more: an
@@ -434,7 +407,7 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
 static bool await_fencing_state(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
-    if (!lease->fenced ||
+    if (!lease->fencing.enabled ||
         redlock__monitor_has_quorum(scheduler->monitor,
                                     redlock__monitor_voters(scheduler->monitor, true)))
         return false;
@@ -460,7 +433,7 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
         redlock__queue_head(lease->key) != lease)
         return false;
     due_ns = redlock__queue_next_attempt(lease->key);
-    if (lease->single_attempt &&
+    if (lease->backoff.single_attempt &&
         due_ns != REDLOCK__NEVER) /* The blocking bound limits the fairness delay. */
         due_ns = redlock__min(due_ns, lease->start_deadline_ns);
     if (due_ns > now_ns) {
@@ -469,7 +442,8 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
     }
     /* Reread the fencing state first, because a slow handshake can last until start_deadline_ns. */
     return !await_fencing_state(scheduler, lease, now_ns) &&
-           can_start_round(scheduler, redlock__monitor_voters(scheduler->monitor, lease->fenced),
+           can_start_round(scheduler,
+                           redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled),
                            scheduler->conns->all_nodes, lease->start_deadline_ns, now_ns) &&
            !await_replica_slot(scheduler, lease, now_ns);
 }
@@ -484,7 +458,7 @@ static void update_key_queue(struct redlock__scheduler *scheduler, struct redloc
 
     switch (lease->state) {
     case REDLOCK__LEASE_WAITING:
-        redlock__queue_join(lease, lease->last_reason == REDLOCK_BUSY);
+        redlock__queue_join(lease, lease->acquire.last_reason == REDLOCK_BUSY);
         break;
     case REDLOCK__LEASE_RELEASING:
     case REDLOCK__LEASE_LOST:
@@ -517,7 +491,7 @@ static void arm_lease_timer(struct redlock__scheduler *scheduler, struct redlock
     if (is_head || lease->wants != 0)
         due_ns =
             redlock__min(due_ns, redlock__add_saturating(now_ns, redlock__ms_to_ns(RECHECK_MS)));
-    redlock__timers_set(&scheduler->leases->timers, &lease->timer, due_ns);
+    redlock__lease_table_set_timer(scheduler->leases, lease, due_ns);
 }
 
 void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_t now_ns)
@@ -538,16 +512,17 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
  * attempt while too few nodes can vote, or behind a local acquire that finds no quorum. */
 static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
-    uint32_t voters = redlock__monitor_voters(scheduler->monitor, lease->fenced);
+    uint32_t voters = redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled);
 
-    if (lease->state != REDLOCK__LEASE_WAITING || lease->last_reason != REDLOCK_PENDING)
+    if (lease->state != REDLOCK__LEASE_WAITING || lease->acquire.last_reason != REDLOCK_PENDING)
         return;
     if (lease->key->owner == NULL && !redlock__monitor_has_quorum(scheduler->monitor, voters)) {
-        record_unsent_reasons(scheduler, lease,
-                              lease->fenced ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET, 0);
-        lease->last_reason = REDLOCK_NO_QUORUM;
-    } else if (redlock__queue_inherit_outage(lease)) {
-        lease->last_reason = REDLOCK_NO_QUORUM;
+        record_unsent_reasons(
+            scheduler, lease,
+            lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET, 0);
+        redlock__lease_report_outage(lease, NULL);
+    } else {
+        (void)redlock__queue_inherit_outage(lease);
     }
 }
 
@@ -575,7 +550,7 @@ static void batch_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
            (timer = redlock__timers_peek_due(&scheduler->leases->timers, soon_ns)) != NULL) {
         struct redlock__lease *lease = (struct redlock__lease *)timer;
 
-        redlock__timers_set(&scheduler->leases->timers, timer, REDLOCK__NEVER);
+        redlock__lease_table_set_timer(scheduler->leases, lease, REDLOCK__NEVER);
         joined = redlock__lease_join_renewal(lease, now_ns);
         if (joined)
             set_renewal_start_deadline(scheduler, lease, now_ns);
@@ -591,7 +566,7 @@ void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, in
     while ((timer = redlock__timers_peek_due(&scheduler->leases->timers, now_ns)) != NULL) {
         struct redlock__lease *lease = (struct redlock__lease *)timer;
 
-        redlock__timers_set(&scheduler->leases->timers, timer, REDLOCK__NEVER);
+        redlock__lease_table_set_timer(scheduler->leases, lease, REDLOCK__NEVER);
         if (now_ns >= redlock__lease_next_deadline(lease)) {
             explain_wait_timeout(scheduler, lease);
             set_renewal_start_deadline(scheduler, lease, now_ns);
@@ -606,6 +581,42 @@ void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, in
     }
     if (renewals > 0)
         batch_renewals(scheduler, now_ns);
+}
+
+void redlock__scheduler_start_operation(struct redlock__scheduler *scheduler,
+                                        struct redlock__lease *lease, int64_t now_ns)
+{
+    int64_t round_end_ns = redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns);
+    int64_t wait_until_ns = lease->backoff.wait_until_ns;
+    uint32_t nodes = scheduler->conns->all_nodes;
+
+    lease->start_deadline_ns =
+        redlock__add_saturating(now_ns, scheduler->conns->connect_timeout_ns);
+    if (lease->op == REDLOCK__OP_ACQUIRE) {
+        nodes = redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled);
+        /* Leave time for one attempt, so that even a short wait gets per-node results. */
+        if (wait_until_ns != REDLOCK__NEVER)
+            lease->start_deadline_ns = redlock__min(
+                lease->start_deadline_ns,
+                wait_until_ns - redlock__min(round_end_ns - now_ns, (wait_until_ns - now_ns) / 4));
+    } else if (lease->op == REDLOCK__OP_EXTEND) {
+        nodes = redlock__scheduler_extend_nodes(scheduler, lease);
+    } else if (lease->state != REDLOCK__LEASE_IMPORTED) { /* An importer may still be connecting. */
+        lease->start_deadline_ns = round_end_ns;
+    }
+    redlock__monitor_reconnect_for_quorum(scheduler->monitor, nodes, now_ns);
+    redlock__lease_table_schedule(scheduler->leases, lease);
+}
+
+void redlock__scheduler_resume_renewal(struct redlock__scheduler *scheduler, int64_t now_ns)
+{
+    struct redlock__lease *lease = redlock__throttle_take_next(scheduler->throttle);
+
+    if (lease == NULL)
+        return;
+    lease->start_deadline_ns =
+        redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns);
+    redlock__lease_table_schedule(scheduler->leases, lease);
 }
 
 void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
@@ -627,8 +638,8 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
     if (redlock__waiter_needs_update(lease->key))
         redlock__waiter_update(scheduler->waiter, lease->key, now_ns);
     redlock__lease_table_post_events(scheduler->leases, lease);
-    if (lease->deadline_ns != 0)
+    if (redlock__lease_has_deadline(lease))
         redlock__monitor_schedule_sample(scheduler->monitor, now_ns);
     arm_lease_timer(scheduler, lease, now_ns);
-    redlock__throttle_schedule_next(scheduler->throttle, now_ns);
+    redlock__scheduler_resume_renewal(scheduler, now_ns);
 }

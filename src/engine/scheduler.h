@@ -41,6 +41,14 @@ uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *schedu
  * and at most one node timeout. */
 void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_t now_ns);
 
+/* Schedule a lease whose acquire, extend or release has just started. Reconnect nodes if its quorum
+ * needs them, and limit the time for which it waits for connections. */
+void redlock__scheduler_start_operation(struct redlock__scheduler *scheduler,
+                                        struct redlock__lease *lease, int64_t now_ns);
+
+/* Schedule the most urgent deferred renewal, if the throttle now allows it. */
+void redlock__scheduler_resume_renewal(struct redlock__scheduler *scheduler, int64_t now_ns);
+
 /* Handle the lease timers that are due (acquire timeouts, retries, expiry and renewals), and queue
  * their leases to run. A due renewal reconnects nodes if its quorum needs them, and brings forward
  * renewals that are almost due. */

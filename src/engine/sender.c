@@ -56,7 +56,7 @@ static enum redlock__command choose_command(const struct request *request, uint3
         return must_be_native ? REDLOCK__CMD_EXTEND_NATIVE : REDLOCK__CMD_EXTEND;
     if (request->ttl_ms > 0)
         return native != 0 ? REDLOCK__CMD_HOLD_NATIVE : REDLOCK__CMD_HOLD;
-    if (request->claim->waiter_check_node == node + 1 && !must_be_native)
+    if (redlock__has_node(request->claim->wakeup.check, node) && !must_be_native)
         return REDLOCK__CMD_RELEASE_CHECK_WAITERS;
     if (native == 0)
         return REDLOCK__CMD_RELEASE;
@@ -115,7 +115,7 @@ static bool resend_as(const struct request *request, enum redlock__command comma
 {
     if (send_as(request, command, redlock__node_bit(node)) == 0)
         return false;
-    request->claim->requests--;
+    redlock__claim_unref(request->claim);
     return true;
 }
 
@@ -285,7 +285,8 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
     for (; nodes != 0; nodes &= nodes - 1) {
         uint32_t node = redlock__first_node(nodes);
         const struct redlock__member *member = &sender->monitor->members[node];
-        struct redlock__args args = {.texts = {member->info.epoch_text}, .numbers = {lease->fence}};
+        struct redlock__args args = {.texts = {member->info.epoch_text},
+                                     .numbers = {lease->fencing.token}};
 
         if (command == REDLOCK__CMD_FENCE_ACQUIRE) {
             args.numbers[0] = claim->ttl_ms;

@@ -45,18 +45,12 @@ bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
     return false;
 }
 
-void redlock__throttle_schedule_next(struct redlock__throttle *throttle, int64_t now_ns)
+struct redlock__lease *redlock__throttle_take_next(struct redlock__throttle *throttle)
 {
-    struct redlock__timer *timer;
-    struct redlock__lease *lease;
-
     if (throttle->deferred.count == 0 || !has_renewal_capacity(throttle))
-        return;
-    timer = redlock__timers_pop_due(&throttle->deferred, REDLOCK__NEVER);
-    lease = REDLOCK__CONTAINER(timer, struct redlock__lease, throttle_timer);
-    lease->start_deadline_ns =
-        redlock__conn_set_node_deadline(throttle->conns, lease->ttl_ms, now_ns);
-    redlock__lease_table_schedule(throttle->leases, lease);
+        return NULL;
+    return REDLOCK__CONTAINER(redlock__timers_pop_due(&throttle->deferred, REDLOCK__NEVER),
+                              struct redlock__lease, throttle_timer);
 }
 
 uint32_t redlock__throttle_release_nodes(const struct redlock__throttle *throttle)

@@ -31,9 +31,9 @@ void redlock__throttle_destroy(struct redlock__throttle *throttle);
 bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
                                      struct redlock__lease *lease, int64_t now_ns);
 
-/* If the limit on concurrent renewals allows, dequeue and schedule the deferred renewal whose lock
- * expires first. It may wait one node timeout for connections. */
-void redlock__throttle_schedule_next(struct redlock__throttle *throttle, int64_t now_ns);
+/* Dequeue and return the deferred renewal whose lock expires first. Returns NULL if there is none,
+ * or if the limit on concurrent renewals is reached. */
+struct redlock__lease *redlock__throttle_take_next(struct redlock__throttle *throttle);
 
 /* Return the connected nodes whose backlog allows more background releases. */
 uint32_t redlock__throttle_release_nodes(const struct redlock__throttle *throttle);

@@ -177,7 +177,7 @@ static int64_t shorten_fairness_delay(struct redlock__key *key, int64_t now_ns)
 
     if (head == NULL || end_ns <= now_ns || ++key->uncontended_delays % FAIRNESS_PERIOD != 0)
         return 0;
-    delay_ns = redlock__ms_to_ns(head->retry_base_ms) / FAIRNESS_DIVISOR;
+    delay_ns = redlock__ms_to_ns(head->backoff.base_ms) / FAIRNESS_DIVISOR;
     return redlock__min(end_ns, redlock__add_saturating(now_ns, delay_ns));
 }
 
@@ -192,8 +192,8 @@ static void clear_contention(struct redlock__waiter *waiter, struct redlock__key
         key->contention->contended_until_ns = 0;
         key->contention->not_before_ns = shorten_fairness_delay(key, now_ns);
     }
-    if (head != NULL && head->last_reason == REDLOCK_PENDING)
-        head->retry_ns = redlock__min(head->retry_ns, now_ns);
+    if (head != NULL && head->acquire.last_reason == REDLOCK_PENDING)
+        redlock__backoff_hasten(&head->backoff, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
@@ -248,7 +248,7 @@ uint32_t redlock__waiter_prepare_release(const struct redlock__waiter *waiter,
         return waiter->conns->node_count;
     if (in_round && can_wake_immediately(waiter, claim, node, nodes, now_ns))
         return node;
-    claim->waiter_check_node = (uint8_t)(node + 1);
+    claim->wakeup.check = redlock__node_bit(node);
     return waiter->conns->node_count;
 }
 
@@ -256,21 +256,18 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
                                           struct redlock__claim *claim, uint32_t nodes,
                                           enum redlock__waiter_report waits, int64_t now_ns)
 {
-    bool checked =
-        claim->waiter_check_node != 0 && (nodes >> (claim->waiter_check_node - 1) & 1) != 0;
-
     if (waits == REDLOCK__WAITERS_PRESENT)
-        claim->wakeup_node = (uint8_t)(redlock__first_node(nodes) + 1);
-    else if (waits == REDLOCK__WAITERS_NONE && checked &&
+        claim->wakeup.due = nodes;
+    else if (waits == REDLOCK__WAITERS_NONE && nodes == claim->wakeup.check &&
              (claim->key->contention != NULL || !redlock__list_is_empty(&claim->key->queue)) &&
-             find_wakeup_node(waiter, claim->key) + 1 == claim->waiter_check_node)
+             find_wakeup_node(waiter, claim->key) == redlock__first_node(nodes))
         clear_contention(waiter, claim->key, now_ns);
-    if (claim->wakeup_node == 0 ||
-        redlock__count_nodes(waiter->conns->all_nodes & ~claim->unreleased) <
-            waiter->monitor->membership.quorum)
+    if (claim->wakeup.due == 0 ||
+        !redlock__monitor_has_quorum(waiter->monitor,
+                                     waiter->conns->all_nodes & ~claim->unreleased))
         return;
-    redlock__waiter_send_wakeup(waiter, claim->key, claim->wakeup_node - 1, now_ns);
-    claim->wakeup_node = 0;
+    redlock__waiter_send_wakeup(waiter, claim->key, redlock__first_node(claim->wakeup.due), now_ns);
+    claim->wakeup.due = 0;
 }
 
 /* Return true if the client can rely on a wake-up instead of frequent polling: the key is
@@ -294,10 +291,10 @@ static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
 
     if (key->owner != NULL)
         return was_waiting && key->owner->state == REDLOCK__LEASE_ACQUIRING;
-    if (head == NULL || head->state != REDLOCK__LEASE_WAITING || head->single_attempt)
+    if (head == NULL || head->state != REDLOCK__LEASE_WAITING || head->backoff.single_attempt)
         return false;
-    return head->last_reason == REDLOCK_BUSY ||
-           (head->last_reason == REDLOCK_PENDING &&
+    return head->acquire.last_reason == REDLOCK_BUSY ||
+           (head->acquire.last_reason == REDLOCK_PENDING &&
             (was_waiting || now_ns < contention->contended_until_ns));
 }
 
@@ -380,13 +377,10 @@ static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait
                             int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(slot->key);
-    int64_t before_ns = head->retry_ns;
 
     slot->woken = false;
     slot->eager = true;
-    head->tries = 0;
-    redlock__backoff_prolong(head, false, &waiter->leases->random, now_ns);
-    head->retry_ns = redlock__min(head->retry_ns, before_ns);
+    redlock__backoff_restart(&head->backoff, &waiter->leases->random, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
@@ -401,14 +395,14 @@ static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_sl
 
     if (!slot->woken || key->owner != NULL)
         return;
-    if (head->last_reason == REDLOCK_BUSY && head->round.start_ns >= slot->woken_ns) {
+    if (head->acquire.last_reason == REDLOCK_BUSY && head->round.start_ns >= slot->woken_ns) {
         restart_backoff(waiter, slot, now_ns);
         return;
     }
     if (redlock__queue_next_attempt(key) <= now_ns)
         return;
     key->contention->not_before_ns = redlock__min(key->contention->not_before_ns, now_ns);
-    head->retry_ns = redlock__min(head->retry_ns, now_ns);
+    redlock__backoff_hasten(&head->backoff, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
@@ -473,24 +467,12 @@ static void slow_polling(struct redlock__waiter *waiter, struct redlock__wait_sl
                          int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(slot->key);
-    int64_t min_delay_ms, earliest_ns, next_ns;
+    int64_t min_delay_ms = redlock__max(head->backoff.cap_ms / 2, head->backoff.base_ms);
 
-    min_delay_ms = redlock__max(head->retry_cap_ms / 2, head->retry_base_ms);
-    if (redlock__backoff_max_delay_ms(head) > min_delay_ms)
+    if (redlock__backoff_max_delay_ms(&head->backoff) > min_delay_ms)
         slot->eager = false;
-    if (!expects_wakeup(slot->key, now_ns) || slot->woken || head->retry_ns <= now_ns ||
-        head->slowed)
-        return;
-    head->slowed = true; /* Once per retry, or frequent events would postpone it forever. */
-    earliest_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(min_delay_ms));
-    if (head->retry_ns >= earliest_ns)
-        return;
-    next_ns =
-        redlock__add_saturating(earliest_ns, (int64_t)(redlock__random(&waiter->leases->random) %
-                                                       (uint64_t)redlock__ms_to_ns(min_delay_ms)));
-    if (head->wait_until_ns != REDLOCK__NEVER)
-        next_ns = redlock__min(next_ns, head->wait_until_ns - (head->wait_until_ns - now_ns) / 4);
-    head->retry_ns = redlock__max(head->retry_ns, next_ns);
+    if (expects_wakeup(slot->key, now_ns) && !slot->woken && head->backoff.retry_ns > now_ns)
+        redlock__backoff_slow_down(&head->backoff, min_delay_ms, &waiter->leases->random, now_ns);
 }
 
 void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
@@ -520,14 +502,12 @@ void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
     const struct redlock__key *key = lease->key;
     const struct redlock__contention *contention = redlock__key_contention(key);
 
-    if (lease->single_attempt || now_ns >= contention->contended_until_ns ||
+    if (lease->backoff.single_attempt || now_ns >= contention->contended_until_ns ||
         contention->slot == NULL || key->owner != NULL || !redlock__list_is_empty(&key->queue))
         return;
-    lease->retry_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
-    if (lease->wait_until_ns != REDLOCK__NEVER)
-        lease->retry_ns = redlock__min(lease->retry_ns,
-                                       lease->wait_until_ns - (lease->wait_until_ns - now_ns) / 4);
-    redlock__alarm_schedule(waiter->alarm, lease->retry_ns);
+    redlock__backoff_postpone(&lease->backoff, redlock__after_ms(now_ns, lease->backoff.base_ms),
+                              now_ns);
+    redlock__alarm_schedule(waiter->alarm, lease->backoff.retry_ns);
 }
 
 /* Handle an event on a key's BLPOP connection. A reply or disconnect ends the BLPOP, and a popped
@@ -605,8 +585,8 @@ void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now
  * attempts instead of PTTL checks, so that the final result is up to date. */
 static bool wait_ends_soon(const struct redlock__lease *lease, int64_t now_ns)
 {
-    return lease->wait_until_ns != REDLOCK__NEVER &&
-           lease->wait_until_ns - now_ns < 2 * redlock__ms_to_ns(lease->retry_cap_ms);
+    return lease->backoff.wait_until_ns != REDLOCK__NEVER &&
+           lease->backoff.wait_until_ns - now_ns < 2 * redlock__ms_to_ns(lease->backoff.cap_ms);
 }
 
 /* Return the k-th node to consider for a PTTL check of the key. The order is rotated by the key's
@@ -631,7 +611,7 @@ static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
     for (uint32_t k = 0; k < 2 * waiter->conns->node_count && redlock__count_nodes(chosen) < wanted;
          k++) {
         uint32_t i = nth_probe_node(waiter, lease->key, k),
-                 from = k < waiter->conns->node_count ? voters & lease->busy_nodes : voters;
+                 from = k < waiter->conns->node_count ? voters & lease->acquire.busy_nodes : voters;
 
         chosen |= from & UINT32_C(1) << i;
     }
@@ -660,15 +640,16 @@ static uint32_t send_pttl(struct redlock__waiter *waiter, const struct redlock__
 static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__lease *head,
                                const struct redlock__conn_event *event, int64_t now_ns)
 {
-    int64_t planned_ns = head->retry_ns;
+    int64_t planned_ns = head->backoff.retry_ns;
     bool exists =
         event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_OTHER_OWNER;
 
     if (exists)
-        redlock__backoff_limit_to_ttl(head, event->reply.value, &waiter->leases->random, now_ns);
+        redlock__backoff_limit_to_ttl(&head->backoff, event->reply.value, &waiter->leases->random,
+                                      now_ns);
     else
-        head->retry_ns = redlock__min(head->retry_ns, now_ns);
-    if (!exists || head->retry_ns < planned_ns)
+        redlock__backoff_hasten(&head->backoff, now_ns);
+    if (!exists || head->backoff.retry_ns < planned_ns)
         head->key->contention->slot->maybe_free = true;
     redlock__lease_table_schedule(waiter->leases, head);
 }
@@ -682,15 +663,15 @@ static void apply_ttl_hint(struct redlock__waiter *waiter, struct redlock__lease
 
     if (!is_free && reply->vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
-    redlock__backoff_limit_to_ttl(head, reply->value, &waiter->leases->random, now_ns);
+    redlock__backoff_limit_to_ttl(&head->backoff, reply->value, &waiter->leases->random, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
 void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter,
                                       const struct redlock__lease *lease, int64_t now_ns)
 {
-    (void)send_pttl(waiter, lease, lease->busy_nodes & redlock__conn_set_ready(waiter->conns), 0,
-                    now_ns);
+    (void)send_pttl(waiter, lease,
+                    lease->acquire.busy_nodes & redlock__conn_set_ready(waiter->conns), 0, now_ns);
 }
 
 bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns)
@@ -708,7 +689,7 @@ bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease
     if (slot == NULL)
         return false;
     attempt = !slot->waiting || slot->woken || slot->maybe_free || slot->probing != 0 ||
-              lease->last_reason != REDLOCK_BUSY || wait_ends_soon(lease, now_ns);
+              lease->acquire.last_reason != REDLOCK_BUSY || wait_ends_soon(lease, now_ns);
     slot->probe_no = ++waiter->probes;
     slot->probing = 0;
     slot->maybe_free = false;
@@ -718,8 +699,7 @@ bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease
     slot->probing = send_pttl(waiter, lease, nodes, slot->probe_no, now_ns);
     if (nodes == 0 || slot->probing != nodes)
         return false;
-    lease->slowed = false;
-    redlock__backoff_prolong(lease, slot->blocked, &waiter->leases->random, now_ns);
+    redlock__backoff_prolong(&lease->backoff, slot->blocked, &waiter->leases->random, now_ns);
     return true;
 }
 

@@ -3,8 +3,6 @@
  */
 #include "lock/backoff.h"
 
-#include <assert.h>
-
 #include "util/arith.h"
 #include "util/random.h"
 
@@ -13,69 +11,114 @@ enum {
     MAX_TRIES = 40      /* enough doublings to reach any cap from 1 ms */
 };
 
-int64_t redlock__backoff_max_delay_ms(const struct redlock__lease *lease)
+void redlock__backoff_init(struct redlock__backoff *backoff, int64_t base_ms, int64_t cap_ms)
 {
-    int64_t cap = lease->retry_cap_ms, delay_ms = lease->retry_base_ms;
+    *backoff = (struct redlock__backoff){.base_ms = base_ms, .cap_ms = cap_ms};
+}
 
-    for (uint32_t i = 0; i < lease->tries && delay_ms < cap; i++)
+void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, int64_t now_ns)
+{
+    backoff->retry_ns = now_ns;
+    backoff->single_attempt = wait_ms == 0;
+    backoff->wait_until_ns = wait_ms > 0 ? redlock__after_ms(now_ns, wait_ms) : REDLOCK__NEVER;
+}
+
+int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff)
+{
+    int64_t cap = backoff->cap_ms, delay_ms = backoff->base_ms;
+
+    for (uint32_t i = 0; i < backoff->tries && delay_ms < cap; i++)
         delay_ms = redlock__min(cap, delay_ms > cap / 2 ? cap : 2 * delay_ms);
     return delay_ms;
 }
 
-/* Return a random retry delay between min_ms and the lease's current exponential backoff limit. */
-static int64_t draw_delay_ns(const struct redlock__lease *lease, int64_t min_ms, uint64_t *random)
+/* Return a random retry delay between min_ms and the current exponential backoff limit. */
+static int64_t draw_delay_ns(const struct redlock__backoff *backoff, int64_t min_ms,
+                             uint64_t *random)
 {
-    int64_t spread = redlock__max(redlock__backoff_max_delay_ms(lease) - min_ms, 0) + 1;
+    int64_t spread = redlock__max(redlock__backoff_max_delay_ms(backoff) - min_ms, 0) + 1;
 
     return redlock__ms_to_ns(min_ms + (int64_t)(redlock__random(random) % (uint64_t)spread));
 }
 
-/* Count a failed attempt, which doubles the upper bound of the retry delay up to retry_cap_ms. */
-static void increase_backoff(struct redlock__lease *lease)
+/* Begin a new delay, which doubles the upper bound of the retry delay up to cap_ms. */
+static void increase_backoff(struct redlock__backoff *backoff)
 {
-    if (lease->tries < MAX_TRIES)
-        lease->tries++;
+    if (backoff->tries < MAX_TRIES)
+        backoff->tries++;
+    backoff->slowed = false;
 }
 
-bool redlock__backoff_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
+bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, uint64_t *random,
+                            int64_t now_ns)
 {
-    int64_t base = lease->retry_base_ms;
-    int64_t round_trip = redlock__add_saturating(now_ns, -lease->round.start_ns);
-    int64_t last_start_ns = lease->wait_until_ns;
+    int64_t base = backoff->base_ms;
+    int64_t round_trip = redlock__add_saturating(now_ns, -start_ns);
+    int64_t last_start_ns = backoff->wait_until_ns;
 
     if (last_start_ns != REDLOCK__NEVER)
         last_start_ns -= 2 * round_trip + redlock__ms_to_ns(TIMER_SLACK_MS);
-    if (lease->single_attempt || last_start_ns <= now_ns)
+    if (backoff->single_attempt || last_start_ns <= now_ns)
         return false;
-    increase_backoff(lease);
-    lease->state = REDLOCK__LEASE_WAITING;
-    lease->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(lease, base, random));
-    lease->retry_ns = redlock__min(lease->retry_ns, last_start_ns);
+    increase_backoff(backoff);
+    backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, base, random));
+    backoff->retry_ns = redlock__min(backoff->retry_ns, last_start_ns);
     return true;
 }
 
-void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
+void redlock__backoff_prolong(struct redlock__backoff *backoff, bool upper_half, uint64_t *random,
                               int64_t now_ns)
 {
-    int64_t min_ms = lease->retry_base_ms;
+    int64_t min_ms = backoff->base_ms;
 
-    assert(lease->state == REDLOCK__LEASE_WAITING);
-    increase_backoff(lease);
+    increase_backoff(backoff);
     if (upper_half)
-        min_ms = redlock__max(min_ms, redlock__backoff_max_delay_ms(lease) / 2);
-    lease->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(lease, min_ms, random));
+        min_ms = redlock__max(min_ms, redlock__backoff_max_delay_ms(backoff) / 2);
+    backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, min_ms, random));
 }
 
-void redlock__backoff_limit_to_ttl(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
-                                   int64_t now_ns)
+void redlock__backoff_restart(struct redlock__backoff *backoff, uint64_t *random, int64_t now_ns)
 {
-    uint64_t base = (uint64_t)lease->retry_base_ms;
-    int64_t retry;
+    backoff->tries = 1;
+    redlock__backoff_hasten(
+        backoff, redlock__add_saturating(now_ns, draw_delay_ns(backoff, backoff->base_ms, random)));
+}
 
-    if (lease->state != REDLOCK__LEASE_WAITING || pttl_ms == -1)
+void redlock__backoff_hasten(struct redlock__backoff *backoff, int64_t time_ns)
+{
+    backoff->retry_ns = redlock__min(backoff->retry_ns, time_ns);
+}
+
+void redlock__backoff_postpone(struct redlock__backoff *backoff, int64_t time_ns, int64_t now_ns)
+{
+    if (backoff->wait_until_ns != REDLOCK__NEVER)
+        time_ns =
+            redlock__min(time_ns, backoff->wait_until_ns - (backoff->wait_until_ns - now_ns) / 4);
+    backoff->retry_ns = redlock__max(backoff->retry_ns, time_ns);
+}
+
+void redlock__backoff_slow_down(struct redlock__backoff *backoff, int64_t min_ms, uint64_t *random,
+                                int64_t now_ns)
+{
+    int64_t earliest_ns = redlock__after_ms(now_ns, min_ms), jitter_ns;
+    bool too_early = !backoff->slowed && backoff->retry_ns < earliest_ns;
+
+    backoff->slowed = true;
+    if (!too_early)
         return;
-    retry = redlock__add_saturating(redlock__max(pttl_ms, 0),
-                                    1 + (int64_t)(redlock__random(random) % base));
-    retry = redlock__add_saturating(now_ns, redlock__ms_to_ns(retry));
-    lease->retry_ns = redlock__min(lease->retry_ns, retry);
+    jitter_ns = (int64_t)(redlock__random(random) % (uint64_t)redlock__ms_to_ns(min_ms));
+    redlock__backoff_postpone(backoff, redlock__add_saturating(earliest_ns, jitter_ns), now_ns);
+}
+
+void redlock__backoff_limit_to_ttl(struct redlock__backoff *backoff, int64_t pttl_ms,
+                                   uint64_t *random, int64_t now_ns)
+{
+    int64_t jitter_ms;
+
+    if (pttl_ms == -1)
+        return;
+    jitter_ms = 1 + (int64_t)(redlock__random(random) % (uint64_t)backoff->base_ms);
+    redlock__backoff_hasten(
+        backoff,
+        redlock__after_ms(now_ns, redlock__add_saturating(redlock__max(pttl_ms, 0), jitter_ms)));
 }

@@ -1,10 +1,9 @@
 /*
- * Randomized exponential backoff between the attempts of an acquire.
+ * The timing of an acquire: its wait, and randomized exponential backoff between its attempts.
  *
  * Random delays keep competing clients from splitting the vote repeatedly ("Distributed Locks with
- * Redis", section "Retry on Failure"). The upper bound of the delay starts at retry_base_ms and
- * doubles with each attempt, up to retry_cap_ms. `random` is the state of the generator in
- * util/random.h.
+ * Redis", section "Retry on Failure"). The upper bound of the delay starts at base_ms and doubles
+ * with each attempt, up to cap_ms. `random` is the state of the generator in util/random.h.
  */
 #ifndef REDLOCK__BACKOFF_H
 #define REDLOCK__BACKOFF_H
@@ -12,26 +11,55 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "lock/lease.h"
+struct redlock__backoff {
+    /* Written by lock/backoff.c. */
+    int64_t base_ms, cap_ms;
+    int64_t wait_until_ns; /* end of a timed wait, or REDLOCK__NEVER */
+    int64_t retry_ns;      /* earliest time of the next attempt */
+    uint8_t tries;         /* the exponent */
+    bool single_attempt;   /* the acquire does not retry */
+    bool slowed;           /* redlock__backoff_slow_down() has been applied to this delay */
+};
 
-/* Return the current upper bound of the lease's retry delay. */
-int64_t redlock__backoff_max_delay_ms(const struct redlock__lease *lease);
+/* Set the bounds of the delay. */
+void redlock__backoff_init(struct redlock__backoff *backoff, int64_t base_ms, int64_t cap_ms);
 
-/* Enter WAITING after a failed attempt, and set the retry time with randomized exponential backoff.
- * The delay is cut short so that a final attempt can finish before the wait ends. Returns false,
- * changing nothing, for a single-attempt acquire or if no time remains. */
-bool redlock__backoff_begin(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
+/* Start a wait whose first attempt is due at once. wait_ms is the timeout, 0 for a single attempt,
+ * or REDLOCK_WAIT_FOREVER. */
+void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, int64_t now_ns);
 
-/* Double the backoff limit of a WAITING lease, up to retry_cap_ms, and draw a new retry time from
- * now_ns, which may fall after the acquire's timeout. If `upper_half` is true, the delay is at
- * least half of the limit. */
-void redlock__backoff_prolong(struct redlock__lease *lease, bool upper_half, uint64_t *random,
+/* Return the current upper bound of the delay. */
+int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff);
+
+/* Set the retry time after an attempt that began at start_ns has failed. The delay is cut short so
+ * that a final attempt can finish before the wait ends. Returns false, changing nothing, for a
+ * single attempt or if no time remains. */
+bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, uint64_t *random,
+                            int64_t now_ns);
+
+/* Double the upper bound and draw a new retry time from now_ns, which may fall after the end of the
+ * wait. If `upper_half` is true, the delay is at least half of the bound. */
+void redlock__backoff_prolong(struct redlock__backoff *backoff, bool upper_half, uint64_t *random,
                               int64_t now_ns);
 
-/* Move the retry earlier, to a random 1 to retry_base_ms milliseconds after another owner's key
- * expires in pttl_ms (counted as 0 if it is -2, no key). Does nothing if the lease is not WAITING,
- * the retry is already earlier, or pttl_ms is -1 (no expiry). */
-void redlock__backoff_limit_to_ttl(struct redlock__lease *lease, int64_t pttl_ms, uint64_t *random,
-                                   int64_t now_ns);
+/* Return to the shortest delays, without postponing the retry. */
+void redlock__backoff_restart(struct redlock__backoff *backoff, uint64_t *random, int64_t now_ns);
+
+/* Retry at time_ns, unless the retry is already earlier. */
+void redlock__backoff_hasten(struct redlock__backoff *backoff, int64_t time_ns);
+
+/* Retry at time_ns or after three quarters of the remaining wait, whichever is first, unless the
+ * retry is already later. */
+void redlock__backoff_postpone(struct redlock__backoff *backoff, int64_t time_ns, int64_t now_ns);
+
+/* Make the delay at least min_ms, plus a random part of that. This applies once per delay, because
+ * frequent calls would otherwise postpone the retry forever. */
+void redlock__backoff_slow_down(struct redlock__backoff *backoff, int64_t min_ms, uint64_t *random,
+                                int64_t now_ns);
+
+/* Hasten the retry to a random 1 to base_ms milliseconds after another owner's key expires.
+ * pttl_ms is the reply to PTTL, so -1 means no expiry and -2 no key. */
+void redlock__backoff_limit_to_ttl(struct redlock__backoff *backoff, int64_t pttl_ms,
+                                   uint64_t *random, int64_t now_ns);
 
 #endif

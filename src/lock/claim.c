@@ -6,12 +6,71 @@
 
 #include <assert.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "lock/validity.h"
 
 enum {
     CLEANUP_DRIFT_PPM = 10000 /* allowance for a slow server clock, which delays expiry */
 };
+
+struct redlock__claim *redlock__claim_new(struct redlock__lease *lease,
+                                          const uint8_t random[REDLOCK__VALUE_BYTES],
+                                          const char *label, int64_t ttl_ms)
+{
+    struct redlock__claim *claim = calloc(1, sizeof *claim);
+
+    if (claim == NULL)
+        return NULL;
+    claim->lease = lease;
+    memcpy(claim->random, random, sizeof claim->random);
+    claim->label = label;
+    claim->ttl_ms = ttl_ms;
+    return claim;
+}
+
+struct redlock__claim *redlock__claim_import(struct redlock__lease *lease,
+                                             const struct redlock__ticket *ticket, uint32_t nodes,
+                                             int64_t ttl_ms, int64_t now_ns)
+{
+    struct redlock__claim *claim = calloc(1, sizeof *claim);
+
+    if (claim == NULL || (claim->imported_value = strdup(ticket->value)) == NULL) {
+        free(claim);
+        return NULL;
+    }
+    claim->lease = lease;
+    claim->was_held = true;
+    claim->written = nodes;
+    claim->distrusted = ticket->distrusted;
+    claim->pinned_ttl_ms = ticket->pinned_ttl_ms;
+    redlock__claim_extend_sent(claim, redlock__max(ticket->ttl_ms, ttl_ms), now_ns);
+    redlock__claim_start_hold(claim, ticket->hold_ms, now_ns);
+    return claim;
+}
+
+void redlock__claim_free(struct redlock__claim *claim)
+{
+    free(claim->imported_value);
+    free(claim);
+}
+
+void redlock__claim_ref(struct redlock__claim *claim, uint32_t count)
+{
+    claim->requests += count;
+}
+
+void redlock__claim_unref(struct redlock__claim *claim)
+{
+    assert(claim->requests > 0);
+    claim->requests--;
+}
+
+void redlock__claim_forget_lease(struct redlock__claim *claim)
+{
+    claim->lease = NULL;
+}
 
 struct redlock__value redlock__claim_value(const struct redlock__claim *claim)
 {
@@ -85,6 +144,21 @@ bool redlock__claim_allows_ttl(const struct redlock__claim *claim, int64_t ttl_m
 }
 
 /* ---- Other events ---- */
+
+void redlock__claim_mark_held(struct redlock__claim *claim)
+{
+    claim->was_held = true;
+}
+
+void redlock__claim_distrust(struct redlock__claim *claim, uint32_t nodes)
+{
+    claim->distrusted |= nodes;
+}
+
+void redlock__claim_allow_reordering(struct redlock__claim *claim, uint32_t nodes)
+{
+    claim->reorderable |= nodes;
+}
 
 void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote)
@@ -165,8 +239,8 @@ void redlock__claim_release_sent(struct redlock__claim *claim, uint32_t nodes)
     claim->retry &= ~nodes;
 }
 
-uint32_t redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t nodes,
-                                             redlock_vote vote, bool transient)
+void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t nodes,
+                                         redlock_vote vote, bool transient, int64_t retry_ns)
 {
     uint32_t overtaking = claim->reorderable & claim->set_pending;
     uint32_t retry = vote == REDLOCK_VOTE_ERROR ? nodes : nodes & overtaking;
@@ -178,7 +252,8 @@ uint32_t redlock__claim_handle_release_reply(struct redlock__claim *claim, uint3
     claim->retried |= retry;
     claim->retry |= retry;
     claim->unreleased &= ~(nodes & ~retry);
-    return retry;
+    if (retry != 0)
+        claim->retry_ns = retry_ns;
 }
 
 int64_t redlock__claim_next_deadline(const struct redlock__claim *claim)

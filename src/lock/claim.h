@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lock/ticket.h"
 #include "proto/command.h"
 #include "proto/value.h"
 #include "redlock_monitor.h"
@@ -31,17 +32,34 @@
 struct redlock__lease;
 struct redlock__key;
 
+/* Each group of fields has one owner, which tests/scripts/check_owners.sh enforces. */
 struct redlock__claim {
-    struct redlock__timer timer;  /* armed while releases are outstanding; must be first */
-    uint32_t requests;            /* number of pending requests that refer to this claim */
-    struct redlock__link link;    /* in the claim table */
-    struct redlock__key *key;     /* holds a reference */
+    /* Written by engine/claim_table.c. */
+    struct redlock__timer timer; /* armed while releases are outstanding; must be first */
+    struct redlock__link link;
+    struct redlock__key *key; /* holds a reference */
+
+    /* Written by engine/waiter.c. */
+    struct {
+        uint32_t check; /* the node whose release also checks for waiters, as a mask */
+        uint32_t due;   /* the node with a waiter that still needs a wake-up, as a mask */
+    } wakeup;
+
+    /* Written by lock/claim.c. */
     struct redlock__lease *lease; /* receives the votes; NULL after it drops the claim */
+    uint32_t requests;            /* number of pending requests that refer to this claim */
+    bool was_held;                /* the attempt succeeded, so the release should wake a waiter */
+    bool abandoned;               /* the keys are being released */
 
     /* The value is formatted on demand, so that a label costs no memory per lock. */
     uint8_t random[REDLOCK__VALUE_BYTES];
     const char *label;    /* borrowed; may be NULL */
     char *imported_value; /* owned; replaces `random` and `label` unless it is NULL */
+
+    int64_t ttl_ms;        /* longest TTL requested so far */
+    int64_t pinned_ttl_ms; /* longest TTL that may be requested, or 0 for no limit */
+    int64_t last_write_ns; /* time of the latest SET or extend */
+    int64_t hold_until_ns; /* end of the minimum hold, or 0 for none */
 
     /* Node masks. */
     uint32_t written;     /* the key may exist, so the node needs a release */
@@ -57,16 +75,40 @@ struct redlock__claim {
     uint32_t retried;    /* nodes for which a retry has ever been scheduled */
     int64_t retry_ns;    /* time of the next retry */
     int64_t expired_ns;  /* time by which all keys have expired */
-
-    int64_t ttl_ms;            /* longest TTL requested so far */
-    int64_t pinned_ttl_ms;     /* longest TTL that may be requested, or 0 for no limit */
-    int64_t last_write_ns;     /* time of the latest SET or extend */
-    int64_t hold_until_ns;     /* end of the minimum hold, or 0 for none */
-    uint8_t waiter_check_node; /* 1 + the node whose release also checks for waiters, or 0 */
-    uint8_t wakeup_node;       /* 1 + the node with a waiter that still needs a wake-up, or 0 */
-    bool abandoned;            /* the keys are being released */
-    bool was_held;             /* the attempt succeeded, so the release should wake a waiter */
 };
+
+/* Allocate the claim for an attempt of `lease` with the given TTL. `label` is borrowed and may be
+ * NULL. Returns NULL if out of memory. */
+struct redlock__claim *redlock__claim_new(struct redlock__lease *lease,
+                                          const uint8_t random[REDLOCK__VALUE_BYTES],
+                                          const char *label, int64_t ttl_ms);
+
+/* Allocate the claim for a lock that `lease` imports. Any of `nodes` may have the key, for up to
+ * ttl_ms from now. Returns NULL if out of memory. */
+struct redlock__claim *redlock__claim_import(struct redlock__lease *lease,
+                                             const struct redlock__ticket *ticket, uint32_t nodes,
+                                             int64_t ttl_ms, int64_t now_ns);
+
+/* Free a claim's memory. The caller is responsible for its key reference, link and timer. */
+void redlock__claim_free(struct redlock__claim *claim);
+
+/* Count `count` more pending requests, which keep the claim alive. */
+void redlock__claim_ref(struct redlock__claim *claim, uint32_t count);
+
+/* Count one pending request less. */
+void redlock__claim_unref(struct redlock__claim *claim);
+
+/* Stop passing votes to the lease. */
+void redlock__claim_forget_lease(struct redlock__claim *claim);
+
+/* Record that the attempt has succeeded. */
+void redlock__claim_mark_held(struct redlock__claim *claim);
+
+/* Make extends skip `nodes`, where the key may come from a snapshot. */
+void redlock__claim_distrust(struct redlock__claim *claim, uint32_t nodes);
+
+/* Record that a SET for `nodes` uses another connection than a release would. */
+void redlock__claim_allow_reordering(struct redlock__claim *claim, uint32_t nodes);
 
 /* Return the value that identifies the lock's owner, as the nodes store it. */
 struct redlock__value redlock__claim_value(const struct redlock__claim *claim);
@@ -133,11 +175,11 @@ uint32_t redlock__claim_due_releases(const struct redlock__claim *claim, int64_t
  * already be marked for release. */
 void redlock__claim_release_sent(struct redlock__claim *claim, uint32_t nodes);
 
-/* Record the reply of `nodes` to a release. Returns the nodes that need another release, for which
- * the caller must set retry_ns. A `transient` error is always retried. Any other error, or a
- * release that may have overtaken its SET, is retried once. */
-uint32_t redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t nodes,
-                                             redlock_vote vote, bool transient);
+/* Record the reply of `nodes` to a release, and repeat it at retry_ns if necessary. A `transient`
+ * error is always retried. Any other error, or a release that may have overtaken its SET, is
+ * retried once. */
+void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t nodes,
+                                         redlock_vote vote, bool transient, int64_t retry_ns);
 
 /* Return the time of the next release retry or of the keys' expiry, whichever is first. Returns
  * REDLOCK__NEVER if no release is outstanding. */

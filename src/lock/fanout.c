@@ -18,7 +18,7 @@ uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__c
     args.key_len = claim->key->len;
     args.value = value.text;
     sent = redlock__conn_set_request(conns, nodes, &tag, &args, deadline_ns, now_ns);
-    claim->requests += redlock__count_nodes(sent);
+    redlock__claim_ref(claim, redlock__count_nodes(sent));
     return sent;
 }
 

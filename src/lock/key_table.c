@@ -176,7 +176,7 @@ static void start_fairness_delay(struct redlock__key *key, const struct redlock_
 
     if (contention != NULL)
         contention->not_before_ns =
-            redlock__add_saturating(now_ns, redlock__ms_to_ns(lease->retry_base_ms));
+            redlock__add_saturating(now_ns, redlock__ms_to_ns(lease->backoff.base_ms));
 }
 
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
@@ -205,8 +205,8 @@ bool redlock__queue_has_successor(const struct redlock__key *key,
 
     /* The release of an imported lease may delete the local owner's own key. */
     if (key->owner != NULL && key->owner != lease)
-        return lease == NULL || !lease->imported;
-    return head != NULL && head != lease && head->retry_ns <= now_ns &&
+        return lease == NULL || !lease->ticket.imported;
+    return head != NULL && head != lease && head->backoff.retry_ns <= now_ns &&
            (key->owner == NULL ? redlock__key_contention(key)->not_before_ns <= now_ns
                                : key->handovers + 1 < REDLOCK__MAX_HANDOVERS);
 }
@@ -227,13 +227,9 @@ bool redlock__queue_inherit_outage(struct redlock__lease *lease)
     const struct redlock__lease *ahead = key->owner != NULL ? key->owner : redlock__queue_head(key);
 
     if (ahead == NULL || ahead == lease || ahead->op != REDLOCK__OP_ACQUIRE ||
-        ahead->last_reason != REDLOCK_NO_QUORUM)
+        ahead->acquire.last_reason != REDLOCK_NO_QUORUM)
         return false;
-    for (uint32_t i = 0; i < lease->node_count; i++) {
-        redlock__lease_record_vote(lease, UINT32_C(1) << i, ahead->nodes[i].vote,
-                                   redlock__lease_vote_text(ahead, i), 0);
-        lease->nodes[i].elapsed_us = ahead->nodes[i].elapsed_us;
-    }
+    redlock__lease_report_outage(lease, ahead);
     return true;
 }
 
@@ -241,6 +237,6 @@ int64_t redlock__queue_next_attempt(const struct redlock__key *key)
 {
     if (key->owner != NULL || redlock__list_is_empty(&key->queue))
         return REDLOCK__NEVER;
-    return redlock__max(redlock__queue_head(key)->retry_ns,
+    return redlock__max(redlock__queue_head(key)->backoff.retry_ns,
                         redlock__key_contention(key)->not_before_ns);
 }

@@ -102,9 +102,8 @@ bool redlock__queue_has_successor(const struct redlock__key *key,
  * the local lease allowed to acquire or hold the key, it gives up that role. */
 void redlock__queue_join(struct redlock__lease *lease, bool at_head);
 
-/* If `lease` is behind another local acquire whose last attempt found no quorum, copy that
- * acquire's per-node results to it and return true. An outage must not be reported as a busy lock.
- */
+/* If `lease` is behind another local acquire whose last attempt found no quorum, report that outage
+ * as its own and return true. An outage must not look like a busy lock. */
 bool redlock__queue_inherit_outage(struct redlock__lease *lease);
 
 /* Return when the first lease waiting for the key may start an attempt: after its backoff and any

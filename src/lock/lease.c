@@ -14,7 +14,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lock/backoff.h"
 #include "lock/validity.h"
 #include "proto/fence.h"
 
@@ -96,7 +95,7 @@ static void lose_lease(struct redlock__lease *lease, int reason)
     lease->state = REDLOCK__LEASE_LOST;
     lease->expired = reason == REDLOCK_EXPIRED;
     lease->deadline_ns = 0;
-    lease->renew_ns = REDLOCK__NEVER;
+    lease->renewal.due_ns = REDLOCK__NEVER;
     lease->events &= ~(uint32_t)REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
     /* The application may rely on a deadline that it read earlier, so the keys stay until
      * promised_ns. */
@@ -109,22 +108,26 @@ static void lose_lease(struct redlock__lease *lease, int reason)
  * the lock or saw another owner, and REDLOCK_EXPIRED otherwise. */
 static int missing_key_reason(const struct redlock__lease *lease, bool other_owner)
 {
-    return lease->promised_ns != 0 || other_owner ? REDLOCK_LOST : REDLOCK_EXPIRED;
+    return lease->was_held || other_owner ? REDLOCK_LOST : REDLOCK_EXPIRED;
 }
 
-/* Return true if the lease relies on a quorum of nodes to keep its key: it is held, renewing or
- * imported, and no release has started. */
-static bool has_counted_set(const struct redlock__lease *lease)
+bool redlock__lease_has_counted_set(const struct redlock__lease *lease)
 {
     return (lease->state == REDLOCK__LEASE_RENEWING || lease->state == REDLOCK__LEASE_HELD ||
             lease->state == REDLOCK__LEASE_IMPORTED) &&
            lease->op != REDLOCK__OP_RELEASE;
 }
 
+bool redlock__lease_has_deadline(const struct redlock__lease *lease)
+{
+    return lease->was_held && redlock__lease_has_counted_set(lease);
+}
+
 int64_t redlock__lease_longest_ttl_ms(const struct redlock__lease *lease)
 {
-    return has_counted_set(lease) ? redlock__max(lease->ttl_ms, lease->extend_ttl_ms)
-                                  : lease->ttl_ms;
+    return redlock__lease_has_counted_set(lease)
+               ? redlock__max(lease->ttl_ms, lease->renewal.round_ttl_ms)
+               : lease->ttl_ms;
 }
 
 bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns)
@@ -208,12 +211,12 @@ static void recheck_validity(struct redlock__lease *lease, int64_t now_ns)
 {
     int64_t expiry_ns = quorum_expiry(lease);
 
-    if (lease->deadline_ns == 0)
+    if (!redlock__lease_has_deadline(lease))
         return;
     if (expiry_ns < lease->deadline_ns) {
         move_deadline(lease, expiry_ns);
-        if (lease->renews && lease->state == REDLOCK__LEASE_HELD)
-            lease->renew_ns = now_ns;
+        if (lease->renewal.enabled && lease->state == REDLOCK__LEASE_HELD)
+            lease->renewal.due_ns = now_ns;
     }
     if (!redlock__lease_is_held(lease, now_ns))
         lose_lease(lease, REDLOCK_LOST);
@@ -227,9 +230,9 @@ static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes
 {
     lease->counted &= ~nodes;
     lease->awaited &= ~nodes;
-    if (!has_counted_set(lease))
+    if (!redlock__lease_has_counted_set(lease))
         return;
-    lease->may_join &= ~nodes;
+    lease->renewal.may_join &= ~nodes;
     if (redlock__count_nodes(lease->counted) < lease->quorum)
         lose_lease(lease, missing_key_reason(lease, lease->saw_other_owner));
     else
@@ -239,13 +242,13 @@ static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                                       int64_t now_ns)
 {
-    if (!has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
+    if (!redlock__lease_has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
     lease->nodes[node].expiry_ns = redlock__add_saturating(lease->nodes[node].expiry_ns, -jump_ns);
     lease->nodes[node].clock_jump_ns =
         redlock__add_saturating(lease->nodes[node].clock_jump_ns, jump_ns);
     /* A held lock must not wait for better votes, because its deadline is approaching. */
-    if (lease->deadline_ns == 0)
+    if (!redlock__lease_has_deadline(lease))
         lease->round.jumped |= UINT32_C(1) << node;
     else
         recheck_validity(lease, now_ns);
@@ -264,7 +267,7 @@ int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
 
 /* ---- Allocation ---- */
 
-struct redlock__lease *redlock__lease_new(uint32_t node_count,
+struct redlock__lease *redlock__lease_new(uint32_t node_count, uint32_t quorum,
                                           const struct redlock__lease_config *config,
                                           const uint32_t *node_ppm)
 {
@@ -273,17 +276,18 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count,
     if (lease == NULL)
         return NULL;
     lease->node_count = node_count;
+    lease->quorum = quorum;
+    lease->user = config->user;
     lease->node_ppm = node_ppm;
     lease->min_validity_ms = config->min_validity_ms;
     lease->min_hold_ms = config->min_hold_ms;
     lease->max_hold_ms = config->max_hold_ms;
-    lease->retry_base_ms = config->retry_base_ms;
-    lease->retry_cap_ms = config->retry_cap_ms;
+    redlock__backoff_init(&lease->backoff, config->retry_base_ms, config->retry_cap_ms);
     lease->hold_limit_ns = REDLOCK__NEVER;
     lease->ttl_ms = config->ttl_ms;
-    lease->renews = config->renew || config->provisional;
+    lease->renewal.enabled = config->renew || config->provisional;
     lease->provisional = config->provisional;
-    lease->fenced = config->fence;
+    lease->fencing.enabled = config->fence;
     for (uint32_t i = 0; i < node_count; i++)
         lease->nodes[i].elapsed_us = -1;
     return lease;
@@ -293,8 +297,46 @@ void redlock__lease_free(struct redlock__lease *lease)
 {
     for (uint32_t i = 0; i < lease->node_count; i++)
         free(lease->nodes[i].text);
-    free(lease->imported_runs);
+    free(lease->ticket.runs);
     free(lease);
+}
+
+/* ---- Outputs ---- */
+
+uint32_t redlock__lease_take_wants(struct redlock__lease *lease, uint32_t wants)
+{
+    wants &= lease->wants;
+    lease->wants &= ~wants;
+    return wants;
+}
+
+uint32_t redlock__lease_take_refill(struct redlock__lease *lease)
+{
+    uint32_t nodes = lease->renewal.refill;
+
+    lease->renewal.refill = 0;
+    return nodes;
+}
+
+redlock_event redlock__lease_take_event(struct redlock__lease *lease)
+{
+    static const redlock_event events[] = {REDLOCK_EVENT_SHORTENED, REDLOCK_EVENT_RENEWAL_FAILING,
+                                           REDLOCK_EVENT_RENEWED, REDLOCK_EVENT_LOST,
+                                           REDLOCK_EVENT_DONE};
+    uint32_t bits = lease->events;
+
+    lease->events &= bits - 1;
+    return bits == 0 ? REDLOCK_EVENT_NONE : events[redlock__first_node(bits)];
+}
+
+struct redlock__claim *redlock__lease_drop_claim(struct redlock__lease *lease)
+{
+    struct redlock__claim *claim = lease->claim;
+
+    if (claim != NULL)
+        redlock__claim_forget_lease(claim);
+    lease->claim = NULL;
+    return claim;
 }
 
 /* ---- Rounds ---- */
@@ -305,7 +347,6 @@ static void begin_round(struct redlock__lease *lease, enum redlock__command comm
                         uint32_t counted, int64_t now_ns)
 {
     lease->round_no++;
-    lease->slowed = false;
     lease->round_command = command;
     redlock__round_begin(&lease->round, lease->quorum, counted, all_nodes(lease), now_ns);
     clear_votes(lease);
@@ -314,17 +355,21 @@ static void begin_round(struct redlock__lease *lease, enum redlock__command comm
 void redlock__lease_begin_commit(struct redlock__lease *lease)
 {
     uint32_t granted = lease->round.ours;
-    uint32_t committed = granted & ~lease->uncommitted;
+    uint32_t committed = granted & ~lease->fencing.uncommitted;
     uint32_t jumped = lease->round.jumped;
 
-    assert(lease->state == REDLOCK__LEASE_ACQUIRING && lease->fenced);
-    lease->wants &= ~(uint32_t)REDLOCK__WANT_COMMIT;
+    assert(lease->state == REDLOCK__LEASE_ACQUIRING && lease->fencing.enabled);
     lease->round_no++;
     lease->round_command = REDLOCK__CMD_FENCE_COMMIT;
     redlock__round_begin(&lease->round, lease->quorum, lease->round.counted, all_nodes(lease),
                          lease->round.start_ns);
     lease->round.jumped = jumped;
     (void)redlock__round_vote(&lease->round, committed, REDLOCK_VOTE_OURS);
+}
+
+void redlock__lease_commit_sent(struct redlock__lease *lease, uint32_t nodes)
+{
+    lease->fencing.uncommitted &= ~nodes;
 }
 
 /* Return max(ttl_ms - min_validity_ms, 1) / divisor in nanoseconds: a fraction of the time for
@@ -351,9 +396,9 @@ static bool clock_jumped_in_round(const struct redlock__lease *lease)
  * validity already reaches the maximum hold time. */
 static void schedule_renewal(struct redlock__lease *lease, int64_t from_ns, int64_t delay_ns)
 {
-    lease->renew_ns = REDLOCK__NEVER;
-    if (lease->renews && lease->deadline_ns < lease->hold_limit_ns)
-        lease->renew_ns =
+    lease->renewal.due_ns = REDLOCK__NEVER;
+    if (lease->renewal.enabled && lease->deadline_ns < lease->hold_limit_ns)
+        lease->renewal.due_ns =
             redlock__add_saturating(from_ns, clock_jumped_in_round(lease) ? 0 : delay_ns);
 }
 
@@ -364,26 +409,33 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
     lease->state = REDLOCK__LEASE_WAITING;
     lease->op = REDLOCK__OP_ACQUIRE;
     lease->result = REDLOCK_PENDING;
-    lease->last_reason = REDLOCK_PENDING;
-    lease->retry_ns = now_ns;
-    lease->single_attempt = wait_ms == 0;
-    lease->wait_until_ns = REDLOCK__NEVER;
-    if (wait_ms > 0)
-        lease->wait_until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(wait_ms));
+    lease->acquire.last_reason = REDLOCK_PENDING;
+    redlock__backoff_start(&lease->backoff, wait_ms, now_ns);
+}
+
+void redlock__lease_report_outage(struct redlock__lease *lease, const struct redlock__lease *ahead)
+{
+    lease->acquire.last_reason = REDLOCK_NO_QUORUM;
+    for (uint32_t i = 0; ahead != NULL && i < lease->node_count; i++) {
+        redlock__lease_record_vote(lease, redlock__node_bit(i), ahead->nodes[i].vote,
+                                   redlock__lease_vote_text(ahead, i), 0);
+        lease->nodes[i].elapsed_us = ahead->nodes[i].elapsed_us;
+    }
 }
 
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
-                                  int64_t grant_timeout_ns, int64_t now_ns)
+                                  uint32_t young, int64_t grant_timeout_ns, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_WAITING && lease->claim == NULL);
     lease->claim = claim;
     lease->state = REDLOCK__LEASE_ACQUIRING;
     lease->counted = 0;
     lease->awaited = all_nodes(lease);
-    lease->grant_timeout_ns = grant_timeout_ns;
-    lease->fence = 0;
-    begin_round(lease, lease->fenced ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
+    lease->acquire.grant_timeout_ns = grant_timeout_ns;
+    lease->fencing.token = 0;
+    begin_round(lease, lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
                 all_nodes(lease), now_ns);
+    lease->round.young = young;
 }
 
 /* End the lease, discard its fencing token and fail its acquire with `reason`. Does not release any
@@ -391,7 +443,7 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
 static void give_up_acquire(struct redlock__lease *lease, int reason)
 {
     lease->state = REDLOCK__LEASE_ENDED;
-    lease->fence = 0; /* The fencing token may be uncommitted. */
+    lease->fencing.token = 0; /* The fencing token may be uncommitted. */
     finish_operation(lease, reason);
 }
 
@@ -400,8 +452,10 @@ static void give_up_acquire(struct redlock__lease *lease, int reason)
 static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
                              int64_t now_ns)
 {
-    lease->last_reason = reason;
-    if (!redlock__backoff_begin(lease, random, now_ns))
+    lease->acquire.last_reason = reason;
+    if (redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
+        lease->state = REDLOCK__LEASE_WAITING;
+    else
         give_up_acquire(lease, reason);
 }
 
@@ -410,13 +464,13 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
  * any other owner's key. */
 static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *random, int64_t now_ns)
 {
-    lease->busy_nodes = lease->round.other_owner;
+    lease->acquire.busy_nodes = lease->round.other_owner;
     lease->counted = lease->awaited = 0;
-    lease->fence = 0;
+    lease->fencing.token = 0;
     lease->wants &= ~(uint32_t)REDLOCK__WANT_COMMIT;
     lease->wants |= REDLOCK__WANT_ABANDON;
     retry_or_give_up(lease, reason, random, now_ns);
-    if (lease->state == REDLOCK__LEASE_WAITING && lease->busy_nodes != 0)
+    if (lease->state == REDLOCK__LEASE_WAITING && lease->acquire.busy_nodes != 0)
         lease->wants |= REDLOCK__WANT_TTL_HINT;
 }
 
@@ -429,8 +483,8 @@ static bool choose_fence(struct redlock__lease *lease)
 
     for (uint32_t i = 0; i < lease->node_count; i++)
         proposals[i] = lease->nodes[i].fence;
-    lease->fence = redlock__fence_choose(proposals, lease->round.ours, &committed);
-    lease->uncommitted = all_nodes(lease) & ~committed;
+    lease->fencing.token = redlock__fence_choose(proposals, lease->round.ours, &committed);
+    lease->fencing.uncommitted = all_nodes(lease) & ~committed;
     lease->wants |= REDLOCK__WANT_COMMIT;
     return redlock__count_nodes(committed) >= lease->quorum;
 }
@@ -479,6 +533,8 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
         return;
     }
     assert(redlock__count_nodes(lease->counted) >= lease->quorum);
+    lease->was_held = true;
+    redlock__claim_mark_held(lease->claim);
     if (!lease->provisional)
         redlock__claim_start_hold(lease->claim, lease->min_hold_ms, now_ns);
     lease->state = REDLOCK__LEASE_HELD;
@@ -489,30 +545,38 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
 
 void redlock__lease_confirm(struct redlock__lease *lease, bool renew, int64_t now_ns)
 {
-    assert(lease->provisional && has_counted_set(lease));
+    assert(lease->provisional && redlock__lease_has_counted_set(lease));
     lease->provisional = false;
     redlock__claim_start_hold(lease->claim, lease->min_hold_ms, now_ns);
     set_hold_limit(lease, now_ns);
     /* The application has not seen a deadline yet, so lowering it raises no event. */
     lease->deadline_ns = redlock__min(lease->deadline_ns, lease->hold_limit_ns);
     lease->promised_ns = lease->deadline_ns;
-    lease->failing = false;
-    lease->renews = renew;
+    lease->renewal.failing = false;
+    lease->renewal.enabled = renew;
     if (!renew) {
-        lease->renew_ns = REDLOCK__NEVER;
+        lease->renewal.due_ns = REDLOCK__NEVER;
         lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
     }
 }
 
 /* ---- Extend ---- */
 
-void redlock__lease_start_imported(struct redlock__lease *lease, uint32_t counted)
+bool redlock__lease_start_imported(struct redlock__lease *lease, struct redlock__claim *claim,
+                                   const struct redlock__ticket *ticket)
 {
     lease->state = REDLOCK__LEASE_IMPORTED;
-    lease->imported = true;
     lease->result = REDLOCK_OK;
-    lease->counted = counted;
-    lease->renew_ns = REDLOCK__NEVER;
+    lease->claim = claim;
+    lease->counted = ticket->counted;
+    lease->renewal.due_ns = REDLOCK__NEVER;
+    lease->fencing.token = ticket->fence;
+    lease->fencing.enabled = ticket->fence != 0;
+    lease->ticket.imported = true;
+    lease->ticket.runs = malloc(sizeof ticket->runs);
+    if (lease->ticket.runs != NULL)
+        memcpy(lease->ticket.runs, ticket->runs, sizeof ticket->runs);
+    return lease->ticket.runs != NULL;
 }
 
 void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms)
@@ -523,14 +587,14 @@ void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms)
         finish_operation(lease, redlock__lease_lost_reason(lease));
         return;
     }
-    lease->wanted_ttl_ms = ttl_ms;
+    lease->renewal.wanted_ttl_ms = ttl_ms;
     lease->wants |= REDLOCK__WANT_EXTEND;
 }
 
 void redlock__lease_apply_shorter_ttl(struct redlock__lease *lease, uint32_t drift_ppm,
                                       int64_t now_ns)
 {
-    int64_t ttl_ms = lease->op == REDLOCK__OP_EXTEND ? lease->wanted_ttl_ms : lease->ttl_ms;
+    int64_t ttl_ms = lease->op == REDLOCK__OP_EXTEND ? lease->renewal.wanted_ttl_ms : lease->ttl_ms;
 
     lower_deadline(lease, redlock__deadline(now_ns, ttl_ms, drift_ppm));
 }
@@ -539,9 +603,10 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
 {
     assert(lease->state == REDLOCK__LEASE_HELD || lease->state == REDLOCK__LEASE_IMPORTED);
     assert(lease->claim != NULL);
-    lease->automatic = lease->op != REDLOCK__OP_EXTEND;
-    lease->extend_ttl_ms = lease->automatic ? lease->ttl_ms : lease->wanted_ttl_ms;
-    lease->may_join = lease->claim->confirmed & voters;
+    lease->renewal.automatic = lease->op != REDLOCK__OP_EXTEND;
+    lease->renewal.round_ttl_ms =
+        lease->renewal.automatic ? lease->ttl_ms : lease->renewal.wanted_ttl_ms;
+    lease->renewal.may_join = lease->claim->confirmed & voters;
     lease->state = REDLOCK__LEASE_RENEWING;
     /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
     begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
@@ -553,15 +618,16 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
  * pending. */
 static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
 {
-    lease->counted |= lease->round.ours & lease->may_join & replied;
-    set_node_expiry(lease, lease->counted & lease->round.ours & replied, lease->extend_ttl_ms);
+    lease->counted |= lease->round.ours & lease->renewal.may_join & replied;
+    set_node_expiry(lease, lease->counted & lease->round.ours & replied,
+                    lease->renewal.round_ttl_ms);
     update_deadline(lease);
     /* Never set the key again where an earlier SET may still arrive. An importer cannot know
      * which nodes are affected. */
-    if (lease->imported)
+    if (lease->ticket.imported)
         return;
-    lease->refill |= lease->round.free & replied & ~lease->claim->set_pending;
-    if (lease->refill != 0)
+    lease->renewal.refill |= lease->round.free & replied & ~lease->claim->set_pending;
+    if (lease->renewal.refill != 0)
         lease->wants |= REDLOCK__WANT_REFILL;
 }
 
@@ -570,20 +636,19 @@ static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
  * consecutive failed renewals raises the FAILING event. */
 static void fail_extend(struct redlock__lease *lease, int64_t now_ns)
 {
-    bool was_held = lease->deadline_ns != 0;
     /* The requested TTL may be longer than the one in effect. */
-    int64_t ttl_ms = redlock__min(lease->extend_ttl_ms, lease->ttl_ms);
+    int64_t ttl_ms = redlock__min(lease->renewal.round_ttl_ms, lease->ttl_ms);
 
-    lease->state = was_held ? REDLOCK__LEASE_HELD : REDLOCK__LEASE_IMPORTED;
-    if (was_held)
+    lease->state = lease->was_held ? REDLOCK__LEASE_HELD : REDLOCK__LEASE_IMPORTED;
+    if (lease->was_held)
         schedule_renewal(lease, now_ns, ttl_fraction_ns(lease, ttl_ms, RETRY_DIVISOR));
-    if (!lease->automatic) {
+    if (!lease->renewal.automatic) {
         finish_operation(lease, REDLOCK_NO_QUORUM);
         return;
     }
-    if (!lease->failing)
+    if (!lease->renewal.failing)
         lease->events |= REDLOCK__EVENT_BIT_FAILING;
-    lease->failing = true;
+    lease->renewal.failing = true;
 }
 
 /* Conclude an extend that the votes have decided. On success, adopt the new TTL and deadline,
@@ -597,9 +662,10 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
         fail_extend(lease, now_ns);
         return;
     }
-    if (lease->deadline_ns == 0)
+    if (!lease->was_held)
         set_hold_limit(lease, lease->round.start_ns);
-    lease->ttl_ms = lease->extend_ttl_ms;
+    lease->was_held = true;
+    lease->ttl_ms = lease->renewal.round_ttl_ms;
     apply_extend_replies(lease, all_nodes(lease));
     schedule_renewal(lease, lease->round.start_ns,
                      ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR));
@@ -609,8 +675,8 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
     }
     assert(redlock__count_nodes(lease->counted) >= lease->quorum);
     lease->state = REDLOCK__LEASE_HELD;
-    lease->failing = false;
-    if (lease->automatic)
+    lease->renewal.failing = false;
+    if (lease->renewal.automatic)
         lease->events |= REDLOCK__EVENT_BIT_RENEWED;
     else
         finish_operation(lease, REDLOCK_OK);
@@ -623,7 +689,7 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
 static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                            int64_t now_ns)
 {
-    if (!has_counted_set(lease))
+    if (!redlock__lease_has_counted_set(lease))
         return;
     if (vote == REDLOCK_VOTE_OTHER_OWNER)
         lease->saw_other_owner = true;
@@ -638,7 +704,7 @@ void redlock__lease_start_release(struct redlock__lease *lease)
 {
     lease->op = REDLOCK__OP_RELEASE;
     lease->result = REDLOCK_PENDING;
-    lease->renew_ns = REDLOCK__NEVER;
+    lease->renewal.due_ns = REDLOCK__NEVER;
     if (lease->state == REDLOCK__LEASE_LOST) {
         lease->state = REDLOCK__LEASE_ENDED;
         lease->wants = lease->claim != NULL ? REDLOCK__WANT_ABANDON : 0;
@@ -655,6 +721,7 @@ void redlock__lease_start_release(struct redlock__lease *lease)
 void redlock__lease_begin_release(struct redlock__lease *lease, int64_t now_ns)
 {
     assert(lease->op == REDLOCK__OP_RELEASE && lease->deadline_ns == 0);
+    lease->wants = 0;
     lease->state = REDLOCK__LEASE_RELEASING;
     begin_round(lease, REDLOCK__CMD_RELEASE, all_nodes(lease), now_ns);
 }
@@ -712,17 +779,17 @@ static void record_fencing_reply(struct redlock__lease *lease,
     if (vote->command != REDLOCK__CMD_FENCE_COMMIT && vote->command != REDLOCK__CMD_FENCE_ACQUIRE)
         return;
     if (vote->command == REDLOCK__CMD_FENCE_COMMIT) {
-        lease->uncommitted &= ~vote->nodes;
+        lease->fencing.uncommitted &= ~vote->nodes;
         return;
     }
     if (vote->round_no == lease->round_no) {
         lease->nodes[redlock__first_node(vote->nodes)].fence = vote->fence;
     }
-    if (!has_counted_set(lease) || lease->fence == 0)
+    if (!redlock__lease_has_counted_set(lease) || lease->fencing.token == 0)
         return;
     /* A counter at or above the fencing token needs no commit. */
-    if (vote->fence >= lease->fence)
-        lease->uncommitted &= ~vote->nodes;
+    if (vote->fence >= lease->fencing.token)
+        lease->fencing.uncommitted &= ~vote->nodes;
     else
         lease->wants |= REDLOCK__WANT_COMMIT;
 }
@@ -739,9 +806,9 @@ static void count_timely_grant(struct redlock__lease *lease, const struct redloc
     if (nodes == 0)
         return;
     lease->awaited &= ~nodes;
-    if (vote->vote == REDLOCK_VOTE_OURS && now_ns <= lease->grant_timeout_ns) {
+    if (vote->vote == REDLOCK_VOTE_OURS && now_ns <= lease->acquire.grant_timeout_ns) {
         lease->counted |= nodes;
-    } else if (has_counted_set(lease) && lease->state == REDLOCK__LEASE_RENEWING &&
+    } else if (redlock__lease_has_counted_set(lease) && lease->state == REDLOCK__LEASE_RENEWING &&
                redlock__round_exclude(&lease->round, nodes)) {
         finish_extend(lease, now_ns);
     }
@@ -750,7 +817,7 @@ static void count_timely_grant(struct redlock__lease *lease, const struct redloc
 void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns)
 {
-    if (vote->vote == REDLOCK_VOTE_OURS && lease->fenced)
+    if (vote->vote == REDLOCK_VOTE_OURS && lease->fencing.enabled)
         record_fencing_reply(lease, vote);
     if (vote->command == REDLOCK__CMD_SET || vote->command == REDLOCK__CMD_FENCE_ACQUIRE)
         count_timely_grant(lease, vote, now_ns);
@@ -772,7 +839,7 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
                                      int64_t now_ns)
 {
-    if (!has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
+    if (!redlock__lease_has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
         return;
     if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.pending >> node & 1) != 0)
         redlock__lease_record_vote(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
@@ -797,10 +864,10 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
         lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
         /* Renew now. A due renewal may have merged with the cancelled extend, or the extend may
          * have shortened the deadline. */
-        if (lease->renews && lease->state == REDLOCK__LEASE_HELD &&
+        if (lease->renewal.enabled && lease->state == REDLOCK__LEASE_HELD &&
             lease->deadline_ns < lease->hold_limit_ns)
             lease->wants |= REDLOCK__WANT_EXTEND;
-        lease->automatic = true;
+        lease->renewal.automatic = true;
         finish_operation(lease, reason);
         break;
     case REDLOCK__OP_RELEASE:
@@ -816,31 +883,33 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
  * REDLOCK__NEVER if it is not held. */
 static int64_t held_until(const struct redlock__lease *lease)
 {
-    if (lease->deadline_ns == 0)
+    if (!redlock__lease_has_deadline(lease))
         return REDLOCK__NEVER;
     return redlock__held_until(lease->deadline_ns, lease->min_validity_ms);
 }
 
 void redlock__lease_start_detach(struct redlock__lease *lease)
 {
-    lease->renews = false;
+    lease->renewal.enabled = false;
     if (lease->op != REDLOCK__OP_EXTEND)
         lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
-    if (!has_counted_set(lease))
+    if (!redlock__lease_has_counted_set(lease))
         return;
-    lease->renew_ns = REDLOCK__NEVER;
-    lease->detaching = true;
-    lease->grant_timeout_ns = redlock__min(
-        lease->grant_timeout_ns, held_until(lease) - ttl_fraction_ns(lease, lease->ttl_ms, 2));
+    lease->renewal.due_ns = REDLOCK__NEVER;
+    lease->ticket.detaching = true;
+    lease->acquire.grant_timeout_ns =
+        redlock__min(lease->acquire.grant_timeout_ns,
+                     held_until(lease) - ttl_fraction_ns(lease, lease->ttl_ms, 2));
 }
 
 /* Return when a held lease that is being detached for another process stops waiting for the
  * remaining replies to its acquire. Returns REDLOCK__NEVER if it is not waiting. */
 static int64_t detach_deadline(const struct redlock__lease *lease)
 {
-    bool waiting = lease->detaching && lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0;
+    bool waiting =
+        lease->ticket.detaching && lease->state == REDLOCK__LEASE_HELD && lease->awaited != 0;
 
-    return waiting ? lease->grant_timeout_ns : REDLOCK__NEVER;
+    return waiting ? lease->acquire.grant_timeout_ns : REDLOCK__NEVER;
 }
 
 int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
@@ -848,10 +917,10 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
     switch (lease->state) {
     case REDLOCK__LEASE_WAITING:
     case REDLOCK__LEASE_ACQUIRING:
-        return lease->wait_until_ns;
+        return lease->backoff.wait_until_ns;
     case REDLOCK__LEASE_HELD:
         return redlock__min(held_until(lease),
-                            redlock__min(lease->renew_ns, detach_deadline(lease)));
+                            redlock__min(lease->renewal.due_ns, detach_deadline(lease)));
     case REDLOCK__LEASE_RENEWING:
         return held_until(lease);
     case REDLOCK__LEASE_LOST:
@@ -869,7 +938,7 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
  * REDLOCK_TIMED_OUT. */
 static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
-    int previous_reason = lease->last_reason;
+    int previous_reason = lease->acquire.last_reason;
 
     if (lease->state == REDLOCK__LEASE_ACQUIRING) {
         if (redlock__round_give_up(&lease->round))
@@ -880,18 +949,19 @@ static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int
             lease->result = previous_reason;
         return;
     }
-    give_up_acquire(lease,
-                    lease->last_reason == REDLOCK_PENDING ? REDLOCK_TIMED_OUT : lease->last_reason);
+    give_up_acquire(lease, lease->acquire.last_reason == REDLOCK_PENDING
+                               ? REDLOCK_TIMED_OUT
+                               : lease->acquire.last_reason);
 }
 
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns)
 {
     int64_t early_ns = redlock__ms_to_ns(lease->ttl_ms) / BATCH_DIVISOR;
 
-    if (lease->state != REDLOCK__LEASE_HELD || lease->renew_ns == REDLOCK__NEVER ||
-        redlock__add_saturating(lease->renew_ns, -early_ns) > now_ns)
+    if (lease->state != REDLOCK__LEASE_HELD || lease->renewal.due_ns == REDLOCK__NEVER ||
+        redlock__add_saturating(lease->renewal.due_ns, -early_ns) > now_ns)
         return false;
-    lease->renew_ns = REDLOCK__NEVER;
+    lease->renewal.due_ns = REDLOCK__NEVER;
     lease->wants |= REDLOCK__WANT_EXTEND;
     return true;
 }
@@ -913,6 +983,6 @@ void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *rand
             lease->wants = REDLOCK__WANT_ABANDON;
         return;
     }
-    lease->renew_ns = REDLOCK__NEVER;
+    lease->renewal.due_ns = REDLOCK__NEVER;
     lease->wants |= REDLOCK__WANT_EXTEND;
 }

@@ -50,6 +50,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lock/backoff.h"
 #include "lock/claim.h"
 #include "lock/round.h"
 #include "proto/command.h"
@@ -105,10 +106,12 @@ struct redlock__lease_config {
     bool renew;              /* renew automatically */
     bool fence;              /* obtain a fencing token */
     bool provisional;        /* renew, and apply no hold limits, until redlock__lease_confirm() */
+    void *user;              /* stored in the lease */
 };
 
 /* The state of a lease on one node. */
 struct redlock__lease_node {
+    /* Written by lock/lease.c. */
     int64_t expiry_ns;     /* local time until which the node keeps the key, if it is counted */
     int64_t clock_jump_ns; /* total of the node's clock jumps since the round began */
     int64_t fence;         /* fencing token that the node proposed in this round, or 0 */
@@ -117,76 +120,94 @@ struct redlock__lease_node {
     redlock_vote vote;
 };
 
+/* Each group of fields has one owner, which tests/scripts/check_owners.sh enforces. */
 struct redlock__lease {
-    struct redlock__timer timer;          /* next run by the scheduler; must be first */
-    struct redlock__timer throttle_timer; /* armed while the throttle defers a renewal */
-    struct redlock__link event_link;      /* in the lease table's event list */
-    struct redlock__link work_link;       /* in the lease table's work list */
+    /* Written by lock/lease_table.c. */
+    struct redlock__timer timer; /* next run by the scheduler; must be first */
+    struct redlock__link work_link, event_link;
     struct redlock__key *key;             /* holds a reference */
-    struct redlock__claim *claim;         /* NULL before an attempt and once it is dropped */
-    const uint32_t *node_ppm;             /* drift allowance of each node; borrowed */
-    uint32_t *imported_runs;     /* owned run ID digests from the ticket; NULL unless imported */
-    void *user;                  /* the public lock handle */
-    struct redlock__round round; /* the current or most recent round */
+    enum redlock__lease_state last_state; /* as of the last update of the table's counters */
 
-    int64_t ttl_ms; /* TTL of the acquire or of the last successful extend */
-    int64_t min_validity_ms, min_hold_ms, max_hold_ms;
-    int64_t retry_base_ms, retry_cap_ms;
+    /* Written by engine/scheduler.c. */
+    bool reread;               /* the fencing state was read again for this acquire */
     int64_t start_deadline_ns; /* a round that waits for connections begins no later than this */
-    int64_t deadline_ns;       /* end of the validity, or 0 if the lock is not held */
-    int64_t promised_ns;       /* the latest deadline ever reported; 0 if the lock was never held */
-    int64_t hold_limit_ns;     /* latest deadline that max_hold_ms allows, or REDLOCK__NEVER */
 
-    /* Used while acquiring. */
-    struct redlock__link queue_link; /* in the key's queue */
-    int64_t wait_until_ns;           /* end of a timed wait, or REDLOCK__NEVER */
-    int64_t retry_ns;                /* earliest time of the next attempt */
-    uint32_t busy_nodes;             /* nodes with another owner in the last attempt */
-    uint8_t tries;                   /* backoff exponent */
+    /* Written by lock/key_table.c. */
+    struct redlock__link queue_link;
 
-    /* Used while held or imported. */
-    int64_t renew_ns;      /* time of the next renewal, or REDLOCK__NEVER */
-    int64_t wanted_ttl_ms; /* TTL requested by a manual extend */
-    int64_t extend_ttl_ms; /* TTL of the current extend round */
-    uint32_t may_join;     /* voters known to have the key before the current round began */
-    uint32_t refill;       /* nodes that lack the key and should be sent a new SET */
+    /* Written by engine/throttle.c. */
+    struct redlock__timer throttle_timer; /* armed while a renewal is deferred */
 
-    int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
-    uint32_t counted;         /* the counted set */
-    uint32_t awaited;  /* nodes whose reply to the acquire is outstanding and would still count */
-    uint32_t round_no; /* current round, from 1; replies to other rounds do not vote */
-    struct redlock__link replica_link; /* in the queue for a WAIT connection */
+    /* Written by engine/replica_wait.c. */
+    struct redlock__link replica_link;
 
-    int result;      /* result of the last operation, or REDLOCK_PENDING during one */
-    int last_reason; /* why the last attempt failed, or REDLOCK_PENDING if none has */
+    /* Written through lock/backoff.h. */
+    struct redlock__backoff backoff;
+
+    /* Written by lock/lease.c. */
+    void *user;                   /* the public lock handle */
+    struct redlock__claim *claim; /* NULL before an attempt and once it is dropped */
+    const uint32_t *node_ppm;     /* drift allowance of each node; borrowed */
     uint32_t node_count, quorum;
-    uint32_t wants, events; /* REDLOCK__WANT_* and REDLOCK__EVENT_BIT_* flags */
-    enum redlock__command round_command;
-    enum redlock__lease_state state;
-    enum redlock__lease_state stats_state; /* state at the last update of the statistics */
-    enum redlock__lease_op op;
-    bool reread;          /* the fencing state was read again for this acquire */
-    bool single_attempt;  /* the acquire does not retry */
-    bool slowed;          /* the current retry delay was lengthened to rely on a wake-up */
-    bool renews;          /* automatic renewal is on */
-    bool fenced;          /* the lock has or needs a fencing token */
-    bool automatic;       /* the current extend round is a renewal, not a manual extend */
-    bool failing;         /* renewals are failing and the event has been raised */
-    bool imported;        /* created from a ticket; never sets a missing key again */
-    bool provisional;     /* held only while other keys are acquired */
-    bool detaching;       /* a detach has begun */
-    bool saw_other_owner; /* an extend found another owner's key */
-    bool expired;         /* the lease was lost because its deadline passed */
+    int64_t min_validity_ms, min_hold_ms, max_hold_ms;
 
-    uint32_t uncommitted; /* nodes whose counter may be below `fence` */
-    int64_t fence;        /* the fencing token, or 0 until one is chosen */
+    enum redlock__lease_state state;
+    enum redlock__lease_op op;
+    int result;             /* result of the last operation, or REDLOCK_PENDING during one */
+    uint32_t wants, events; /* REDLOCK__WANT_* and REDLOCK__EVENT_BIT_* flags */
+    bool provisional;       /* held only while other keys are acquired */
+    bool was_held;          /* an acquire or extend has succeeded in this process */
+    bool saw_other_owner;   /* an extend found another owner's key */
+    bool expired;           /* the lease was lost because its deadline passed */
+
+    /* The current or most recent round. Replies to other rounds do not vote. */
+    struct redlock__round round;
+    uint32_t round_no; /* from 1 */
+    enum redlock__command round_command;
+
+    /* Validity. */
+    int64_t ttl_ms;        /* TTL of the acquire or of the last successful extend */
+    int64_t deadline_ns;   /* end of the validity; 0 unless redlock__lease_has_deadline() */
+    int64_t promised_ns;   /* the latest deadline ever reported */
+    int64_t hold_limit_ns; /* latest deadline that max_hold_ms allows, or REDLOCK__NEVER */
+    uint32_t counted;      /* the counted set */
+    uint32_t awaited; /* nodes whose reply to the acquire is outstanding and would still count */
+
+    struct {
+        int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
+        int last_reason;          /* why the last attempt failed, or REDLOCK_PENDING if none has */
+        uint32_t busy_nodes;      /* nodes with another owner in the last attempt */
+    } acquire;
+
+    struct {
+        int64_t due_ns;        /* time of the next renewal, or REDLOCK__NEVER */
+        int64_t wanted_ttl_ms; /* TTL requested by a manual extend */
+        int64_t round_ttl_ms;  /* TTL of the current extend round */
+        uint32_t may_join;     /* voters known to have the key before the current round began */
+        uint32_t refill;       /* nodes that lack the key and should be sent a new SET */
+        bool enabled;
+        bool automatic; /* the current extend round is a renewal, not a manual extend */
+        bool failing;   /* renewals are failing and the event has been raised */
+    } renewal;
+
+    struct {
+        int64_t token;        /* 0 until one is chosen */
+        uint32_t uncommitted; /* nodes whose counter may be below the token */
+        bool enabled;
+    } fencing;
+
+    struct {
+        uint32_t *runs; /* owned copy of the ticket's run digests, if imported */
+        bool imported;  /* created from a ticket; never sets a missing key again */
+        bool detaching; /* a detach has begun */
+    } ticket;
 
     struct redlock__lease_node nodes[]; /* node_count entries */
 };
 
 /* Allocate a lease, the state of one lock, which the caller owns. It keeps a pointer to `node_ppm`,
  * each node's clock drift allowance, but not to `config`. Returns NULL if out of memory. */
-struct redlock__lease *redlock__lease_new(uint32_t node_count,
+struct redlock__lease *redlock__lease_new(uint32_t node_count, uint32_t quorum,
                                           const struct redlock__lease_config *config,
                                           const uint32_t *node_ppm);
 
@@ -212,10 +233,10 @@ void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms,
  * stop renewing it unless `renew` is set. */
 void redlock__lease_confirm(struct redlock__lease *lease, bool renew, int64_t now_ns);
 
-/* Put a lease created by redlock_import() into the IMPORTED state, in which it is not valid until
- * an extend succeeds. `counted` is the mask of nodes that counted towards the previous owner's
- * quorum. */
-void redlock__lease_start_imported(struct redlock__lease *lease, uint32_t counted);
+/* Enter IMPORTED with the lock in `ticket`, whose keys `claim` tracks. The lease is not valid until
+ * an extend succeeds. Returns false if out of memory. The lease has the claim in either case. */
+bool redlock__lease_start_imported(struct redlock__lease *lease, struct redlock__claim *claim,
+                                   const struct redlock__ticket *ticket);
 
 /* Start the application's extend to ttl_ms, and request that the scheduler send it. If the lease is
  * LOST, the operation completes at once with REDLOCK_LOST or REDLOCK_EXPIRED. */
@@ -242,17 +263,36 @@ static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
  * replies to the acquire only while half of the TTL remains. */
 void redlock__lease_start_detach(struct redlock__lease *lease);
 
+/* Clear the REDLOCK__WANT_* flags in `wants`, and return those that were set. */
+uint32_t redlock__lease_take_wants(struct redlock__lease *lease, uint32_t wants);
+
+/* Return and forget the nodes on which the key should be set again. */
+uint32_t redlock__lease_take_refill(struct redlock__lease *lease);
+
+/* Remove and return the lease's next event, or return REDLOCK_EVENT_NONE. DONE comes last. */
+redlock_event redlock__lease_take_event(struct redlock__lease *lease);
+
+/* Separate the lease from its claim, and return the claim, which may be NULL. */
+struct redlock__claim *redlock__lease_drop_claim(struct redlock__lease *lease);
+
+/* Make REDLOCK_NO_QUORUM the result of an acquire whose wait ends before its first attempt. If
+ * `ahead` is not NULL, copy the per-node results of that lease, which found no quorum. */
+void redlock__lease_report_outage(struct redlock__lease *lease, const struct redlock__lease *ahead);
+
 /* Enter ACQUIRING and start collecting votes. The lease keeps `claim`, which tracks the attempt's
  * keys. Validity counts from now_ns, which must be read before any request is queued (Redlock step
- * 1). Late grants count until grant_timeout_ns. The caller sends the requests and must report a
- * vote for each node, including the nodes that it skips. */
+ * 1). Late grants count until grant_timeout_ns. round.h explains `young`. The caller sends the
+ * requests and must report a vote for each node, including the nodes that it skips. */
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
-                                  int64_t grant_timeout_ns, int64_t now_ns);
+                                  uint32_t young, int64_t grant_timeout_ns, int64_t now_ns);
 
 /* Start the second step of an acquire with fencing: collect votes on storing the chosen token on
  * the nodes. Validity still counts from the first step. Nodes that granted the lock with that token
- * count as successes at once. Clears the pending commit action; the caller sends the requests. */
+ * count as successes at once. The caller sends the requests. */
 void redlock__lease_begin_commit(struct redlock__lease *lease);
+
+/* Record that the fencing token was sent to `nodes`. Each gets one try, as a quorum is enough. */
+void redlock__lease_commit_sent(struct redlock__lease *lease, uint32_t nodes);
 
 /* Limit the deadline and every node's expiry time to now_ns plus the next extend's TTL, minus
  * drift. Raises the SHORTENED event if the deadline moves. Call it before sending the extend, so
@@ -301,6 +341,14 @@ void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node
 /* Return how many more nodes can lose the key without breaking the lease's quorum, or -1 if the
  * lock is not held. */
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
+
+/* Return true if the lease relies on a quorum of nodes to keep its key: it is held, renewing or
+ * imported, and no release has started. */
+bool redlock__lease_has_counted_set(const struct redlock__lease *lease);
+
+/* Return true if the lease also has a deadline, which an imported one gets from its first extend.
+ */
+bool redlock__lease_has_deadline(const struct redlock__lease *lease);
 
 /* Return true if more than min_validity_ms of validity remains at now_ns. */
 bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns);

@@ -18,8 +18,8 @@ void redlock__lease_table_destroy(struct redlock__lease_table *leases)
 }
 
 int redlock__lease_table_add(struct redlock__lease_table *leases, const void *key, size_t key_len,
-                             const struct redlock__lease_config *config, uint32_t node_count,
-                             const uint32_t *node_ppm, struct redlock__lease **created)
+                             const struct redlock__lease_config *config,
+                             struct redlock__lease **created)
 {
     struct redlock__lease *lease;
 
@@ -27,7 +27,7 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
         return REDLOCK_ERR_LIMIT;
     if (!redlock__timers_reserve(&leases->timers, leases->count + 1))
         return REDLOCK_ERR_MEMORY;
-    lease = redlock__lease_new(node_count, config, node_ppm);
+    lease = redlock__lease_new(leases->node_count, leases->quorum, config, leases->node_ppm);
     if (lease == NULL)
         return REDLOCK_ERR_MEMORY;
     lease->key = redlock__key_ref(&leases->keys, key, key_len);
@@ -35,6 +35,7 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
         redlock__lease_free(lease);
         return REDLOCK_ERR_MEMORY;
     }
+    redlock__lease_table_set_timer(leases, lease, REDLOCK__NEVER);
     leases->count++;
     *created = lease;
     return REDLOCK_OK;
@@ -45,8 +46,8 @@ void redlock__lease_table_remove(struct redlock__lease_table *leases, struct red
     redlock__list_remove(&leases->work, &lease->work_link);
     redlock__list_remove(&leases->events, &lease->event_link);
     redlock__timers_stop(&leases->timers, &lease->timer);
-    leases->renewing -= lease->stats_state == REDLOCK__LEASE_RENEWING;
-    leases->open_rounds -= redlock__lease_in_round(lease->stats_state);
+    leases->renewing -= lease->last_state == REDLOCK__LEASE_RENEWING;
+    leases->open_rounds -= redlock__lease_in_round(lease->last_state);
     leases->count--;
     assert(leases->count > 0 || leases->open_rounds == 0);
 }
@@ -55,6 +56,12 @@ struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table
                                                uint32_t index)
 {
     return (struct redlock__lease *)redlock__timers_at(&leases->timers, index);
+}
+
+void redlock__lease_table_set_timer(struct redlock__lease_table *leases,
+                                    struct redlock__lease *lease, int64_t due_ns)
+{
+    redlock__timers_set(&leases->timers, &lease->timer, due_ns);
 }
 
 void redlock__lease_table_schedule(struct redlock__lease_table *leases,
@@ -94,19 +101,13 @@ void redlock__lease_table_post_events(struct redlock__lease_table *leases,
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
                                               struct redlock__lease **source)
 {
-    static const redlock_event events[] = {REDLOCK_EVENT_SHORTENED, REDLOCK_EVENT_RENEWAL_FAILING,
-                                           REDLOCK_EVENT_RENEWED, REDLOCK_EVENT_LOST,
-                                           REDLOCK_EVENT_DONE};
     struct redlock__lease *lease;
 
     while ((lease = REDLOCK__CONTAINER(leases->events.first, struct redlock__lease, event_link)) !=
            NULL) {
         if (lease->events != 0) {
-            uint32_t first = redlock__first_node(lease->events);
-
-            lease->events &= lease->events - 1;
             *source = lease;
-            return events[first];
+            return redlock__lease_take_event(lease);
         }
         redlock__list_remove(&leases->events, &lease->event_link);
     }
@@ -123,17 +124,15 @@ static void count_failed_attempt(struct redlock__lease_table *leases,
         leases->stats.no_quorum++;
 }
 
-/* Update the statistics and the counts of acquires, extends and releases in progress after a
- * lease's state change. On success, also note that an acquire's release should wake a waiter. */
+/* Update the statistics and the counts of open rounds after a lease's state change. */
 static void count_state_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
 {
-    enum redlock__lease_state old_state = lease->stats_state, new_state = lease->state;
+    enum redlock__lease_state old_state = lease->last_state, new_state = lease->state;
 
-    lease->stats_state = new_state;
+    lease->last_state = new_state;
     leases->open_rounds += redlock__lease_in_round(new_state) - redlock__lease_in_round(old_state);
     if (old_state == REDLOCK__LEASE_ACQUIRING && new_state == REDLOCK__LEASE_HELD) {
         leases->stats.acquired++;
-        lease->claim->was_held = true;
     } else if (old_state == REDLOCK__LEASE_ACQUIRING) {
         count_failed_attempt(leases, lease);
     } else if (old_state == REDLOCK__LEASE_RENEWING) {
@@ -156,6 +155,6 @@ static void count_state_change(struct redlock__lease_table *leases, struct redlo
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease)
 {
-    if (lease->stats_state != lease->state)
+    if (lease->last_state != lease->state)
         count_state_change(leases, lease);
 }

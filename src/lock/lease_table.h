@@ -18,7 +18,9 @@ struct redlock__lease_table {
     struct redlock__timers timers; /* one per lease; also used to enumerate the leases */
     struct redlock__key_table keys;
     uint32_t count;
-    uint32_t max_locks; /* limit on `count` */
+    uint32_t node_count, quorum;
+    const uint32_t *node_ppm; /* drift allowance of each node; borrowed */
+    uint32_t max_locks;       /* limit on `count` */
     struct redlock__list events, work;
     int64_t recheck_ns;   /* when to run the scheduler's current lease again */
     uint32_t open_rounds; /* open acquire and release rounds */
@@ -30,21 +32,24 @@ struct redlock__lease_table {
 /* Free all leases, keys and timers without sending any request. */
 void redlock__lease_table_destroy(struct redlock__lease_table *leases);
 
-/* Create a lease for a copy of `key` and store it in *created. `node_ppm` must outlive it. The
- * caller must arm its timer or schedule it. Returns REDLOCK_OK, REDLOCK_ERR_LIMIT if max_locks
- * leases exist, or REDLOCK_ERR_MEMORY. */
+/* Create a lease for a copy of `key` and store it in *created. Returns REDLOCK_OK,
+ * REDLOCK_ERR_LIMIT if max_locks leases exist, or REDLOCK_ERR_MEMORY. */
 int redlock__lease_table_add(struct redlock__lease_table *leases, const void *key, size_t key_len,
-                             const struct redlock__lease_config *config, uint32_t node_count,
-                             const uint32_t *node_ppm, struct redlock__lease **created);
+                             const struct redlock__lease_config *config,
+                             struct redlock__lease **created);
 
 /* Remove a lease from the table's run queue, event queue, timers and counters. The caller removes
  * it from its key's wait queue, drops its key reference and frees it. */
 void redlock__lease_table_remove(struct redlock__lease_table *leases, struct redlock__lease *lease);
 
-/* Return the lease at `index` in the timer heap, or NULL after the last one. Leases with a stopped
- * timer are not included, and changing a timer changes the order. */
+/* Return the lease at `index` in the timer heap, or NULL after the last one. Changing a timer
+ * changes the order. */
 struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table *leases,
                                                uint32_t index);
+
+/* Make the scheduler run a lease at due_ns, which may be REDLOCK__NEVER. */
+void redlock__lease_table_set_timer(struct redlock__lease_table *leases,
+                                    struct redlock__lease *lease, int64_t due_ns);
 
 /* Queue a lease for the scheduler to run, unless it is NULL or already queued. */
 void redlock__lease_table_schedule(struct redlock__lease_table *leases,
@@ -69,9 +74,8 @@ void redlock__lease_table_post_events(struct redlock__lease_table *leases,
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
                                               struct redlock__lease **source);
 
-/* If the lease changed state since the last call, update the statistics and the counts of acquires,
- * extends and releases in progress. On success, also note that an acquire's release should wake a
- * waiter. */
+/* If the lease changed state since the last call, update the statistics and the counts of open
+ * rounds. */
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
 

@@ -447,7 +447,7 @@ static bool should_keep_sampling(const struct redlock__monitor *monitor)
     const struct redlock__lease *lease;
 
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++)
-        if (lease->deadline_ns != 0)
+        if (redlock__lease_has_deadline(lease))
             return true;
     return needs_samples(monitor);
 }
@@ -621,7 +621,7 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
         const struct redlock__member *member = &monitor->members[i];
         uint32_t run = redlock__ticket_run(member->info.run_id, member->last_promotion);
 
-        if (redlock__ticket_run_changed(lease->imported_runs[i], run) && !member->kept_data)
+        if (redlock__ticket_run_changed(lease->ticket.runs[i], run) && !member->kept_data)
             restarted |= redlock__node_bit(i);
     }
     return restarted & redlock__conn_set_ready(monitor->conns);

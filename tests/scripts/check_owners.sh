@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Checks that only its owner writes each field of a lease or claim.
+#
+# In the headers below, a comment "Written by FILE." names the owner of the fields that follow it.
+# Every source file is compiled against a copy in which the fields of other owners are const.
+set -euo pipefail
+
+headers='lock/lease.h lock/claim.h lock/backoff.h'
+cd "${REDLOCK_SOURCE_DIR:?set it to the source directory}"
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+mkdir "$work/lock"
+read -ra hiredis_flags <<<"$(pkg-config --cflags hiredis)"
+
+restrict_headers() { # restrict_headers OWNER
+    for header in $headers; do
+        awk -v file="$1" '
+            /^};/ || /\/\* Written through / { foreign = 0 }
+            /\/\* Written by / { foreign = $4 != file "." }
+            foreign && /^ +[a-z][^(;]*;/ && !sub(/ \*/, " *const ") { sub(/^ +/, "&const ") }
+            { print }' <(sed -E 's|; +/\*.*\*/$|;|' "src/$header") >"$work/$header"
+    done
+}
+
+compile() { # compile FILE...
+    "${CC:-cc}" -std=c11 -D_GNU_SOURCE -fsyntax-only -pedantic-errors \
+        -I "$work" -I src -I include -I "${REDLOCK_BUILD_DIR:?}/generated" "${hiredis_flags[@]}" "$@"
+}
+
+# shellcheck disable=SC2086
+owners=$(cd src && sed -n 's|.*/\* Written by \(.*\)\. \*/|\1|p' $headers | sort -u)
+for owner in $owners; do
+    restrict_headers "$owner"
+    compile "src/$owner"
+done
+
+restrict_headers nobody
+mapfile -t others < <(printf '%s\n' src/{lock,membership,engine,api}/*.c src/os/io.c | grep -vF "$owners")
+compile "${others[@]}"
+
+plant() { # plant STATEMENT: compiles it in a file that owns nothing
+    printf '#include "lock/lease.h"\nvoid f(struct redlock__lease *lease) { %s; }\n' "$1" >"$work/planted.c"
+    compile "$work/planted.c" 2>/dev/null
+}
+plant '(void)lease->claim->requests' || { echo "a read was rejected"; exit 1; }
+for write in 'lease->wants = 0' 'lease->claim = 0' 'lease->claim->requests++' 'lease->claim->wakeup.due = 0' \
+    'lease->renewal.refill |= 1' 'lease->backoff.tries = 0' 'lease->round.young = 0' 'lease->nodes[0].vote = 0' \
+    'redlock__list_append(0, &lease->work_link)'; do
+    ! plant "$write" || { echo "not detected: $write"; exit 1; }
+done
