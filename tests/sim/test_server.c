@@ -42,18 +42,26 @@ static const char *run_command(struct redlock__bytes *bytes, int64_t now_ns)
 
 static const char *set(const char *value, int64_t ttl_ms, int64_t now_ns)
 {
-    return run_command(redlock__encode_set(&wire, "k", 1, value, ttl_ms), now_ns);
+    return run_command(
+        redlock__encode(
+            &wire, REDLOCK__CMD_SET,
+            &(struct redlock__args){.key = "k", .key_len = 1, .value = value, .numbers = {ttl_ms}}),
+        now_ns);
 }
 
 static const char *get(int64_t now_ns)
 {
-    return run_command(redlock__encode_get(&wire, "k", 1), now_ns);
+    return run_command(
+        redlock__encode(&wire, REDLOCK__CMD_GET, &(struct redlock__args){.key = "k", .key_len = 1}),
+        now_ns);
 }
 
 START_TEST(test_parser_waits_for_a_complete_command)
 {
     struct sim_args args;
-    redlock__encode_set(&wire, "a\r\n\0b", 5, OURS, 1000);
+    redlock__encode(
+        &wire, REDLOCK__CMD_SET,
+        &(struct redlock__args){.key = "a\r\n\0b", .key_len = 5, .value = OURS, .numbers = {1000}});
     for (size_t len = 0; len < wire.len; len++)
         ck_assert_uint_eq(sim_parse(wire.data, len, &args), 0);
     ck_assert_uint_eq(sim_parse(wire.data, wire.len, &args), wire.len);
@@ -96,34 +104,79 @@ START_TEST(test_clock_jumps_and_drift_affect_expiry)
 {
     ck_assert_str_eq(set(OURS, 1000, 0), "+OK");
     sim_server_jump_clock(&server, 500 * SIM_MS);
-    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), 0), ":500");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_PTTL,
+                                                 &(struct redlock__args){.key = "k", .key_len = 1}),
+                                 0),
+                     ":500");
     sim_server_jump_clock(&server, -SIM_S);
-    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), 0), ":1500");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_PTTL,
+                                                 &(struct redlock__args){.key = "k", .key_len = 1}),
+                                 0),
+                     ":1500");
     sim_server_set_rate(&server, 500000, 0);
-    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), SIM_S), ":0");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_PTTL,
+                                                 &(struct redlock__args){.key = "k", .key_len = 1}),
+                                 SIM_S),
+                     ":0");
     ck_assert_str_eq(get(SIM_S + SIM_MS), "$-1");
-    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), SIM_S + SIM_MS), ":-2");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_PTTL,
+                                                 &(struct redlock__args){.key = "k", .key_len = 1}),
+                                 SIM_S + SIM_MS),
+                     ":-2");
 }
 END_TEST
 
 START_TEST(test_scripts_check_the_owner)
 {
-    ck_assert_str_eq(run_command(redlock__encode_extend(&wire, "k", 1, OURS, 500), 0), ":0");
+    ck_assert_str_eq(
+        run_command(redlock__encode(&wire, REDLOCK__CMD_EXTEND,
+                                    &(struct redlock__args){
+                                        .key = "k", .key_len = 1, .value = OURS, .numbers = {500}}),
+                    0),
+        ":0");
     ck_assert_str_eq(set(OURS, 100, 0), "+OK");
-    ck_assert_str_eq(run_command(redlock__encode_extend(&wire, "k", 1, THEIRS, 500), 0), ":-1");
-    ck_assert_str_eq(run_command(redlock__encode_extend(&wire, "k", 1, OURS, 500), 50 * SIM_MS),
+    ck_assert_str_eq(
+        run_command(
+            redlock__encode(&wire, REDLOCK__CMD_EXTEND,
+                            &(struct redlock__args){
+                                .key = "k", .key_len = 1, .value = THEIRS, .numbers = {500}}),
+            0),
+        ":-1");
+    ck_assert_str_eq(
+        run_command(redlock__encode(&wire, REDLOCK__CMD_EXTEND,
+                                    &(struct redlock__args){
+                                        .key = "k", .key_len = 1, .value = OURS, .numbers = {500}}),
+                    50 * SIM_MS),
+        ":1");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_PTTL,
+                                                 &(struct redlock__args){.key = "k", .key_len = 1}),
+                                 50 * SIM_MS),
+                     ":500");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_RELEASE,
+                                                 &(struct redlock__args){
+                                                     .key = "k", .key_len = 1, .value = THEIRS}),
+                                 0),
+                     ":-1");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_RELEASE,
+                                                 &(struct redlock__args){
+                                                     .key = "k", .key_len = 1, .value = OURS}),
+                                 0),
                      ":1");
-    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), 50 * SIM_MS), ":500");
-    ck_assert_str_eq(run_command(redlock__encode_release(&wire, "k", 1, THEIRS), 0), ":-1");
-    ck_assert_str_eq(run_command(redlock__encode_release(&wire, "k", 1, OURS), 0), ":1");
-    ck_assert_str_eq(run_command(redlock__encode_release(&wire, "k", 1, OURS), 0), ":0");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_RELEASE,
+                                                 &(struct redlock__args){
+                                                     .key = "k", .key_len = 1, .value = OURS}),
+                                 0),
+                     ":0");
 }
 END_TEST
 
 START_TEST(test_databases_are_separate)
 {
     ck_assert_str_eq(set(OURS, 100, 0), "+OK");
-    ck_assert_str_eq(run_command(redlock__encode_select(&wire, 3), 0), "+OK");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_SELECT,
+                                                 &(struct redlock__args){.numbers = {3}}),
+                                 0),
+                     "+OK");
     ck_assert_str_eq(set(THEIRS, 100, 0), "+OK");
     ck_assert_str_eq(get(0), "$32\r\n" THEIRS);
 }
@@ -134,9 +187,17 @@ START_TEST(test_commands_require_authentication)
     server.password = "secret";
     ck_assert_int_eq(strncmp(set(OURS, 100, 0), "-NOAUTH", 7), 0);
     ck_assert_int_eq(
-        strncmp(run_command(redlock__encode_auth(&wire, NULL, "wrong"), 0), "-WRONGPASS", 10), 0);
+        strncmp(run_command(redlock__encode(&wire, REDLOCK__CMD_AUTH,
+                                            &(struct redlock__args){.texts = {NULL, "wrong"}}),
+                            0),
+                "-WRONGPASS", 10),
+        0);
     ck_assert_int_eq(strncmp(set(OURS, 100, 0), "-NOAUTH", 7), 0);
-    ck_assert_str_eq(run_command(redlock__encode_auth(&wire, "default", "secret"), 0), "+OK");
+    ck_assert_str_eq(
+        run_command(redlock__encode(&wire, REDLOCK__CMD_AUTH,
+                                    &(struct redlock__args){.texts = {"default", "secret"}}),
+                    0),
+        "+OK");
     ck_assert_str_eq(set(OURS, 100, 0), "+OK");
 }
 END_TEST
@@ -146,10 +207,18 @@ START_TEST(test_key_of_another_type_fails_scripts_and_blocks_set)
     sim_server_set(&server, "k", "", 0, 0)->other_type = true;
     ck_assert_str_eq(set(OURS, 100, 0), "$-1");
     ck_assert_int_eq(
-        strncmp(run_command(redlock__encode_extend(&wire, "k", 1, OURS, 5), 0), "-WRONGTYPE", 10),
+        strncmp(run_command(
+                    redlock__encode(&wire, REDLOCK__CMD_EXTEND,
+                                    &(struct redlock__args){
+                                        .key = "k", .key_len = 1, .value = OURS, .numbers = {5}}),
+                    0),
+                "-WRONGTYPE", 10),
         0);
     ck_assert_int_eq(strncmp(get(0), "-WRONGTYPE", 10), 0);
-    ck_assert_str_eq(run_command(redlock__encode_pttl(&wire, "k", 1), 0), ":-1");
+    ck_assert_str_eq(run_command(redlock__encode(&wire, REDLOCK__CMD_PTTL,
+                                                 &(struct redlock__args){.key = "k", .key_len = 1}),
+                                 0),
+                     ":-1");
 }
 END_TEST
 

@@ -48,7 +48,7 @@ static enum {
 typedef void deadline_fn(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
                               const struct redlock__lease *lease);
-typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim,
+typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim, uint32_t young,
                         int64_t grant_timeout_ns, int64_t now_ns);
 typedef bool permanent_fn(const char *text);
 typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
@@ -77,13 +77,13 @@ uint32_t __wrap_redlock__monitor_restarted_nodes(const struct redlock__monitor *
 }
 
 void __wrap_redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
-                                         int64_t grant_timeout_ns, int64_t now_ns)
+                                         uint32_t young, int64_t grant_timeout_ns, int64_t now_ns)
 {
     if (defect == IGNORES_LATE_GRANTS)
         grant_timeout_ns = now_ns;
     if (defect == IGNORES_MAXIMUM_HOLD)
         lease->max_hold_ms = 0;
-    __real_redlock__lease_begin_attempt(lease, claim, grant_timeout_ns, now_ns);
+    __real_redlock__lease_begin_attempt(lease, claim, young, grant_timeout_ns, now_ns);
 }
 
 bool __wrap_redlock__error_is_permanent(const char *text)

@@ -130,9 +130,12 @@ static inline bool queue_request(enum redlock__command command, uint32_t round, 
     bool queued;
 
     if (command == REDLOCK__CMD_SET)
-        redlock__encode_set(&bytes, "key", 3, LOCK_VALUE, 1000);
+        redlock__encode(&bytes, REDLOCK__CMD_SET,
+                        &(struct redlock__args){
+                            .key = "key", .key_len = 3, .value = LOCK_VALUE, .numbers = {1000}});
     else
-        redlock__encode_release(&bytes, "key", 3, LOCK_VALUE);
+        redlock__encode(&bytes, REDLOCK__CMD_RELEASE,
+                        &(struct redlock__args){.key = "key", .key_len = 3, .value = LOCK_VALUE});
     queued = redlock__conn_request(conn, &tag, &bytes, now + MS(timeout_ms), now);
     redlock__bytes_free(&bytes);
     return queued;

@@ -121,7 +121,7 @@ static inline uint32_t take_wants(void)
 static inline void attempt(int64_t ms)
 {
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
-    ck_assert_int_le(lease->retry_ns, at(ms));
+    ck_assert_int_le(lease->backoff.retry_ns, at(ms));
     claim = (struct redlock__claim){.lease = lease};
     redlock__claim_set_sent(&claim, (UINT32_C(1) << lease->node_count) - 1, lease->ttl_ms, at(ms));
     redlock__lease_begin_attempt(lease, &claim, at(ms + NODE_TIMEOUT_MS), at(ms));

@@ -100,7 +100,7 @@ set_target_properties(redlock_chaos_mutant PROPERTIES OUTPUT_NAME redlock-chaos-
 target_include_directories(redlock_chaos_mutant PRIVATE ${PROJECT_SOURCE_DIR}/src)
 target_link_libraries(redlock_chaos_mutant PRIVATE chaos)
 foreach(function
-    redlock__membership_update redlock__server_info_update redlock__fence_choose redlock__encode_fence_commit
+    redlock__membership_update redlock__server_info_update redlock__fence_choose redlock__encode
     redlock__claim_abandon redlock__lease_handle_vote redlock__clock_ns setsockopt connect)
     target_link_options(redlock_chaos_mutant PRIVATE "LINKER:--wrap=${function}")
 endforeach()

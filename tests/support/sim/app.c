@@ -198,7 +198,7 @@ int sim_release(struct sim *sim, struct sim_lock *lock)
 {
     struct redlock__engine *engine = sim->clients[lock->client].engine;
     int64_t timeout_ms = sim_node_timeout_ms(sim, lock->longest_ttl_ms);
-    int64_t connect_ms = lock->lease->imported ? sim->config.connect_timeout_ms : timeout_ms;
+    int64_t connect_ms = lock->lease->ticket.imported ? sim->config.connect_timeout_ms : timeout_ms;
     sim_trace(sim, "client %u %s: release %.8s", lock->client, lock->key, sim_lock_value(lock));
     lock->released_in_time = sim_held(sim, lock);
     lock->releasing = true;

@@ -174,7 +174,7 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
     uint32_t healthy = 0;
 
     /* A ticket names only the grants that arrived before the detach. */
-    if (lock->lease->imported || value->exposure.released)
+    if (lock->lease->ticket.imported || value->exposure.released)
         return;
     for (uint32_t i = 0; i < sim->config.n; i++)
         healthy += (value->granted >> i & 1) != 0 &&
@@ -246,14 +246,14 @@ static void record_success(struct swarm *swarm, struct sim_lock *lock)
     if (value->acquired_ns == 0) {
         swarm->result.acquired++;
         value->acquired_ns = sim->now_ns;
-        value->fence = lock->lease->fence;
+        value->fence = lock->lease->fencing.token;
         check_quarantine(swarm, lock);
-        if (lock->lease->fenced)
+        if (lock->lease->fencing.enabled)
             check_fencing_order(swarm, value);
         return;
     }
     swarm->result.extended++;
-    if (lock->lease->fence != value->fence)
+    if (lock->lease->fencing.token != value->fence)
         sim_violate(sim, SIM_CHECK_FENCING, "an extend changed the token of %.8s", value->text);
     check_continuity(swarm, lock);
     check_extend_availability(swarm, lock, true);
@@ -269,7 +269,8 @@ void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_even
 
     if (lock->releasing)
         return;
-    if (lease->imported && (event == REDLOCK_EVENT_LOST || lease->state == REDLOCK__LEASE_ENDED))
+    if (lease->ticket.imported &&
+        (event == REDLOCK_EVENT_LOST || lease->state == REDLOCK__LEASE_ENDED))
         ((struct swarm_value *)lock->user)->ended = true;
     if (succeeded && lease->deadline_ns != 0)
         record_success(swarm, lock);

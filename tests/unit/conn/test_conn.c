@@ -294,8 +294,8 @@ static void queue_time_query(uint32_t round)
 {
     struct redlock__bytes bytes;
     struct redlock__tag tag = {.command = REDLOCK__CMD_TIME, .round = round};
-    ck_assert(redlock__conn_request(
-        conn, &tag, redlock__encode_info_query(&bytes, REDLOCK__CMD_TIME), now + MS(50), now));
+    ck_assert(redlock__conn_request(conn, &tag, redlock__encode(&bytes, REDLOCK__CMD_TIME, NULL),
+                                    now + MS(50), now));
     redlock__bytes_free(&bytes);
 }
 
@@ -358,7 +358,7 @@ START_TEST(test_nil_has_no_text_of_an_earlier_reply)
     struct redlock__bytes bytes;
 
     make_ready();
-    redlock__encode_get(&bytes, "key", 3);
+    redlock__encode(&bytes, REDLOCK__CMD_GET, &(struct redlock__args){.key = "key", .key_len = 3});
     for (int i = 0; i < 2; i++)
         ck_assert(redlock__conn_request(conn, &tag, &bytes, now + MS(100), now));
     redlock__bytes_free(&bytes);

@@ -9,7 +9,7 @@ START_TEST(test_validity_counts_from_the_start_of_the_attempt)
 {
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
-    ck_assert_int_eq(lease->retry_ns, at(0));
+    ck_assert_int_eq(lease->backoff.retry_ns, at(0));
     attempt(100);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
     replies("oo", 110);
@@ -20,7 +20,7 @@ START_TEST(test_validity_counts_from_the_start_of_the_attempt)
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(100), TTL_MS, DRIFT_PPM));
     ck_assert_uint_eq(lease->counted, 0x7);
     ck_assert_uint_eq(take_wants(), 0);
-    ck_assert_int_eq(lease->renew_ns, REDLOCK__NEVER); /* renewal is off by default */
+    ck_assert_int_eq(lease->renewal.due_ns, REDLOCK__NEVER); /* renewal is off by default */
 }
 END_TEST
 
@@ -136,7 +136,7 @@ START_TEST(test_backoff_stays_within_its_doubling_bounds)
         attempt(now_ms);
         replies("xxx", now_ms);
         ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
-        int64_t delay_ms = (lease->retry_ns - at(now_ms)) / REDLOCK__MS;
+        int64_t delay_ms = (lease->backoff.retry_ns - at(now_ms)) / REDLOCK__MS;
         ck_assert_int_ge(delay_ms, 10);
         ck_assert_int_le(delay_ms, upper);
         abandon();
@@ -213,17 +213,17 @@ START_TEST(test_ttl_hint_shortens_the_backoff)
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING); /* nodes 0, 3 and 4 may still win */
     replies("...x", 1);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON | REDLOCK__WANT_TTL_HINT);
-    ck_assert_uint_eq(lease->busy_nodes, 0xe);
-    lease->retry_ns = at(100);
+    ck_assert_uint_eq(lease->acquire.busy_nodes, 0xe);
+    lease->backoff.retry_ns = at(100);
     redlock__backoff_limit_to_ttl(lease, 30, &random_state, at(2));
-    ck_assert_int_le(lease->retry_ns, at(2 + 30 + 10));
-    ck_assert_int_ge(lease->retry_ns, at(2 + 30));
+    ck_assert_int_le(lease->backoff.retry_ns, at(2 + 30 + 10));
+    ck_assert_int_ge(lease->backoff.retry_ns, at(2 + 30));
     redlock__backoff_limit_to_ttl(lease, 5000, &random_state,
                                   at(2)); /* a hint never makes it later */
-    ck_assert_int_le(lease->retry_ns, at(42));
+    ck_assert_int_le(lease->backoff.retry_ns, at(42));
     redlock__backoff_limit_to_ttl(lease, -1, &random_state,
                                   at(2)); /* a key without a TTL changes nothing */
-    ck_assert_int_ge(lease->retry_ns, at(32));
+    ck_assert_int_ge(lease->backoff.retry_ns, at(32));
 }
 END_TEST
 
@@ -281,7 +281,7 @@ END_TEST
 
 START_TEST(test_release_stops_renewal)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold("ooo");
     if (_i == 1) { /* a renewal under way */
         tick(400);
@@ -301,7 +301,7 @@ END_TEST
 /* While the release round waits for connections, replies to an earlier renewal have no effect. */
 START_TEST(test_validity_ends_before_the_release_round)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold("ooo");
     if (_i > 0) {
         tick(400);

@@ -112,7 +112,7 @@ START_TEST(test_newly_confirmed_node_joins_in_the_next_round)
     ck_assert_uint_eq(lease->counted, 0x7);
     ck_assert_uint_eq(claim.confirmed, 0xf);
     extend(TTL_MS, 20);
-    ck_assert_uint_eq(lease->may_join, 0xf);
+    ck_assert_uint_eq(lease->renewal.may_join, 0xf);
     replies("ooo", 21);
     ck_assert_uint_eq(lease->counted, 0x7);
     replies("...o", 22);
@@ -130,7 +130,7 @@ START_TEST(test_node_without_the_key_leaves_the_counted_set)
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert_uint_eq(lease->counted, 0x1c);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_REFILL);
-    ck_assert_uint_eq(lease->refill, 0x1); /* only the node without a key */
+    ck_assert_uint_eq(lease->renewal.refill, 0x1); /* only the node without a key */
 }
 END_TEST
 
@@ -163,7 +163,7 @@ START_TEST(test_no_refill_while_a_set_may_arrive)
     extend(TTL_MS, 10);
     replies("ooo", 11);
     replies("...ff", 12);
-    ck_assert_uint_eq(lease->refill, 0);
+    ck_assert_uint_eq(lease->renewal.refill, 0);
     ck_assert_uint_eq(take_wants() & REDLOCK__WANT_REFILL, 0);
 }
 END_TEST
@@ -203,8 +203,8 @@ START_TEST(test_renewal_due_soon_joins_a_batch)
 
     hold("ooo");
     ck_assert(!redlock__lease_join_renewal(lease, due_ns)); /* it doesn't renew */
-    lease->renews = true;
-    lease->renew_ns = due_ns;
+    lease->renewal.enabled = true;
+    lease->renewal.due_ns = due_ns;
     ck_assert(!redlock__lease_join_renewal(lease, due_ns - early_ns - 1));
     ck_assert_uint_eq(take_wants(), 0);
     ck_assert(redlock__lease_join_renewal(lease, due_ns - early_ns));
@@ -215,7 +215,7 @@ END_TEST
 
 START_TEST(test_renewal_is_due_after_a_third_of_the_ttl)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold("ooo");
     ck_assert_int_eq(redlock__lease_next_deadline(lease), t0 + TTL_MS * REDLOCK__MS / 3);
     tick(334);
@@ -223,34 +223,34 @@ START_TEST(test_renewal_is_due_after_a_third_of_the_ttl)
     replies("ooo", 335);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_RENEWED);
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(334), TTL_MS, DRIFT_PPM));
-    ck_assert_int_eq(lease->renew_ns, at(334) + TTL_MS * REDLOCK__MS / 3);
+    ck_assert_int_eq(lease->renewal.due_ns, at(334) + TTL_MS * REDLOCK__MS / 3);
 }
 END_TEST
 
 START_TEST(test_renewal_interval_excludes_the_minimum_validity)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     lease->min_validity_ms = 400;
     hold("ooo");
-    ck_assert_int_eq(lease->renew_ns, at(200));
+    ck_assert_int_eq(lease->renewal.due_ns, at(200));
 }
 END_TEST
 
 START_TEST(test_retry_is_delayed_even_if_the_ttl_leaves_no_validity)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     lease->min_validity_ms = 400;
     hold("ooo");
     extend(400, 10);
     replies("eeeee", 10);
-    ck_assert_int_eq(lease->renew_ns, at(10) + REDLOCK__MS / 10);
+    ck_assert_int_eq(lease->renewal.due_ns, at(10) + REDLOCK__MS / 10);
 }
 END_TEST
 
 START_TEST(test_failing_and_lost_are_each_reported_once)
 {
     uint32_t events = 0, failing = 0, lost = 0;
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold("ooo");
     int64_t end = redlock__held_until(lease->deadline_ns, 0);
     for (int k = 0; k < 100 && lease->state != REDLOCK__LEASE_LOST; k++) {
@@ -276,7 +276,7 @@ END_TEST
 
 START_TEST(test_successful_renewal_clears_the_failure)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold("ooo");
     for (int k = 0; k < 2; k++) {
         tick(400 + 600 * k);
@@ -295,7 +295,7 @@ END_TEST
 
 START_TEST(test_max_hold_ends_renewal_and_the_lease)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     lease->max_hold_ms = 1500;
     hold("ooo");
     tick(400);
@@ -306,7 +306,7 @@ START_TEST(test_max_hold_ends_renewal_and_the_lease)
     begin_extend(800);
     replies("ooo", 801);
     ck_assert_int_eq(lease->deadline_ns, at(1500));
-    ck_assert_int_eq(lease->renew_ns, REDLOCK__NEVER);
+    ck_assert_int_eq(lease->renewal.due_ns, REDLOCK__NEVER);
     redlock__lease_handle_deadline(lease, &random_state, at(1500));
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
 }
@@ -314,12 +314,12 @@ END_TEST
 
 START_TEST(test_manual_extend_waits_for_the_open_renewal)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold("ooo");
     tick(400);
     begin_extend(400);
     redlock__lease_start_extend(lease, 5 * TTL_MS);
-    ck_assert_int_eq(lease->extend_ttl_ms, TTL_MS);
+    ck_assert_int_eq(lease->renewal.round_ttl_ms, TTL_MS);
     replies("ooo", 401);
     ck_assert_int_eq(lease->op, REDLOCK__OP_EXTEND); /* the manual extend still needs a round */
     begin_extend(401);
@@ -331,7 +331,7 @@ END_TEST
 
 START_TEST(test_detach_stops_renewal)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold("ooo");
     replies("...oo", 1);
     redlock__lease_start_detach(lease);
@@ -363,7 +363,7 @@ static void import_lease(uint32_t counted)
 
 START_TEST(test_imported_lease_is_held_only_after_an_extend)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     import_lease(0x7);
     ck_assert(!redlock__lease_is_held(lease, at(0)));
     ck_assert_int_eq(redlock__lease_next_deadline(lease), REDLOCK__NEVER);
@@ -371,7 +371,7 @@ START_TEST(test_imported_lease_is_held_only_after_an_extend)
     replies("ooo", 11);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
     ck_assert(redlock__lease_is_held(lease, at(11)));
-    ck_assert_int_ne(lease->renew_ns, REDLOCK__NEVER);
+    ck_assert_int_ne(lease->renewal.due_ns, REDLOCK__NEVER);
 }
 END_TEST
 
@@ -384,7 +384,7 @@ START_TEST(test_imported_lease_never_refills)
     reply(3, REDLOCK_VOTE_FREE, 12);
     ck_assert_uint_eq(lease->counted, 0x7);
     ck_assert_uint_eq(take_wants() & REDLOCK__WANT_REFILL, 0);
-    ck_assert_uint_eq(lease->refill, 0);
+    ck_assert_uint_eq(lease->renewal.refill, 0);
 }
 END_TEST
 

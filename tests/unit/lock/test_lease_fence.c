@@ -7,7 +7,7 @@ static uint32_t grant_round;
 
 static void fenced_attempt(void)
 {
-    lease->fenced = true;
+    lease->fencing.enabled = true;
     redlock__lease_start_acquire(lease, wait_ms, at(0));
     attempt(0);
     ck_assert_int_eq(lease->round_command, REDLOCK__CMD_FENCE_ACQUIRE);
@@ -44,8 +44,8 @@ static void reach_commit_round(void)
     deliver_grant(0, 7, 10);
     deliver_grant(1, 7, 10);
     deliver_grant(2, 8, 10);
-    ck_assert_int_eq(lease->fence, 8);
-    ck_assert_uint_eq(lease->uncommitted, 0x1b);
+    ck_assert_int_eq(lease->fencing.token, 8);
+    ck_assert_uint_eq(lease->fencing.uncommitted, 0x1b);
     ck_assert_uint_eq(take_events(), 0);
     ck_assert_int_eq(lease->op, REDLOCK__OP_ACQUIRE);
     begin_commit();
@@ -58,7 +58,7 @@ static void assert_failed(int result)
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_DONE);
     ck_assert_int_eq(lease->deadline_ns, 0);
-    ck_assert_int_eq(lease->fence, 0); /* an uncommitted token must not be exposed */
+    ck_assert_int_eq(lease->fencing.token, 0); /* an uncommitted token must not be exposed */
 }
 
 /* Return the deadline for a round that began at `ms`. */
@@ -76,8 +76,8 @@ START_TEST(test_equal_proposals_need_no_commit_round)
         deliver_grant(i, 7, 10);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
-    ck_assert_int_eq(lease->fence, 7);
-    ck_assert_uint_eq(lease->uncommitted, 0x18);
+    ck_assert_int_eq(lease->fencing.token, 7);
+    ck_assert_uint_eq(lease->fencing.uncommitted, 0x18);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(0));
 }
 END_TEST
@@ -90,7 +90,7 @@ START_TEST(test_commit_round_completes_the_acquire)
     replies(".o", 30);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
-    ck_assert_int_eq(lease->fence, 8);
+    ck_assert_int_eq(lease->fencing.token, 8);
     ck_assert_uint_eq(lease->counted, 0x7);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(0)); /* by the first round's start */
 }
@@ -105,7 +105,7 @@ START_TEST(test_node_with_a_higher_counter_is_not_counted)
     replies("...oo", 30);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
     ck_assert_uint_eq(lease->counted, 0x1c);
-    ck_assert_int_eq(lease->fence, 8);
+    ck_assert_int_eq(lease->fencing.token, 8);
 }
 END_TEST
 
@@ -130,7 +130,7 @@ START_TEST(test_retry_discards_earlier_proposals)
     reach_commit_round();
     replies("ff.f", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
-    ck_assert_int_eq(lease->fence, 0);
+    ck_assert_int_eq(lease->fencing.token, 0);
     abandon();
     attempt(900);
     grant_round = lease->round_no;
@@ -140,7 +140,7 @@ START_TEST(test_retry_discards_earlier_proposals)
         deliver_grant(i, 9, 910);
     }
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
-    ck_assert_int_eq(lease->fence, 9);
+    ck_assert_int_eq(lease->fencing.token, 9);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(900));
 }
 END_TEST
@@ -151,13 +151,13 @@ START_TEST(test_late_proposal_does_not_change_the_token)
 {
     reach_commit_round();
     deliver_grant(3, 12, 15);
-    ck_assert_int_eq(lease->fence, 8);
+    ck_assert_int_eq(lease->fencing.token, 8);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
     ck_assert_uint_eq(take_wants(), 0);
     replies("o..f", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
     replies(".o", 20);
-    ck_assert_int_eq(lease->fence, 8);
+    ck_assert_int_eq(lease->fencing.token, 8);
     ck_assert_uint_eq(lease->counted, 0x7);
 }
 END_TEST
@@ -277,8 +277,8 @@ START_TEST(test_only_a_lower_late_proposal_needs_a_commit)
     (void)take_wants();
     deliver_grant(3, cases[_i].fence, 20);
     ck_assert_uint_eq(take_wants(), cases[_i].wants);
-    ck_assert_uint_eq(lease->uncommitted, cases[_i].uncommitted);
-    ck_assert_int_eq(lease->fence, 7);
+    ck_assert_uint_eq(lease->fencing.uncommitted, cases[_i].uncommitted);
+    ck_assert_int_eq(lease->fencing.token, 7);
 }
 END_TEST
 
@@ -292,7 +292,7 @@ START_TEST(test_background_commit_is_recorded)
     for (uint32_t i = 0; i < 3; i++)
         deliver_grant(i, 7, 10);
     redlock__lease_handle_vote(lease, &outcome, at(20));
-    ck_assert_uint_eq(lease->uncommitted, 0x10);
+    ck_assert_uint_eq(lease->fencing.uncommitted, 0x10);
     ck_assert_uint_eq(lease->counted, 0x7);
 }
 END_TEST
@@ -305,7 +305,7 @@ START_TEST(test_extend_keeps_the_fencing_token)
     extend(TTL_MS, 100);
     replies("ooo", 110);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
-    ck_assert_int_eq(lease->fence, 8);
+    ck_assert_int_eq(lease->fencing.token, 8);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(100));
 }
 END_TEST

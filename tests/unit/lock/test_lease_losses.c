@@ -80,7 +80,7 @@ static void assert_renewal_is_due(int64_t ms)
 
 START_TEST(test_clock_jump_is_reported_and_triggers_renewal)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold_all();
     jump_clocks(0x07, jump_ns, 10);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_SHORTENED);
@@ -89,13 +89,13 @@ START_TEST(test_clock_jump_is_reported_and_triggers_renewal)
     replies("ooooo", 11);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_RENEWED);
     ck_assert_int_eq(lease->deadline_ns, deadline_from(10));
-    ck_assert_int_eq(lease->renew_ns, at(10) + TTL_MS * REDLOCK__MS / 3);
+    ck_assert_int_eq(lease->renewal.due_ns, at(10) + TTL_MS * REDLOCK__MS / 3);
 }
 END_TEST
 
 START_TEST(test_clock_jump_during_acquire_triggers_renewal)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     acquire("oo");
     jump_clocks(0x07, jump_ns, 2);
     replies("..o", 3);
@@ -105,7 +105,7 @@ END_TEST
 
 START_TEST(test_clock_jump_during_extend_triggers_renewal)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold_all();
     extend(TTL_MS, 10);
     jump_clocks(0x1f, jump_ns, 11);
@@ -117,7 +117,7 @@ END_TEST
 
 START_TEST(test_restart_that_lowers_the_deadline_triggers_renewal)
 {
-    lease->renews = true;
+    lease->renewal.enabled = true;
     hold_all();
     extend(TTL_MS, 500);
     replies("oooss", 501);

@@ -40,19 +40,30 @@ static void assert_wire(struct redlock__bytes *bytes, const char *expected, size
 
 START_TEST(test_acquire_is_set_nx_px)
 {
-    ASSERT_WIRE(redlock__encode_set(&request, "job", 3, VALUE, 10000),
-                "*6\r\n$3\r\nSET\r\n$3\r\njob\r\n" WIRE_VALUE "$2\r\nNX\r\n$2\r\nPX\r\n"
-                "$5\r\n10000\r\n");
+    ASSERT_WIRE(
+        redlock__encode(&request, REDLOCK__CMD_SET,
+                        &(struct redlock__args){
+                            .key = "job", .key_len = 3, .value = VALUE, .numbers = {10000}}),
+        "*6\r\n$3\r\nSET\r\n$3\r\njob\r\n" WIRE_VALUE "$2\r\nNX\r\n$2\r\nPX\r\n"
+        "$5\r\n10000\r\n");
 }
 END_TEST
 
 START_TEST(test_keys_may_hold_any_byte)
 {
-    ASSERT_WIRE(redlock__encode_set(&request, "a\0\r\n\xff", 5, VALUE, 31536000000),
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_SET,
+                                &(struct redlock__args){.key = "a\0\r\n\xff",
+                                                        .key_len = 5,
+                                                        .value = VALUE,
+                                                        .numbers = {31536000000}}),
                 "*6\r\n$3\r\nSET\r\n$5\r\na\0\r\n\xff\r\n" WIRE_VALUE "$2\r\nNX\r\n$2\r\nPX\r\n"
                 "$11\r\n31536000000\r\n");
-    ASSERT_WIRE(redlock__encode_get(&request, "\0", 1), "*2\r\n$3\r\nGET\r\n$1\r\n\0\r\n");
-    ASSERT_WIRE(redlock__encode_pttl(&request, "%s", 2), "*2\r\n$4\r\nPTTL\r\n$2\r\n%s\r\n");
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_GET,
+                                &(struct redlock__args){.key = "\0", .key_len = 1}),
+                "*2\r\n$3\r\nGET\r\n$1\r\n\0\r\n");
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_PTTL,
+                                &(struct redlock__args){.key = "%s", .key_len = 2}),
+                "*2\r\n$4\r\nPTTL\r\n$2\r\n%s\r\n");
 }
 END_TEST
 
@@ -60,7 +71,8 @@ START_TEST(test_longest_key_is_sent_whole)
 {
     char key[REDLOCK_MAX_KEY_LEN];
     memset(key, 'k', sizeof(key));
-    redlock__encode_get(&request, key, sizeof(key));
+    redlock__encode(&request, REDLOCK__CMD_GET,
+                    &(struct redlock__args){.key = key, .key_len = sizeof(key)});
     ck_assert_uint_ne(request.len, 0);
     ck_assert_uint_eq(request.len, strlen("*2\r\n$3\r\nGET\r\n$4096\r\n\r\n") + sizeof(key));
     redlock__bytes_free(&request);
@@ -77,7 +89,9 @@ START_TEST(test_argument_lengths_are_encoded)
     memset(password, 'p', len);
     password[len] = '\0';
     head = snprintf(expected, len + 64, "*2\r\n$4\r\nAUTH\r\n$%zu\r\n%s\r\n", len, password);
-    assert_wire(redlock__encode_auth(&request, NULL, password), expected, (size_t)head);
+    assert_wire(redlock__encode(&request, REDLOCK__CMD_AUTH,
+                                &(struct redlock__args){.texts = {NULL, password}}),
+                expected, (size_t)head);
     free(password);
     free(expected);
 }
@@ -91,7 +105,9 @@ START_TEST(test_integers_are_not_truncated)
 
     len = snprintf(expected, sizeof expected,
                    "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$%d\r\n%" PRId64 "\r\n", len, numbers[_i]);
-    assert_wire(redlock__encode_wait(&request, 1, numbers[_i]), expected, (size_t)len);
+    assert_wire(redlock__encode(&request, REDLOCK__CMD_WAIT_REPLICAS,
+                                &(struct redlock__args){.numbers = {1, numbers[_i]}}),
+                expected, (size_t)len);
 }
 END_TEST
 
@@ -102,24 +118,35 @@ START_TEST(test_extend_and_release_use_eval_with_one_key)
                        "*6\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE
                        "$4\r\n5000\r\n",
                        strlen(redlock__extend_script), redlock__extend_script);
-    assert_wire(redlock__encode_extend(&request, "k", 1, VALUE, 5000), expected, (size_t)len);
+    assert_wire(redlock__encode(&request, REDLOCK__CMD_EXTEND,
+                                &(struct redlock__args){
+                                    .key = "k", .key_len = 1, .value = VALUE, .numbers = {5000}}),
+                expected, (size_t)len);
 
     len = snprintf(expected, sizeof(expected),
                    "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE,
                    strlen(redlock__release_script), redlock__release_script);
-    assert_wire(redlock__encode_release(&request, "k", 1, VALUE), expected, (size_t)len);
+    assert_wire(redlock__encode(&request, REDLOCK__CMD_RELEASE,
+                                &(struct redlock__args){.key = "k", .key_len = 1, .value = VALUE}),
+                expected, (size_t)len);
 }
 END_TEST
 
 START_TEST(test_native_commands_compare_first)
 {
-    ASSERT_WIRE(redlock__encode_extend_native(&request, "k", 1, VALUE, 5000),
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_EXTEND_NATIVE,
+                                &(struct redlock__args){
+                                    .key = "k", .key_len = 1, .value = VALUE, .numbers = {5000}}),
                 "*8\r\n$3\r\nSET\r\n$1\r\nk\r\n" WIRE_VALUE "$4\r\nIFEQ\r\n" WIRE_VALUE
                 "$3\r\nGET\r\n$2\r\nPX\r\n$4\r\n5000\r\n");
-    ASSERT_WIRE(redlock__encode_delifeq(&request, "a\0b", 3, VALUE),
-                "*3\r\n$7\r\nDELIFEQ\r\n$3\r\na\0b\r\n" WIRE_VALUE);
-    ASSERT_WIRE(redlock__encode_delex(&request, "a\0b", 3, VALUE),
-                "*4\r\n$5\r\nDELEX\r\n$3\r\na\0b\r\n$4\r\nIFEQ\r\n" WIRE_VALUE);
+    ASSERT_WIRE(
+        redlock__encode(&request, REDLOCK__CMD_DELIFEQ,
+                        &(struct redlock__args){.key = "a\0b", .key_len = 3, .value = VALUE}),
+        "*3\r\n$7\r\nDELIFEQ\r\n$3\r\na\0b\r\n" WIRE_VALUE);
+    ASSERT_WIRE(
+        redlock__encode(&request, REDLOCK__CMD_DELEX,
+                        &(struct redlock__args){.key = "a\0b", .key_len = 3, .value = VALUE}),
+        "*4\r\n$5\r\nDELEX\r\n$3\r\na\0b\r\n$4\r\nIFEQ\r\n" WIRE_VALUE);
 }
 END_TEST
 
@@ -130,17 +157,21 @@ START_TEST(test_release_can_check_for_waiters)
                        "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE,
                        strlen(redlock__release_check_waiters_script),
                        redlock__release_check_waiters_script);
-    assert_wire(redlock__encode_release_check_waiters(&request, "k", 1, VALUE), expected,
-                (size_t)len);
+    assert_wire(redlock__encode(&request, REDLOCK__CMD_RELEASE_CHECK_WAITERS,
+                                &(struct redlock__args){.key = "k", .key_len = 1, .value = VALUE}),
+                expected, (size_t)len);
 }
 END_TEST
 
 START_TEST(test_wake_commands_are_encoded)
 {
-    ASSERT_WIRE(redlock__encode_set_waiting(&request, "k\0", 2, 5000),
-                "*5\r\n$3\r\nSET\r\n$21\r\nlibredlock:waiting:k\0\r\n$1\r\n1\r\n$2\r\nPX\r\n"
-                "$4\r\n5000\r\n");
-    ASSERT_WIRE(redlock__encode_wake_pop(&request, "k", 1, 3),
+    ASSERT_WIRE(
+        redlock__encode(&request, REDLOCK__CMD_SET_WAITING,
+                        &(struct redlock__args){.key = "k\0", .key_len = 2, .numbers = {5000}}),
+        "*5\r\n$3\r\nSET\r\n$21\r\nlibredlock:waiting:k\0\r\n$1\r\n1\r\n$2\r\nPX\r\n"
+        "$4\r\n5000\r\n");
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_WAKE_POP,
+                                &(struct redlock__args){.key = "k", .key_len = 1, .numbers = {3}}),
                 "*3\r\n$5\r\nBLPOP\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n3\r\n");
     ASSERT_WIRE(redlock__encode_wake_push(&request, "k", 1, 0, 9),
                 "*2\r\n$3\r\nDEL\r\n$17\r\nlibredlock:wake:k\r\n");
@@ -185,13 +216,13 @@ END_TEST
 
 START_TEST(test_info_queries_are_encoded)
 {
-    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_INFO_SERVER),
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_INFO_SERVER, NULL),
                 "*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n");
-    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_INFO_REPLICATION),
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_INFO_REPLICATION, NULL),
                 "*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n");
-    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_SETTINGS),
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_SETTINGS, NULL),
                 "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n");
-    ASSERT_WIRE(redlock__encode_info_query(&request, REDLOCK__CMD_TIME), "*1\r\n$4\r\nTIME\r\n");
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_TIME, NULL), "*1\r\n$4\r\nTIME\r\n");
 }
 END_TEST
 
@@ -212,7 +243,7 @@ START_TEST(test_marker_script_is_encoded)
                  cases[_i].count, strlen(redlock__marker_script), redlock__marker_script,
                  cases[_i].arguments);
 
-    assert_wire(_i == 0 ? redlock__encode_info_query(&request, REDLOCK__CMD_READ_MARKER)
+    assert_wire(_i == 0 ? redlock__encode(&request, REDLOCK__CMD_READ_MARKER, NULL)
                         : redlock__encode_write_marker(&request, "old", &marker),
                 expected, (size_t)len);
 }
@@ -235,8 +266,11 @@ START_TEST(test_fencing_scripts_are_encoded)
                    "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:epoch\r\n"
                    "$1\r\nt\r\n$2\r\n42\r\n$67\r\n" EPOCH "\r\n",
                    strlen(redlock__fence_commit_script), redlock__fence_commit_script);
-    assert_wire(redlock__encode_fence_commit(&request, "k", 1, "t", 42, EPOCH), expected,
-                (size_t)len);
+    assert_wire(redlock__encode(
+                    &request, REDLOCK__CMD_FENCE_COMMIT,
+                    &(struct redlock__args){
+                        .key = "k", .key_len = 1, .value = "t", .texts = {EPOCH}, .numbers = {42}}),
+                expected, (size_t)len);
 
     len =
         snprintf(expected, sizeof(expected),
@@ -244,8 +278,10 @@ START_TEST(test_fencing_scripts_are_encoded)
                  "$16\r\nlibredlock:epoch\r\n$17\r\nlibredlock:marker\r\n$3\r\nold\r\n$3\r\nnew\r\n"
                  "$2\r\n17\r\n$4\r\nmark\r\n",
                  strlen(redlock__fence_recover_script), redlock__fence_recover_script);
-    assert_wire(redlock__encode_fence_recover(&request, "old", "new", 17, "mark"), expected,
-                (size_t)len);
+    assert_wire(
+        redlock__encode(&request, REDLOCK__CMD_FENCE_RECOVER,
+                        &(struct redlock__args){.texts = {"old", "new", "mark"}, .numbers = {17}}),
+        expected, (size_t)len);
 }
 END_TEST
 
@@ -261,13 +297,23 @@ START_TEST(test_counter_key_embeds_any_lock_key)
         found = found || memcmp(request.data + i, counter, sizeof(counter) - 1) == 0;
     ck_assert(found);
     redlock__bytes_free(&request);
-    redlock__encode_fence_commit(&request, key, REDLOCK_MAX_KEY_LEN, "t", 1, "b");
+    redlock__encode(&request, REDLOCK__CMD_FENCE_COMMIT,
+                    &(struct redlock__args){.key = key,
+                                            .key_len = REDLOCK_MAX_KEY_LEN,
+                                            .value = "t",
+                                            .texts = {"b"},
+                                            .numbers = {1}});
     ck_assert_uint_gt(request.len, 2 * REDLOCK_MAX_KEY_LEN);
     redlock__bytes_free(&request);
     ck_assert_uint_eq(
         redlock__encode_fence_acquire(&request, key, sizeof(key), "t", 1, 0, EPOCH)->len, 0);
-    ck_assert_uint_eq(redlock__encode_fence_commit(&request, key, sizeof(key), "t", 1, "b")->len,
-                      0);
+    ck_assert_uint_eq(
+        redlock__encode(
+            &request, REDLOCK__CMD_FENCE_COMMIT,
+            &(struct redlock__args){
+                .key = key, .key_len = sizeof(key), .value = "t", .texts = {"b"}, .numbers = {1}})
+            ->len,
+        0);
 }
 END_TEST
 
@@ -289,12 +335,18 @@ END_TEST
 
 START_TEST(test_handshake_commands_are_encoded)
 {
-    ASSERT_WIRE(redlock__encode_auth(&request, NULL, "pw"), "*2\r\n$4\r\nAUTH\r\n$2\r\npw\r\n");
-    ASSERT_WIRE(redlock__encode_auth(&request, "me", "pw"),
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_AUTH,
+                                &(struct redlock__args){.texts = {NULL, "pw"}}),
+                "*2\r\n$4\r\nAUTH\r\n$2\r\npw\r\n");
+    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_AUTH,
+                                &(struct redlock__args){.texts = {"me", "pw"}}),
                 "*3\r\n$4\r\nAUTH\r\n$2\r\nme\r\n$2\r\npw\r\n");
-    ASSERT_WIRE(redlock__encode_select(&request, 12), "*2\r\n$6\r\nSELECT\r\n$2\r\n12\r\n");
-    ASSERT_WIRE(redlock__encode_setname(&request, "lib"),
-                "*3\r\n$6\r\nCLIENT\r\n$7\r\nSETNAME\r\n$3\r\nlib\r\n");
+    ASSERT_WIRE(
+        redlock__encode(&request, REDLOCK__CMD_SELECT, &(struct redlock__args){.numbers = {12}}),
+        "*2\r\n$6\r\nSELECT\r\n$2\r\n12\r\n");
+    ASSERT_WIRE(
+        redlock__encode(&request, REDLOCK__CMD_SETNAME, &(struct redlock__args){.texts = {"lib"}}),
+        "*3\r\n$6\r\nCLIENT\r\n$7\r\nSETNAME\r\n$3\r\nlib\r\n");
 }
 END_TEST
 

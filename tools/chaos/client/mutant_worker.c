@@ -70,12 +70,12 @@ static void remove_counter_check(struct redlock__bytes *bytes)
         memcpy(at, patched, sizeof patched - 1);
 }
 
-WRAPPED(struct redlock__bytes *, redlock__encode_fence_commit,
-        (struct redlock__bytes * bytes, const void *key, size_t key_len, const char *token,
-         int64_t fence, const char *epoch))
+WRAPPED(struct redlock__bytes *, redlock__encode,
+        (struct redlock__bytes * bytes, enum redlock__command command,
+         const struct redlock__args *args))
 {
-    (void)__real_redlock__encode_fence_commit(bytes, key, key_len, token, fence, epoch);
-    if (mutant == MUTANT_UNCHECKED_FENCE_COMMIT)
+    (void)__real_redlock__encode(bytes, command, args);
+    if (mutant == MUTANT_UNCHECKED_FENCE_COMMIT && command == REDLOCK__CMD_FENCE_COMMIT)
         remove_counter_check(bytes);
     return bytes;
 }
