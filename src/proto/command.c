@@ -149,6 +149,10 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .words = {"CONFIG", "GET", REDLOCK__SETTINGS_PATTERN},
         .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
         .info = REDLOCK__INFO_SETTINGS, .direct_only = true},
+    [REDLOCK__CMD_READ_KEY] = {
+        .words = {"GET", "libredlock:unused"},
+        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
+        .info = REDLOCK__INFO_KEYSPACE},
     [REDLOCK__CMD_TIME] = {
         .words = {"TIME"},
         .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,

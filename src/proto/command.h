@@ -58,6 +58,7 @@ enum redlock__command {
     REDLOCK__CMD_INFO_REPLICATION,
     REDLOCK__CMD_INFO_MEMORY,
     REDLOCK__CMD_SETTINGS,
+    REDLOCK__CMD_READ_KEY, /* its error identifies a cluster node that hides INFO */
     REDLOCK__CMD_TIME,
     REDLOCK__CMD_READ_MARKER,
     REDLOCK__CMD_WRITE_MARKER,
@@ -101,6 +102,7 @@ enum redlock__info_kind {
     REDLOCK__INFO_REPLICATION,
     REDLOCK__INFO_MEMORY,   /* eviction policy */
     REDLOCK__INFO_SETTINGS, /* persistence */
+    REDLOCK__INFO_KEYSPACE, /* has no fields, only an error */
     REDLOCK__INFO_MARKER,   /* marker.h */
     REDLOCK__INFO_CLOCK,
     REDLOCK__INFO_FENCE_STATE, /* epoch record and high-water mark (fence.h) */

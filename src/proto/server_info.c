@@ -328,6 +328,8 @@ static bool parse_info(struct redlock__server_info *info, enum redlock__info_kin
         return parse_memory(info, reply);
     case REDLOCK__INFO_SETTINGS:
         return parse_settings(info, reply);
+    case REDLOCK__INFO_KEYSPACE:
+        return reply->type != REDIS_REPLY_ERROR;
     case REDLOCK__INFO_MARKER:
         return parse_marker(info, reply, sent_ns, read_ns);
     case REDLOCK__INFO_CLOCK:
