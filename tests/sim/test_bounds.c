@@ -150,7 +150,7 @@ START_TEST(test_detach_waits_only_for_the_renewal_in_flight)
 
     sim_run(sim, TTL_MS / 4 * SIM_MS);
     (void)fail_majority(sim, PAUSED);
-    sim_run(sim, lock->lease->renew_ns - client_clock(sim) + SIM_MS);
+    sim_run(sim, lock->lease->renewal.due_ns - client_clock(sim) + SIM_MS);
     ck_assert(!redlock__engine_detach(sim->clients[0].engine, lock->lease, client_clock(sim)));
     sim_run(sim, NODE_MS * SIM_MS);
     ck_assert(!redlock__engine_detach_pending(lock->lease));

@@ -322,7 +322,7 @@ START_TEST(test_failed_attempt_does_not_block_the_next)
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     sim_run(sim, 100 * SIM_MS);
     ck_assert(lock->running);
-    ck_assert_int_eq(lock->lease->last_reason, REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_NO_QUORUM);
     for (uint32_t i = 2; i < 5; i++)
         sim_set_error(sim, i, SIM_SET, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);

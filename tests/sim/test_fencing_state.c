@@ -252,8 +252,8 @@ START_TEST(test_replacement_keeps_locks_exclusive_and_tokens_increasing)
         connect_to(CLIENT, redlock__node_bit(node) | 0x4);
         struct sim_lock *lock = sim_acquire(sim, CLIENT, "k", &config, NULL);
         ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-        ck_assert_int_gt(lock->lease->fence, issued);
-        issued = lock->lease->fence;
+        ck_assert_int_gt(lock->lease->fencing.token, issued);
+        issued = lock->lease->fencing.token;
 
         sim_stop_server(sim, node);
         sim_replace_server(sim, node);

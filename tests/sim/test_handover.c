@@ -159,13 +159,13 @@ START_TEST(test_first_poll_of_a_queued_waiter_is_an_attempt)
     struct sim *sim = queue.sim;
     uint64_t attempts[1 + WAITERS];
     for (uint32_t k = 1; k <= WAITERS; k++) {
-        ck_assert_int_eq(queue.locks[k]->lease->last_reason, REDLOCK_PENDING);
+        ck_assert_int_eq(queue.locks[k]->lease->acquire.last_reason, REDLOCK_PENDING);
         attempts[k] = sim_stats(sim, k).attempts;
     }
     sim_run(sim, 3100 * SIM_MS);
     for (uint32_t k = 1; k <= WAITERS; k++) {
         ck_assert_uint_eq(sim_stats(sim, k).attempts, attempts[k] + 1);
-        ck_assert_int_eq(queue.locks[k]->lease->last_reason, REDLOCK_BUSY);
+        ck_assert_int_eq(queue.locks[k]->lease->acquire.last_reason, REDLOCK_BUSY);
     }
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     queue_end(&queue);
@@ -181,7 +181,8 @@ START_TEST(test_waiter_that_expects_a_wake_up_rarely_probes)
     int64_t since_ns = sim->now_ns;
     queue.locks[0] = start_waiter(sim, 0, 10, 300);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
-    while (queue.locks[0]->lease->last_reason != REDLOCK_BUSY && sim->now_ns < since_ns + SIM_S)
+    while (queue.locks[0]->lease->acquire.last_reason != REDLOCK_BUSY &&
+           sim->now_ns < since_ns + SIM_S)
         sim_run(sim, SIM_MS);
     sim_run(sim, 10 * SIM_MS); /* the attempt and its PTTL queries complete */
     uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
@@ -211,7 +212,8 @@ START_TEST(test_waiter_without_wake_ups_keeps_a_short_backoff)
     int64_t since_ns = sim->now_ns;
     queue.locks[0] = start_waiter(sim, 0, 10, 600);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
-    while (queue.locks[0]->lease->last_reason != REDLOCK_BUSY && sim->now_ns < since_ns + SIM_S)
+    while (queue.locks[0]->lease->acquire.last_reason != REDLOCK_BUSY &&
+           sim->now_ns < since_ns + SIM_S)
         sim_run(sim, SIM_MS);
     ck_assert_int_le(sim->now_ns - since_ns, 700 * SIM_MS);
     sim_run(sim, 5 * SIM_MS);
@@ -307,7 +309,7 @@ START_TEST(test_unused_wake_up_cancels_the_fairness_delay)
     struct sim_lock *lock = start_waiter(sim, 0, 3000, 6000);
     if (already) {
         sim_run(sim, 20 * SIM_MS);
-        ck_assert_int_eq(lock->lease->last_reason, REDLOCK_PENDING);
+        ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_PENDING);
         ck_assert(lock->running);
         sim_deliver(sim, 0, SIM_ALL);
         since_ns = sim->now_ns;
@@ -357,7 +359,7 @@ START_TEST(test_contention_is_kept_if_the_wake_node_never_granted)
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_LPUSH), pushed);
     queue.locks[0] = start_waiter(sim, 0, 3000, 6000); /* the fairness delay still applies */
     sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(queue.locks[0]->lease->last_reason, REDLOCK_PENDING);
+    ck_assert_int_eq(queue.locks[0]->lease->acquire.last_reason, REDLOCK_PENDING);
     ck_assert(queue.locks[0]->running);
     for (uint32_t k = 0; k <= WAITERS; k++)
         queue_leave(&queue, k);

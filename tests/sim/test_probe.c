@@ -171,7 +171,7 @@ START_TEST(test_reconnected_nodes_are_probed)
     struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 100);
     sim_run(sim, 2 * SIM_S);
     ck_assert(lock->running);
-    ck_assert_int_eq(lock->lease->last_reason, REDLOCK_BUSY);
+    ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_BUSY);
     sim_refuse(sim, 0, SIM_ALL, false);
     int64_t since_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
@@ -231,7 +231,7 @@ START_TEST(test_no_probe_is_sent_without_a_quorum)
     set_everywhere(sim, 0);
     struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 100);
     sim_run(sim, 2 * SIM_S);
-    ck_assert_int_eq(lock->lease->last_reason, REDLOCK_BUSY);
+    ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_BUSY);
     for (uint32_t k = 0; k < 3; k++) {
         sim_refuse(sim, 0, (int)((uint32_t)_i + k) % 5, true);
         sim_cut(sim, 0, (int)((uint32_t)_i + k) % 5, false);
@@ -239,7 +239,7 @@ START_TEST(test_no_probe_is_sent_without_a_quorum)
     sim_run(sim, 300 * SIM_MS);
     uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
     sim_run(sim, 2 * SIM_S);
-    ck_assert_int_eq(lock->lease->last_reason, REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_NO_QUORUM);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), probes);
     sim_refuse(sim, 0, SIM_ALL, false);
     delete_on_nodes(sim, UINT32_MAX);
@@ -255,7 +255,7 @@ START_TEST(test_woken_waiter_skips_the_probe)
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
     struct sim_lock *lock = start_waiter(sim, 1, REDLOCK_WAIT_FOREVER, 10000);
     sim_run(sim, 5 * SIM_S);
-    ck_assert_int_eq(lock->lease->last_reason, REDLOCK_BUSY);
+    ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_BUSY);
     uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL), attempts = sim_stats(sim, 1).attempts;
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);

@@ -205,7 +205,7 @@ START_TEST(test_release_during_a_renewal_leaves_no_key_and_reports_no_loss)
         struct sim_random random = {.state = sim->config.seed};
         struct sim_lock *lock = scenario_hold_renewed(sim, 0, 3000);
         struct sim_client *client = &sim->clients[0];
-        int64_t renew_ns = sim_instant(client, lock->lease->renew_ns);
+        int64_t renew_ns = sim_instant(client, lock->lease->renewal.due_ns);
         int64_t near_ns = k % 3 == 0 ? 0 : sim_between(&random, -50 * SIM_US, 2 * SIM_MS);
         sim_run(sim, renew_ns + near_ns - sim->now_ns);
         ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
@@ -345,7 +345,7 @@ START_TEST(test_shorter_ttl_applies_before_the_round_begins)
 
     sim_run(sim, 50 * SIM_MS); /* let the remaining grants arrive */
     if (renewing)
-        sim_run(sim, sim_instant(client, lock->lease->renew_ns) + 10 * SIM_US - sim->now_ns);
+        sim_run(sim, sim_instant(client, lock->lease->renewal.due_ns) + 10 * SIM_US - sim->now_ns);
     else
         disconnect_majority(sim);
     ck_assert_int_eq(lock->lease->state, renewing ? REDLOCK__LEASE_RENEWING : REDLOCK__LEASE_HELD);
@@ -461,7 +461,8 @@ START_TEST(test_renewal_reply_read_after_a_long_pause_is_ignored)
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000);
     sim_run(sim, 50 * SIM_MS); /* let the remaining grants arrive */
     uint32_t renewed = (uint32_t)lock->renewed;
-    sim_run(sim, sim_instant(&sim->clients[0], lock->lease->renew_ns) + 10 * SIM_US - sim->now_ns);
+    sim_run(sim,
+            sim_instant(&sim->clients[0], lock->lease->renewal.due_ns) + 10 * SIM_US - sim->now_ns);
     ck_assert_int_eq(lock->lease->state, REDLOCK__LEASE_RENEWING);
     sim_pause_client(sim, 0);
     sim_run(sim, 1200 * SIM_MS);
@@ -483,7 +484,8 @@ START_TEST(test_renewal_reply_after_the_old_deadline_does_not_undo_the_loss)
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000);
     sim_run(sim, 50 * SIM_MS); /* let the remaining grants arrive */
     uint32_t renewed = (uint32_t)lock->renewed;
-    sim_run(sim, sim_instant(&sim->clients[0], lock->lease->renew_ns) + 10 * SIM_US - sim->now_ns);
+    sim_run(sim,
+            sim_instant(&sim->clients[0], lock->lease->renewal.due_ns) + 10 * SIM_US - sim->now_ns);
     sim_pause_client(sim, 0);
     sim_run(sim, 660 * SIM_MS + _i * 10 * SIM_MS); /* the renewed keys have not expired */
     ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1f);

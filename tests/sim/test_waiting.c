@@ -138,10 +138,10 @@ START_TEST(test_first_waiter_moves_to_the_back_after_no_quorum)
         sim_set_error(sim, i, SIM_SET, "LOADING Redis is loading the dataset in memory");
     struct sim_lock *first = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
     struct sim_lock *second = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
-    while (first->lease->last_reason == REDLOCK_PENDING)
+    while (first->lease->acquire.last_reason == REDLOCK_PENDING)
         sim_run(sim, 100 * SIM_US);
-    ck_assert_int_eq(first->lease->last_reason, REDLOCK_NO_QUORUM);
-    ck_assert_int_eq(second->lease->last_reason, REDLOCK_PENDING);
+    ck_assert_int_eq(first->lease->acquire.last_reason, REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(second->lease->acquire.last_reason, REDLOCK_PENDING);
     sim_set_error(sim, 0, SIM_SET, NULL);
     sim_set_error(sim, 1, SIM_SET, NULL);
     for (int k = 0; k < 2000 && first->running && second->running; k++)
@@ -170,7 +170,7 @@ START_TEST(test_first_waiter_stays_first_after_busy)
         sim_set_other_owner(sim, (uint32_t)k % 5, "k", 0);
     }
     ck_assert_uint_gt(sim_stats(sim, 0).busy, 3);
-    ck_assert_int_eq(second->lease->last_reason, REDLOCK_PENDING);
+    ck_assert_int_eq(second->lease->acquire.last_reason, REDLOCK_PENDING);
     for (uint32_t i = 0; i < 5; i++)
         sim_delete_key(sim, i, "k");
     ck_assert_int_eq(sim_wait(sim, first), REDLOCK_OK);

@@ -91,7 +91,7 @@ int64_t scenario_take_token(struct sim *sim, uint32_t client)
 
     sim_run(sim, 5 * SIM_MS); /* The remaining replies arrive. */
     if (token == REDLOCK_OK) {
-        token = lock->lease->fence;
+        token = lock->lease->fencing.token;
         ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     } else {
         sim_free_lock(sim, lock, false);
