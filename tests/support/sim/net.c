@@ -172,6 +172,7 @@ void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link_no)
     conn->server = sim_server_of(sim, client, node);
     conn->link = link_no;
     conn->client_open = true;
+    conn->peer.restricted = sim->clients[client].restricted;
     conn->up.held = link->hold_up;
     conn->down.held = link->hold_down;
     conn->up.dropping = conn->down.dropping = link->black_hole || link->accept_silent;

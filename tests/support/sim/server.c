@@ -550,7 +550,10 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
         sim_reply_info(server, command, now_ns, reply);
         break;
     case SIM_CONFIG_GET:
-        sim_reply_config(server, reply);
+        if (peer->restricted)
+            reply_line(reply, "-NOPERM User u has no permissions to run the 'config|get' command");
+        else
+            sim_reply_config(server, reply);
         break;
     case SIM_TIME:
         sim_reply_time(server, now_ns, reply);

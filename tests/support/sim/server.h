@@ -145,6 +145,7 @@ struct sim_server {
 /* The server's state for one connection. */
 struct sim_peer {
     bool authenticated;
+    bool restricted; /* the user may not run CONFIG GET */
     bool late;
     uint32_t database;
 };

@@ -195,6 +195,7 @@ struct sim_client {
     int64_t clock_ns, rate_ppm;                 /* clock at simulation time 0, and its rate error */
     struct sim_conn *conns[REDLOCK__MAX_CONNS]; /* open connections by index */
     bool paused, closing;
+    bool restricted;       /* its user may not run CONFIG GET */
     bool lists_old_server; /* see sim_replace_server() */
     int64_t max_ttl_ms;    /* the setting with which the client was started */
     int64_t close_by_ns;

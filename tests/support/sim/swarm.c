@@ -111,6 +111,11 @@ static void draw_nodes(struct swarm *swarm)
         server->started_wall_s -= swarm_chance(swarm, 80) ? 1000 : 0;
         server->commit_mode = swarm->control->commit_mode;
     }
+    swarm->restricted = durable_percent != 0 && swarm_chance(swarm, 30);
+    for (uint32_t c = 0; c < swarm->clients; c++)
+        sim->clients[c].restricted = swarm->restricted && swarm_chance(swarm, 70);
+    if (swarm->restricted) /* Such a client cannot create a durable marker. */
+        swarm->durable_nodes = 0;
 }
 
 /* Give the clocks rate errors within the drift allowance, often the worst ones. */
@@ -186,7 +191,7 @@ static void trace_setup(const struct swarm *swarm)
 static void repair_fencing(struct swarm *swarm)
 {
     if (swarm->fence_percent == 0 ||
-        redlock__count_nodes(swarm->fencing_lost) < sim_quorum(swarm->sim))
+        (!swarm->restricted && redlock__count_nodes(swarm->fencing_lost) < sim_quorum(swarm->sim)))
         return;
     swarm_start_init(swarm, 0);
     (void)await_operator(swarm);

@@ -131,6 +131,7 @@ struct swarm {
     struct swarm_result result;
 
     enum swarm_mode mode;
+    bool restricted;    /* some clients may not read the settings of the nodes */
     int64_t max_ttl_ms; /* longest TTL that the workers request */
     int64_t think_ns;   /* longest pause between a worker's actions */
     int64_t end_ns;     /* end of the workload and the faults */
@@ -153,7 +154,7 @@ struct swarm {
     uint64_t faults_before_call;
 
     /* swarm_faults.c */
-    uint32_t durable_nodes; /* nodes that keep every write and never had a replica */
+    uint32_t durable_nodes; /* nodes that have kept every write and never had a replica */
     struct swarm_injection injections[SWARM_MAX_FAULTS];
     uint32_t injection_count;
     struct swarm_injection *armed; /* begins when a node executes `armed_command`; may be NULL */
@@ -162,7 +163,7 @@ struct swarm {
     uint32_t loss_count;
     uint32_t emptied_nodes; /* nodes that have had a data loss */
     uint32_t damaged_nodes; /* nodes that have had a data loss, an eviction or a forward jump */
-    bool restarts_hidden;   /* INFO failed, and standard mode carries on without it */
+    bool restarts_hidden;   /* a client may not notice at once that a node has older data */
     struct sim_server *snapshots[SIM_MAX_NODES]; /* also the data of the replicas */
     uint32_t snapshot_percent;                   /* probability that a snapshot is refreshed */
     uint32_t former_runs[SIM_MAX_NODES]; /* the run of a former primary that is a replica, or 0 */

@@ -98,6 +98,7 @@ static void record_data_loss(struct swarm *swarm, uint32_t node, int64_t noticed
     record_key_loss(swarm, node, noticed_ns > sim->now_ns ? noticed_ns : 0);
     swarm->fencing_lost |= UINT32_C(1) << node;
     swarm->emptied_nodes |= UINT32_C(1) << node;
+    swarm->durable_nodes &= ~(UINT32_C(1) << node); /* The new marker may not say durable. */
     if (redlock__count_nodes(swarm->emptied_nodes) == sim->config.n)
         swarm_withdraw_assumption(swarm);
     swarm->losses[swarm->loss_count++] = (struct swarm_loss){
@@ -401,17 +402,35 @@ static void promote_replica(struct swarm *swarm, const struct swarm_injection *f
         server->replicas = swarm->sim->config.replicas;
 }
 
-/* Fail over and back before any client connects. The server keeps its run ID, but loses data. */
+/* Return when strict clients have noticed a loss of data that leaves their connections open.
+ * "Quarantine" lists the cases in which they do not. */
+static int64_t get_noticed_ns(const struct sim *sim)
+{
+    if (sim->config.replicas != 0)
+        return INT64_MAX;
+    return sim->now_ns + sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS);
+}
+
+/* Fail over and back before any client notices. The server keeps its run ID, but loses data. */
 static void fail_back(struct swarm *swarm, const struct swarm_injection *fault)
 {
-    struct sim_server *server = &swarm->sim->servers[fault->node];
+    struct sim *sim = swarm->sim;
+    struct sim_server *server = &sim->servers[fault->node];
 
     if (server->replicas == 0 || server->down)
         return;
-    sim_stop_server(swarm->sim, fault->node);
-    load_snapshot(swarm, fault->node, swarm->sim->now_ns);
+    /* "Limits": if the connections stay open, old keys and counters count until the next sample. */
+    if (swarm->fence_percent == 0 && swarm_chance(swarm, 40)) {
+        swarm->restarts_hidden = true;
+        load_snapshot(swarm, fault->node, get_noticed_ns(sim));
+        disturb_links(swarm, fault, INT64_MAX);
+        expect_detection(swarm, fault);
+    } else {
+        sim_stop_server(sim, fault->node);
+        load_snapshot(swarm, fault->node, sim->now_ns);
+        server->down = false;
+    }
     sim_server_promote(server);
-    server->down = false;
 }
 
 /* Save the keys of some nodes, and schedule the next snapshot. */
@@ -434,14 +453,11 @@ static void take_snapshots(struct sim *sim, void *context)
     sim_at(sim, swarm_between(swarm, 1, 8 * swarm->think_ns), take_snapshots, swarm);
 }
 
-/* Flush a node. "Quarantine" lists the cases in which strict mode cannot protect the locks. */
 static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
-    bool detectable = sim->config.replicas == 0;
-    int64_t noticed_ns = sim->now_ns + sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS);
 
-    record_data_loss(swarm, fault->node, detectable ? noticed_ns : INT64_MAX);
+    record_data_loss(swarm, fault->node, get_noticed_ns(sim));
     if (swarm->mode != SWARM_STANDARD)
         expect_detection(swarm, fault);
     sim_server_flush(&sim->servers[fault->node]);

@@ -51,6 +51,8 @@ static void poll_init(struct sim *sim, void *context)
     result = swarm->init_call->result;
     wait_ms = result == REDLOCK_PENDING ? swarm->init_call->wait_ms : 500;
     sim_trace(sim, "operator: result: %s", redlock_strerror(result));
+    for (uint32_t i = 0; result != REDLOCK_OK && i < sim->config.n; i++)
+        sim_trace(sim, "operator: node %u: %s", i, swarm->init_call->results[i].text);
     redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->init_call);
     if (result == REDLOCK_ERR_MISCONFIGURED) {
         if (redlock__count_nodes(swarm->fencing_lost) < sim_quorum(sim))
