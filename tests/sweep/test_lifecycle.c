@@ -17,6 +17,7 @@
 #include "proto/fence.h"
 #include "redlock.h"
 #include "redlock_admin.h"
+#include "redlock_monitor.h"
 #include "servers.h"
 #include "support.h"
 #include "tls_servers.h"
@@ -38,14 +39,14 @@ enum setup {
     SETUP_STANDARD,      /* blocking calls, and a host name */
     SETUP_EXTERNAL_LOOP, /* asynchronous calls, and new credentials */
     SETUP_FENCED,        /* strict mode, a fencing token and a callback */
-    SETUP_HANDOVER,      /* several keys, export and import, listing and a forced release */
+    SETUP_HANDOVER,      /* several keys, detach and import, listing and a forced release */
     SETUP_TLS,           /* a server that asks for an optional client certificate */
     SETUP_RENEWAL,       /* automatic renewal, and an event descriptor */
     SETUP_WAITING,       /* a second client that polls and blocks, and a cancel handle */
     SETUP_REPLICA,       /* the replicas option */
     SETUP_QUORUM,        /* like SETUP_FENCED, with three nodes */
     SETUP_INITIALIZE,    /* the initialization of two nodes */
-    SETUP_ADMIN,         /* the other administrative calls on two nodes */
+    SETUP_RECOVER,       /* the manual recovery of fencing state on two nodes */
     SETUP_COUNT
 };
 
@@ -180,30 +181,32 @@ static void count_lock(void *context, const char *key, size_t key_len,
 
     (void)key;
     (void)key_len;
-    run->listed_locks += lock->holder == REDLOCK_LOCK_HELD;
+    run->listed_locks += lock->state == REDLOCK_LOCK_HELD;
 }
 
 /* Each call depends on the server state that the previous one reported, which exposes a false
  * success. */
 static void hand_over_lock(redlock_client *client, struct lifecycle *run)
 {
-    const char *keys[] = {run->key, run->second_key};
+    const char *keys[] = {run->second_key, run->key};
     redlock_error *error = &run->error;
     redlock_lock *locks[2], *imported;
-    char token[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN];
+    bool detached;
 
     run->listed_locks = 0;
     if (redlock_acquire_all(client, keys, 2, TTL_MS, NULL, locks, error) != REDLOCK_OK)
         return;
-    if (redlock_export(locks[0], token, sizeof token, error) == REDLOCK_OK &&
-        redlock_import(client, run->key, token, NULL, &imported, error) == REDLOCK_OK) {
+    detached = redlock_detach(locks[1], ticket, sizeof ticket, error) == REDLOCK_OK;
+    if (detached &&
+        redlock_import(client, run->key, ticket, NULL, &imported, error) == REDLOCK_OK) {
         if (redlock_extend(imported, 0, error) == REDLOCK_OK &&
             redlock_verify(imported, error) == REDLOCK_OK &&
             redlock_list(client, run->key, count_lock, run, error) == REDLOCK_OK)
             error->code = redlock_force_release(client, run->key, 0, NULL, NULL, error);
         (void)redlock_release(imported, NULL);
     }
-    (void)redlock_release_all(locks, 2, NULL);
+    (void)redlock_release_all(locks, detached ? 1 : 2, NULL);
 }
 
 /* Skip `ms` to the next renewal, and return true if it succeeds. */
@@ -297,7 +300,7 @@ static void release_to_waiter(redlock_lock *held, struct waiter *waiter, struct 
         run->error = waiter->error;
 }
 
-static void wait_for_lock(redlock_client *holder, struct lifecycle *run)
+static void wait_for_lock(redlock_client *owner, struct lifecycle *run)
 {
     struct waiter waiter = {.key = run->key, .error = REDLOCK_ERROR_INIT};
     redlock_error *error = &run->error;
@@ -307,22 +310,11 @@ static void wait_for_lock(redlock_client *holder, struct lifecycle *run)
     waiter.options.wait_ms = REDLOCK_WAIT_FOREVER;
     waiter.options.retry_base_ms = 1;
     if (report_code(run, redlock_cancel_new(&waiter.options.cancel)) &&
-        redlock_acquire(holder, run->key, TTL_MS, NULL, &held, error) == REDLOCK_OK &&
+        redlock_acquire(owner, run->key, TTL_MS, NULL, &held, error) == REDLOCK_OK &&
         create_client(run, &waiter.client))
         release_to_waiter(held, &waiter, run);
     redlock_client_free(waiter.client);
     redlock_cancel_free(waiter.options.cancel);
-}
-
-/* Raise the maximum TTL, retire and reinstate a node, and restore the lost fencing state. */
-static void administer_nodes(redlock_client *client, struct lifecycle *run)
-{
-    redlock_error *error = &run->error;
-
-    if (redlock_change_max_ttl(client, REDLOCK_ASSUME_NO_LOCKS, NULL, error) == REDLOCK_OK &&
-        redlock_retire_node(client, 1, error) == REDLOCK_OK &&
-        redlock_replace_node(client, 1, REDLOCK_ASSUME_NO_LOCKS, NULL, error) == REDLOCK_OK)
-        error->code = redlock_recover_fencing(client, NULL, error);
 }
 
 /* This runs while failures are injected, so only an exempt thread may use Check or a fixture. */
@@ -343,8 +335,9 @@ static void run_lifecycle(struct lifecycle *run)
     else if (run->setup == SETUP_INITIALIZE)
         run->error.code =
             redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &run->error);
-    else if (run->setup == SETUP_ADMIN)
-        administer_nodes(client, run);
+    else if (run->setup == SETUP_RECOVER)
+        run->error.code =
+            redlock_initialize_nodes(client, REDLOCK_RECOVER_FENCING, NULL, &run->error);
     else
         use_lock(client, run);
     redlock_client_free(client);
@@ -352,13 +345,11 @@ static void run_lifecycle(struct lifecycle *run)
 
 /* ---- servers ------------------------------------------------------------ */
 
-static void initialize_nodes(const struct lifecycle *run, int64_t max_ttl_ms)
+static void initialize_nodes(const struct lifecycle *run)
 {
-    redlock_options options = run->options;
     redlock_client *client;
 
-    options.max_ttl_ms = max_ttl_ms;
-    ck_assert_int_eq(redlock_client_new(run->uri, &options, &client, NULL), REDLOCK_OK);
+    ck_assert_int_eq(redlock_client_new(run->uri, &run->options, &client, NULL), REDLOCK_OK);
     ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
                      REDLOCK_OK);
     redlock_client_free(client);
@@ -393,7 +384,7 @@ static void start_servers(struct lifecycle *run)
     }
     if (run->setup == SETUP_FENCED || run->setup >= SETUP_QUORUM) {
         run->options.max_ttl_ms = TTL_MS;
-        initialize_nodes(run, TTL_MS);
+        initialize_nodes(run);
     }
 }
 
@@ -408,8 +399,8 @@ static void prepare_run(struct lifecycle *run)
         servers_reset_counts();
     for (int i = 0; run->setup >= SETUP_INITIALIZE && i < run->node_count; i++)
         ck_assert_str_eq(servers_command(i, "FLUSHALL", NULL), "OK");
-    if (run->setup == SETUP_ADMIN) {
-        initialize_nodes(run, TTL_MS / 2);
+    if (run->setup == SETUP_RECOVER) {
+        initialize_nodes(run);
         ck_assert_str_eq(servers_command(0, "DEL", REDLOCK__HIGH_WATER_KEY, NULL), "1");
     }
 }
@@ -442,7 +433,7 @@ static bool has_succeeded(const struct lifecycle *run)
     case SETUP_HANDOVER:
         return run->listed_locks == 1 && servers_with_key(run->key) == 0;
     case SETUP_INITIALIZE:
-    case SETUP_ADMIN:
+    case SETUP_RECOVER:
         return fenced_epoch(0) > 0 && fenced_epoch(1) > 0;
     default:
         return servers_with_key(run->key) <= run->node_count / 2;
@@ -527,7 +518,7 @@ static bool is_always_called(const char *function, const struct lifecycle *run)
 
 static enum test_tier lowest_tier(enum setup setup)
 {
-    if (setup == SETUP_QUORUM || setup == SETUP_ADMIN)
+    if (setup == SETUP_QUORUM || setup == SETUP_RECOVER)
         return TEST_TIER_FULL;
     return setup >= SETUP_TLS ? TEST_TIER_CI : TEST_TIER_DEFAULT;
 }
