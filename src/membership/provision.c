@@ -39,13 +39,16 @@ static void check_node(const struct redlock__provision *provision, struct redloc
 {
     const struct redlock__eligibility *eligibility = &provision->monitor->eligibility[node];
     redlock_fencing_state fencing = provision->monitor->members[node].fencing;
+    const struct redlock__conn *conn = provision->conns->slots[node];
+    bool reconnected = redlock__conn_phase(conn) == REDLOCK__CONN_READY;
     char text[REDLOCK_TEXT_LEN];
 
     /* The client keeps reconnecting to a replica, so its connection may not be ready. */
     if (redlock__has_node(call->disconnected, node) &&
         eligibility->kind != REDLOCK_ELIGIBILITY_REPLICA)
         set_result(call, node, REDLOCK_NO_QUORUM, REDLOCK_VOTE_DOWN,
-                   redlock__conn_set_down_reason(provision->conns->slots[node]));
+                   reconnected ? redlock__conn_last_error(conn)
+                               : redlock__conn_set_down_reason(conn));
     else if (eligibility->kind == REDLOCK_ELIGIBILITY_UNREADABLE)
         set_result(call, node, REDLOCK_NO_QUORUM, REDLOCK_VOTE_ERROR, eligibility->text);
     else if (eligibility->can_vote_at_ns == REDLOCK__NEVER)

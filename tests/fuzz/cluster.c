@@ -96,7 +96,7 @@ static bool answer_command(struct cluster *cluster, uint32_t i)
     size_t len;
     const char *output = redlock__conn_output(conn, &len);
 
-    if (len == 0)
+    if (len == 0 || cluster->servers[node].paused)
         return false;
     len = sim_parse(output, len, &args);
     FUZZ_CHECK(len != 0 && len != SIZE_MAX); /* No reply may lead to a malformed command. */

@@ -227,6 +227,24 @@ START_TEST(test_single_node_needs_an_administrator)
 }
 END_TEST
 
+START_TEST(test_initialization_reports_why_a_reconnected_node_failed)
+{
+    struct redlock__admin_call *call;
+    int rc;
+
+    start(3, 2);
+    run_for(RECOVERY_MS);
+    cluster->servers[1].paused = true;
+    call = redlock__engine_start_admin(cluster->engine, 0, cluster->now_ns, &rc);
+    redlock__engine_conn_failed(cluster->engine, 0, "connection reset", cluster->now_ns);
+    while (!call->done)
+        cluster_round_trip(cluster);
+    ck_assert_int_eq(redlock__engine_readiness(cluster->engine, 0).vote, REDLOCK_VOTE_NONE);
+    ck_assert_int_eq(call->result, REDLOCK_NO_QUORUM);
+    ck_assert_str_eq(call->results[0].text, "connection reset");
+}
+END_TEST
+
 /* The settings change at run time, so the connection stays open. */
 START_TEST(test_deleting_the_marker_makes_a_node_durable)
 {
@@ -273,6 +291,7 @@ int main(void)
     tcase_add_loop_test(t, test_foreign_state_is_never_overwritten, 0, 2);
     tcase_add_test(t, test_refused_recovery_is_explained_and_repeated_once_a_second);
     tcase_add_test(t, test_single_node_needs_an_administrator);
+    tcase_add_test(t, test_initialization_reports_why_a_reconnected_node_failed);
     tcase_add_test(t, test_deleting_the_marker_makes_a_node_durable);
     suite_add_tcase(suite, t);
     tcase_add_test(limits, test_monitor_accepts_the_longest_node_list);
