@@ -153,6 +153,28 @@ START_TEST(test_demoted_primaries_are_not_a_mistake_in_the_list)
 }
 END_TEST
 
+START_TEST(test_idle_client_notices_demotions_before_it_verifies)
+{
+    struct sim *sim = create_nodes(ALL, 0);
+    struct redlock__ticket ticket = sim_detach(sim, scenario_hold_all(sim, TTL_MS));
+    struct sim_lock *lock = sim_import(sim, 1, "k", &ticket, TTL_MS);
+    struct sim_client *client = &sim->clients[1];
+    struct redlock__inspection *inspection;
+
+    for (uint32_t i = 0; i < 3; i++)
+        sim->servers[i].replica = true;
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(redlock__engine_inspect(client->engine, "k", 1, sim_clock(client, sim->now_ns),
+                                             &inspection),
+                     REDLOCK_OK);
+    sim_drive(sim, 1);
+    sim_run(sim, 10 * SIM_MS);
+    ck_assert_int_eq(lock->lease->state, REDLOCK__LEASE_LOST);
+    sim_run(sim, TTL_MS * SIM_MS);
+    finish(sim);
+}
+END_TEST
+
 /* In iteration 1, the first address has led to another server before. */
 START_TEST(test_server_that_is_listed_twice_is_a_mistake_in_the_list)
 {
@@ -345,6 +367,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_replicas_only_lose_their_votes_unless_they_rule_out_a_quorum, 1,
                         4);
     tcase_add_test(tcase, test_demoted_primaries_are_not_a_mistake_in_the_list);
+    tcase_add_test(tcase, test_idle_client_notices_demotions_before_it_verifies);
     tcase_add_loop_test(tcase, test_server_that_is_listed_twice_is_a_mistake_in_the_list, 0, 2);
     tcase_add_loop_test(tcase, test_restarted_node_does_not_complete_a_second_majority, 0,
                         REPLY_ORDERS);

@@ -223,7 +223,7 @@ START_TEST(test_new_marker_is_durable_only_without_any_weakness)
 {
     create_nodes(true, 0);
     sim_restart_server(sim, 0, false);
-    sim->servers[0].durable = _i != NO_FSYNC;
+    sim->servers[0].skips_fsync = _i == NO_FSYNC;
     sim->servers[0].replicas = _i == HAS_REPLICA;
     if (_i == PROMOTED)
         sim_server_promote(&sim->servers[0]);
@@ -237,14 +237,16 @@ START_TEST(test_new_marker_is_durable_only_without_any_weakness)
 }
 END_TEST
 
-/* The next client cannot tell that the server had a replica. */
-START_TEST(test_replication_clears_the_durable_flag)
+/* The next client cannot see the weakness. */
+START_TEST(test_weakness_clears_the_durable_flag)
 {
     create_nodes(true, 0);
-    sim->servers[0].replicas = 1;
+    sim->servers[0].skips_fsync = _i == NO_FSYNC;
+    sim->servers[0].replicas = _i == HAS_REPLICA;
     start_client(CLIENT);
     ck_assert(scenario_health(sim, CLIENT, 0).can_vote);
     sim_kill_client(sim, CLIENT);
+    sim->servers[0].skips_fsync = false;
     sim->servers[0].replicas = 0;
     sim_restart_server(sim, 0, true);
     start_client(OTHER);
@@ -402,7 +404,7 @@ int main(void)
     tcase_add_test(t, test_durable_restart_keeps_the_marker_and_the_fencing_state);
     tcase_add_test(t, test_client_without_config_waits_alone_and_keeps_a_durable_marker);
     tcase_add_loop_test(t, test_new_marker_is_durable_only_without_any_weakness, 0, WEAKNESSES);
-    tcase_add_test(t, test_replication_clears_the_durable_flag);
+    tcase_add_loop_test(t, test_weakness_clears_the_durable_flag, NO_FSYNC, HAS_REPLICA + 1);
     tcase_add_test(t, test_durable_node_cannot_vote_while_appendonly_is_off);
     tcase_add_loop_test(t, test_clock_jump_during_a_quarantine_moves_the_marker, 0, 21);
     tcase_add_test(t, test_later_clock_jump_quarantines_the_node_only_for_its_witness);

@@ -50,8 +50,12 @@ START_TEST(test_released_ticket_stays_invalid_after_a_restore)
     ck_assert_int_eq(sim_release_now(sim, sim_import(sim, 0, "k", &ticket, TTL_MS)), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
-    restore_snapshot(sim, 0, ticket.value);
-    restore_snapshot(sim, 1, ticket.value);
+    for (uint32_t i = 0; i < 2 && _i < 3; i++)
+        restore_snapshot(sim, i, ticket.value);
+    for (uint32_t i = 0; i < 2 && _i == 3; i++) { /* A failback keeps the run ID. */
+        sim_server_promote(&sim->servers[i]);
+        sim_server_set(&sim->servers[i], "k", ticket.value, 60000, sim->now_ns);
+    }
     sim_run(sim, (_i == 1 ? QUARANTINE_MS : 1) * SIM_MS);
     sim_start_client(sim, 2);
     lock = sim_import(sim, 2, "k", &ticket, TTL_MS);
@@ -113,7 +117,7 @@ END_TEST
 
 static void add_tests(TCase *tcase)
 {
-    tcase_add_loop_test(tcase, test_released_ticket_stays_invalid_after_a_restore, 0, 3);
+    tcase_add_loop_test(tcase, test_released_ticket_stays_invalid_after_a_restore, 0, 4);
     tcase_add_loop_test(tcase, test_ticket_survives_restarts_of_a_minority_or_of_durable_nodes, 0,
                         2);
     tcase_add_test(tcase, test_restored_key_is_not_taken_for_an_abandoned_set);

@@ -121,6 +121,7 @@ struct sim_server {
     uint32_t starts, promotions;
     int64_t started_wall_s; /* start time, for the uptime in INFO */
     bool durable;           /* reports durable settings; does not affect restarts */
+    bool skips_fsync;       /* reports no-appendfsync-on-rewrite yes */
     bool evicting;          /* reports an eviction policy, but never evicts */
     bool role_only;         /* INFO replication has no other field */
     bool replica;

@@ -67,11 +67,10 @@ void sim_reply_config(const struct sim_server *server, struct sim_reply *reply)
 {
     const char *aof = server->durable ? "$3\r\nyes" : "$2\r\nno";
 
-    reply->len =
-        (size_t)snprintf(reply->data, sizeof(reply->data),
-                         "*6\r\n$10\r\nappendonly\r\n%s\r\n$11\r\nappendfsync\r\n"
-                         "$6\r\nalways\r\n$25\r\nno-appendfsync-on-rewrite\r\n$2\r\nno\r\n",
-                         aof);
+    reply->len = (size_t)snprintf(reply->data, sizeof(reply->data),
+                                  "*6\r\n$10\r\nappendonly\r\n%s\r\n$11\r\nappendfsync\r\n"
+                                  "$6\r\nalways\r\n$25\r\nno-appendfsync-on-rewrite\r\n%s\r\n",
+                                  aof, server->skips_fsync ? "$3\r\nyes" : "$2\r\nno");
 }
 
 /* Keys: 3 marker. Optional arguments: 4 expected marker, 5 new marker without its time, 6 time. */
