@@ -108,7 +108,7 @@ START_TEST(test_second_flush_during_a_recovery_does_not_lower_tokens)
 }
 END_TEST
 
-/* The recovering client is idle. It has read the sources, but sees the second flush only when the
+/* A client has read the sources, and its write has failed. It sees the second flush only when the
  * new marker is already old. */
 START_TEST(test_sources_are_read_again_for_a_new_marker)
 {
@@ -117,11 +117,10 @@ START_TEST(test_sources_are_read_again_for_a_new_marker)
     create_nodes(3);
     sim_kill_client(sim, CLIENT);
     sim_delete_key(sim, 0, REDLOCK__HIGH_WATER_KEY);
-    sim_trigger(sim, OTHER, 0, SIM_RECOVER, 1, SIM_CUT_AT_REQUEST);
-    sim_start_client(sim, OTHER);
-    while (sim->links[OTHER][0].triggers[0].armed)
-        sim_run(sim, 100 * SIM_US);
+    sim_set_error(sim, 0, SIM_RECOVER, "OOM command not allowed");
+    connect_to(OTHER, 0x7);
     sim_pause_client(sim, OTHER);
+    sim_heal(sim);
     connect_to(CLIENT, 0x7);
     issued = take_token_from(0x3);
     sim_server_flush(&sim->servers[0]);
@@ -161,7 +160,7 @@ END_TEST
 /* ---- foreign state ------------------------------------------------------ */
 
 /*
- * Of five nodes, only 0, 3 and 4 have the last token, and node 0 loses it. A client with three
+ * Of five nodes, only 0, 3 and 4 have the last token, and node 0 loses it. A client with four
  * nodes, or with a quorum of four, would take nodes 1 and 2 for enough sources.
  */
 START_TEST(test_client_with_another_count_or_quorum_neither_restores_nor_issues)
@@ -171,7 +170,7 @@ START_TEST(test_client_with_another_count_or_quorum_neither_restores_nor_issues)
     create_nodes(5);
     issued = take_token_from(0x19);
     sim_server_flush(&sim->servers[0]);
-    sim->config.n = _i == 0 ? 3 : 5;
+    sim->config.n = _i == 0 ? 4 : 5;
     sim->config.quorum = _i == 0 ? 0 : 4;
     connect_to(OTHER, 0x07);
     sim->config.n = 5;

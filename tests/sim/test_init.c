@@ -317,6 +317,7 @@ START_TEST(test_refused_command_is_reported_and_the_call_can_be_repeated)
     ck_assert_ptr_nonnull(strstr(init->results[1].text, "ERR upstream failure"));
     ck_assert_int_eq(scenario_finish_init(sim, SLOW, init), REDLOCK_NO_QUORUM);
     ck_assert_uint_eq(nodes_with_epoch(), needed[_i] == SIM_RECOVER ? ALL & ~2 : 0);
+    ck_assert_int_ne(scenario_marker(sim, 0).since_us, 0);
     sim_heal(sim);
     scenario_await_init(sim, SLOW, SKIP);
 }

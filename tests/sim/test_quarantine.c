@@ -158,6 +158,9 @@ START_TEST(test_idle_client_with_stale_replication_info_keeps_a_good_marker)
 {
     create_nodes(false, 0);
     sim_server_promote(&sim->servers[0]);
+    sim_init_fencing(sim, 0, 0);
+    start_client(CLIENT);
+    sim_server_promote(&sim->servers[0]);
     start_client(OTHER);
     run_ms(2 * QUARANTINE_MS);
     uint64_t id = scenario_marker(sim, 0).id;
