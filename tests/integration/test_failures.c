@@ -528,7 +528,7 @@ START_TEST(test_server_errors_are_reported_per_node)
     char dir[] = "/tmp/redlock-test-XXXXXX", dump[64];
     const char *arguments[] = {"--enable-debug-command", "local", "--dir", dir, NULL};
     const struct refusal *refusal = &refusals[_i];
-    bool fails_handshake = refusal->make == refuse_busy;
+    bool fails_handshake = refusal->make == refuse_loading || refusal->make == refuse_busy;
     struct lock_request request = lock_request(20000, 0);
     redlock_node_result now[N];
 

@@ -106,7 +106,7 @@ static void check_unsent_requests(pthread_mutex_t *mutex)
         client->driver.woken > 0)
         return;
     if (client->driver.leader != NULL ? client->driver.batch.flush_at_ns == 0
-                                      : client->driver.followers_head == NULL)
+                                      : redlock__list_is_empty(&client->driver.followers))
         atomic_store(&requests_stranded, true);
 }
 
@@ -154,7 +154,7 @@ struct workload {
     int key_count; /* number of keys that the threads share */
     _Atomic long acquired, gave_up;
     _Atomic int owners[MAX_WORKERS]; /* current owners of each key */
-    _Atomic int max_holders;
+    _Atomic int max_owners;
     atomic_bool wrong_result;
 };
 
@@ -173,15 +173,15 @@ static uint32_t random_below(struct worker *worker, uint32_t below)
 static void hold_and_release(struct workload *workload, struct worker *worker, int key_index,
                              redlock_lock *lock)
 {
-    int holders = atomic_fetch_add(&workload->holders[key_index], 1) + 1;
+    int owners = atomic_fetch_add(&workload->owners[key_index], 1) + 1;
 
-    if (holders > atomic_load(&workload->max_holders))
-        atomic_store(&workload->max_holders, holders);
+    if (owners > atomic_load(&workload->max_owners))
+        atomic_store(&workload->max_owners, owners);
     if (random_below(worker, 4) == 0)
         (void)poll(NULL, 0, (int)random_below(worker, 3));
     if (!redlock_is_held(lock))
         atomic_store(&workload->wrong_result, true);
-    atomic_fetch_sub(&workload->holders[key_index], 1);
+    atomic_fetch_sub(&workload->owners[key_index], 1);
     if (redlock_release(lock, NULL) != 0)
         atomic_store(&workload->wrong_result, true);
 }
@@ -248,7 +248,7 @@ static void run_workers(int threads, int key_count, bool busy, uint32_t seed)
     atomic_store(&monitored_client, NULL);
     ck_assert_msg(!atomic_load(&requests_stranded),
                   "seed %u: no thread was due to send queued requests", seed);
-    ck_assert_msg(workload.max_holders == 1, "seed %u: %d holders", seed, workload.max_holders);
+    ck_assert_msg(workload.max_owners == 1, "seed %u: %d owners", seed, workload.max_owners);
     ck_assert_msg(!workload.wrong_result, "seed %u: a wrong result", seed);
     ck_assert_int_eq(workload.acquired + workload.gave_up, threads * scale_rounds(30));
     ck_assert_int_gt(workload.acquired, 0);
