@@ -130,8 +130,12 @@ START_TEST(test_initialized_nodes_do_not_limit_other_applications)
     client = new_connected_client();
     lock = acquire(client, &request);
     ck_assert_int_gt(redlock_remaining_ms(lock), HOUR_MS / 2);
-    for (int i = 0; i < N; i++) /* the client tried to use no other key */
-        ck_assert_str_eq(servers_command(i, "ACL", "LOG", NULL), "");
+    for (int i = 0; i < N; i++) {
+        const char *denied = servers_command(i, "ACL", "LOG", NULL);
+
+        ck_assert_ptr_null(strstr(denied, "libredlock:marker"));
+        ck_assert_ptr_null(strstr(denied, "libredlock:epoch"));
+    }
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }

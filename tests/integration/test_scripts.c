@@ -101,14 +101,14 @@ END_TEST
 
 START_TEST(test_release_reports_a_waiter)
 {
-    COMMAND("SET", REDLOCK__WAITING_PREFIX "lock", "1");
+    COMMAND("SET", "libredlock:waiting:lock", "1");
     ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "3");
     COMMAND("SET", "lock", "theirs");
     ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "2");
     COMMAND("SET", "lock", "ours");
     ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "4");
 
-    set_wrong_type(REDLOCK__WAITING_PREFIX "lock");
+    set_wrong_type("libredlock:waiting:lock");
     COMMAND("SET", "lock", "ours");
     ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "1");
 }
