@@ -7,8 +7,6 @@
 #define LEASE_FIXTURE_H
 
 #include <check.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "lock/backoff.h"
 #include "lock/lease.h"
@@ -19,43 +17,47 @@
 enum {
     NODE_TIMEOUT_MS = 1,
     MAX_N = 5,
+    ALL_NODES = 0x1f,
     TTL_MS = 1000,
     DRIFT_PPM = 10000
 };
 
 static const int64_t t0 = 1000 * REDLOCK__MS; /* start time of every test */
 
-static const struct redlock__lease_config config = {
-    .ttl_ms = TTL_MS, .retry_base_ms = 10, .retry_cap_ms = 100};
+static struct redlock__lease_config config; /* applies from start_acquire() or import_lease() */
 static struct redlock__lease *lease;
-static int64_t wait_ms; /* acquire timeout */
-static uint32_t voters; /* nodes that can vote in an extend */
+static struct redlock__claim *claim; /* of the latest attempt */
+static uint32_t voters;              /* nodes that can vote in an extend */
 static uint32_t node_ppm[MAX_N];
 static uint64_t random_state; /* backoff generator */
-static struct redlock__claim claim;
 
-/* Create the lease on n nodes and reset the fixture. */
-static inline void create_lease(uint32_t n)
+static inline void teardown(void)
 {
-    lease = redlock__lease_new(n, &config, node_ppm);
+    if (lease != NULL)
+        redlock__lease_free(lease);
+    if (claim != NULL)
+        redlock__claim_free(claim);
+    lease = NULL;
+    claim = NULL;
+}
+
+/* Replace the lease with an idle one that follows `config`. */
+static inline void create_lease(void)
+{
+    teardown();
+    lease = redlock__lease_new(MAX_N, redlock__majority(MAX_N), &config, node_ppm);
     ck_assert_ptr_nonnull(lease);
-    claim = (struct redlock__claim){.lease = lease};
-    lease->quorum = redlock__majority(n);
-    for (uint32_t i = 0; i < MAX_N; i++)
-        node_ppm[i] = DRIFT_PPM;
-    wait_ms = 0;
-    random_state = 0;
-    voters = UINT32_MAX;
 }
 
 static inline void setup(void)
 {
-    create_lease(MAX_N);
-}
-
-static inline void teardown(void)
-{
-    redlock__lease_free(lease);
+    config =
+        (struct redlock__lease_config){.ttl_ms = TTL_MS, .retry_base_ms = 10, .retry_cap_ms = 100};
+    for (uint32_t i = 0; i < MAX_N; i++)
+        node_ppm[i] = DRIFT_PPM;
+    random_state = 0;
+    voters = UINT32_MAX;
+    create_lease();
 }
 
 /* Convert milliseconds since t0 to an absolute time in nanoseconds. */
@@ -74,9 +76,9 @@ static inline void reply_in_round(uint32_t round_no, uint32_t node, redlock_vote
                                           .text = "",
                                           .random = &random_state};
     if (outcome.command == REDLOCK__CMD_SET)
-        redlock__claim_handle_set_reply(&claim, UINT32_C(1) << node, vote);
+        redlock__claim_handle_set_reply(claim, UINT32_C(1) << node, vote);
     if (outcome.command == REDLOCK__CMD_EXTEND)
-        redlock__claim_handle_extend_reply(&claim, UINT32_C(1) << node, vote);
+        redlock__claim_handle_extend_reply(claim, UINT32_C(1) << node, vote);
     redlock__lease_handle_vote(lease, &outcome, at(ms));
 }
 
@@ -105,32 +107,54 @@ static inline void replies(const char *votes, int64_t ms)
 static inline uint32_t take_events(void)
 {
     uint32_t events = lease->events;
-    lease->events = 0;
+
+    while (redlock__lease_take_event(lease) != REDLOCK_EVENT_NONE)
+        continue;
     return events;
 }
 
 /* Return and clear the lease's requested actions. */
 static inline uint32_t take_wants(void)
 {
-    uint32_t wants = lease->wants;
-    lease->wants = 0;
-    return wants;
+    return redlock__lease_take_wants(lease, UINT32_MAX);
+}
+
+/* Create the lease and start its acquire at 0 ms. */
+static inline void start_acquire(void)
+{
+    create_lease();
+    redlock__lease_start_acquire(lease, config.wait_ms, at(0));
+}
+
+/* Create the lease from a ticket with the given counted set. */
+static inline void import_lease(uint32_t counted)
+{
+    struct redlock__ticket ticket = {.value = "imported", .ttl_ms = TTL_MS, .counted = counted};
+
+    create_lease();
+    claim = redlock__claim_import(lease, &ticket, ALL_NODES, TTL_MS, at(0));
+    ck_assert(claim != NULL && redlock__lease_start_imported(lease, claim, &ticket));
 }
 
 /* Begin an attempt with a new claim that is sent to all nodes. */
 static inline void attempt(int64_t ms)
 {
+    static const uint8_t random[REDLOCK__VALUE_BYTES];
+
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
     ck_assert_int_le(lease->backoff.retry_ns, at(ms));
-    claim = (struct redlock__claim){.lease = lease};
-    redlock__claim_set_sent(&claim, (UINT32_C(1) << lease->node_count) - 1, lease->ttl_ms, at(ms));
-    redlock__lease_begin_attempt(lease, &claim, at(ms + NODE_TIMEOUT_MS), at(ms));
+    if (claim != NULL)
+        redlock__claim_free(claim);
+    claim = redlock__claim_new(lease, random, NULL, lease->ttl_ms);
+    ck_assert_ptr_nonnull(claim);
+    redlock__claim_set_sent(claim, ALL_NODES, lease->ttl_ms, at(ms));
+    redlock__lease_begin_attempt(lease, claim, 0, at(ms + NODE_TIMEOUT_MS), at(ms));
 }
 
 /* Acquire the lock with an attempt at 0 ms whose `votes` arrive at 1 ms. */
 static inline void hold(const char *votes)
 {
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     replies(votes, 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_HELD);
@@ -162,7 +186,7 @@ static inline void tick(int64_t ms)
 static inline void abandon(void)
 {
     ck_assert((take_wants() & REDLOCK__WANT_ABANDON) != 0);
-    lease->claim = NULL;
+    ck_assert_ptr_eq(redlock__lease_drop_claim(lease), claim);
 }
 
 /* Acquire on all five nodes and extend once, at 2 ms. */
@@ -172,7 +196,7 @@ static inline void hold_all(void)
     replies("...oo", 1);
     extend(TTL_MS, 2);
     replies("ooooo", 3);
-    ck_assert_uint_eq(lease->counted, 0x1f);
+    ck_assert_uint_eq(lease->counted, ALL_NODES);
     (void)take_events();
 }
 

@@ -2,8 +2,6 @@
  * Claims: which nodes need a release, when it is retried, and which TTLs an extend may request.
  */
 #include <check.h>
-#include <stdio.h>
-#include <stdlib.h>
 
 #include "lock/claim.h"
 #include "lock/validity.h"
@@ -19,81 +17,90 @@ static const int64_t retry_time = 55 * REDLOCK__MS;
 
 static struct redlock__lease *const dummy_lease = (struct redlock__lease *)&now;
 
-/* Return a claim whose SET was sent to `nodes`. */
-static struct redlock__claim make_claim(uint32_t nodes)
+static struct redlock__claim *claim;
+
+static void setup(void)
 {
-    struct redlock__claim claim = {.lease = dummy_lease};
-    redlock__claim_set_sent(&claim, nodes, TTL_MS, now);
-    return claim;
+    static const uint8_t random[REDLOCK__VALUE_BYTES];
+
+    claim = redlock__claim_new(dummy_lease, random, NULL, TTL_MS);
+    ck_assert_ptr_nonnull(claim);
 }
 
-static void abandon(struct redlock__claim *claim)
+static void teardown(void)
+{
+    redlock__claim_free(claim);
+}
+
+static void send_set(uint32_t nodes)
+{
+    redlock__claim_set_sent(claim, nodes, TTL_MS, now);
+}
+
+static void abandon(void)
 {
     redlock__claim_abandon(claim, ORPHAN_MS);
-    claim->lease = NULL;
+    redlock__claim_forget_lease(claim);
 }
 
 /* Deliver a node's reply to a release, and schedule any retry for retry_ns. */
-static void reply_to_release(struct redlock__claim *claim, uint32_t node, redlock_vote vote,
-                             int64_t retry_ns)
+static void reply_to_release(uint32_t node, redlock_vote vote, int64_t retry_ns)
 {
-    if (redlock__claim_handle_release_reply(claim, UINT32_C(1) << node, vote, false) != 0)
-        claim->retry_ns = retry_ns;
+    redlock__claim_handle_release_reply(claim, UINT32_C(1) << node, vote, false, retry_ns);
 }
 
 START_TEST(test_every_written_node_needs_a_release)
 {
-    struct redlock__claim claim = make_claim(0x1f);
-    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_handle_set_reply(&claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
-    redlock__claim_handle_set_reply(&claim, 1 << 2, REDLOCK_VOTE_ERROR);
-    ck_assert_uint_eq(claim.confirmed, 0x01);
-    ck_assert_uint_eq(claim.set_pending, 0x18);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0); /* not before it is abandoned */
-    abandon(&claim);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x1f);
-    ck_assert(!redlock__claim_is_done(&claim));
+    send_set(0x1f);
+    redlock__claim_handle_set_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
+    redlock__claim_handle_set_reply(claim, 1 << 2, REDLOCK_VOTE_ERROR);
+    ck_assert_uint_eq(claim->confirmed, 0x01);
+    ck_assert_uint_eq(claim->set_pending, 0x18);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0); /* not before it is abandoned */
+    abandon();
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0x1f);
+    ck_assert(!redlock__claim_is_done(claim));
 }
 END_TEST
 
 START_TEST(test_release_in_flight_is_not_repeated)
 {
-    struct redlock__claim claim = make_claim(0x3);
-    abandon(&claim);
-    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x2);
-    reply_to_release(&claim, 0, REDLOCK_VOTE_OURS, retry_time);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x2);
+    send_set(0x3);
+    abandon();
+    redlock__claim_release_sent(claim, UINT32_C(1) << 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0x2);
+    reply_to_release(0, REDLOCK_VOTE_OURS, retry_time);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0x2);
 }
 END_TEST
 
 START_TEST(test_data_loss_still_requires_a_release)
 {
-    struct redlock__claim claim = make_claim(0x3);
-    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_handle_set_reply(&claim, 1 << 1, REDLOCK_VOTE_OURS);
-    redlock__claim_handle_data_loss(&claim, 0);
-    ck_assert_uint_eq(claim.confirmed, 0x2);
-    ck_assert_uint_eq(claim.set_pending, 0);
-    abandon(&claim);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x3);
+    send_set(0x3);
+    redlock__claim_handle_set_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(claim, 1 << 1, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_data_loss(claim, 0);
+    ck_assert_uint_eq(claim->confirmed, 0x2);
+    ck_assert_uint_eq(claim->set_pending, 0);
+    abandon();
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0x3);
 }
 END_TEST
 
 /* The SETs to nodes 0 and 1 were abandoned. Node 2 has replied, and node 3 still can. */
 START_TEST(test_data_loss_distrusts_only_a_node_with_an_abandoned_set)
 {
-    struct redlock__claim claim = make_claim(0xf);
-
-    redlock__claim_handle_disconnect(&claim, 0, true, true);
-    redlock__claim_handle_disconnect(&claim, 1, true, true);
-    redlock__claim_handle_set_reply(&claim, 1 << 2, REDLOCK_VOTE_OURS);
-    redlock__claim_handle_disconnect(&claim, 2, false, true);
+    send_set(0xf);
+    redlock__claim_handle_disconnect(claim, 0, true, true);
+    redlock__claim_handle_disconnect(claim, 1, true, true);
+    redlock__claim_handle_set_reply(claim, 1 << 2, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_disconnect(claim, 2, false, true);
     for (uint32_t i = 1; i < 4; i++)
-        redlock__claim_handle_data_loss(&claim, i);
-    ck_assert_uint_eq(claim.distrusted, 0x2);
-    redlock__claim_handle_set_reply(&claim, 1 << 1, REDLOCK_VOTE_OURS);
-    ck_assert_uint_eq(claim.distrusted, 0);
+        redlock__claim_handle_data_loss(claim, i);
+    ck_assert_uint_eq(claim->distrusted, 0x2);
+    redlock__claim_handle_set_reply(claim, 1 << 1, REDLOCK_VOTE_OURS);
+    ck_assert_uint_eq(claim->distrusted, 0);
 }
 END_TEST
 
@@ -101,113 +108,111 @@ START_TEST(test_any_non_error_reply_confirms_the_release)
 {
     static const redlock_vote votes[] = {REDLOCK_VOTE_OURS, REDLOCK_VOTE_FREE,
                                          REDLOCK_VOTE_OTHER_OWNER};
-    struct redlock__claim claim = make_claim(0x7);
+    send_set(0x7);
     for (uint32_t i = 0; i < 3; i++)
-        redlock__claim_handle_set_reply(&claim, UINT32_C(1) << i, REDLOCK_VOTE_OURS);
-    abandon(&claim);
+        redlock__claim_handle_set_reply(claim, UINT32_C(1) << i, REDLOCK_VOTE_OURS);
+    abandon();
     for (uint32_t i = 0; i < 3; i++) {
-        ck_assert(!redlock__claim_is_done(&claim));
-        redlock__claim_release_sent(&claim, UINT32_C(1) << i);
-        reply_to_release(&claim, i, votes[i], retry_time);
+        ck_assert(!redlock__claim_is_done(claim));
+        redlock__claim_release_sent(claim, UINT32_C(1) << i);
+        reply_to_release(i, votes[i], retry_time);
     }
-    ck_assert(redlock__claim_is_done(&claim));
-    ck_assert_int_eq(redlock__claim_next_deadline(&claim), REDLOCK__NEVER);
+    ck_assert(redlock__claim_is_done(claim));
+    ck_assert_int_eq(redlock__claim_next_deadline(claim), REDLOCK__NEVER);
 }
 END_TEST
 
 START_TEST(test_release_is_resent_after_a_disconnect)
 {
-    struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    abandon(&claim);
-    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
-    redlock__claim_handle_disconnect(&claim, 0, false, true);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x1);
-    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
-    reply_to_release(&claim, 0, REDLOCK_VOTE_OURS, retry_time);
-    ck_assert(redlock__claim_is_done(&claim)); /* an answered SET cannot be overtaken */
+    send_set(0x1);
+    redlock__claim_handle_set_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
+    abandon();
+    redlock__claim_release_sent(claim, UINT32_C(1) << 0);
+    redlock__claim_handle_disconnect(claim, 0, false, true);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0x1);
+    redlock__claim_release_sent(claim, UINT32_C(1) << 0);
+    reply_to_release(0, REDLOCK_VOTE_OURS, retry_time);
+    ck_assert(redlock__claim_is_done(claim)); /* an answered SET cannot be overtaken */
 }
 END_TEST
 
 START_TEST(test_release_that_may_overtake_its_set_is_repeated)
 {
-    struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_handle_disconnect(&claim, 0, true, true);
-    abandon(&claim);
-    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
-    reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, retry_time);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time - 1), 0);
-    ck_assert_int_eq(redlock__claim_next_deadline(&claim), retry_time);
-    redlock__claim_handle_deadline(&claim, retry_time);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time), 0x1);
-    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
-    reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, 2 * retry_time);
-    ck_assert(redlock__claim_is_done(&claim)); /* twice is enough */
+    send_set(0x1);
+    redlock__claim_handle_disconnect(claim, 0, true, true);
+    abandon();
+    redlock__claim_release_sent(claim, UINT32_C(1) << 0);
+    reply_to_release(0, REDLOCK_VOTE_FREE, retry_time);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, retry_time - 1), 0);
+    ck_assert_int_eq(redlock__claim_next_deadline(claim), retry_time);
+    redlock__claim_handle_deadline(claim, retry_time);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, retry_time), 0x1);
+    redlock__claim_release_sent(claim, UINT32_C(1) << 0);
+    reply_to_release(0, REDLOCK_VOTE_FREE, 2 * retry_time);
+    ck_assert(redlock__claim_is_done(claim)); /* twice is enough */
 }
 END_TEST
 
 START_TEST(test_unwritten_set_needs_no_second_release)
 {
-    struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_handle_disconnect(&claim, 0, true, false);
-    ck_assert_uint_eq(claim.set_pending, 0);
-    abandon(&claim);
-    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
-    reply_to_release(&claim, 0, REDLOCK_VOTE_FREE, retry_time);
-    ck_assert(redlock__claim_is_done(&claim));
+    send_set(0x1);
+    redlock__claim_handle_disconnect(claim, 0, true, false);
+    ck_assert_uint_eq(claim->set_pending, 0);
+    abandon();
+    redlock__claim_release_sent(claim, UINT32_C(1) << 0);
+    reply_to_release(0, REDLOCK_VOTE_FREE, retry_time);
+    ck_assert(redlock__claim_is_done(claim));
 }
 END_TEST
 
 START_TEST(test_refused_release_is_retried_once)
 {
-    struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    abandon(&claim);
-    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
-    reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, retry_time);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time - 1), 0);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, retry_time), 0x1);
-    redlock__claim_release_sent(&claim, UINT32_C(1) << 0);
-    reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, 2 * retry_time);
-    ck_assert(redlock__claim_is_done(&claim));
+    send_set(0x1);
+    redlock__claim_handle_set_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
+    abandon();
+    redlock__claim_release_sent(claim, UINT32_C(1) << 0);
+    reply_to_release(0, REDLOCK_VOTE_ERROR, retry_time);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, retry_time - 1), 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, retry_time), 0x1);
+    redlock__claim_release_sent(claim, UINT32_C(1) << 0);
+    reply_to_release(0, REDLOCK_VOTE_ERROR, 2 * retry_time);
+    ck_assert(redlock__claim_is_done(claim));
 }
 END_TEST
 
 START_TEST(test_late_set_cancels_the_retry_delay)
 {
-    struct redlock__claim claim = make_claim(0x3);
-
-    abandon(&claim);
-    redlock__claim_release_sent(&claim, 0x3);
-    reply_to_release(&claim, 0, REDLOCK_VOTE_ERROR, retry_time);
-    reply_to_release(&claim, 1, REDLOCK_VOTE_ERROR, retry_time);
-    redlock__claim_handle_late_set(&claim, 0);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x1);
+    send_set(0x3);
+    abandon();
+    redlock__claim_release_sent(claim, 0x3);
+    reply_to_release(0, REDLOCK_VOTE_ERROR, retry_time);
+    reply_to_release(1, REDLOCK_VOTE_ERROR, retry_time);
+    redlock__claim_handle_late_set(claim, 0);
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0x1);
 }
 END_TEST
 
 START_TEST(test_successful_extend_resolves_a_pending_set)
 {
-    struct redlock__claim claim = make_claim(0x3);
-    redlock__claim_handle_disconnect(&claim, 0, true, true);
-    redlock__claim_handle_extend_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_handle_extend_reply(&claim, 1 << 1, REDLOCK_VOTE_TIMEOUT);
-    ck_assert_uint_eq(claim.confirmed, 0x1);
-    ck_assert_uint_eq(claim.set_pending, 0x2);
-    redlock__claim_handle_extend_reply(&claim, 1 << 0, REDLOCK_VOTE_FREE);
-    ck_assert_uint_eq(claim.confirmed, 0);
-    redlock__claim_handle_extend_reply(&claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
-    ck_assert_uint_eq(claim.set_pending, 0x2); /* its SET may still arrive */
+    send_set(0x3);
+    redlock__claim_handle_disconnect(claim, 0, true, true);
+    redlock__claim_handle_extend_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_extend_reply(claim, 1 << 1, REDLOCK_VOTE_TIMEOUT);
+    ck_assert_uint_eq(claim->confirmed, 0x1);
+    ck_assert_uint_eq(claim->set_pending, 0x2);
+    redlock__claim_handle_extend_reply(claim, 1 << 0, REDLOCK_VOTE_FREE);
+    ck_assert_uint_eq(claim->confirmed, 0);
+    redlock__claim_handle_extend_reply(claim, 1 << 1, REDLOCK_VOTE_OTHER_OWNER);
+    ck_assert_uint_eq(claim->set_pending, 0x2); /* its SET may still arrive */
 }
 END_TEST
 
 START_TEST(test_only_a_successful_commit_confirms_the_key)
 {
-    struct redlock__claim claim = make_claim(0x3);
-
-    redlock__claim_handle_commit_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_handle_commit_reply(&claim, 1 << 1, REDLOCK_VOTE_FREE);
-    ck_assert_uint_eq(claim.confirmed, 0x1);
+    send_set(0x3);
+    redlock__claim_handle_commit_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_commit_reply(claim, 1 << 1, REDLOCK_VOTE_FREE);
+    ck_assert_uint_eq(claim->confirmed, 0x1);
 }
 END_TEST
 
@@ -218,94 +223,93 @@ START_TEST(test_native_extend_pins_the_longest_requested_ttl)
     static const struct {
         int64_t script_ms, native_ms, pinned_ms;
     } cases[] = {{1, 1, TTL_MS}, {1, 2 * TTL_MS, 2 * TTL_MS}, {3 * TTL_MS, 2 * TTL_MS, 3 * TTL_MS}};
-    struct redlock__claim claim = make_claim(0x7);
     int64_t pinned_ms = cases[_i].pinned_ms;
 
-    redlock__claim_extend_sent(&claim, cases[_i].script_ms, now);
-    ck_assert(redlock__claim_allows_ttl(&claim, REDLOCK_MAX_TTL_MS));
-    ck_assert_int_eq(redlock__claim_pin_ttl(&claim, cases[_i].native_ms), pinned_ms);
-    ck_assert_int_eq(redlock__claim_pin_ttl(&claim, 1), pinned_ms);
-    ck_assert(redlock__claim_allows_ttl(&claim, pinned_ms));
-    ck_assert(!redlock__claim_allows_ttl(&claim, pinned_ms + 1));
+    send_set(0x7);
+    redlock__claim_extend_sent(claim, cases[_i].script_ms, now);
+    ck_assert(redlock__claim_allows_ttl(claim, REDLOCK_MAX_TTL_MS));
+    ck_assert_int_eq(redlock__claim_pin_ttl(claim, cases[_i].native_ms), pinned_ms);
+    ck_assert_int_eq(redlock__claim_pin_ttl(claim, 1), pinned_ms);
+    ck_assert(redlock__claim_allows_ttl(claim, pinned_ms));
+    ck_assert(!redlock__claim_allows_ttl(claim, pinned_ms + 1));
 }
 END_TEST
 
 START_TEST(test_key_found_by_an_extend_needs_a_release)
 {
-    struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_handle_extend_reply(&claim, 1 << 3, REDLOCK_VOTE_OURS);
-    abandon(&claim);
-    ck_assert_uint_eq(redlock__claim_due_releases(&claim, now), 0x9);
+    send_set(0x1);
+    redlock__claim_handle_extend_reply(claim, 1 << 3, REDLOCK_VOTE_OURS);
+    abandon();
+    ck_assert_uint_eq(redlock__claim_due_releases(claim, now), 0x9);
 }
 END_TEST
 
 START_TEST(test_releases_stop_when_the_keys_expire)
 {
-    struct redlock__claim claim = make_claim(0x3);
     int64_t life_ms = TTL_MS + redlock__drift_ms(TTL_MS, 10000);
-    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_handle_set_reply(&claim, 1 << 1, REDLOCK_VOTE_OURS);
-    abandon(&claim);
-    ck_assert_int_eq(redlock__claim_next_deadline(&claim), now + life_ms * REDLOCK__MS);
-    redlock__claim_handle_deadline(&claim, claim.expired_ns - 1);
-    ck_assert(!redlock__claim_is_done(&claim));
-    redlock__claim_handle_deadline(&claim, claim.expired_ns);
-    ck_assert(redlock__claim_is_done(&claim));
+
+    send_set(0x3);
+    redlock__claim_handle_set_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(claim, 1 << 1, REDLOCK_VOTE_OURS);
+    abandon();
+    ck_assert_int_eq(redlock__claim_next_deadline(claim), now + life_ms * REDLOCK__MS);
+    redlock__claim_handle_deadline(claim, claim->expired_ns - 1);
+    ck_assert(!redlock__claim_is_done(claim));
+    redlock__claim_handle_deadline(claim, claim->expired_ns);
+    ck_assert(redlock__claim_is_done(claim));
 }
 END_TEST
 
 START_TEST(test_unanswered_set_prolongs_the_claim)
 {
-    struct redlock__claim claim = make_claim(0x1);
     int64_t life_ms = TTL_MS + redlock__drift_ms(TTL_MS, 10000) + ORPHAN_MS;
-    abandon(&claim);
-    ck_assert_int_eq(claim.expired_ns, now + life_ms * REDLOCK__MS);
+
+    send_set(0x1);
+    abandon();
+    ck_assert_int_eq(claim->expired_ns, now + life_ms * REDLOCK__MS);
 }
 END_TEST
 
 START_TEST(test_claim_expiry_uses_the_longest_ttl)
 {
-    struct redlock__claim claim = make_claim(0x1);
-    redlock__claim_handle_set_reply(&claim, 1 << 0, REDLOCK_VOTE_OURS);
-    redlock__claim_extend_sent(&claim, 5 * TTL_MS, now);
-    redlock__claim_extend_sent(&claim, TTL_MS, 2 * now);
-    abandon(&claim);
-    ck_assert_int_eq(claim.expired_ns,
+    send_set(0x1);
+    redlock__claim_handle_set_reply(claim, 1 << 0, REDLOCK_VOTE_OURS);
+    redlock__claim_extend_sent(claim, 5 * TTL_MS, now);
+    redlock__claim_extend_sent(claim, TTL_MS, 2 * now);
+    abandon();
+    ck_assert_int_eq(claim->expired_ns,
                      2 * now + (5 * TTL_MS + redlock__drift_ms(5 * TTL_MS, 10000)) * REDLOCK__MS);
 }
 END_TEST
 
 START_TEST(test_referenced_claim_is_not_done)
 {
-    struct redlock__claim claim = make_claim(0);
-    claim.requests = 1;
-    ck_assert(!redlock__claim_is_done(&claim));
-    abandon(&claim);
-    ck_assert(!redlock__claim_is_done(&claim));
-    claim.requests = 0;
-    ck_assert(redlock__claim_is_done(&claim));
+    redlock__claim_ref(claim, 1);
+    ck_assert(!redlock__claim_is_done(claim));
+    abandon();
+    ck_assert(!redlock__claim_is_done(claim));
+    redlock__claim_unref(claim);
+    ck_assert(redlock__claim_is_done(claim));
 }
 END_TEST
 
 START_TEST(test_claim_expiry_saturates)
 {
-    struct redlock__claim claim = {.lease = dummy_lease};
-    redlock__claim_set_sent(&claim, 1, INT64_MAX / REDLOCK__MS, INT64_MAX - 5);
-    abandon(&claim);
-    ck_assert_int_eq(claim.expired_ns, INT64_MAX);
+    redlock__claim_set_sent(claim, 1, INT64_MAX / REDLOCK__MS, INT64_MAX - 5);
+    abandon();
+    ck_assert_int_eq(claim->expired_ns, INT64_MAX);
 }
 END_TEST
 
 START_TEST(test_remaining_hold_is_rounded_up)
 {
-    struct redlock__claim claim = make_claim(0x1);
     int64_t end_ns = now + REDLOCK__MS;
 
-    redlock__claim_start_hold(&claim, 1, now);
-    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, now), 1);
-    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, end_ns - 1), 1);
-    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, end_ns), 0);
-    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, end_ns + 5 * REDLOCK__MS), 0);
+    redlock__claim_start_hold(claim, 1, now);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(claim, now), 1);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(claim, end_ns - 1), 1);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(claim, end_ns), 0);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(claim, end_ns + 5 * REDLOCK__MS), 0);
 }
 END_TEST
 
@@ -315,6 +319,7 @@ int main(void)
     TCase *releases = tcase_create("releases"), *time = tcase_create("time");
 
     tcase_set_timeout(releases, 10);
+    tcase_add_checked_fixture(releases, setup, teardown);
     tcase_add_test(releases, test_every_written_node_needs_a_release);
     tcase_add_test(releases, test_release_in_flight_is_not_repeated);
     tcase_add_test(releases, test_data_loss_still_requires_a_release);
@@ -333,10 +338,12 @@ int main(void)
 
     TCase *native = tcase_create("native extends");
     tcase_set_timeout(native, 10);
+    tcase_add_checked_fixture(native, setup, teardown);
     tcase_add_loop_test(native, test_native_extend_pins_the_longest_requested_ttl, 0, 3);
     suite_add_tcase(suite, native);
 
     tcase_set_timeout(time, 10);
+    tcase_add_checked_fixture(time, setup, teardown);
     tcase_add_test(time, test_releases_stop_when_the_keys_expire);
     tcase_add_test(time, test_unanswered_set_prolongs_the_claim);
     tcase_add_test(time, test_claim_expiry_uses_the_longest_ttl);

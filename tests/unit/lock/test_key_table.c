@@ -3,7 +3,7 @@
  */
 #include <check.h>
 
-#include "lock/key_table.h"
+#include "lock/lease_table.h"
 #include "support.h"
 
 enum {
@@ -47,18 +47,22 @@ END_TEST
 
 START_TEST(test_fairness_delay_counts_only_consecutive_handovers)
 {
-    struct redlock__key_table keys = {0};
-    struct redlock__key *key = redlock__key_ref(&keys, "k", 1);
-    struct redlock__lease first = {.key = key, .retry_base_ms = 10};
-    struct redlock__lease second = first;
+    static const struct redlock__lease_config config = {.retry_base_ms = 10};
+    struct redlock__lease_table table = {.max_locks = 2};
+    struct redlock__lease *first, *second;
+    struct redlock__key *key;
+
+    ck_assert_int_eq(redlock__lease_table_add(&table, "k", 1, &config, &first), REDLOCK_OK);
+    ck_assert_int_eq(redlock__lease_table_add(&table, "k", 1, &config, &second), REDLOCK_OK);
+    key = first->key;
 
     /* A release without a waiter is not a handover. */
-    redlock__queue_take_ownership(&first);
-    redlock__queue_yield(&first, 0);
-    redlock__queue_join(&first, false);
+    redlock__queue_take_ownership(first);
+    redlock__queue_yield(first, 0);
+    redlock__queue_join(first, false);
     for (int i = 0; i < REDLOCK__MAX_HANDOVERS; i++) {
         struct redlock__lease *owner = redlock__queue_head(key);
-        struct redlock__lease *waiter = owner == &first ? &second : &first;
+        struct redlock__lease *waiter = owner == first ? second : first;
 
         ck_assert_int_eq(redlock__queue_next_attempt(key), 0);
         redlock__queue_take_ownership(owner);
@@ -68,7 +72,7 @@ START_TEST(test_fairness_delay_counts_only_consecutive_handovers)
         redlock__queue_yield(owner, 0);
     }
     ck_assert_int_gt(redlock__queue_next_attempt(key), 0);
-    redlock__key_table_destroy(&keys);
+    redlock__lease_table_destroy(&table);
 }
 END_TEST
 

@@ -7,7 +7,7 @@
 
 START_TEST(test_validity_counts_from_the_start_of_the_attempt)
 {
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
     ck_assert_int_eq(lease->backoff.retry_ns, at(0));
     attempt(100);
@@ -29,7 +29,7 @@ START_TEST(test_grant_after_the_node_timeout_is_not_counted)
     hold("ooo");
     reply(3, REDLOCK_VOTE_OURS, 5);
     ck_assert_uint_eq(lease->counted, 0x7);
-    ck_assert_uint_eq(claim.confirmed, 0xf);
+    ck_assert_uint_eq(claim->confirmed, 0xf);
     ck_assert_int_eq(lease->nodes[3].vote, REDLOCK_VOTE_OURS); /* still reported */
 }
 END_TEST
@@ -38,7 +38,7 @@ START_TEST(test_only_nodes_that_replied_have_a_latency)
 {
     ck_assert_int_eq(lease->nodes[0].elapsed_us, -1);
     ck_assert_str_eq(redlock__lease_vote_text(lease, 0), "");
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     replies("oxes", 2);
     for (uint32_t i = 0; i < MAX_N; i++)
@@ -50,12 +50,12 @@ END_TEST
 
 START_TEST(test_minimum_hold_of_a_provisional_lease_starts_at_confirmation)
 {
-    lease->provisional = true;
-    lease->min_hold_ms = 500;
+    config.provisional = true;
+    config.min_hold_ms = 500;
     hold("ooo");
-    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, at(100)), 0);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(claim, at(100)), 0);
     redlock__lease_confirm(lease, false, at(100));
-    ck_assert_int_eq(redlock__claim_remaining_hold_ms(&claim, at(100)), 500);
+    ck_assert_int_eq(redlock__claim_remaining_hold_ms(claim, at(100)), 500);
 }
 END_TEST
 
@@ -67,7 +67,7 @@ START_TEST(test_single_attempt_returns_its_failure_reason)
     } cases[] = {{"xxx", REDLOCK_BUSY},        {"ooxxx", REDLOCK_BUSY},
                  {"oosxx", REDLOCK_BUSY},      {"ssse", REDLOCK_NO_QUORUM},
                  {"oosse", REDLOCK_NO_QUORUM}, {"eee", REDLOCK_NO_QUORUM}};
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     replies(cases[_i].votes, 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED);
@@ -81,7 +81,7 @@ END_TEST
 START_TEST(test_quorum_after_the_validity_fails_as_expired)
 {
     int64_t last_ms = TTL_MS - redlock__drift_ms(TTL_MS, DRIFT_PPM) - 1;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     if (_i == 0) {
         replies("ooo", last_ms);
@@ -98,8 +98,8 @@ END_TEST
 
 START_TEST(test_min_validity_ends_the_hold_early)
 {
-    lease->min_validity_ms = 500;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.min_validity_ms = 500;
+    start_acquire();
     attempt(0);
     replies("ooo", 100);
     ck_assert_int_eq(lease->result, REDLOCK_OK);
@@ -115,8 +115,8 @@ END_TEST
 
 START_TEST(test_acquire_below_min_validity_fails_as_expired)
 {
-    lease->min_validity_ms = 900;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.min_validity_ms = 900;
+    start_acquire();
     attempt(0);
     replies("ooo", 100);
     ck_assert_int_eq(lease->result, REDLOCK_EXPIRED);
@@ -125,8 +125,8 @@ END_TEST
 
 START_TEST(test_backoff_stays_within_its_doubling_bounds)
 {
-    wait_ms = REDLOCK_WAIT_FOREVER;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    start_acquire();
     int64_t now_ms = 0;
     for (int k = 0; k < 30; k++) {
         int64_t upper = 10;
@@ -148,8 +148,8 @@ END_TEST
 
 START_TEST(test_no_retry_without_time_for_an_attempt)
 {
-    wait_ms = 15;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.wait_ms = 15;
+    start_acquire();
     attempt(0);
     replies("xxx", 7);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ENDED); /* 7 + 10 > 15 */
@@ -159,8 +159,8 @@ END_TEST
 
 START_TEST(test_wait_timeout_reports_the_last_reason)
 {
-    wait_ms = 50;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.wait_ms = 50;
+    start_acquire();
     if (_i == 1) {
         attempt(0);
         replies("sss", 1);
@@ -178,8 +178,8 @@ END_TEST
 
 START_TEST(test_wait_timeout_aborts_the_attempt)
 {
-    wait_ms = 50;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.wait_ms = 50;
+    start_acquire();
     attempt(40);
     replies("oo", 45);
     tick(50);
@@ -194,7 +194,8 @@ END_TEST
 
 START_TEST(test_wait_timeout_during_a_retry_reports_the_complete_attempt)
 {
-    redlock__lease_start_acquire(lease, 50, at(0));
+    config.wait_ms = 50;
+    start_acquire();
     attempt(0);
     replies("xxx", 1);
     abandon();
@@ -206,30 +207,29 @@ END_TEST
 
 START_TEST(test_ttl_hint_shortens_the_backoff)
 {
-    wait_ms = 500;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.wait_ms = 500;
+    start_acquire();
     attempt(0);
     replies("oxx", 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING); /* nodes 0, 3 and 4 may still win */
     replies("...x", 1);
     ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON | REDLOCK__WANT_TTL_HINT);
     ck_assert_uint_eq(lease->acquire.busy_nodes, 0xe);
-    lease->backoff.retry_ns = at(100);
-    redlock__backoff_limit_to_ttl(lease, 30, &random_state, at(2));
+    redlock__backoff_postpone(&lease->backoff, at(100), at(2));
+    redlock__backoff_limit_to_ttl(&lease->backoff, 30, &random_state, at(2));
     ck_assert_int_le(lease->backoff.retry_ns, at(2 + 30 + 10));
     ck_assert_int_ge(lease->backoff.retry_ns, at(2 + 30));
-    redlock__backoff_limit_to_ttl(lease, 5000, &random_state,
-                                  at(2)); /* a hint never makes it later */
+    /* A hint never postpones the retry, and a key without a TTL changes nothing. */
+    redlock__backoff_limit_to_ttl(&lease->backoff, 5000, &random_state, at(2));
     ck_assert_int_le(lease->backoff.retry_ns, at(42));
-    redlock__backoff_limit_to_ttl(lease, -1, &random_state,
-                                  at(2)); /* a key without a TTL changes nothing */
+    redlock__backoff_limit_to_ttl(&lease->backoff, -1, &random_state, at(2));
     ck_assert_int_ge(lease->backoff.retry_ns, at(32));
 }
 END_TEST
 
 START_TEST(test_cancelled_acquire_abandons_its_claim)
 {
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     if (_i == 1) {
         attempt(0);
         replies("oo", 1);
@@ -243,8 +243,8 @@ END_TEST
 
 START_TEST(test_replies_to_an_earlier_round_do_not_vote)
 {
-    wait_ms = 1000;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.wait_ms = 1000;
+    start_acquire();
     attempt(0);
     uint32_t first = lease->round_no;
     replies("oosss", 1);
@@ -281,7 +281,7 @@ END_TEST
 
 START_TEST(test_release_stops_renewal)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold("ooo");
     if (_i == 1) { /* a renewal under way */
         tick(400);
@@ -301,7 +301,7 @@ END_TEST
 /* While the release round waits for connections, replies to an earlier renewal have no effect. */
 START_TEST(test_validity_ends_before_the_release_round)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold("ooo");
     if (_i > 0) {
         tick(400);

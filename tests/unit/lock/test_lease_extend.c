@@ -105,12 +105,12 @@ END_TEST
 START_TEST(test_newly_confirmed_node_joins_in_the_next_round)
 {
     hold("ooo");
-    ck_assert_uint_eq(claim.confirmed, 0x7);
+    ck_assert_uint_eq(claim->confirmed, 0x7);
     extend(TTL_MS, 10);
     replies("ooo", 11);
     replies("...o", 12); /* late, and not known when the round began */
     ck_assert_uint_eq(lease->counted, 0x7);
-    ck_assert_uint_eq(claim.confirmed, 0xf);
+    ck_assert_uint_eq(claim->confirmed, 0xf);
     extend(TTL_MS, 20);
     ck_assert_uint_eq(lease->renewal.may_join, 0xf);
     replies("ooo", 21);
@@ -203,8 +203,8 @@ START_TEST(test_renewal_due_soon_joins_a_batch)
 
     hold("ooo");
     ck_assert(!redlock__lease_join_renewal(lease, due_ns)); /* it doesn't renew */
-    lease->renewal.enabled = true;
-    lease->renewal.due_ns = due_ns;
+    config.renew = true;
+    hold("ooo");
     ck_assert(!redlock__lease_join_renewal(lease, due_ns - early_ns - 1));
     ck_assert_uint_eq(take_wants(), 0);
     ck_assert(redlock__lease_join_renewal(lease, due_ns - early_ns));
@@ -215,7 +215,7 @@ END_TEST
 
 START_TEST(test_renewal_is_due_after_a_third_of_the_ttl)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold("ooo");
     ck_assert_int_eq(redlock__lease_next_deadline(lease), t0 + TTL_MS * REDLOCK__MS / 3);
     tick(334);
@@ -229,8 +229,8 @@ END_TEST
 
 START_TEST(test_renewal_interval_excludes_the_minimum_validity)
 {
-    lease->renewal.enabled = true;
-    lease->min_validity_ms = 400;
+    config.renew = true;
+    config.min_validity_ms = 400;
     hold("ooo");
     ck_assert_int_eq(lease->renewal.due_ns, at(200));
 }
@@ -238,8 +238,8 @@ END_TEST
 
 START_TEST(test_retry_is_delayed_even_if_the_ttl_leaves_no_validity)
 {
-    lease->renewal.enabled = true;
-    lease->min_validity_ms = 400;
+    config.renew = true;
+    config.min_validity_ms = 400;
     hold("ooo");
     extend(400, 10);
     replies("eeeee", 10);
@@ -250,7 +250,7 @@ END_TEST
 START_TEST(test_failing_and_lost_are_each_reported_once)
 {
     uint32_t events = 0, failing = 0, lost = 0;
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold("ooo");
     int64_t end = redlock__held_until(lease->deadline_ns, 0);
     for (int k = 0; k < 100 && lease->state != REDLOCK__LEASE_LOST; k++) {
@@ -276,7 +276,7 @@ END_TEST
 
 START_TEST(test_successful_renewal_clears_the_failure)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold("ooo");
     for (int k = 0; k < 2; k++) {
         tick(400 + 600 * k);
@@ -295,8 +295,8 @@ END_TEST
 
 START_TEST(test_max_hold_ends_renewal_and_the_lease)
 {
-    lease->renewal.enabled = true;
-    lease->max_hold_ms = 1500;
+    config.renew = true;
+    config.max_hold_ms = 1500;
     hold("ooo");
     tick(400);
     begin_extend(400);
@@ -314,7 +314,7 @@ END_TEST
 
 START_TEST(test_manual_extend_waits_for_the_open_renewal)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold("ooo");
     tick(400);
     begin_extend(400);
@@ -331,7 +331,7 @@ END_TEST
 
 START_TEST(test_detach_stops_renewal)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold("ooo");
     replies("...oo", 1);
     redlock__lease_start_detach(lease);
@@ -342,7 +342,7 @@ END_TEST
 
 START_TEST(test_detach_before_the_lock_is_held_arms_no_timer)
 {
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     redlock__lease_start_detach(lease);
     replies("ooo", 1);
@@ -353,17 +353,9 @@ END_TEST
 
 /* ---- imported ---- */
 
-/* Turn the lease into an imported one with the given counted set. */
-static void import_lease(uint32_t counted)
-{
-    claim = (struct redlock__claim){.lease = lease, .written = 0x1f};
-    lease->claim = &claim;
-    redlock__lease_start_imported(lease, counted);
-}
-
 START_TEST(test_imported_lease_is_held_only_after_an_extend)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     import_lease(0x7);
     ck_assert(!redlock__lease_is_held(lease, at(0)));
     ck_assert_int_eq(redlock__lease_next_deadline(lease), REDLOCK__NEVER);

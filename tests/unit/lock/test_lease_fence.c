@@ -7,8 +7,8 @@ static uint32_t grant_round;
 
 static void fenced_attempt(void)
 {
-    lease->fencing.enabled = true;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.fence = true;
+    start_acquire();
     attempt(0);
     ck_assert_int_eq(lease->round_command, REDLOCK__CMD_FENCE_ACQUIRE);
     grant_round = lease->round_no;
@@ -23,7 +23,7 @@ static void deliver_grant(uint32_t node, int64_t fence, int64_t ms)
                                           .vote = REDLOCK_VOTE_OURS,
                                           .fence = fence,
                                           .text = ""};
-    redlock__claim_handle_set_reply(&claim, UINT32_C(1) << node, REDLOCK_VOTE_OURS);
+    redlock__claim_handle_set_reply(claim, UINT32_C(1) << node, REDLOCK_VOTE_OURS);
     redlock__lease_handle_vote(lease, &outcome, at(ms));
 }
 
@@ -126,7 +126,7 @@ END_TEST
 
 START_TEST(test_retry_discards_earlier_proposals)
 {
-    wait_ms = REDLOCK_WAIT_FOREVER;
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
     reach_commit_round();
     replies("ff.f", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
@@ -207,7 +207,7 @@ END_TEST
 
 START_TEST(test_slow_commit_fails_as_expired)
 {
-    lease->min_validity_ms = 500;
+    config.min_validity_ms = 500;
     reach_commit_round();
     replies("oo", _i == 0 ? 480 : 500);
     if (_i == 0)
@@ -242,7 +242,7 @@ END_TEST
 
 START_TEST(test_wait_timeout_aborts_the_commit_round)
 {
-    wait_ms = 50;
+    config.wait_ms = 50;
     reach_commit_round();
     replies("o", 20);
     ck_assert_int_eq(redlock__lease_next_deadline(lease), at(50));
@@ -253,7 +253,7 @@ END_TEST
 
 START_TEST(test_wait_timeout_before_the_commit_skips_it)
 {
-    wait_ms = 50;
+    config.wait_ms = 50;
     fenced_attempt();
     deliver_grant(0, 7, 10);
     deliver_grant(1, 7, 10);

@@ -31,7 +31,7 @@ static void lose_data(uint32_t node, int64_t ms)
 
 static void acquire(const char *votes)
 {
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     replies(votes, 1);
 }
@@ -80,7 +80,7 @@ static void assert_renewal_is_due(int64_t ms)
 
 START_TEST(test_clock_jump_is_reported_and_triggers_renewal)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold_all();
     jump_clocks(0x07, jump_ns, 10);
     ck_assert_uint_eq(take_events(), REDLOCK__EVENT_BIT_SHORTENED);
@@ -95,7 +95,7 @@ END_TEST
 
 START_TEST(test_clock_jump_during_acquire_triggers_renewal)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     acquire("oo");
     jump_clocks(0x07, jump_ns, 2);
     replies("..o", 3);
@@ -105,7 +105,7 @@ END_TEST
 
 START_TEST(test_clock_jump_during_extend_triggers_renewal)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold_all();
     extend(TTL_MS, 10);
     jump_clocks(0x1f, jump_ns, 11);
@@ -117,7 +117,7 @@ END_TEST
 
 START_TEST(test_restart_that_lowers_the_deadline_triggers_renewal)
 {
-    lease->renewal.enabled = true;
+    config.renew = true;
     hold_all();
     extend(TTL_MS, 500);
     replies("oooss", 501);
@@ -184,7 +184,7 @@ END_TEST
 
 START_TEST(test_clock_jump_below_min_validity_loses_the_lease)
 {
-    lease->min_validity_ms = 500;
+    config.min_validity_ms = 500;
     hold("ooo");
     jump_clocks(0x01, 500 * REDLOCK__MS, 10);
     assert_lost(REDLOCK_LOST);
@@ -193,7 +193,7 @@ END_TEST
 
 START_TEST(test_clock_jump_during_acquire_shortens_validity)
 {
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     if (_i == 0)
         jump_clocks(0x02, jump_ns, 1); /* before the node's reply */
@@ -208,7 +208,7 @@ END_TEST
 
 START_TEST(test_clock_jump_of_a_full_ttl_fails_the_acquire)
 {
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     jump_clocks(0x01, TTL_MS * REDLOCK__MS, 1);
     replies("oooss", 2);
@@ -219,8 +219,8 @@ END_TEST
 
 START_TEST(test_retry_ignores_earlier_clock_jumps)
 {
-    wait_ms = REDLOCK_WAIT_FOREVER;
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    start_acquire();
     attempt(0);
     jump_clocks(0x01, jump_ns, 1);
     replies("xxx", 2);
@@ -262,9 +262,7 @@ END_TEST
 
 START_TEST(test_clock_jump_shortens_the_first_imported_extend)
 {
-    claim = (struct redlock__claim){.lease = lease, .written = 0x1f};
-    lease->claim = &claim;
-    redlock__lease_start_imported(lease, 0x07);
+    import_lease(0x07);
     jump_clocks(0x07, jump_ns, 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_IMPORTED);
     extend(TTL_MS, 10);
@@ -304,8 +302,9 @@ END_TEST
 
 START_TEST(test_each_node_has_its_own_drift_allowance)
 {
-    uint32_t ppm[] = {50000, 10000, 90000, 20000, 10000};
-    lease->node_ppm = ppm;
+    node_ppm[0] = 50000;
+    node_ppm[2] = 90000;
+    node_ppm[3] = 20000;
     hold("ooo");
     ck_assert_int_eq(lease->deadline_ns, redlock__deadline(at(0), TTL_MS, 90000));
     replies("...oo", 1);
@@ -319,10 +318,8 @@ END_TEST
 
 START_TEST(test_new_drift_allowance_applies_to_the_next_round)
 {
-    uint32_t ppm[] = {10000, 10000, 10000, 10000, 10000};
-    lease->node_ppm = ppm;
     hold("ooo");
-    ppm[0] = 50000;
+    node_ppm[0] = 50000;
     ck_assert_int_eq(lease->deadline_ns, deadline_from(0));
     extend(TTL_MS, 100);
     replies("ooo", 101);
@@ -467,9 +464,7 @@ END_TEST
 
 START_TEST(test_data_loss_ends_an_imported_lease)
 {
-    claim = (struct redlock__claim){.lease = lease, .written = 0x1f};
-    lease->claim = &claim;
-    redlock__lease_start_imported(lease, 0x07);
+    import_lease(0x07);
     lose_data(0, 1);
     assert_lost(REDLOCK_EXPIRED);
 }
@@ -477,7 +472,7 @@ END_TEST
 
 START_TEST(test_data_loss_is_ignored_between_attempts)
 {
-    wait_ms = REDLOCK_WAIT_FOREVER;
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
     acquire("xxx");
     lose_data(0, 2);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_WAITING);
@@ -511,7 +506,7 @@ static int margin(int64_t ms)
 START_TEST(test_margin_counts_spare_nodes)
 {
     ck_assert_int_eq(margin(0), -1);
-    redlock__lease_start_acquire(lease, wait_ms, at(0));
+    start_acquire();
     attempt(0);
     replies("oo", 1);
     ck_assert_int_eq(margin(1), -1);

@@ -29,12 +29,10 @@ static void setup(void)
     const struct redlock__lease_config config = {.ttl_ms = 1000};
 
     freed_leases = 0;
-    table = (struct redlock__lease_table){.max_locks = LEASES};
-    for (int i = 0; i < LEASES; i++) {
-        ck_assert_int_eq(redlock__lease_table_add(&table, "k", 1, &config, 1, node_ppm, &leases[i]),
-                         REDLOCK_OK);
-        redlock__timers_set(&table.timers, &leases[i]->timer, i);
-    }
+    table = (struct redlock__lease_table){
+        .node_count = 1, .quorum = 1, .node_ppm = node_ppm, .max_locks = LEASES};
+    for (int i = 0; i < LEASES; i++)
+        ck_assert_int_eq(redlock__lease_table_add(&table, "k", 1, &config, &leases[i]), REDLOCK_OK);
 }
 
 static void teardown(void)
@@ -46,7 +44,8 @@ static void teardown(void)
 /* Put a lease on both lists. */
 static void enqueue(struct redlock__lease *lease)
 {
-    lease->events |= REDLOCK__EVENT_BIT_LOST;
+    redlock__lease_start_acquire(lease, 0, 0);
+    redlock__lease_stop(lease, REDLOCK_CANCELLED);
     redlock__lease_table_post_events(&table, lease);
     redlock__lease_table_schedule(&table, lease);
 }
@@ -58,7 +57,7 @@ static void assert_next(const struct redlock__lease *expected)
 
     ck_assert_ptr_eq(redlock__lease_table_next_runnable(&table), expected);
     ck_assert_int_eq(redlock__lease_table_pull_event(&table, &source),
-                     expected != NULL ? REDLOCK_EVENT_LOST : REDLOCK_EVENT_NONE);
+                     expected != NULL ? REDLOCK_EVENT_DONE : REDLOCK_EVENT_NONE);
     ck_assert_ptr_eq(source, expected);
 }
 
@@ -90,17 +89,36 @@ START_TEST(test_removal_keeps_the_order_of_the_other_leases)
 }
 END_TEST
 
+static void assert_open_rounds(struct redlock__lease *lease, enum redlock__lease_state state,
+                               uint32_t expected)
+{
+    ck_assert_int_eq(lease->state, state);
+    redlock__lease_table_update_counters(&table, lease);
+    ck_assert_uint_eq(table.open_rounds, expected);
+}
+
 START_TEST(test_only_acquires_and_releases_are_open_rounds)
 {
-    static const enum redlock__lease_state states[LEASES] = {
-        REDLOCK__LEASE_ACQUIRING, REDLOCK__LEASE_HELD, REDLOCK__LEASE_RENEWING,
-        REDLOCK__LEASE_RELEASING};
+    static const uint8_t random[REDLOCK__VALUE_BYTES];
+    struct redlock__lease *lease = leases[0];
+    struct redlock__claim *claim = redlock__claim_new(lease, random, NULL, lease->ttl_ms);
+    struct redlock__lease_vote grant = {.nodes = 1,
+                                        .command = REDLOCK__CMD_SET,
+                                        .round_no = 1,
+                                        .vote = REDLOCK_VOTE_OURS,
+                                        .text = ""};
 
-    for (int i = 0; i < LEASES; i++) {
-        leases[i]->state = states[i];
-        redlock__lease_table_update_counters(&table, leases[i]);
-    }
-    ck_assert_uint_eq(table.open_rounds, 2);
+    redlock__lease_start_acquire(lease, 0, 0);
+    redlock__lease_begin_attempt(lease, claim, 0, 0, 0);
+    assert_open_rounds(lease, REDLOCK__LEASE_ACQUIRING, 1);
+    redlock__lease_handle_vote(lease, &grant, 0);
+    assert_open_rounds(lease, REDLOCK__LEASE_HELD, 0);
+    redlock__lease_begin_extend(lease, 1, 0);
+    assert_open_rounds(lease, REDLOCK__LEASE_RENEWING, 0);
+    redlock__lease_start_release(lease);
+    redlock__lease_begin_release(lease, 0);
+    assert_open_rounds(lease, REDLOCK__LEASE_RELEASING, 1);
+    redlock__claim_free(claim);
 }
 END_TEST
 
