@@ -48,6 +48,7 @@ static const struct redlock__conn_config auth_config = {
     "*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n"                                                   \
     "*2\r\n$4\r\nINFO\r\n$6\r\nmemory\r\n"                                                         \
     "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n"                                        \
+    "*2\r\n$3\r\nGET\r\n$17\r\nlibredlock:unused\r\n"                                              \
     "*1\r\n$4\r\nTIME\r\n"
 
 START_TEST(test_expired_login_closes_the_connection)
@@ -251,9 +252,13 @@ static const struct {
     {":1700000000\r\n", "malformed reply"},
 };
 
+enum {
+    STRICT_QUERIES = sizeof strict_replies / sizeof strict_replies[0]
+};
+
 START_TEST(test_failed_query_does_not_fail_the_handshake)
 {
-    int failed = _i % REDLOCK__INFO_KINDS, failure = _i / REDLOCK__INFO_KINDS;
+    int failed = _i % STRICT_QUERIES, failure = _i / STRICT_QUERIES;
     struct redlock__conn_config config = default_config;
     const struct redlock__server_info *info;
 
@@ -264,11 +269,11 @@ START_TEST(test_failed_query_does_not_fail_the_handshake)
     start_handshake();
     send_all();
     receive("+OK\r\n");
-    for (int i = 0; i < REDLOCK__INFO_KINDS; i++)
+    for (int i = 0; i < STRICT_QUERIES; i++)
         receive(i == failed ? failures[failure].reply : strict_replies[i].reply);
     ck_assert_str_eq(pull_all(), "");
     ck_assert_int_eq(redlock__conn_phase(conn), REDLOCK__CONN_READY);
-    for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
+    for (int i = 0; i < STRICT_QUERIES; i++) {
         enum redlock__info_kind kind = strict_replies[i].kind;
 
         ck_assert_int_eq(info->known[kind], i != failed);
@@ -633,7 +638,7 @@ static Suite *conn_suite(void)
     tcase_add_checked_fixture(info, setup, teardown);
     tcase_add_test(info, test_handshake_records_server_info);
     tcase_add_loop_test(info, test_failed_query_does_not_fail_the_handshake, 0,
-                        REDLOCK__INFO_KINDS * (int)(sizeof failures / sizeof failures[0]));
+                        STRICT_QUERIES * (int)(sizeof failures / sizeof failures[0]));
     tcase_add_test(info, test_reconnect_clears_server_info);
     tcase_add_loop_test(info, test_array_may_be_split_at_every_byte, 0,
                         (int)sizeof(later_time) - 1);
