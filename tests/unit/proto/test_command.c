@@ -5,23 +5,16 @@
 
 #include <check.h>
 #include <hiredis/hiredis.h>
-#include <inttypes.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "proto/marker.h"
 #include "support.h"
 
 enum {
     TIMEOUT_S = 20
 };
-
-#define VALUE "0123456789abcdef0123456789abcdef"
-#define WIRE_VALUE "$32\r\n" VALUE "\r\n"
-
-#define EPOCH "group=0000000000000001 n=1 quorum=1 marker=0000000000000001 base=40"
 
 static struct redlock__bytes request;
 
@@ -33,152 +26,120 @@ static void assert_wire(struct redlock__bytes *bytes, const char *expected, size
     ck_assert_uint_eq(bytes->len, 0);
 }
 
-/* Literals only: their size is the length, NUL bytes included. */
-#define ASSERT_WIRE(bytes, expected) assert_wire(bytes, expected, sizeof(expected) - 1)
-
 /* ---- requests ----------------------------------------------------------- */
 
-START_TEST(test_acquire_is_set_nx_px)
+/* Every request for the arguments below. The scripts depend on their order. */
+static const struct redlock__args arguments = {
+    .key = "k", .key_len = 1, .value = "v", .texts = {"a", "b", "c"}, .numbers = {7, 8}};
+static const struct {
+    const char *words, *script;
+} request_cases[REDLOCK__COMMANDS] = {
+    [REDLOCK__CMD_AUTH] = {"AUTH a b", NULL},
+    [REDLOCK__CMD_SELECT] = {"SELECT 7", NULL},
+    [REDLOCK__CMD_SETNAME] = {"CLIENT SETNAME a", NULL},
+    [REDLOCK__CMD_SET] = {"SET k v NX PX 7", NULL},
+    [REDLOCK__CMD_FENCE_ACQUIRE] = {"EVAL %s 3 k libredlock:fence:{k} libredlock:epoch v 7 8 a",
+                                    redlock__fence_acquire_script},
+    [REDLOCK__CMD_FENCE_COMMIT] = {"EVAL %s 3 k libredlock:fence:{k} libredlock:epoch v 7 a",
+                                   redlock__fence_commit_script},
+    [REDLOCK__CMD_EXTEND] = {"EVAL %s 1 k v 7 a", redlock__extend_script},
+    [REDLOCK__CMD_RELEASE] = {"EVAL %s 1 k v", redlock__release_script},
+    [REDLOCK__CMD_EXTEND_NATIVE] = {"SET k v IFEQ v GET PX 7", NULL},
+    [REDLOCK__CMD_RELEASE_CHECK_WAITERS] = {"EVAL %s 1 k v", redlock__release_check_waiters_script},
+    [REDLOCK__CMD_DELIFEQ] = {"DELIFEQ k v", NULL},
+    [REDLOCK__CMD_DELEX] = {"DELEX k IFEQ v", NULL},
+    [REDLOCK__CMD_HOLD] = {"EVAL %s 1 k v a 7", redlock__release_hold_script},
+    [REDLOCK__CMD_HOLD_NATIVE] = {"SET k a IFEQ v PX 7", NULL},
+    [REDLOCK__CMD_CHECK_OWNER] = {"GET k", NULL},
+    [REDLOCK__CMD_WAIT_REPLICAS] = {"WAIT 7 8", NULL},
+    [REDLOCK__CMD_GET] = {"GET k", NULL},
+    [REDLOCK__CMD_PTTL] = {"PTTL k", NULL},
+    [REDLOCK__CMD_SCAN] = {"EVAL %s 0 a k 7 8", redlock__scan_script},
+    [REDLOCK__CMD_PROBE] = {"PTTL k", NULL},
+    [REDLOCK__CMD_SET_WAITING] = {"SET libredlock:waiting:k 1 PX 7", NULL},
+    [REDLOCK__CMD_WAKE_POP] = {"BLPOP libredlock:wake:k 7", NULL},
+    [REDLOCK__CMD_WAKE_CLEAR] = {"DEL libredlock:wake:k", NULL},
+    [REDLOCK__CMD_WAKE_PUSH] = {"LPUSH libredlock:wake:k 1", NULL},
+    [REDLOCK__CMD_WAKE_EXPIRE] = {"PEXPIRE libredlock:wake:k 7", NULL},
+    [REDLOCK__CMD_INFO_SERVER] = {"INFO server", NULL},
+    [REDLOCK__CMD_INFO_REPLICATION] = {"INFO replication", NULL},
+    [REDLOCK__CMD_INFO_MEMORY] = {"INFO memory", NULL},
+    [REDLOCK__CMD_SETTINGS] = {"CONFIG GET *append*", NULL},
+    [REDLOCK__CMD_READ_KEY] = {"GET libredlock:unused", NULL},
+    [REDLOCK__CMD_TIME] = {"TIME", NULL},
+    [REDLOCK__CMD_READ_MARKER] = {"EVAL %s 1 libredlock:marker", redlock__marker_script},
+    [REDLOCK__CMD_WRITE_MARKER] = {"EVAL %s 1 libredlock:marker a b 7", redlock__marker_script},
+    [REDLOCK__CMD_FENCE_STATE] = {"ZRANGE libredlock:epoch 0 -1 WITHSCORES", NULL},
+    [REDLOCK__CMD_FENCE_RECOVER] = {"EVAL %s 2 libredlock:epoch libredlock:marker a b 7 c",
+                                    redlock__fence_recover_script},
+};
+
+/* Check the encoding of `command` against a format for redisFormatCommand(). */
+static void assert_request(enum redlock__command command, const struct redlock__args *args,
+                           const char *format, ...)
 {
-    ASSERT_WIRE(
-        redlock__encode(&request, REDLOCK__CMD_SET,
-                        &(struct redlock__args){
-                            .key = "job", .key_len = 3, .value = VALUE, .numbers = {10000}}),
-        "*6\r\n$3\r\nSET\r\n$3\r\njob\r\n" WIRE_VALUE "$2\r\nNX\r\n$2\r\nPX\r\n"
-        "$5\r\n10000\r\n");
+    va_list list;
+    char *expected;
+    int len;
+
+    ck_assert_ptr_nonnull(format);
+    va_start(list, format);
+    len = redisvFormatCommand(&expected, format, list);
+    va_end(list);
+    ck_assert_int_gt(len, 0);
+    assert_wire(redlock__encode(&request, command, args), expected, (size_t)len);
+    redisFreeCommand(expected);
+}
+
+START_TEST(test_request_has_its_arguments_in_order)
+{
+    assert_request((enum redlock__command)_i, &arguments, request_cases[_i].words,
+                   request_cases[_i].script);
+}
+END_TEST
+
+START_TEST(test_only_null_texts_and_negative_numbers_are_omitted)
+{
+    struct redlock__args args = {.texts = {NULL, "b"}};
+
+    assert_request(REDLOCK__CMD_AUTH, &args, "AUTH b");
+    args.texts[0] = "";
+    assert_request(REDLOCK__CMD_WRITE_MARKER, &args, "EVAL %s 1 libredlock:marker %s b 0",
+                   redlock__marker_script, "");
+    args.numbers[0] = -1;
+    assert_request(REDLOCK__CMD_WRITE_MARKER, &args, "EVAL %s 1 libredlock:marker %s b",
+                   redlock__marker_script, "");
 }
 END_TEST
 
 START_TEST(test_keys_may_hold_any_byte)
 {
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_SET,
-                                &(struct redlock__args){.key = "a\0\r\n\xff",
-                                                        .key_len = 5,
-                                                        .value = VALUE,
-                                                        .numbers = {31536000000}}),
-                "*6\r\n$3\r\nSET\r\n$5\r\na\0\r\n\xff\r\n" WIRE_VALUE "$2\r\nNX\r\n$2\r\nPX\r\n"
-                "$11\r\n31536000000\r\n");
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_GET,
-                                &(struct redlock__args){.key = "\0", .key_len = 1}),
-                "*2\r\n$3\r\nGET\r\n$1\r\n\0\r\n");
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_PTTL,
-                                &(struct redlock__args){.key = "%s", .key_len = 2}),
-                "*2\r\n$4\r\nPTTL\r\n$2\r\n%s\r\n");
+    static const char expected[] = "*2\r\n$3\r\nGET\r\n$7\r\na\0\r\n\xff%s\r\n";
+    struct redlock__args args = {.key = "a\0\r\n\xff%s", .key_len = 7};
+
+    assert_wire(redlock__encode(&request, REDLOCK__CMD_GET, &args), expected, sizeof expected - 1);
 }
 END_TEST
 
-START_TEST(test_longest_key_is_sent_whole)
+START_TEST(test_longest_key_is_sent_whole_and_embedded_whole)
 {
-    char key[REDLOCK_MAX_KEY_LEN];
-    memset(key, 'k', sizeof(key));
-    redlock__encode(&request, REDLOCK__CMD_GET,
-                    &(struct redlock__args){.key = key, .key_len = sizeof(key)});
-    ck_assert_uint_ne(request.len, 0);
-    ck_assert_uint_eq(request.len, strlen("*2\r\n$3\r\nGET\r\n$4096\r\n\r\n") + sizeof(key));
-    redlock__bytes_free(&request);
+    static const char key[REDLOCK_MAX_KEY_LEN] = "a\0}\r\n{*";
+    struct redlock__args args = {.key = key, .key_len = sizeof key, .value = "v"};
+
+    assert_request(REDLOCK__CMD_FENCE_COMMIT, &args,
+                   "EVAL %s 3 %b libredlock:fence:{%b} libredlock:epoch v 0",
+                   redlock__fence_commit_script, key, sizeof key, key, sizeof key);
 }
 END_TEST
 
-START_TEST(test_argument_lengths_are_encoded)
+START_TEST(test_long_texts_and_numbers_are_not_truncated)
 {
-    static const size_t lens[] = {1, 9, 10, 99, 100, 999, 1000, 1010, 9999, 10000, 123456};
-    size_t len = lens[_i];
-    char *password = malloc(len + 1), *expected = malloc(len + 64);
-    int head;
+    static char password[123456];
+    struct redlock__args args = {.texts = {password}, .numbers = {31536000000, INT64_MAX}};
 
-    memset(password, 'p', len);
-    password[len] = '\0';
-    head = snprintf(expected, len + 64, "*2\r\n$4\r\nAUTH\r\n$%zu\r\n%s\r\n", len, password);
-    assert_wire(redlock__encode(&request, REDLOCK__CMD_AUTH,
-                                &(struct redlock__args){.texts = {NULL, password}}),
-                expected, (size_t)head);
-    free(password);
-    free(expected);
-}
-END_TEST
-
-START_TEST(test_integers_are_not_truncated)
-{
-    static const int64_t numbers[] = {0, 9, 10, 99, 100, 31536000000, INT64_MAX};
-    char expected[64];
-    int len = snprintf(expected, sizeof expected, "%" PRId64, numbers[_i]);
-
-    len = snprintf(expected, sizeof expected,
-                   "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$%d\r\n%" PRId64 "\r\n", len, numbers[_i]);
-    assert_wire(redlock__encode(&request, REDLOCK__CMD_WAIT_REPLICAS,
-                                &(struct redlock__args){.numbers = {1, numbers[_i]}}),
-                expected, (size_t)len);
-}
-END_TEST
-
-START_TEST(test_extend_and_release_use_eval_with_one_key)
-{
-    char expected[1024];
-    int len = snprintf(expected, sizeof(expected),
-                       "*6\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE
-                       "$4\r\n5000\r\n",
-                       strlen(redlock__extend_script), redlock__extend_script);
-    assert_wire(redlock__encode(&request, REDLOCK__CMD_EXTEND,
-                                &(struct redlock__args){
-                                    .key = "k", .key_len = 1, .value = VALUE, .numbers = {5000}}),
-                expected, (size_t)len);
-
-    len = snprintf(expected, sizeof(expected),
-                   "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE,
-                   strlen(redlock__release_script), redlock__release_script);
-    assert_wire(redlock__encode(&request, REDLOCK__CMD_RELEASE,
-                                &(struct redlock__args){.key = "k", .key_len = 1, .value = VALUE}),
-                expected, (size_t)len);
-}
-END_TEST
-
-START_TEST(test_native_commands_compare_first)
-{
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_EXTEND_NATIVE,
-                                &(struct redlock__args){
-                                    .key = "k", .key_len = 1, .value = VALUE, .numbers = {5000}}),
-                "*8\r\n$3\r\nSET\r\n$1\r\nk\r\n" WIRE_VALUE "$4\r\nIFEQ\r\n" WIRE_VALUE
-                "$3\r\nGET\r\n$2\r\nPX\r\n$4\r\n5000\r\n");
-    ASSERT_WIRE(
-        redlock__encode(&request, REDLOCK__CMD_DELIFEQ,
-                        &(struct redlock__args){.key = "a\0b", .key_len = 3, .value = VALUE}),
-        "*3\r\n$7\r\nDELIFEQ\r\n$3\r\na\0b\r\n" WIRE_VALUE);
-    ASSERT_WIRE(
-        redlock__encode(&request, REDLOCK__CMD_DELEX,
-                        &(struct redlock__args){.key = "a\0b", .key_len = 3, .value = VALUE}),
-        "*4\r\n$5\r\nDELEX\r\n$3\r\na\0b\r\n$4\r\nIFEQ\r\n" WIRE_VALUE);
-}
-END_TEST
-
-START_TEST(test_release_can_check_for_waiters)
-{
-    char expected[1024];
-    int len = snprintf(expected, sizeof(expected),
-                       "*5\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$1\r\nk\r\n" WIRE_VALUE,
-                       strlen(redlock__release_check_waiters_script),
-                       redlock__release_check_waiters_script);
-    assert_wire(redlock__encode(&request, REDLOCK__CMD_RELEASE_CHECK_WAITERS,
-                                &(struct redlock__args){.key = "k", .key_len = 1, .value = VALUE}),
-                expected, (size_t)len);
-}
-END_TEST
-
-START_TEST(test_wake_commands_are_encoded)
-{
-    ASSERT_WIRE(
-        redlock__encode(&request, REDLOCK__CMD_SET_WAITING,
-                        &(struct redlock__args){.key = "k\0", .key_len = 2, .numbers = {5000}}),
-        "*5\r\n$3\r\nSET\r\n$21\r\nlibredlock:waiting:k\0\r\n$1\r\n1\r\n$2\r\nPX\r\n"
-        "$4\r\n5000\r\n");
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_WAKE_POP,
-                                &(struct redlock__args){.key = "k", .key_len = 1, .numbers = {3}}),
-                "*3\r\n$5\r\nBLPOP\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n3\r\n");
-    ASSERT_WIRE(redlock__encode_wake_push(&request, "k", 1, 0, 9),
-                "*2\r\n$3\r\nDEL\r\n$17\r\nlibredlock:wake:k\r\n");
-    ASSERT_WIRE(redlock__encode_wake_push(&request, "k", 1, 1, 9),
-                "*3\r\n$5\r\nLPUSH\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n1\r\n");
-    ASSERT_WIRE(redlock__encode_wake_push(&request, "k", 1, 2, 9),
-                "*3\r\n$7\r\nPEXPIRE\r\n$17\r\nlibredlock:wake:k\r\n$1\r\n9\r\n");
+    memset(password, 'p', sizeof password - 1);
+    assert_request(REDLOCK__CMD_AUTH, &args, "AUTH %s", password);
+    assert_request(REDLOCK__CMD_WAIT_REPLICAS, &args, "WAIT 31536000000 9223372036854775807");
 }
 END_TEST
 
@@ -197,7 +158,7 @@ START_TEST(test_embedding_strips_comments_and_indentation)
                      "if owner == ARGV[1] then return redis.call('DEL', KEYS[1]) end "
                      "return owner and -1 or 0");
     ck_assert_ptr_nonnull(strstr(redlock__release_check_waiters_script,
-                                 "end if redis.pcall('GET', '" REDLOCK__WAITING_PREFIX "'"));
+                                 "end if redis.pcall('GET', 'libredlock:waiting:'"));
 }
 END_TEST
 
@@ -214,109 +175,6 @@ START_TEST(test_scripts_match_the_simulated_versions)
 }
 END_TEST
 
-START_TEST(test_info_queries_are_encoded)
-{
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_INFO_SERVER, NULL),
-                "*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n");
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_INFO_REPLICATION, NULL),
-                "*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n");
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_SETTINGS, NULL),
-                "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$8\r\n*append*\r\n");
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_TIME, NULL), "*1\r\n$4\r\nTIME\r\n");
-}
-END_TEST
-
-START_TEST(test_marker_script_is_encoded)
-{
-#define WIRE_WRITE                                                                                 \
-    "$3\r\nold\r\n$57\r\nrun=a promotion=none id=00000000000000ff durable=1 since=\r\n"
-    static const struct {
-        int count;
-        int64_t since_us;
-        const char *arguments;
-    } cases[] = {{4, 0, ""}, {6, -1, WIRE_WRITE}, {7, 0, WIRE_WRITE "$1\r\n0\r\n"}};
-    struct redlock__marker marker = {"a", "none", 0xff, true, cases[_i].since_us};
-    char expected[1024];
-    int len =
-        snprintf(expected, sizeof(expected),
-                 "*%d\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n1\r\n$17\r\nlibredlock:marker\r\n%s",
-                 cases[_i].count, strlen(redlock__marker_script), redlock__marker_script,
-                 cases[_i].arguments);
-
-    assert_wire(_i == 0 ? redlock__encode(&request, REDLOCK__CMD_READ_MARKER, NULL)
-                        : redlock__encode_write_marker(&request, "old", &marker),
-                expected, (size_t)len);
-}
-END_TEST
-
-/* The scripts depend on the order of their arguments. */
-START_TEST(test_fencing_scripts_are_encoded)
-{
-    char expected[2048];
-    int len = snprintf(expected, sizeof(expected),
-                       "*10\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
-                       "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:epoch\r\n"
-                       "$1\r\nt\r\n$4\r\n5000\r\n$2\r\n42\r\n$67\r\n" EPOCH "\r\n",
-                       strlen(redlock__fence_acquire_script), redlock__fence_acquire_script);
-    assert_wire(redlock__encode_fence_acquire(&request, "k", 1, "t", 5000, 41, EPOCH), expected,
-                (size_t)len);
-
-    len = snprintf(expected, sizeof(expected),
-                   "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n3\r\n$1\r\nk\r\n"
-                   "$20\r\nlibredlock:fence:{k}\r\n$16\r\nlibredlock:epoch\r\n"
-                   "$1\r\nt\r\n$2\r\n42\r\n$67\r\n" EPOCH "\r\n",
-                   strlen(redlock__fence_commit_script), redlock__fence_commit_script);
-    assert_wire(redlock__encode(
-                    &request, REDLOCK__CMD_FENCE_COMMIT,
-                    &(struct redlock__args){
-                        .key = "k", .key_len = 1, .value = "t", .texts = {EPOCH}, .numbers = {42}}),
-                expected, (size_t)len);
-
-    len =
-        snprintf(expected, sizeof(expected),
-                 "*9\r\n$4\r\nEVAL\r\n$%zu\r\n%s\r\n$1\r\n2\r\n"
-                 "$16\r\nlibredlock:epoch\r\n$17\r\nlibredlock:marker\r\n$3\r\nold\r\n$3\r\nnew\r\n"
-                 "$2\r\n17\r\n$4\r\nmark\r\n",
-                 strlen(redlock__fence_recover_script), redlock__fence_recover_script);
-    assert_wire(
-        redlock__encode(&request, REDLOCK__CMD_FENCE_RECOVER,
-                        &(struct redlock__args){.texts = {"old", "new", "mark"}, .numbers = {17}}),
-        expected, (size_t)len);
-}
-END_TEST
-
-START_TEST(test_counter_key_embeds_any_lock_key)
-{
-    static char key[REDLOCK_MAX_KEY_LEN + 1] = "a\0}\r\n{";
-    static const char counter[] = "$25\r\nlibredlock:fence:{a\0}\r\n{}\r\n";
-    bool found = false;
-
-    redlock__encode_fence_acquire(&request, key, 6, "t", 1, 0, EPOCH);
-    ck_assert_uint_ne(request.len, 0);
-    for (size_t i = 0; i + sizeof(counter) - 1 <= request.len; i++)
-        found = found || memcmp(request.data + i, counter, sizeof(counter) - 1) == 0;
-    ck_assert(found);
-    redlock__bytes_free(&request);
-    redlock__encode(&request, REDLOCK__CMD_FENCE_COMMIT,
-                    &(struct redlock__args){.key = key,
-                                            .key_len = REDLOCK_MAX_KEY_LEN,
-                                            .value = "t",
-                                            .texts = {"b"},
-                                            .numbers = {1}});
-    ck_assert_uint_gt(request.len, 2 * REDLOCK_MAX_KEY_LEN);
-    redlock__bytes_free(&request);
-    ck_assert_uint_eq(
-        redlock__encode_fence_acquire(&request, key, sizeof(key), "t", 1, 0, EPOCH)->len, 0);
-    ck_assert_uint_eq(
-        redlock__encode(
-            &request, REDLOCK__CMD_FENCE_COMMIT,
-            &(struct redlock__args){
-                .key = key, .key_len = sizeof(key), .value = "t", .texts = {"b"}, .numbers = {1}})
-            ->len,
-        0);
-}
-END_TEST
-
 START_TEST(test_fencing_scripts_use_only_permitted_commands)
 {
     static const char *const scripts[] = {
@@ -330,23 +188,6 @@ START_TEST(test_fencing_scripts_use_only_permitted_commands)
                 k++;
             ck_assert_msg(k < 8, "%.20s", at);
         }
-}
-END_TEST
-
-START_TEST(test_handshake_commands_are_encoded)
-{
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_AUTH,
-                                &(struct redlock__args){.texts = {NULL, "pw"}}),
-                "*2\r\n$4\r\nAUTH\r\n$2\r\npw\r\n");
-    ASSERT_WIRE(redlock__encode(&request, REDLOCK__CMD_AUTH,
-                                &(struct redlock__args){.texts = {"me", "pw"}}),
-                "*3\r\n$4\r\nAUTH\r\n$2\r\nme\r\n$2\r\npw\r\n");
-    ASSERT_WIRE(
-        redlock__encode(&request, REDLOCK__CMD_SELECT, &(struct redlock__args){.numbers = {12}}),
-        "*2\r\n$6\r\nSELECT\r\n$2\r\n12\r\n");
-    ASSERT_WIRE(
-        redlock__encode(&request, REDLOCK__CMD_SETNAME, &(struct redlock__args){.texts = {"lib"}}),
-        "*3\r\n$6\r\nCLIENT\r\n$7\r\nSETNAME\r\n$3\r\nlib\r\n");
 }
 END_TEST
 
@@ -388,9 +229,9 @@ static const struct {
     {REDLOCK__CMD_SET, "+\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status "},
     {REDLOCK__CMD_SET, "$2\r\nOK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type string"},
     {REDLOCK__CMD_SET, "*1\r\n+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type array"},
-    {REDLOCK__CMD_EXTEND, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_EXTEND, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
     {REDLOCK__CMD_EXTEND, ":0\r\n", REDLOCK_VOTE_FREE, 0, ""},
-    {REDLOCK__CMD_EXTEND, ":-1\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
+    {REDLOCK__CMD_EXTEND, ":-1\r\n", REDLOCK_VOTE_OTHER_OWNER, -1, ""},
     {REDLOCK__CMD_EXTEND, ":2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 2"},
     {REDLOCK__CMD_EXTEND, "$-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type nil"},
     {REDLOCK__CMD_EXTEND, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
@@ -407,7 +248,7 @@ static const struct {
     {REDLOCK__CMD_WAKE_POP, "*2\r\n$1\r\nw\r\n$1\r\n1\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_WAKE_POP, "*-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
     {REDLOCK__CMD_WAKE_POP, "-NOPERM no\r\n", REDLOCK_VOTE_ERROR, 0, "NOPERM no"},
-    {REDLOCK__CMD_WAKE_PUSH, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_WAKE_PUSH, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
     {REDLOCK__CMD_WAKE_PUSH, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
     {REDLOCK__CMD_WAKE_EXPIRE, ":0\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_WAKE_EXPIRE, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
@@ -424,9 +265,9 @@ static const struct {
     {REDLOCK__CMD_FENCE_ACQUIRE, "$1\r\n7\r\n", REDLOCK_VOTE_ERROR, 0,
      "unexpected reply type string"},
     {REDLOCK__CMD_FENCE_ACQUIRE, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
-    {REDLOCK__CMD_FENCE_COMMIT, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_FENCE_COMMIT, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
     {REDLOCK__CMD_FENCE_COMMIT, ":0\r\n", REDLOCK_VOTE_FREE, 0, ""},
-    {REDLOCK__CMD_FENCE_COMMIT, ":-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
+    {REDLOCK__CMD_FENCE_COMMIT, ":-1\r\n", REDLOCK_VOTE_FREE, -1, ""},
     {REDLOCK__CMD_FENCE_COMMIT, ":2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 2"},
     {REDLOCK__CMD_PTTL, ":1500\r\n", REDLOCK_VOTE_OTHER_OWNER, 1500, ""},
     {REDLOCK__CMD_PTTL, ":0\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
@@ -442,10 +283,10 @@ static const struct {
     {REDLOCK__CMD_EXTEND_NATIVE, "$5\r\nowner\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "owner"},
     {REDLOCK__CMD_EXTEND_NATIVE, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
     {REDLOCK__CMD_EXTEND_NATIVE, ":1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 1"},
-    {REDLOCK__CMD_RELEASE_NATIVE, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
-    {REDLOCK__CMD_RELEASE_NATIVE, ":0\r\n", REDLOCK_VOTE_FREE, 0, ""},
-    {REDLOCK__CMD_RELEASE_NATIVE, ":-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -1"},
-    {REDLOCK__CMD_RELEASE_NATIVE, ":2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 2"},
+    {REDLOCK__CMD_DELIFEQ, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
+    {REDLOCK__CMD_DELIFEQ, ":0\r\n", REDLOCK_VOTE_FREE, 0, ""},
+    {REDLOCK__CMD_DELEX, ":-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -1"},
+    {REDLOCK__CMD_DELEX, ":2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 2"},
     {REDLOCK__CMD_CHECK_OWNER, "$-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
     {REDLOCK__CMD_CHECK_OWNER, "$5\r\nowner\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "owner"},
     {REDLOCK__CMD_CHECK_OWNER, ":0\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 0"},
@@ -458,7 +299,7 @@ static const struct {
     {REDLOCK__CMD_SETNAME, "+OK\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_SETNAME, "-NOPERM no client rights\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_SETNAME, "-ERR unknown command\r\n", REDLOCK_VOTE_OURS, 0, ""},
-    {REDLOCK__CMD_SETNAME, ":1\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_SETNAME, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
     {REDLOCK__CMD_SETNAME, "-NOAUTH Authentication required.\r\n", REDLOCK_VOTE_ERROR, 0,
      "NOAUTH Authentication required."},
     {REDLOCK__CMD_SETNAME, "-LOADING Redis is loading\r\n", REDLOCK_VOTE_ERROR, 0,
@@ -492,8 +333,8 @@ START_TEST(test_only_release_scripts_report_waiters)
         {REDLOCK__CMD_RELEASE, ":3\r\n", REDLOCK__WAITERS_PRESENT},
         {REDLOCK__CMD_RELEASE, ":4\r\n", REDLOCK__WAITERS_PRESENT},
         {REDLOCK__CMD_RELEASE, "-NOPERM no right\r\n", REDLOCK__WAITERS_UNKNOWN},
-        {REDLOCK__CMD_RELEASE_NATIVE, ":1\r\n", REDLOCK__WAITERS_UNKNOWN},
-        {REDLOCK__CMD_RELEASE_NATIVE, ":0\r\n", REDLOCK__WAITERS_UNKNOWN},
+        {REDLOCK__CMD_DELEX, ":1\r\n", REDLOCK__WAITERS_UNKNOWN},
+        {REDLOCK__CMD_DELIFEQ, ":0\r\n", REDLOCK__WAITERS_UNKNOWN},
         {REDLOCK__CMD_CHECK_OWNER, "$-1\r\n", REDLOCK__WAITERS_UNKNOWN},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
@@ -523,7 +364,6 @@ START_TEST(test_info_queries_fail_only_on_fatal_errors)
             struct redlock__reply decoded = decode((enum redlock__command)c, tolerated[i]);
             ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_OURS);
             ck_assert_str_eq(decoded.text, "");
-            ck_assert_int_eq(decoded.value, 0);
         }
         for (size_t i = 0; i < sizeof(fatal) / sizeof(fatal[0]); i++) {
             char wire[256];
@@ -676,23 +516,14 @@ static Suite *command_suite(void)
     Suite *suite = suite_create("command");
     TCase *requests = tcase_create("requests");
     tcase_set_timeout(requests, TIMEOUT_S);
-    tcase_add_test(requests, test_acquire_is_set_nx_px);
+    tcase_add_loop_test(requests, test_request_has_its_arguments_in_order, 0, REDLOCK__COMMANDS);
+    tcase_add_test(requests, test_only_null_texts_and_negative_numbers_are_omitted);
     tcase_add_test(requests, test_keys_may_hold_any_byte);
-    tcase_add_test(requests, test_longest_key_is_sent_whole);
-    tcase_add_loop_test(requests, test_argument_lengths_are_encoded, 0, 11);
-    tcase_add_loop_test(requests, test_integers_are_not_truncated, 0, 7);
-    tcase_add_test(requests, test_extend_and_release_use_eval_with_one_key);
-    tcase_add_test(requests, test_native_commands_compare_first);
-    tcase_add_test(requests, test_release_can_check_for_waiters);
-    tcase_add_test(requests, test_wake_commands_are_encoded);
+    tcase_add_test(requests, test_longest_key_is_sent_whole_and_embedded_whole);
+    tcase_add_test(requests, test_long_texts_and_numbers_are_not_truncated);
     tcase_add_test(requests, test_extend_and_release_scripts_never_call_set);
-    tcase_add_test(requests, test_handshake_commands_are_encoded);
     tcase_add_test(requests, test_scripts_match_the_simulated_versions);
     tcase_add_test(requests, test_embedding_strips_comments_and_indentation);
-    tcase_add_test(requests, test_info_queries_are_encoded);
-    tcase_add_loop_test(requests, test_marker_script_is_encoded, 0, 3);
-    tcase_add_test(requests, test_fencing_scripts_are_encoded);
-    tcase_add_test(requests, test_counter_key_embeds_any_lock_key);
     tcase_add_test(requests, test_fencing_scripts_use_only_permitted_commands);
     tcase_add_test(requests, test_empty_request_can_be_freed);
     suite_add_tcase(suite, requests);

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/command.h"
 #include "support.h"
 
 #define HEAD "group=fedcba9876543210 n=31 quorum=16 marker=000000000000000a"
@@ -152,38 +151,6 @@ START_TEST(test_last_node_is_considered)
 END_TEST
 
 /* `wanted` is the encoded minimum token, followed by the length of the epoch record. */
-START_TEST(test_proposal_exceeds_the_known_token_and_the_epoch)
-{
-    static const struct {
-        int64_t highest_token;
-        const char *epoch, *wanted; /* NULL if encoding must fail */
-    } cases[] = {
-        {0, HEAD " base=0", "\r\n$1\r\n1\r\n$68\r\n"},
-        {0, HEAD " base=1764490000000", "\r\n$13\r\n1764490000001\r\n$80\r\n"},
-        {9, HEAD " base=10", "\r\n$2\r\n11\r\n$69\r\n"},
-        {10, HEAD " base=9", "\r\n$2\r\n11\r\n$68\r\n"},
-        {INT64_C(1) << 52, HEAD " base=0", "\r\n$16\r\n4503599627370497\r\n$68\r\n"},
-        {0, HEAD " base=4503599627370496", "\r\n$16\r\n4503599627370497\r\n$83\r\n"},
-        {0, HEAD " base=4503599627370497", NULL},
-        {0, HEAD " base=99999999999999999999999", NULL},
-        {0, HEAD " base", NULL},
-        {0, "", NULL},
-    };
-
-    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        struct redlock__bytes bytes;
-
-        redlock__encode_fence_acquire(&bytes, "k", 1, "t", 5000, cases[i].highest_token,
-                                      cases[i].epoch);
-        ck_assert_int_eq(bytes.len != 0, cases[i].wanted != NULL);
-        if (cases[i].wanted != NULL)
-            ck_assert_ptr_nonnull(
-                memmem(bytes.data, bytes.len, cases[i].wanted, strlen(cases[i].wanted)));
-        redlock__bytes_free(&bytes);
-    }
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("fence");
@@ -195,7 +162,6 @@ int main(void)
     tcase_add_test(t, test_scores_are_parsed_in_every_server_format);
     tcase_add_test(t, test_token_is_the_highest_proposal);
     tcase_add_test(t, test_last_node_is_considered);
-    tcase_add_test(t, test_proposal_exceeds_the_known_token_and_the_epoch);
     suite_add_tcase(suite, t);
     return test_run_suite(suite);
 }

@@ -87,8 +87,7 @@ START_TEST(test_rejected_commands_are_recorded)
     ck_assert_uint_eq(info.rejected_commands, 0);
     feed_reply(&info, REDLOCK__CMD_EXTEND_NATIVE, REDIS_REPLY_ERROR, "ERR syntax error");
     ck_assert_uint_eq(info.rejected_commands, SET_IFEQ);
-    feed_reply(&info, REDLOCK__CMD_RELEASE_NATIVE, REDIS_REPLY_ERROR,
-               "ERR unknown command 'DELEX'");
+    feed_reply(&info, REDLOCK__CMD_DELEX, REDIS_REPLY_ERROR, "ERR unknown command 'DELEX'");
     ck_assert_uint_eq(info.rejected_commands, SET_IFEQ | DELIFEQ | DELEX);
     feed_reply(&info, REDLOCK__CMD_RELEASE, REDIS_REPLY_ERROR, noperm);
     ck_assert_uint_eq(info.rejected_commands, SET_IFEQ | DELIFEQ | DELEX | EVAL);

@@ -3,7 +3,6 @@
  */
 #include <string.h>
 
-#include "proto/command.h"
 #include "proto/scan.h"
 #include "support.h"
 
@@ -52,12 +51,9 @@ START_TEST(test_cursor_has_64_unsigned_bits)
 {
     static const char page[] = "18446744073709551615 ";
     struct redlock__scan scan = {0};
-    struct redlock__bytes request;
 
     ck_assert_ptr_null(redlock__scan_add_page(&scan, 0, page, strlen(page)));
-    redlock__encode_scan(&request, "*", 1, scan.nodes[0].cursor);
-    ck_assert_ptr_nonnull(strstr(request.data, "\r\n18446744073709551615\r\n"));
-    redlock__bytes_free(&request);
+    ck_assert_uint_eq(scan.nodes[0].cursor, UINT64_MAX);
 }
 END_TEST
 

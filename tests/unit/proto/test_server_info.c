@@ -562,16 +562,14 @@ END_TEST
 START_TEST(test_other_commands_leave_the_info_unchanged)
 {
     static const struct redlock__server_info none;
-    for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_GET; command++) {
-        ck_assert_int_eq(redlock__info_kind_of((enum redlock__command)command),
-                         REDLOCK__INFO_KINDS);
+    for (int command = REDLOCK__CMD_AUTH; command < REDLOCK__CMD_INFO_SERVER; command++) {
         feed_reply((enum redlock__command)command, "$1\r\nx\r\n");
         feed_reply((enum redlock__command)command, "-ERR x\r\n");
     }
     ck_assert_mem_eq(&info, &none, sizeof(info));
-    ck_assert_int_eq(redlock__info_kind_of(REDLOCK__CMD_WRITE_MARKER), REDLOCK__INFO_MARKER);
+    ck_assert_int_eq(redlock__commands[REDLOCK__CMD_WRITE_MARKER].info, REDLOCK__INFO_MARKER);
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++)
-        ck_assert_int_eq(redlock__info_kind_of(queries[i].command), queries[i].kind);
+        ck_assert_int_eq(redlock__commands[queries[i].command].info, queries[i].kind);
 }
 END_TEST
 
