@@ -187,7 +187,7 @@ static void check_lease(struct cluster *cluster, const struct redlock__lease *le
     FUZZ_CHECK(lease->deadline_ns < cluster->now_ns + TTL_MS * INT64_C(1000000));
     if (redlock__lease_is_held(lease, cluster->now_ns)) {
         cluster_check_validity(cluster, lease);
-        fuzz_reached_goal |= lease->fenced && cluster->faulty != 0;
+        fuzz_reached_goal |= lease->fencing.enabled && cluster->faulty != 0;
     }
 }
 
