@@ -322,6 +322,7 @@ static const struct {
     {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", MARKER(b, none, 1, 1, OLD), NO_CONFIG}, false, 0},
     {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, DURABLE}, false, 0},
     {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, EVERYSEC}, true, QUARANTINE},
+    {{"b", DURABLE_MARKER, EVERYSEC}, {"b", DURABLE_MARKER, DURABLE}, false, QUARANTINE},
     /* Replication. */
     {{"a", PLAIN_MARKER, 0}, {"a", PLAIN_MARKER, REPLICA}, true, REDLOCK__NEVER},
     {{"a", PLAIN_MARKER, 0}, {"a", PLAIN_MARKER, PROMOTED}, true, QUARANTINE},
