@@ -3,6 +3,7 @@
 #
 # In the headers below, a comment "Written by FILE." names the owner of the fields that follow it.
 # Every source file is compiled against a copy in which the fields of other owners are const.
+# The lock's unit tests and the simulator own no fields.
 set -euo pipefail
 
 headers='lock/lease.h lock/claim.h lock/backoff.h'
@@ -10,7 +11,7 @@ cd "${REDLOCK_SOURCE_DIR:?set it to the source directory}"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/lock"
-read -ra hiredis_flags <<<"$(pkg-config --cflags hiredis)"
+read -ra library_flags <<<"$(pkg-config --cflags hiredis check)"
 
 restrict_headers() { # restrict_headers OWNER
     for header in $headers; do
@@ -24,7 +25,7 @@ restrict_headers() { # restrict_headers OWNER
 
 compile() { # compile FILE...
     "${CC:-cc}" -std=c11 -D_GNU_SOURCE -fsyntax-only -pedantic-errors \
-        -I "$work" -I src -I include -I "${REDLOCK_BUILD_DIR:?}/generated" "${hiredis_flags[@]}" "$@"
+        -I "$work" -I src -I include -I "${REDLOCK_BUILD_DIR:?}/generated" "${library_flags[@]}" "$@"
 }
 
 # shellcheck disable=SC2086
@@ -37,6 +38,7 @@ done
 restrict_headers nobody
 mapfile -t others < <(printf '%s\n' src/{lock,membership,engine,api}/*.c src/os/io.c | grep -vF "$owners")
 compile "${others[@]}"
+compile -I tests/support tests/unit/lock/*.c tests/support/sim/*.c
 
 plant() { # plant STATEMENT: compiles it in a file that owns nothing
     printf '#include "lock/lease.h"\nvoid f(struct redlock__lease *lease) { %s; }\n' "$1" >"$work/planted.c"
