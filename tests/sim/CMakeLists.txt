@@ -15,6 +15,8 @@ target_link_options(test_sim_swarm_controls PRIVATE
     "LINKER:--wrap=redlock__monitor_restarted_nodes,--wrap=redlock__marker_is_current")
 # Count how often lease deadlines are handled.
 target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")
+# Count the leases that searches visit.
+target_link_options(test_sim_replicas PRIVATE "LINKER:--wrap=redlock__lease_table_at")
 # Count allocated bytes.
 target_link_options(test_sim_reported_cases PRIVATE
     "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strndup,--wrap=free")

@@ -2,9 +2,27 @@
  * Connection failures on a single node with a replica. Commands that wait for the replica use
  * auxiliary connections, and all other commands use the main connection.
  */
+#include <stdio.h>
 #include <string.h>
 
+#include "lock/lease_table.h"
 #include "scenario.h"
+
+static uint64_t visited_leases;
+
+/* The linker's names. NOLINTBEGIN(bugprone-reserved-identifier) */
+struct redlock__lease *__real_redlock__lease_table_at(const struct redlock__lease_table *leases,
+                                                      uint32_t index);
+struct redlock__lease *__wrap_redlock__lease_table_at(const struct redlock__lease_table *leases,
+                                                      uint32_t index);
+
+struct redlock__lease *__wrap_redlock__lease_table_at(const struct redlock__lease_table *leases,
+                                                      uint32_t index)
+{
+    visited_leases++;
+    return __real_redlock__lease_table_at(leases, index);
+}
+/* NOLINTEND(bugprone-reserved-identifier) */
 
 static struct sim *create_replicated_node(uint32_t clients, int64_t max_ttl_ms, uint64_t seed)
 {
@@ -133,6 +151,29 @@ START_TEST(test_refused_wait_connection_is_reported)
 }
 END_TEST
 
+START_TEST(test_next_user_of_a_wait_connection_is_found_without_a_search)
+{
+    enum {
+        LOCKS = 100
+    };
+    struct sim *sim = create_replicated_node(1, 0, 103);
+    struct redlock__lease_config config = sim_lock_config(60000);
+    struct sim_lock *locks[LOCKS];
+    char key[16];
+
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    visited_leases = 0;
+    for (int i = 0; i < LOCKS; i++) {
+        snprintf(key, sizeof key, "k%d", i);
+        locks[i] = sim_acquire(sim, 0, key, &config, NULL);
+    }
+    for (int i = 0; i < LOCKS; i++)
+        ck_assert_int_eq(sim_wait(sim, locks[i]), REDLOCK_OK);
+    ck_assert_uint_lt(visited_leases, 10 * LOCKS);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replicas");
@@ -145,5 +186,6 @@ int main(void)
     tcase_add_test(t, test_batched_renewal_waits_for_a_connection);
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
     tcase_add_test(t, test_refused_wait_connection_is_reported);
+    tcase_add_test(t, test_next_user_of_a_wait_connection_is_found_without_a_search);
     return scenario_main(suite);
 }

@@ -9,5 +9,5 @@ target_link_libraries(test_unit_recovery PRIVATE fuzz_cluster)
 # Inject allocation failures.
 target_link_options(test_unit_conn_failures PRIVATE
     "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")
-# Count freed leases.
-target_link_options(test_unit_lease_table PRIVATE "LINKER:--wrap=redlock__lease_free")
+# Count freed leases, and align them to pages.
+target_link_options(test_unit_lease_table PRIVATE "LINKER:--wrap=redlock__lease_free,--wrap=calloc")

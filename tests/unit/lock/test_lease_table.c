@@ -2,12 +2,16 @@
  * Tests the work list, event list and counters while leases are added and removed.
  */
 #include <check.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "lock/lease_table.h"
 #include "support.h"
 
 enum {
-    LEASES = 4
+    LEASES = 5
 };
 
 static struct redlock__lease_table table;
@@ -16,11 +20,20 @@ static int freed_leases;
 
 void __real_redlock__lease_free(struct redlock__lease *lease);
 void __wrap_redlock__lease_free(struct redlock__lease *lease);
+void *__wrap_calloc(size_t count, size_t size);
 
 void __wrap_redlock__lease_free(struct redlock__lease *lease)
 {
     freed_leases++;
     __real_redlock__lease_free(lease);
+}
+
+/* Give each lease its own pages, so that a test can make it inaccessible. */
+void *__wrap_calloc(size_t count, size_t size)
+{
+    size_t page = (size_t)sysconf(_SC_PAGESIZE), len = (count * size / page + 1) * page;
+
+    return memset(aligned_alloc(page, len), 0, len);
 }
 
 static void setup(void)
@@ -89,6 +102,20 @@ START_TEST(test_removal_keeps_the_order_of_the_other_leases)
 }
 END_TEST
 
+/* A search from either end would touch a protected lease. */
+START_TEST(test_leaving_a_queue_touches_only_the_neighbours)
+{
+    for (int i = 0; i < LEASES; i++)
+        redlock__queue_join(leases[i], false);
+    ck_assert_int_eq(mprotect(leases[0], 1, PROT_NONE), 0);
+    ck_assert_int_eq(mprotect(leases[LEASES - 1], 1, PROT_NONE), 0);
+    redlock__queue_leave(leases[LEASES / 2]);
+    ck_assert_int_eq(mprotect(leases[0], 1, PROT_READ | PROT_WRITE), 0);
+    ck_assert_int_eq(mprotect(leases[LEASES - 1], 1, PROT_READ | PROT_WRITE), 0);
+    ck_assert(!redlock__is_linked(&leases[LEASES / 2]->queue_link));
+}
+END_TEST
+
 static void assert_open_rounds(struct redlock__lease *lease, enum redlock__lease_state state,
                                uint32_t expected)
 {
@@ -130,6 +157,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, test_lease_is_listed_once_and_can_return);
     tcase_add_loop_test(tcase, test_removal_keeps_the_order_of_the_other_leases, 0, LEASES - 1);
+    tcase_add_test(tcase, test_leaving_a_queue_touches_only_the_neighbours);
     tcase_add_test(tcase, test_only_acquires_and_releases_are_open_rounds);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
