@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Check that the tests detect small changes to the lock, membership and Lua code.
+"""Check that the tests detect small changes to the lock, membership, marker and Lua code.
 
 Mutants are built in a copy of the sources in build/mutation. By default, they are those listed in
 killed.txt and equivalent.txt. The exit status is 1 unless exactly the equivalent ones survive.
@@ -22,10 +22,11 @@ COPY = ROOT / "build/mutation"
 BUILD = COPY / "build/dev"
 LOG = COPY / "last-test.log"
 
-SOURCES = ["src/lock/*.[ch]", "src/membership/*.[ch]", "src/proto/scripts/*.lua"]
-C_TESTS = ["unit/lock/test_*.c", "unit/membership/test_*.c", "sim/test_*.c", "sweep/test_*.c"]
+SOURCES = ["src/lock/*.[ch]", "src/membership/*.[ch]", "src/proto/marker.c", "src/proto/scripts/*.lua"]
+C_TESTS = ["unit/lock/test_*.c", "unit/membership/test_*.c", "unit/proto/test_marker.c",
+           "sim/test_*.c", "sweep/test_*.c"]
 # Only a real server runs Lua.
-LUA_TESTS = [f"integration/test_{name}.c" for name in ("scripts", "holders", "min_hold")]
+LUA_TESTS = [f"integration/test_{name}.c" for name in ("scripts", "owners", "min_hold")]
 
 MIN_LISTED_MUTANTS = 100
 WALL_LIMIT_S = 900
