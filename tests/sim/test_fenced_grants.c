@@ -69,6 +69,48 @@ START_TEST(test_expired_counter_resumes_from_the_high_water_mark)
 }
 END_TEST
 
+/* Give every node a counter that is older than its epoch. */
+static void write_old_counters(void)
+{
+    for (uint32_t i = 0; i < N; i++) {
+        struct sim_entry *counter;
+
+        (void)sim_server_delete(&sim->servers[i], COUNTER);
+        counter =
+            sim_server_add(&sim->servers[i], 0, COUNTER, strlen(COUNTER), "n", 1, sim->now_ns);
+        counter->other_type = counter->sorted = true;
+        counter->score = 1;
+    }
+}
+
+START_TEST(test_proposal_exceeds_the_epoch_and_the_known_token)
+{
+    struct redlock__lease_config config = sim_lock_config(500);
+    struct sim_lock *first, *second;
+    int64_t base;
+
+    /* Unlike the fixture's epochs, those of an initialization are far above 0. */
+    for (uint32_t i = 0; i < N; i++)
+        (void)sim_server_delete(&sim->servers[i], REDLOCK__HIGH_WATER_KEY);
+    scenario_await_init(sim, CLIENT, 0);
+    base = scenario_epoch(sim, 0).number;
+    write_old_counters();
+    first = start_acquire(CLIENT);
+    ck_assert_int_eq(sim_wait(sim, first), REDLOCK_OK);
+    ck_assert_int_eq(first->lease->fencing.token, base + 1);
+
+    /* The waiter keeps the client's record of the key. */
+    config.fence = true;
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    second = sim_acquire(sim, CLIENT, "k", &config, NULL);
+    sim_run(sim, 5 * SIM_MS);
+    write_old_counters();
+    ck_assert_int_eq(sim_release_now(sim, first), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
+    ck_assert_int_eq(second->lease->fencing.token, base + 2);
+}
+END_TEST
+
 START_TEST(test_flushed_node_refuses_the_grant)
 {
     struct sim_lock *lock;
@@ -155,6 +197,7 @@ int main(void)
 
     tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_loop_test(t, test_expired_counter_resumes_from_the_high_water_mark, 0, N);
+    tcase_add_test(t, test_proposal_exceeds_the_epoch_and_the_known_token);
     tcase_add_test(t, test_flushed_node_refuses_the_grant);
     tcase_add_test(t, test_unfenced_holder_blocks_a_fenced_acquire);
     tcase_add_test(t, test_error_reply_costs_one_vote);
