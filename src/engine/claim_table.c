@@ -250,10 +250,13 @@ void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
                                       int64_t now_ns)
 {
     uint32_t node = redlock__first_node(vote.nodes);
-    bool is_grant = vote.vote == REDLOCK_VOTE_OURS && vote.command != REDLOCK__CMD_EXTEND &&
-                    vote.command != REDLOCK__CMD_RELEASE;
+    uint32_t voters = claims->monitor->eligible;
 
-    if (is_grant && !redlock__has_node(claims->monitor->eligible, node)) {
+    /* An extend only proves that a key has survived, which a quarantined node can show too. */
+    if (vote.command == REDLOCK__CMD_EXTEND)
+        voters = ~claims->monitor->replicas;
+    if (vote.vote == REDLOCK_VOTE_OURS && vote.command != REDLOCK__CMD_RELEASE &&
+        !redlock__has_node(voters, node)) {
         vote.vote = REDLOCK_VOTE_INELIGIBLE;
         vote.text = claims->monitor->eligibility[node].text;
     }

@@ -233,7 +233,7 @@ uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *schedu
         return 0;
     if (lease->ticket.imported)
         nodes &= ~redlock__monitor_restarted_nodes(scheduler->monitor, lease);
-    return nodes & ~lease->claim->distrusted;
+    return nodes & ~lease->claim->distrusted & ~scheduler->monitor->replicas;
 }
 
 /* Open an extend round and queue it on the connected nodes, except where the key may come from a

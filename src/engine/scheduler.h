@@ -31,8 +31,8 @@ struct redlock__scheduler {
     int64_t grace_ns;   /* end of the grace period; REDLOCK__NEVER until a quorum connects */
 };
 
-/* Return the nodes, connected or not, that hold the lease's key or may still grant it, except those
- * that may have restored it from a snapshot. */
+/* Return the nodes, connected or not, that hold the lease's key or may still grant it, except
+ * replicas and those that may have restored it from a snapshot. */
 uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *scheduler,
                                          const struct redlock__lease *lease);
 

@@ -24,6 +24,10 @@ enum {
     BATCH_DIVISOR = 64  /* how early a renewal may start in order to join a batch */
 };
 
+enum {
+    PROMPT_RENEWAL_MS = 100 /* least time between rounds while keys are being restored */
+};
+
 /* Return the mask of all nodes. */
 static uint32_t all_nodes(const struct redlock__lease *lease)
 {
@@ -141,6 +145,7 @@ bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns)
  * ttl_ms, minus each node's drift allowance and clock jumps. */
 static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
 {
+    lease->shielded &= ~nodes;
     for (; nodes != 0; nodes &= nodes - 1) {
         uint32_t i = redlock__first_node(nodes);
         int64_t expiry_ns = redlock__deadline(lease->round.start_ns, ttl_ms, lease->node_ppm[i]);
@@ -150,26 +155,30 @@ static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_
     }
 }
 
-/* Return how many of the nodes that count towards the lease's quorum keep the key at least until
- * expiry_ns. */
+/* Return the nodes that keep other clients from the lock until their expiry times. */
+static uint32_t protecting_nodes(const struct redlock__lease *lease)
+{
+    return lease->counted | lease->shielded;
+}
+
+/* Return how many nodes protect the lock at least until expiry_ns. */
 static uint32_t count_nodes_valid_until(const struct redlock__lease *lease, int64_t expiry_ns)
 {
     uint32_t count = 0;
 
-    for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
+    for (uint32_t rest = protecting_nodes(lease); rest != 0; rest &= rest - 1)
         count += lease->nodes[redlock__first_node(rest)].expiry_ns >= expiry_ns;
     return count;
 }
 
-/* Return the latest time at which a quorum still has the key, considering only nodes whose grant
- * counts for the lease. Returns 0 if there are too few of them. */
+/* Return the latest time at which a quorum still protects the lock, or 0 if none does. */
 static int64_t quorum_expiry(const struct redlock__lease *lease)
 {
     int64_t best_ns = INT64_MIN;
 
-    if (redlock__count_nodes(lease->counted) < lease->quorum)
+    if (redlock__count_nodes(protecting_nodes(lease)) < lease->quorum)
         return 0;
-    for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1) {
+    for (uint32_t rest = protecting_nodes(lease); rest != 0; rest &= rest - 1) {
         int64_t expiry_ns = lease->nodes[redlock__first_node(rest)].expiry_ns;
 
         if (expiry_ns > best_ns && count_nodes_valid_until(lease, expiry_ns) >= lease->quorum)
@@ -233,7 +242,7 @@ static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes
     if (!redlock__lease_has_counted_set(lease))
         return;
     lease->renewal.may_join &= ~nodes;
-    if (redlock__count_nodes(lease->counted) < lease->quorum)
+    if (redlock__count_nodes(protecting_nodes(lease)) < lease->quorum)
         lose_lease(lease, missing_key_reason(lease, lease->saw_other_owner));
     else
         recheck_validity(lease, now_ns);
@@ -261,7 +270,8 @@ int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
     if (!redlock__lease_is_held(lease, now_ns))
         return -1;
     for (uint32_t i = 0; i < lease->node_count; i++)
-        count += (lease->counted >> i & 1) != 0 && lease->nodes[i].expiry_ns > now_ns;
+        count +=
+            redlock__has_node(protecting_nodes(lease), i) && lease->nodes[i].expiry_ns > now_ns;
     return (int)count - (int)lease->quorum;
 }
 
@@ -391,15 +401,43 @@ static bool clock_jumped_in_round(const struct redlock__lease *lease)
     return false;
 }
 
-/* Schedule the next renewal for delay_ns after from_ns. Skip the delay after a clock jump, which
- * may have consumed most of the validity. Schedules none if automatic renewal is off or the
- * validity already reaches the maximum hold time. */
+/* Return true if the lease renews itself and can still gain validity. */
+static bool will_renew(const struct redlock__lease *lease)
+{
+    return lease->renewal.enabled && lease->deadline_ns < lease->hold_limit_ns;
+}
+
+/* Bring the next renewal forward if a prompt one was requested. */
+static void hasten_renewal(struct redlock__lease *lease)
+{
+    if (lease->renewal.prompt && will_renew(lease))
+        lease->renewal.due_ns = redlock__min(
+            lease->renewal.due_ns, redlock__after_ms(lease->round.start_ns, PROMPT_RENEWAL_MS));
+}
+
+/* Schedule the next renewal, if any, for delay_ns after from_ns. */
 static void schedule_renewal(struct redlock__lease *lease, int64_t from_ns, int64_t delay_ns)
 {
-    lease->renewal.due_ns = REDLOCK__NEVER;
-    if (lease->renewal.enabled && lease->deadline_ns < lease->hold_limit_ns)
-        lease->renewal.due_ns =
-            redlock__add_saturating(from_ns, clock_jumped_in_round(lease) ? 0 : delay_ns);
+    if (clock_jumped_in_round(lease)) /* The jump may have consumed most of the validity. */
+        delay_ns = 0;
+    lease->renewal.due_ns =
+        will_renew(lease) ? redlock__add_saturating(from_ns, delay_ns) : REDLOCK__NEVER;
+    hasten_renewal(lease);
+}
+
+/* Return true if the lease is held, and its renewals can check and restore its keys. */
+static bool can_restore(const struct redlock__lease *lease)
+{
+    return redlock__lease_has_deadline(lease) && will_renew(lease) && !lease->ticket.imported;
+}
+
+void redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes)
+{
+    if (nodes == 0 || !can_restore(lease))
+        return;
+    lease->renewal.restoring |= nodes;
+    lease->renewal.prompt = true;
+    hasten_renewal(lease);
 }
 
 /* ---- Acquire (Redlock steps 1 to 5) ---- */
@@ -606,6 +644,7 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
     lease->renewal.automatic = lease->op != REDLOCK__OP_EXTEND;
     lease->renewal.round_ttl_ms =
         lease->renewal.automatic ? lease->ttl_ms : lease->renewal.wanted_ttl_ms;
+    lease->renewal.prompt = false;
     lease->renewal.may_join = lease->claim->confirmed & voters;
     lease->state = REDLOCK__LEASE_RENEWING;
     /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
@@ -691,10 +730,12 @@ static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock
 {
     if (!redlock__lease_has_counted_set(lease))
         return;
-    if (vote == REDLOCK_VOTE_OTHER_OWNER)
+    if (vote == REDLOCK_VOTE_OTHER_OWNER) {
         lease->saw_other_owner = true;
+        lease->shielded &= ~nodes;
+    }
     if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER ||
-        redlock__count_nodes(lease->counted) < lease->quorum)
+        redlock__count_nodes(protecting_nodes(lease)) < lease->quorum)
         remove_from_counted_set(lease, nodes, now_ns);
 }
 
@@ -814,9 +855,23 @@ static void count_timely_grant(struct redlock__lease *lease, const struct redloc
     }
 }
 
+/* Finish the prompt restore of `nodes`, which have the key. One that does not count yet joins in
+ * the next extend. Each node gets only one such extend, in case it keeps losing the key. */
+static void finish_restore(struct redlock__lease *lease, uint32_t nodes)
+{
+    redlock__lease_restore(lease, nodes & lease->renewal.restoring & ~lease->counted);
+    lease->renewal.restoring &= ~nodes;
+}
+
 void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns)
 {
+    /* The lock was exclusive until its release, although a shielded node has lost the key. */
+    bool shielded_release = vote->command == REDLOCK__CMD_RELEASE &&
+                            vote->vote == REDLOCK_VOTE_FREE && (vote->nodes & lease->shielded) != 0;
+
+    if (vote->vote == REDLOCK_VOTE_OURS)
+        finish_restore(lease, vote->nodes);
     if (vote->vote == REDLOCK_VOTE_OURS && lease->fencing.enabled)
         record_fencing_reply(lease, vote);
     if (vote->command == REDLOCK__CMD_SET || vote->command == REDLOCK__CMD_FENCE_ACQUIRE)
@@ -826,7 +881,8 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
     if (vote->round_no != lease->round_no)
         return;
     redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
-    if (redlock__round_vote(&lease->round, vote->nodes, vote->vote))
+    if (redlock__round_vote(&lease->round, vote->nodes,
+                            shielded_release ? REDLOCK_VOTE_OURS : vote->vote))
         finish_round(lease, vote->random, now_ns);
     else if (lease->state == REDLOCK__LEASE_RELEASING &&
              lease->round.verdict == REDLOCK__ROUND_BUSY)
@@ -836,17 +892,39 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
         apply_extend_replies(lease, vote->nodes);
 }
 
+/* Cancel the node's vote in the current round, and stop counting the `removed` nodes. */
+static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t removed,
+                        uint64_t *random, int64_t now_ns)
+{
+    uint32_t bit = redlock__node_bit(node);
+
+    if (!redlock__lease_has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
+        return;
+    if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.pending & bit) != 0)
+        redlock__lease_record_vote(lease, bit, REDLOCK_VOTE_DOWN,
+                                   "the node restarted or was flushed after the request", now_ns);
+    remove_from_counted_set(lease, removed, now_ns);
+    if (redlock__round_vote(&lease->round, bit, REDLOCK_VOTE_DOWN))
+        finish_round(lease, random, now_ns);
+}
+
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
                                      int64_t now_ns)
 {
-    if (!redlock__lease_has_counted_set(lease) && lease->state != REDLOCK__LEASE_ACQUIRING)
-        return;
-    if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.pending >> node & 1) != 0)
-        redlock__lease_record_vote(lease, UINT32_C(1) << node, REDLOCK_VOTE_DOWN,
-                                   "the node restarted or was flushed after the request", now_ns);
-    remove_from_counted_set(lease, UINT32_C(1) << node, now_ns);
-    if (redlock__round_vote(&lease->round, UINT32_C(1) << node, REDLOCK_VOTE_DOWN))
-        finish_round(lease, random, now_ns);
+    lease->shielded &= ~redlock__node_bit(node);
+    revoke_vote(lease, node, redlock__node_bit(node), random, now_ns);
+}
+
+void redlock__lease_handle_restart(struct redlock__lease *lease, uint32_t node, bool quarantined,
+                                   uint64_t *random, int64_t now_ns)
+{
+    uint32_t bit = redlock__node_bit(node), kept = can_restore(lease) ? lease->counted : 0;
+
+    if (quarantined && redlock__lease_has_deadline(lease))
+        lease->shielded |= lease->counted & bit;
+    else
+        lease->shielded &= ~bit;
+    revoke_vote(lease, node, bit & ~kept, random, now_ns);
 }
 
 /* ---- Cancellation and timers ---- */

@@ -33,7 +33,12 @@
  * a quorum of this set. A node leaves the set when it reports a missing key or another owner. It
  * joins after a successful extend, provided that it was known to have the key before that extend
  * began. Without this rule, a holder could continue after another client had acquired and released
- * the lock (docs/safety.md). The lease is lost as soon as the set is smaller than the quorum.
+ * the lock (docs/safety.md).
+ *
+ * A restart does not remove a node from the set of a renewing lease, because the next extend shows
+ * whether the key survived. In strict mode the restarted node is also "shielded": its quarantine
+ * keeps other clients away, so it supports the current deadline even without the key. It confirms
+ * no extend. The lease is lost as soon as the counted and shielded nodes are fewer than a quorum.
  *
  * Each counted node has its own expiry time: the start of its last successful round, plus the TTL,
  * minus drift and observed clock jumps. The deadline of the lease is the latest time at which a
@@ -171,6 +176,7 @@ struct redlock__lease {
     int64_t promised_ns;   /* the latest deadline ever reported */
     int64_t hold_limit_ns; /* latest deadline that max_hold_ms allows, or REDLOCK__NEVER */
     uint32_t counted;      /* the counted set */
+    uint32_t shielded;     /* nodes whose quarantine outlasts their expiry time */
     uint32_t awaited; /* nodes whose reply to the acquire is outstanding and would still count */
 
     struct {
@@ -185,7 +191,9 @@ struct redlock__lease {
         int64_t round_ttl_ms;  /* TTL of the current extend round */
         uint32_t may_join;     /* voters known to have the key before the current round began */
         uint32_t refill;       /* nodes that lack the key and should be sent a new SET */
+        uint32_t restoring;    /* nodes that have come back and should join without delay */
         bool enabled;
+        bool prompt;    /* the next renewal does not wait for its usual time */
         bool automatic; /* the current extend round is a renewal, not a manual extend */
         bool failing;   /* renewals are failing and the event has been raised */
     } renewal;
@@ -332,11 +340,21 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                                       int64_t now_ns);
 
-/* Withdraw the vote of a node that restarted or was flushed, and stop counting it towards the
- * quorum. This may decide the open round, or shorten or lose the lease. Does nothing unless the
+/* Withdraw the vote of a node that has lost its data or is unsuitable, and stop counting it towards
+ * the quorum. This may decide the open round, or shorten or lose the lease. Does nothing unless the
  * lease is acquiring, held or imported from another process. */
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
                                      int64_t now_ns);
+
+/* Handle a node whose server has restarted, was replaced or became a replica, so that it may or may
+ * not have the key. A renewing lease keeps counting it, and any other lease withdraws its vote. If
+ * `quarantined`, no client can get the node's vote before the lease's deadline. */
+void redlock__lease_handle_restart(struct redlock__lease *lease, uint32_t node, bool quarantined,
+                                   uint64_t *random, int64_t now_ns);
+
+/* Make a renewing lease extend promptly, and again once `nodes` have the key, so that they are
+ * checked or rejoin the counted set. */
+void redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes);
 
 /* Return how many more nodes can lose the key without breaking the lease's quorum, or -1 if the
  * lock is not held. */

@@ -232,6 +232,17 @@ static int64_t quarantine_end_ns(const struct redlock__member *member,
     return redlock__after_ms(start_ns, redlock__membership_quarantine_ms(membership));
 }
 
+bool redlock__member_is_quarantined_for_all(const struct redlock__member *member,
+                                            const struct redlock__membership *membership,
+                                            int64_t now_ns)
+{
+    /* Another client, which has seen less of the node, may keep a durable marker. */
+    if (member->marker_status == REDLOCK__MARKER_LOST)
+        return !member->has_marker || !member->marker.durable;
+    return member->marker_status == REDLOCK__MARKER_CURRENT &&
+           now_ns < quarantine_end_ns(member, membership, now_ns);
+}
+
 /* Return whether and when the node's marker lets it vote. */
 static struct redlock__eligibility check_quarantine(const struct redlock__member *member,
                                                     const struct redlock__membership *membership,

@@ -127,6 +127,11 @@ struct redlock__eligibility
 redlock__member_eligibility(const struct redlock__member *member,
                             const struct redlock__membership *membership, int64_t now_ns);
 
+/* Return true if the node's marker keeps every strict client from counting it at now_ns. */
+bool redlock__member_is_quarantined_for_all(const struct redlock__member *member,
+                                            const struct redlock__membership *membership,
+                                            int64_t now_ns);
+
 /* Return true, and fill *marker, if the node's marker must be written. A new marker gets `new_id`,
  * and a negative since_us stands for the server's time. Call this only after a complete sample.
  * `clocks_compared` is false while a clock jump may still turn out to be a local stall. */

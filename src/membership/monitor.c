@@ -169,16 +169,39 @@ void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t 
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
 }
 
-/* Withdraw the node's vote from every lease after a restart or flush, and mark its lock keys as
- * unconfirmed. A lease that is left without a quorum is lost. */
-static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
+/* Tell every lease that the node may have lost its key. After a restart or a demotion, the key may
+ * still be there or on the new primary. Any other loss ends the node's vote. */
+static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, bool new_run,
+                             int64_t now_ns)
 {
+    const struct redlock__member *member = &monitor->members[node];
+    /* Only a new run makes every client read the marker before the node votes again. */
+    bool quarantined =
+        new_run && redlock__member_is_quarantined_for_all(member, &monitor->membership, now_ns);
+    uint64_t *random = &monitor->leases->random;
     struct redlock__lease *lease;
 
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
         if (lease->claim != NULL)
             redlock__claim_handle_data_loss(lease->claim, node);
-        redlock__lease_handle_data_loss(lease, node, &monitor->leases->random, now_ns);
+        if (new_run || member->info.replica)
+            redlock__lease_handle_restart(lease, node, quarantined, random, now_ns);
+        else
+            redlock__lease_handle_data_loss(lease, node, random, now_ns);
+        if (new_run)
+            redlock__lease_restore(lease, lease->counted & redlock__node_bit(node));
+        redlock__lease_table_schedule(monitor->leases, lease);
+    }
+}
+
+/* Make every renewing lease that does not count `nodes` restore its key there. */
+static void restore_keys(struct redlock__monitor *monitor, uint32_t nodes)
+{
+    struct redlock__lease *lease;
+
+    for (uint32_t k = 0;
+         nodes != 0 && (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
+        redlock__lease_restore(lease, nodes & ~(lease->counted | lease->awaited));
         redlock__lease_table_schedule(monitor->leases, lease);
     }
 }
@@ -302,7 +325,7 @@ static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int
         for (uint32_t k = 0; (nodes & redlock__node_bit(i)) != 0 &&
                              (lease = redlock__lease_table_at(monitor->leases, k)) != NULL;
              k++)
-            if (((lease->counted | lease->awaited) & redlock__node_bit(i)) != 0) {
+            if (((lease->counted | lease->awaited | lease->shielded) & redlock__node_bit(i)) != 0) {
                 redlock__lease_handle_data_loss(lease, i, &monitor->leases->random, now_ns);
                 redlock__lease_table_schedule(monitor->leases, lease);
             }
@@ -360,7 +383,7 @@ static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsui
 void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
-    uint32_t eligible = 0, fenced = 0, unsuitable = 0, lost_durability = 0;
+    uint32_t eligible = 0, fenced = 0, unsuitable = 0, lost_durability = 0, replicas = 0;
 
     redlock__membership_update(&monitor->membership, monitor->members, ready);
     monitor->next_update_ns = REDLOCK__NEVER;
@@ -377,16 +400,20 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
         fenced |= member->fencing == REDLOCK_FENCING_READY ? redlock__node_bit(i) : 0;
         unsuitable |= is_misconfigured(eligibility.kind) ? redlock__node_bit(i) & ready : 0;
         lost_durability |= redlock__member_lost_durability(member) ? redlock__node_bit(i) : 0;
+        replicas |= member->info.replica ? redlock__node_bit(i) : 0;
         set_eligibility(monitor, i, &eligibility, redlock__has_node(ready, i));
         warn_about_eviction(monitor, i);
     }
     assert((eligible & (unsuitable | lost_durability)) == 0);
     redlock__alarm_schedule(monitor->alarm, monitor->next_update_ns);
     monitor->misconfigured = is_list_wrong(monitor, unsuitable);
-    withdraw_votes(monitor, unsuitable | lost_durability, now_ns);
+    withdraw_votes(monitor, (unsuitable & ~replicas) | lost_durability, now_ns);
+    restore_keys(monitor, eligible & ready & ~monitor->voters);
     if ((eligible & ~monitor->eligible) != 0 || (fenced & ~monitor->fenced) != 0)
         redlock__lease_table_schedule_waiting(monitor->leases);
     monitor->eligible = eligible;
+    monitor->voters = eligible & ready;
+    monitor->replicas = replicas;
     monitor->fenced = fenced;
     if (needs_samples(monitor))
         redlock__monitor_schedule_sample(monitor, now_ns);
@@ -398,9 +425,10 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     struct redlock__member *member = &monitor->members[node];
     const struct redlock__server_info *info =
         redlock__conn_server_info(monitor->conns->slots[node]);
+    bool new_run = strcmp(member->info.run_id, info->run_id) != 0;
 
     if (redlock__member_handle_handshake(member, &monitor->membership, info, now_ns))
-        handle_data_loss(monitor, node, now_ns);
+        handle_data_loss(monitor, node, new_run, now_ns);
     /* The replies may have waited in the network or in the socket of a paused process. */
     monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->conns->slots[node]);
     if (info->known[REDLOCK__INFO_CLOCK])
@@ -428,7 +456,7 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
     if (event->result == REDLOCK__RESULT_DROPPED)
         return;
     if (redlock__member_handle_reply(member, &monitor->membership, command, info, now_ns))
-        handle_data_loss(monitor, node, now_ns);
+        handle_data_loss(monitor, node, false, now_ns);
     if (command == REDLOCK__CMD_TIME && info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);

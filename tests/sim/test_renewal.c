@@ -151,11 +151,8 @@ START_TEST(test_renewal_widens_a_bare_majority)
 {
     struct sim *sim = scenario_new(5, 1, 680 + (uint64_t)_i);
     struct sim_lock *lock = hold_bare_majority(sim);
-    sim_run(sim, 250 * SIM_MS);
-    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x07);
-    sim_run(sim, 100 * SIM_MS); /* the next renewal */
+    sim_run(sim, 280 * SIM_MS); /* before the first regular renewal */
     ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x1f);
-    sim_run(sim, 300 * SIM_MS); /* the following renewal counts the new keys */
     ck_assert_uint_eq(lock->lease->counted, 0x1f);
     sim_restart_server(sim, 0, false);
     sim_stop_server(sim, 1);
