@@ -15,6 +15,7 @@ redlock - distributed locks on independent Redis or Valkey nodes
 *redlock show* [_option_...] [_key_]++
 *redlock list* [_option_...] [_pattern_]++
 *redlock doctor* [_option_...]++
+*redlock wait-ready* [_option_...]++
 *redlock init* [_option_...] *--max-ttl* _duration_
 
 # DESCRIPTION
@@ -59,6 +60,9 @@ live (TTL) unless it is renewed. A lock alone cannot stop a delayed write; see *
 
 *init*
 	Start fencing and wait until every node can vote; see *STRICT MODE*.
+
+*wait-ready*
+	Wait until the next node may be restarted; see *MAINTENANCE*.
 
 # OPTIONS
 
@@ -212,7 +216,7 @@ TTL. A node that is new or may have lost its data is then quarantined for the ma
 drift allowance plus 1s. The nodes store no settings, so other applications are not affected.
 
 *init* checks the nodes, starts fencing, and waits until every node can vote and issue fencing tokens.
-All nodes must be up. Repeat the command to wait for a node that was restarted or replaced.
+All nodes must be up. The command is safe to repeat.
 
 To raise the maximum TTL, raise it on every client and then use longer TTLs. To lower it, use shorter
 TTLs, let the longer locks end, and then lower it on the clients.
@@ -223,6 +227,19 @@ TTLs, let the longer locks end, and then lower it on the clients.
 
 *--recover-fencing*
 	Restart fencing after a majority has lost its data. No server clock may have been set back.
+
+# MAINTENANCE
+
+Restart one node at a time, and run *wait-ready* before each restart and after the last. Give it the
+clients' nodes, maximum TTL and timeouts. It waits until every node is connected and can vote, and
+has its fencing state if any other node has. In strict mode it starts a node's quarantine if no
+client has.
+
+The nodes must then stay ready, without a restart, while renewing owners restore their keys. This
+takes 1.25s plus the connect timeout plus three node timeouts, which is 3.75s by default. Locks that
+are imported or not renewed are not restored, so wait until they have ended.
+
+*--timeout* limits the wait (default: *forever*), and the command then exits with 69.
 
 # FENCING
 
@@ -286,6 +303,10 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 
 *init*
 	result, text and max_ttl_ms.
+
+*wait-ready*
+	result (ok, timed_out, cancelled or auth), text, mode and max_ttl_ms. Each node has the fields of
+	*show*, and ready.
 
 *run*
 	key and event, which is quarantined, waiting, failed, acquired, started, no_exec, renewed,

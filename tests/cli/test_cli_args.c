@@ -374,8 +374,8 @@ END_TEST
 
 START_TEST(test_help_of_every_command)
 {
-    static const char *const names[] = {"run",  "acquire", "extend", "release",
-                                        "show", "init",    "list",   "doctor"};
+    static const char *const names[] = {"run",  "acquire", "extend", "release",   "show",
+                                        "init", "list",    "doctor", "wait-ready"};
 
     driver_set_nodes(NULL, 0);
     ck_assert_int_eq(RUN(&driver, "--help"), 0);

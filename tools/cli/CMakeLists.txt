@@ -10,6 +10,7 @@ add_executable(redlock_cli
     cmd/lock.c
     cmd/run.c
     cmd/show.c
+    cmd/wait_ready.c
     format.c
     help.c
     main.c

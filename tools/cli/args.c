@@ -28,6 +28,7 @@
 #define FIRST_LONG_OPTION 256 /* its result for options[0] */
 #define UNSET (-2)
 #define VALUE_TEXT_LEN 24
+#define COMMAND_NAMES "run, acquire, extend, release, show, list, init, doctor, wait-ready"
 #define RESERVED "libredlock:" /* prefix of the library's internal keys */
 
 enum value_kind {
@@ -55,6 +56,7 @@ struct option_spec {
 #define AT(field) offsetof(struct cli_args, field)
 #define RUN_OR_ACQUIRE (COMMAND_RUN | COMMAND_ACQUIRE)
 #define WITH_TICKET (COMMAND_EXTEND | COMMAND_RELEASE)
+#define WITH_WAIT (RUN_OR_ACQUIRE | COMMAND_WAIT_READY)
 #define WITH_TTL (RUN_OR_ACQUIRE | COMMAND_EXTEND)
 
 static const struct option_spec options[] = {
@@ -72,8 +74,8 @@ static const struct option_spec options[] = {
     {"sample", 0, VALUE_DURATION, COMMAND_DOCTOR, AT(sample_ms), 1, REDLOCK_MAX_WAIT_MS},
     {"assume-no-locks", 0, VALUE_NONE, COMMAND_INIT, AT(assume_no_locks), 0, 0},
     {"ttl", 0, VALUE_DURATION, WITH_TTL, AT(ttl_ms), 1, REDLOCK_MAX_TTL_MS},
-    {"wait", 'w', VALUE_WAIT, RUN_OR_ACQUIRE, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
-    {"timeout", 0, VALUE_WAIT, RUN_OR_ACQUIRE, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
+    {"wait", 'w', VALUE_WAIT, WITH_WAIT, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
+    {"timeout", 0, VALUE_WAIT, WITH_WAIT, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
     {"command", 'c', VALUE_SCRIPT, COMMAND_RUN, 0, 0, 0},
     {"exclusive", 'x', VALUE_IGNORED, RUN_OR_ACQUIRE, 0, 0, 0},
     {"nonblock", 'n', VALUE_NO_WAIT, RUN_OR_ACQUIRE, 0, 0, 0},
@@ -115,6 +117,7 @@ static const struct command_spec commands[] = {
     {"list", COMMAND_LIST, "an optional PATTERN; quote it for the shell"},
     {"init", COMMAND_INIT, "no arguments; pass the node list with --node"},
     {"doctor", COMMAND_DOCTOR, "no arguments"},
+    {"wait-ready", COMMAND_WAIT_READY, "no arguments; pass the node list with --node"},
 };
 
 struct parser {
@@ -289,9 +292,7 @@ static int select_command(struct parser *parser, const char *argument)
             return CLI_CONTINUE;
         }
     }
-    return usage_error(
-        parser,
-        "unknown command; expected one of run, acquire, extend, release, show, list, init, doctor");
+    return usage_error(parser, "unknown command; expected one of " COMMAND_NAMES);
 }
 
 static int report_extra_operands(const struct parser *parser)
@@ -396,7 +397,8 @@ static void set_defaults(struct cli_args *args)
     if (args->ttl_ms == UNSET) /* With 0, extend uses the TTL in the ticket. */
         args->ttl_ms = args->command == COMMAND_EXTEND ? 0 : default_ttl_ms(args);
     if (args->wait_ms == UNSET)
-        args->wait_ms = args->command == COMMAND_RUN ? REDLOCK_WAIT_FOREVER : 0;
+        args->wait_ms =
+            args->command & (COMMAND_RUN | COMMAND_WAIT_READY) ? REDLOCK_WAIT_FOREVER : 0;
     if (args->grace_ms == UNSET)
         args->grace_ms = args->ttl_ms / 5;
 }
@@ -538,9 +540,7 @@ static int check_arguments(const struct parser *parser)
     const struct cli_args *args = parser->args;
 
     if (!parser->command)
-        return usage_error(
-            parser, "the command is missing: run, acquire, extend, release, show, list, init, "
-                    "or doctor");
+        return usage_error(parser, "the command is missing: " COMMAND_NAMES);
     for (size_t i = 0; i < OPTION_COUNT; i++)
         if ((parser->used & UINT64_C(1) << i) && !(options[i].commands & args->command))
             return usage_error(parser, "%s has no option --%s", args->name, options[i].name);

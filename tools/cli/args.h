@@ -18,7 +18,8 @@ enum cli_command {
     COMMAND_INIT = 32,
     COMMAND_LIST = 64,
     COMMAND_DOCTOR = 128,
-    COMMAND_ALL = 255
+    COMMAND_WAIT_READY = 256,
+    COMMAND_ALL = 511
 };
 
 /* Points into argv and the environment; owns only `nodes`. */

@@ -131,6 +131,29 @@ void client_close(struct client *client)
     client->cancel = NULL;
 }
 
+int client_run(const struct cli_args *args,
+               int (*command)(struct client *client, const struct self_pipe *events))
+{
+    struct client client;
+    struct signals signals;
+    struct self_pipe events;
+    int status;
+
+    if (self_pipe_open(&events) != 0) {
+        message_print(args, "out of file descriptors");
+        return CLI_INTERNAL;
+    }
+    signals_save(&signals);
+    signals_catch(&signals, &events);
+    status = client_open(&client, args);
+    if (status == CLI_CONTINUE)
+        status = command(&client, &events);
+    client_close(&client);
+    signals_restore(&signals);
+    self_pipe_close(&events);
+    return status;
+}
+
 void client_lock_options(struct client *client, redlock_lock_options *options)
 {
     redlock_lock_options_init(options);
@@ -149,6 +172,7 @@ int client_exit_status(const struct client *client, int rc)
         return (int)client->args->busy_status;
     case REDLOCK_NO_QUORUM:
     case REDLOCK_QUARANTINED:
+    case REDLOCK_TIMED_OUT:
         return CLI_NO_QUORUM;
     case REDLOCK_EXPIRED:
     case REDLOCK_LOST:

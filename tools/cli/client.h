@@ -30,6 +30,11 @@ int client_open_read_only(struct client *client, const struct cli_args *args);
 /* Free the client. Blocks for at most one node timeout while keys are being deleted. */
 void client_close(struct client *client);
 
+/* Call `command` with an open client, while signals are posted to `events` for client_sleep().
+ * Return the exit status. */
+int client_run(const struct cli_args *args,
+               int (*command)(struct client *client, const struct self_pipe *events));
+
 /* Initialize lock options from the command line. */
 void client_lock_options(struct client *client, redlock_lock_options *options);
 

@@ -13,6 +13,7 @@ static const char general_page[] =
     "  redlock list [PATTERN]           list locks and their owners\n"
     "  redlock init                     initialize nodes for strict mode and fencing\n"
     "  redlock doctor                   diagnose the nodes and suggest fixes\n"
+    "  redlock wait-ready               wait until the next node may be restarted\n"
     "\n"
     "  redlock COMMAND --help           show the options and examples of a command\n"
     "  redlock --version                show the version\n"
@@ -127,8 +128,8 @@ static const char show_page[] =
 static const char init_page[] =
     "Usage: redlock init [OPTION...] --max-ttl DUR\n"
     "Start fencing, and wait until every node can vote in strict mode and issue\n"
-    "fencing tokens. Standard mode does not need this. All nodes must be up. Repeat\n"
-    "the command to wait for a node that was restarted or replaced.\n"
+    "fencing tokens. Standard mode does not need this. All nodes must be up. The\n"
+    "command is safe to repeat.\n"
     "Exit status: 0 success, 69 a node is unavailable, 78 misconfigured nodes.\n"
     "\n"
     "  redlock init --max-ttl 1m\n"
@@ -150,6 +151,19 @@ static const char doctor_page[] =
     "  redlock doctor --sample 15s\n"
     "\n"
     "      --sample DUR         measure clock rates this long (needs at least 10s)\n";
+
+static const char wait_ready_page[] =
+    "Usage: redlock wait-ready [OPTION...]\n"
+    "Wait until the next node may be restarted: every node can vote, its fencing\n"
+    "state has recovered, and renewing owners have had time to restore their keys.\n"
+    "Pass the clients' nodes, maximum TTL and timeouts. Locks that are imported or\n"
+    "not renewed are not restored, so wait until they have ended.\n"
+    "Exit status: 0 ready, 69 timed out, 78 authentication failed.\n"
+    "\n"
+    "  redlock wait-ready && ssh redis-a systemctl restart redis\n"
+    "\n"
+    "  -w, --wait DUR           maximum time to wait (default: forever)\n"
+    "      --timeout DUR        same as --wait; both also accept plain seconds\n";
 
 static const char replicas_page[] =
     "      --replicas N         with a single node, require N replicas to acknowledge\n"
@@ -219,6 +233,9 @@ void help_print(FILE *stream, enum cli_command command)
         break;
     case COMMAND_DOCTOR:
         page = doctor_page;
+        break;
+    case COMMAND_WAIT_READY:
+        page = wait_ready_page;
         break;
     case COMMAND_NONE:
     case COMMAND_ALL:

@@ -32,6 +32,8 @@ static int run_command(const struct cli_args *args)
         return command_init(args);
     case COMMAND_DOCTOR:
         return command_doctor(args);
+    case COMMAND_WAIT_READY:
+        return command_wait_ready(args);
     case COMMAND_NONE:
     case COMMAND_ALL:
         break;

@@ -27,6 +27,7 @@ static const struct result_name result_names[] = {
     {REDLOCK_BUSY, "busy"},
     {REDLOCK_NO_QUORUM, "no_quorum"},
     {REDLOCK_QUARANTINED, "quarantined"},
+    {REDLOCK_TIMED_OUT, "timed_out"},
     {REDLOCK_ERR_AUTH, "auth"},
     {REDLOCK_EXPIRED, "expired"},
     {REDLOCK_LOST, "lost"},

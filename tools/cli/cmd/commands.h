@@ -12,6 +12,7 @@ int command_show(const struct cli_args *args);
 int command_list(const struct cli_args *args);
 int command_init(const struct cli_args *args);
 int command_doctor(const struct cli_args *args);
+int command_wait_ready(const struct cli_args *args);
 
 /* Report a failed operation as text or JSON, and return its exit status. */
 int command_fail(const struct client *client, int rc);

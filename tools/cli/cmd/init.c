@@ -13,7 +13,6 @@
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
 #include "cli/node_status.h"
-#include "cli/supervisor/signals.h"
 #include "common/clock.h"
 #include "common/duration.h"
 #include "redlock_admin.h"
@@ -151,22 +150,5 @@ static int run_init(struct client *client, const struct self_pipe *events)
 
 int command_init(const struct cli_args *args)
 {
-    struct client client;
-    struct signals signals;
-    struct self_pipe events;
-    int status;
-
-    if (self_pipe_open(&events) != 0) {
-        message_print(args, "out of file descriptors");
-        return CLI_INTERNAL;
-    }
-    signals_save(&signals);
-    signals_catch(&signals, &events);
-    status = client_open(&client, args);
-    if (status == CLI_CONTINUE)
-        status = run_init(&client, &events);
-    client_close(&client);
-    signals_restore(&signals);
-    self_pipe_close(&events);
-    return status;
+    return client_run(args, run_init);
 }

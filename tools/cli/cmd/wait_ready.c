@@ -1,0 +1,228 @@
+/*
+ * The wait-ready command: wait until the next node may be restarted.
+ *
+ * The command cannot see which locks are held. It waits until every node is ready, and then for as
+ * long as a renewing owner needs to restore its key. Connecting in strict mode starts the
+ * quarantine and the recovery of fencing state, as it does in every other client.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/cmd/commands.h"
+#include "cli/exit_codes.h"
+#include "cli/messages.h"
+#include "cli/node_status.h"
+#include "common/clock.h"
+#include "common/duration.h"
+
+#define POLL_MS 100
+#define PROBE_KEY "redlock-wait-ready"
+#define RECONNECT_MS 1250           /* the library's longest pause between connection attempts */
+#define DEFAULT_NODE_TIMEOUT_MS 500 /* for a long TTL */
+#define RESTORE_ROUNDS 3            /* extend, SET and extend */
+
+enum obstacle {
+    OBSTACLE_NONE,
+    OBSTACLE_NO_REPLY,
+    OBSTACLE_NO_VOTE,
+    OBSTACLE_FENCING
+};
+
+struct readiness {
+    struct client *client;
+    struct node_status health;
+    enum obstacle obstacles[REDLOCK_MAX_NODES];
+    int64_t
+        end_ns; /* when owners have restored their keys; CLOCK_NEVER while a node is not ready */
+};
+
+/* Return the time that a renewing owner needs to restore its key on a node that can vote. */
+static int64_t restore_ms(const struct cli_args *args)
+{
+    int64_t node_ms = args->node_timeout_ms > 0 ? args->node_timeout_ms : DEFAULT_NODE_TIMEOUT_MS;
+
+    return RECONNECT_MS + args->connect_timeout_ms + RESTORE_ROUNDS * node_ms;
+}
+
+/* Return true if the node answered the probe. The user may lack permission for its key. */
+static bool has_replied(const redlock_node_result *result)
+{
+    if (result->vote == REDLOCK_VOTE_ERROR)
+        return strncmp(result->text, "NOPERM", 6) == 0;
+    return result->vote != REDLOCK_VOTE_DOWN && result->vote != REDLOCK_VOTE_TIMEOUT;
+}
+
+static enum obstacle find_obstacle(const struct readiness *readiness, size_t i)
+{
+    const redlock_node_health *node = &readiness->health.nodes[i];
+
+    if (node_status_is_unsuitable(node))
+        return OBSTACLE_NO_VOTE;
+    if (node->state != REDLOCK_NODE_READY || !has_replied(&readiness->client->results[i]))
+        return OBSTACLE_NO_REPLY;
+    if (!node->can_vote)
+        return OBSTACLE_NO_VOTE;
+    if (node->fencing != REDLOCK_FENCING_READY &&
+        node_status_count_fencing(&readiness->health, REDLOCK_FENCING_READY) > 0)
+        return OBSTACLE_FENCING;
+    return OBSTACLE_NONE;
+}
+
+/* Return the reason why node i is not ready, or "". It may contain server text. */
+static const char *describe_obstacle(const struct readiness *readiness, size_t i)
+{
+    const redlock_node_health *node = &readiness->health.nodes[i];
+    const redlock_node_result *result = &readiness->client->results[i];
+
+    switch (readiness->obstacles[i]) {
+    case OBSTACLE_NO_REPLY:
+        return result->text[0] ? result->text : "it is not connected";
+    case OBSTACLE_NO_VOTE:
+        return node->eligibility_text;
+    case OBSTACLE_FENCING:
+        return node->fencing == REDLOCK_FENCING_MISSING
+                   ? "its fencing state is being restored; if this persists, run 'redlock init'"
+                   : "its fencing state cannot be used; 'redlock doctor' explains why";
+    case OBSTACLE_NONE:
+        break;
+    }
+    return "";
+}
+
+static void print_obstacle(const struct readiness *readiness, size_t i, const char *prefix)
+{
+    const char *reason = describe_obstacle(readiness, i);
+    char text[FORMAT_QUOTED_LEN];
+
+    message_print(readiness->client->args, "%s%s: %s", prefix, readiness->health.nodes[i].address,
+                  format_escape(reason, strlen(reason), text));
+}
+
+/* Read the state of the nodes, print what has changed and update end_ns. Return the library's
+ * result. */
+static int check_nodes(struct readiness *readiness)
+{
+    struct client *client = readiness->client;
+    struct node_status previous = readiness->health;
+    redlock_inspection unused;
+    char wait[DURATION_TEXT_LEN];
+    bool all_ready = true;
+    /* An idle client would notice neither a flush nor a node that hangs. */
+    int rc = redlock_inspect(client->handle, PROBE_KEY, 0, &unused, client->results,
+                             client->node_count, NULL);
+
+    if (rc != REDLOCK_OK)
+        return rc;
+    node_status_read(client, &readiness->health);
+    for (size_t i = 0; i < client->node_count; i++) {
+        enum obstacle before = readiness->obstacles[i];
+
+        readiness->obstacles[i] = find_obstacle(readiness, i);
+        if (readiness->obstacles[i] != OBSTACLE_NONE && readiness->obstacles[i] != before)
+            print_obstacle(readiness, i, "waiting for ");
+        all_ready &= readiness->obstacles[i] == OBSTACLE_NONE;
+        /* A new connection reveals a restart, even where the run ID cannot be read. */
+        if (!all_ready || readiness->health.nodes[i].connects != previous.nodes[i].connects)
+            readiness->end_ns = CLOCK_NEVER;
+    }
+    if (all_ready && readiness->end_ns == CLOCK_NEVER) {
+        readiness->end_ns = clock_now_ns() + clock_ms_to_ns(restore_ms(client->args));
+        message_print(client->args,
+                      "all nodes can vote; waiting %s for owners to restore their keys",
+                      duration_text(restore_ms(client->args), wait));
+    }
+    return client_outage_status(client) == CLI_MISCONFIGURED ? REDLOCK_ERR_AUTH : REDLOCK_OK;
+}
+
+/* Wait until the nodes have stayed ready until end_ns, and return the result. A terminating signal
+ * ends the wait with REDLOCK_CANCELLED and is stored in *signal_number. */
+static int await_readiness(struct readiness *readiness, const struct self_pipe *events,
+                           int *signal_number)
+{
+    int64_t wait_ms = readiness->client->args->wait_ms;
+    int64_t give_up_ns =
+        wait_ms == REDLOCK_WAIT_FOREVER ? CLOCK_NEVER : clock_now_ns() + clock_ms_to_ns(wait_ms);
+
+    for (;;) {
+        int64_t checked_ns = clock_now_ns();
+        int rc = check_nodes(readiness);
+
+        if (rc != REDLOCK_OK || checked_ns >= readiness->end_ns)
+            return rc;
+        if (clock_now_ns() >= give_up_ns)
+            return REDLOCK_TIMED_OUT;
+        *signal_number = client_sleep(events, clock_now_ns() + clock_ms_to_ns(POLL_MS));
+        if (*signal_number != 0)
+            return REDLOCK_CANCELLED;
+    }
+}
+
+/* ---- output ------------------------------------------------------------- */
+
+static const char *describe_result(const struct readiness *readiness, int rc)
+{
+    switch (rc) {
+    case REDLOCK_OK:
+        return "all nodes are ready; the next node may be restarted";
+    case REDLOCK_CANCELLED:
+        return "interrupted; do not restart another node yet";
+    case REDLOCK_TIMED_OUT:
+        return readiness->end_ns == CLOCK_NEVER
+                   ? "timed out; do not restart another node, because these are not ready:"
+                   : "timed out before owners had time to restore their keys; raise --timeout";
+    case REDLOCK_ERR_AUTH:
+        return MESSAGE_AUTH_FAILED;
+    default:
+        return redlock_strerror(rc);
+    }
+}
+
+static int print_json(const struct readiness *readiness, int rc, int status)
+{
+    const struct cli_args *args = readiness->client->args;
+    json_t *node_array = json_array();
+    json_t *json = json_object();
+
+    format_set_text(&json, "command", args->name);
+    format_set_text(&json, "result", message_result_name(rc));
+    format_set_text(&json, "text", describe_result(readiness, rc));
+    format_set(&json, "status", json_integer(status));
+    node_status_add_mode_json(&json, args);
+    for (size_t i = 0; i < readiness->health.count; i++) {
+        json_t *entry = json_object();
+
+        format_set_text(&entry, "address", readiness->health.nodes[i].address);
+        format_set(&entry, "ready", json_integer(readiness->obstacles[i] == OBSTACLE_NONE));
+        format_set_text(&entry, "text", describe_obstacle(readiness, i));
+        node_status_add_json(&entry, &readiness->health.nodes[i]);
+        format_append(&node_array, entry);
+    }
+    format_set(&json, "nodes", node_array);
+    return message_print_json(args, json, status);
+}
+
+/* Wait for the nodes, print the result and return the exit status. */
+static int run_wait_ready(struct client *client, const struct self_pipe *events)
+{
+    struct readiness readiness = {.client = client, .end_ns = CLOCK_NEVER};
+    int signal_number = 0;
+    int rc = await_readiness(&readiness, events, &signal_number);
+    int status =
+        signal_number != 0 ? CLI_SIGNAL_BASE + signal_number : client_exit_status(client, rc);
+
+    if (client->args->json)
+        return print_json(&readiness, rc, status);
+    if (rc != REDLOCK_OK)
+        message_print(client->args, "%s", describe_result(&readiness, rc));
+    else if (!client->args->quiet)
+        puts(describe_result(&readiness, rc));
+    for (size_t i = 0; i < client->node_count; i++)
+        if (readiness.obstacles[i] != OBSTACLE_NONE)
+            print_obstacle(&readiness, i, "  ");
+    return status;
+}
+
+int command_wait_ready(const struct cli_args *args)
+{
+    return client_run(args, run_wait_ready);
+}
