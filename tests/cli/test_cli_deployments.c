@@ -205,6 +205,27 @@ START_TEST(test_waiter_follows_failover_behind_haproxy)
 }
 END_TEST
 
+START_TEST(test_job_survives_a_planned_failover_behind_haproxy)
+{
+    REQUIRE_PROGRAM("haproxy");
+    servers_replicate(STANDBY, PRIMARY);
+    start_haproxy();
+    START(&waiter, "run", "--ttl", "10m", "k", "-c", "echo started; exec sleep 600");
+    driver_expect(&waiter, "started");
+    ck_assert_str_eq(servers_command(PRIMARY, "FAILOVER", NULL), "OK");
+    WAIT_UNTIL(strstr(servers_command(PRIMARY, "ROLE", NULL), "connected") != NULL);
+    EXPECT_EXIT(0, "wait-ready", "--node-timeout", "100ms", "--connect-timeout", "200ms");
+    EXPECT_EXIT(BUSY, "acquire", "k");
+
+    /* Replication copies only the effects of a script, so this is the owner's extend on the new
+     * primary. */
+    WAIT_UNTIL(servers_count(STANDBY, "eval") > 0 || !driver_is_alive(waiter.pid));
+    (void)kill(waiter.pid, SIGTERM);
+    ck_assert_msg(driver_wait(&waiter) == 128 + SIGTERM, "%.900s", waiter.err.bytes);
+    ck_assert_str_eq(servers_command(STANDBY, "EXISTS", "k", NULL), "0");
+}
+END_TEST
+
 START_TEST(test_haproxy_without_servers_is_not_blamed_on_tls)
 {
     REQUIRE_PROGRAM("haproxy");
@@ -309,6 +330,7 @@ static Suite *deployments_suite(void)
     tcase_add_test(tcase, test_twemproxy_error_names_the_option);
     tcase_add_test(tcase, test_twemproxy_supports_every_lock_operation);
     tcase_add_test(tcase, test_waiter_follows_failover_behind_haproxy);
+    tcase_add_test(tcase, test_job_survives_a_planned_failover_behind_haproxy);
     tcase_add_test(tcase, test_haproxy_without_servers_is_not_blamed_on_tls);
     tcase_add_test(tcase, test_sentinel_is_named);
     tcase_add_test(tcase, test_cluster_is_named);
