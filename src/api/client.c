@@ -95,10 +95,10 @@ static int start_threads(redlock_client *client)
     return error;
 }
 
-/* Create the client's entropy source, engine and I/O layer, then start its threads or wake its
- * external event loop. Return 0, or an error that is explained in `text`, after which the caller
- * must destroy the client. */
-static int start_client(redlock_client *client, char *text, size_t text_size)
+/* Create the engine and the I/O layer, and start the threads or wake the external event loop.
+ * Return 0, or an error that is explained in `error`, after which the caller destroys the
+ * client. */
+static int start_client(redlock_client *client, redlock_error *error)
 {
     int rc;
 
@@ -106,19 +106,16 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
     if (client->driver.process == NULL || !redlock__seed_entropy(client->driver.process)) {
         char buffer[REDLOCK__ERRNO_LEN];
 
-        (void)snprintf(text, text_size, "cannot read random bytes from the operating system: %s",
-                       redlock__errno_text(errno, buffer));
-        return REDLOCK_ERR_SYSTEM;
+        return redlock__fail(error, REDLOCK_ERR_SYSTEM,
+                             "cannot read random bytes from the operating system: %s",
+                             redlock__errno_text(errno, buffer));
     }
     client->driver.engine = create_engine(client);
-    if (client->driver.engine == NULL) {
-        (void)snprintf(text, text_size, "out of memory");
-        return REDLOCK_ERR_MEMORY;
-    }
-    rc = redlock__io_new(client->settings, client->driver.engine, &client->driver.io, text,
-                         text_size);
+    if (client->driver.engine == NULL)
+        return redlock__result(error, REDLOCK_ERR_MEMORY);
+    rc = redlock__io_new(client->settings, client->driver.engine, &client->driver.io, error);
     if (rc == REDLOCK_ERR_MEMORY)
-        (void)snprintf(text, text_size, "out of memory");
+        return redlock__result(error, rc);
     if (rc != 0)
         return rc;
     if (client->settings->external_loop) {
@@ -126,17 +123,14 @@ static int start_client(redlock_client *client, char *text, size_t text_size)
         return 0;
     }
     client->driver.threaded = true;
-    if (start_threads(client) != 0) {
-        (void)snprintf(text, text_size, "cannot start a thread");
-        return REDLOCK_ERR_SYSTEM;
-    }
+    if (start_threads(client) != 0)
+        return redlock__fail(error, REDLOCK_ERR_SYSTEM, "cannot start a thread");
     return 0;
 }
 
 int redlock_client_new(const char *uris, const redlock_options *options, redlock_client **client,
                        redlock_error *error)
 {
-    char text[REDLOCK_MESSAGE_LEN] = "";
     redlock_client *created;
     int rc;
 
@@ -145,18 +139,18 @@ int redlock_client_new(const char *uris, const redlock_options *options, redlock
     created = calloc(1, sizeof *created);
     if (created == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);
-    rc = redlock__settings_parse(uris, options, &created->settings, text, sizeof text);
+    rc = redlock__settings_parse(uris, options, &created->settings, error);
     if (rc != 0) {
         free(created);
-        return redlock__fail(error, rc, "%s", text);
+        return rc;
     }
     redlock__driver_init(&created->driver, redlock__collect_events_locked, &created->dispatcher);
     redlock__dispatcher_init(&created->dispatcher, &created->driver, created->settings->log,
                              created->settings->log_context);
-    rc = start_client(created, text, sizeof text);
+    rc = start_client(created, error);
     if (rc != 0) {
         destroy_client(created);
-        return redlock__fail(error, rc, "%s", text);
+        return rc;
     }
     *client = created;
     return redlock__result(error, REDLOCK_OK);

@@ -30,7 +30,6 @@ int redlock__check_lock_request(redlock_client *client, const char *key, int64_t
                                 const redlock_lock_options *options, redlock_lock *const *lock,
                                 struct redlock__lock_request *request, redlock_error *error)
 {
-    char text[REDLOCK_TEXT_LEN];
     size_t key_len;
     int rc;
 
@@ -39,12 +38,10 @@ int redlock__check_lock_request(redlock_client *client, const char *key, int64_t
     if (redlock__is_forked(&client->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
     rc = redlock__client_check_writable(client, error);
+    if (rc == 0)
+        rc = redlock__lock_options_check(client->settings, options, &request->options, error);
     if (rc != 0)
         return rc;
-    rc = redlock__lock_options_check(client->settings, options, &request->options, text,
-                                     sizeof text);
-    if (rc != 0)
-        return redlock__fail(error, rc, "%s", text);
     key_len = request->options.key_len != 0 ? request->options.key_len : strlen(key);
     rc = redlock__full_key(client->settings, key, key_len, &request->key, error);
     if (rc == 0)

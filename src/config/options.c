@@ -1,10 +1,10 @@
 /*
- * Defaults and validation for client options, lock options and keys.
+ * Defaults and validation for client options, lock options and keys. Each check returns 0, or an
+ * error that it explains in `error`.
  */
 #include "config/options.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,20 +16,7 @@
 
 static const char reserved[] = "libredlock:";
 
-/* ---- helpers ------------------------------------------------------------ */
-
-/* Format a message into the buffer `text`, which may be NULL. */
-__attribute__((format(printf, 3, 4))) static void format_message(char *text, size_t text_size,
-                                                                 const char *format, ...)
-{
-    va_list arguments;
-
-    if (text == NULL || text_size == 0)
-        return;
-    va_start(arguments, format);
-    (void)vsnprintf(text, text_size, format, arguments);
-    va_end(arguments);
-}
+/* ---- client options ----------------------------------------------------- */
 
 /* Return true if two endpoints have the same host and port. The database is ignored, because a
  * server has only one vote. */
@@ -38,46 +25,23 @@ static bool is_same_server(const struct redlock__endpoint *a, const struct redlo
     return a->unix_socket == b->unix_socket && a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 
-/* Compute the hash and sorted order of the node addresses, with which a ticket
- * identifies its nodes. */
-static void init_ticket_list(struct redlock__settings *settings)
-{
-    const char *addresses[REDLOCK_MAX_NODES] = {0};
-
-    for (uint32_t i = 0; i < settings->node_count; i++)
-        addresses[i] = settings->endpoints[i].address;
-    redlock__ticket_list_init(&settings->ticket_list, addresses, settings->node_count);
-}
-
-/* ---- client options ----------------------------------------------------- */
-
-/* Copy a caller's struct of `size` bytes over the defaults in *full. Return 0, ERR_ARGUMENT for an
- * implausible size, or ERR_UNSUPPORTED if a byte beyond `full_size` is nonzero, which means an
- * option of a newer version. */
-static int copy_versioned(void *full, size_t full_size, const void *from, size_t size, size_t min)
+/* Copy a caller's struct of `size` bytes over the defaults in *full. It has at least `min` bytes if
+ * `initializer` was called. A nonzero byte beyond `full_size` is an option of a newer version. */
+static int copy_versioned(void *full, size_t full_size, const void *from, size_t size, size_t min,
+                          const char *initializer, redlock_error *error)
 {
     const unsigned char *bytes = from;
 
     if (size < min || size > 65536)
-        return REDLOCK_ERR_ARGUMENT;
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "the options are not initialized. Call %s() first.", initializer);
     for (size_t i = full_size; i < size; i++)
         if (bytes[i] != 0)
-            return REDLOCK_ERR_UNSUPPORTED;
+            return redlock__fail(error, REDLOCK_ERR_UNSUPPORTED,
+                                 "an option is set that libredlock %s does not know",
+                                 redlock_version());
     memcpy(full, from, size < full_size ? size : full_size);
     return 0;
-}
-
-/* Explain in `text` why an options struct was refused: it sets a field unknown to this version
- * (ERR_UNSUPPORTED), or else `initializer` was not called. Return `rc`. */
-static int explain_version_error(int rc, const char *initializer, char *text, size_t size)
-{
-    if (rc == REDLOCK_ERR_UNSUPPORTED)
-        format_message(text, size, "an option is set that libredlock %s does not know",
-                       redlock_version());
-    else
-        format_message(text, size, "the options are not initialized. Call %s() first.",
-                       initializer);
-    return rc;
 }
 
 void redlock_options_init_sized(redlock_options *options, size_t size)
@@ -96,130 +60,108 @@ void redlock_options_init_sized(redlock_options *options, size_t size)
     redlock__copy_out(options, size, &defaults, sizeof defaults);
 }
 
-/* Return true if min <= value <= max. Otherwise describe the problem with option `name` in
- * `text`. */
-static bool check_range(const char *name, int64_t value, int64_t min, int64_t max, char *text,
-                        size_t text_size)
+/* Return true if min <= value <= max. Otherwise explain the problem in `error`. */
+static bool check_range(const char *name, int64_t value, int64_t min, int64_t max,
+                        redlock_error *error)
 {
     if (value >= min && value <= max)
         return true;
-    format_message(text, text_size, "%s is %lld; it must be from %lld to %lld", name,
-                   (long long)value, (long long)min, (long long)max);
+    (void)redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                        "%s is %" PRId64 "; it must be from %" PRId64 " to %" PRId64, name, value,
+                        min, max);
     return false;
 }
 
-/* Check that the numeric client options are in range, that an explicit quorum is at least a
- * majority, and that `replicas` is used only with one node. Return 0, or an error that is explained
- * in `text`. */
-static int check_numbers(const redlock_options *options, uint32_t n, char *text, size_t size)
+/* Check the numeric options of a client with `n` nodes. */
+static int check_numbers(const redlock_options *options, uint32_t n, redlock_error *error)
 {
-    if (!check_range("drift_ppm", options->drift_ppm, 0, REDLOCK_MAX_DRIFT_PPM, text, size) ||
-        !check_range("max_ttl_ms", options->max_ttl_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
-        !check_range("node_timeout_ms", options->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS, text,
-                     size) ||
+    if (!check_range("drift_ppm", options->drift_ppm, 0, REDLOCK_MAX_DRIFT_PPM, error) ||
+        !check_range("max_ttl_ms", options->max_ttl_ms, 0, REDLOCK_MAX_TTL_MS, error) ||
+        !check_range("node_timeout_ms", options->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS,
+                     error) ||
         !check_range("connect_timeout_ms", options->connect_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS,
-                     text, size) ||
-        !check_range("log_level", options->log_level, REDLOCK_LOG_ERROR, REDLOCK_LOG_DEBUG, text,
-                     size) ||
-        !check_range("replicas", options->replicas, 0, REDLOCK__MAX_REPLICAS, text, size) ||
+                     error) ||
+        !check_range("log_level", options->log_level, REDLOCK_LOG_ERROR, REDLOCK_LOG_DEBUG,
+                     error) ||
+        !check_range("replicas", options->replicas, 0, REDLOCK__MAX_REPLICAS, error) ||
         !check_range("replica_timeout_ms", options->replica_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS,
-                     text, size) ||
+                     error) ||
         !check_range("response_timeout_ms", options->response_timeout_ms, 1,
-                     REDLOCK__MAX_TIMEOUT_MS, text, size))
+                     REDLOCK__MAX_TIMEOUT_MS, error))
         return REDLOCK_ERR_ARGUMENT;
-    if (options->replicas != 0 && n != 1) {
-        format_message(text, size, "replicas requires a single node, but %u are configured",
-                       (unsigned)n);
-        return REDLOCK_ERR_ARGUMENT;
-    }
+    if (options->replicas != 0 && n != 1)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "replicas requires a single node, but %u are configured", (unsigned)n);
     if (options->quorum != 0 &&
-        !check_range("quorum", options->quorum, redlock__majority(n), n, text, size))
+        !check_range("quorum", options->quorum, redlock__majority(n), n, error))
         return REDLOCK_ERR_ARGUMENT;
     return 0;
 }
 
-/* Check the lengths of the key prefix, password, label and client name. The prefix must not start
- * with "libredlock:", and the name must be printable ASCII without spaces. Return 0, or an error
- * that is explained in `text`. */
-static int check_strings(const redlock_options *options, char *text, size_t size)
+/* Check the key prefix, password, label and client name. */
+static int check_strings(const redlock_options *options, redlock_error *error)
 {
     const char *name = options->client_name == NULL ? "" : options->client_name;
 
-    if (options->prefix != NULL && strlen(options->prefix) > REDLOCK_MAX_PREFIX_LEN) {
-        format_message(text, size, "prefix has %zu bytes; it may have at most %d",
-                       strlen(options->prefix), REDLOCK_MAX_PREFIX_LEN);
-        return REDLOCK_ERR_LIMIT;
-    }
-    if (options->prefix != NULL && strncmp(options->prefix, reserved, sizeof reserved - 1) == 0) {
-        format_message(text, size, "prefix must not start with %s", reserved);
-        return REDLOCK_ERR_ARGUMENT;
-    }
-    if (options->password != NULL && strlen(options->password) > REDLOCK_MAX_PASSWORD_LEN) {
-        format_message(text, size, "password may have at most %d bytes", REDLOCK_MAX_PASSWORD_LEN);
-        return REDLOCK_ERR_LIMIT;
-    }
-    if (strlen(name) > REDLOCK__MAX_CLIENT_NAME_LEN) {
-        format_message(text, size, "client_name may have at most %d bytes",
-                       REDLOCK__MAX_CLIENT_NAME_LEN);
-        return REDLOCK_ERR_LIMIT;
-    }
-    if (options->label != NULL && !redlock__is_printable(options->label, REDLOCK_MAX_LABEL_LEN)) {
-        format_message(text, size, "label must consist of at most %d printable ASCII characters",
-                       REDLOCK_MAX_LABEL_LEN);
-        return REDLOCK_ERR_ARGUMENT;
-    }
+    if (options->prefix != NULL && strlen(options->prefix) > REDLOCK_MAX_PREFIX_LEN)
+        return redlock__fail(error, REDLOCK_ERR_LIMIT,
+                             "prefix has %zu bytes; it may have at most %d",
+                             strlen(options->prefix), REDLOCK_MAX_PREFIX_LEN);
+    if (options->prefix != NULL && strncmp(options->prefix, reserved, sizeof reserved - 1) == 0)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "prefix must not start with %s",
+                             reserved);
+    if (options->password != NULL && strlen(options->password) > REDLOCK_MAX_PASSWORD_LEN)
+        return redlock__fail(error, REDLOCK_ERR_LIMIT, "password may have at most %d bytes",
+                             REDLOCK_MAX_PASSWORD_LEN);
+    if (strlen(name) > REDLOCK__MAX_CLIENT_NAME_LEN)
+        return redlock__fail(error, REDLOCK_ERR_LIMIT, "client_name may have at most %d bytes",
+                             REDLOCK__MAX_CLIENT_NAME_LEN);
+    if (options->label != NULL && !redlock__is_printable(options->label, REDLOCK_MAX_LABEL_LEN))
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "label must consist of at most %d printable ASCII characters",
+                             REDLOCK_MAX_LABEL_LEN);
     for (; *name != '\0'; name++)
-        if (*name <= ' ' || *name > '~') {
-            format_message(text, size, "client_name must be printable ASCII without spaces");
-            return REDLOCK_ERR_ARGUMENT;
-        }
+        if (*name <= ' ' || *name > '~')
+            return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                                 "client_name must be printable ASCII without spaces");
     return 0;
 }
 
-/* Parse node i's URI into `settings` and apply the default password. Reject a duplicate server, a
- * user without a password, and a proxy with a database or replicas. Return 0, ERR_MEMORY, or an
- * error that is explained in `text`. The node is counted even after a failure, so that its
- * credentials are freed with `settings`. */
+/* Parse and check node i's URI. The node is counted even after a failure, so that its credentials
+ * are freed with `settings`. */
 static int add_node(struct redlock__settings *settings, uint32_t i, const char *uri,
-                    const redlock_options *options, char *text, size_t size)
+                    const redlock_options *options, redlock_error *error)
 {
     struct redlock__endpoint *endpoint = &settings->endpoints[i];
     const char *reason;
     int rc = redlock__endpoint_parse(uri, endpoint, &reason);
 
     settings->node_count = i + 1;
-    if (rc != 0) {
-        format_message(text, size, "node %u: %s", (unsigned)i + 1, reason);
-        return rc;
-    }
+    if (rc != 0)
+        return redlock__fail(error, rc, "node %u: %s", (unsigned)i + 1, reason);
     if (endpoint->password == NULL && options->password != NULL) {
         endpoint->password = strdup(options->password);
         if (endpoint->password == NULL)
             return REDLOCK_ERR_MEMORY;
     }
-    if (endpoint->user != NULL && endpoint->password == NULL) {
-        format_message(
-            text, size,
+    if (endpoint->user != NULL && endpoint->password == NULL)
+        return redlock__fail(
+            error, REDLOCK_ERR_ARGUMENT,
             "node %u, %s: a user needs a password; write user:password@host, or :password@host for "
             "the default user",
             (unsigned)i + 1, endpoint->address);
-        return REDLOCK_ERR_ARGUMENT;
-    }
-    if (endpoint->proxy && (endpoint->database != 0 || options->replicas != 0)) {
-        format_message(text, size, "node %u, %s: ?proxy=1 disables %s", (unsigned)i + 1,
-                       endpoint->address,
-                       endpoint->database != 0 ? "SELECT; remove the database from the URI"
-                                               : "WAIT; remove the replicas option");
-        return REDLOCK_ERR_ARGUMENT;
-    }
+    if (endpoint->proxy && (endpoint->database != 0 || options->replicas != 0))
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "node %u, %s: ?proxy=1 disables %s",
+                             (unsigned)i + 1, endpoint->address,
+                             endpoint->database != 0 ? "SELECT; remove the database from the URI"
+                                                     : "WAIT; remove the replicas option");
     for (uint32_t j = 0; j < i; j++)
-        if (is_same_server(&settings->endpoints[j], endpoint)) {
-            format_message(text, size,
-                           "nodes %u (%s) and %u (%s) are one server. List each server only once.",
-                           (unsigned)j + 1, settings->endpoints[j].address, (unsigned)i + 1,
-                           endpoint->address);
-            return REDLOCK_ERR_MISCONFIGURED;
-        }
+        if (is_same_server(&settings->endpoints[j], endpoint))
+            return redlock__fail(
+                error, REDLOCK_ERR_MISCONFIGURED,
+                "nodes %u (%s) and %u (%s) are one server. List each server only once.",
+                (unsigned)j + 1, settings->endpoints[j].address, (unsigned)i + 1,
+                endpoint->address);
     return 0;
 }
 
@@ -230,48 +172,41 @@ static bool is_uri_tail(const char *uri)
     return strchr(uri, '@') != NULL && strstr(uri, "://") == NULL;
 }
 
-/* Parse all node URIs into `settings`, rejecting duplicates and a list that was split inside a
- * password. Return 0, or an error that is explained in `text`. */
+/* Parse all node URIs into `settings`. */
 static int add_nodes(struct redlock__settings *settings, const char *const *uris, uint32_t count,
-                     const redlock_options *options, char *text, size_t size)
+                     const redlock_options *options, redlock_error *error)
 {
     int rc = 0;
 
     /* Check this first, because the other part would be reported as a bad host or port. */
     for (uint32_t i = 1; i < count; i++)
-        if (is_uri_tail(uris[i])) {
-            format_message(
-                text, size,
+        if (is_uri_tail(uris[i]))
+            return redlock__fail(
+                error, REDLOCK_ERR_ARGUMENT,
                 "node %u: the URI has no scheme. If the list was split inside a password, write a "
                 "comma as %%2C and a space as %%20",
                 (unsigned)i + 1);
-            return REDLOCK_ERR_ARGUMENT;
-        }
 
     for (uint32_t i = 0; rc == 0 && i < count; i++)
-        rc = add_node(settings, i, uris[i], options, text, size);
+        rc = add_node(settings, i, uris[i], options, error);
     return rc;
 }
 
-/* Validate and copy the TLS options. TLS is enabled if any node uses it. Return 0, or an error that
- * is explained in `text`. */
-static int fill_tls_settings(struct redlock__settings *settings, const redlock_options *options,
-                             char *text, size_t size)
+/* Return true if any node uses TLS. */
+static bool uses_tls(const struct redlock__settings *settings)
 {
-    bool enabled = false;
-
     for (uint32_t i = 0; i < settings->node_count; i++)
-        enabled = enabled || settings->endpoints[i].tls;
-    return redlock__tls_settings_fill(options, enabled, &settings->tls, text, size);
+        if (settings->endpoints[i].tls)
+            return true;
+    return false;
 }
 
-/* Copy the validated options other than nodes and TLS, defaulting the prefix and client name and
- * raising the response timeout to at least the node timeout. Also hash the node list for
- * tickets. Return 0 or ERR_MEMORY. */
+/* Copy the validated options other than nodes and TLS. Return 0 or ERR_MEMORY. */
 static int fill_settings(struct redlock__settings *settings, const redlock_options *options)
 {
     const char *prefix = options->prefix == NULL ? "" : options->prefix;
     const char *name = options->client_name == NULL ? "libredlock" : options->client_name;
+    const char *addresses[REDLOCK_MAX_NODES] = {0};
 
     settings->quorum = options->quorum;
     settings->allow_eviction = options->allow_eviction != 0;
@@ -291,59 +226,42 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->external_loop = options->external_loop != 0;
     if (options->label != NULL)
         (void)snprintf(settings->label, sizeof settings->label, "%s", options->label);
-    init_ticket_list(settings);
+    for (uint32_t i = 0; i < settings->node_count; i++)
+        addresses[i] = settings->endpoints[i].address;
+    redlock__ticket_list_init(&settings->ticket_list, addresses, settings->node_count);
     settings->prefix_len = strlen(prefix);
     settings->prefix = strdup(prefix);
     settings->client_name = strdup(name);
     return settings->prefix == NULL || settings->client_name == NULL ? REDLOCK_ERR_MEMORY : 0;
 }
 
-/* Fill `full` with the defaults, overlaid with the caller's options unless NULL. Return 0, or an
- * error that is explained in `text` if they are uninitialized or set an unknown field. */
-static int read_options(const redlock_options *options, redlock_options *full, char *text,
-                        size_t text_size)
-{
-    int rc = 0;
-
-    redlock_options_init(full);
-    if (options != NULL)
-        rc = copy_versioned(full, sizeof *full, options, options->size,
-                            offsetof(redlock_options, quorum));
-    full->size = sizeof *full;
-    return rc == 0 ? 0 : explain_version_error(rc, "redlock_options_init", text, text_size);
-}
-
 /* Validate the `count` URIs and the complete options `full`, and create the settings. */
 static int create_settings(const char *const *uris, size_t count, const redlock_options *full,
-                           struct redlock__settings **settings, char *text, size_t text_size)
+                           struct redlock__settings **settings, redlock_error *error)
 {
     struct redlock__settings *created;
     int rc;
 
-    if (count == 0) {
-        format_message(text, text_size,
-                       "no nodes were given; pass a list such as "
-                       "\"redis://a:6379,redis://b:6379,redis://c:6379\"");
-        return REDLOCK_ERR_ARGUMENT;
-    }
-    if (count > REDLOCK_MAX_NODES) {
-        format_message(text, text_size, "the number of nodes is %zu; it must be from 1 to %d",
-                       count, REDLOCK_MAX_NODES);
-        return REDLOCK_ERR_LIMIT;
-    }
+    if (count == 0)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "no nodes were given; pass a list such as "
+                             "\"redis://a:6379,redis://b:6379,redis://c:6379\"");
+    if (count > REDLOCK_MAX_NODES)
+        return redlock__fail(error, REDLOCK_ERR_LIMIT,
+                             "the number of nodes is %zu; it must be from 1 to %d", count,
+                             REDLOCK_MAX_NODES);
     created = calloc(1, sizeof *created);
-    rc = created == NULL ? REDLOCK_ERR_MEMORY
-                         : check_numbers(full, (uint32_t)count, text, text_size);
+    rc = created == NULL ? REDLOCK_ERR_MEMORY : check_numbers(full, (uint32_t)count, error);
     if (rc == 0)
-        rc = check_strings(full, text, text_size);
+        rc = check_strings(full, error);
     if (rc == 0)
-        rc = add_nodes(created, uris, (uint32_t)count, full, text, text_size);
+        rc = add_nodes(created, uris, (uint32_t)count, full, error);
     if (rc == 0)
-        rc = fill_tls_settings(created, full, text, text_size);
+        rc = redlock__tls_settings_fill(full, uses_tls(created), &created->tls, error);
     if (rc == 0)
         rc = fill_settings(created, full);
     if (rc == REDLOCK_ERR_MEMORY)
-        format_message(text, text_size, "out of memory");
+        (void)redlock__result(error, rc);
     if (rc != 0)
         redlock__settings_free(created);
     else
@@ -369,24 +287,25 @@ static size_t split_uris(char *list, const char *uris[REDLOCK_MAX_NODES])
 }
 
 int redlock__settings_parse(const char *uris, const redlock_options *options,
-                            struct redlock__settings **settings, char *text, size_t text_size)
+                            struct redlock__settings **settings, redlock_error *error)
 {
     const char *nodes[REDLOCK_MAX_NODES];
     redlock_options full;
     char *list;
-    int rc;
+    int rc = 0;
 
     if (uris == NULL)
         uris = "";
-    rc = read_options(options, &full, text, text_size);
+    redlock_options_init(&full);
+    if (options != NULL)
+        rc = copy_versioned(&full, sizeof full, options, options->size,
+                            offsetof(redlock_options, quorum), "redlock_options_init", error);
     if (rc != 0)
         return rc;
     list = strdup(uris);
-    if (list == NULL) {
-        format_message(text, text_size, "out of memory");
-        return REDLOCK_ERR_MEMORY;
-    }
-    rc = create_settings(nodes, split_uris(list, nodes), &full, settings, text, text_size);
+    if (list == NULL)
+        return redlock__result(error, REDLOCK_ERR_MEMORY);
+    rc = create_settings(nodes, split_uris(list, nodes), &full, settings, error);
     explicit_bzero(list, strlen(uris)); /* The list may contain passwords. */
     free(list);
     return rc;
@@ -437,60 +356,54 @@ int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
     if (ttl_ms < 1 || redlock__usable_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "TTL %" PRId64 " ms leaves no validity after the clock drift "
-                                            "allowance and min_validity_ms. Use a longer TTL.",
+                             "allowance and min_validity_ms. Use a longer TTL.",
                              ttl_ms);
     return 0;
 }
 
 int redlock__lock_options_check(const struct redlock__settings *settings,
                                 const redlock_lock_options *options, redlock_lock_options *checked,
-                                char *text, size_t size)
+                                redlock_error *error)
 {
     int rc = 0;
 
     redlock_lock_options_init(checked);
     if (options != NULL)
         rc = copy_versioned(checked, sizeof *checked, options, options->size,
-                            offsetof(redlock_lock_options, retry_base_ms));
+                            offsetof(redlock_lock_options, retry_base_ms),
+                            "redlock_lock_options_init", error);
     if (rc != 0)
-        return explain_version_error(rc, "redlock_lock_options_init", text, size);
+        return rc;
     checked->size = sizeof *checked;
-    if (!check_range("wait_ms", checked->wait_ms, REDLOCK_WAIT_FOREVER, REDLOCK_MAX_WAIT_MS, text,
-                     size) ||
-        !check_range("retry_base_ms", checked->retry_base_ms, 1, REDLOCK_MAX_WAIT_MS, text, size) ||
+    if (!check_range("wait_ms", checked->wait_ms, REDLOCK_WAIT_FOREVER, REDLOCK_MAX_WAIT_MS,
+                     error) ||
+        !check_range("retry_base_ms", checked->retry_base_ms, 1, REDLOCK_MAX_WAIT_MS, error) ||
         !check_range("retry_cap_ms", checked->retry_cap_ms, checked->retry_base_ms,
-                     REDLOCK_MAX_WAIT_MS, text, size) ||
-        !check_range("min_validity_ms", checked->min_validity_ms, 0, REDLOCK_MAX_TTL_MS, text,
-                     size) ||
-        !check_range("min_hold_ms", checked->min_hold_ms, 0, REDLOCK_MAX_TTL_MS, text, size) ||
-        !check_range("max_hold_ms", checked->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, text, size))
+                     REDLOCK_MAX_WAIT_MS, error) ||
+        !check_range("min_validity_ms", checked->min_validity_ms, 0, REDLOCK_MAX_TTL_MS, error) ||
+        !check_range("min_hold_ms", checked->min_hold_ms, 0, REDLOCK_MAX_TTL_MS, error) ||
+        !check_range("max_hold_ms", checked->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, error))
         return REDLOCK_ERR_ARGUMENT;
-    if (checked->max_hold_ms != 0 && checked->max_hold_ms <= checked->min_validity_ms) {
-        format_message(text, size,
-                       "max_hold_ms is %" PRId64
-                       "; it must be 0 or exceed min_validity_ms, which is %" PRId64,
-                       checked->max_hold_ms, checked->min_validity_ms);
-        return REDLOCK_ERR_ARGUMENT;
-    }
-    if (checked->fence && settings->replicas != 0) {
-        format_message(
-            text, size,
+    if (checked->max_hold_ms != 0 && checked->max_hold_ms <= checked->min_validity_ms)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "max_hold_ms is %" PRId64
+                             "; it must be 0 or exceed min_validity_ms, which is %" PRId64,
+                             checked->max_hold_ms, checked->min_validity_ms);
+    if (checked->fence && settings->replicas != 0)
+        return redlock__fail(
+            error, REDLOCK_ERR_UNSUPPORTED,
             "fence cannot be combined with replicas, because a promoted replica may lack the "
             "latest fencing tokens");
-        return REDLOCK_ERR_UNSUPPORTED;
-    }
-    if (checked->fence && settings->max_ttl_ms == 0) {
-        format_message(text, size,
-                       "fence requires strict mode. Set max_ttl_ms, and run `redlock init` once.");
-        return REDLOCK_ERR_ARGUMENT;
-    }
-    if (settings->max_ttl_ms != 0 && checked->min_hold_ms > settings->max_ttl_ms) {
-        format_message(text, size,
-                       "minimum hold %" PRId64 " ms exceeds the maximum TTL of %" PRId64
-                       " ms. Use a shorter minimum, or first raise the maximum on every client.",
-                       checked->min_hold_ms, settings->max_ttl_ms);
-        return REDLOCK_ERR_ARGUMENT;
-    }
+    if (checked->fence && settings->max_ttl_ms == 0)
+        return redlock__fail(
+            error, REDLOCK_ERR_ARGUMENT,
+            "fence requires strict mode. Set max_ttl_ms, and run `redlock init` once.");
+    if (settings->max_ttl_ms != 0 && checked->min_hold_ms > settings->max_ttl_ms)
+        return redlock__fail(
+            error, REDLOCK_ERR_ARGUMENT,
+            "minimum hold %" PRId64 " ms exceeds the maximum TTL of %" PRId64
+            " ms. Use a shorter minimum, or first raise the maximum on every client.",
+            checked->min_hold_ms, settings->max_ttl_ms);
     return 0;
 }
 

@@ -46,19 +46,18 @@ struct redlock__settings {
 };
 
 /* Validate the comma- or space-separated list `uris` and `options`, which may be NULL, and create
- * settings that the caller must free. Return 0, or an error that is explained in `text` (may be
- * NULL). A malformed URI is never quoted, because it may contain a password. */
+ * settings that the caller must free. Return 0, or an error that is explained in `error`. A
+ * malformed URI is never quoted, because it may contain a password. */
 int redlock__settings_parse(const char *uris, const redlock_options *options,
-                            struct redlock__settings **settings, char *text, size_t text_size);
+                            struct redlock__settings **settings, redlock_error *error);
 /* Wipe the passwords and free the settings, which may be NULL. */
 void redlock__settings_free(struct redlock__settings *settings);
 
 /* Copy the caller's lock options, which may be NULL, over the defaults and validate them. Return 0,
- * or ERR_ARGUMENT or ERR_UNSUPPORTED (an unknown field, or `fence` with `replicas`) with an
- * explanation in `text`. */
+ * or an error that is explained in `error`. */
 int redlock__lock_options_check(const struct redlock__settings *settings,
                                 const redlock_lock_options *options, redlock_lock_options *checked,
-                                char *text, size_t size);
+                                redlock_error *error);
 
 /* Return 0 if the TTL is within the client's maximum and leaves more than `min_validity_ms` after
  * drift, or else ERR_ARGUMENT, which is explained in `error`. */

@@ -4,20 +4,11 @@
  */
 #include "config/tls_options.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "config/uri.h"
-
-/* Write the option's name followed by `reason` to `text`, which may be NULL, and return `rc`. */
-static int reject_option(int rc, char *text, size_t text_size, const char *option,
-                         const char *reason)
-{
-    if (text != NULL)
-        (void)snprintf(text, text_size, "%s%s", option, reason);
-    return rc;
-}
+#include "util/error.h"
 
 /* Return the name of the first TLS option that is set, or NULL. */
 static const char *first_option_set(const redlock_options *options)
@@ -33,19 +24,17 @@ static const char *first_option_set(const redlock_options *options)
     return options->tls_min != 0 ? "tls_min" : NULL;
 }
 
-/* Check that the TLS server_name is nonempty, not too long, and printable ASCII without a space,
- * slash or @. Return 0, or an error that is explained in `text`. */
-static int check_server_name(const char *name, char *text, size_t text_size)
+/* Return 0 if `name` can be a host name, or else an error that is explained in `error`. */
+static int check_server_name(const char *name, redlock_error *error)
 {
     if (name[0] == '\0')
-        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name", " is empty");
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "server_name is empty");
     if (strlen(name) > REDLOCK__MAX_HOST_LEN)
-        return reject_option(REDLOCK_ERR_LIMIT, text, text_size, "server_name",
-                             " is longer than 238 characters");
+        return redlock__fail(error, REDLOCK_ERR_LIMIT, "server_name is longer than 238 characters");
     for (; *name != '\0'; name++)
         if (*name <= ' ' || *name > '~' || *name == '/' || *name == '@')
-            return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "server_name",
-                                 " contains an invalid character");
+            return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                                 "server_name contains an invalid character");
     return 0;
 }
 
@@ -55,31 +44,28 @@ static bool is_uri(const char *value)
     return value != NULL && strstr(value, "://") != NULL;
 }
 
-/* Validate the TLS options without opening their files. Any such option requires a build with TLS
- * and a rediss:// node (`enabled`), and a certificate and key must come together. Return 0, or an
- * error that is explained in `text`. */
-static int check_options(const redlock_options *options, bool enabled, char *text, size_t text_size)
+/* Validate the TLS options without opening their files. */
+static int check_options(const redlock_options *options, bool enabled, redlock_error *error)
 {
     const char *given = first_option_set(options);
 
     if (given != NULL && !REDLOCK__HAS_TLS)
-        return reject_option(REDLOCK_ERR_UNSUPPORTED, text, text_size, given,
-                             ": libredlock was built without TLS support");
+        return redlock__fail(error, REDLOCK_ERR_UNSUPPORTED,
+                             "%s: libredlock was built without TLS support", given);
     if (given != NULL && !enabled)
-        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, given,
-                             " requires at least one rediss:// node");
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "%s requires at least one rediss:// node",
+                             given);
     if ((options->cert_file == NULL) != (options->key_file == NULL))
-        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "cert_file and key_file",
-                             " must be set together");
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "cert_file and key_file must be set together");
     /* Later errors quote these values, and a misplaced URI may contain a password. */
     if (is_uri(options->ca_file) || is_uri(options->cert_file) || is_uri(options->key_file))
-        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size,
-                             "ca_file, cert_file and key_file", " must be file paths, not URIs");
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "ca_file, cert_file and key_file must be file paths, not URIs");
     if (options->tls_min != 0 && options->tls_min != 12 && options->tls_min != 13)
-        return reject_option(REDLOCK_ERR_ARGUMENT, text, text_size, "tls_min",
-                             " must be 12 (TLS 1.2), 13 (TLS 1.3) or 0");
-    return options->server_name == NULL ? 0
-                                        : check_server_name(options->server_name, text, text_size);
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "tls_min must be 12 (TLS 1.2), 13 (TLS 1.3) or 0");
+    return options->server_name == NULL ? 0 : check_server_name(options->server_name, error);
 }
 
 /* Duplicate a string that may be NULL. Return false if out of memory. */
@@ -90,9 +76,9 @@ static bool copy_string(char **to, const char *from)
 }
 
 int redlock__tls_settings_fill(const redlock_options *options, bool enabled,
-                               struct redlock__tls_settings *settings, char *text, size_t text_size)
+                               struct redlock__tls_settings *settings, redlock_error *error)
 {
-    int rc = check_options(options, enabled, text, text_size);
+    int rc = check_options(options, enabled, error);
 
     if (rc != 0)
         return rc;

@@ -5,7 +5,6 @@
 #define REDLOCK__TLS_OPTIONS_H
 
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 
 #include "redlock_monitor.h"
@@ -22,11 +21,9 @@ struct redlock__tls_settings {
 
 /* Validate the TLS options and copy them to `settings`. `enabled` is true if any node uses TLS;
  * otherwise every TLS option is rejected, because it suggests encryption that would not happen.
- * Return 0, ERR_MEMORY, or an error that is explained in `text` (may be NULL). After an error,
- * nothing needs to be cleared. */
+ * Return 0, ERR_MEMORY, or an error that is explained in `error` and leaves nothing to clear. */
 int redlock__tls_settings_fill(const redlock_options *options, bool enabled,
-                               struct redlock__tls_settings *settings, char *text,
-                               size_t text_size);
+                               struct redlock__tls_settings *settings, redlock_error *error);
 /* Free the TLS file paths and server name, and zero `settings`. */
 void redlock__tls_settings_clear(struct redlock__tls_settings *settings);
 

@@ -9,6 +9,9 @@
  *
  * Each endpoint gets a canonical address: the lower-case host, the port, and the database unless
  * it is 0. The scheme is left out, so that enabling TLS does not change a node's identity.
+ *
+ * The parse_*() functions for the parts return a static error message, or NULL on success. A failed
+ * allocation also sets *out_of_memory. The endpoint must be cleared even after a failure.
  */
 #include "config/uri.h"
 
@@ -27,7 +30,6 @@ static char to_lower(char c)
     return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
 }
 
-/* Return true for an ASCII decimal digit. */
 static bool is_digit(char c)
 {
     return c >= '0' && c <= '9';
@@ -120,8 +122,7 @@ static bool is_ipv4(const char *text, size_t len)
     return at == len;
 }
 
-/* Return true if the characters and length fit an IPv6 address. The I/O layer validates it
- * fully. */
+/* Return true if the characters and length fit an IPv6 address. os/io.c validates it fully. */
 static bool looks_like_ipv6(const char *text, size_t len)
 {
     size_t colons = 0;
@@ -135,8 +136,7 @@ static bool looks_like_ipv6(const char *text, size_t len)
     return colons >= 2 && len <= REDLOCK__MAX_IPV6_LEN;
 }
 
-/* Store a host name, IPv4 address or bracketed IPv6 address in `endpoint` in lower case, note
- * whether it is numeric, and set *at to its end. Return an error message or NULL. */
+/* Parse a host name, IPv4 address or bracketed IPv6 address, and set *at to its end. */
 static const char *parse_host(const char *text, size_t len, size_t *at,
                               struct redlock__endpoint *endpoint)
 {
@@ -172,9 +172,7 @@ static const char *parse_host(const char *text, size_t len, size_t *at,
 
 /* ---- endpoints ---------------------------------------------------------- */
 
-/* Percent-decode user[:password] into strings that `endpoint` owns. An empty user stays NULL.
- * Return an error message for a bad escape, an overlong value or a failed allocation (which sets
- * *out_of_memory), or else NULL. The caller clears `endpoint` even after a failure. */
+/* Percent-decode user[:password] into strings that `endpoint` owns. An empty user stays NULL. */
 static const char *parse_user(const char *text, size_t len, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {
@@ -199,9 +197,8 @@ static const char *parse_user(const char *text, size_t len, struct redlock__endp
     return NULL;
 }
 
-/* Diagnose common mistakes in a URI after its credentials, such as whitespace, a query or a second
- * URI, which would otherwise be reported as a bad host, port or database. Return an error message
- * or NULL. */
+/* Return a message for a common mistake after the credentials, or NULL. Such a mistake would
+ * otherwise be reported as a bad host, port or database. */
 static const char *diagnose_address(const char *text, size_t len)
 {
     if (strstr(text, "://") != NULL)
@@ -221,8 +218,7 @@ static const char *diagnose_address(const char *text, size_t len)
     return NULL;
 }
 
-/* Parse host[:port][/database] into `endpoint` and set its host:port address. The port defaults to
- * 6379. Return an error message or NULL. */
+/* Parse host[:port][/database]. */
 static const char *parse_redis(const char *text, size_t len, struct redlock__endpoint *endpoint)
 {
     const char *slash = memchr(text, '/', len);
@@ -249,8 +245,7 @@ static const char *parse_redis(const char *text, size_t len, struct redlock__end
     return NULL;
 }
 
-/* Parse a percent-encoded Unix socket address, /path[?db=n], into `endpoint`. Return an error
- * message or NULL. A failed allocation also sets *out_of_memory. */
+/* Parse a percent-encoded Unix socket address, /path[?db=n]. */
 static const char *parse_unix(const char *text, size_t len, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {
@@ -304,10 +299,7 @@ static const char *diagnose_scheme(const char *uri)
     return "the URI must start with redis://, rediss:// or unix://";
 }
 
-/* Parse the text after a URI's scheme into `endpoint`: optional credentials, the TCP address or (if
- * `local`) socket path, the database and an optional ?proxy=1. Return an error message or NULL. A
- * failed allocation also sets *out_of_memory. The caller frees the credentials even after a
- * failure. */
+/* Parse the text after the scheme, which is unix:// if `local` is set. */
 static const char *parse_rest(const char *text, bool local, struct redlock__endpoint *endpoint,
                               bool *out_of_memory)
 {

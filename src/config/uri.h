@@ -31,9 +31,9 @@ struct redlock__endpoint {
     char *password; /* NULL: no AUTH */
 };
 
-/* Parse a redis://, rediss:// or unix:// URI into its address, database and credentials. Return 0,
- * after which the caller must clear *endpoint. On failure, return ERR_URI, ERR_UNSUPPORTED or
- * ERR_MEMORY and set *reason to a static message. */
+/* Parse a redis://, rediss:// or unix:// URI. Return 0, after which the caller must clear
+ * *endpoint, or else ERR_ARGUMENT, ERR_UNSUPPORTED or ERR_MEMORY with a static message in
+ * *reason. */
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason);
 /* Wipe the endpoint's password, free it and the user name, and set both to NULL. */

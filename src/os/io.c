@@ -23,8 +23,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <poll.h>
-#include <stdbool.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,6 +32,7 @@
 #include "os/resolver.h"
 #include "os/tls.h"
 #include "util/arith.h"
+#include "util/error.h"
 
 #if !defined(MSG_NOSIGNAL) /* Such systems use SO_NOSIGPIPE instead. */
 #define MSG_NOSIGNAL 0
@@ -100,8 +99,7 @@ struct redlock__io {
     char buffer[READ_BUFFER_SIZE]; /* receives from every socket */
 };
 
-/* Return the poll events that a socket needs: POLLOUT while connecting, POLLIN once connected (plus
- * POLLOUT if its send buffer is full), and otherwise 0. */
+/* Return the poll events that a socket needs, or 0. */
 static uint32_t wanted_poll_events(const struct transport *transport)
 {
     if (transport->state == TRANSPORT_CONNECTING)
@@ -113,8 +111,7 @@ static uint32_t wanted_poll_events(const struct transport *transport)
 
 /* ---- opening ------------------------------------------------------------ */
 
-/* Change a socket's connection state, so that polls in progress ignore its events and the poll sets
- * are rebuilt. */
+/* Change a transport's state, so that polls in progress ignore its events. */
 static void set_state(struct redlock__io *io, struct transport *transport,
                       enum transport_state state)
 {
@@ -127,9 +124,8 @@ static void set_state(struct redlock__io *io, struct transport *transport,
     transport->generation++;
 }
 
-/* Mark connection i as failed, stop polling it and report the failure to the engine. A later flush
- * closes the socket. The message is `prefix` followed by `reason`, or by the text of `errnum` if
- * `reason` is NULL. */
+/* Report to the engine that connection i has failed. A later flush closes the socket. The message
+ * is `prefix` followed by `reason`, or by the text of `errnum` if `reason` is NULL. */
 static void fail_transport(struct redlock__io *io, uint32_t i, const char *prefix,
                            const char *reason, int errnum)
 {
@@ -166,8 +162,7 @@ static void report_disconnect(struct redlock__io *io, uint32_t i, const char *pr
         fail_transport(io, i, prefix, errnum == 0 ? "closed by the server" : NULL, errnum);
 }
 
-/* Mark connection i as open and notify the engine, which queues the Redis handshake for the next
- * flush. The next connect tries the same address first. */
+/* Report to the engine that connection i is open. The next connect tries this address first. */
 static void report_connected(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -194,8 +189,7 @@ static void close_descriptor(struct redlock__io *io, struct transport *transport
     transport->blocked = false;
 }
 
-/* Close connection i's socket, if any, and start a non-blocking connect to its host's next untried
- * address, skipping any that fail at once. Fail the connection if none is left. */
+/* Start connecting to the host's next untried address. Fail connection i if none is left. */
 static void try_addresses(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -222,8 +216,7 @@ static void try_addresses(struct redlock__io *io, uint32_t i)
     fail_transport(io, i, "connect: ", NULL, errnum);
 }
 
-/* Make connection i, an additional connection to a node, use only the address of that node's main
- * connection and skip the name lookup. */
+/* Make auxiliary connection i use the address of its node's main connection, without a lookup. */
 static void copy_address_to_aux(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -246,10 +239,7 @@ static void finish_resolving(struct redlock__io *io, uint32_t i, const char *err
         try_addresses(io, i);
 }
 
-/* Begin a non-blocking connect for connection i. A host name is first resolved in the background
- * unless its addresses are fresh; if the lookup cannot start, earlier addresses are used. An
- * additional connection to a node uses the address of the main one. Fail the connection if no
- * address is usable. */
+/* Begin to connect connection i, with a background name lookup if it needs one. */
 static void start_connect(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -302,8 +292,7 @@ static void check_lookup(struct redlock__io *io, uint32_t i)
     }
 }
 
-/* Create the TLS stream for connected socket i and queue its ClientHello. Fail the connection if
- * out of memory. */
+/* Create the TLS stream for connected socket i and queue its ClientHello. */
 static void start_tls(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -316,9 +305,7 @@ static void start_tls(struct redlock__io *io, uint32_t i)
     redlock__conn_tls_started(redlock__engine_conn(io->engine, i));
 }
 
-/* Handle the result of a non-blocking connect. On success, start TLS or report the connection as
- * open. After an error or a connection to itself, try the host's next address, or fail the
- * connection if none is left. */
+/* Handle the result of a non-blocking connect. */
 static void finish_connect(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
@@ -353,8 +340,7 @@ static void reset_connection(int fd)
     (void)connect(fd, &unspecified, sizeof unspecified);
 }
 
-/* Return true if the server on this socket has shown that it is a replica, in INFO or with an error
- * such as READONLY. */
+/* Return true if the server on this socket has shown that it is a replica. */
 static bool is_connected_to_replica(const struct redlock__io *io, const struct transport *transport)
 {
     const struct redlock__conn *conn =
@@ -363,9 +349,7 @@ static bool is_connected_to_replica(const struct redlock__io *io, const struct t
     return redlock__conn_server_info(conn)->replica_reason[0] != '\0';
 }
 
-/* Close a connection's socket, with a TCP reset if `reset` is set, and otherwise with a TLS
- * close_notify where possible. The next connect starts at the host's next address if this one was
- * still connecting or led to a replica. */
+/* Close a connection's socket, with a TCP reset if `reset` is set. */
 static void close_connection(struct redlock__io *io, struct transport *transport, bool reset)
 {
     if (reset && transport->fd >= 0) {
@@ -388,16 +372,15 @@ static void close_connection(struct redlock__io *io, struct transport *transport
 
 /* ---- tasks --------------------------------------------------------------- */
 
-/* Open, close or reset socket i as its connection's state machine requests, and apply the result of
- * a finished or overdue name lookup. */
+/* Open, close or reset socket i as its connection requests, and check its name lookup. */
 static void run_tasks(struct redlock__io *io, uint32_t i)
 {
     struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
     int64_t now_ns = redlock__clock_ns();
-    enum redlock__conn_task task;
 
     while (redlock__conn_has_task(conn, now_ns)) {
-        task = redlock__conn_take_task(conn, now_ns);
+        enum redlock__conn_task task = redlock__conn_take_task(conn, now_ns);
+
         if (task == REDLOCK__TASK_CONNECT)
             start_connect(io, i);
         else
@@ -409,8 +392,7 @@ static void run_tasks(struct redlock__io *io, uint32_t i)
 
 /* ---- polling ------------------------------------------------------------ */
 
-/* Return true if connection i is in its TCP, TLS or Redis handshake, or is waiting for space to
- * write. A name lookup does not count. */
+/* Return true if connection i is in its TCP, TLS or Redis handshake, or awaits space to write. */
 static bool is_connecting_or_blocked(const struct redlock__io *io, uint32_t i)
 {
     const struct transport *transport = &io->transports[i];
@@ -517,8 +499,7 @@ static void check_tls(struct redlock__io *io, uint32_t i)
         report_disconnect(io, i, "", 0);
 }
 
-/* Feed the first `len` bytes of the receive buffer to connection i's TLS stream, and pass any
- * plaintext to the engine. Report the connection as open if this completes the TLS handshake. */
+/* Decrypt the first `len` bytes of the receive buffer, and pass any plaintext to the engine. */
 static void decrypt_input(struct redlock__io *io, uint32_t i, size_t len, int64_t now_ns)
 {
     struct redlock__tls_stream *tls = io->transports[i].tls;
@@ -575,29 +556,23 @@ static const char *encrypt_output(struct redlock__conn *conn, struct redlock__tl
     return redlock__tls_output(tls, len);
 }
 
-/* Fail connection i after a fatal send error. First read the socket once and process any replies,
- * because the server may have sent an explanation. */
-static void fail_after_send(struct redlock__io *io, uint32_t i, int errnum)
-{
-    check_read_status(io, i, read_socket(io, i, redlock__clock_ns()));
-    if (io->transports[i].state != TRANSPORT_FAILED)
-        report_disconnect(io, i, "send: ", errnum);
-}
-
-/* Handle a failed send() on connection i. After EAGAIN, suspend writes until a poll reports space.
- * Ignore EINTR. Otherwise process any last replies and fail the connection. */
+/* Handle a failed send(). A full socket suspends writes until a poll reports space. */
 static void handle_send_error(struct redlock__io *io, uint32_t i, int errnum)
 {
     if (errnum == EAGAIN || errnum == EWOULDBLOCK) {
         io->transports[i].blocked = true;
         io->changes++;
     } else if (errnum != EINTR) {
-        fail_after_send(io, i, errnum);
+        /* Read first, because the server may have sent an explanation. */
+        /* Fail connection i if `status` from read_socket(), or its TLS stream, shows that it has
+         * ended. */
+        check_read_status(io, i, read_socket(io, i, redlock__clock_ns()));
+        if (io->transports[i].state != TRANSPORT_FAILED)
+            report_disconnect(io, i, "send: ", errnum);
     }
 }
 
-/* Write connection i's queued output, encrypted if it uses TLS, until none is left or the socket is
- * full. Do nothing unless the socket is connected. A send or TLS error fails the connection. */
+/* Write connection i's queued output until none is left or the socket is full. */
 static void send_output(struct redlock__io *io, uint32_t i)
 {
     struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
@@ -616,13 +591,12 @@ static void send_output(struct redlock__io *io, uint32_t i)
             return;
         }
         sent = send(transport->fd, data, len, MSG_NOSIGNAL);
-        if (sent <= 0) {
+        if (sent <= 0)
             handle_send_error(io, i, errno);
-        } else if (tls != NULL) {
+        else if (tls != NULL)
             redlock__tls_sent(tls, (size_t)sent);
-        } else {
+        else
             redlock__conn_sent(conn, (size_t)sent);
-        }
     }
 }
 
@@ -656,8 +630,7 @@ static void update_epoll_set(struct redlock__io *io)
     }
 }
 
-/* For every connection, run due connects and closes, check the name lookup and write queued output
- * without blocking. */
+/* Run the tasks of every connection, and write its queued output. */
 static void service_all_connections(struct redlock__io *io)
 {
     io->dirty &= ~REDLOCK__ALL_DIRTY;
@@ -762,28 +735,23 @@ int redlock__io_loop_fd(const struct redlock__io *io)
 
 /* ---- lifetime ----------------------------------------------------------- */
 
-/* Point each node's socket state at its endpoint in `settings`, which must outlive `io`, and
- * convert IP addresses and Unix socket paths. Return 0, or ERR_URI with a message in `text`. */
+/* Give each node's transport its endpoint, and convert IP addresses and Unix socket paths. */
 static int init_transports(struct redlock__io *io, const struct redlock__settings *settings,
-                           char *text, size_t text_size)
+                           redlock_error *error)
 {
     for (uint32_t i = 0; i < io->node_count; i++) {
         struct transport *transport = &io->transports[i];
         transport->endpoint = &settings->endpoints[i];
-        if (!transport->endpoint->numeric)
-            continue;
-        if (!redlock__resolve_numeric(transport->endpoint, &transport->addresses)) {
-            if (text != NULL)
-                (void)snprintf(text, text_size, "node %u, %s: invalid IP address", (unsigned)i + 1,
-                               transport->endpoint->address);
-            return REDLOCK_ERR_ARGUMENT;
-        }
+        if (transport->endpoint->numeric &&
+            !redlock__resolve_numeric(transport->endpoint, &transport->addresses))
+            return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "node %u, %s: invalid IP address",
+                                 (unsigned)i + 1, transport->endpoint->address);
     }
     return 0;
 }
 
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
-                    struct redlock__io **io, char *text, size_t text_size)
+                    struct redlock__io **io, redlock_error *error)
 {
     struct redlock__io *created = calloc(1, sizeof *created);
     int rc;
@@ -800,9 +768,9 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
         created->transports[i].fd = -1;
     for (int i = 0; i < REDLOCK__POLLER_COUNT; i++)
         created->poll_sets[i].notifier = (struct redlock__notifier){.fds = {-1, -1}};
-    rc = init_transports(created, settings, text, text_size);
+    rc = init_transports(created, settings, error);
     if (rc == 0 && settings->tls.enabled)
-        rc = redlock__tls_new(&settings->tls, &created->tls, text, text_size);
+        rc = redlock__tls_new(&settings->tls, &created->tls, error);
     if (rc == 0 &&
         (!redlock__notifier_open(&created->poll_sets[REDLOCK__POLLER_LEADER].notifier) ||
          !redlock__notifier_open(&created->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier) ||
@@ -811,9 +779,8 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
                               created->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier.fds[0])))) {
         char buffer[REDLOCK__ERRNO_LEN];
 
-        (void)snprintf(text, text_size, "cannot open a file descriptor: %s",
-                       redlock__errno_text(errno, buffer));
-        rc = REDLOCK_ERR_SYSTEM;
+        rc = redlock__fail(error, REDLOCK_ERR_SYSTEM, "cannot open a file descriptor: %s",
+                           redlock__errno_text(errno, buffer));
     }
     if (rc != 0)
         redlock__io_free(created, true);

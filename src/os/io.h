@@ -37,11 +37,10 @@ enum redlock__poll_scope {
 
 struct redlock__io;
 
-/* Create the state for the client's sockets, with its wakeup pipes and any TLS context and epoll
- * descriptor, without connecting. `settings` and `engine` must outlive it. Return 0 or ERR_MEMORY,
- * or else ERR_SYSTEM, ERR_URI or ERR_ARGUMENT (a bad TLS file) with a message in `text`. */
+/* Create the I/O layer without connecting. `settings` and `engine` must outlive it. Return 0,
+ * ERR_MEMORY, or an error that is explained in `error`. */
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
-                    struct redlock__io **io, char *text, size_t text_size);
+                    struct redlock__io **io, redlock_error *error);
 /* Close all connections, dropping their pending requests, and free `io`, which may be NULL. A
  * forked child passes false: it closes its descriptors without affecting the parent's connections,
  * and leaks the TLS and name lookup state. */
@@ -60,28 +59,23 @@ void redlock__io_prepare_poll(struct redlock__io *io, enum redlock__poller polle
  * deadline. A finite wait lasts at most one second, so that a system suspend is noticed. This needs
  * no mutex. */
 void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller);
-/* Handle the events of a finished poll: clear its wakeup, pass replies to the engine, complete
- * connects and report disconnects. Then run the engine's due timers. Return the time after
+/* Handle the events of a finished poll, then run the engine's due timers. Return the time after
  * reading. */
 int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller);
-/* Poll all sockets without blocking, then process replies, finished connects, disconnects and due
- * timers. */
+/* Poll all sockets without blocking, and handle their events and the due timers. */
 void redlock__io_read_now(struct redlock__io *io);
 /* Return the time at which all sockets were last checked for input. */
 int64_t redlock__io_last_read_ns(const struct redlock__io *io);
 
-/* Take the engine's set of connections that have new output or may need opening or closing, and
- * keep it for redlock__io_flush(). Return true if that function has work. */
+/* Collect the engine's changed connections. Return true if redlock__io_flush() has work. */
 bool redlock__io_needs_flush(struct redlock__io *io);
-/* Return true if the thread in the role `poller` has prepared a poll and has not yet read its
- * results. */
+/* Return true if `poller` has prepared a poll and has not yet read its results. */
 bool redlock__io_is_polling(const struct redlock__io *io, enum redlock__poller poller);
-/* Return true if the thread in the role `poller` is in a poll that must be restarted: its deadline
- * is later than `until_ns`, or it omits socket events that are now needed. */
+/* Return true if `poller` is in a poll that lasts beyond `until_ns` or omits events that are now
+ * needed. */
 bool redlock__io_poll_is_stale(const struct redlock__io *io, enum redlock__poller poller,
                                int64_t until_ns);
-/* Make the current or next poll of the thread in the role `poller` return at once, by writing to
- * its wakeup pipe. */
+/* Make the current or next poll of `poller` return at once. */
 void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller);
 
 /* Return the epoll descriptor for the application's event loop, or ERR_UNSUPPORTED if there is

@@ -24,6 +24,7 @@
 #include <string.h>
 
 #include "config/uri.h"
+#include "util/error.h"
 
 enum {
     MAX_RECORD_SIZE = 16384, /* maximum plaintext bytes per record */
@@ -81,8 +82,7 @@ static void describe_openssl_error(char reason[REASON_LEN])
     (void)snprintf(reason, REASON_LEN, "%s", known);
 }
 
-/* Set the stream's error text from the X509 verification code `result`, with a remedy if one is
- * known. */
+/* Set the stream's error text from an X509 verification code, with a remedy if one is known. */
 static void describe_verify_error(struct redlock__tls_stream *stream, long result)
 {
     const char *advice = "";
@@ -117,8 +117,7 @@ static bool is_certificate_alert(int alert)
            alert == SSL_AD_UNKNOWN_CA || alert == SSL_AD_ACCESS_DENIED;
 }
 
-/* Set the stream's error text from the server's fatal TLS alert, pointing out a missing or rejected
- * client certificate. */
+/* Set the stream's error text from the server's fatal TLS alert. */
 static void describe_alert(struct redlock__tls_stream *stream, int alert)
 {
     const char *description = SSL_alert_desc_string_long(alert);
@@ -175,39 +174,30 @@ static void handle_result(struct redlock__tls_stream *stream, int rc)
 
 /* ---- client context ----------------------------------------------------- */
 
-/* Explain in `text`, which may be NULL, why the certificate or key file of `option` is unusable,
- * and return ERR_ARGUMENT. The reason is OpenSSL's queued error, preceded by `why` unless it is a
- * system error. */
-static int refuse_file(char *text, size_t text_size, const char *option, const char *file,
-                       const char *why)
+/* Explain why the file of `option` is unusable, and return ERR_ARGUMENT. The reason is OpenSSL's
+ * queued error, preceded by `why` unless it is a system error. */
+static int refuse_file(redlock_error *error, const char *option, const char *file, const char *why)
 {
-    bool by_system = ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_SYS;
     char reason[REASON_LEN];
 
     describe_openssl_error(reason);
-    if (text != NULL && by_system)
-        (void)snprintf(text, text_size, "%s %s: %s", option, file, reason);
-    else if (text != NULL)
-        (void)snprintf(text, text_size, "%s %s: %s (%s)", option, file, why, reason);
-    return REDLOCK_ERR_ARGUMENT;
+    if (ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_SYS)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "%s %s: %s", option, file, reason);
+    return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "%s %s: %s (%s)", option, file, why, reason);
 }
 
-/* Load trusted certificates from `file`, or from the system store if it is NULL. Return 0, or an
- * error that is explained in `text`. */
-static int load_ca_certificates(struct redlock__tls *tls, const char *file, char *text,
-                                size_t text_size)
+/* Load trusted certificates from `file`, or from the system store if it is NULL. */
+static int load_ca_certificates(struct redlock__tls *tls, const char *file, redlock_error *error)
 {
     if (file == NULL) {
         /* The bundle is slow to parse, but it can reject a CA that the directory trusts. */
         if (SSL_CTX_set_default_verify_paths(tls->context) == 1)
             return 0;
-        if (text != NULL)
-            (void)snprintf(text, text_size, "cannot load the system trust store");
-        return REDLOCK_ERR_SYSTEM;
+        return redlock__fail(error, REDLOCK_ERR_SYSTEM, "cannot load the system trust store");
     }
     if (SSL_CTX_load_verify_locations(tls->context, file, NULL) == 1)
         return 0;
-    return refuse_file(text, text_size, "ca_file", file, "no PEM certificate found");
+    return refuse_file(error, "ca_file", file, "no PEM certificate found");
 }
 
 /* Record that a key needs a passphrase, and fail. OpenSSL's default callback would prompt on the
@@ -223,11 +213,9 @@ static int refuse_passphrase(char *buffer, int size, int writing, void *context)
     return -1;
 }
 
-/* Load the client's private key and check that it matches the certificate. Return 0, or
- * ERR_ARGUMENT with a message in `text`. An encrypted key is rejected without a passphrase
- * prompt. */
-static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settings, char *text,
-                    size_t text_size)
+/* Load the client's private key and check that it matches the certificate. */
+static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settings,
+                    redlock_error *error)
 {
     const char *file = settings->key_file, *why = "no PEM private key found";
     bool passphrase = false, loaded;
@@ -242,24 +230,22 @@ static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settin
         why = "encrypted private keys are not supported";
     else if (loaded || ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_X509)
         why = "the key does not match the client certificate";
-    return refuse_file(text, text_size, "key_file", file, why);
+    return refuse_file(error, "key_file", file, why);
 }
 
-/* Load the CA certificates and any client certificate and key. Return 0, or an error that is
- * explained in `text`. */
-static int load_files(struct redlock__tls *tls, char *text, size_t text_size)
+/* Load the CA certificates and any client certificate and key. */
+static int load_files(struct redlock__tls *tls, redlock_error *error)
 {
     const struct redlock__tls_settings *settings = tls->settings;
-    int rc = load_ca_certificates(tls, settings->ca_file, text, text_size);
+    int rc = load_ca_certificates(tls, settings->ca_file, error);
 
     if (rc != 0 || settings->cert_file == NULL)
         return rc;
     clear_errors();
     if (SSL_CTX_use_certificate_chain_file(tls->context, settings->cert_file) != 1)
-        return refuse_file(text, text_size, "cert_file", settings->cert_file,
-                           "no PEM certificate found");
+        return refuse_file(error, "cert_file", settings->cert_file, "no PEM certificate found");
     clear_errors();
-    return load_key(tls->context, settings, text, text_size);
+    return load_key(tls->context, settings, error);
 }
 
 /* Record that the server requested a client certificate, and return 0 to continue without one.
@@ -339,7 +325,7 @@ static SSL_CTX *new_context(const struct redlock__tls_settings *settings)
 }
 
 int redlock__tls_new(const struct redlock__tls_settings *settings, struct redlock__tls **tls,
-                     char *text, size_t text_size)
+                     redlock_error *error)
 {
     struct redlock__tls *created = calloc(1, sizeof *created);
     uint64_t init_flags = 0;
@@ -357,7 +343,7 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
     if (created != NULL && created->context != NULL) {
         created->settings = settings;
         SSL_CTX_set_cert_verify_callback(created->context, verify_certificate, created);
-        rc = load_files(created, text, text_size);
+        rc = load_files(created, error);
         if (rc != 0 && ran_out_of_memory())
             rc = REDLOCK_ERR_MEMORY;
     }

@@ -28,9 +28,9 @@ enum redlock__tls_state {
 
 /* Initialize OpenSSL without its exit handler, create a TLS client context for the caller to free,
  * and load its certificate files. `settings` must outlive it. Return 0 or an error. A bad file
- * gives ERR_ARGUMENT and a message in `text`, which may be NULL. */
+ * gives ERR_ARGUMENT and a message in `error`, which may be NULL. */
 int redlock__tls_new(const struct redlock__tls_settings *settings, struct redlock__tls **tls,
-                     char *text, size_t text_size);
+                     redlock_error *error);
 /* Free a TLS client context, which may be NULL. */
 void redlock__tls_free(struct redlock__tls *tls);
 

@@ -37,18 +37,18 @@ static bool has_secret_password(const char *uris)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *uris = strndup((const char *)data, size);
-    char message[REDLOCK_MESSAGE_LEN] = "";
+    redlock_error error = REDLOCK_ERROR_INIT;
     struct redlock__settings *settings;
 
-    if (redlock__settings_parse(uris, NULL, &settings, message, sizeof message) == 0) {
+    if (redlock__settings_parse(uris, NULL, &settings, &error) == 0) {
         FUZZ_CHECK(settings->node_count >= 1 && settings->node_count <= REDLOCK_MAX_NODES);
         for (uint32_t i = 0; i < settings->node_count; i++)
             if (!settings->endpoints[i].unix_socket) /* A socket's address is a decoded path. */
                 check_canonical_address(&settings->endpoints[i]);
         redlock__settings_free(settings);
     } else {
-        FUZZ_CHECK(message[0] != '\0');
-        FUZZ_CHECK(!has_secret_password(uris) || strstr(message, "secret") == NULL);
+        FUZZ_CHECK(error.message[0] != '\0');
+        FUZZ_CHECK(!has_secret_password(uris) || strstr(error.message, "secret") == NULL);
     }
     free(uris);
     return 0;

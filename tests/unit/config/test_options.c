@@ -9,7 +9,6 @@
 #include "config/options.h"
 #include "support.h"
 
-static char text[256];
 static redlock_error error = REDLOCK_ERROR_INIT;
 
 static const char *uris; /* the node list of the test */
@@ -31,7 +30,7 @@ static struct redlock__settings *create_settings(const char *list)
     redlock_options options = with_nodes(list);
     struct redlock__settings *settings;
 
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, text, sizeof text), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, &error), 0);
     return settings;
 }
 
@@ -41,8 +40,8 @@ static int validate_options(const redlock_options *options)
     struct redlock__settings *settings = NULL;
     int rc;
 
-    memset(text, 0, sizeof text);
-    rc = redlock__settings_parse(uris, options, &settings, text, sizeof text);
+    error.message[0] = '\0';
+    rc = redlock__settings_parse(uris, options, &settings, &error);
     ck_assert((rc == 0) == (settings != NULL));
     redlock__settings_free(settings);
     return rc;
@@ -51,7 +50,7 @@ static int validate_options(const redlock_options *options)
 static void assert_rejected(const redlock_options *options, int rc, const char *part)
 {
     ck_assert_int_eq(validate_options(options), rc);
-    ck_assert_msg(strstr(text, part) != NULL, "'%s' is not in '%s'", part, text);
+    ck_assert_msg(strstr(error.message, part) != NULL, "'%s' is not in '%s'", part, error.message);
 }
 
 /* ---- endpoints ---------------------------------------------------------- */
@@ -255,9 +254,9 @@ START_TEST(test_errors_never_quote_a_password)
 
     (void)snprintf(list, sizeof list, "%s,redis://b", leaky[_i]);
     ck_assert_int_ne(validate_options(&options), 0);
-    ck_assert_ptr_null(strstr(text, "SECRET"));
-    ck_assert_ptr_nonnull(strstr(text, "node 1"));
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, NULL, NULL, 0),
+    ck_assert_ptr_null(strstr(error.message, "SECRET"));
+    ck_assert_ptr_nonnull(strstr(error.message, "node 1"));
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, NULL, NULL),
                      validate_options(&options));
 }
 END_TEST
@@ -273,8 +272,8 @@ START_TEST(test_error_names_duplicate_nodes)
     redlock_options options = with_nodes(lists[_i]);
 
     assert_rejected(&options, REDLOCK_ERR_MISCONFIGURED, "nodes 1 (");
-    ck_assert_ptr_nonnull(strstr(text, "and 3 ("));
-    ck_assert_ptr_null(strstr(text, "SECRET"));
+    ck_assert_ptr_nonnull(strstr(error.message, "and 3 ("));
+    ck_assert_ptr_null(strstr(error.message, "SECRET"));
 }
 END_TEST
 
@@ -285,7 +284,7 @@ START_TEST(test_password_option_is_for_nodes_without_one)
 
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 3, c:6379: a user needs a password");
     options.password = "common";
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert_str_eq(settings->endpoints[0].password, "common");
     ck_assert_str_eq(settings->endpoints[1].password, "own");
     ck_assert_str_eq(settings->endpoints[2].password, "common");
@@ -354,7 +353,7 @@ START_TEST(test_response_timeout_is_at_least_the_node_timeout)
 
     options.node_timeout_ms = cases[_i].node_ms;
     options.response_timeout_ms = cases[_i].response_ms;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert_int_eq(settings->response_timeout_ms, cases[_i].expected_ms);
     redlock__settings_free(settings);
 }
@@ -423,7 +422,7 @@ START_TEST(test_number_out_of_range)
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, numbers[_i].name);
     *number = numbers[_i].high;
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, numbers[_i].name);
-    ck_assert_ptr_nonnull(strstr(text, "must be from"));
+    ck_assert_ptr_nonnull(strstr(error.message, "must be from"));
 }
 END_TEST
 
@@ -464,7 +463,7 @@ START_TEST(test_options_struct_is_versioned_by_size)
     options.size = offsetof(redlock_options, connect_timeout_ms);
     options.connect_timeout_ms = -5; /* beyond the size of the caller's struct */
     options.quorum = 3;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert_int_eq(settings->connect_timeout_ms, 1000);
     ck_assert_uint_eq(settings->quorum, 3);
     redlock__settings_free(settings);
@@ -472,11 +471,11 @@ START_TEST(test_options_struct_is_versioned_by_size)
     options.size = offsetof(redlock_options, allow_eviction);
     options.connect_timeout_ms = 1;
     options.allow_eviction = 1;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert(!settings->allow_eviction);
     options.size = sizeof options;
     redlock__settings_free(settings);
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert(settings->allow_eviction);
     redlock__settings_free(settings);
 
@@ -499,7 +498,7 @@ END_TEST
 static int check_lock(const redlock_lock_options *options, redlock_lock_options *checked)
 {
     struct redlock__settings *settings = create_settings(three);
-    int rc = redlock__lock_options_check(settings, options, checked, text, sizeof text);
+    int rc = redlock__lock_options_check(settings, options, checked, &error);
 
     redlock__settings_free(settings);
     return rc;
@@ -538,7 +537,7 @@ START_TEST(test_configured_max_ttl_limits_the_ttl)
     struct redlock__settings *settings;
 
     options.max_ttl_ms = 60000;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert_int_eq(settings->max_ttl_ms, 60000);
     ck_assert_int_eq(redlock__ttl_check(settings, 60000, 0, &error), 0);
     ck_assert_int_eq(redlock__ttl_check(settings, 60001, 0, &error), REDLOCK_ERR_ARGUMENT);
@@ -562,13 +561,13 @@ START_TEST(test_fence_and_minimum_hold_depend_on_the_max_ttl)
     struct redlock__settings *settings;
 
     options.max_ttl_ms = cases[_i].max_ttl_ms;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     redlock_lock_options_init(&lock);
     lock.fence = cases[_i].fence;
     lock.min_hold_ms = cases[_i].min_hold_ms;
-    ck_assert_int_eq(redlock__lock_options_check(settings, &lock, &checked, text, sizeof text),
+    ck_assert_int_eq(redlock__lock_options_check(settings, &lock, &checked, &error),
                      cases[_i].refusal != NULL ? REDLOCK_ERR_ARGUMENT : 0);
-    ck_assert(cases[_i].refusal == NULL || strstr(text, cases[_i].refusal) != NULL);
+    ck_assert(cases[_i].refusal == NULL || strstr(error.message, cases[_i].refusal) != NULL);
     redlock__settings_free(settings);
 }
 END_TEST
@@ -638,7 +637,7 @@ START_TEST(test_full_key)
     redlock_options options = with_nodes(three);
     struct redlock__settings *settings;
 
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 1, &full, &error), 0);
     ck_assert_ptr_eq(full.text, key);
     ck_assert_uint_eq(full.len, sizeof key - 1);
@@ -650,7 +649,7 @@ START_TEST(test_full_key)
     ck_assert_int_eq(redlock__full_key(settings, "redlock:foo", 11, &full, &error), 0);
     redlock__settings_free(settings);
     options.prefix = "lib";
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert_int_eq(redlock__full_key(settings, "a\0b", 3, &full, &error), 0);
     ck_assert_uint_eq(full.len, 6);
     ck_assert_mem_eq(full.text, "liba\0b", 6);

@@ -9,7 +9,7 @@
 #include "config/options.h"
 #include "support.h"
 
-static char text[256];
+static redlock_error error = REDLOCK_ERROR_INIT;
 static const char mixed[] = "redis://a,rediss://b,unix:///run/c.sock";
 static const char plain[] = "redis://a,unix:///run/c.sock";
 
@@ -30,8 +30,8 @@ static int validate_options(const redlock_options *options)
     struct redlock__settings *settings = NULL;
     int rc;
 
-    memset(text, 0, sizeof text);
-    rc = redlock__settings_parse(uris, options, &settings, text, sizeof text);
+    error.message[0] = '\0';
+    rc = redlock__settings_parse(uris, options, &settings, &error);
     redlock__settings_free(settings);
     return rc;
 }
@@ -40,11 +40,11 @@ static void assert_rejected(const redlock_options *options, int rc, const char *
 {
     if (!REDLOCK__HAS_TLS) {
         ck_assert_int_eq(validate_options(options), REDLOCK_ERR_UNSUPPORTED);
-        ck_assert_ptr_nonnull(strstr(text, "libredlock was built without TLS support"));
+        ck_assert_ptr_nonnull(strstr(error.message, "libredlock was built without TLS support"));
         return;
     }
     ck_assert_int_eq(validate_options(options), rc);
-    ck_assert_msg(strstr(text, part) != NULL, "'%s' is not in '%s'", part, text);
+    ck_assert_msg(strstr(error.message, part) != NULL, "'%s' is not in '%s'", part, error.message);
 }
 
 /* ---- endpoints ---------------------------------------------------------- */
@@ -123,9 +123,9 @@ START_TEST(test_address_excludes_the_scheme)
     if (!REDLOCK__HAS_TLS)
         SKIP("built without TLS");
     options = with_nodes("rediss://h:1");
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &a, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &a, NULL), 0);
     options = with_nodes("redis://h:1");
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &b, NULL, 0), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &b, NULL), 0);
     ck_assert_uint_eq(a->ticket_list.fingerprint, b->ticket_list.fingerprint);
     redlock__settings_free(a);
     redlock__settings_free(b);
@@ -147,7 +147,7 @@ START_TEST(test_options_are_copied)
     options.key_file = key;
     options.server_name = name;
     options.tls_min = 13;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, text, sizeof text), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, &error), 0);
     ca[0] = cert[0] = key[0] = name[0] = 'X';
     ck_assert(settings->tls.enabled);
     ck_assert_str_eq(settings->tls.ca_file, "ca");
@@ -164,7 +164,7 @@ START_TEST(test_default_is_no_tls)
     redlock_options options = with_nodes(plain);
     struct redlock__settings *settings;
 
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, text, sizeof text), 0);
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, &error), 0);
     ck_assert(!settings->tls.enabled);
     ck_assert_ptr_null(settings->tls.ca_file);
     redlock__settings_free(settings);
@@ -208,7 +208,7 @@ START_TEST(test_misplaced_uri_is_rejected_without_being_quoted)
     options.cert_file = options.key_file = "client.pem";
     *fields[_i] = "redis://user:secret@host";
     assert_rejected(&options, REDLOCK_ERR_ARGUMENT, _i < 3 ? "not URIs" : "server_name");
-    ck_assert_ptr_null(strstr(text, "secret"));
+    ck_assert_ptr_null(strstr(error.message, "secret"));
 }
 END_TEST
 

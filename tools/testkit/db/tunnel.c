@@ -60,13 +60,13 @@ static bool fail_relay(const struct relay *relay, const char *error)
 static bool connect_relay(struct relay *relay)
 {
     const struct tunnel *tunnel = relay->tunnel;
-    char error[REDLOCK_TEXT_LEN] = "cannot set up TLS";
+    redlock_error error = {.message = "cannot set up TLS"};
     int on = 1;
 
     (void)setsockopt(relay->client, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     (void)setsockopt(relay->client, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
-    if (redlock__tls_new(&tunnel->settings, &relay->tls, error, sizeof error) != 0)
-        return fail_relay(relay, error);
+    if (redlock__tls_new(&tunnel->settings, &relay->tls, &error) != 0)
+        return fail_relay(relay, error.message);
     relay->stream = redlock__tls_open(relay->tls, tunnel->host);
     relay->server = redisConnectWithTimeout(tunnel->host, tunnel->remote_port, timeout);
     if (relay->stream == NULL || relay->server == NULL)
