@@ -41,13 +41,10 @@ struct redlock__callers {
     uint32_t open_rounds; /* rounds that are not decided yet */
 };
 
-/* Add the time that a request took to reach a quorum to the moving average and the recent minimum.
- * Their difference, unless small, becomes the estimated queueing delay, which enables write
- * batching. Samples of 10 ms or more are ignored. */
+/* Record the time that a request took to reach a quorum, and update the queueing delay. */
 void redlock__latency_record(struct redlock__latency *latency, int64_t sample_ns, int64_t now_ns);
 
-/* Reset the average latency to the recent minimum and the estimated queueing delay to 0. Writes
- * then stop waiting for other callers' replies until slow samples raise the delay again. */
+/* Forget the queueing delay, which stops adaptive batching until slow samples raise it again. */
 void redlock__latency_reset(struct redlock__latency *latency);
 
 /* If another thread will soon send the queued output along with its own, mark the output as
@@ -55,16 +52,14 @@ void redlock__latency_reset(struct redlock__latency *latency);
 bool redlock__batch_defer(struct redlock__batch *batch, const struct redlock__callers *callers,
                           int64_t now_ns);
 
-/* If output is being held back for batching, count one more blocked call with an unsent request and
- * return true. Otherwise return false. */
+/* If output is deferred, count one more blocked call with an unsent request and return true. */
 bool redlock__batch_add_call(struct redlock__batch *batch);
 
 /* Record that all deferred output has been sent. */
 void redlock__batch_flushed(struct redlock__batch *batch);
 
-/* Start the timer that limits the delay of batched writes, unless it is running, and return its
- * deadline: at most 1 ms after the first deferred write, or after now. If no output is deferred, no
- * caller is being woken and latency shows no load, stop it and return REDLOCK__NEVER. */
+/* Start the timer that bounds the delay of deferred writes, unless it is running, and return its
+ * deadline. If no write may be deferred, stop it and return REDLOCK__NEVER. */
 int64_t redlock__batch_arm_timer(struct redlock__batch *batch, bool callers_waking, int64_t now_ns);
 
 /* Cancel the timer that limits the delay of batched writes. This sends nothing. */

@@ -54,8 +54,7 @@ void redlock__cancel_apply_locked(const struct redlock__cancel_target *target)
         redlock__engine_stop(target->driver->engine, lease, REDLOCK_CANCELLED, redlock__clock_ns());
 }
 
-/* Take the client's mutex and end one lock's running operation, if any, with REDLOCK_CANCELLED.
- * Wake the blocked caller or the external event loop. */
+/* Cancel one lock's running operation, and wake its caller or the external event loop. */
 static void cancel_target(const struct redlock__cancel_target *target)
 {
     struct redlock__driver *driver = target->driver;

@@ -14,20 +14,15 @@ struct redlock__cancel_target {
     struct redlock__link link;
 };
 
-/* Add a lock to the list of its cancel handle, if it has one, so that redlock_cancel() reaches it.
- * `target` must stay valid until it is unregistered. The client's mutex must not be held. */
+/* Add a lock to its cancel handle, if it has one, or remove it. `target` must stay valid in
+ * between. The client's mutex must not be held. */
 void redlock__cancel_register(struct redlock__cancel_target *target);
-
-/* Remove a lock from the list of its cancel handle, if it has one, so that redlock_cancel() no
- * longer reaches it. The client's mutex must not be held. */
 void redlock__cancel_unregister(struct redlock__cancel_target *target);
 
 /* Return true if the lock has a cancel handle on which redlock_cancel() has been called. */
 bool redlock__cancel_requested(const struct redlock__cancel_target *target);
 
-/* End the lock's running operation, if any, with REDLOCK_CANCELLED if redlock_cancel() has been
- * called on its cancel handle. An aborted acquire or release has its keys deleted in the
- * background. */
+/* End the lock's running operation, if any, with REDLOCK_CANCELLED if that was requested. */
 void redlock__cancel_apply_locked(const struct redlock__cancel_target *target);
 
 #endif

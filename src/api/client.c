@@ -18,8 +18,8 @@ enum {
     FLUSH_MS = 500 /* wait for pending releases at shutdown, unless a node timeout is set */
 };
 
-/* Create the engine (the protocol state machine) from the client's settings, without connecting. It
- * borrows their credentials and client name. Return NULL if out of memory. */
+/* Create the engine, which borrows the credentials and client name. Return NULL if out of
+ * memory. */
 static struct redlock__engine *create_engine(const redlock_client *client)
 {
     const struct redlock__settings *settings = client->settings;
@@ -55,8 +55,7 @@ static struct redlock__engine *create_engine(const redlock_client *client)
     return redlock__engine_new(&config, redlock__clock_ns());
 }
 
-/* Unregister, close and free the lock handles that the application left open, without releasing
- * their locks or running callbacks. */
+/* Free the handles that the application left open, without releases or callbacks. */
 static void free_open_handles(const struct redlock__engine *engine)
 {
     const struct redlock__lease *lease;
@@ -81,8 +80,7 @@ static void destroy_client(redlock_client *client)
     free(client);
 }
 
-/* Start the callback thread and the background I/O thread. Return 0, or an errno value with neither
- * running. */
+/* Start the callback and I/O threads. Return 0, or an errno value with neither running. */
 static int start_threads(redlock_client *client)
 {
     int error = redlock__dispatcher_start(&client->dispatcher);
@@ -156,8 +154,7 @@ int redlock_client_new(const char *uris, const redlock_options *options, redlock
     return redlock__result(error, REDLOCK_OK);
 }
 
-/* Run I/O at shutdown until pending key deletions finish, for at most the node timeout, or FLUSH_MS
- * if none is set. */
+/* Run I/O at shutdown until the pending key deletions finish or time out. */
 static void flush_pending_releases(redlock_client *client)
 {
     int64_t timeout_ms = client->settings->node_timeout_ms;
@@ -173,8 +170,7 @@ static void flush_pending_releases(redlock_client *client)
     }
 }
 
-/* Block and run the I/O and callbacks of an external_loop client until its asynchronous releases
- * have ended. */
+/* Run the I/O and callbacks of an external_loop client until its asynchronous releases end. */
 static void finish_releases(redlock_client *client)
 {
     while (client->dispatcher.releasing > 0) {
@@ -295,8 +291,7 @@ static bool strings_equal(const char *a, const char *b)
     return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
-/* Copy new credentials for node i's future handshakes, fail any handshake in progress and wipe the
- * old password. A NULL `user` keeps the current user, and identical credentials change nothing.
+/* Replace node i's credentials and wipe the old password. A NULL `user` keeps the current one.
  * Return 0, or ERR_MEMORY with the node unchanged. */
 static int set_credentials_locked(redlock_client *client, uint32_t i, const char *user,
                                   const char *password)
@@ -366,8 +361,7 @@ int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error
         return redlock__fail_blocking(error);
     cancel_state = redlock__enter(&client->driver);
     if (timeout_ms != REDLOCK_WAIT_FOREVER)
-        call.ready_by_ns =
-            redlock__add_saturating(client->driver.now_ns, redlock__ms_to_ns(timeout_ms));
+        call.ready_by_ns = redlock__after_ms(client->driver.now_ns, timeout_ms);
     redlock__wait_locked(&client->driver, &call);
     rc = redlock__engine_poll_ready(client->driver.engine, call.ready_by_ns, client->driver.now_ns);
     for (uint32_t i = 0; i < client->settings->node_count; i++)

@@ -12,8 +12,7 @@
 
 #include <assert.h>
 
-/* Return true if a callback is due for the lock handle: it is closed, its asynchronous release has
- * ended, or it is open and has undelivered events. */
+/* Return true if a callback is due for the handle. */
 static bool has_deliverable_event(const redlock_lock *lock)
 {
     if (lock->phase == REDLOCK__HANDLE_CLOSED)
@@ -34,9 +33,7 @@ bool redlock__has_callbacks_locked(const struct redlock__dispatcher *dispatcher)
     return !redlock__list_is_empty(&dispatcher->queue) || dispatcher->has_line;
 }
 
-/* Queue a lock's event for its callback and, except for RENEWED, for redlock_next_event() and the
- * event descriptor. DONE wakes the blocked call, and is queued only if it ends an asynchronous
- * operation. During an asynchronous release, only its completion is queued. */
+/* Pass an event to the lock's blocked call, callback, unread list and descriptor, as each needs. */
 static void route_event_locked(redlock_lock *lock, redlock_event event)
 {
     struct redlock__lock_extras *extras = lock->extras;
@@ -110,8 +107,7 @@ void redlock__close_handle_and_leave(redlock_lock *lock, int cancel_state)
     redlock__leave(dispatcher->driver, cancel_state);
 }
 
-/* Pass the result of a finished asynchronous release to on_released, if set, with the mutex
- * released. Then free the lease and close the handle, which may free it. */
+/* Pass the result of an asynchronous release to on_released, and close the handle. */
 static void finish_release_locked(redlock_lock *lock)
 {
     struct redlock__dispatcher *dispatcher = lock->dispatcher;
@@ -131,9 +127,7 @@ static void finish_release_locked(redlock_lock *lock)
     (void)pthread_mutex_lock(&dispatcher->driver->mutex);
 }
 
-/* Dequeue the first lock and run its due callback, if any, with the mutex released. Requeue the
- * lock if it has more events. A finished asynchronous release closes the handle, and
- * REDLOCK_EVENT_CLOSED frees it. */
+/* Run the due callback of the first queued lock, with the mutex released. This may free it. */
 static void deliver_event_locked(struct redlock__dispatcher *dispatcher)
 {
     struct redlock__lock_extras *extras = REDLOCK__CONTAINER(redlock__list_pop(&dispatcher->queue),
@@ -189,8 +183,7 @@ void redlock__drain_callbacks_locked(struct redlock__dispatcher *dispatcher)
         redlock__dispatch_locked(dispatcher);
 }
 
-/* Run event and log callbacks on this thread as they become due. Exit once a stop is requested and
- * no callback or asynchronous release remains. */
+/* Run callbacks until a stop is requested and no callback or asynchronous release remains. */
 static void *run_dispatcher(void *argument)
 {
     struct redlock__dispatcher *dispatcher = argument;

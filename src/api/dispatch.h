@@ -23,13 +23,13 @@ struct redlock__dispatcher {
     bool closing;                /* the thread exits when it has no work left */
 };
 
-/* Initialize the dispatcher, which runs the application's event and log callbacks, without starting
- * its thread. `driver` and `log_context` must outlive it. */
+/* Initialize a dispatcher without starting its thread. `driver` and `log_context` must outlive
+ * it. */
 void redlock__dispatcher_init(struct redlock__dispatcher *dispatcher,
                               struct redlock__driver *driver, redlock_log_fn *log,
                               void *log_context);
 
-/* Destroy the callback dispatcher's condition variable. Its thread must not be running. */
+/* Destroy a dispatcher whose thread is not running. */
 void redlock__dispatcher_destroy(struct redlock__dispatcher *dispatcher);
 
 /* Start the thread that runs the application's callbacks. Return 0 or an errno value. */
@@ -39,9 +39,8 @@ int redlock__dispatcher_start(struct redlock__dispatcher *dispatcher);
  * callbacks. The client's mutex must not be held. */
 void redlock__dispatcher_stop(struct redlock__dispatcher *dispatcher);
 
-/* Route the engine's pending events to their lock handles and blocked calls, and fetch its next log
- * line. If a callback is due, wake the callback thread or external event loop. `context` is the
- * dispatcher. */
+/* Route the engine's events to their handles and blocked calls, and arrange for the callbacks to
+ * run. `context` is the dispatcher. */
 void redlock__collect_events_locked(void *context);
 
 /* Append the lock to the callback queue if it has a callback due and is not queued already. The
@@ -51,13 +50,11 @@ void redlock__queue_callback_locked(redlock_lock *lock);
 /* Return true if an event or a log line is waiting for delivery. */
 bool redlock__has_callbacks_locked(const struct redlock__dispatcher *dispatcher);
 
-/* Run one application callback for each lock that is queued now, then the log callback for one
- * line. Closed handles are freed after their last callback. Events raised by these callbacks wait
- * for the next call. The mutex is released during each callback. */
+/* Run one callback for each lock that is queued now, then the log callback for one line. The mutex
+ * is released during each callback. */
 void redlock__dispatch_locked(struct redlock__dispatcher *dispatcher);
 
-/* Run the application's event and log callbacks until none is due, which frees closed handles. The
- * mutex is released during each callback. */
+/* Repeat redlock__dispatch_locked() until no callback is due. */
 void redlock__drain_callbacks_locked(struct redlock__dispatcher *dispatcher);
 
 /* Give a lock handle to the callback dispatcher, which calls on_released and closes the handle once

@@ -34,8 +34,7 @@ void redlock__wake_poller_locked(struct redlock__driver *driver, enum redlock__p
         redlock__io_wake(driver->io, poller);
 }
 
-/* Wake the sleeping callers whose wakeups were postponed until the mutex is released, without
- * releasing it. */
+/* Post the queued wakeups now, without releasing the mutex. */
 static void post_wakeups_locked(struct redlock__driver *driver)
 {
     while (driver->wakeup_count > 0)
@@ -55,8 +54,7 @@ void redlock__unlock(struct redlock__driver *driver)
         redlock__semaphore_post(&sleepers[i]->semaphore);
 }
 
-/* Arrange to wake a sleeping caller once the mutex is released, unless it is already being woken.
- * If the wakeup queue is full, first wake the callers in it. */
+/* Arrange to wake a sleeping caller once the mutex is released. */
 static void queue_wakeup_locked(struct redlock__driver *driver, struct redlock__sleeper *sleeper)
 {
     if (sleeper->signaled)
@@ -67,8 +65,7 @@ static void queue_wakeup_locked(struct redlock__driver *driver, struct redlock__
     driver->wakeups[driver->wakeup_count++] = sleeper;
 }
 
-/* Add the time that a call took to reach a quorum to the latency estimate for write batching. Skip
- * a call that reached no quorum or whose write was delayed. */
+/* Record how long a call took to reach a quorum, unless batching delayed its write. */
 static void record_latency_locked(struct redlock__driver *driver, const struct redlock__call *call)
 {
     if (!call->deferred && call->won_round_ns != 0)
@@ -76,8 +73,7 @@ static void record_latency_locked(struct redlock__driver *driver, const struct r
                                 driver->now_ns);
 }
 
-/* Wake the thread of a finished blocking call. If it is polling, interrupt the poll. If it is
- * asleep, record the call's latency and queue a wakeup for when the mutex is released. */
+/* Wake the thread of a finished call, whether it sleeps or polls. */
 static void wake_call_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     if (redlock__is_linked(&call->link) && !call->woken) {
@@ -102,9 +98,7 @@ void redlock__complete_call_locked(struct redlock__driver *driver, struct redloc
     wake_call_locked(driver, call);
 }
 
-/* Return true if a blocking call can return: its lock operation, detach, key inspection or
- * administrative operation has ended, or its wait for a ready quorum has a result. An unfinished
- * wait for a quorum re-arms its timeout timer. */
+/* Return true if a blocking call can return. An unfinished wait for readiness re-arms its timer. */
 static bool call_is_done(struct redlock__driver *driver, const struct redlock__call *call)
 {
     if (call->all_votes)
@@ -119,8 +113,7 @@ static bool call_is_done(struct redlock__driver *driver, const struct redlock__c
            REDLOCK_PENDING;
 }
 
-/* Check every blocked call, and wake the finished ones. This covers calls that end without a lock
- * event, such as an inspection or a detach. */
+/* Wake the finished calls, including those that end without a lock event, such as a detach. */
 static void wake_finished_calls_locked(struct redlock__driver *driver)
 {
     for (struct redlock__link *at = driver->followers.first; at != NULL;
@@ -134,8 +127,7 @@ static void wake_finished_calls_locked(struct redlock__driver *driver)
         wake_call_locked(driver, driver->leader);
 }
 
-/* Send as much queued output as the sockets accept and open or close connections as needed, then
- * mark the current write batch as sent. */
+/* Send the queued output, which ends the current batch. */
 static void flush_output_locked(struct redlock__driver *driver)
 {
     redlock__io_flush(driver->io);
@@ -164,9 +156,8 @@ void redlock__wake_loop_locked(struct redlock__driver *driver)
         redlock__io_wake(driver->io, REDLOCK__POLLER_BACKGROUND);
 }
 
-/* Send queued output, defer it for batching or leave it to the external event loop. Then route lock
- * events and wake the threads that have work. `about_to_wait` is true if this thread will block on
- * a request that it has just queued. */
+/* Do the work of redlock__update_locked(). `about_to_wait` is true if this thread will block on a
+ * request that it has just queued. */
 static void propagate_changes_locked(struct redlock__driver *driver, bool about_to_wait)
 {
     if (redlock__io_needs_flush(driver->io)) {
@@ -190,20 +181,17 @@ void redlock__update_locked(struct redlock__driver *driver)
 
 /* ---- waiting ------------------------------------------------------------ */
 
-/* Return the time by which the sockets must be read if no caller is polling them: the next timer,
- * but at most LATE_REPLY_MS from now while replies are outstanding. */
+/* Return the time by which the sockets must be read if no caller is polling them. */
 static int64_t next_read_ns_locked(const struct redlock__driver *driver)
 {
     int64_t next_ns = redlock__engine_next_deadline(driver->engine);
-    int64_t soon_ns = redlock__ms_to_ns(LATE_REPLY_MS);
 
     if (redlock__engine_has_pending(driver->engine))
-        next_ns = redlock__min(next_ns, driver->now_ns + soon_ns);
+        next_ns = redlock__min(next_ns, redlock__after_ms(driver->now_ns, LATE_REPLY_MS));
     return next_ns;
 }
 
-/* If no blocked caller is polling the sockets, queue a wakeup for the first sleeping caller to take
- * over. If there is none, wake the background thread if it would sleep too long. */
+/* If there is no leader, wake the first follower, or else the background thread if it is needed. */
 static void hand_over_polling_locked(struct redlock__driver *driver)
 {
     if (driver->leader != NULL)
@@ -217,9 +205,7 @@ static void hand_over_polling_locked(struct redlock__driver *driver)
                                     next_read_ns_locked(driver));
 }
 
-/* Poll the sockets on behalf of all blocked callers until `call` is done: process replies and
- * timers, send batched output and wake finished callers. The mutex is released during each poll. On
- * return, no caller is polling and the batch timer is stopped. */
+/* Poll the sockets for all blocked callers until `call` is done, releasing the mutex meanwhile. */
 static void lead_until_done_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     assert(driver->leader == NULL);
@@ -242,15 +228,14 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
             flush_output_locked(driver);
         redlock__update_locked(driver);
     } while (!call_is_done(driver, call));
-    if (!redlock__list_is_empty(
-            &driver->followers)) /* A single caller has nothing to batch with. */
+    /* A single caller has nothing to batch with. */
+    if (!redlock__list_is_empty(&driver->followers))
         record_latency_locked(driver, call);
     redlock__batch_stop_timer(&driver->batch);
     driver->leader = NULL;
 }
 
-/* Return a semaphore for a blocked caller to sleep on, from the free list or newly allocated.
- * Return NULL if out of memory. */
+/* Return a free or new sleeper, or NULL if out of memory. */
 static struct redlock__sleeper *take_sleeper_locked(struct redlock__driver *driver)
 {
     struct redlock__sleeper *sleeper = REDLOCK__CONTAINER(redlock__list_pop(&driver->free_sleepers),
@@ -264,9 +249,8 @@ static struct redlock__sleeper *take_sleeper_locked(struct redlock__driver *driv
     return sleeper;
 }
 
-/* Post queued wakeups, then sleep with the mutex released while another thread polls, until `call`
- * is done or this thread must take over polling. If out of memory, sleep only briefly. The caller
- * must check `call` again. */
+/* Sleep with the mutex released until `call` is done or this thread must take over polling. The
+ * caller must check `call` again. */
 static void sleep_as_follower_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     post_wakeups_locked(driver);
@@ -351,8 +335,7 @@ void redlock__read_late_replies(struct redlock__driver *driver)
 
 /* ---- the background thread ---------------------------------------------- */
 
-/* Return true if the same blocked call has been polling the sockets since the previous check and is
- * not late for a timer. Remember the polling call for the next check. */
+/* Return true if the leader is the same as at the previous check, and has not stalled. */
 static bool check_leader_locked(struct redlock__driver *driver)
 {
     bool unchanged = driver->leader != NULL && driver->term == driver->checked_term;
@@ -361,22 +344,18 @@ static bool check_leader_locked(struct redlock__driver *driver)
     return unchanged && !driver->leader_stalled;
 }
 
-/* Return the time at which the background thread must wake, normally for the next timer or unread
- * replies. Wait CHECK_MS instead if one blocked caller has been polling since the last check and no
- * asynchronous operation runs, or LATE_REPLY_MS if the polling caller has stalled. Remember the
- * polling caller for the next check. */
+/* Return when the background thread must wake. A steady leader handles the timers by itself. */
 static int64_t background_deadline_locked(struct redlock__driver *driver)
 {
     if (check_leader_locked(driver) && driver->async_count == 0)
-        return redlock__add_saturating(driver->now_ns, redlock__ms_to_ns(CHECK_MS));
+        return redlock__after_ms(driver->now_ns, CHECK_MS);
     if (driver->leader_stalled) /* Followers now depend on this thread for their replies. */
-        return redlock__add_saturating(driver->now_ns, redlock__ms_to_ns(LATE_REPLY_MS));
+        return redlock__after_ms(driver->now_ns, LATE_REPLY_MS);
     return next_read_ns_locked(driver);
 }
 
-/* Poll once on the background thread with the mutex released, then process replies and timers. Mark
- * a polling caller as stalled if a timer is STALL_MS overdue. Replies end the poll only during
- * asynchronous operations, because blocking callers read their own. */
+/* Poll once on the background thread. Replies end the poll only during asynchronous operations,
+ * because blocking callers read their own. */
 static void poll_in_background_locked(struct redlock__driver *driver)
 {
     bool watch_replies = driver->async_count > 0;

@@ -74,13 +74,11 @@ struct redlock__driver {
  * each change and must consume the engine's events. */
 void redlock__driver_init(struct redlock__driver *driver, void (*on_update)(void *), void *context);
 
-/* Close the connections and free the I/O layer, protocol engine, entropy source and semaphores, but
- * not `driver` itself. A forked child leaves the engine, the mutex and the semaphores alone,
- * because another thread may have been using them. */
+/* Close the connections and free what the driver owns. A forked child leaves the engine, the mutex
+ * and the semaphores alone, because another thread may have been using them. */
 void redlock__driver_destroy(struct redlock__driver *driver, bool forked);
 
-/* Start the background thread that handles timers and I/O between API calls. Return 0 or an errno
- * value. */
+/* Start the background thread. Return 0 or an errno value. */
 int redlock__driver_start(struct redlock__driver *driver);
 
 /* Stop and join the background I/O thread. The client's mutex must not be held. */
@@ -94,9 +92,8 @@ bool redlock__is_forked(const struct redlock__driver *driver);
  * Return the previous cancellation state for redlock__leave(). */
 int redlock__enter(struct redlock__driver *driver);
 
-/* End an API call: send or defer queued requests, pass lock events to their handles and ensure that
- * another thread polls the sockets. Then release the client's mutex and restore the thread's
- * cancellation state. */
+/* End an API call: update, make sure that another thread polls, release the client's mutex and
+ * restore the thread's cancellation state. */
 void redlock__leave(struct redlock__driver *driver, int cancel_state);
 
 /* Process the replies that have arrived since the last blocking call returned, without waiting. The
@@ -119,8 +116,7 @@ void redlock__wait_locked(struct redlock__driver *driver, struct redlock__call *
  * Another thread may start a new operation or free the lease before that thread resumes. */
 void redlock__complete_call_locked(struct redlock__driver *driver, struct redlock__call *call);
 
-/* Wake `poller` (the polling caller or the background thread) if it is in a poll that has outdated
- * descriptors or would last beyond `until_ns`. */
+/* Wake `poller` if its poll has outdated descriptors or would last beyond `until_ns`. */
 void redlock__wake_poller_locked(struct redlock__driver *driver, enum redlock__poller poller,
                                  int64_t until_ns);
 

@@ -132,9 +132,7 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
     return result;
 }
 
-/* Return true if per-node replies explain `rc`: it is success, an ordinary outcome such as BUSY
- * (but not CANCELLED or PENDING), or ERR_MISCONFIGURED. Otherwise the stored replies may belong to
- * an earlier call. */
+/* Return true if the stored replies explain `rc`. Otherwise they may belong to an earlier call. */
 static bool result_has_votes(int rc)
 {
     if (rc == REDLOCK_CANCELLED || rc == REDLOCK_PENDING)
@@ -147,8 +145,11 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
     const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
     redlock_node_result nodes[REDLOCK_MAX_NODES];
     bool acquiring = lease != NULL && !lease->was_held;
-    struct redlock__outcome outcome = {
-        .code = rc, .acquiring = acquiring, .waited = acquiring && lock->waiting};
+    struct redlock__outcome outcome = {.code = rc,
+                                       .acquiring = acquiring,
+                                       .waited = acquiring && lock->waiting,
+                                       .node_count = lock->settings->node_count,
+                                       .nodes = nodes};
 
     /* The engine checks no other argument. A lost lease may have dropped its claim since then. */
     if (rc == REDLOCK_ERR_ARGUMENT && lock->lease->claim != NULL)
@@ -160,5 +161,5 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
             lock->lease->claim->pinned_ttl_ms);
     for (uint32_t i = 0; i < lock->settings->node_count; i++)
         nodes[i] = redlock__node_result_locked(lock, lease, i);
-    return redlock__report_locked(lock->driver, lock->settings, outcome, nodes, error);
+    return redlock__report_locked(lock->driver, &outcome, error);
 }

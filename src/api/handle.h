@@ -50,10 +50,8 @@ struct redlock_lock {
     bool async;                    /* a redlock_start_*() operation is running */
 };
 
-/* Create a lock handle with the event callback and cancel handle of `options`, and register it for
- * cancellation. It keeps pointers to `settings`, `driver` and `dispatcher`. Return NULL if out of
- * memory. The client's mutex must not be held. Close the handle with
- * redlock__close_handle_and_leave(). */
+/* Create a handle and register it for cancellation, or return NULL if out of memory. The client's
+ * mutex must not be held. Close it with redlock__close_handle_and_leave(). */
 redlock_lock *redlock__handle_new(const struct redlock__settings *settings,
                                   struct redlock__driver *driver,
                                   struct redlock__dispatcher *dispatcher,
@@ -63,21 +61,18 @@ redlock_lock *redlock__handle_new(const struct redlock__settings *settings,
  * unregister it from its cancel handle. */
 void redlock__handle_free(redlock_lock *lock);
 
-/* Allocate the lock handle's state for callbacks, cancellation and the event descriptor, if it has
- * none. Return false if out of memory. */
+/* Allocate lock->extras if it is NULL. Return false if out of memory. */
 bool redlock__ensure_extras(redlock_lock *lock);
 
 /* Unregister the lock from its cancel handle, close its event descriptor and discard its unread
  * events. Callbacks stay set. Unregistering releases the mutex temporarily and may run I/O. */
 void redlock__close_extras_locked(redlock_lock *lock);
 
-/* If the lock has an asynchronous operation, clear its flag and decrement the client's count of
- * such operations. This does not stop the operation. */
+/* Stop counting the lock's asynchronous operation, if any. This does not stop the operation. */
 void redlock__end_async_locked(redlock_lock *lock);
 
-/* End any running operation, free the lock's lease (its protocol state) and set lock->lease to
- * NULL. Unless `leave_keys` is set, the engine deletes the remaining keys from the nodes in the
- * background. */
+/* End any running operation and free the lease. Unless `leave_keys` is set, the engine deletes the
+ * remaining keys in the background. */
 void redlock__drop_lease_locked(redlock_lock *lock, bool leave_keys);
 
 /* Append an event. An older event of the same kind is dropped, so the list stays bounded and its
@@ -87,14 +82,11 @@ void redlock__push_event(struct redlock__events *events, redlock_event event);
 /* Remove and return the oldest event, or return REDLOCK_EVENT_NONE. */
 redlock_event redlock__pop_event(struct redlock__events *events);
 
-/* Return node i's address with its vote, latency and error text for the lease's latest request. If
- * `lease` is NULL, the vote is REDLOCK_VOTE_NONE. */
+/* Return node i's result for the latest request of `lease`, or no vote if `lease` is NULL. */
 redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
                                                 const struct redlock__lease *lease, uint32_t i);
 
-/* Refine `rc`, the result of the lock's latest operation, to the code for the application (for
- * example NO_QUORUM to ERR_AUTH) and return it. Fill `error`, which may be NULL, with the message
- * and per-node results. */
+/* Call redlock__report_locked() for `rc`, the result of the lock's latest operation. */
 int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error);
 
 #endif

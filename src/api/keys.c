@@ -40,12 +40,11 @@ static uint32_t find_votes(const struct redlock__inspection *inspection, redlock
 
     for (uint32_t i = 0; i < inspection->node_count; i++)
         if (inspection->nodes[i].vote == vote)
-            nodes |= UINT32_C(1) << i;
+            nodes |= redlock__node_bit(i);
     return nodes;
 }
 
-/* Copy up to `count` per-node results of redlock_inspect(), with their addresses, to the caller's
- * array. */
+/* Copy up to `count` per-node results, with their addresses, to the array of the caller. */
 static void copy_inspection(const redlock_client *client,
                             const struct redlock__inspection *inspection,
                             redlock_node_result *nodes, size_t count, size_t node_size)
@@ -123,7 +122,7 @@ static void report_locks(struct redlock__inspection *inspection, uint32_t quorum
 
         for (uint32_t i = 0; i < inspection->node_count; i++)
             inspection->nodes[i].vote =
-                (scanned >> i & 1) != 0 ? REDLOCK_VOTE_FREE : REDLOCK_VOTE_NONE;
+                redlock__has_node(scanned, i) ? REDLOCK_VOTE_FREE : REDLOCK_VOTE_NONE;
         while (next < scan->count && redlock__scan_compare_keys(first, &scan->entries[next]) == 0) {
             const struct redlock__scan_entry *entry = &scan->entries[next++];
             redlock_node_result *node = &inspection->nodes[entry->node];
@@ -197,7 +196,7 @@ static int choose_target_locked(const redlock_client *client,
 
     for (uint32_t i = 0; i < inspection->node_count; i++)
         if (redlock__error_is_wrong_type(inspection->nodes[i].text))
-            wrong_type |= UINT32_C(1) << i;
+            wrong_type |= redlock__node_bit(i);
     if (redlock__count_nodes(existing | wrong_type | find_votes(inspection, REDLOCK_VOTE_FREE)) <
         quorum)
         return redlock__report_nodes(&client->driver, client->settings, inspection->nodes,

@@ -94,8 +94,7 @@ int redlock__check_held(const struct redlock__lease *lease)
     return 0;
 }
 
-/* Block with the mutex released until the lock's running operation ends, and return its result.
- * Abort the operation first if redlock_cancel() has already been called. */
+/* Block with the mutex released until the running operation ends, and return its result. */
 static int wait_for_operation_locked(redlock_lock *lock)
 {
     struct redlock__call call = {.lease = lock->lease};
@@ -108,8 +107,7 @@ static int wait_for_operation_locked(redlock_lock *lock)
     return call.result;
 }
 
-/* Mark the lock's running operation as asynchronous, and wake the background thread to read its
- * replies. Abort the operation if redlock_cancel() has already been called. */
+/* Leave the running operation to the background thread or the external event loop. */
 static void continue_async_locked(redlock_lock *lock)
 {
     struct redlock__driver *driver = lock->driver;
@@ -123,9 +121,8 @@ static void continue_async_locked(redlock_lock *lock)
 
 /* ---- operations -------------------------------------------------- */
 
-/* Create the lease of a new handle by importing or acquiring it. Return the result of a blocking
- * acquire, or else 0 once the lease exists. An acquire fails without starting if it is already
- * cancelled. */
+/* Import or acquire the lease of a new handle. Return the result of a blocking acquire, or else 0
+ * once the lease exists. */
 static int start_lease_locked(redlock_lock *lock, const struct redlock__lock_request *request)
 {
     struct redlock__driver *driver = lock->driver;
@@ -227,9 +224,8 @@ int redlock_import(redlock_client *client, const char *key, const char *ticket,
     return rc != 0 ? rc : redlock__create_lock(client, &request, lock, error);
 }
 
-/* Extend the lock to `ttl_ms`, or to its current TTL if 0, after reading any late replies. Block
- * for the result if `wait` is set, or else return 0 once started. Fail if the handle is busy,
- * closing or cancelled, the TTL is invalid, or an external event loop would block. Fill `error`. */
+/* Extend the lock to `ttl_ms`, or to its current TTL if 0. Block for the result if `wait` is
+ * set. */
 static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_error *error)
 {
     struct redlock__driver *driver;
@@ -296,15 +292,6 @@ static bool begin_release_locked(redlock_lock *lock)
     return lease->op != REDLOCK__OP_NONE;
 }
 
-/* Cancel any running operation, release the lock on the nodes and wait for the result. With an
- * external event loop, return PENDING instead of waiting. The handle is not freed. */
-static int release_locked(redlock_lock *lock)
-{
-    if (!begin_release_locked(lock))
-        return lock->lease->result;
-    return lock->driver->threaded ? wait_for_operation_locked(lock) : REDLOCK_PENDING;
-}
-
 int redlock_release(redlock_lock *lock, redlock_error *error)
 {
     struct redlock__driver *driver;
@@ -321,17 +308,17 @@ int redlock_release(redlock_lock *lock, redlock_error *error)
         return redlock__result(error, REDLOCK_ERR_STATE);
     }
     lock->phase = REDLOCK__HANDLE_CLOSING;
-    rc = release_locked(lock);
+    if (!begin_release_locked(lock))
+        rc = lock->lease->result;
+    else
+        rc = driver->threaded ? wait_for_operation_locked(lock) : REDLOCK_PENDING;
     rc = redlock__report_operation_locked(lock, rc, error);
     redlock__drop_lease_locked(lock, false);
     redlock__close_handle_and_leave(lock, cancel_state);
     return rc;
 }
 
-/* Cancel any running operation, drop the event descriptor and cancel registration, and begin
- * releasing the lock without blocking. When the release ends, `on_released` runs with `context` and
- * the handle is closed. Return 0, or with nothing changed ERR_MEMORY or ERR_STATE (the handle is
- * not open). */
+/* Run redlock_start_release(). A failure changes nothing. */
 static int start_release_locked(redlock_lock *lock, redlock_release_fn *on_released, void *context)
 {
     if (lock->phase != REDLOCK__HANDLE_OPEN)
@@ -364,9 +351,7 @@ int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released, v
     return rc;
 }
 
-/* Return 0 if no operation is running and the lock may still be held, so that another process can
- * take it over. Otherwise return the reason for its loss, EXPIRED, or ERR_STATE if it is busy, not
- * acquired or released. */
+/* Return 0 if the lock is idle and may still be held, so that another process can take it over. */
 static int check_handover(const redlock_lock *lock)
 {
     if (lock->lease == NULL || lock->lease->op != REDLOCK__OP_NONE)
@@ -402,9 +387,8 @@ static void write_ticket(const redlock_lock *lock, char *ticket)
     redlock__ticket_format(&state, &lock->settings->ticket_list, ticket);
 }
 
-/* Stop automatic renewal and wait, with the mutex released, for outstanding acquire or extend
- * replies. Return 0 if another process can then take over the lock, PENDING if waiting would block
- * an external event loop, or else the reason, such as expiry. */
+/* Stop renewal, and wait with the mutex released for outstanding acquire or extend replies. Return
+ * the result of check_handover(), or PENDING if an external event loop would block. */
 static int stop_renewal_locked(redlock_lock *lock)
 {
     struct redlock__driver *driver = lock->driver;
@@ -418,9 +402,8 @@ static int stop_renewal_locked(redlock_lock *lock)
     return check_handover(lock);
 }
 
-/* Hand over an idle lock: stop renewal, wait for outstanding replies with the mutex released, write
- * the ticket for redlock_import() and free the lease without deleting its keys. Return 0, or a
- * failure that leaves the handle open, possibly with renewal stopped. */
+/* Write the ticket and free the lease without deleting its keys. Return 0, or a failure that leaves
+ * the handle open, possibly with renewal stopped. */
 static int detach_locked(redlock_lock *lock, char *ticket)
 {
     struct redlock__driver *driver = lock->driver;
@@ -558,9 +541,7 @@ static int check_verifiable_locked(const redlock_lock *lock)
     return redlock__check_held(lock->lease);
 }
 
-/* Read the key from the nodes and wait for the replies. Return 0 if a quorum still stores this
- * lock's value, or else LOST or the reason for the missing quorum. Also fail if local state shows,
- * before or after the read, that the lock is not held. Fill `error`. */
+/* Run redlock_verify(), with the mutex released while the nodes reply. */
 static int verify_locked(const redlock_lock *lock, redlock_error *error)
 {
     struct redlock__driver *driver = lock->driver;

@@ -27,8 +27,7 @@ int redlock__check_lock_request(redlock_client *client, const char *key, int64_t
 int redlock__create_lock(redlock_client *client, const struct redlock__lock_request *request,
                          redlock_lock **lock, redlock_error *error);
 
-/* Allow operations on the lock handle, and queue the callback for any events that were held
- * back. */
+/* Allow operations on the handle, and queue the callback for any events that were held back. */
 void redlock__open_handle_locked(redlock_lock *lock);
 
 /* Return 0 if the lock may still be held, judging by local state only. Otherwise return LOST,

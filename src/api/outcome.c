@@ -16,56 +16,61 @@ int redlock__fail_blocking(redlock_error *error)
         "redlock_start_*() form if it has one, or a client without external_loop.");
 }
 
-/* Return false if the node returned an error, timed out, may not vote, or is down after a
- * connection failure. A node that has not replied yet counts as healthy, because an attempt ends as
- * soon as a quorum is impossible. */
-static bool may_be_healthy(const struct redlock__node_outcome *node)
+/* Return true unless node i has failed or may not vote. A node that has not replied or connected
+ * yet counts as healthy, because an attempt ends as soon as a quorum is impossible. */
+static bool may_be_healthy(const struct redlock__driver *driver, uint32_t i, redlock_vote vote)
 {
-    switch (node->result.vote) {
-    case REDLOCK_VOTE_DOWN:
-        return node->connecting;
-    case REDLOCK_VOTE_ERROR:
-    case REDLOCK_VOTE_TIMEOUT:
-    case REDLOCK_VOTE_INELIGIBLE:
-        return false;
-    default:
-        return true;
-    }
+    if (vote == REDLOCK_VOTE_DOWN)
+        return redlock__conn_last_failure(redlock__engine_conn(driver->engine, i)) ==
+               REDLOCK__FAILURE_NONE;
+    return vote != REDLOCK_VOTE_ERROR && vote != REDLOCK_VOTE_TIMEOUT &&
+           vote != REDLOCK_VOTE_INELIGIBLE;
+}
+
+/* Return the time until node i can vote, which is positive only if it is temporarily ineligible. */
+static int64_t quarantine_ms(const struct redlock__driver *driver, uint32_t i, redlock_vote vote)
+{
+    redlock_node_health health;
+
+    if (vote != REDLOCK_VOTE_INELIGIBLE)
+        return 0;
+    redlock__engine_health(driver->engine, i, &health, driver->now_ns);
+    return health.can_vote_in_ms;
 }
 
 /* Explain a missed quorum. Return QUARANTINED if nodes that temporarily may not vote, as after a
  * restart, would complete it. Return ERR_AUTH if nodes that failed authentication are also needed
  * and would suffice, and NO_QUORUM otherwise. */
-static int classify_no_quorum(const struct redlock__outcome *outcome)
+static int classify_no_quorum(const struct redlock__driver *driver,
+                              const struct redlock__outcome *outcome)
 {
     uint32_t healthy = 0, quarantined = 0, unauthenticated = 0;
+    uint32_t quorum = redlock__engine_quorum(driver->engine);
 
     for (uint32_t i = 0; i < outcome->node_count; i++) {
-        const struct redlock__node_outcome *node = &outcome->nodes[i];
+        redlock_vote vote = outcome->nodes[i].vote;
 
-        if (node->auth_failed)
+        if (vote == REDLOCK_VOTE_DOWN && redlock__engine_auth_failed(driver->engine, i))
             unauthenticated++;
-        else if (node->quarantine_ms > 0)
+        else if (quarantine_ms(driver, i, vote) > 0)
             quarantined++;
-        else if (may_be_healthy(node))
+        else if (may_be_healthy(driver, i, vote))
             healthy++;
     }
-    if (quarantined > 0 && healthy + quarantined >= outcome->quorum)
+    if (quarantined > 0 && healthy + quarantined >= quorum)
         return REDLOCK_QUARANTINED;
-    if (unauthenticated > 0 && healthy + quarantined + unauthenticated >= outcome->quorum)
+    if (unauthenticated > 0 && healthy + quarantined + unauthenticated >= quorum)
         return REDLOCK_ERR_AUTH;
     return REDLOCK_NO_QUORUM;
 }
 
-/* Return the cause of a lock operation's result: BUSY for a waiting acquire that timed out behind
- * another lock of this client; QUARANTINED, ERR_AUTH or NO_QUORUM for another timeout or a missed
- * quorum; or else the result itself. */
-static int find_cause(const struct redlock__outcome *outcome)
+/* Return the most specific cause of an operation's result. */
+static int find_cause(const struct redlock__driver *driver, const struct redlock__outcome *outcome)
 {
     if (outcome->code == REDLOCK_TIMED_OUT && outcome->waited)
         return REDLOCK_BUSY; /* It made no attempt, being queued behind a lock of this client. */
     if (outcome->code == REDLOCK_NO_QUORUM || outcome->code == REDLOCK_TIMED_OUT)
-        return classify_no_quorum(outcome);
+        return classify_no_quorum(driver, outcome);
     return outcome->code;
 }
 
@@ -81,30 +86,29 @@ static bool wait_timed_out(const struct redlock__outcome *outcome)
            (code == REDLOCK_BUSY || code == REDLOCK_NO_QUORUM || code == REDLOCK_EXPIRED);
 }
 
-/* Return the longest time until a temporarily excluded node, such as a restarted one, may vote
- * again, or 0 if there is none. */
-static int64_t longest_quarantine_ms(const struct redlock__outcome *outcome)
+/* Return the time until all temporarily ineligible nodes can vote. */
+static int64_t longest_quarantine_ms(const struct redlock__driver *driver,
+                                     const struct redlock__outcome *outcome)
 {
     int64_t longest_ms = 0;
 
     for (uint32_t i = 0; i < outcome->node_count; i++)
-        if (outcome->nodes[i].quarantine_ms > longest_ms)
-            longest_ms = outcome->nodes[i].quarantine_ms;
+        longest_ms = redlock__max(longest_ms, quarantine_ms(driver, i, outcome->nodes[i].vote));
     return longest_ms;
 }
 
-/* Append the required quorum, the retry time or a remedy to the error message if `cause` is
- * NO_QUORUM, QUARANTINED or ERR_AUTH. */
-static void append_advice(const struct redlock__outcome *outcome, int cause, redlock_error *error)
+/* Append the required quorum, the retry time or a remedy to the error message. */
+static void append_advice(const struct redlock__driver *driver,
+                          const struct redlock__outcome *outcome, int cause, redlock_error *error)
 {
     switch (cause) {
     case REDLOCK_NO_QUORUM:
-        redlock__error_append(error, " (%" PRIu32 " of %" PRIu32 " required)", outcome->quorum,
-                              outcome->node_count);
+        redlock__error_append(error, " (%" PRIu32 " of %" PRIu32 " required)",
+                              redlock__engine_quorum(driver->engine), outcome->node_count);
         break;
     case REDLOCK_QUARANTINED:
         redlock__error_append(error, ". Retry with this client in %" PRId64 " ms",
-                              longest_quarantine_ms(outcome));
+                              longest_quarantine_ms(driver, outcome));
         if (outcome->acquiring)
             redlock__error_append(error, ", or set a longer wait_ms");
         break;
@@ -130,25 +134,23 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
     const char *separator = ". Nodes: ";
 
     for (uint32_t i = 0; i < outcome->node_count; i++) {
-        const redlock_node_result *node = &outcome->nodes[i].result;
+        const redlock_node_result *node = &outcome->nodes[i];
 
         if (node->vote == REDLOCK_VOTE_NONE || node->vote == REDLOCK_VOTE_SKIPPED ||
             node->vote == REDLOCK_VOTE_OURS)
             continue;
         redlock__error_append(error, "%s%s", separator, node->address);
         separator = ", ";
-        if (i + 1 == outcome->node_count || !have_same_reason(node, &outcome->nodes[i + 1].result))
+        if (i + 1 == outcome->node_count || !have_same_reason(node, &outcome->nodes[i + 1]))
             redlock__error_append(
                 error, " (%s)", node->text[0] != '\0' ? node->text : redlock_vote_name(node->vote));
     }
 }
 
-/* Return a lock operation's code for the application: TIMED_OUT if its wait ran out, or else the
- * most specific cause, such as ERR_AUTH for NO_QUORUM. Fill `error`, which may be NULL, with the
- * cause, a message with advice and the per-node results. */
-static int report_outcome(const struct redlock__outcome *outcome, redlock_error *error)
+int redlock__report_locked(const struct redlock__driver *driver,
+                           const struct redlock__outcome *outcome, redlock_error *error)
 {
-    int cause = find_cause(outcome);
+    int cause = find_cause(driver, outcome);
     int code = wait_timed_out(outcome) ? REDLOCK_TIMED_OUT : cause;
 
     if (error == NULL)
@@ -157,48 +159,22 @@ static int report_outcome(const struct redlock__outcome *outcome, redlock_error 
     error->cause = cause;
     if (cause != code)
         redlock__error_append(error, ": %s", redlock_strerror(cause));
-    append_advice(outcome, cause, error);
+    append_advice(driver, outcome, cause, error);
     if (code != REDLOCK_OK)
         append_nodes(outcome, error);
     for (uint32_t i = 0; i < outcome->node_count; i++)
-        redlock__error_add_node(error, &outcome->nodes[i].result);
+        redlock__error_add_node(error, &outcome->nodes[i]);
     return code;
-}
-
-int redlock__report_locked(const struct redlock__driver *driver,
-                           const struct redlock__settings *settings,
-                           struct redlock__outcome outcome, const redlock_node_result *results,
-                           redlock_error *error)
-{
-    struct redlock__node_outcome nodes[REDLOCK_MAX_NODES];
-
-    for (uint32_t i = 0; i < settings->node_count; i++) {
-        const struct redlock__conn *conn = redlock__engine_conn(driver->engine, i);
-
-        nodes[i] = (struct redlock__node_outcome){
-            .result = results[i],
-            .connecting = redlock__conn_last_failure(conn) == REDLOCK__FAILURE_NONE,
-            .auth_failed = results[i].vote == REDLOCK_VOTE_DOWN &&
-                           redlock__engine_auth_failed(driver->engine, i)};
-        if (results[i].vote == REDLOCK_VOTE_INELIGIBLE) {
-            redlock_node_health health;
-
-            redlock__engine_health(driver->engine, i, &health, driver->now_ns);
-            nodes[i].quarantine_ms = health.can_vote_in_ms;
-        }
-    }
-    outcome.quorum = redlock__engine_quorum(driver->engine);
-    outcome.nodes = nodes;
-    outcome.node_count = settings->node_count;
-    return report_outcome(&outcome, error);
 }
 
 int redlock__report_nodes(const struct redlock__driver *driver,
                           const struct redlock__settings *settings, redlock_node_result *nodes,
                           int rc, redlock_error *error)
 {
+    struct redlock__outcome outcome = {
+        .code = rc, .node_count = settings->node_count, .nodes = nodes};
+
     for (uint32_t i = 0; i < settings->node_count; i++)
         memcpy(nodes[i].address, settings->endpoints[i].address, sizeof nodes[i].address);
-    return redlock__report_locked(driver, settings, (struct redlock__outcome){.code = rc}, nodes,
-                                  error);
+    return redlock__report_locked(driver, &outcome, error);
 }

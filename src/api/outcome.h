@@ -14,35 +14,23 @@
 #include "config/options.h"
 #include "redlock_monitor.h"
 
-struct redlock__node_outcome {
-    redlock_node_result result;
-    int64_t quarantine_ms; /* time until the node can vote, if positive */
-    bool connecting;       /* its first connection attempt has not finished */
-    bool auth_failed;      /* it is down because it rejected the credentials */
-};
-
 struct redlock__outcome {
     int code;       /* the engine's result */
     bool acquiring; /* the operation was an acquire */
     bool waited;    /* the operation was an acquire with a wait */
-    uint32_t quorum;
     uint32_t node_count;
-    const struct redlock__node_outcome *nodes;
+    const redlock_node_result *nodes;
 };
 
 /* Explain in `error` that a client with external_loop cannot block. Return ERR_STATE. */
 int redlock__fail_blocking(redlock_error *error);
 
-/* Refine an operation's result code (for example NO_QUORUM to ERR_AUTH) from the per-node `results`
- * and the nodes' current state, and return it. Fill `error`, which may be NULL, with the message
- * and per-node results. */
+/* Return an operation's code for the application: TIMED_OUT if its wait ran out, or else the most
+ * specific cause. Fill `error`, which may be NULL, with a message and the per-node results. */
 int redlock__report_locked(const struct redlock__driver *driver,
-                           const struct redlock__settings *settings,
-                           struct redlock__outcome outcome, const redlock_node_result *results,
-                           redlock_error *error);
+                           const struct redlock__outcome *outcome, redlock_error *error);
 
-/* Add the addresses to the per-node results `nodes`, and fill `error` from them. Return `rc` or a
- * more specific code, such as ERR_AUTH for NO_QUORUM. The client's mutex must be held. */
+/* Add the addresses to `nodes`, then report as above. The client's mutex must be held. */
 int redlock__report_nodes(const struct redlock__driver *driver,
                           const struct redlock__settings *settings, redlock_node_result *nodes,
                           int rc, redlock_error *error);
