@@ -140,7 +140,6 @@ add_library(redlock_objects OBJECT
     src/proto/scan.c
     src/proto/server_info.c
     src/proto/value.c
-    src/util/alarm.c
     src/util/error.c
     src/util/log.c
     src/util/timers.c

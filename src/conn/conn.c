@@ -14,13 +14,10 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdarg.h>
-#include <stdbool.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "conn/pending.h"
 #include "proto/reader.h"
 #include "util/arith.h"
 #include "util/random.h"
@@ -127,8 +124,7 @@ void redlock__conn_sent(struct redlock__conn *conn, size_t len)
 
 /* ---- handshake ---------------------------------------------------------- */
 
-/* Queue a handshake command. If the node is a proxy that lacks the command, record it as skipped
- * instead. Return false if out of memory. */
+/* Queue a handshake command, unless a proxy lacks it. Return false if out of memory. */
 static bool queue_handshake_command(struct redlock__conn *conn, enum redlock__command command,
                                     const struct redlock__args *args, int64_t now_ns)
 {
@@ -163,8 +159,7 @@ static bool needs_query(const struct redlock__conn_config *config, enum redlock_
     return !config->skip_server_info && !(command == REDLOCK__CMD_READ_KEY && config->strict);
 }
 
-/* Queue AUTH, SELECT, CLIENT SETNAME and the server info queries, as configured. Return false if
- * out of memory. */
+/* Queue the whole handshake. Return false if out of memory. */
 static bool send_handshake(struct redlock__conn *conn, int64_t now_ns)
 {
     const struct redlock__conn_config *config = &conn->config;
@@ -187,9 +182,8 @@ static bool send_handshake(struct redlock__conn *conn, int64_t now_ns)
     return true;
 }
 
-/* Dequeue the oldest handshake command and record the server info or error in its reply. Return
- * false if the handshake has failed, with the reason in decoded->text. An unsupported SELECT fails
- * only at the last reply, and only if the server is not a cluster node or Sentinel. */
+/* Dequeue the oldest handshake command and record its reply. Return false if the handshake has
+ * failed, with the reason in decoded->text. */
 static bool read_handshake_reply(struct redlock__conn *conn, const struct redisReply *reply,
                                  int64_t now_ns, struct redlock__reply *decoded)
 {
@@ -238,8 +232,7 @@ static int64_t connect_deadline(const struct redlock__conn *conn)
     return redlock__add_saturating(conn->connecting_since_ns, conn->config.connect_timeout_ns);
 }
 
-/* Return when to close the connection if no more bytes arrive, or REDLOCK__NEVER if no request
- * is pending. */
+/* Return when to close the connection if no more bytes arrive. */
 static int64_t read_deadline(const struct redlock__conn *conn)
 {
     if (count_pending(conn) == 0)
@@ -255,12 +248,10 @@ static int64_t failover_deadline(const struct redlock__conn *conn)
 {
     if (conn->info.replica_reason[0] == '\0')
         return REDLOCK__NEVER;
-    return redlock__add_saturating(conn->ready_since_ns, REDLOCK__REPLICA_RETRY_MS * REDLOCK__MS);
+    return redlock__after_ms(conn->ready_since_ns, REDLOCK__REPLICA_RETRY_MS);
 }
 
-/* Return the connection's next deadline: the reconnect time while DOWN, the connect or DNS timeout
- * until READY, and then the earliest request timeout, read timeout or time to disconnect from a
- * server that is a replica. */
+/* Return the earliest deadline of the connection's current phase. */
 static int64_t next_deadline(const struct redlock__conn *conn)
 {
     if (conn->phase == REDLOCK__CONN_DOWN)
@@ -271,8 +262,7 @@ static int64_t next_deadline(const struct redlock__conn *conn)
                         redlock__min(read_deadline(conn), failover_deadline(conn)));
 }
 
-/* Store the connection's next deadline, and lower the deadline shared by all of the client's
- * connections if that is later. */
+/* Store the connection's next deadline, and lower the client's shared deadline to it. */
 static void set_deadline(struct redlock__conn *conn, int64_t deadline_ns)
 {
     conn->deadline_ns = deadline_ns;
@@ -282,18 +272,6 @@ static void set_deadline(struct redlock__conn *conn, int64_t deadline_ns)
 }
 
 /* ---- phases ------------------------------------------------------------- */
-
-/* Set the node's bit in the shared ready mask if the connection is READY, or else clear it. */
-static void update_ready_mask(struct redlock__conn *conn)
-{
-    struct redlock__conn_summary *summary = conn->config.summary;
-
-    if (summary == NULL)
-        return;
-    summary->ready &= ~conn->config.node_bit;
-    if (conn->phase == REDLOCK__CONN_READY)
-        summary->ready |= conn->config.node_bit;
-}
 
 /* Return `backoff_ms` in nanoseconds, randomized by up to 25% either way so that clients do not
  * reconnect in step. */
@@ -305,8 +283,7 @@ static int64_t add_jitter(struct redlock__conn *conn, int64_t backoff_ms)
     return backoff_ns - backoff_ns / 4 + (int64_t)jitter_ns;
 }
 
-/* Schedule the next connection attempt after the backoff with jitter, and double the backoff up to
- * its cap. A connection that was READY for at least the cap resets the backoff and reconnects at
+/* Schedule the next connect and double the backoff. A connection that was stable retries at
  * once. */
 static void schedule_retry(struct redlock__conn *conn, int64_t now_ns)
 {
@@ -320,10 +297,11 @@ static void schedule_retry(struct redlock__conn *conn, int64_t now_ns)
                                     REDLOCK__BACKOFF_CAP_MS);
 }
 
-/* Move the connection to the phase `next`, initialize its state, and update the ready mask and the
- * deadline. Entering DOWN schedules a reconnect. Every phase change goes through this function. */
+/* Move to the phase `next`. Every phase change goes through this function. */
 static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase next, int64_t now_ns)
 {
+    struct redlock__conn_summary *summary = conn->config.summary;
+
     assert(next == REDLOCK__CONN_DOWN ? conn->phase != next : conn->phase + 1 == next);
     assert(conn->handshake_pending == 0 && count_pending(conn) == 0);
     switch (next) {
@@ -350,18 +328,21 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
     }
     conn->phase = next;
     conn->phase_changes++;
-    update_ready_mask(conn);
+    if (summary != NULL && next == REDLOCK__CONN_READY)
+        summary->ready |= conn->config.node_bit;
+    else if (summary != NULL)
+        summary->ready &= ~conn->config.node_bit;
     set_deadline(conn, next_deadline(conn));
 }
 
-/* Mark all pending requests as dropped, to be reported as events later, and record which were sent.
- * Cancel their timeouts and discard the handshake commands. Return true if a request that sets a
- * lock key was at least partly sent, and so may still reach the server. */
+/* Mark the pending requests as dropped, and discard the handshake commands. Return true if a
+ * request that sets a lock key was at least partly sent, and so may still reach the server. */
 static bool drop_requests(struct redlock__conn *conn)
 {
     bool set_in_flight = false;
-    conn->queue.count -=
-        conn->handshake_pending; /* handshake commands are always the newest entries */
+
+    /* Handshake commands are always the newest entries. */
+    conn->queue.count -= conn->handshake_pending;
     conn->handshake_pending = 0;
     for (uint32_t i = conn->dropped; i < conn->queue.count; i++) {
         struct redlock__pending *request = redlock__pending_at(&conn->queue, i);
@@ -377,9 +358,7 @@ static bool drop_requests(struct redlock__conn *conn)
     return set_in_flight;
 }
 
-/* Move to DOWN with a formatted reason. Drop the pending requests and buffered bytes, ask the
- * socket layer to close the socket (with a reset if a SET may be in flight), and schedule a
- * reconnect. */
+/* Move to DOWN with a formatted reason, and ask the driver to close the socket. */
 __attribute__((format(printf, 3, 4))) static void
 fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, ...)
 {
@@ -412,19 +391,6 @@ static void fail_with_server_error(struct redlock__conn *conn, struct redlock__r
         conn->last_failure = REDLOCK__FAILURE_AUTH;
 }
 
-/* Process one handshake reply. Fail the connection on a fatal error, or enter READY after the
- * last reply. */
-static void handle_handshake_reply(struct redlock__conn *conn, const struct redisReply *reply,
-                                   int64_t now_ns)
-{
-    struct redlock__reply decoded;
-
-    if (!read_handshake_reply(conn, reply, now_ns, &decoded))
-        fail_with_server_error(conn, &decoded, now_ns);
-    else if (conn->handshake_pending == 0)
-        enter_phase(conn, REDLOCK__CONN_READY, now_ns);
-}
-
 /* ---- replies ------------------------------------------------------------ */
 
 /* Fail the connection after an unsolicited reply or NOAUTH. An error reply becomes the reason:
@@ -440,12 +406,6 @@ static void fail_on_unexpected_reply(struct redlock__conn *conn, const redisRepl
         fail_connection(conn, now_ns, "protocol error: unsolicited reply");
 }
 
-/* Return true if `reply` is a NOAUTH error, so the client must authenticate again. */
-static bool requires_login(const redisReply *reply)
-{
-    return reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOAUTH", 6) == 0;
-}
-
 /* Return the reply to the oldest request, which the caller frees, or NULL if none is complete. A
  * malformed reply, an unsolicited reply or NOAUTH fails the connection and also returns NULL. */
 static redisReply *next_reply(struct redlock__conn *conn, int64_t now_ns)
@@ -459,7 +419,7 @@ static redisReply *next_reply(struct redlock__conn *conn, int64_t now_ns)
         fail_connection(conn, now_ns, "%s", error);
     if (reply == NULL)
         return NULL;
-    if (!expected || requires_login(reply)) {
+    if (!expected || (reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOAUTH", 6) == 0)) {
         fail_on_unexpected_reply(conn, reply, now_ns);
         freeReplyObject(reply);
         return NULL;
@@ -467,21 +427,24 @@ static redisReply *next_reply(struct redlock__conn *conn, int64_t now_ns)
     return reply;
 }
 
-/* Process the buffered handshake replies, which may make the connection READY or fail it. Do
- * nothing until the requests dropped by the previous connection have been reported. */
+/* Process the buffered handshake replies, once the previous connection's drops are reported. */
 static void process_handshake(struct redlock__conn *conn, int64_t now_ns)
 {
     while (conn->phase == REDLOCK__CONN_HANDSHAKE && conn->dropped == 0) {
         redisReply *reply = next_reply(conn, now_ns);
+        struct redlock__reply decoded;
+
         if (reply == NULL)
             return;
-        handle_handshake_reply(conn, reply, now_ns);
+        if (!read_handshake_reply(conn, reply, now_ns, &decoded))
+            fail_with_server_error(conn, &decoded, now_ns);
+        else if (conn->handshake_pending == 0)
+            enter_phase(conn, REDLOCK__CONN_READY, now_ns);
         freeReplyObject(reply);
     }
 }
 
-/* Decode the reply to `request`, record any server info in it, and take ownership of the reply. If
- * the server turns out to be a replica, schedule a disconnect. */
+/* Decode the reply to `request`, record any server info in it, and take ownership of it. */
 static void consume_reply(struct redlock__conn *conn, const struct redlock__pending *request,
                           redisReply *reply, int64_t now_ns, struct redlock__reply *decoded)
 {
@@ -498,10 +461,8 @@ static void consume_reply(struct redlock__conn *conn, const struct redlock__pend
         freeReplyObject(reply);
 }
 
-/* Dequeue the oldest request and fill `event` with its reply, marked LATE if it had timed out.
- * Return false if the connection is not READY or has no complete reply. A protocol error or NOAUTH
- * fails the connection. Server info in the reply is cached, and finding a replica schedules a
- * disconnect. */
+/* Dequeue the oldest request and fill `event` with its reply. Return false if there is no complete
+ * reply, or if parsing fails the connection. */
 static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
                        struct redlock__conn_event *event)
 {
@@ -545,8 +506,7 @@ static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event 
     return true;
 }
 
-/* Dequeue the oldest request left over from a failed connection and fill a DROPPED event. Return
- * false if there is none. */
+/* Dequeue the oldest dropped request and fill a DROPPED event. Return false if there is none. */
 static bool pull_dropped(struct redlock__conn *conn, struct redlock__conn_event *event)
 {
     if (conn->dropped == 0)
@@ -688,8 +648,7 @@ bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
 
 void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns)
 {
-    int64_t since_ns = redlock__add_saturating(conn->connecting_since_ns,
-                                               REDLOCK__RECONNECT_INTERVAL_MS * REDLOCK__MS);
+    int64_t since_ns = redlock__after_ms(conn->connecting_since_ns, REDLOCK__RECONNECT_INTERVAL_MS);
     if (conn->phase == REDLOCK__CONN_DOWN && now_ns > since_ns) {
         conn->retry_ns = redlock__min(conn->retry_ns, now_ns);
         set_deadline(conn, conn->retry_ns);

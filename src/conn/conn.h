@@ -97,18 +97,14 @@ struct redlock__conn_event {
 
 struct redlock__conn;
 
-/* Create a connection that is DOWN and due to connect, and lower the shared deadline accordingly.
- * `config` is copied, but the strings and summary that it points to are borrowed. The caller frees
- * the result with redlock__conn_free(). Return NULL if out of memory. */
+/* Create a connection that is DOWN and due to connect. Return NULL if out of memory. */
 struct redlock__conn *redlock__conn_new(const struct redlock__conn_config *config);
 
-/* Free a connection, which may be NULL, without closing its socket. Pending requests produce no
- * events. */
+/* Free a connection, which may be NULL, without closing its socket or producing events. */
 void redlock__conn_free(struct redlock__conn *conn);
 
 /* --- for the engine --- */
 
-/* Return the connection's phase: DOWN, CONNECTING, HANDSHAKE or READY. */
 enum redlock__conn_phase redlock__conn_phase(const struct redlock__conn *conn);
 
 /* Return the number of phase changes so far, which lets a caller detect a reconnect. */
@@ -117,7 +113,6 @@ uint32_t redlock__conn_phase_changes(const struct redlock__conn *conn);
 /* Return the node's address without credentials. The connection owns the string. */
 const char *redlock__conn_address(const struct redlock__conn *conn);
 
-/* Return the kind of the last failure. */
 enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn *conn);
 
 /* Return the reason for the last failure, or "". The connection owns the string. */
@@ -134,6 +129,7 @@ uint64_t redlock__conn_connects(const struct redlock__conn *conn);
 
 /* Return how many times the connection has gone from READY to DOWN. */
 uint64_t redlock__conn_disconnects(const struct redlock__conn *conn);
+
 /* Return the server info. Each handshake starts it afresh, and later queries update it. The
  * connection owns the struct. */
 const struct redlock__server_info *redlock__conn_server_info(const struct redlock__conn *conn);
@@ -182,16 +178,13 @@ void redlock__conn_shut_down(struct redlock__conn *conn, int64_t now_ns);
  * does not cancel its request's deadline. */
 int64_t redlock__conn_next_deadline(const struct redlock__conn *conn);
 
-/* Process buffered handshake replies, expire the DNS lookup timer if due, and make overdue requests
- * available as TIMEOUT events. Fail the connection after a connect or read timeout, or when it is
- * due to reconnect because the server is a replica. */
+/* Make the overdue requests available as TIMEOUT events, and fail the connection if it is due. */
 void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns);
 
 /* --- for the driver --- */
 
-/* Return the next socket operation to perform: CONNECT, CLOSE, ABORT (close with a reset) or NONE.
- * Each task is returned once, and a close precedes the next CONNECT. Taking CONNECT moves the
- * connection to CONNECTING and starts the connect timeout. */
+/* Return the next socket operation, once. A close precedes the next CONNECT. Taking CONNECT moves
+ * the connection to CONNECTING and starts the connect timeout. */
 enum redlock__conn_task redlock__conn_take_task(struct redlock__conn *conn, int64_t now_ns);
 
 /* Return true if the connection's socket must be closed or a connection attempt is due. */
@@ -208,22 +201,18 @@ bool redlock__conn_lookup_is_overdue(const struct redlock__conn *conn);
 /* Record that the TLS handshake has begun, so that a connect timeout can name that step. */
 void redlock__conn_tls_started(struct redlock__conn *conn);
 
-/* Report that the socket is open, clear the cached server info and queue the handshake. Fail the
- * connection if out of memory. Do nothing unless CONNECTING. */
+/* Report that the socket is open, which starts the handshake. Do nothing unless CONNECTING. */
 void redlock__conn_connected(struct redlock__conn *conn, int64_t now_ns);
 
-/* Report a lookup or socket failure with the reason `text`. Buffered handshake replies are
- * processed first, and a server error in them may precede or replace `text`. Drop the pending
- * requests, ask for the socket to be closed, move to DOWN and schedule a reconnect with backoff. Do
- * nothing if already DOWN. */
+/* Report a lookup or socket failure, unless the connection is DOWN. A server error in the buffered
+ * handshake replies may precede or replace the reason `text`. */
 void redlock__conn_fail(struct redlock__conn *conn, const char *text, int64_t now_ns);
 
 /* Return the unsent bytes; *len may be 0. The pointer is valid until the connection is next
  * modified. Report progress with redlock__conn_sent(). */
 const char *redlock__conn_output(const struct redlock__conn *conn, size_t *len);
 
-/* Remove the first `len` bytes from the output after they have been written to the socket. This
- * invalidates the pointer from redlock__conn_output(). */
+/* Remove the first `len` bytes from the output, after they have been written to the socket. */
 void redlock__conn_sent(struct redlock__conn *conn, size_t len);
 
 /* Buffer received bytes for redlock__conn_pull() to parse, and restart the read timeout. Fail the

@@ -26,7 +26,7 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
         *config = configs[i];
         config->strict = strict;
         config->summary = &conns->summary;
-        config->node_bit = UINT32_C(1) << i;
+        config->node_bit = redlock__node_bit(i);
         conns->slots[i] = redlock__conn_new(config);
         if (conns->slots[i] == NULL)
             return false;
@@ -44,8 +44,7 @@ void redlock__conn_set_destroy(struct redlock__conn_set *conns)
     free(conns->configs);
 }
 
-/* Discard the events of a closing auxiliary (BLPOP or WAIT) connection, and free it once the socket
- * layer has taken the request to close it. Do nothing for any other connection. */
+/* Discard the events of a closing connection, and free it once the driver has closed it. */
 static void reap_if_closed(struct redlock__aux_conn *aux, int64_t now_ns)
 {
     struct redlock__conn_event event;
@@ -106,24 +105,18 @@ const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
                                                                 : "no connection yet";
 }
 
-/* Return the configured per-node timeout, or by default TTL / 20 clamped to 20..500 ms. */
-static int64_t node_timeout_ms(const struct redlock__conn_set *conns, int64_t ttl_ms)
-{
-    if (conns->node_timeout_ms > 0)
-        return conns->node_timeout_ms;
-    return redlock__min(redlock__max(ttl_ms / 20, 20), 500);
-}
-
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns)
 {
-    return redlock__add_saturating(now_ns, redlock__ms_to_ns(node_timeout_ms(conns, ttl_ms)));
+    if (conns->node_timeout_ms > 0)
+        return redlock__after_ms(now_ns, conns->node_timeout_ms);
+    return redlock__after_ms(now_ns, redlock__min(redlock__max(ttl_ms / 20, 20), 500));
 }
 
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i)
 {
     if (i < conns->node_count)
-        conns->readable |= UINT32_C(1) << i;
+        conns->readable |= redlock__node_bit(i);
 }
 
 bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns)
@@ -153,18 +146,6 @@ bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t 
     return due;
 }
 
-/* Mark node `i` as slow after a timeout, and clear the mark after a timely reply. */
-static void track_slow_node(struct redlock__conn_set *conns, uint32_t i,
-                            enum redlock__conn_result result)
-{
-    uint32_t bit = UINT32_C(1) << i;
-
-    if (result == REDLOCK__RESULT_TIMEOUT)
-        conns->slow_nodes |= bit;
-    else if (result == REDLOCK__RESULT_REPLY)
-        conns->slow_nodes &= ~bit;
-}
-
 bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns,
                             struct redlock__conn_event *event)
 {
@@ -173,7 +154,10 @@ bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t
     assert(conns->pending > 0);
     conns->pending -= event->result != REDLOCK__RESULT_TIMEOUT;
     conns->late_replies += event->result == REDLOCK__RESULT_LATE;
-    track_slow_node(conns, i, event->result);
+    if (event->result == REDLOCK__RESULT_TIMEOUT)
+        conns->slow_nodes |= redlock__node_bit(i);
+    else if (event->result == REDLOCK__RESULT_REPLY)
+        conns->slow_nodes &= ~redlock__node_bit(i);
     return true;
 }
 

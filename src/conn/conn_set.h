@@ -82,32 +82,26 @@ const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns);
 
-/* Flag the main connection of node `i` as possibly having events to pull. Ignore higher indexes,
- * which are BLPOP or WAIT connections that their owners poll. */
+/* Note that slot `i` may have events. Auxiliary slots are ignored, because their owners poll
+ * them. */
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i);
 
-/* Return true if any auxiliary (BLPOP or WAIT) connection is open or closing. */
+/* Return true if any auxiliary connection is open or closing. */
 bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns);
 
-/* Handle the timeouts of every connection that is due, and recompute the shared deadline. Overdue
- * requests become events, and a connect or read timeout fails the connection. Return true if any
- * connection was due. */
+/* Call redlock__conn_handle_deadline() on each connection that is due. Return true if any was. */
 bool redlock__conn_set_handle_deadline(struct redlock__conn_set *conns, int64_t now_ns);
 
-/* Fill `event` with the next reply, timeout or dropped request of node `i`'s main connection, and
- * update the counters and the mask of nodes that are timing out. Return false if there is no event.
- * Parsing the input may also complete the handshake or fail the connection. */
+/* Call redlock__conn_pull() on node `i`'s main connection, and update the counters. */
 bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns,
                             struct redlock__conn_event *event);
 
-/* Use these borrowed credentials for all future handshakes with node `i`, on its main and auxiliary
- * connections. Connections that are READY stay open, and those in a handshake reconnect. Skip the
- * main connection's backoff unless it has just tried to connect. */
+/* Call redlock__conn_set_credentials() on every connection to node `i`, and reconnect if it is
+ * DOWN. */
 void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t i,
                                        const char *user, const char *password, int64_t now_ns);
 
-/* Discard the events of closing auxiliary (BLPOP or WAIT) connections. Free each one, and release
- * its slot, once the socket layer has taken the request to close it. */
+/* Free the closing auxiliary connections whose sockets the driver has closed. */
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns);
 
 /* Start an auxiliary connection to `node`, for blocking commands. If `votes` is true, its handshake
@@ -117,14 +111,11 @@ void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
 struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
                                                      bool votes, int64_t extra_timeout_ns);
 
-/* Start closing an auxiliary (BLPOP or WAIT) connection and abandon its requests. It is freed
- * later, but the caller must not use `aux` again. */
+/* Start closing an auxiliary connection and abandon its requests. `aux` must not be used again. */
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns);
 
-/* Encode and queue a request on an auxiliary (BLPOP or WAIT) connection, and flag all connections
- * for the socket layer to check. Return false if it is not READY, memory runs out or its queue is
- * full. A full queue also fails the connection. */
+/* Encode a request, and call redlock__conn_request() on an auxiliary connection. */
 bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                    const struct redlock__tag *tag, const struct redlock__args *args,
                                    int64_t deadline_ns, int64_t now_ns);

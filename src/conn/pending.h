@@ -61,27 +61,23 @@ void redlock__pending_init(struct redlock__pending_queue *queue);
 /* Free the queue's memory and leave it empty. */
 void redlock__pending_destroy(struct redlock__pending_queue *queue);
 
-/* Return the entry at index `i`, where 0 is the oldest. Growing the queue invalidates the
- * pointer. */
+/* Return entry `i`, where 0 is the oldest. Growing the queue invalidates the pointer. */
 static inline struct redlock__pending *
 redlock__pending_at(const struct redlock__pending_queue *queue, uint32_t i)
 {
     return &queue->entries[(queue->head + i) & (queue->capacity - 1)];
 }
 
-/* Double the request queue's capacity, or allocate its first entries. This invalidates pointers to
- * entries. Return false, changing nothing, if out of memory. */
+/* Double the capacity. Return false, changing nothing, if out of memory. */
 bool redlock__pending_grow(struct redlock__pending_queue *queue);
 
-/* Make room for one more request in the queue, which may invalidate pointers to entries. Return
- * false if out of memory. */
+/* Make room for one more request. Return false if out of memory. */
 static inline bool redlock__pending_reserve(struct redlock__pending_queue *queue)
 {
     return queue->count < queue->capacity || redlock__pending_grow(queue);
 }
 
-/* Append a request with this deadline, update the queue's earliest deadline and return the entry.
- * Room must have been reserved. The caller sets the tag, queued_ns and offset. */
+/* Append and return an entry in the reserved room. The caller sets tag, queued_ns and offset. */
 static inline struct redlock__pending *redlock__pending_push(struct redlock__pending_queue *queue,
                                                              int64_t deadline_ns)
 {
@@ -106,8 +102,7 @@ static inline void redlock__pending_pop(struct redlock__pending_queue *queue)
     queue->count--;
 }
 
-/* Clear the request queue's earliest deadline and stop any scan for overdue requests, after the
- * connection has failed. */
+/* Cancel all timeouts, after the connection has failed. */
 void redlock__pending_disarm(struct redlock__pending_queue *queue);
 
 /* Return the next request that is due at `now_ns` and mark it as timed out, or return NULL if

@@ -84,11 +84,11 @@ int64_t redlock__fence_choose(const int64_t *proposals, uint32_t granted, uint32
     int64_t token = 0;
 
     for (uint32_t i = 0; granted >> i != 0; i++)
-        if ((granted >> i & 1) != 0)
+        if (redlock__has_node(granted, i))
             token = redlock__max(token, proposals[i]);
     *committed = 0;
     for (uint32_t i = 0; granted >> i != 0; i++)
-        if ((granted >> i & 1) != 0 && proposals[i] == token)
-            *committed |= UINT32_C(1) << i;
+        if (redlock__has_node(granted, i) && proposals[i] == token)
+            *committed |= redlock__node_bit(i);
     return token;
 }

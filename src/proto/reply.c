@@ -41,21 +41,15 @@ void redlock__redact(char *text, size_t size, const char *secret)
     }
 }
 
-/* Return true if `text` starts with one of the `count` prefixes. */
-static bool has_any_prefix(const char *text, const char *const prefixes[], size_t count)
+static bool starts_with(const char *text, const char *prefix)
 {
-    for (size_t i = 0; i < count; i++)
-        if (strncmp(text, prefixes[i], strlen(prefixes[i])) == 0)
-            return true;
-    return false;
+    return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
 bool redlock__error_rejects_command(const char *text)
 {
-    static const char *const prefixes[] = {"ERR unknown command", "ERR syntax error",
-                                           "ERR The user executing the script"};
-
-    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]) ||
+    return starts_with(text, "ERR unknown command") || starts_with(text, "ERR syntax error") ||
+           starts_with(text, "ERR The user executing the script") ||
            (redlock__error_is_acl(text) && strstr(text, " to run the ") != NULL);
 }
 
@@ -66,31 +60,28 @@ bool redlock__error_is_permanent(const char *text)
 
 bool redlock__error_is_transient(const char *text)
 {
-    static const char *const prefixes[] = {"BUSY ",       "LOADING ",  "MISCONF ", "MASTERDOWN ",
-                                           "NOREPLICAS ", "READONLY ", "OOM "};
-
-    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
+    return starts_with(text, "BUSY ") || starts_with(text, "LOADING ") ||
+           starts_with(text, "MISCONF ") || starts_with(text, "MASTERDOWN ") ||
+           starts_with(text, "NOREPLICAS ") || starts_with(text, "READONLY ") ||
+           starts_with(text, "OOM ");
 }
 
 bool redlock__error_is_auth(const char *text)
 {
-    static const char *const prefixes[] = {"NOAUTH", "WRONGPASS", "ERR AUTH",
-                                           "ERR invalid password", "ERR Client sent AUTH"};
-
-    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
+    return starts_with(text, "NOAUTH") || starts_with(text, "WRONGPASS") ||
+           starts_with(text, "ERR AUTH") || starts_with(text, "ERR invalid password") ||
+           starts_with(text, "ERR Client sent AUTH");
 }
 
 bool redlock__error_is_wrong_type(const char *text)
 {
-    return strncmp(text, "WRONGTYPE ", strlen("WRONGTYPE ")) == 0;
+    return starts_with(text, "WRONGTYPE ");
 }
 
 bool redlock__error_is_acl(const char *text)
 {
-    static const char *const prefixes[] = {"NOPERM", "ERR The user executing the script",
-                                           "ERR ACL failure in script"};
-
-    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
+    return starts_with(text, "NOPERM") || starts_with(text, "ERR The user executing the script") ||
+           starts_with(text, "ERR ACL failure in script");
 }
 
 const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *error,
@@ -105,36 +96,24 @@ const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *erro
 
 bool redlock__error_is_from_cluster(const char *text)
 {
-    static const char *const prefixes[] = {"MOVED ", "ASK ", "CLUSTERDOWN ",
-                                           "ERR SELECT is not allowed in cluster mode"};
-
-    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]);
+    return starts_with(text, "MOVED ") || starts_with(text, "ASK ") ||
+           starts_with(text, "CLUSTERDOWN ") ||
+           starts_with(text, "ERR SELECT is not allowed in cluster mode");
 }
 
 bool redlock__error_is_from_replica(const char *text)
 {
-    static const char *const prefixes[] = {"READONLY ", "MASTERDOWN "};
-
     /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
-    return has_any_prefix(text, prefixes, sizeof prefixes / sizeof prefixes[0]) ||
+    return starts_with(text, "READONLY ") || starts_with(text, "MASTERDOWN ") ||
            strstr(text, "-READONLY ") != NULL;
 }
 
-/* Return true if the reply has a text that starts with `prefix`. */
-static bool reply_has_prefix(const struct redisReply *reply, const char *prefix)
+/* Return true if an error fails the handshake. A transient one such as LOADING would make the node
+ * look restarted. Most errors do not, because a user with few permissions can still lock. */
+static bool error_fails_handshake(const char *text)
 {
-    size_t len = strlen(prefix);
-    return reply->str != NULL && reply->len >= len && memcmp(reply->str, prefix, len) == 0;
-}
-
-/* Return true if an error reply fails the connection's handshake: NOAUTH, DENIED, too many clients,
- * or a transient error such as LOADING, which would make the node look restarted. Other errors do
- * not, because a user with few permissions can still lock. */
-static bool error_fails_handshake(const struct redisReply *reply)
-{
-    return reply_has_prefix(reply, "NOAUTH") || reply_has_prefix(reply, "DENIED") ||
-           reply_has_prefix(reply, "ERR max number of clients") ||
-           (reply->str != NULL && redlock__error_is_transient(reply->str));
+    return starts_with(text, "NOAUTH") || starts_with(text, "DENIED") ||
+           starts_with(text, "ERR max number of clients") || redlock__error_is_transient(text);
 }
 
 /* Return the vote OURS (success) for the status reply +OK, and ERROR for any other reply. */
@@ -146,8 +125,7 @@ static redlock_vote decode_ok(const struct redisReply *reply)
     return ok ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
 }
 
-/* Return votes[N - first] for the integer reply N, or ERROR for another type or an N out of
- * range. */
+/* Return votes[N - first] for the integer reply N, or ERROR for any other reply. */
 static redlock_vote decode_integer(const struct redisReply *reply, const redlock_vote *votes,
                                    unsigned long long count, long long first)
 {
@@ -156,8 +134,7 @@ static redlock_vote decode_integer(const struct redisReply *reply, const redlock
     return reply->type == REDIS_REPLY_INTEGER && i < count ? votes[i] : REDLOCK_VOTE_ERROR;
 }
 
-/* Return the vote for a reply from fence_acquire.lua: OURS for a grant with a valid proposed
- * fencing token, OTHER_OWNER if the lock is held, and otherwise ERROR. */
+/* Return the vote for a reply from fence_acquire.lua. */
 static redlock_vote decode_proposal(const struct redisReply *reply)
 {
     bool in_range = reply->integer > 0 && reply->integer <= REDLOCK__FENCE_MAX;
@@ -169,8 +146,7 @@ static redlock_vote decode_proposal(const struct redisReply *reply)
     return in_range ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
 }
 
-/* Return the vote FREE (no such key) for a nil reply, `vote` for a reply of the given type, and
- * otherwise ERROR. */
+/* Return FREE for a nil reply, `vote` for a reply of the given type, and otherwise ERROR. */
 static redlock_vote decode_nullable(const struct redisReply *reply, int type, redlock_vote vote)
 {
     if (reply->type == REDIS_REPLY_NIL)
@@ -222,7 +198,8 @@ static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redi
     case REDLOCK__DECODE_INTEGER:
         return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
     case REDLOCK__DECODE_OPTIONAL:
-        if (reply->type != REDIS_REPLY_ERROR || !error_fails_handshake(reply))
+        if (reply->type != REDIS_REPLY_ERROR || reply->str == NULL ||
+            !error_fails_handshake(reply->str))
             return REDLOCK_VOTE_OURS;
         break;
     }
@@ -292,23 +269,17 @@ static void decode_error(enum redlock__command command, const struct redisReply 
     snprintf(decoded->text, sizeof(decoded->text), "the node has just lost its fencing state");
 }
 
-/* Initialize `decoded` to an ERROR vote without details. */
-static void init_reply(struct redlock__reply *decoded)
+void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
+                           struct redlock__reply *decoded)
 {
+    enum redlock__decoder decoder = redlock__commands[command].decoder;
+
     decoded->vote = REDLOCK_VOTE_ERROR;
     decoded->value = 0;
     decoded->page = NULL;
     decoded->page_len = 0;
     decoded->waiters = REDLOCK__WAITERS_UNKNOWN;
     decoded->text[0] = '\0';
-}
-
-void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
-                           struct redlock__reply *decoded)
-{
-    enum redlock__decoder decoder = redlock__commands[command].decoder;
-
-    init_reply(decoded);
     if (reply == NULL) {
         snprintf(decoded->text, sizeof(decoded->text), "no reply");
         return;

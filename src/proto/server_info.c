@@ -63,8 +63,7 @@ static bool parse_info_number(const redisReply *reply, const char *name, int64_t
     return end != text && (*end == '\r' || *end == '\n' || *end == '\0');
 }
 
-/* Return the INFO version field `name` as 100 * major + minor, or 0 if it is missing or
- * malformed. */
+/* Return the INFO field `name` as 100 * major + minor, or 0 if it is missing or malformed. */
 static long parse_info_version(const redisReply *reply, const char *name)
 {
     const char *text = find_info_field(reply, name);
@@ -99,8 +98,7 @@ static const char *find_other_product(const redisReply *reply)
     return NULL;
 }
 
-/* Return the server mode (standalone, cluster or Sentinel) that INFO server reports, or STANDALONE
- * if it reports none. */
+/* Return the server mode that INFO server reports, or STANDALONE if it reports none. */
 static enum redlock__server_mode parse_mode(const redisReply *reply)
 {
     const char *mode = find_info_field(reply, "redis_mode");
@@ -145,9 +143,7 @@ static uint32_t detect_native_commands(const redisReply *reply)
     return REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELEX;
 }
 
-/* Store the run ID, uptime, product, server mode and available conditional commands from INFO
- * server. A missing or malformed field is recorded as unknown. Return false if the reply is not a
- * string. */
+/* Parse INFO server. */
 static bool parse_server(struct redlock__server_info *info, const redisReply *reply,
                          int64_t read_ns)
 {
@@ -250,8 +246,7 @@ static bool setting_is(const redisReply *reply, const char *name, const char *va
     return text != NULL && strcmp(text, value) == 0;
 }
 
-/* Record whether the AOF is enabled and synced on every write, even during a rewrite. Return false
- * if the CONFIG GET reply has no settings. */
+/* Parse the AOF settings in a CONFIG GET reply. */
 static bool parse_settings(struct redlock__server_info *info, const redisReply *reply)
 {
     if (reply->type != REDIS_REPLY_ARRAY || reply->elements == 0)
@@ -263,8 +258,7 @@ static bool parse_settings(struct redlock__server_info *info, const redisReply *
     return true;
 }
 
-/* Store the unparsed marker, truncated to fit, and the server's time from a reply of marker.lua.
- * Return false if the reply is malformed. */
+/* Store the unparsed marker, truncated to fit, and the server's time from marker.lua. */
 static bool parse_marker(struct redlock__server_info *info, const redisReply *reply,
                          int64_t sent_ns, int64_t read_ns)
 {
@@ -279,8 +273,7 @@ static bool parse_marker(struct redlock__server_info *info, const redisReply *re
     return true;
 }
 
-/* Store the epoch record (the member) and the high-water mark (the score) from a ZRANGE WITHSCORES
- * reply. Return false if the reply is malformed or has several members. */
+/* Store the epoch record (the member) and the high-water mark (the score) from ZRANGE. */
 static bool parse_fence_state(struct redlock__server_info *info, const redisReply *reply,
                               int64_t sent_ns)
 {
@@ -298,8 +291,7 @@ static bool parse_fence_state(struct redlock__server_info *info, const redisRepl
     return true;
 }
 
-/* Store the server time from a TIME reply in info->sample, with the local times of the request and
- * the reply. Return false if the reply is malformed. */
+/* Parse a TIME reply into info->sample. */
 static bool parse_time(struct redlock__server_info *info, const redisReply *reply, int64_t sent_ns,
                        int64_t read_ns)
 {
@@ -314,8 +306,8 @@ static bool parse_time(struct redlock__server_info *info, const redisReply *repl
     return true;
 }
 
-/* Parse the reply to the server query `kind`, such as INFO or TIME, into the matching fields of
- * `info`. Return false if it is an error or malformed. */
+/* Parse the reply to a query into the fields of `kind`. Return false if it is an error or
+ * malformed. */
 static bool parse_info(struct redlock__server_info *info, enum redlock__info_kind kind,
                        const redisReply *reply, int64_t sent_ns, int64_t read_ns)
 {

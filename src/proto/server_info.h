@@ -64,8 +64,7 @@ struct redlock__server_info {
 void redlock__server_info_update(struct redlock__server_info *info, enum redlock__command command,
                                  const struct redisReply *reply, int64_t sent_ns, int64_t read_ns);
 
-/* Return true if the last attempt to read the server info `kind` failed and another attempt may
- * succeed. */
+/* Return true if reading `kind` has failed and another attempt may succeed. */
 bool redlock__server_info_should_retry(const struct redlock__server_info *info,
                                        enum redlock__info_kind kind);
 
