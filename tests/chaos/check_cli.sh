@@ -324,7 +324,7 @@ port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0));
 redis-server --bind 127.0.0.1 --port "$port" --dir "$work" --save '' >server.log &
 redis() { redis-cli -p "$port" -n 2 "$@"; }
 await redis SET job-1 precious
-redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' \
+redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' '%R~libredlock:*' \
     +@all -@dangerous -scan +info '+config|get' >/dev/null
 exits 0 harness run --quick --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" --out own \
     partition-majority pause-owner script-flush
