@@ -397,7 +397,7 @@ static void promote_replica(struct swarm *swarm, const struct swarm_injection *f
         sim_server_promote(server);
         server->run = *former_run != 0 ? *former_run : server->run;
     }
-    *former_run = swarm_chance(swarm, 70) ? old_run : 0;
+    *former_run = swarm_chance(swarm, server->replid2 != 0 ? 80 : 20) ? old_run : 0;
     if (*former_run == 0 && swarm->mode == SWARM_STRICT)
         server->replicas = swarm->sim->config.replicas;
 }
