@@ -320,18 +320,17 @@ static bool parse_info(struct redlock__server_info *info, enum redlock__info_kin
         return parse_memory(info, reply);
     case REDLOCK__INFO_SETTINGS:
         return parse_settings(info, reply);
-    case REDLOCK__INFO_KEYSPACE:
-        return reply->type != REDIS_REPLY_ERROR;
     case REDLOCK__INFO_MARKER:
         return parse_marker(info, reply, sent_ns, read_ns);
     case REDLOCK__INFO_CLOCK:
         return parse_time(info, reply, sent_ns, read_ns);
     case REDLOCK__INFO_FENCE_STATE:
         return parse_fence_state(info, reply, sent_ns);
+    case REDLOCK__INFO_KEYSPACE:
     case REDLOCK__INFO_KINDS:
         break;
     }
-    return false;
+    return reply->type != REDIS_REPLY_ERROR;
 }
 
 /* Return true if the cached server info stays valid after `command` failed with `error`. */
