@@ -70,7 +70,7 @@ static bool connect_relay(struct relay *relay)
     relay->stream = redlock__tls_open(relay->tls, tunnel->host);
     relay->server = redisConnectWithTimeout(tunnel->host, tunnel->remote_port, timeout);
     if (relay->stream == NULL || relay->server == NULL)
-        return fail_relay(relay, error);
+        return fail_relay(relay, error.message);
     if (relay->server->err != 0 || redisSetTimeout(relay->server, timeout) != REDIS_OK)
         return fail_relay(relay, relay->server->errstr);
     (void)fcntl(relay->server->fd, F_SETFD, FD_CLOEXEC);
