@@ -108,7 +108,7 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
                                                       round_no != REDLOCK__NO_ROUND, now_ns);
     sent = redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes,
                                 hold_ms, now_ns);
-    if (wakeup_node < claims->conns->node_count && (sent >> wakeup_node & 1) != 0)
+    if (wakeup_node < claims->conns->node_count && redlock__has_node(sent, wakeup_node))
         redlock__waiter_send_wakeup(claims->waiter, claim->key, wakeup_node, now_ns);
     return sent;
 }
@@ -166,8 +166,7 @@ uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table
     return unreleased;
 }
 
-/* Record a reply to a release, and set a retry for one node timeout later if one is needed. If the
- * release found waiting clients, wake one once a quorum no longer has the key. */
+/* Record a reply to a release, which may need a retry or wake a waiting client. */
 static void handle_release_reply(struct redlock__claim_table *claims, struct redlock__claim *claim,
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
@@ -185,9 +184,7 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
                                              now_ns);
 }
 
-/* Update which nodes store an attempt's key or need a release, from a reply to a SET, fencing,
- * extend or release command. A release reply may schedule a retry or wake a waiter. For a fenced
- * acquire, remember the token, and recheck a node that reports lost fencing state. */
+/* Record a reply in its claim. */
 static void apply_reply_to_claim(struct redlock__claim_table *claims, struct redlock__claim *claim,
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
@@ -222,9 +219,7 @@ static void apply_reply_to_claim(struct redlock__claim_table *claims, struct red
         redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
-/* Update which nodes may store an attempt's key or need a release, from a reply or a disconnect. A
- * reply may also trigger a release retry, a wake-up or a recheck of the node. Timeouts are
- * ignored. */
+/* Record a reply or a disconnect in its claim. */
 static void apply_event_to_claim(struct redlock__claim_table *claims, struct redlock__claim *claim,
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
@@ -270,7 +265,7 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
 {
     struct redlock__claim *claim = event->tag.owner;
     struct redlock__lease *lease = claim->lease;
-    uint32_t nodes = UINT32_C(1) << node;
+    uint32_t nodes = redlock__node_bit(node);
     bool already_reported = event->result == REDLOCK__RESULT_DROPPED && event->timed_out;
 
     /* A request stays pending after a timeout, until its late reply or a disconnect. */

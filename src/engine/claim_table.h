@@ -31,24 +31,21 @@ struct redlock__claim_table {
     void *entropy_context;
 };
 
-/* Free the state and timers that track the keys of all attempts, without releasing the keys on the
- * nodes. */
+/* Free all claims, without releasing their keys. */
 void redlock__claim_table_destroy(struct redlock__claim_table *claims);
 
 /* Create a claim for `lease`: for the lock in `ticket`, or with a new random value if that is NULL.
- * The table owns the claim. Returns NULL if out of memory. */
+ * The table owns the claim. Return NULL if out of memory. */
 struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *claims,
                                                 struct redlock__lease *lease,
                                                 const struct redlock__ticket *ticket,
                                                 int64_t now_ns);
 
-/* Unlink and free the state that tracks an attempt's keys, with its timer and key reference, if it
- * has no lease, pending request or outstanding release. */
+/* Free a claim if it has no lease, pending request or outstanding release. */
 void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
                                        struct redlock__claim *claim);
 
-/* Enumerate the attempts whose keys are still being released. Returns the state of the one at
- * `index`, or NULL after the last one. */
+/* Return the claim at `index` among those with outstanding releases, or NULL after the last. */
 struct redlock__claim *redlock__claim_table_releasing_at(const struct redlock__claim_table *claims,
                                                          uint32_t index);
 
@@ -69,23 +66,19 @@ void redlock__claim_table_drop(struct redlock__claim_table *claims, struct redlo
 
 /* Queue a release on `nodes`. During a minimum hold, it keeps the key. Otherwise, if the lock was
  * held and no local lease takes over, also wake a waiting client or make the release check for one.
- * round_no is 0 for a background release. Returns the nodes on which it was queued. */
+ * round_no is 0 for a background release. Return the nodes on which it was queued. */
 uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
                                            struct redlock__claim *claim, uint32_t round_no,
                                            uint32_t nodes, int64_t now_ns);
 
-/* Queue the due background releases of an attempt's keys on the connected nodes without a long
- * backlog, and re-arm the retry timer. */
+/* Queue a claim's due releases on the nodes that the throttle allows, and re-arm its timer. */
 void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
                                             struct redlock__claim *claim, int64_t now_ns);
 
-/* Retry the background releases whose timers are due. Give up on keys that must have expired, and
- * free their state once nothing refers to it. */
+/* Retry the releases that are due, and give up on keys that must have expired. */
 void redlock__claim_table_handle_deadline(struct redlock__claim_table *claims, int64_t now_ns);
 
-/* Queue all background releases that are ready to send, without waiting for their timers, and give
- * up on keys that must have expired, freeing their state if it is unused. Call this when a node
- * connects. */
+/* Make every claim's timer due and handle it. Call this when a node connects. */
 void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, int64_t now_ns);
 
 /* Return the nodes that have yet to confirm the release of any lock. A release that is waiting for
@@ -98,9 +91,7 @@ void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
                                       struct redlock__lease *lease, struct redlock__lease_vote vote,
                                       int64_t now_ns);
 
-/* Apply a lock request's reply, timeout or disconnect to the state of the attempt's keys, then pass
- * the vote to its lease, if any, and schedule the lease. Frees the attempt's state once it is
- * unused. A request that times out keeps it in use until the reply or a disconnect. */
+/* Pass the outcome of a request to its claim and then to the lease. This may free the claim. */
 void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint32_t node,
                                        const struct redlock__conn_event *event, int64_t now_ns);
 

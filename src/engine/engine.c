@@ -76,20 +76,7 @@ static void advance_membership(struct redlock__engine *engine, int64_t now_ns)
     redlock__provision_advance(&engine->provision, now_ns);
 }
 
-/* Pass the outcome of a server info or membership request on node i to the monitor, which decides
- * whether nodes can vote, and advance any administrative call. INFO server also refreshes the
- * node's identity for routing wake-ups. */
-static void handle_monitor_event(struct redlock__engine *engine, uint32_t i,
-                                 const struct redlock__conn_event *event, int64_t now_ns)
-{
-    if (event->tag.command == REDLOCK__CMD_INFO_SERVER)
-        redlock__waiter_handle_handshake(&engine->waiter, i);
-    redlock__monitor_handle_event(&engine->monitor, i, event, now_ns);
-    advance_membership(engine, now_ns);
-}
-
-/* React when node i's connection changes state: log a connect or failure, update which nodes can
- * vote, and resume the releases, leases, inspections and administrative call that waited for it. */
+/* Handle a new phase of node i's connection, and resume the work that waited for it. */
 static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     struct redlock__conn *conn = engine->conns.slots[i];
@@ -99,7 +86,7 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     engine->conns.dirty |= REDLOCK__ALL_DIRTY;
     engine->changes[i] = redlock__conn_phase_changes(conn);
     if (new_phase == REDLOCK__CONN_READY) {
-        engine->conns.slow_nodes &= ~(UINT32_C(1) << i);
+        engine->conns.slow_nodes &= ~redlock__node_bit(i);
         redlock__waiter_handle_handshake(&engine->waiter, i);
         redlock__monitor_handle_handshake(&engine->monitor, i, now_ns);
     } else if (old_phase == REDLOCK__CONN_READY) {
@@ -138,22 +125,24 @@ static void route_event(struct redlock__engine *engine, uint32_t i,
         redlock__waiter_handle_push_event(&engine->waiter, i, event, now_ns);
         break;
     case REDLOCK__HANDLER_MONITOR:
-        handle_monitor_event(engine, i, event, now_ns);
+        if (event->tag.command == REDLOCK__CMD_INFO_SERVER) /* The run ID routes wake-ups. */
+            redlock__waiter_handle_handshake(&engine->waiter, i);
+        redlock__monitor_handle_event(&engine->monitor, i, event, now_ns);
+        advance_membership(engine, now_ns);
         break;
     case REDLOCK__HANDLER_CONN:
         assert(false);
     }
 }
 
-/* Route each reply, timeout or dropped request of node i to the module that sent it, then handle
- * any change of connection state. Returns false if there was neither. */
+/* Route node i's events, then handle any change of phase. Return false if there was neither. */
 static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     struct redlock__conn *conn = engine->conns.slots[i];
     struct redlock__conn_event event;
     bool progress = false;
 
-    engine->conns.readable &= ~(UINT32_C(1) << i);
+    engine->conns.readable &= ~redlock__node_bit(i);
     while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
         progress = true;
         route_event(engine, i, &event, now_ns);
@@ -163,15 +152,6 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
         progress = true;
     }
     return progress;
-}
-
-/* Process the replies, timeouts and state changes of the connections used for WAIT and BLPOP.
- * Returns false if there were none. */
-static bool dispatch_aux_events(struct redlock__engine *engine, int64_t now_ns)
-{
-    bool more = redlock__replica_wait_dispatch(&engine->replicas, now_ns);
-
-    return redlock__waiter_dispatch(&engine->waiter, now_ns) || more;
 }
 
 uint32_t redlock__engine_conn_count(const struct redlock__engine *engine)
@@ -199,8 +179,7 @@ uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_
     return i < engine->conns.node_count ? i : engine->conns.aux[i - engine->conns.node_count].node;
 }
 
-/* Return the earliest time among the lease timers, the background release timers and the timer that
- * the other modules share. Connection deadlines are excluded. */
+/* Return the earliest timer, excluding the deadlines of connections. */
 static int64_t next_timer(const struct redlock__engine *engine)
 {
     return redlock__min(engine->alarm.deadline_ns,
@@ -213,8 +192,7 @@ int64_t redlock__engine_next_deadline(const struct redlock__engine *engine)
     return redlock__min(next_timer(engine), engine->conns.summary.deadline_ns);
 }
 
-/* If any timer is due, clear the shared alarm and run the timer handlers of all modules except the
- * connections. The handlers re-arm it as needed. Returns false if no timer was due. */
+/* If a timer is due, run the handlers of all modules except the connections, and return true. */
 static bool run_due_timers(struct redlock__engine *engine, int64_t now_ns)
 {
     if (now_ns < next_timer(engine))
@@ -230,8 +208,7 @@ static bool run_due_timers(struct redlock__engine *engine, int64_t now_ns)
     return true;
 }
 
-/* Process the replies, timeouts and state changes of each node's main connection, which excludes
- * those for WAIT and BLPOP. Returns false if there were none. */
+/* Process the events of the main connections. Return false if there were none. */
 static bool dispatch_events(struct redlock__engine *engine, int64_t now_ns)
 {
     bool any = false;
@@ -250,8 +227,10 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
         struct redlock__lease *lease;
 
         more = dispatch_events(engine, now_ns);
-        if (redlock__conn_set_has_aux(&engine->conns))
-            more |= dispatch_aux_events(engine, now_ns);
+        if (redlock__conn_set_has_aux(&engine->conns)) {
+            more |= redlock__replica_wait_dispatch(&engine->replicas, now_ns);
+            more |= redlock__waiter_dispatch(&engine->waiter, now_ns);
+        }
         while ((lease = redlock__lease_table_next_runnable(&engine->leases)) != NULL) {
             redlock__scheduler_run_lease(&engine->scheduler, lease, now_ns);
             more = true;
@@ -342,7 +321,7 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine)
         if (phase == REDLOCK__CONN_READY) {
             if (unsent > 0 || redlock__conn_pending_count(engine->conns.slots[i]) > 0)
                 return true;
-        } else if (phase != REDLOCK__CONN_DOWN && (pending & UINT32_C(1) << i) != 0) {
+        } else if (phase != REDLOCK__CONN_DOWN && redlock__has_node(pending, i)) {
             return true;
         }
     }
@@ -623,8 +602,8 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
 {
     if (engine->monitor.misconfigured)
         return REDLOCK_ERR_MISCONFIGURED;
-    if (redlock__count_nodes(redlock__monitor_voters(&engine->monitor, false)) >=
-        engine->monitor.membership.quorum)
+    if (redlock__monitor_has_quorum(&engine->monitor,
+                                    redlock__monitor_voters(&engine->monitor, false)))
         return REDLOCK_OK;
     if (now_ns >= until_ns)
         return REDLOCK_TIMED_OUT;
@@ -637,10 +616,10 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
     redlock_node_result result = {.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
     const char *reason = "";
 
-    if ((redlock__conn_set_ready(&engine->conns) >> i & 1) == 0) {
+    if (!redlock__has_node(redlock__conn_set_ready(&engine->conns), i)) {
         result.vote = REDLOCK_VOTE_DOWN;
         reason = redlock__conn_set_down_reason(engine->conns.slots[i]);
-    } else if ((engine->monitor.eligible >> i & 1) == 0) {
+    } else if (!redlock__has_node(engine->monitor.eligible, i)) {
         result.vote = REDLOCK_VOTE_INELIGIBLE;
         reason = engine->monitor.eligibility[i].text;
     }

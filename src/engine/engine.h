@@ -52,7 +52,7 @@ struct redlock__engine_config {
 struct redlock__engine;
 
 /* Create the state machine behind a client, which the caller owns. `config` is copied, but its node
- * strings and entropy context must outlive the engine. Returns NULL if out of memory. */
+ * strings and entropy context must outlive the engine. Return NULL if out of memory. */
 struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
                                             int64_t now_ns);
 
@@ -64,15 +64,12 @@ void redlock__engine_free(struct redlock__engine *engine);
 
 /* Return the nodes whose latest request timed out. The driver writes to them last. */
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
-/* Return the number of acquire attempts and releases whose outcome the nodes' replies have not
- * decided yet. */
+/* Return the number of acquire attempts and releases that are not decided yet. */
 uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine);
-/* Return the upper bound of the connection indexes: one for each node, followed by those for WAIT
- * and BLPOP connections, some of which may be unused. */
+/* Return the number of connection slots (conn/conn_set.h), some of which may be unused. */
 uint32_t redlock__engine_conn_count(const struct redlock__engine *engine);
 
-/* Return the node that connection i leads to. Main connections have the same index as their nodes,
- * and auxiliary connections follow them. */
+/* Return the node that connection i leads to. */
 uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_t i);
 
 /* Return connection i, or NULL if that index is unused. The I/O driver takes connect and close
@@ -110,8 +107,7 @@ int64_t redlock__engine_next_deadline(const struct redlock__engine *engine);
  * must check every connection for output and for connect or close requests. */
 uint32_t redlock__engine_take_dirty(struct redlock__engine *engine);
 
-/* Return true if a request or handshake awaits a reply. Blocking waits for wake-ups are
- * excluded. */
+/* Return true if a handshake, or a request other than BLPOP, awaits a reply. */
 bool redlock__engine_has_pending(const struct redlock__engine *engine);
 
 /* Return true if closing the connections now would lose work: a connected node has pending
@@ -121,7 +117,7 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine);
 /* ---- Interface for the API layer ---- */
 
 /* Run due timers, then create a lease in *lease and start its acquire without blocking,
- * reconnecting nodes if a quorum needs them. The caller has validated the key and the TTL. Returns
+ * reconnecting nodes if a quorum needs them. The caller has validated the key and the TTL. Return
  * 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears in lease->result. With a wait_ms
  * of 0, the acquire fails at once if another local lease holds or awaits the key. */
 int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
@@ -135,20 +131,20 @@ void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lea
 
 /* Run due timers, then create a lease in *lease for a lock that another process detached, without
  * contacting the nodes. Its TTL is limited to the client's maximum, and it is not valid until an
- * extend succeeds. Returns 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
+ * extend succeeds. Return 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
                            const struct redlock__ticket *ticket,
                            const struct redlock__lease_config *config, int64_t now_ns,
                            struct redlock__lease **lease);
 
 /* Run due timers, then start an extend to ttl_ms, or to the current TTL if ttl_ms is 0,
- * reconnecting nodes if a quorum needs them. The outcome appears in lease->result. Returns 0, or
+ * reconnecting nodes if a quorum needs them. The outcome appears in lease->result. Return 0, or
  * REDLOCK_ERR_STATE if the lease has ended or has an operation in progress. */
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
                            int64_t ttl_ms, int64_t now_ns);
 
 /* Run due timers, cancel any operation in progress and start a release, reconnecting nodes if a
- * quorum needs them. The outcome appears in lease->result. Returns 0, or REDLOCK_ERR_STATE if the
+ * quorum needs them. The outcome appears in lease->result. Return 0, or REDLOCK_ERR_STATE if the
  * lease has ended or is being released. The cancellation applies even then. */
 int redlock__engine_release(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
@@ -159,7 +155,7 @@ int redlock__engine_release(struct redlock__engine *engine, struct redlock__leas
 void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease *lease, int reason,
                           int64_t now_ns);
 /* Stop renewing a lease in order to pass its lock to another process, then run due timers and
- * process pending events. Returns true if its ticket can be written without waiting for replies. */
+ * process pending events. Return true if its ticket can be written without waiting for replies. */
 bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns);
 /* Return true while passing the lock to another process must wait: for an extend round, or for
@@ -180,19 +176,17 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
 /* Return lease i, in no particular order, or NULL after the last one. */
 struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i);
 
-/* Remove and return the next notification for the application, such as a completed operation or a
- * lost lock, and store its lease in *lease. Returns REDLOCK_EVENT_NONE if there is none. */
+/* Remove and return the next event, or REDLOCK_EVENT_NONE, and store its lease in *lease. */
 redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **lease);
 
-/* Remove the oldest log message and copy it to `level` and `line`. Returns false if there is
- * none. */
+/* Remove the oldest log line and copy it out. Return false if there is none. */
 bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
                               char line[REDLOCK__LOG_LEN]);
 
 /* Run due timers, then start reading a key's owner and TTL from all nodes. The inspection is
  * complete when it has started and no node is pending. Free it with
- * redlock__engine_free_inspection(). Returns 0 or REDLOCK_ERR_MEMORY. */
+ * redlock__engine_free_inspection(). Return 0 or REDLOCK_ERR_MEMORY. */
 int redlock__engine_inspect(struct redlock__engine *engine, const void *key, size_t key_len,
                             int64_t now_ns, struct redlock__inspection **inspection);
 
@@ -205,29 +199,22 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
 /* Give up an inspection. It is freed as soon as no pending request refers to it. */
 void redlock__engine_free_inspection(struct redlock__engine *engine,
                                      struct redlock__inspection *inspection);
-/* Check from a finished inspection that a quorum still stores a held or imported lease's value, and
- * mark those nodes in inspection->nodes. Nodes that granted the lock late or have restarted
- * do not count. Returns REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied
- * to decide. */
+/* Apply redlock__inspection_verify() to a held or imported lease. Nodes that granted the lock late
+ * or have restarted do not count. */
 int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
                            struct redlock__inspection *inspection);
 
-/* Check whether the client can acquire locks. Returns REDLOCK_ERR_MISCONFIGURED if the nodes are
- * misconfigured, REDLOCK_OK if a quorum can vote, or REDLOCK_TIMED_OUT
- * from until_ns on. Otherwise returns REDLOCK_PENDING and arms a timer for until_ns. Other timers
- * reset it, so call this on every iteration of the event loop. */
+/* Return OK if a quorum can vote, ERR_MISCONFIGURED, or TIMED_OUT from until_ns on. Otherwise
+ * return PENDING and arm a timer. Other timers reset it, so call this in every iteration. */
 int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns);
-/* Return a result that says why node i cannot count towards a quorum: REDLOCK_VOTE_DOWN or
- * REDLOCK_VOTE_INELIGIBLE with a message, or REDLOCK_VOTE_NONE if it can. The address is not
- * set. */
+/* Return why node i cannot count towards a quorum, or no vote if it can. The address is not set. */
 redlock_node_result redlock__engine_readiness(const struct redlock__engine *engine, uint32_t i);
 
 /* Return true if a connection to node i is down because the server rejected the credentials. */
 bool redlock__engine_auth_failed(const struct redlock__engine *engine, uint32_t i);
 
-/* Run due timers, then start redlock_initialize_nodes() with its `flags`.
- * It is complete when its `done` field is set. On failure, returns NULL and sets *rc to
- * REDLOCK_ERR_MEMORY, or to REDLOCK_ERR_STATE if another call is running. */
+/* Run due timers, then start redlock_initialize_nodes(). The call is complete when `done` is set.
+ * On failure, return NULL with *rc set to ERR_MEMORY, or ERR_STATE if another call is running. */
 struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
                                                         unsigned flags, int64_t now_ns, int *rc);
 

@@ -18,14 +18,14 @@ static void set_node_result(struct redlock__inspection *inspection, uint32_t nod
 {
     redlock_node_result *result = &inspection->nodes[node];
 
-    inspection->nodes[node].owner[0] = '\0'; /* The PTTL reply may overrule the GET reply. */
+    result->owner[0] = '\0'; /* The PTTL reply may overrule the GET reply. */
     result->vote = reply->vote;
     result->elapsed_us = -1;
     if (reply->vote != REDLOCK_VOTE_DOWN && reply->vote != REDLOCK_VOTE_TIMEOUT)
         result->elapsed_us = (now_ns - inspection->start_ns) / 1000;
     if (reply->vote == REDLOCK_VOTE_OTHER_OWNER)
-        redlock__copy_printable(inspection->nodes[node].owner, sizeof inspection->nodes[node].owner,
-                                reply->text, strlen(reply->text));
+        redlock__copy_printable(result->owner, sizeof result->owner, reply->text,
+                                strlen(reply->text));
     else
         redlock__copy_printable(result->text, sizeof result->text, reply->text,
                                 strlen(reply->text));
@@ -39,7 +39,7 @@ static void record_reply(struct redlock__inspection *inspection, uint32_t node,
                          int64_t now_ns)
 {
     redlock_node_result *entry = &inspection->nodes[node];
-    uint32_t bit = UINT32_C(1) << node;
+    uint32_t bit = redlock__node_bit(node);
 
     if ((inspection->pending & bit) == 0)
         return;
@@ -87,7 +87,7 @@ static int64_t quorum_remaining_ms(const struct redlock__inspection *inspection,
     return best == INT64_MAX ? -1 : best;
 }
 
-/* Find the value stored on the most nodes. Returns their number, and sets *owner to one of them
+/* Find the value stored on the most nodes. Return their number, and sets *owner to one of them
  * unless the number is 0. */
 static uint32_t find_leading_owner(const struct redlock__inspection *inspection, uint32_t *owner)
 {
@@ -136,7 +136,7 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
 
     for (uint32_t i = 0; i < inspection->node_count; i++) {
         redlock_node_result *node = &inspection->nodes[i];
-        bool counts = (counted >> i & 1) != 0;
+        bool counts = redlock__has_node(counted, i);
         bool has_key = node->vote == REDLOCK_VOTE_OTHER_OWNER;
         bool matches = has_key && strcmp(node->owner, owner) == 0;
 
@@ -164,7 +164,7 @@ void redlock__inspector_destroy(struct redlock__inspector *inspector)
 }
 
 /* Queue `command` for the inspected key or pattern on `node`. The request keeps the inspection
- * alive. Returns false if it could not be queued. */
+ * alive. Return false if it could not be queued. */
 static bool send_request(struct redlock__inspector *inspector,
                          struct redlock__inspection *inspection, uint32_t node,
                          enum redlock__command command, struct redlock__args args,
@@ -229,7 +229,7 @@ static void record_page(struct redlock__inspector *inspector,
 {
     const char *failure = reply->text;
 
-    inspection->pending &= ~(UINT32_C(1) << node);
+    inspection->pending &= ~redlock__node_bit(node);
     set_node_result(inspection, node, reply, now_ns);
     if (reply->vote == REDLOCK_VOTE_DOWN)
         return;
@@ -241,10 +241,8 @@ static void record_page(struct redlock__inspector *inspector,
         request_page(inspector, inspection, node, now_ns);
 }
 
-/* Queue the first requests on all connected nodes, and report the others as down. Does
- * nothing if the inspection has started or was given up. While handshakes are in progress,
- * postpones it for at most one node timeout from its creation, or one connect timeout without a
- * quorum, and arms a timer for that deadline. */
+/* Queue the first requests on the connected nodes, and report the others as down. While handshakes
+ * are in progress, postpone this for a limited time. */
 static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {
@@ -267,13 +265,13 @@ static void start_inspection(struct redlock__inspector *inspector,
     for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 
-        if ((ready & (UINT32_C(1) << i)) != 0 && inspection->scan != NULL) {
+        if (redlock__has_node(ready, i) && inspection->scan != NULL) {
             request_page(inspector, inspection, i, now_ns);
             continue;
         }
-        if ((ready & (UINT32_C(1) << i)) != 0)
+        if (redlock__has_node(ready, i))
             query_node(inspector, inspection, i, now_ns);
-        if ((inspection->pending & (UINT32_C(1) << i)) != 0)
+        if (redlock__has_node(inspection->pending, i))
             continue;
         result->vote = REDLOCK_VOTE_DOWN;
         result->elapsed_us = -1;

@@ -34,7 +34,7 @@ struct redlock__inspection {
 void redlock__inspection_summarize(const struct redlock__inspection *inspection, uint32_t quorum,
                                    redlock_inspection *summary);
 
-/* Check that `quorum` of the `counted` nodes store `owner`, and mark these nodes as OURS. Returns
+/* Check that `quorum` of the `counted` nodes store `owner`, and mark these nodes as OURS. Return
  * REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. Other nodes that
  * store `owner` are marked as INELIGIBLE. */
 int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
@@ -52,26 +52,20 @@ struct redlock__inspector {
 /* Free all inspections, including unfinished ones, without dropping their key references. */
 void redlock__inspector_destroy(struct redlock__inspector *inspector);
 
-/* Unlink and free an inspection, and drop its key reference, if the caller has
- * given it up and none of its requests is pending. */
+/* Free an inspection if it is abandoned and has no pending request. */
 void redlock__inspector_free_if_done(struct redlock__inspector *inspector,
                                      struct redlock__inspection *inspection);
 
-/* Create an inspection of `key` in *created, reconnecting at once if a quorum
- * requires it. It starts once the handshakes finish or a timeout passes. The inspector owns
- * it. If `scan` is not NULL, `key` is a pattern, and the matching locks are added to `scan`.
- * Returns REDLOCK_OK or REDLOCK_ERR_MEMORY. */
+/* Create an inspection, which starts once the handshakes finish or time out. If `scan` is not NULL,
+ * `key` is a pattern, and the matching locks are added to `scan`. Return 0 or ERR_MEMORY. */
 int redlock__inspector_add(struct redlock__inspector *inspector, const void *key, size_t key_len,
                            struct redlock__scan *scan, int64_t now_ns,
                            struct redlock__inspection **created);
 
-/* Queue the first requests of the inspections that no longer need to wait for connections, and
- * re-arm the timer for the others. */
+/* Start the inspections that no longer need to wait for connections. */
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns);
 
-/* Record the outcome of an inspection's request on `node`, and warn once about a TTL above the
- * maximum. Frees the inspection if the caller gave it up and this was its last request. A request
- * that times out stays pending until its reply or a disconnect. */
+/* Record the outcome of a request on `node`. This may free an abandoned inspection. */
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,
                                      const struct redlock__conn_event *event, int64_t now_ns);
 

@@ -18,14 +18,12 @@ enum {
     ONLY_NODE = 0
 };
 
-/* Return true if this entry of the WAIT connection pool has a connection that has completed its
- * handshake. */
 static bool slot_is_connected(const struct redlock__replica_slot *slot)
 {
     return slot->aux != NULL && redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY;
 }
 
-/* Return an entry of the WAIT connection pool that is connected and not busy, or NULL. */
+/* Return a slot that is connected and not busy, or NULL. */
 static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait *replicas)
 {
     for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
@@ -34,18 +32,16 @@ static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait
     return NULL;
 }
 
-/* Mark a pooled WAIT connection as available, and arm the timer that closes it after IDLE_MS
- * without use. */
+/* Make a slot available, and arm the timer that closes it. */
 static void mark_slot_idle(struct redlock__replica_wait *replicas,
                            struct redlock__replica_slot *slot, int64_t now_ns)
 {
     slot->busy = false;
-    slot->idle_until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(IDLE_MS));
+    slot->idle_until_ns = redlock__after_ms(now_ns, IDLE_MS);
     redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
 }
 
-/* Add a connection to the WAIT pool and start its idle timer, unless the pool is full or allocation
- * fails. If an idle one is not connected yet, skip its reconnect backoff instead. */
+/* Open another slot if possible, or hasten the reconnect of an idle one. */
 static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
     int64_t wait_ns = redlock__ms_to_ns(replicas->timeout_ms);
@@ -138,7 +134,7 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     redlock__claim_ref(claim, 1);
     if (command == REDLOCK__CMD_SET) /* A release on the main connection may overtake it. */
         redlock__claim_allow_reordering(claim, redlock__node_bit(ONLY_NODE));
-    return UINT32_C(1) << ONLY_NODE;
+    return redlock__node_bit(ONLY_NODE);
 }
 
 const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas)
@@ -149,17 +145,15 @@ const char *redlock__replica_wait_failure(const struct redlock__replica_wait *re
     return replicas->open_failed ? "out of memory" : NULL;
 }
 
-/* Queue WAIT for the required replicas on the connection on which a SET or extend just succeeded.
- * The request keeps `claim` alive. Returns false if it could not be queued. */
+/* Queue WAIT after the slot's write. Return false if it could not be queued. */
 static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__replica_slot *slot,
                       struct redlock__claim *claim, int64_t now_ns)
 {
     struct redlock__tag tag = {
         .owner = claim, .command = REDLOCK__CMD_WAIT_REPLICAS, .round = slot->round_no};
     struct redlock__args args = {.numbers = {replicas->required, replicas->timeout_ms}};
-    int64_t until_ns =
-        redlock__add_saturating(redlock__fanout_deadline(replicas->conns, claim, now_ns),
-                                redlock__ms_to_ns(replicas->timeout_ms));
+    int64_t until_ns = redlock__after_ms(redlock__fanout_deadline(replicas->conns, claim, now_ns),
+                                         replicas->timeout_ms);
     bool sent =
         redlock__conn_set_request_aux(replicas->conns, slot->aux, &tag, &args, until_ns, now_ns);
 
@@ -168,15 +162,14 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__re
     return sent;
 }
 
-/* Pass the outcome of WAIT to the lease as the node's vote on the preceding write, and schedule the
- * lease. Too few acknowledgements count as an error. */
+/* Pass the outcome of WAIT to the lease as the node's vote on the preceding write. */
 static void report_wait_vote(struct redlock__replica_wait *replicas,
                              const struct redlock__replica_slot *slot,
                              struct redlock__conn_event *event, int64_t now_ns)
 {
     struct redlock__claim *claim = event->tag.owner;
     struct redlock__reply *reply = &event->reply;
-    struct redlock__lease_vote vote = {.nodes = UINT32_C(1) << ONLY_NODE,
+    struct redlock__lease_vote vote = {.nodes = redlock__node_bit(ONLY_NODE),
                                        .command = slot->command,
                                        .round_no = event->tag.round,
                                        .vote = reply->vote,
@@ -193,9 +186,7 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
     redlock__claim_table_report_vote(replicas->claims, claim->lease, vote, now_ns);
 }
 
-/* Handle a reply, timeout or disconnect for WAIT: pass the first outcome to the lease as its vote,
- * and return the connection to the pool after the reply or a disconnect, but not after a timeout.
- * Frees the attempt's state if nothing else refers to it. */
+/* Handle the outcome of WAIT. This may free the claim. */
 static void handle_wait_event(struct redlock__replica_wait *replicas,
                               struct redlock__replica_slot *slot, struct redlock__conn_event *event,
                               int64_t now_ns)
@@ -212,10 +203,8 @@ static void handle_wait_event(struct redlock__replica_wait *replicas,
     redlock__claim_table_free_if_done(replicas->claims, claim);
 }
 
-/* Handle the outcome of a SET or extend that replicas must acknowledge. After a timely success,
- * queue WAIT, which supplies the vote; the write fails if WAIT cannot be queued. Otherwise report
- * the outcome, and return the connection to the pool unless the event is a timeout. A key that was
- * set after its release began is released again. May free the attempt's state. */
+/* Handle the outcome of a SET or extend. After a timely success, WAIT supplies the vote instead.
+ * This may free the claim. */
 static void handle_write_event(struct redlock__replica_wait *replicas,
                                struct redlock__replica_slot *slot,
                                struct redlock__conn_event *event, int64_t now_ns)
@@ -265,13 +254,11 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
         return;
     redlock__conn_fail(aux_is_newer ? main_conn : aux,
                        "the server at this address restarted or was replaced", now_ns);
-    replicas->conns->readable |= UINT32_C(1) << ONLY_NODE;
+    replicas->conns->readable |= redlock__node_bit(ONLY_NODE);
     replicas->conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 
-/* Process the events of a pooled WAIT connection, and schedule the next lease if it became
- * available. If it reaches a different server process than the main connection, fail the older of
- * the two. Returns true after any event or change of connection state. */
+/* Process a slot's events. Return true after any event or change of phase. */
 static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
                                  struct redlock__replica_slot *slot, int64_t now_ns)
 {

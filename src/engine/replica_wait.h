@@ -44,10 +44,8 @@ struct redlock__replica_wait {
     struct redlock__replica_slot slots[REDLOCK__REPLICA_SLOTS];
 };
 
-/* Return true if the lease may begin its attempt or extend: no replicas are required, a WAIT
- * connection is free, the node is down, or the lease cannot wait any longer. Otherwise queue the
- * lease and try to open another connection. An extend or single attempt waits only until
- * lease->start_deadline_ns, for which a recheck is scheduled. */
+/* Return true if the lease may begin its attempt or extend. Otherwise queue it for a slot. An
+ * extend or single attempt waits only until lease->start_deadline_ns. */
 bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns);
 
@@ -55,9 +53,8 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
 void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
                                   struct redlock__lease *lease);
 
-/* Queue a SET or EXTEND on a free pooled connection and mark that connection as busy. WAIT follows
- * if the write succeeds. The request keeps `claim` alive, and a SET is recorded as one that a
- * release may overtake. Returns the single node's mask, or 0 if the request could not be queued. */
+/* Queue a SET or EXTEND on a free slot. WAIT follows if it succeeds. The request keeps `claim`
+ * alive. Return the single node's mask, or 0 if the request could not be queued. */
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
@@ -66,15 +63,13 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
  * connections are merely busy. The text is valid until a connection changes. */
 const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas);
 
-/* Process the replies, timeouts and state changes of all WAIT connections, and schedule leases for
- * those that became free. Returns false if nothing happened. */
+/* Process the events of all slots. Return false if nothing happened. */
 bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 /* Return true if any pooled WAIT connection awaits the reply to a write or to WAIT. */
 bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *replicas);
 
-/* Close the WAIT connections that have been idle for too long, and re-arm the timer for the other
- * idle ones. */
+/* Close the slots that have been idle for too long. */
 void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 #endif

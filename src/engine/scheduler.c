@@ -26,7 +26,7 @@ _Static_assert(offsetof(struct redlock__lease, timer) == 0 &&
                "timers are cast to their owners, so they must be the first member");
 
 /* Queue the lock's SET NX on `nodes`, or on a pooled WAIT connection if replicas must acknowledge
- * it. Returns the nodes on which it was queued. */
+ * it. Return the nodes on which it was queued. */
 static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__claim *claim,
                          uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
@@ -39,7 +39,7 @@ static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__c
 }
 
 /* Queue an extend on `nodes`, or on a pooled WAIT connection if replicas must acknowledge it.
- * Returns the nodes on which it was queued. */
+ * Return the nodes on which it was queued. */
 static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock__claim *claim,
                             uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
@@ -67,7 +67,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
     if (vote == REDLOCK_VOTE_DOWN)
         return redlock__conn_set_down_reason(scheduler->conns->slots[node]);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
-        return (scheduler->monitor->eligible >> node & 1) != 0
+        return redlock__has_node(scheduler->monitor->eligible, node)
                    ? redlock__recovery_explain(scheduler->monitor, node, text)
                    : scheduler->monitor->eligibility[node].text;
     if (command == REDLOCK__CMD_FENCE_COMMIT)
@@ -80,8 +80,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                                           : "too few nodes are available for a quorum";
 }
 
-/* Return the result for a node that was not sent `command`: DOWN if it is not connected, INELIGIBLE
- * if it may not grant an acquire or lacks the fencing state for it, otherwise SKIPPED. */
+/* Return the result for a node that was not sent `command`. */
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
 {
@@ -95,7 +94,7 @@ static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint
     return REDLOCK_VOTE_SKIPPED;
 }
 
-/* Store in `text` why `command` could not be queued for a connected node. Returns false if nothing
+/* Store in `text` why `command` could not be queued for a connected node. Return false if nothing
  * failed, and the WAIT connections are only busy. */
 static bool describe_send_failure(const struct redlock__scheduler *scheduler,
                                   enum redlock__command command, char text[REDLOCK_TEXT_LEN])
@@ -128,10 +127,10 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
         uint32_t node = redlock__first_node(unsent);
         char text[REDLOCK_TEXT_LEN];
 
-        vote.nodes = UINT32_C(1) << node;
+        vote.nodes = redlock__node_bit(node);
         vote.vote = unsent_vote(scheduler, node, vote.command);
         vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
-        if (vote.vote == REDLOCK_VOTE_SKIPPED && (targets >> node & 1) != 0 &&
+        if (vote.vote == REDLOCK_VOTE_SKIPPED && redlock__has_node(targets, node) &&
             describe_send_failure(scheduler, vote.command, text)) {
             vote.vote = REDLOCK_VOTE_DOWN;
             vote.text = text;
@@ -140,19 +139,19 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
     }
 }
 
-/* Store in the lease's per-node results why the nodes outside `sent` were skipped, without voting
- * in a round. */
+/* Store in the per-node results why an acquire was not sent, without voting in a round. */
 static void record_unsent_reasons(struct redlock__scheduler *scheduler,
-                                  struct redlock__lease *lease, enum redlock__command command,
-                                  uint32_t sent)
+                                  struct redlock__lease *lease)
 {
+    enum redlock__command command =
+        lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET;
+
     for (uint32_t node = 0; node < scheduler->conns->node_count; node++) {
         redlock_vote vote = unsent_vote(scheduler, node, command);
         char text[REDLOCK_TEXT_LEN];
 
-        if ((sent >> node & 1) == 0)
-            redlock__lease_record_vote(lease, UINT32_C(1) << node, vote,
-                                       unsent_text(scheduler, node, command, vote, text), 0);
+        redlock__lease_record_vote(lease, redlock__node_bit(node), vote,
+                                   unsent_text(scheduler, node, command, vote, text), 0);
     }
 }
 
@@ -162,17 +161,13 @@ static bool check_configuration(struct redlock__scheduler *scheduler, struct red
     if (!scheduler->monitor->misconfigured &&
         !(lease->fencing.enabled && redlock__recovery_needs_init(scheduler->monitor)))
         return true;
-    record_unsent_reasons(scheduler, lease,
-                          lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
-                          0);
+    record_unsent_reasons(scheduler, lease);
     redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
     return false;
 }
 
-/* Take local ownership of the key, and queue a SET or fenced acquire with a new random value on
- * every node that can vote (Redlock steps 1 and 2). If they are fewer than a quorum, the attempt
- * fails without sending it. A configuration error or resource limit fails the whole acquire. Also
- * refreshes overdue server info. */
+/* Take local ownership of the key, and send a new random value to every node that can vote (Redlock
+ * steps 1 and 2). A configuration error or resource limit fails the whole acquire. */
 static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           int64_t now_ns)
 {
@@ -321,15 +316,6 @@ static void send_fencing_commit(struct redlock__scheduler *scheduler, struct red
     redlock__lease_commit_sent(lease, sent);
 }
 
-/* Return true if an attempt or extend must wait for a free connection on which to run WAIT for
- * replicas. In that case, queue the lease and try to open another connection. */
-static bool await_replica_slot(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                               int64_t now_ns)
-{
-    return scheduler->replicas->required != 0 &&
-           !redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
-}
-
 /* Return true if an operation should stop waiting for handshakes, and otherwise schedule a recheck.
  * The arguments are those of redlock__monitor_handshake_deadline(). */
 static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t voters, uint32_t counted,
@@ -358,7 +344,7 @@ static bool can_start_update(struct redlock__scheduler *scheduler,
     return can_start_round(scheduler, voters & counted, counted, lease->start_deadline_ns, now_ns);
 }
 
-/* Begin the release or extend that the lease requested. Returns false if there is none, or if it
+/* Begin the release or extend that the lease requested. Return false if there is none, or if it
  * must wait for connections or for other renewals. An extend with a shorter TTL lowers the lease's
  * deadline even if it must wait. */
 static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
@@ -372,7 +358,7 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
         redlock__lease_apply_shorter_ttl(lease, scheduler->monitor->membership.drift_ppm, now_ns);
     if ((!release && !extend) || !can_start_update(scheduler, lease, release, now_ns))
         return false;
-    if (!release && (await_replica_slot(scheduler, lease, now_ns) ||
+    if (!release && (!redlock__replica_wait_admit(scheduler->replicas, lease, now_ns) ||
                      !redlock__throttle_admit_renewal(scheduler->throttle, lease, now_ns)))
         return false;
     if (release)
@@ -382,7 +368,7 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
     return true;
 }
 
-/* Perform the first action that the lease has requested. Returns false if none is possible now. */
+/* Perform the first action that the lease has requested. Return false if none is possible now. */
 static bool perform_next_action(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
@@ -401,9 +387,8 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
     return true;
 }
 
-/* Before an acquire is refused for lack of fencing state, read the nodes once more: an
- * idle client does not notice `redlock init`. Returns true while the lease must wait for the
- * replies, which is until lease->start_deadline_ns at most. */
+/* Before an acquire is refused for lack of fencing state, read the nodes once more: an idle client
+ * does not notice `redlock init`. Return true while the lease must wait for the replies. */
 static bool await_fencing_state(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
@@ -421,9 +406,7 @@ static bool await_fencing_state(struct redlock__scheduler *scheduler, struct red
     return true;
 }
 
-/* Return true if a waiting lease can begin an attempt: it is next in line for its key, its delay is
- * over and it need not wait for connections. May schedule a recheck, reread the nodes'
- * fencing state or queue the lease for a WAIT connection. */
+/* Return true if a waiting lease can begin an attempt. Otherwise arrange for what it awaits. */
 static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                         int64_t now_ns)
 {
@@ -445,12 +428,10 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
            can_start_round(scheduler,
                            redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled),
                            scheduler->conns->all_nodes, lease->start_deadline_ns, now_ns) &&
-           !await_replica_slot(scheduler, lease, now_ns);
+           redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
 }
 
-/* Add a waiting lease to its key's local queue, at the head if it found the lock busy. Remove a
- * releasing, lost or ended lease. Either gives up local ownership of the key. Then schedule the
- * head of the queue if it is another lease. */
+/* Bring the key's local queue and owner in line with the lease's state, and schedule its head. */
 static void update_key_queue(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                              int64_t now_ns)
 {
@@ -489,8 +470,7 @@ static void arm_lease_timer(struct redlock__scheduler *scheduler, struct redlock
         redlock__min(redlock__lease_next_deadline(lease), scheduler->leases->recheck_ns);
 
     if (is_head || lease->wants != 0)
-        due_ns =
-            redlock__min(due_ns, redlock__add_saturating(now_ns, redlock__ms_to_ns(RECHECK_MS)));
+        due_ns = redlock__min(due_ns, redlock__after_ms(now_ns, RECHECK_MS));
     redlock__lease_table_set_timer(scheduler->leases, lease, due_ns);
 }
 
@@ -500,8 +480,7 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
         redlock__max(now_ns - scheduler->created_ns, redlock__ms_to_ns(MIN_GRACE_MS));
 
     if (scheduler->grace_ns == REDLOCK__NEVER &&
-        redlock__count_nodes(redlock__conn_set_ready(scheduler->conns)) >=
-            scheduler->monitor->membership.quorum)
+        redlock__monitor_has_quorum(scheduler->monitor, redlock__conn_set_ready(scheduler->conns)))
         scheduler->grace_ns =
             redlock__min(redlock__add_saturating(now_ns, grace_ns),
                          redlock__conn_set_node_deadline(
@@ -517,9 +496,7 @@ static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct re
     if (lease->state != REDLOCK__LEASE_WAITING || lease->acquire.last_reason != REDLOCK_PENDING)
         return;
     if (lease->key->owner == NULL && !redlock__monitor_has_quorum(scheduler->monitor, voters)) {
-        record_unsent_reasons(
-            scheduler, lease,
-            lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET, 0);
+        record_unsent_reasons(scheduler, lease);
         redlock__lease_report_outage(lease, NULL);
     } else {
         (void)redlock__queue_inherit_outage(lease);
@@ -542,7 +519,7 @@ static void set_renewal_start_deadline(const struct redlock__scheduler *schedule
  * schedules that lease too so that its timer is re-armed. */
 static void batch_renewals(struct redlock__scheduler *scheduler, int64_t now_ns)
 {
-    int64_t soon_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(BATCH_WINDOW_MS));
+    int64_t soon_ns = redlock__after_ms(now_ns, BATCH_WINDOW_MS);
     struct redlock__timer *timer;
     bool joined = true;
 

@@ -49,14 +49,10 @@ void redlock__scheduler_start_operation(struct redlock__scheduler *scheduler,
 /* Schedule the most urgent deferred renewal, if the throttle now allows it. */
 void redlock__scheduler_resume_renewal(struct redlock__scheduler *scheduler, int64_t now_ns);
 
-/* Handle the lease timers that are due (acquire timeouts, retries, expiry and renewals), and queue
- * their leases to run. A due renewal reconnects nodes if its quorum needs them, and brings forward
- * renewals that are almost due. */
+/* Handle the lease timers that are due, and schedule their leases. */
 void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, int64_t now_ns);
 
-/* Advance a lease as far as possible: queue the requests that it needs, including a due attempt or
- * PTTL check, post its events and re-arm its timer. Also update the key's local queue and BLPOP
- * wait, and schedule the next deferred renewal and, if the lock is held, a server info refresh. */
+/* Advance a lease as far as possible: queue its requests, post its events and re-arm its timer. */
 void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
                                   struct redlock__lease *lease, int64_t now_ns);
 

@@ -76,7 +76,7 @@ static int64_t request_deadline(const struct request *request, uint32_t nodes)
     return redlock__fanout_deadline(request->sender->conns, request->claim, start_ns);
 }
 
-/* Queue the request on `nodes` as `command`, and record it in the claim. Returns the nodes on which
+/* Queue the request on `nodes` as `command`, and record it in the claim. Return the nodes on which
  * it was queued. */
 static uint32_t send_as(const struct request *request, enum redlock__command command,
                         uint32_t nodes)
@@ -109,7 +109,7 @@ static bool is_stale(const struct request *request)
     return request->claim->lease == NULL || request->claim->lease->round_no != request->round_no;
 }
 
-/* Replace a request that `node` has answered with `command`. Returns false if that could not be
+/* Replace a request that `node` has answered with `command`. Return false if that could not be
  * queued. */
 static bool resend_as(const struct request *request, enum redlock__command command, uint32_t node)
 {
@@ -142,7 +142,7 @@ static void append_remedy(const struct request *request, uint32_t native,
 }
 
 /* Resend an extend or release as another command or script if the server refused its command,
- * unless it is an outdated extend. Returns true if it was resent. If no alternative remains, append
+ * unless it is an outdated extend. Return true if it was resent. If no alternative remains, append
  * a remedy to the error text. */
 static bool try_fallback(const struct request *request, uint32_t node, struct redlock__reply *reply)
 {
@@ -161,7 +161,7 @@ static bool try_fallback(const struct request *request, uint32_t node, struct re
     return resend_as(request, command, node);
 }
 
-/* If `reply` holds a key's value, remove it, as the scripts return none. Returns true if it is the
+/* If `reply` holds a key's value, remove it, as the scripts return none. Return true if it is the
  * claim's own. */
 static bool take_value(const struct redlock__claim *claim, struct redlock__reply *reply)
 {
@@ -181,7 +181,7 @@ static void fail_reply(struct redlock__reply *reply, const char *text)
     (void)snprintf(reply->text, sizeof reply->text, "%s", text);
 }
 
-/* Make the reply to `command`, which implemented the request, look like that of the script. Returns
+/* Make the reply to `command`, which implemented the request, look like that of the script. Return
  * true if another request has replaced it. */
 static bool translate_reply(const struct request *request, enum redlock__command command,
                             uint32_t node, struct redlock__reply *reply)

@@ -16,24 +16,23 @@ struct redlock__sender {
     struct redlock__monitor *monitor;
 };
 
-/* Queue an extend or release on `nodes`, as SET IFEQ, DELIFEQ, DELEX or a script depending on the
- * server. An extend by SET IFEQ pins the lock's TTL. A release deletes the
- * key if ttl_ms is 0, and otherwise leaves it to expire after that time. Each request keeps `claim`
- * alive. Returns the nodes on which it was queued. */
+/* Queue an extend or release on `nodes`, and return those that took it. An extend by SET IFEQ pins
+ * the lock's TTL. A release deletes the key if ttl_ms is 0, and otherwise leaves it to expire after
+ * that time. Each request keeps `claim` alive. */
 uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__claim *claim,
                               enum redlock__command command, uint32_t round_no, uint32_t nodes,
                               int64_t ttl_ms, int64_t now_ns);
 
 /* Rewrite the outcome of SET IFEQ, DELIFEQ or DELEX as a plain EXTEND or RELEASE event. If the
  * server refused an extend, release or fencing command, try an alternative or append a remedy to
- * the error. Returns true if a fallback or follow-up request was queued, in which case the caller
+ * the error. Return true if a fallback or follow-up request was queued, in which case the caller
  * must discard the event. */
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
                                      struct redlock__conn_event *event, int64_t now_ns);
 
 /* Queue on `nodes` the script that acquires the lock and proposes a fencing token, or the one that
  * commits the chosen token. Each request identifies the fencing state expected on its node, so that
- * the script detects data loss. Returns the nodes on which it was queued. */
+ * the script detects data loss. Return the nodes on which it was queued. */
 uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redlock__lease *lease,
                                      enum redlock__command command, uint32_t round_no,
                                      uint32_t nodes, int64_t now_ns);

@@ -18,8 +18,7 @@ void redlock__throttle_destroy(struct redlock__throttle *throttle)
     redlock__timers_destroy(&throttle->deferred);
 }
 
-/* Return true if another renewal may start. Concurrent extends are limited to a share of all
- * leases, clamped between MIN_RENEWAL_LIMIT and MAX_RENEWAL_LIMIT. */
+/* Return true if another renewal may start. */
 static bool has_renewal_capacity(const struct redlock__throttle *throttle)
 {
     uint32_t share = throttle->leases->count / RENEWAL_DIVISOR;
@@ -59,7 +58,7 @@ uint32_t redlock__throttle_release_nodes(const struct redlock__throttle *throttl
 
     for (uint32_t i = 0; i < throttle->conns->node_count; i++)
         if (redlock__conn_pending_count(throttle->conns->slots[i]) >= MAX_BACKLOG)
-            nodes &= ~(UINT32_C(1) << i);
+            nodes &= ~redlock__node_bit(i);
     return nodes;
 }
 

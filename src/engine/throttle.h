@@ -31,7 +31,7 @@ void redlock__throttle_destroy(struct redlock__throttle *throttle);
 bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
                                      struct redlock__lease *lease, int64_t now_ns);
 
-/* Dequeue and return the deferred renewal whose lock expires first. Returns NULL if there is none,
+/* Dequeue and return the deferred renewal whose lock expires first. Return NULL if there is none,
  * or if the limit on concurrent renewals is reached. */
 struct redlock__lease *redlock__throttle_take_next(struct redlock__throttle *throttle);
 

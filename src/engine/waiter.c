@@ -39,7 +39,6 @@ enum {
     RETRY_MS = 1000,       /* backoff after any other error */
 };
 
-/* Return true if this entry of the per-key wake-up table is not assigned to a key. */
 static bool slot_is_free(const struct redlock__wait_slot *slot)
 {
     return slot->key == NULL;
@@ -67,7 +66,7 @@ static uint32_t highest_ranked_node(const struct redlock__waiter *waiter,
     for (uint32_t i = 0; i < waiter->conns->node_count; i++) {
         uint64_t weight = (key->hash ^ waiter->hashes[i]) * UINT64_C(0x9e3779b97f4a7c15);
 
-        if (weight >= max_weight && (nodes >> i & 1) != 0) {
+        if (weight >= max_weight && redlock__has_node(nodes, i)) {
             best = i;
             max_weight = weight;
         }
@@ -75,17 +74,14 @@ static uint32_t highest_ranked_node(const struct redlock__waiter *waiter,
     return best;
 }
 
-/* Return the connected node on which clients push and BLPOP the key's wake-ups, chosen by
- * rendezvous hashing. Returns the node count if none is connected. */
+/* Return the node that carries the key's wake-ups, or the node count if none is connected. */
 static uint32_t find_wakeup_node(const struct redlock__waiter *waiter,
                                  const struct redlock__key *key)
 {
     return highest_ranked_node(waiter, key, redlock__conn_set_ready(waiter->conns));
 }
 
-/* Suspend wake-up pushes or BLPOP on a node by setting until_ns[node]: for REFUSED_MS if
- * `server_error` is permanent, otherwise for RETRY_MS. Waiters poll in the meantime. Log the first
- * error of each kind. */
+/* Suspend pushes or BLPOP on a node by setting until_ns[node]. Waiters poll in the meantime. */
 static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], uint32_t node,
                             const char *server_error, int64_t now_ns)
 {
@@ -93,8 +89,7 @@ static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], 
     bool permanent = redlock__error_is_permanent(server_error);
     bool *logged = permanent ? &waiter->logged_permanent : &waiter->logged_other;
 
-    until_ns[node] =
-        redlock__add_saturating(now_ns, redlock__ms_to_ns(permanent ? REFUSED_MS : RETRY_MS));
+    until_ns[node] = redlock__after_ms(now_ns, permanent ? REFUSED_MS : RETRY_MS);
     if (*logged)
         return;
     *logged = true;
@@ -131,8 +126,7 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
     key->refs++;
 }
 
-/* Reset a free entry of the per-key wake-up table, link it with `key`, and take a reference to the
- * key. */
+/* Assign a free slot to `key`, and take a reference to the key. */
 static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *key,
                         struct redlock__contention *contention)
 {
@@ -142,13 +136,12 @@ static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *ke
     contention->slot = slot;
 }
 
-/* Assume for CONTENDED_MS that other clients wait for the key. If the wake-up table has room, add
- * the key so that this state outlives its leases, and arm the timer that removes it. Does nothing
- * if out of memory. */
+/* Assume for CONTENDED_MS that other clients wait for the key. A free slot, if there is one, makes
+ * this state outlive the key's leases. */
 static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *key, int64_t now_ns)
 {
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
-    int64_t until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(CONTENDED_MS));
+    int64_t until_ns = redlock__after_ms(now_ns, CONTENDED_MS);
 
     if (contention == NULL)
         return;
@@ -181,8 +174,7 @@ static int64_t shorten_fairness_delay(struct redlock__key *key, int64_t now_ns)
     return redlock__min(end_ns, redlock__add_saturating(now_ns, delay_ns));
 }
 
-/* Record that no other client waits for the key, cancel or shorten the delays that let other
- * clients go first, and schedule the first local waiter. */
+/* Record that no other client waits for the key, so that local waiters need not yield. */
 static void clear_contention(struct redlock__waiter *waiter, struct redlock__key *key,
                              int64_t now_ns)
 {
@@ -218,9 +210,7 @@ void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t 
     redlock__key_unref(&waiter->leases->keys, key);
 }
 
-/* Return true if a wake-up on `node` can directly follow a release on `nodes`: other clients are
- * known to wait, `node` is in `nodes` and carries the key's wake-ups, and the release frees a
- * quorum. */
+/* Return true if a wake-up on `node` can directly follow a release on `nodes`. */
 static bool can_wake_immediately(const struct redlock__waiter *waiter,
                                  const struct redlock__claim *claim, uint32_t node, uint32_t nodes,
                                  int64_t now_ns)
@@ -228,7 +218,7 @@ static bool can_wake_immediately(const struct redlock__waiter *waiter,
     uint32_t unreleased = claim->unreleased & ~nodes;
 
     return now_ns < redlock__key_contention(claim->key)->contended_until_ns &&
-           (nodes >> node & 1) != 0 &&
+           redlock__has_node(nodes, node) &&
            waiter->conns->node_count - redlock__count_nodes(unreleased) >=
                waiter->monitor->membership.quorum &&
            find_wakeup_node(waiter, claim->key) == node;
@@ -280,9 +270,7 @@ static bool expects_wakeup(const struct redlock__key *key, int64_t now_ns)
            contention->slot->blocked && !contention->slot->eager;
 }
 
-/* Return true if the client should listen with BLPOP for the key's release: its first local waiter
- * can retry and found the lock busy or is queuing behind other clients, or an existing wait is
- * making an attempt. */
+/* Return true if the client should listen with BLPOP for the key's release. */
 static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
 {
     const struct redlock__contention *contention = redlock__key_contention(key);
@@ -298,8 +286,7 @@ static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
             (was_waiting || now_ns < contention->contended_until_ns));
 }
 
-/* Close the connection that waits for a key's wake-ups, if any, which cancels its BLPOP. The next
- * connection will announce the waiter again. */
+/* Close the slot's connection, if any, which cancels its BLPOP. */
 static void close_slot_connection(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                                   int64_t now_ns)
 {
@@ -310,8 +297,7 @@ static void close_slot_connection(struct redlock__waiter *waiter, struct redlock
     slot->announce_ns = 0;
 }
 
-/* Clear an idle entry of the per-key wake-up table for reuse: close its BLPOP connection, unlink it
- * from its key and drop the key reference. */
+/* Free an idle slot, with its connection and its reference to the key. */
 static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                       int64_t now_ns)
 {
@@ -324,9 +310,8 @@ static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot 
     redlock__key_unref(&waiter->leases->keys, key);
 }
 
-/* Assign an entry of the wake-up table to the key and return it. If none is free, evict the idle
- * entry that expires first and close its BLPOP connection. Returns NULL if all entries have waiters
- * or memory runs out. */
+/* Assign a slot to the key, evicting the idle slot that expires first if none is free. Return NULL
+ * if all slots have waiters or memory runs out. */
 static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
                                                 struct redlock__key *key, int64_t now_ns)
 {
@@ -351,9 +336,7 @@ static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
     return best;
 }
 
-/* Stop waiting for a key's wake-ups, and pass an unused one on to another client. Close the
- * connection if it is blocked in BLPOP or not ready. The remaining state is kept for reuse until a
- * timer frees it after IDLE_MS. */
+/* Make a slot idle, and pass an unused wake-up on to another client. */
 static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                      int64_t now_ns)
 {
@@ -366,7 +349,7 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *
     if (slot->aux != NULL &&
         (slot->blocked || redlock__conn_phase(slot->aux->conn) != REDLOCK__CONN_READY))
         close_slot_connection(waiter, slot, now_ns);
-    slot->idle_until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(IDLE_MS));
+    slot->idle_until_ns = redlock__after_ms(now_ns, IDLE_MS);
     redlock__alarm_schedule(waiter->alarm, slot->idle_until_ns);
 }
 
@@ -384,9 +367,7 @@ static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* Act on a release notification received by BLPOP, if any, unless a local lease is acquiring or
- * holding the key: let the first local waiter attempt at once, or restart its backoff if it has
- * found the lock busy since the wake-up. */
+/* Act on an unused wake-up, unless a local lease is acquiring or holding the key. */
 static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
@@ -406,7 +387,7 @@ static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_sl
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* Queue a command for the slot's key, with one number, on the slot's connection. Returns false if
+/* Queue a command for the slot's key, with one number, on the slot's connection. Return false if
  * it could not be queued. */
 static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          enum redlock__command command, int64_t number, int64_t deadline_ns,
@@ -420,9 +401,7 @@ static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_sl
                                          now_ns);
 }
 
-/* Queue BLPOP for the key's wake-up list on its dedicated connection, and record whether it is
- * pending. First refresh the Redis key that announces waiters to releasers, if that is due, and
- * skip BLPOP if the refresh cannot be queued. */
+/* Queue BLPOP, after refreshing the waiting key if that is due. */
 static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                        int64_t now_ns)
 {
@@ -433,15 +412,13 @@ static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot
         if (!send_on_slot(waiter, slot, REDLOCK__CMD_SET_WAITING, WAITING_TTL_MS, deadline_ns,
                           now_ns))
             return;
-        slot->announce_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(ANNOUNCE_MS));
+        slot->announce_ns = redlock__after_ms(now_ns, ANNOUNCE_MS);
     }
     slot->blocked =
         send_on_slot(waiter, slot, REDLOCK__CMD_WAKE_POP, BLOCK_S, REDLOCK__NEVER, now_ns);
 }
 
-/* Keep a dedicated connection to the node that carries the key's wake-ups, closing one to any other
- * node. Once it is ready, queue BLPOP unless one is pending, a wake-up is unused or an attempt is
- * in progress. Opens and sends nothing while BLPOP is suspended on the node. */
+/* Keep the slot connected to the key's wake-up node, and blocked while it needs a wake-up. */
 static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                               int64_t now_ns)
 {
@@ -459,10 +436,7 @@ static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wa
         send_blpop(waiter, slot, now_ns);
 }
 
-/* If a BLPOP wake-up is expected, postpone the first local waiter's retry by a random delay of at
- * least half the maximum, because polling only has to cover a lost wake-up. This applies once per
- * retry, and leaves time for an attempt before the wait ends. Also ends the frequent polling that
- * follows an unsuccessful wake-up once the backoff has grown. */
+/* Poll less often if a wake-up is expected, because polling then only has to cover a lost one. */
 static void slow_polling(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
@@ -510,9 +484,7 @@ void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
     redlock__alarm_schedule(waiter->alarm, lease->backoff.retry_ns);
 }
 
-/* Handle an event on a key's BLPOP connection. A reply or disconnect ends the BLPOP, and a popped
- * element is recorded as a wake-up, even if it arrives late. A client-side timeout leaves the BLPOP
- * pending. An error reply to any command suspends BLPOP on the node. */
+/* Handle an event on a slot's connection. A wake-up counts even if it arrives late. */
 static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                               const struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -530,8 +502,7 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
     }
 }
 
-/* Process the events of a key's BLPOP connection, then continue the wait or close a broken idle
- * connection. Returns true after any event or change of connection state. */
+/* Process a slot's events. Return true after any event or change of phase. */
 static bool dispatch_slot_events(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                                  int64_t now_ns)
 {
@@ -598,7 +569,7 @@ static uint32_t nth_probe_node(const struct redlock__waiter *waiter, const struc
 }
 
 /* Return the nodes for a PTTL check: just enough that no quorum is possible if all have the key,
- * preferring those that had it in the last attempt. Returns 0 if less than a quorum can vote. */
+ * preferring those that had it in the last attempt. Return 0 if less than a quorum can vote. */
 static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
                                    const struct redlock__lease *lease)
 {
@@ -613,7 +584,7 @@ static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
         uint32_t i = nth_probe_node(waiter, lease->key, k),
                  from = k < waiter->conns->node_count ? voters & lease->acquire.busy_nodes : voters;
 
-        chosen |= from & UINT32_C(1) << i;
+        chosen |= from & redlock__node_bit(i);
     }
     return chosen;
 }
@@ -634,9 +605,7 @@ static uint32_t send_pttl(struct redlock__waiter *waiter, const struct redlock__
     return sent;
 }
 
-/* Move the first local waiter's retry earlier after a PTTL check, and schedule the waiter: to the
- * key's expiry if that is sooner, or to now if the key is missing or the check failed. In these
- * cases the retry is a real attempt instead of another check. */
+/* Move the first waiter's retry earlier, and make it a real attempt, if a probe suggests that. */
 static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__lease *head,
                                const struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -709,7 +678,7 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
     struct redlock__key *key = event->tag.owner;
     struct redlock__lease *head = redlock__queue_head(key);
     struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
-    uint32_t bit = UINT32_C(1) << node;
+    uint32_t bit = redlock__node_bit(node);
 
     redlock__monitor_check_other_owner_ttl(waiter->monitor, node, &event->reply);
     if (event->tag.probe_no == 0) {

@@ -47,8 +47,7 @@ struct redlock__wait_slot {
     int64_t idle_until_ns;         /* time at which an idle slot is freed */
 };
 
-/* Return true if the key has a queued lease or existing BLPOP wake-up state, so that
- * redlock__waiter_update() may have work to do. */
+/* Return true if redlock__waiter_update() may have work to do for the key. */
 static inline bool redlock__waiter_needs_update(const struct redlock__key *key)
 {
     return !redlock__list_is_empty(&key->queue) || redlock__key_contention(key)->slot != NULL;
@@ -79,13 +78,11 @@ void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t n
 void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock__key *key,
                                  uint32_t node, int64_t now_ns);
 
-/* Handle the outcome of a command that pushes a wake-up. An error suspends pushes on the node. The
- * final PEXPIRE shows whether another client took the element: record whether others wait for the
- * key, update the local waiters and drop the request's key reference. Timeouts are ignored. */
+/* Handle the outcome of a push. The final PEXPIRE shows whether another client took the element. */
 void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t node,
                                        const struct redlock__conn_event *event, int64_t now_ns);
 
-/* Plan how a release on `nodes` wakes another client. Returns the node on which to push right after
+/* Plan how a release on `nodes` wakes another client. Return the node on which to push right after
  * the release, if waiters are known and a foreground release (`in_round`) frees a quorum. Otherwise
  * returns the node count, after choosing a node whose release checks for waiters. No wake-up is
  * planned if the lock was never held or a local lease takes over. */
@@ -113,11 +110,10 @@ void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
                                         struct redlock__lease *lease, int64_t now_ns);
 
 /* Process the events of all BLPOP connections, and free the auxiliary connections that have closed.
- * Returns false if there were no events. */
+ * Return false if there were no events. */
 bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns);
 
-/* Free the wake-up state and close the BLPOP connection of each key that has had no local waiter
- * for its idle timeout. Re-arm the timer for the other idle keys. */
+/* Free the slots that have been idle for too long. */
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);
 
 /* Send PTTL to the nodes that refused the lease's last attempt, to learn when the other owner's key
@@ -125,14 +121,11 @@ void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now
 void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter,
                                       const struct redlock__lease *lease, int64_t now_ns);
 
-/* Return true if release notifications by LPUSH and BLPOP are supported on `node` and not suspended
- * after an error. */
+/* Return true if wake-ups are supported on `node` and not suspended after an error. */
 bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns);
 
-/* Try to replace a retry on a busy lock with a cheaper PTTL check, invalidating any earlier check.
- * Returns true if it was queued and the retry postponed. Returns false if the caller should make
- * the attempt, such as when the lock may be free, the last check is unanswered or the wait ends
- * soon. */
+/* Try to replace a retry on a busy lock with a cheaper probe, which invalidates any earlier one.
+ * Return true if it was queued and the retry postponed, or false if the caller should attempt. */
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns);
 
