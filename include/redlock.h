@@ -794,6 +794,35 @@ REDLOCK_API int64_t redlock_remaining_ms(const redlock_lock *lock);
 REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
 
 /**
+ * Find out whether a lock has been lost, and why.
+ *
+ * Call this after REDLOCK_EVENT_LOST, or when redlock_is_held() returns 0. The message names the
+ * key and the cause, such as a restart, a clock jump, another owner or renewals without a quorum.
+ * A later extend or release reports the same cause.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock   A lock handle.
+ * @param error  Receives the cause and each node's latest reply. May be NULL.
+ * @return REDLOCK_OK if the lock has not been lost, which includes one that is not acquired yet;
+ *         REDLOCK_EXPIRED or REDLOCK_LOST; REDLOCK_ERR_STATE if the handle is closed.
+ */
+REDLOCK_API int redlock_loss(const redlock_lock *lock, redlock_error *error);
+
+/**
+ * Copy a lock's key, without the client's prefix.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param lock      A lock handle.
+ * @param key       Receives the key and a terminating NUL.
+ * @param key_size  Size of `key` in bytes. REDLOCK_MAX_KEY_LEN + 1 is always enough.
+ * @return The length of the key; REDLOCK_ERR_ARGUMENT if it does not fit; REDLOCK_ERR_STATE if the
+ *         handle is closed.
+ */
+REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size);
+
+/**
  * Check that a quorum of the nodes that granted this lock still stores it.
  *
  * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It only

@@ -132,6 +132,34 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
     return result;
 }
 
+/* Write a sentence that names the lock and the cause of its loss. */
+static void describe_loss(const redlock_lock *lock, int rc, enum redlock__loss loss,
+                          char text[REDLOCK__LOG_LEN])
+{
+    static const char *const causes[] = {
+        [REDLOCK__LOSS_UNRENEWED] = "it was not extended within its TTL",
+        [REDLOCK__LOSS_MAX_HOLD] = "it reached its maximum hold time",
+        [REDLOCK__LOSS_NO_QUORUM] = "no renewal reached a quorum in time",
+        [REDLOCK__LOSS_STALL] = "this process was stopped, or too slow to renew it",
+        [REDLOCK__LOSS_CLOCK_JUMP] = "a node's clock jumped forward",
+        [REDLOCK__LOSS_RESTART] = "a node that granted it has restarted or failed over",
+        [REDLOCK__LOSS_EMPTY_RESTART] = "its key is gone after a node restarted or failed over",
+        [REDLOCK__LOSS_DATA] = "a node was flushed, promoted or reconfigured",
+        [REDLOCK__LOSS_MISSING_KEY] = "its key was deleted or has expired on the nodes",
+        [REDLOCK__LOSS_OTHER_OWNER] = "another owner has its key"};
+    const struct redlock__lease *lease = lock->lease;
+    size_t prefix_len = lock->settings->prefix_len;
+    char key[REDLOCK_TEXT_LEN], limit[sizeof " of -9223372036854775808 ms"] = "";
+
+    redlock__copy_printable(key, sizeof key, lease->key->bytes + prefix_len,
+                            lease->key->len - prefix_len);
+    if (loss == REDLOCK__LOSS_UNRENEWED || loss == REDLOCK__LOSS_MAX_HOLD)
+        (void)snprintf(limit, sizeof limit, " of %" PRId64 " ms",
+                       loss == REDLOCK__LOSS_MAX_HOLD ? lease->max_hold_ms : lease->ttl_ms);
+    (void)snprintf(text, REDLOCK__LOG_LEN, "the lock '%s' %s: %s%s", key,
+                   rc == REDLOCK_LOST ? "was lost" : "has expired", causes[loss], limit);
+}
+
 /* Return true if the stored replies explain `rc`. Otherwise they may belong to an earlier call. */
 static bool result_has_votes(int rc)
 {
@@ -150,7 +178,16 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
                                        .waited = acquiring && lock->waiting,
                                        .node_count = lock->settings->node_count,
                                        .nodes = nodes};
+    char summary[REDLOCK__LOG_LEN];
 
+    if (error != NULL && lease != NULL && (rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED)) {
+        enum redlock__loss loss = redlock__lease_loss(lease, redlock__clock_ns());
+
+        if (loss != REDLOCK__LOSS_NONE) {
+            describe_loss(lock, rc, loss, summary);
+            outcome.summary = summary;
+        }
+    }
     /* The engine checks no other argument. A lost lease may have dropped its claim since then. */
     if (rc == REDLOCK_ERR_ARGUMENT && lock->lease->claim != NULL)
         return redlock__fail(

@@ -491,6 +491,40 @@ int64_t redlock_deadline_ns(const redlock_lock *lock)
     return deadline_ns;
 }
 
+int redlock_loss(const redlock_lock *lock, redlock_error *error)
+{
+    const struct redlock__lease *lease;
+    int rc = lock_lease(lock);
+
+    if (rc != 0)
+        return redlock__result(error, rc);
+    lease = lock->lease;
+    if (lease->loss != REDLOCK__LOSS_NONE)
+        rc = redlock__report_operation_locked(lock, redlock__lease_lost_reason(lease), error);
+    else if (redlock__check_held(lease) == REDLOCK_EXPIRED)
+        rc = redlock__report_operation_locked(lock, REDLOCK_EXPIRED, error);
+    else
+        rc = redlock__result(error, REDLOCK_OK);
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
+    return rc;
+}
+
+int redlock_key(const redlock_lock *lock, char *key, size_t key_size)
+{
+    size_t len;
+    int rc = key == NULL ? REDLOCK_ERR_ARGUMENT : lock_lease(lock);
+
+    if (rc != 0)
+        return rc;
+    len = lock->lease->key->len - lock->settings->prefix_len;
+    if (len < key_size) {
+        memcpy(key, lock->lease->key->bytes + lock->settings->prefix_len, len);
+        key[len] = '\0';
+    }
+    (void)pthread_mutex_unlock(&lock->driver->mutex);
+    return len < key_size ? (int)len : REDLOCK_ERR_ARGUMENT;
+}
+
 int64_t redlock_fencing_token(const redlock_lock *lock)
 {
     const struct redlock__lease *lease;

@@ -156,6 +156,8 @@ int redlock__report_locked(const struct redlock__driver *driver,
     if (error == NULL)
         return code;
     redlock__result(error, code);
+    if (outcome->summary != NULL)
+        redlock__fail(error, code, "%s", outcome->summary);
     error->cause = cause;
     if (cause != code)
         redlock__error_append(error, ": %s", redlock_strerror(cause));

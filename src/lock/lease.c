@@ -34,6 +34,15 @@ static uint32_t all_nodes(const struct redlock__lease *lease)
     return (UINT32_C(1) << lease->node_count) - 1;
 }
 
+/* Return max(ttl_ms - min_validity_ms, 1) / divisor in nanoseconds: a fraction of the time for
+ * which the lock is held. */
+static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64_t divisor)
+{
+    int64_t held_ms = redlock__max(ttl_ms - lease->min_validity_ms, 1);
+
+    return redlock__ms_to_ns(held_ms) / divisor;
+}
+
 /* ---- Per-node results ---- */
 
 /* Reset each node's vote, text, latency, proposed fencing token and recorded clock jumps before a
@@ -92,12 +101,13 @@ static void finish_operation(struct redlock__lease *lease, int result)
 /* Enter LOST, end validity and renewal, raise the LOST event and fail any operation with `reason`
  * (REDLOCK_LOST or REDLOCK_EXPIRED). Pending actions are cancelled. The keys are not released yet.
  */
-static void lose_lease(struct redlock__lease *lease, int reason)
+static void lose_lease(struct redlock__lease *lease, int reason, enum redlock__loss cause)
 {
     assert(lease->claim != NULL);
     assert(reason == REDLOCK_LOST || reason == REDLOCK_EXPIRED);
     lease->state = REDLOCK__LEASE_LOST;
     lease->expired = reason == REDLOCK_EXPIRED;
+    lease->loss = cause;
     lease->deadline_ns = 0;
     lease->renewal.due_ns = REDLOCK__NEVER;
     lease->events &= ~(uint32_t)REDLOCK__EVENT_BIT_SHORTENED; /* LOST supersedes it */
@@ -139,6 +149,49 @@ bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns)
     return redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms);
 }
 
+/* Return true if the lease's renewals work, but its timer is a whole renewal interval late. */
+static bool has_stalled(const struct redlock__lease *lease, int64_t now_ns)
+{
+    return lease->renewal.enabled && !lease->renewal.failing &&
+           redlock__lease_has_deadline(lease) &&
+           redlock__lease_next_deadline(lease) <
+               now_ns - ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR);
+}
+
+/* Return why the lease has reached its deadline. */
+static enum redlock__loss expiry_cause(const struct redlock__lease *lease, int64_t now_ns)
+{
+    if (lease->deadline_ns >= lease->hold_limit_ns)
+        return REDLOCK__LOSS_MAX_HOLD;
+    if (lease->setback != REDLOCK__LOSS_NONE)
+        return lease->setback;
+    if (has_stalled(lease, now_ns))
+        return REDLOCK__LOSS_STALL;
+    return lease->renewal.enabled || lease->state == REDLOCK__LEASE_RENEWING ||
+                   lease->round.verdict != REDLOCK__ROUND_WON
+               ? REDLOCK__LOSS_NO_QUORUM
+               : REDLOCK__LOSS_UNRENEWED;
+}
+
+/* Return why `nodes` have answered that they do not store the lease's value. */
+static enum redlock__loss missing_key_cause(const struct redlock__lease *lease, uint32_t nodes,
+                                            bool other_owner)
+{
+    if (other_owner)
+        return REDLOCK__LOSS_OTHER_OWNER;
+    if (lease->claim != NULL && (nodes & lease->claim->distrusted) != 0)
+        return REDLOCK__LOSS_RESTART;
+    return (nodes & lease->restarted) != 0 ? REDLOCK__LOSS_EMPTY_RESTART
+                                           : REDLOCK__LOSS_MISSING_KEY;
+}
+
+enum redlock__loss redlock__lease_loss(const struct redlock__lease *lease, int64_t now_ns)
+{
+    if (redlock__lease_has_deadline(lease) && !redlock__lease_is_held(lease, now_ns))
+        return expiry_cause(lease, now_ns);
+    return lease->loss;
+}
+
 /* ---- Validity (Redlock step 4) ---- */
 
 /* Set the time at which the key expires on `nodes`: the start of the current attempt or extend plus
@@ -146,6 +199,7 @@ bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns)
 static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
 {
     lease->shielded &= ~nodes;
+    lease->restarted &= ~nodes;
     for (; nodes != 0; nodes &= nodes - 1) {
         uint32_t i = redlock__first_node(nodes);
         int64_t expiry_ns = redlock__deadline(lease->round.start_ns, ttl_ms, lease->node_ppm[i]);
@@ -216,36 +270,44 @@ static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 /* Lower a held lock's deadline after a node lost the key or its clock jumped, and mark the lease as
  * lost if too little validity remains. If automatic renewal is on and no extend is in progress, a
  * shortened lease renews immediately. */
-static void recheck_validity(struct redlock__lease *lease, int64_t now_ns)
+static void recheck_validity(struct redlock__lease *lease, enum redlock__loss cause, int64_t now_ns)
 {
     int64_t expiry_ns = quorum_expiry(lease);
 
     if (!redlock__lease_has_deadline(lease))
         return;
+    /* A slightly earlier deadline does not explain a later expiry. */
+    if (expiry_ns < lease->deadline_ns - ttl_fraction_ns(lease, lease->ttl_ms, RETRY_DIVISOR))
+        lease->setback = cause;
     if (expiry_ns < lease->deadline_ns) {
         move_deadline(lease, expiry_ns);
         if (lease->renewal.enabled && lease->state == REDLOCK__LEASE_HELD)
             lease->renewal.due_ns = now_ns;
     }
     if (!redlock__lease_is_held(lease, now_ns))
-        lose_lease(lease, REDLOCK_LOST);
+        lose_lease(lease, REDLOCK_LOST, cause);
 }
 
 /* ---- Node failures ---- */
 
 /* Stop counting `nodes` towards the lease's quorum. If the lease is held or imported, recompute its
  * deadline, and mark it as lost if less than a quorum or too little validity remains. */
-static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes, int64_t now_ns)
+static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes,
+                                    enum redlock__loss cause, int64_t now_ns)
 {
+    bool could_extend = redlock__count_nodes(lease->counted) >= lease->quorum;
+
     lease->counted &= ~nodes;
     lease->awaited &= ~nodes;
     if (!redlock__lease_has_counted_set(lease))
         return;
     lease->renewal.may_join &= ~nodes;
+    if (could_extend && redlock__count_nodes(lease->counted) < lease->quorum)
+        lease->setback = cause;
     if (redlock__count_nodes(protecting_nodes(lease)) < lease->quorum)
-        lose_lease(lease, missing_key_reason(lease, lease->saw_other_owner));
+        lose_lease(lease, missing_key_reason(lease, lease->saw_other_owner), cause);
     else
-        recheck_validity(lease, now_ns);
+        recheck_validity(lease, cause, now_ns);
 }
 
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
@@ -260,7 +322,7 @@ void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t nod
     if (!redlock__lease_has_deadline(lease))
         lease->round.jumped |= UINT32_C(1) << node;
     else
-        recheck_validity(lease, now_ns);
+        recheck_validity(lease, REDLOCK__LOSS_CLOCK_JUMP, now_ns);
 }
 
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
@@ -380,15 +442,6 @@ void redlock__lease_begin_commit(struct redlock__lease *lease)
 void redlock__lease_commit_sent(struct redlock__lease *lease, uint32_t nodes)
 {
     lease->fencing.uncommitted &= ~nodes;
-}
-
-/* Return max(ttl_ms - min_validity_ms, 1) / divisor in nanoseconds: a fraction of the time for
- * which the lock is held. */
-static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64_t divisor)
-{
-    int64_t held_ms = redlock__max(ttl_ms - lease->min_validity_ms, 1);
-
-    return redlock__ms_to_ns(held_ms) / divisor;
 }
 
 /* Return true if the clock of a node that counts towards the lease's quorum has jumped forward
@@ -709,12 +762,14 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
     schedule_renewal(lease, lease->round.start_ns,
                      ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR));
     if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
-        lose_lease(lease, REDLOCK_EXPIRED);
+        lose_lease(lease, REDLOCK_EXPIRED, expiry_cause(lease, now_ns));
         return;
     }
     assert(redlock__count_nodes(lease->counted) >= lease->quorum);
     lease->state = REDLOCK__LEASE_HELD;
     lease->renewal.failing = false;
+    if (!clock_jumped_in_round(lease))
+        lease->setback = REDLOCK__LOSS_NONE;
     if (lease->renewal.automatic)
         lease->events |= REDLOCK__EVENT_BIT_RENEWED;
     else
@@ -736,7 +791,9 @@ static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock
     }
     if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER ||
         redlock__count_nodes(protecting_nodes(lease)) < lease->quorum)
-        remove_from_counted_set(lease, nodes, now_ns);
+        remove_from_counted_set(lease, nodes,
+                                missing_key_cause(lease, nodes, vote == REDLOCK_VOTE_OTHER_OWNER),
+                                now_ns);
 }
 
 /* ---- Release ---- */
@@ -777,10 +834,15 @@ static void finish_release(struct redlock__lease *lease)
 
     assert(lease->state == REDLOCK__LEASE_RELEASING && round->verdict != REDLOCK__ROUND_OPEN);
     if (round->verdict == REDLOCK__ROUND_BUSY) {
-        if (((round->free | round->other_owner) & lease->counted) != 0)
+        uint32_t missing = (round->free | round->other_owner) & lease->counted;
+
+        if (missing != 0) {
             result = missing_key_reason(lease, round->other_owner != 0);
-        else if ((round->pending & lease->counted) != 0)
+            lease->expired = result == REDLOCK_EXPIRED;
+            lease->loss = missing_key_cause(lease, missing, (missing & round->other_owner) != 0);
+        } else if ((round->pending & lease->counted) != 0) {
             return;
+        }
     }
     lease->state = REDLOCK__LEASE_ENDED;
     finish_operation(lease, result);
@@ -894,7 +956,7 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
 
 /* Cancel the node's vote in the current round, and stop counting the `removed` nodes. */
 static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t removed,
-                        uint64_t *random, int64_t now_ns)
+                        enum redlock__loss cause, uint64_t *random, int64_t now_ns)
 {
     uint32_t bit = redlock__node_bit(node);
 
@@ -903,7 +965,7 @@ static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t re
     if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.pending & bit) != 0)
         redlock__lease_record_vote(lease, bit, REDLOCK_VOTE_DOWN,
                                    "the node restarted or was flushed after the request", now_ns);
-    remove_from_counted_set(lease, removed, now_ns);
+    remove_from_counted_set(lease, removed, cause, now_ns);
     if (redlock__round_vote(&lease->round, bit, REDLOCK_VOTE_DOWN))
         finish_round(lease, random, now_ns);
 }
@@ -912,7 +974,7 @@ void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node
                                      int64_t now_ns)
 {
     lease->shielded &= ~redlock__node_bit(node);
-    revoke_vote(lease, node, redlock__node_bit(node), random, now_ns);
+    revoke_vote(lease, node, redlock__node_bit(node), REDLOCK__LOSS_DATA, random, now_ns);
 }
 
 void redlock__lease_handle_restart(struct redlock__lease *lease, uint32_t node, bool quarantined,
@@ -924,7 +986,8 @@ void redlock__lease_handle_restart(struct redlock__lease *lease, uint32_t node, 
         lease->shielded |= lease->counted & bit;
     else
         lease->shielded &= ~bit;
-    revoke_vote(lease, node, bit & ~kept, random, now_ns);
+    lease->restarted |= bit;
+    revoke_vote(lease, node, bit & ~kept, REDLOCK__LOSS_RESTART, random, now_ns);
 }
 
 /* ---- Cancellation and timers ---- */
@@ -1054,8 +1117,10 @@ void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *rand
         time_out_acquire(lease, random, now_ns);
         return;
     }
+    if (lease->setback == REDLOCK__LOSS_NONE && has_stalled(lease, now_ns))
+        lease->setback = REDLOCK__LOSS_STALL;
     if (now_ns >= held_until(lease))
-        lose_lease(lease, REDLOCK_EXPIRED);
+        lose_lease(lease, REDLOCK_EXPIRED, expiry_cause(lease, now_ns));
     if (lease->state == REDLOCK__LEASE_LOST) {
         if (now_ns >= lease->promised_ns)
             lease->wants = REDLOCK__WANT_ABANDON;

@@ -81,6 +81,21 @@ enum redlock__lease_op {
     REDLOCK__OP_RELEASE
 };
 
+/* Why a lease was lost. */
+enum redlock__loss {
+    REDLOCK__LOSS_NONE,
+    REDLOCK__LOSS_UNRENEWED,
+    REDLOCK__LOSS_MAX_HOLD,
+    REDLOCK__LOSS_NO_QUORUM,
+    REDLOCK__LOSS_STALL,
+    REDLOCK__LOSS_CLOCK_JUMP,
+    REDLOCK__LOSS_RESTART,       /* the key may have survived, but cannot be trusted */
+    REDLOCK__LOSS_EMPTY_RESTART, /* the key did not survive */
+    REDLOCK__LOSS_DATA,          /* a flush, a promotion or unsuitable settings */
+    REDLOCK__LOSS_MISSING_KEY,
+    REDLOCK__LOSS_OTHER_OWNER
+};
+
 /* Bits of `wants`: actions that the scheduler performs and then clears. */
 enum {
     REDLOCK__WANT_ABANDON = 1,   /* drop the claim and release its keys */
@@ -165,6 +180,10 @@ struct redlock__lease {
     bool saw_other_owner;   /* an extend found another owner's key */
     bool expired;           /* the lease was lost because its deadline passed */
 
+    enum redlock__loss loss;    /* set once */
+    enum redlock__loss setback; /* what has endangered the lease since its last extend */
+    uint32_t restarted;         /* nodes that have restarted since they confirmed the key */
+
     /* The current or most recent round. Replies to other rounds do not vote. */
     struct redlock__round round;
     uint32_t round_no; /* from 1 */
@@ -228,6 +247,9 @@ static inline int redlock__lease_lost_reason(const struct redlock__lease *lease)
 {
     return lease->expired ? REDLOCK_EXPIRED : REDLOCK_LOST;
 }
+
+/* Return why the lease was lost, even if its timer has not run yet, or REDLOCK__LOSS_NONE. */
+enum redlock__loss redlock__lease_loss(const struct redlock__lease *lease, int64_t now_ns);
 
 /* Return the lease's TTL. While it is held or imported, return the TTL requested by its latest
  * extend if that is longer. */
