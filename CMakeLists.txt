@@ -111,6 +111,7 @@ add_library(redlock_objects OBJECT
     src/engine/claim_table.c
     src/engine/engine.c
     src/engine/inspector.c
+    src/engine/locator.c
     src/engine/replica_wait.c
     src/engine/scheduler.c
     src/engine/sender.c
@@ -139,6 +140,7 @@ add_library(redlock_objects OBJECT
     src/proto/reply.c
     src/proto/scan.c
     src/proto/server_info.c
+    src/proto/topology.c
     src/proto/value.c
     src/util/error.c
     src/util/log.c

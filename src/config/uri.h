@@ -7,11 +7,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "proto/topology.h"
 #include "redlock_monitor.h"
 
 enum {
     REDLOCK__DEFAULT_PORT = 6379,
-    REDLOCK__MAX_HOST_LEN = 238, /* so that host, port and database fit into an address text */
     REDLOCK__MAX_IPV6_LEN = 45,
     REDLOCK__MAX_PATH_LEN = 103, /* fits sun_path on every platform */
 };

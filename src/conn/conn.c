@@ -29,6 +29,8 @@ struct redlock__conn {
     int64_t retry_ns;                /* time of the next connect, while DOWN */
     int64_t deadline_ns;             /* lower bound of the next deadline */
     struct redlock__conn_config config;
+    struct redlock__host host; /* valid if has_host is set */
+    bool has_host;
     enum redlock__conn_failure last_failure;
     char last_error[REDLOCK_TEXT_LEN]; /* reason for the last failure, or "" */
 
@@ -47,8 +49,9 @@ struct redlock__conn {
     uint64_t sent;   /* bytes sent since connecting */
 
     struct redlock__reader reader;
-    redisReply *scan_reply; /* owns the page of the latest event, or NULL */
-    int64_t received_ns;    /* time of the last received byte */
+    redisReply *scan_reply;           /* owns the page of the latest event, or NULL */
+    struct redlock__pending answered; /* the request of the latest event */
+    int64_t received_ns;              /* time of the last received byte */
 
     int64_t connecting_since_ns; /* start of the latest connection attempt */
     bool tls_started;            /* that attempt has reached the TLS handshake */
@@ -93,6 +96,7 @@ static bool append_request(struct redlock__conn *conn, const struct redlock__tag
         return false;
     pending = redlock__pending_push(&conn->queue, deadline_ns);
     pending->tag = *tag;
+    pending->copy = (struct redlock__bytes){0};
     pending->queued_ns = now_ns;
     pending->offset = conn->queued;
     memcpy(conn->out + conn->out_tail, bytes->data, bytes->len);
@@ -201,16 +205,15 @@ static bool read_handshake_reply(struct redlock__conn *conn, const struct redisR
     assert(conn->phase == REDLOCK__CONN_HANDSHAKE && conn->handshake_pending > 0 &&
            conn->dropped == 0);
     conn->handshake_pending--;
-    /* Cluster nodes and Sentinels have no SELECT. Let INFO identify them, so that they are reported
-     * as misconfigured rather than unreachable. They never vote. */
+    /* Sentinels have no SELECT. Let INFO identify them, so that they are reported as misconfigured
+     * rather than unreachable. */
     if (request.tag.command == REDLOCK__CMD_SELECT &&
-        (redlock__error_is_from_cluster(decoded->text) ||
-         redlock__error_rejects_command(decoded->text))) {
+        redlock__error_rejects_command(decoded->text)) {
         memcpy(conn->select_error, decoded->text, sizeof conn->select_error);
         return true;
     }
     if (conn->handshake_pending == 0 && conn->select_error[0] != '\0' &&
-        conn->info.mode == REDLOCK__SERVER_STANDALONE) {
+        conn->info.mode != REDLOCK__SERVER_SENTINEL) {
         memcpy(decoded->text, conn->select_error, sizeof decoded->text);
         return false;
     }
@@ -479,6 +482,8 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
     event->tag = request->tag;
     event->written = event->timed_out = false;
     consume_reply(conn, request, reply, now_ns, &event->reply);
+    conn->answered = *request;
+    event->request = request->timed_out ? NULL : &conn->answered;
     redlock__pending_pop(&conn->queue);
     /* The node works. If its connections are often reset, a long backoff would leave the client
      * with a bare quorum, where every further reset fails a call. */
@@ -518,6 +523,7 @@ static bool pull_dropped(struct redlock__conn *conn, struct redlock__conn_event 
     memcpy(event->reply.text, conn->last_error, sizeof(event->reply.text));
     event->written = request->written;
     event->timed_out = request->timed_out;
+    conn->answered = *request;
     redlock__pending_pop(&conn->queue);
     return true;
 }
@@ -543,6 +549,9 @@ void redlock__conn_free(struct redlock__conn *conn)
         return;
     redlock__reader_close(&conn->reader);
     freeReplyObject(conn->scan_reply);
+    redlock__bytes_free(&conn->answered.copy);
+    for (uint32_t i = 0; i < conn->queue.count; i++)
+        redlock__bytes_free(&redlock__pending_at(&conn->queue, i)->copy);
     free(conn->out);
     redlock__pending_destroy(&conn->queue);
     free(conn);
@@ -629,6 +638,8 @@ bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag
     }
     if (!append_request(conn, tag, bytes, deadline_ns, now_ns))
         return false;
+    if (conn->info.mode == REDLOCK__SERVER_CLUSTER)
+        redlock__pending_at(&conn->queue, conn->queue.count - 1)->copy = redlock__bytes_copy(bytes);
     set_deadline(conn, next_deadline(conn));
     return true;
 }
@@ -638,6 +649,7 @@ bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
 {
     freeReplyObject(conn->scan_reply);
     conn->scan_reply = NULL;
+    redlock__bytes_free(&conn->answered.copy);
     if (conn->check_failures && (pull_dropped(conn, event) || pull_timeout(conn, event)))
         return true;
     conn->check_failures = false;
@@ -649,7 +661,8 @@ bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
 void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns)
 {
     int64_t since_ns = redlock__after_ms(conn->connecting_since_ns, REDLOCK__RECONNECT_INTERVAL_MS);
-    if (conn->phase == REDLOCK__CONN_DOWN && now_ns > since_ns) {
+    if (conn->phase == REDLOCK__CONN_DOWN && !redlock__conn_is_suspended(conn) &&
+        now_ns > since_ns) {
         conn->retry_ns = redlock__min(conn->retry_ns, now_ns);
         set_deadline(conn, conn->retry_ns);
     }
@@ -670,11 +683,36 @@ void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
         fail_connection(conn, now_ns, "the credentials changed during the handshake");
 }
 
-void redlock__conn_shut_down(struct redlock__conn *conn, int64_t now_ns)
+void redlock__conn_suspend(struct redlock__conn *conn, enum redlock__conn_failure failure,
+                           const char *reason, int64_t now_ns)
 {
     if (conn->phase != REDLOCK__CONN_DOWN)
-        fail_connection(conn, now_ns, "closed by the client");
+        fail_connection(conn, now_ns, "%s", reason);
+    (void)snprintf(conn->last_error, sizeof conn->last_error, "%s", reason);
+    conn->last_failure = failure;
     conn->deadline_ns = conn->retry_ns = REDLOCK__NEVER;
+}
+
+bool redlock__conn_is_suspended(const struct redlock__conn *conn)
+{
+    return conn->phase == REDLOCK__CONN_DOWN && conn->retry_ns == REDLOCK__NEVER;
+}
+
+void redlock__conn_redirect(struct redlock__conn *conn, const struct redlock__host *host,
+                            int64_t now_ns)
+{
+    if (conn->phase != REDLOCK__CONN_DOWN)
+        redlock__conn_suspend(conn, REDLOCK__FAILURE_MOVED,
+                              "the primary has moved to another server", now_ns);
+    conn->host = *host;
+    conn->has_host = true;
+    conn->retry_ns = now_ns;
+    set_deadline(conn, now_ns);
+}
+
+const struct redlock__host *redlock__conn_host(const struct redlock__conn *conn)
+{
+    return conn->has_host ? &conn->host : NULL;
 }
 
 void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns)

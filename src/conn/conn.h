@@ -22,6 +22,7 @@
 #include "conn/pending.h"
 #include "proto/command.h"
 #include "proto/server_info.h"
+#include "proto/topology.h"
 #include "redlock_monitor.h"
 
 enum {
@@ -40,19 +41,32 @@ struct redlock__conn_summary {
     int64_t deadline_ns; /* lower bound of all deadlines; the owner resets it when it passes */
 };
 
+enum {
+    REDLOCK__MAX_SENTINELS = 7 /* per node */
+};
+
+/* The Sentinels that know a node's primary. */
+struct redlock__sentinels {
+    char service[REDLOCK_ADDRESS_LEN];
+    char *user, *password; /* for the Sentinels themselves; may be NULL */
+    uint32_t count;
+    struct redlock__host hosts[REDLOCK__MAX_SENTINELS];
+};
+
 /* The settings of a connection. Pointers are borrowed and must outlive the connection. */
 struct redlock__conn_config {
     char address[REDLOCK_ADDRESS_LEN]; /* for messages; contains no credentials */
     const char *user;                  /* NULL for the default user */
     const char *password;              /* NULL to skip AUTH */
     const char *client_name;
-    uint32_t database;          /* 0 to skip SELECT */
-    bool proxy;                 /* see redlock__conn_supports() */
-    int64_t connect_timeout_ns; /* limit for connecting, including the handshake */
-    int64_t read_timeout_ns;    /* maximum time without input while a request is pending */
-    uint64_t seed;              /* for the backoff jitter */
-    bool skip_server_info;      /* omit the server info queries from the handshake */
-    bool strict;                /* also read the marker and the fencing state */
+    const struct redlock__sentinels *sentinels; /* NULL unless they locate the node */
+    uint32_t database;                          /* 0 to skip SELECT */
+    bool proxy;                                 /* see redlock__conn_supports() */
+    int64_t connect_timeout_ns;                 /* limit for connecting, including the handshake */
+    int64_t read_timeout_ns; /* maximum time without input while a request is pending */
+    uint64_t seed;           /* for the backoff jitter */
+    bool skip_server_info;   /* omit the server info queries from the handshake */
+    bool strict;             /* also read the marker and the fencing state */
     struct redlock__conn_summary *summary; /* may be NULL */
     uint32_t node_bit;                     /* bit in summary->ready, or 0 if auxiliary */
 };
@@ -67,7 +81,8 @@ enum redlock__conn_phase {
 /* Why the connection last failed. redlock__conn_last_error() has the text. */
 enum redlock__conn_failure {
     REDLOCK__FAILURE_NONE,
-    REDLOCK__FAILURE_AUTH, /* the server rejected the credentials */
+    REDLOCK__FAILURE_AUTH,  /* the server rejected the credentials */
+    REDLOCK__FAILURE_MOVED, /* the node is at another address */
     REDLOCK__FAILURE_OTHER
 };
 
@@ -93,6 +108,7 @@ struct redlock__conn_event {
     struct redlock__reply reply; /* the vote is TIMEOUT or DOWN if there was no reply */
     bool written;                /* DROPPED: at least one byte had been given to the driver */
     bool timed_out;              /* DROPPED: TIMEOUT was reported before */
+    const struct redlock__pending *request; /* REPLY: valid until the next pull, otherwise NULL */
 };
 
 struct redlock__conn;
@@ -171,8 +187,19 @@ bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns);
 void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
                                    const char *password, int64_t now_ns);
 
-/* Ask the socket layer to close the connection, drop its pending requests and stop reconnecting. */
-void redlock__conn_shut_down(struct redlock__conn *conn, int64_t now_ns);
+/* Close the connection, if it is open, and connect to `host` at once and from now on. */
+void redlock__conn_redirect(struct redlock__conn *conn, const struct redlock__host *host,
+                            int64_t now_ns);
+
+/* Close the connection, if it is open, and stay DOWN until redlock__conn_redirect(). */
+void redlock__conn_suspend(struct redlock__conn *conn, enum redlock__conn_failure failure,
+                           const char *reason, int64_t now_ns);
+
+/* Return the address from the latest redlock__conn_redirect(), or NULL if there was none. */
+const struct redlock__host *redlock__conn_host(const struct redlock__conn *conn);
+
+/* Return true between redlock__conn_suspend() and redlock__conn_redirect(). */
+bool redlock__conn_is_suspended(const struct redlock__conn *conn);
 
 /* Return when to call redlock__conn_handle_deadline(). The time may be early, because a reply
  * does not cancel its request's deadline. */

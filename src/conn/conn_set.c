@@ -168,7 +168,7 @@ void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t
     conns->configs[i].password = password;
     redlock__conn_set_credentials(conns->slots[i], user, password, now_ns);
     for (uint32_t j = 0; j < REDLOCK__MAX_AUX_CONNS; j++)
-        if (conns->aux[j].conn != NULL && conns->aux[j].node == i)
+        if (conns->aux[j].conn != NULL && conns->aux[j].node == i && !conns->aux[j].to_sentinel)
             redlock__conn_set_credentials(conns->aux[j].conn, user, password, now_ns);
     redlock__conn_reconnect_now(conns->slots[i], now_ns);
     redlock__conn_set_mark_readable(conns, i);
@@ -185,20 +185,18 @@ void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
         conns->slot_count--;
 }
 
-struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
-                                                     bool votes, int64_t extra_timeout_ns)
+/* Start an auxiliary connection in a free slot. Return NULL if there is none, or no memory. */
+static struct redlock__aux_conn *open_aux(struct redlock__conn_set *conns, uint32_t node,
+                                          struct redlock__conn_config config)
 {
+    config.strict = false;
+    config.node_bit = 0; /* the ready mask covers only main connections */
+    config.seed += ++conns->aux_opened * UINT64_C(0xd1342543de82ef95);
     for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++) {
         struct redlock__aux_conn *aux = &conns->aux[i];
-        struct redlock__conn_config config = conns->configs[node];
 
         if (aux->conn != NULL)
             continue;
-        config.skip_server_info = !votes; /* a vote requires the server's identity */
-        config.strict = false;
-        config.node_bit = 0; /* the ready mask covers only main connections */
-        config.read_timeout_ns = redlock__add_saturating(config.read_timeout_ns, extra_timeout_ns);
-        config.seed += ++conns->aux_opened * UINT64_C(0xd1342543de82ef95);
         *aux = (struct redlock__aux_conn){.conn = redlock__conn_new(&config), .node = node};
         if (aux->conn == NULL)
             return NULL;
@@ -211,11 +209,43 @@ struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *c
     return NULL;
 }
 
+struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
+                                                     bool votes, int64_t extra_timeout_ns)
+{
+    struct redlock__conn_config config = conns->configs[node];
+
+    config.skip_server_info = !votes; /* a vote requires the server's identity */
+    config.read_timeout_ns = redlock__add_saturating(config.read_timeout_ns, extra_timeout_ns);
+    return open_aux(conns, node, config);
+}
+
+struct redlock__aux_conn *redlock__conn_set_open_host(struct redlock__conn_set *conns,
+                                                      uint32_t node,
+                                                      const struct redlock__host *host,
+                                                      int64_t now_ns)
+{
+    struct redlock__conn_config config = conns->configs[node];
+    struct redlock__aux_conn *aux;
+
+    config.skip_server_info = true;
+    if (config.sentinels != NULL) {
+        config.user = config.sentinels->user;
+        config.password = config.sentinels->password;
+        config.database = 0;
+    }
+    aux = open_aux(conns, node, config);
+    if (aux == NULL)
+        return NULL;
+    aux->to_sentinel = config.sentinels != NULL;
+    redlock__conn_redirect(aux->conn, host, now_ns);
+    return aux;
+}
+
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns)
 {
     aux->closing = true;
-    redlock__conn_shut_down(aux->conn, now_ns);
+    redlock__conn_suspend(aux->conn, REDLOCK__FAILURE_OTHER, "closed by the client", now_ns);
     conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 

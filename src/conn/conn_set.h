@@ -15,13 +15,14 @@
 #include "conn/conn.h"
 
 enum {
-    REDLOCK__MAX_AUX_CONNS = 24 /* per client, including connections that are closing */
+    REDLOCK__MAX_AUX_CONNS = 64 /* per client, including connections that are closing */
 };
 
 struct redlock__aux_conn {
     struct redlock__conn *conn;     /* NULL if the slot is free */
     uint32_t node;                  /* index of the node */
     enum redlock__conn_phase phase; /* as last seen by the owner */
+    bool to_sentinel;               /* it does not use the node's credentials */
     bool closing;                   /* released by its owner, but not yet freed */
 };
 
@@ -41,6 +42,7 @@ struct redlock__conn_set {
     uint32_t pending;    /* requests on main connections whose final event has not been pulled */
     uint32_t dirty;      /* mask of the nodes with new output, and REDLOCK__ALL_DIRTY */
     uint32_t slow_nodes; /* mask of the nodes with no timely reply since their last timeout */
+    uint32_t locating;   /* mask of the nodes whose address is being looked up by the locator */
     struct redlock__conn *slots[REDLOCK__MAX_CONNS]; /* main connections, then auxiliary or NULL */
     uint32_t slot_count;                             /* highest slot in use + 1 */
     struct redlock__conn_summary summary;
@@ -110,6 +112,13 @@ void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
  * in use or memory runs out. */
 struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
                                                      bool votes, int64_t extra_timeout_ns);
+
+/* Like redlock__conn_set_open_aux(), but connect to `host`: one of the node's Sentinels if it has
+ * any, and otherwise another server with the node's credentials. */
+struct redlock__aux_conn *redlock__conn_set_open_host(struct redlock__conn_set *conns,
+                                                      uint32_t node,
+                                                      const struct redlock__host *host,
+                                                      int64_t now_ns);
 
 /* Start closing an auxiliary connection and abandon its requests. `aux` must not be used again. */
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,

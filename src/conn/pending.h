@@ -34,6 +34,7 @@ struct redlock__tag {
 
 struct redlock__pending {
     struct redlock__tag tag;
+    struct redlock__bytes copy; /* owned; empty unless a cluster node may redirect the request */
     int64_t queued_ns;
     int64_t deadline_ns; /* REDLOCK__NEVER for a handshake command */
     uint64_t offset;     /* offset in the output of its connection */

@@ -256,6 +256,9 @@ void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
         vote.text = claims->monitor->eligibility[node].text;
     }
     vote.random = &claims->leases->random;
+    vote.redirected =
+        vote.vote == REDLOCK_VOTE_DOWN &&
+        redlock__conn_last_failure(claims->conns->slots[node]) == REDLOCK__FAILURE_MOVED;
     redlock__lease_handle_vote(lease, &vote, now_ns);
     redlock__lease_table_schedule(claims->leases, lease);
 }

@@ -19,6 +19,7 @@
 #include "conn/conn_set.h"
 #include "engine/claim_table.h"
 #include "engine/inspector.h"
+#include "engine/locator.h"
 #include "engine/replica_wait.h"
 #include "engine/scheduler.h"
 #include "engine/sender.h"
@@ -39,6 +40,7 @@ struct redlock__engine {
     struct redlock__log log;
     struct redlock__alarm alarm;
     struct redlock__conn_set conns;
+    struct redlock__locator locator;
     struct redlock__lease_table leases;
     struct redlock__monitor monitor;
     struct redlock__recovery recovery;
@@ -65,6 +67,7 @@ void redlock__engine_free(struct redlock__engine *engine)
     redlock__provision_finish(&engine->provision, engine->provision.call);
     redlock__monitor_destroy(&engine->monitor);
     redlock__lease_table_destroy(&engine->leases);
+    redlock__locator_destroy(&engine->locator);
     redlock__conn_set_destroy(&engine->conns);
     free(engine);
 }
@@ -74,6 +77,15 @@ static void advance_membership(struct redlock__engine *engine, int64_t now_ns)
 {
     redlock__recovery_advance(&engine->recovery, now_ns);
     redlock__provision_advance(&engine->provision, now_ns);
+}
+
+/* Resume the calls that wait for handshakes. */
+static void resume_calls(struct redlock__engine *engine, int64_t now_ns)
+{
+    redlock__scheduler_start_grace(&engine->scheduler, now_ns);
+    redlock__lease_table_schedule_waiting(&engine->leases);
+    redlock__inspector_start_waiting(&engine->inspector, now_ns);
+    advance_membership(engine, now_ns);
 }
 
 /* Handle a new phase of node i's connection, and resume the work that waited for it. */
@@ -96,14 +108,12 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
         redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
                            "connected");
         redlock__claim_table_retry_releases(&engine->claims, now_ns);
-    } else if (new_phase == REDLOCK__CONN_DOWN || old_phase == REDLOCK__CONN_READY) {
+    } else if (!redlock__has_node(engine->conns.locating, i) &&
+               (new_phase == REDLOCK__CONN_DOWN || old_phase == REDLOCK__CONN_READY)) {
         redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__conn_address(conn),
                            redlock__conn_last_error(conn));
     }
-    redlock__scheduler_start_grace(&engine->scheduler, now_ns);
-    redlock__lease_table_schedule_waiting(&engine->leases);
-    redlock__inspector_start_waiting(&engine->inspector, now_ns);
-    advance_membership(engine, now_ns);
+    resume_calls(engine, now_ns);
 }
 
 /* Pass the outcome of a request on node i's main connection to the module that sent it. */
@@ -145,13 +155,29 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
     engine->conns.readable &= ~redlock__node_bit(i);
     while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
         progress = true;
-        route_event(engine, i, &event, now_ns);
+        if (!redlock__locator_intercept(&engine->locator, i, &event, now_ns))
+            route_event(engine, i, &event, now_ns);
     }
     if (redlock__conn_phase_changes(conn) != engine->changes[i]) {
+        redlock__locator_handle_handshake(&engine->locator, i, now_ns);
         handle_phase_change(engine, i, now_ns);
         progress = true;
     }
     return progress;
+}
+
+/* Process the replies of Sentinels and of the other members of clusters. */
+static void dispatch_locator_events(struct redlock__engine *engine, int64_t now_ns)
+{
+    uint32_t locating = engine->conns.locating;
+    struct redlock__conn_event event;
+
+    for (uint32_t rest = engine->locator.located; rest != 0; rest &= rest - 1)
+        while (redlock__locator_pull(&engine->locator, redlock__first_node(rest), now_ns, &event))
+            route_event(engine, redlock__first_node(rest), &event, now_ns);
+    redlock__locator_advance(&engine->locator, now_ns);
+    if (engine->conns.locating != locating)
+        resume_calls(engine, now_ns);
 }
 
 uint32_t redlock__engine_conn_count(const struct redlock__engine *engine)
@@ -228,6 +254,8 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
 
         more = dispatch_events(engine, now_ns);
         if (redlock__conn_set_has_aux(&engine->conns)) {
+            if (engine->locator.located != 0)
+                dispatch_locator_events(engine, now_ns);
             more |= redlock__replica_wait_dispatch(&engine->replicas, now_ns);
             more |= redlock__waiter_dispatch(&engine->waiter, now_ns);
         }
@@ -299,7 +327,7 @@ static uint32_t count_pending_requests(const struct redlock__engine *engine)
 bool redlock__engine_has_pending(const struct redlock__engine *engine)
 {
     assert(engine->conns.readable != 0 || engine->conns.pending == count_pending_requests(engine));
-    if (engine->conns.pending > 0)
+    if (engine->conns.pending > 0 || redlock__locator_has_pending(&engine->locator, false))
         return true;
     for (uint32_t i = 0; redlock__conn_set_ready(&engine->conns) != engine->conns.all_nodes &&
                          i < engine->conns.node_count;
@@ -325,12 +353,15 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine)
             return true;
         }
     }
-    return false;
+    return redlock__locator_has_pending(&engine->locator, true);
 }
 
 /* Give each module its pointers to the modules that it uses. */
 static void connect_modules(struct redlock__engine *engine)
 {
+    engine->locator.alarm = &engine->alarm;
+    engine->locator.conns = &engine->conns;
+
     engine->monitor.log = &engine->log;
     engine->monitor.alarm = &engine->alarm;
     engine->monitor.conns = &engine->conns;
@@ -372,6 +403,7 @@ static void connect_modules(struct redlock__engine *engine)
     engine->inspector.monitor = &engine->monitor;
 
     engine->scheduler.conns = &engine->conns;
+    engine->scheduler.locator = &engine->locator;
     engine->scheduler.leases = &engine->leases;
     engine->scheduler.monitor = &engine->monitor;
     engine->scheduler.sender = &engine->sender;
@@ -412,11 +444,16 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     engine->scheduler.grace_ns = REDLOCK__NEVER;
     if (!redlock__conn_set_init(&engine->conns, config->nodes, config->node_count,
                                 config->node_timeout_ms, settings.strict) ||
-        !redlock__monitor_init(&engine->monitor, &settings)) {
+        !redlock__monitor_init(&engine->monitor, &settings) ||
+        !redlock__locator_init(&engine->locator, now_ns)) {
         redlock__engine_free(engine);
         return NULL;
     }
     engine->leases.quorum = engine->monitor.membership.quorum;
+    if (config->prefix != NULL &&
+        redlock__hash_tag(config->prefix, strlen(config->prefix), &(size_t){0}) != NULL)
+        redlock__locator_bind_slot(&engine->locator, config->prefix, strlen(config->prefix),
+                                   now_ns);
     return engine;
 }
 
@@ -428,6 +465,7 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
+    redlock__locator_bind_slot(&engine->locator, key, key_len, now_ns);
     rc = redlock__lease_table_add(&engine->leases, key, key_len, config, &lease);
     if (rc != REDLOCK_OK)
         return rc;
@@ -462,6 +500,7 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
 
     redlock__engine_handle_deadline(engine, now_ns);
     imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.membership.max_ttl_ms);
+    redlock__locator_bind_slot(&engine->locator, key, key_len, now_ns);
     rc = redlock__lease_table_add(&engine->leases, key, key_len, &imported, &lease);
     if (rc != REDLOCK_OK)
         return rc;
@@ -653,6 +692,7 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
+    redlock__locator_bind_slot(&engine->locator, key, key_len, now_ns);
     rc = redlock__inspector_add(&engine->inspector, key, key_len, NULL, now_ns, created);
     run_until_idle(engine, now_ns);
     return rc;

@@ -43,7 +43,8 @@ struct redlock__engine_config {
     int64_t replica_timeout_ms;
     uint32_t muted_log_levels; /* bit i discards lines of level i */
     uint32_t max_locks;        /* 0 for REDLOCK_MAX_LOCKS */
-    const char *label;         /* stored in lock values; borrowed, and may be NULL */
+    const char *prefix; /* of every key, or NULL; its hash tag selects the slot in a cluster */
+    const char *label;  /* stored in lock values; borrowed, and may be NULL */
     /* Fill `buf` with random bytes. Must not fail. */
     void (*entropy)(void *context, void *buf, size_t len);
     void *entropy_context;

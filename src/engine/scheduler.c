@@ -166,6 +166,22 @@ static bool check_configuration(struct redlock__scheduler *scheduler, struct red
     return false;
 }
 
+/* Fail the acquire and return false if a cluster would store its key on another shard. */
+static bool check_hash_slot(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
+{
+    uint32_t nodes =
+        redlock__locator_misplaced(scheduler->locator, lease->key->bytes, lease->key->len);
+
+    if (nodes == 0)
+        return true;
+    redlock__lease_record_vote(lease, nodes, REDLOCK_VOTE_INELIGIBLE,
+                               "in a cluster with several shards, the keys of a client must share "
+                               "a hash slot; set a prefix with a hash tag, such as \"{locks}:\"",
+                               0);
+    redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
+    return false;
+}
+
 /* Take local ownership of the key, and send a new random value to every node that can vote (Redlock
  * steps 1 and 2). A configuration error or resource limit fails the whole acquire. */
 static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
@@ -174,7 +190,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     uint32_t voters, sent;
     struct redlock__claim *claim = NULL;
 
-    if (!check_configuration(scheduler, lease))
+    if (!check_configuration(scheduler, lease) || !check_hash_slot(scheduler, lease))
         return;
     if (scheduler->claims->count < scheduler->leases->max_locks)
         claim = redlock__claim_table_add(scheduler->claims, lease, NULL, now_ns);

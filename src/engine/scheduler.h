@@ -10,6 +10,7 @@
 
 #include "conn/conn_set.h"
 #include "engine/claim_table.h"
+#include "engine/locator.h"
 #include "engine/replica_wait.h"
 #include "engine/sender.h"
 #include "engine/throttle.h"
@@ -19,6 +20,7 @@
 
 struct redlock__scheduler {
     struct redlock__conn_set *conns;
+    struct redlock__locator *locator;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
     struct redlock__sender *sender;

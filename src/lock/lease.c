@@ -25,6 +25,7 @@ enum {
 };
 
 enum {
+    MAX_REPEATS = 3,        /* of an attempt that a redirection has interrupted */
     PROMPT_RENEWAL_MS = 100 /* least time between rounds while keys are being restored */
 };
 
@@ -523,6 +524,7 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
     lease->counted = 0;
     lease->awaited = all_nodes(lease);
     lease->acquire.grant_timeout_ns = grant_timeout_ns;
+    lease->acquire.redirected = false;
     lease->fencing.token = 0;
     begin_round(lease, lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
                 all_nodes(lease), now_ns);
@@ -544,7 +546,10 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
                              int64_t now_ns)
 {
     lease->acquire.last_reason = reason;
-    if (redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
+    if (lease->backoff.single_attempt && lease->acquire.redirected && reason == REDLOCK_NO_QUORUM &&
+        lease->acquire.repeats++ < MAX_REPEATS)
+        lease->state = REDLOCK__LEASE_WAITING;
+    else if (redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
         lease->state = REDLOCK__LEASE_WAITING;
     else
         give_up_acquire(lease, reason);
@@ -942,6 +947,7 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
         check_key_loss(lease, vote->nodes, vote->vote, now_ns);
     if (vote->round_no != lease->round_no)
         return;
+    lease->acquire.redirected |= vote->redirected;
     redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
     if (redlock__round_vote(&lease->round, vote->nodes,
                             shielded_release ? REDLOCK_VOTE_OURS : vote->vote))

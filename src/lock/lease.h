@@ -202,6 +202,8 @@ struct redlock__lease {
         int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
         int last_reason;          /* why the last attempt failed, or REDLOCK_PENDING if none has */
         uint32_t busy_nodes;      /* nodes with another owner in the last attempt */
+        uint8_t repeats;          /* attempts that were repeated after a redirection */
+        bool redirected;          /* a node moved to another server during the current attempt */
     } acquire;
 
     struct {
@@ -345,6 +347,7 @@ struct redlock__lease_vote {
     enum redlock__command command; /* the command of the request's round */
     uint32_t round_no;             /* 0 for a background request */
     redlock_vote vote;
+    bool redirected;  /* the request failed because the node has moved to another server */
     int64_t fence;    /* fencing token proposed by a fenced grant */
     const char *text; /* reason for the vote, or ""; borrowed */
     uint64_t *random; /* generator state for the backoff, in case the attempt fails */

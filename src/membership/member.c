@@ -326,15 +326,18 @@ static bool check_configuration(const struct redlock__member *member,
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_UNKNOWN, false, REDLOCK__NEVER,
                                         "not connected yet");
     else if (info->mode == REDLOCK__SERVER_SENTINEL)
+        *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
+                                        "this is a Redis Sentinel, which stores no keys; use "
+                                        "redis+sentinel://HOST:PORT/SERVICE");
+    else if ((info->mode == REDLOCK__SERVER_CLUSTER || cluster_error != NULL) && membership->strict)
         *eligibility = make_eligibility(
             REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
-            "this is a Redis Sentinel, which stores no keys; list the Redis server "
-            "that it monitors");
-    else if (info->mode == REDLOCK__SERVER_CLUSTER || cluster_error != NULL)
+            "strict mode and fencing do not support Redis Cluster, because their keys would be in "
+            "other hash slots than the locks; set no maximum TTL");
+    else if (info->mode != REDLOCK__SERVER_CLUSTER && cluster_error != NULL)
         *eligibility = make_eligibility(
             REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
-            "%s; Redis Cluster is not supported, so list servers with cluster-enabled no",
-            cluster_error != NULL ? cluster_error : "the server is in cluster mode");
+            "%s; to use Redis Cluster, grant +info +cluster|nodes +asking", cluster_error);
     else if (info->replica)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_REPLICA, false, REDLOCK__NEVER,
                                         "a replica of another server; list its primary instead");

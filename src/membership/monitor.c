@@ -584,7 +584,8 @@ static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_
         return redlock__has_node(monitor->markers_pending & ~monitor->eligible, node);
     case REDLOCK__CONN_DOWN:
         /* Wait only for a reconnect that is due, not for the old socket to be closed. */
-        return redlock__conn_retry_due(monitor->conns->slots[node], now_ns);
+        return redlock__has_node(monitor->conns->locating, node) ||
+               redlock__conn_retry_due(monitor->conns->slots[node], now_ns);
     case REDLOCK__CONN_CONNECTING:
     case REDLOCK__CONN_HANDSHAKE:
         break;

@@ -11,6 +11,7 @@
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "lua_scripts.h"
@@ -133,6 +134,22 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .words = {"PEXPIRE", WAKE_KEY, NUMBER},
         .decoder = REDLOCK__DECODE_INTEGER, .handler = REDLOCK__HANDLER_WAKEUPS},
 
+    [REDLOCK__CMD_SENTINEL_EPOCH] = {
+        .words = {"SENTINEL", "MASTER", TEXT},
+        .decoder = REDLOCK__DECODE_EPOCH, .handler = REDLOCK__HANDLER_CONN},
+    [REDLOCK__CMD_SENTINEL_ADDRESS] = {
+        .words = {"SENTINEL", "GET-MASTER-ADDR-BY-NAME", TEXT},
+        .decoder = REDLOCK__DECODE_ADDRESS, .handler = REDLOCK__HANDLER_CONN},
+    [REDLOCK__CMD_SENTINEL_SERVICES] = {
+        .words = {"INFO", "sentinel"},
+        .decoder = REDLOCK__DECODE_PAGE, .handler = REDLOCK__HANDLER_CONN},
+    [REDLOCK__CMD_CLUSTER_NODES] = {
+        .words = {"CLUSTER", "NODES"},
+        .decoder = REDLOCK__DECODE_PAGE, .handler = REDLOCK__HANDLER_CONN},
+    [REDLOCK__CMD_ASKING] = {
+        .words = {"ASKING"},
+        .decoder = REDLOCK__DECODE_OK, .handler = REDLOCK__HANDLER_CONN},
+
     [REDLOCK__CMD_INFO_SERVER] = {
         .words = {"INFO", "server"},
         .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
@@ -253,8 +270,21 @@ struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redloc
     return bytes;
 }
 
+struct redlock__bytes redlock__bytes_copy(const struct redlock__bytes *bytes)
+{
+    char *data = malloc(bytes->len);
+
+    if (data == NULL)
+        return (struct redlock__bytes){0};
+    return (struct redlock__bytes){
+        .data = memcpy(data, bytes->data, bytes->len), .len = bytes->len, .is_copy = true};
+}
+
 void redlock__bytes_free(struct redlock__bytes *bytes)
 {
-    redisFreeCommand(bytes->data);
+    if (bytes->is_copy || bytes->data == NULL)
+        free(bytes->data);
+    else
+        redisFreeCommand(bytes->data);
     *bytes = (struct redlock__bytes){0};
 }

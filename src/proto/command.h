@@ -53,6 +53,13 @@ enum redlock__command {
     REDLOCK__CMD_WAKE_PUSH,
     REDLOCK__CMD_WAKE_EXPIRE,
 
+    /* Finding a primary (engine/locator.h). */
+    REDLOCK__CMD_SENTINEL_EPOCH,
+    REDLOCK__CMD_SENTINEL_ADDRESS,
+    REDLOCK__CMD_SENTINEL_SERVICES,
+    REDLOCK__CMD_CLUSTER_NODES,
+    REDLOCK__CMD_ASKING,
+
     /* Monitoring. */
     REDLOCK__CMD_INFO_SERVER,
     REDLOCK__CMD_INFO_REPLICATION,
@@ -82,6 +89,8 @@ enum redlock__decoder {
     REDLOCK__DECODE_VALUE,    /* nil: FREE; a string: OTHER_OWNER, until the caller compares it */
     REDLOCK__DECODE_PAGE,     /* a string: OURS */
     REDLOCK__DECODE_POPPED,   /* an array: OURS; nil: FREE */
+    REDLOCK__DECODE_ADDRESS,  /* a host and a port: OURS, with "host:port" as the text; nil: FREE */
+    REDLOCK__DECODE_EPOCH,    /* fields and their values: OURS, with config-epoch as the value */
     REDLOCK__DECODE_INTEGER,  /* an integer: OURS */
     REDLOCK__DECODE_OPTIONAL  /* anything but an error that must fail a handshake: OURS */
 };
@@ -147,13 +156,17 @@ struct redlock__args {
 /* An encoded request. Free it with redlock__bytes_free(). */
 struct redlock__bytes {
     char *data;
-    size_t len; /* 0 if encoding failed */
+    size_t len;   /* 0 if encoding failed */
+    bool is_copy; /* `data` is from malloc(), not from hiredis */
 };
 
 /* Encode `command` into `bytes` and return `bytes`, which the caller frees. It is empty if memory
  * runs out. `args` may be NULL if the command has no placeholders. */
 struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redlock__command command,
                                        const struct redlock__args *args);
+
+/* Return a copy of an encoded request, which is empty if memory runs out. */
+struct redlock__bytes redlock__bytes_copy(const struct redlock__bytes *bytes);
 
 /* Free an encoded request and leave `bytes` empty. */
 void redlock__bytes_free(struct redlock__bytes *bytes);
@@ -186,7 +199,7 @@ struct redlock__reply {
     int64_t value;                       /* the reply, if it is an expected integer */
     enum redlock__waiter_report waiters; /* set by the release scripts */
     char text[REDLOCK_TEXT_LEN];         /* error or the key's value, printable and truncated */
-    const char *page;                    /* result of scan.lua; points into the hiredis reply */
+    const char *page;                    /* a long string; points into the hiredis reply */
     size_t page_len;
 };
 

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "proto/command.h"
@@ -194,6 +195,8 @@ static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redi
     case REDLOCK__DECODE_PAGE:
         return reply->type == REDIS_REPLY_STRING ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
     case REDLOCK__DECODE_POPPED:
+    case REDLOCK__DECODE_ADDRESS:
+    case REDLOCK__DECODE_EPOCH:
         return decode_nullable(reply, REDIS_REPLY_ARRAY, REDLOCK_VOTE_OURS);
     case REDLOCK__DECODE_INTEGER:
         return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
@@ -269,6 +272,14 @@ static void decode_error(enum redlock__command command, const struct redisReply 
     snprintf(decoded->text, sizeof(decoded->text), "the node has just lost its fencing state");
 }
 
+/* Return the string at `index` in an array reply, or "" if there is none. */
+static const char *element_text(const struct redisReply *reply, size_t index)
+{
+    return index < reply->elements && reply->element[index]->type == REDIS_REPLY_STRING
+               ? reply->element[index]->str
+               : "";
+}
+
 void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
                            struct redlock__reply *decoded)
 {
@@ -292,6 +303,13 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         decoded->page_len = reply->len;
     } else if (decoder == REDLOCK__DECODE_RELEASE) {
         decoded->waiters = reply->integer > 1 ? REDLOCK__WAITERS_PRESENT : REDLOCK__WAITERS_NONE;
+    } else if (decoder == REDLOCK__DECODE_ADDRESS) {
+        (void)snprintf(decoded->text, sizeof decoded->text, "%s:%s", element_text(reply, 0),
+                       element_text(reply, 1));
+    } else if (decoder == REDLOCK__DECODE_EPOCH) {
+        for (size_t i = 0; i < reply->elements; i += 2)
+            if (strcmp(element_text(reply, i), "config-epoch") == 0)
+                decoded->value = strtoll(element_text(reply, i + 1), NULL, 10);
     } else if (decoder == REDLOCK__DECODE_VALUE) {
         copy_text(decoded, reply);
     } else if (reply->type == REDIS_REPLY_INTEGER) {
