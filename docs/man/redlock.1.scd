@@ -206,8 +206,11 @@ once. On Linux these signals reach all descendants, and elsewhere only the proce
 The signals TERM, INT, HUP, QUIT, USR1, USR2, TSTP, CONT and WINCH are forwarded. The command gets the
 terminal as it would without *redlock*. Ctrl-Z also stops renewal.
 
-Unlike with *flock*(1), background processes do not keep the lock after the command exits. An
-unlimited wait for the lock of an enclosing *run* fails with status 75.
+After TERM, INT, HUP or QUIT, or if the command dies of a signal, the lock is kept until all
+descendants have exited (on Linux). Those that outlive the command by the grace period get SIGTERM.
+
+Otherwise, unlike with *flock*(1), background processes do not keep the lock after the command exits.
+An unlimited wait for the lock of an enclosing *run* fails with status 75.
 
 # STRICT MODE
 

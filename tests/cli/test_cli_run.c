@@ -325,6 +325,47 @@ START_TEST(test_ignored_signal_keeps_the_lock)
 }
 END_TEST
 
+START_TEST(test_lock_is_kept_until_descendants_have_exited)
+{
+    static const char *const scripts[] = {"$0 --worker $1 s; exit 1", /* the shell dies */
+                                          "trap 'exit 143' TERM; $0 --worker $1 s & wait"};
+    pid_t shell;
+
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "--grace", "0", "k", "sh", "-c", scripts[_i == 1],
+          worker_program(), worker_board_path());
+    worker_wait(board, 1);
+    shell = driver_parent_of(board->workers[0].pid);
+    kill(_i == 2 ? shell : driver.pid, SIGTERM); /* A terminal also bypasses the supervisor. */
+    WAIT_UNTIL(!driver_is_alive(shell));
+    ck_assert_int_eq(RUN(&other, "acquire", "k"), BUSY);
+    for (int i = 0; i < 3; i++)
+        virtual_time_renew();
+    START(&other, "run", "--json", "k", "--", "echo", "ran");
+    driver_expect(&other, "\"waiting\"");
+    board->stop = 1;
+    driver_expect(&other, "ran\n");
+    ck_assert(!driver_is_alive(board->workers[0].pid));
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+    ck_assert_int_eq(driver_wait(&other), 0);
+}
+END_TEST
+
+START_TEST(test_descendant_that_missed_the_signal_is_terminated)
+{
+    int64_t before_ns;
+
+    start_worker("-", "d");
+    virtual_time_renew();
+    before_ns = virtual_time_watchdog_ns();
+    kill(driver.pid, SIGINT);
+    WAIT_UNTIL(virtual_time_watchdog_ns() < before_ns);
+    ck_assert_int_eq(board->workers[1].signal, 0);
+    virtual_time_advance(2 * MINUTE_NS);
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
+    ck_assert_int_eq(board->workers[1].signal, SIGTERM);
+}
+END_TEST
+
 START_TEST(test_signal_while_waiting_ends_the_wait)
 {
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
@@ -533,6 +574,8 @@ static Suite *run_suite(void)
     tcase_add_loop_test(tests, test_signals_reach_the_whole_group, 0, 4);
     tcase_add_test(tests, test_signal_terminates_a_stopped_command);
     tcase_add_test(tests, test_ignored_signal_keeps_the_lock);
+    tcase_add_loop_test(tests, test_lock_is_kept_until_descendants_have_exited, 0, 3);
+    tcase_add_test(tests, test_descendant_that_missed_the_signal_is_terminated);
     tcase_add_loop_test(tests, test_signal_while_waiting_ends_the_wait, 0, 3);
     tcase_add_test(tests, test_lock_is_held_until_the_command_exits);
     tcase_add_test(tests, test_failed_release_is_reported);

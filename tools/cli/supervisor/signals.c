@@ -122,6 +122,11 @@ int signals_is_terminating(int number)
     return 0;
 }
 
+int signals_is_shutdown(int number)
+{
+    return signals_is_terminating(number) && number != SIGUSR1 && number != SIGUSR2;
+}
+
 void signals_stop(int number, int whole_group)
 {
     struct sigaction before;

@@ -36,6 +36,9 @@ void signals_set_for_watchdog(const struct self_pipe *events);
 /* Return 1 if the signal requests termination. */
 int signals_is_terminating(int number);
 
+/* Return 1 if the signal requests termination and is not commonly given another meaning. */
+int signals_is_shutdown(int number);
+
 /* Stop this process with a job control signal, and return when it continues. `whole_group` also
  * stops its process group, except with SIGSTOP. The kernel does not stop an orphaned group. */
 void signals_stop(int number, int whole_group);

@@ -252,7 +252,7 @@ static void on_signal(struct supervisor *supervisor, int number)
         return;
     }
     send_to_watchdog(supervisor, IPC_SIGNAL, number);
-    if (signals_is_terminating(number) && number != SIGUSR1 && number != SIGUSR2)
+    if (signals_is_shutdown(number))
         send_to_watchdog(supervisor, IPC_SIGNAL, SIGCONT);
 }
 

@@ -7,7 +7,8 @@
  *
  * If the supervisor dies, the whole process tree is killed at once. The command is reaped last,
  * because its zombie prevents reuse of the process group ID. A normal exit is reported immediately.
- * A forced exit is reported only when all descendants have exited too.
+ * An exit after a signal is reported only when all descendants have exited too, so the lock is kept
+ * for a worker that outlives its shell.
  */
 #include "cli/supervisor/watchdog.h"
 
@@ -50,6 +51,8 @@ struct watchdog {
     int status;               /* as in IPC_EXITED */
     int reported;             /* IPC_EXITED has been sent */
     int64_t kill_interval_ns; /* time until SIGKILL is repeated */
+    int signalled;            /* the command was asked to shut down, or died of a signal */
+    int64_t leftovers_ns;     /* time of SIGTERM for descendants that outlive a signalled command */
     int tree_exited;          /* the terminated command and all descendants have exited */
 };
 
@@ -59,6 +62,19 @@ static int send_to_supervisor(struct watchdog *watchdog, enum ipc_kind kind, int
 
     message.deadline_ns = watchdog->timer.deadline_ns;
     return watchdog->supervisor_fd < 0 ? -1 : ipc_send(watchdog->supervisor_fd, &message);
+}
+
+static bool awaits_descendants(const struct watchdog *watchdog)
+{
+    return (watchdog->timer.state >= KILL_TIMER_TERMINATING ||
+            (watchdog->signalled && watchdog->ended)) &&
+           !watchdog->tree_exited;
+}
+
+/* Return true if the lock may be released. */
+static bool is_finished(const struct watchdog *watchdog)
+{
+    return watchdog->ended && !awaits_descendants(watchdog);
 }
 
 /* ---- time ---------------------------------------------------------------- */
@@ -95,11 +111,13 @@ static void set_timer(int timer_fd, int64_t at_ns)
 
 static int64_t next_ns(const struct watchdog *watchdog, int64_t now_ns)
 {
+    int64_t signal_ns = kill_timer_next_ns(&watchdog->timer);
+
     if (watchdog->timer.state == KILL_TIMER_KILLING && !watchdog->tree_exited)
         return now_ns + watchdog->kill_interval_ns;
-    if (watchdog->ended && !watchdog->reported && watchdog->supervisor_fd >= 0)
+    if (is_finished(watchdog) && !watchdog->reported && watchdog->supervisor_fd >= 0)
         return now_ns + RESEND_INTERVAL_NS;
-    return kill_timer_next_ns(&watchdog->timer);
+    return signal_ns < watchdog->leftovers_ns ? signal_ns : watchdog->leftovers_ns;
 }
 
 /* ---- the command --------------------------------------------------------- */
@@ -139,7 +157,7 @@ static void check_exec(struct watchdog *watchdog)
     watchdog->exec_fd = -1;
 }
 
-static void check_command(struct watchdog *watchdog)
+static void check_command(struct watchdog *watchdog, int64_t now_ns)
 {
     siginfo_t info;
 
@@ -155,6 +173,10 @@ static void check_command(struct watchdog *watchdog)
         check_exec(watchdog);
     watchdog->ended = 1;
     watchdog->status = info.si_code == CLD_EXITED ? info.si_status : -info.si_status;
+    watchdog->signalled |= watchdog->status < 0;
+    /* Descendants in other groups have had no signal, and background jobs ignore SIGINT. */
+    if (watchdog->signalled && watchdog->timer.state == KILL_TIMER_RUNNING)
+        watchdog->leftovers_ns = now_ns + watchdog->config->grace_ns;
 }
 
 /* Reap the adopted descendants that have exited, but not the command. Its zombie can hide other
@@ -179,18 +201,26 @@ static void check_descendants(struct watchdog *watchdog)
 
     if (killing && watchdog->kill_interval_ns < MAX_KILL_INTERVAL_NS)
         watchdog->kill_interval_ns *= 2;
-    watchdog->tree_exited =
-        watchdog->ended && (left == 0 || (left == PROCESS_TREE_UNKNOWN && killing));
+    /* If the descendants cannot be counted, wait only for a SIGKILL that is certain to come. */
+    if (left == PROCESS_TREE_UNKNOWN)
+        left = watchdog->timer.state == KILL_TIMER_TERMINATING;
+    watchdog->tree_exited = watchdog->ended && left == 0;
 }
 
 /* ---- the loop ------------------------------------------------------------ */
+
+static void terminate_tree(struct watchdog *watchdog)
+{
+    process_tree_signal(&watchdog->tree, watchdog->command, SIGTERM);
+    process_tree_signal(&watchdog->tree, watchdog->command, SIGCONT);
+    watchdog->leftovers_ns = CLOCK_NEVER;
+}
 
 static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
 {
     switch (kill_timer_due(&watchdog->timer, now_ns)) {
     case KILL_TIMER_TERMINATE:
-        process_tree_signal(&watchdog->tree, watchdog->command, SIGTERM);
-        process_tree_signal(&watchdog->tree, watchdog->command, SIGCONT);
+        terminate_tree(watchdog);
         send_to_supervisor(watchdog, IPC_TERMINATING, 0);
         break;
     case KILL_TIMER_KILL:
@@ -200,7 +230,9 @@ static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
     case KILL_TIMER_NOTHING:
         break;
     }
-    if (watchdog->timer.state >= KILL_TIMER_TERMINATING && !watchdog->tree_exited)
+    if (now_ns >= watchdog->leftovers_ns)
+        terminate_tree(watchdog);
+    if (awaits_descendants(watchdog))
         check_descendants(watchdog);
 }
 
@@ -231,6 +263,7 @@ static void handle_message(struct watchdog *watchdog, int64_t now_ns)
         kill_timer_kill_by(&watchdog->timer, now_ns);
         break;
     case IPC_SIGNAL:
+        watchdog->signalled |= signals_is_shutdown(message.value);
         if (watchdog->command > 0)
             kill(-watchdog->command, message.value);
         break;
@@ -289,10 +322,9 @@ static void run_loop(struct watchdog *watchdog)
         int64_t now_ns = wait_for_events(watchdog);
 
         if (watchdog->command > 0)
-            check_command(watchdog);
+            check_command(watchdog, now_ns);
         send_due_signals(watchdog, now_ns);
-        if (watchdog->ended && !watchdog->reported &&
-            (watchdog->timer.state == KILL_TIMER_RUNNING || watchdog->tree_exited))
+        if (is_finished(watchdog) && !watchdog->reported)
             watchdog->reported = send_to_supervisor(watchdog, IPC_EXITED, watchdog->status) == 0;
     }
     if (watchdog->tree_exited)
@@ -314,6 +346,7 @@ static void watchdog_main(const struct watchdog_config *config, int supervisor_f
     struct watchdog watchdog = {.config = config,
                                 .supervisor_fd = supervisor_fd,
                                 .exec_fd = -1,
+                                .leftovers_ns = CLOCK_NEVER,
                                 .kill_interval_ns = MIN_KILL_INTERVAL_NS};
 
     setpgid(0, 0);
