@@ -67,7 +67,7 @@ live (TTL) unless it is renewed. A lock alone cannot stop a delayed write; see *
 # OPTIONS
 
 Options may precede or follow _key_ and cannot be abbreviated. Put *--* before a key that begins with
-a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or 1.5s.
+a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms, 1.5s or 1m30s.
 
 ## Locking (run and acquire)
 
@@ -136,7 +136,7 @@ Percent-encode special characters and put IPv6 addresses in brackets. Append ?pr
 Passwords are never printed, but *ps*(1) may briefly show one that is on the command line.
 
 *--node* _uri_
-	Add a node. Repeat the option for each node.
+	Add a node. Repeat the option, or separate the nodes with commas.
 
 *--nodes-file* _file_
 	Read one URI per line. A word that begins with # starts a comment.
@@ -192,7 +192,7 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 	Print details for each node. Repeat the option for debug logging.
 
 *-h*, *--help*, *-V*, *--version*
-	Print the options of a command, or the version.
+	Print the options of a command, or the version. *redlock help* _command_ also prints the options.
 
 # SUPERVISION
 
@@ -328,6 +328,9 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 
 *REDLOCK_OUTER*
 	Set by *run* to identify all enclosing locks, for deadlock detection.
+
+*LISTEN_PID*
+	If it names *run*, it is changed to name the command, so socket activation works.
 
 # EXAMPLES
 

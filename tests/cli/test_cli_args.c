@@ -74,6 +74,7 @@ static const struct usage_case usage_cases[] = {
     {{"acquire", "k", "--grace", "1s"}, "acquire has no option --grace"},
     {{"acquire", "k", "--max-hold", "1s"}, "acquire has no option --max-hold"},
     {{"acquire", "k", "--ttl", "61s", "--max-ttl", "1m"}, "exceeds the maximum TTL"},
+    {{"acquire", "k", "--ttl", "1m30s", "--max-ttl", "1m"}, "--ttl 90s exceeds"},
     {{"acquire", "k", "--max-ttl", "60"}, "the unit is missing"},
     {{"acquire", "k", "--sample", "1s"}, "acquire has no option --sample"},
     {{"show", "k", "--assume-no-locks"}, "show has no option --assume-no-locks"},
@@ -204,7 +205,9 @@ static const struct value_case ttls[] = {
     {"1e3s", USAGE, "its unit must be"},
     {"0x10s", USAGE, "its unit must be"},
     {"1,5s", USAGE, "its unit must be"},
-    {"1s500ms", USAGE, "its unit must be"},
+    {"1s500ms", NO_QUORUM, ""},
+    {"1m30", USAGE, "the unit is missing; write 1m30s"},
+    {"1s9223372036854775807ms", USAGE, "too long"},
     {"1.5.5s", USAGE, "its unit must be"},
     {"nan", USAGE, "a number and a unit"},
     {"forever", USAGE, "a number and a unit"},
@@ -332,6 +335,11 @@ START_TEST(test_separator_in_a_password)
     setenv("REDLOCK_NODES", "redis://user:a%2Cb%20c@127.0.0.1:1", 1);
     expect(NO_QUORUM, "", ARGS("show", "k"));
     expect(NO_QUORUM, "", ARGS("show", "k", "--node", "redis://user:a,b@127.0.0.1:1"));
+    expect(
+        NO_QUORUM, "",
+        ARGS("show", "--node", "redis://127.0.0.1:1,redis://:a,b@127.0.0.1:2,redis://127.0.0.1:3"));
+    driver_assert_output(&driver, "0 of 3 nodes can vote");
+    driver_assert_output(&driver, "  127.0.0.1:2: down");
 }
 END_TEST
 
@@ -389,6 +397,8 @@ START_TEST(test_help_of_every_command)
         ck_assert_ptr_nonnull(strstr(driver.out.bytes, usage));
         ck_assert_ptr_nonnull(strstr(driver.out.bytes, "--node URI"));
         ck_assert_int_eq(RUN(&driver, names[i], "-h"), 0);
+        ck_assert_int_eq(RUN(&driver, "help", names[i]), 0);
+        ck_assert_ptr_nonnull(strstr(driver.out.bytes, usage));
     }
 }
 END_TEST

@@ -120,6 +120,18 @@ START_TEST(test_owner_releases_the_lock_but_cannot_extend_it)
 }
 END_TEST
 
+START_TEST(test_activated_sockets_are_addressed_to_the_command)
+{
+    static const char script[] = "exec 3</dev/null; LISTEN_PID=$$ exec $0 run k sh -c "
+                                 "'test $LISTEN_PID = $$ -a -e /proc/$$/fd/3'";
+
+    driver_start_program(&driver, ARGS("sh", "-c", script, REDLOCK_CLI_PATH), 0);
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    setenv("LISTEN_PID", "1", 1);
+    ck_assert_int_eq(RUN(&driver, "run", "k", "sh", "-c", "test $LISTEN_PID = 1"), 0);
+}
+END_TEST
+
 START_TEST(test_standard_input_passes_through)
 {
     char script[1024];
@@ -562,6 +574,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_a_command_that_cannot_be_executed_is_126);
     tcase_add_test(tests, test_environment_names_key_and_owner);
     tcase_add_test(tests, test_owner_releases_the_lock_but_cannot_extend_it);
+    tcase_add_test(tests, test_activated_sockets_are_addressed_to_the_command);
     tcase_add_test(tests, test_standard_input_passes_through);
     tcase_add_test(tests, test_internal_descriptors_are_not_inherited);
     tcase_add_test(tests, test_closed_standard_descriptors_stay_closed);

@@ -127,7 +127,8 @@ struct parser {
     const struct command_spec *command;
     char *operands[MAX_OPERANDS];
     size_t operand_count;
-    uint64_t used; /* a bit for each option */
+    bool has_help_word; /* "redlock help [COMMAND]" */
+    uint64_t used;      /* a bit for each option */
 };
 
 /* Print a usage error and return CLI_USAGE. */
@@ -284,6 +285,10 @@ static int handle_option(struct parser *parser, int code, const char *argument)
 
 static int select_command(struct parser *parser, const char *argument)
 {
+    if (strcmp(argument, "help") == 0) {
+        parser->has_help_word = true;
+        return CLI_CONTINUE;
+    }
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         if (strcmp(commands[i].name, argument) == 0) {
             parser->command = &commands[i];
@@ -662,6 +667,7 @@ int args_parse(int argc, char **argv, struct cli_args *args)
         printf("redlock %s\n", redlock_version());
         return CLI_OK;
     }
+    args->help += parser.has_help_word;
     if (args->help || argc < 2) {
         help_print(args->help ? stdout : stderr, args->command);
         return args->help ? CLI_OK : CLI_USAGE;

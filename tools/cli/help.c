@@ -15,7 +15,7 @@ static const char general_page[] =
     "  redlock doctor                   diagnose the nodes and suggest fixes\n"
     "  redlock wait-ready               wait until the next node may be restarted\n"
     "\n"
-    "  redlock COMMAND --help           show the options and examples of a command\n"
+    "  redlock help COMMAND             show the options and examples of a command\n"
     "  redlock --version                show the version\n"
     "\n"
     "List all nodes with --node, with --nodes-file or in the environment:\n"
@@ -190,7 +190,8 @@ static const char client_page[] =
 static const char common_page[] =
     "\n"
     "Common options:\n"
-    "      --node URI           add a node; repeat for each (default: REDLOCK_NODES)\n"
+    "      --node URI           add a node, or a comma-separated list of nodes\n"
+    "                           (default: REDLOCK_NODES)\n"
     "      --nodes-file FILE    read one URI per line; # starts a comment\n"
     "      --password-file FILE\n"
     "                           read the password for URIs that have none (default:\n"
@@ -203,7 +204,7 @@ static const char common_page[] =
     "\n"
     "URI is redis://[user[:password]@]host[:port][/db] or unix:///path[?db=N].\n"
     "Use rediss:// for TLS, and brackets around IPv6 addresses.\n"
-    "DUR is a number with the unit ms, s, m or h, such as 500ms or 1.5s.\n";
+    "DUR is a number with the unit ms, s, m or h, such as 500ms, 1.5s or 1m30s.\n";
 
 void help_print(FILE *stream, enum cli_command command)
 {

@@ -70,17 +70,40 @@ static int add_uri(struct nodes *nodes, const char *uri, size_t length,
     return 0;
 }
 
+/* Return the length of the first URI in a comma-separated list. A comma is part of a password if an
+ * "@" follows before the next scheme. */
+static size_t first_uri_length(const char *list)
+{
+    for (const char *comma = strchr(list, ','); comma; comma = strchr(comma + 1, ',')) {
+        const char *at = strchr(comma, '@'), *scheme = strstr(comma, "://");
+
+        if (!at || (scheme && scheme < at))
+            return (size_t)(comma - list);
+    }
+    return strlen(list);
+}
+
+static void hide_credentials(char *uri, size_t length)
+{
+    char *user = strstr(uri, "://"), *at = uri + length;
+
+    while (at > uri && *at != '@')
+        at--;
+    user = user && user + 3 <= at ? user + 3 : uri;
+    memset(user, '*', (size_t)(at - user));
+}
+
 int nodes_add_argument(struct nodes *nodes, char *argument, char problem[NODES_PROBLEM_LEN])
 {
-    int rc = add_uri(nodes, argument, strlen(argument), problem);
-    char *at = strrchr(argument, '@');
-    char *user = strstr(argument, "://");
+    for (;;) {
+        size_t length = first_uri_length(argument);
+        int rc = add_uri(nodes, argument, length, problem);
 
-    if (at) {
-        user = user && user + 3 <= at ? user + 3 : argument;
-        memset(user, '*', (size_t)(at - user));
+        hide_credentials(argument, length);
+        if (rc != 0 || argument[length] == '\0')
+            return rc;
+        argument += length + 1;
     }
-    return rc;
 }
 
 int nodes_add_list(struct nodes *nodes, const char *list, char problem[NODES_PROBLEM_LEN])
@@ -225,7 +248,8 @@ char *nodes_join(const struct nodes *nodes)
 bool nodes_use_tls(const struct nodes *nodes)
 {
     for (size_t i = 0; i < nodes->count; i++)
-        if (strncasecmp(nodes->uris[i], "rediss://", strlen("rediss://")) == 0)
+        if (strncasecmp(nodes->uris[i], "rediss://", strlen("rediss://")) == 0 ||
+            strncasecmp(nodes->uris[i], "valkeys://", strlen("valkeys://")) == 0)
             return true;
     return false;
 }

@@ -20,8 +20,8 @@ struct nodes {
 void nodes_init(struct nodes *nodes);
 void nodes_clear(struct nodes *nodes);
 
-/* Add a copy of a URI from argv, and overwrite the original's credentials to hide them from ps(1).
- * Return 0, or -1 and set `problem`. */
+/* Add the comma-separated URIs of an argument, and overwrite their credentials to hide them from
+ * ps(1). Return 0, or -1 and set `problem`. */
 int nodes_add_argument(struct nodes *nodes, char *argument, char problem[NODES_PROBLEM_LEN]);
 
 /* Add one URI per line of a file or pipe. Return 0, or -1 and set `problem`. */

@@ -55,10 +55,10 @@ static const char *read_fraction(const char *at, int64_t *numerator, int64_t *de
     return end;
 }
 
-static const struct unit *find_unit(const char *name)
+static const struct unit *find_unit(const char *name, size_t length)
 {
     for (size_t i = 0; i < sizeof units / sizeof units[0]; i++)
-        if (strcmp(units[i].name, name) == 0)
+        if (strlen(units[i].name) == length && memcmp(units[i].name, name, length) == 0)
             return &units[i];
     return NULL;
 }
@@ -69,17 +69,15 @@ static int report_problem(char problem[DURATION_PROBLEM_LEN], const char *reason
     return -1;
 }
 
-int duration_parse(const char *text, int64_t *ms, char problem[DURATION_PROBLEM_LEN])
+/* Add the number and unit at `*next` to `*ms`, and advance `*next`. `text` is the whole duration.
+ * Return 0, or -1 with a message in `problem`. */
+static int add_part(const char *text, const char **next, int64_t *ms,
+                    char problem[DURATION_PROBLEM_LEN])
 {
     const struct unit *unit;
     int64_t whole, rest, numerator = 0, denominator = 1;
-    const char *at;
+    const char *at = read_digits(*next, &whole);
 
-    if (*text == '-')
-        return report_problem(problem, "it is negative");
-    if (!is_digit(*text))
-        return report_problem(problem, "write a number and a unit: 500ms, 1.5s, 2m, 1h");
-    at = read_digits(text, &whole);
     if (at && *at == '.') {
         at = read_fraction(at + 1, &numerator, &denominator);
         if (!at)
@@ -88,7 +86,7 @@ int duration_parse(const char *text, int64_t *ms, char problem[DURATION_PROBLEM_
     }
     if (!at)
         return report_problem(problem, "it is too long");
-    if (*at == '\0' && numerator != 0) {
+    if (*at == '\0' && (numerator != 0 || *next != text)) {
         snprintf(problem, DURATION_PROBLEM_LEN, "the unit is missing; write %.20ss", text);
         return -1;
     }
@@ -97,16 +95,32 @@ int duration_parse(const char *text, int64_t *ms, char problem[DURATION_PROBLEM_
                  text, text);
         return -1;
     }
-    unit = *at == '\0' ? &units[0] : find_unit(at);
+    *next = at + strcspn(at, "0123456789");
+    unit = *at == '\0' ? &units[0] : find_unit(at, (size_t)(*next - at));
     if (!unit)
         return report_problem(problem,
                               "its unit must be ms, s, m or h, for example 500ms, 1.5s, 2m, 1h");
     if (numerator * unit->ms % denominator != 0)
         return report_problem(problem, "it is finer than 1ms");
     rest = numerator * unit->ms / denominator;
-    if (whole > (INT64_MAX - rest) / unit->ms)
+    if (rest > INT64_MAX - *ms || whole > (INT64_MAX - *ms - rest) / unit->ms)
         return report_problem(problem, "it is too long");
-    *ms = whole * unit->ms + rest;
+    *ms += whole * unit->ms + rest;
+    return 0;
+}
+
+int duration_parse(const char *text, int64_t *ms, char problem[DURATION_PROBLEM_LEN])
+{
+    int64_t sum_ms = 0;
+
+    if (*text == '-')
+        return report_problem(problem, "it is negative");
+    if (!is_digit(*text))
+        return report_problem(problem, "write a number and a unit: 500ms, 1.5s, 2m, 1h");
+    for (const char *next = text; *next != '\0';)
+        if (add_part(text, &next, &sum_ms, problem) != 0)
+            return -1;
+    *ms = sum_ms;
     return 0;
 }
 

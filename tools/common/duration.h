@@ -1,4 +1,4 @@
-/* Parsing and formatting of durations such as 500ms, 1.5s, 2m, 1h and 0. */
+/* Parsing and formatting of durations such as 500ms, 1.5s, 1m30s, 1h and 0. */
 #ifndef COMMON_DURATION_H
 #define COMMON_DURATION_H
 

@@ -76,8 +76,21 @@ static int set_environment(const struct watchdog_config *config, const struct ip
     return 0;
 }
 
+/* Address the sockets that a service manager passed to the supervisor to the command instead.
+ * Return 0 or -1. */
+static int pass_on_sockets(pid_t supervisor)
+{
+    const char *addressee = getenv("LISTEN_PID");
+    char pid[24];
+
+    if (!addressee || strtol(addressee, NULL, 10) != supervisor)
+        return 0;
+    snprintf(pid, sizeof pid, "%ld", (long)getpid());
+    return setenv("LISTEN_PID", pid, 1);
+}
+
 static void exec_command(const struct watchdog_config *config, const struct ipc_message *locks,
-                         int channel)
+                         pid_t supervisor, int channel)
 {
     int reason;
     char go;
@@ -88,7 +101,7 @@ static void exec_command(const struct watchdog_config *config, const struct ipc_
     while (n < 0 && errno == EINTR);
     if (n != 1)
         _exit(CLI_INTERNAL);
-    if (set_environment(config, locks) == 0) {
+    if (set_environment(config, locks) == 0 && pass_on_sockets(supervisor) == 0) {
         signals_restore(config->signals);
         execvp(config->args->argv[0], config->args->argv);
     }
@@ -100,7 +113,7 @@ static void exec_command(const struct watchdog_config *config, const struct ipc_
 pid_t spawn_command(const struct watchdog_config *config, const struct ipc_message *locks,
                     int *channel)
 {
-    pid_t watchdog = getpid();
+    pid_t supervisor = getppid(), watchdog = getpid();
     pid_t pid;
     sigset_t old;
     int ends[2], saved;
@@ -117,7 +130,7 @@ pid_t spawn_command(const struct watchdog_config *config, const struct ipc_messa
         close(ends[0]);
         setpgid(0, 0);
         die_with_parent(watchdog);
-        exec_command(config, locks, ends[1]); /* signals stay blocked until exec */
+        exec_command(config, locks, supervisor, ends[1]); /* signals stay blocked until exec */
     }
     saved = errno;
     if (pid > 0)
