@@ -442,9 +442,14 @@ START_TEST(test_second_run_waits_for_the_first)
     START(&other, "run", "--json", "k", "--", "sh", "-c", "exit 9");
     driver_expect(&other, "\"waiting\"");
     ck_assert_int_eq(other.ended, 0);
+    virtual_time_advance(3 * MINUTE_NS);
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
     ck_assert_int_eq(driver_wait(&other), 9);
+    ck_assert_int_eq(driver_last_number(&driver, "wait_ms") / 180000, 0);
+    ck_assert_int_eq(driver_last_number(&driver, "hold_ms") / 180000, 1);
+    ck_assert_int_eq(driver_last_number(&other, "wait_ms") / 180000, 1);
+    ck_assert_int_eq(driver_last_number(&other, "hold_ms") / 180000, 0);
 }
 END_TEST
 

@@ -71,6 +71,7 @@ static void report_acquired(struct supervisor *supervisor, size_t i)
         format_set_text(&json, "clock", clock_name());
         format_set(&json, "validity_ms", json_integer(redlock_remaining_ms(supervisor->locks[i])));
         format_set(&json, "ttl_ms", json_integer(supervisor->args->ttl_ms));
+        format_set(&json, "wait_ms", json_integer(supervisor->wait_ms));
         if (supervisor->args->fence)
             format_set(&json, "fence", json_integer(redlock_fencing_token(supervisor->locks[i])));
         format_set(&json, "margin", json_integer(supervisor->margins[i]));
@@ -95,6 +96,7 @@ static int report_failure(struct supervisor *supervisor, int rc)
     }
     json = supervise_new_event(supervisor, "failed");
     message_add_result(&json, client, rc, status);
+    format_set(&json, "wait_ms", json_integer(supervisor->wait_ms));
     message_add_nodes(&json, client->results, client->node_count);
     format_print_json(json, STDERR_FILENO);
     return status;
@@ -130,6 +132,7 @@ static int acquire_locks(struct supervisor *supervisor)
 {
     struct client *client = supervisor->client;
     redlock_lock_options options;
+    int64_t start_ns = clock_now_ns();
     int signal_number, rc;
 
     client_lock_options(client, &options);
@@ -137,12 +140,15 @@ static int acquire_locks(struct supervisor *supervisor)
     options.on_event = supervise_on_event;
     options.event_context = supervisor;
     rc = wait_for_locks(client, &options, supervisor->events, supervisor->locks, &signal_number);
+    supervisor->acquired_ns = clock_now_ns();
+    supervisor->wait_ms = (supervisor->acquired_ns - start_ns) / CLOCK_NS_PER_MS;
     if (rc == REDLOCK_OK)
         supervisor->lock_count = client->args->key_count;
     if (signal_number != 0)
         return CLI_SIGNAL_BASE + signal_number;
     if (client->args->max_hold_ms > 0)
-        supervisor->hold_until_ns = clock_now_ns() + clock_ms_to_ns(client->args->max_hold_ms);
+        supervisor->hold_until_ns =
+            supervisor->acquired_ns + clock_ms_to_ns(client->args->max_hold_ms);
     client_await_grants(client, supervisor->locks, supervisor->lock_count,
                         client->args->ttl_ms / 20);
     for (size_t i = 0; i < supervisor->lock_count && rc == REDLOCK_OK; i++) {
@@ -173,6 +179,7 @@ static void report_not_released(const struct supervisor *supervisor, const char 
 static void release_lock(struct supervisor *supervisor, size_t i)
 {
     char key[FORMAT_QUOTED_LEN];
+    int64_t hold_ms = (clock_now_ns() - supervisor->acquired_ns) / CLOCK_NS_PER_MS;
     json_t *json;
     int rc;
 
@@ -181,6 +188,8 @@ static void release_lock(struct supervisor *supervisor, size_t i)
     if (supervisor->args->json) {
         json = supervise_new_event(supervisor, "released");
         format_set_text(&json, "result", message_result_name(rc));
+        format_set(&json, "wait_ms", json_integer(supervisor->wait_ms));
+        format_set(&json, "hold_ms", json_integer(hold_ms));
         message_add_nodes(&json, supervisor->client->results, supervisor->client->node_count);
         format_print_json(json, STDERR_FILENO);
     }

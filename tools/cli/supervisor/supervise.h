@@ -21,6 +21,7 @@ struct supervisor {
     redlock_lock *locks[MAX_KEYS]; /* in the order of args->keys */
     size_t lock_count;             /* 0 until all are acquired */
     int margins[MAX_KEYS];         /* the last margin reported for each lock */
+    int64_t wait_ms, acquired_ns;  /* the length and the end of the wait for the locks */
     struct terminal terminal;
 
     /* The mutex guards the fields that the library's callback thread uses. */
