@@ -279,6 +279,17 @@ START_TEST(test_recovery_never_lowers_the_high_water_mark)
 }
 END_TEST
 
+START_TEST(test_refused_recovery_changes_nothing)
+{
+    set_fence_state(initial_state);
+    COMMAND("SET", "marker", "current");
+    COMMAND("ACL", "SETUSER", "default", _i == 0 ? "-zadd" : "-del");
+    ck_assert_int_eq(run_recover("epoch", N3, "current")[0], '-');
+    COMMAND("ACL", "SETUSER", "default", "+@all");
+    assert_fence_state(initial_state);
+}
+END_TEST
+
 START_TEST(test_recovery_requires_unchanged_records)
 {
     ck_assert_str_eq(run_recover("", N3, ""), "");
@@ -368,6 +379,7 @@ int main(void)
     tcase_add_test(tcase, test_commit_rejects_only_a_token_below_the_counter);
     tcase_add_test(tcase, test_commit_requires_the_lock_and_the_epoch);
     tcase_add_test(tcase, test_recovery_never_lowers_the_high_water_mark);
+    tcase_add_loop_test(tcase, test_refused_recovery_changes_nothing, 0, 2);
     tcase_add_test(tcase, test_recovery_requires_unchanged_records);
     tcase_add_test(tcase, test_marker_is_replaced_only_if_it_matches);
     tcase_add_test(tcase, test_marker_takes_its_time_from_the_server);

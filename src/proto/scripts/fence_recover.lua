@@ -26,6 +26,8 @@ local high_water = current[2] or ARGV[3]
 if tonumber(ARGV[3]) > tonumber(high_water) then
     high_water = ARGV[3]
 end
+-- Redis does not roll back a script, so check that ZADD is permitted before deleting anything.
+redis.call('ZADD', KEYS[1], 'XX', high_water, ARGV[2])
 redis.call('DEL', KEYS[1])
 redis.call('ZADD', KEYS[1], high_water, ARGV[2])
 return {ARGV[2], high_water}
