@@ -60,6 +60,13 @@ bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_
     return 1000 * info->uptime_s + (now_ns - info->uptime_read_ns) / REDLOCK__MS < ttl_ms;
 }
 
+static bool shows_replication(const struct redlock__server_info *info)
+{
+    /* An unknown number of replicas is negative, and may hide some. */
+    return info->replica || info->replicas != 0 ||
+           strcmp(info->promotion, REDLOCK__NO_PROMOTION) != 0;
+}
+
 /* Record the node's use of replication. Return true if it is a replica, or has been one since its
  * role was last read, so that its data was replaced. */
 static bool update_replication(struct redlock__member *member)
@@ -73,8 +80,7 @@ static bool update_replication(struct redlock__member *member)
                strcmp(member->last_promotion, info->promotion) != 0;
     memcpy(member->last_promotion, info->promotion, sizeof member->last_promotion);
     member->was_primary |= !info->replica;
-    /* An unknown number of replicas is negative, and may hide some. */
-    member->replicates |= info->replica || has_promotion || info->replicas != 0;
+    member->replicates |= shows_replication(info);
     return info->replica || promoted;
 }
 
@@ -105,6 +111,10 @@ static bool update_marker(struct redlock__member *member)
     member->marker_status = classify_marker(member);
     if (member->marker_status == REDLOCK__MARKER_UNKNOWN)
         return false;
+    /* A new marker makes no claim about earlier data, so earlier replication no longer matters. */
+    if (!member->has_marker ||
+        (member->marker_status == REDLOCK__MARKER_CURRENT && member->marker.id != previous_id))
+        member->replicates = shows_replication(info);
     if (member->marker_status == REDLOCK__MARKER_LOST) {
         member->intact.id = 0;
     } else if (member->marker.id != previous_id ||

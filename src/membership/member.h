@@ -66,7 +66,7 @@ struct redlock__member {
     /* Replication and durability. */
     char last_promotion[REDLOCK__PROMOTION_LEN]; /* from the last successful read, or "" */
     bool was_primary;                            /* the node has been seen in the primary role */
-    bool replicates;   /* it had replicas or was one, in this run or an earlier one */
+    bool replicates;   /* it had replicas or was one, since its marker was created */
     bool was_volatile; /* at some time in this run, it did not sync every write */
     bool kept_data;    /* this run started with every write of the previous one */
 

@@ -383,6 +383,16 @@ START_TEST(test_standard_mode_detects_restarts_and_promotions)
 }
 END_TEST
 
+/* The marker is deleted, and this client or another one writes the next. */
+START_TEST(test_new_marker_makes_a_former_primary_of_replicas_durable)
+{
+    connect_node(0, (struct server){"a", PLAIN_MARKER, DURABLE | HAS_REPLICAS});
+    sample((struct server){"a", PLAIN_MARKER, DURABLE});
+    sample((struct server){"a", _i == 0 ? "" : MARKER(a, none, 2, 1, OLD), DURABLE});
+    ck_assert(redlock__member_is_durable(&members[0]));
+}
+END_TEST
+
 START_TEST(test_failed_read_neither_is_nor_hides_data_loss)
 {
     struct server unreadable = {"a", "", _i == 0 ? NO_SCRIPTS : NO_ROLE};
@@ -728,6 +738,7 @@ int main(void)
     tcase_add_test(t, test_evicting_node_votes_if_allowed);
     tcase_add_loop_test(t, test_quarantine_is_explained, 0, LENGTH(reasons));
     tcase_add_loop_test(t, test_change_reveals_data_loss_once, 0, 2 * LENGTH(changes));
+    tcase_add_loop_test(t, test_new_marker_makes_a_former_primary_of_replicas_durable, 0, 2);
     tcase_add_loop_test(t, test_standard_mode_detects_restarts_and_promotions, 0,
                         LENGTH(standard_changes));
     tcase_add_loop_test(t, test_failed_read_neither_is_nor_hides_data_loss, 0, 2);
