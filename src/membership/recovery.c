@@ -16,6 +16,11 @@ static bool meets_every_quorum(const struct redlock__monitor *monitor, uint32_t 
     return !redlock__monitor_has_quorum(monitor, monitor->conns->all_nodes & ~nodes);
 }
 
+static bool is_majority(const struct redlock__monitor *monitor, uint32_t nodes)
+{
+    return redlock__count_nodes(nodes) > monitor->conns->node_count / 2;
+}
+
 /* Write the node's fencing state if enough other nodes have been read, and otherwise read them. */
 static void restore_node(struct redlock__recovery *recovery, uint32_t node, int64_t now_ns)
 {
@@ -31,7 +36,7 @@ static void restore_node(struct redlock__recovery *recovery, uint32_t node, int6
         read |= redlock__node_bit(i);
         number = redlock__max(number, redlock__max(source->info.high_water, source->epoch.number));
     }
-    if (!meets_every_quorum(monitor, read)) {
+    if (!is_majority(monitor, read)) {
         /* A short-lived client would exit before the next periodic sample. */
         redlock__monitor_refresh(monitor, sources, since_ns, now_ns);
         return;
@@ -63,7 +68,7 @@ void redlock__recovery_advance(struct redlock__recovery *recovery, int64_t now_n
 
 bool redlock__recovery_is_possible(const struct redlock__monitor *monitor)
 {
-    return meets_every_quorum(monitor, monitor->fenced);
+    return is_majority(monitor, monitor->fenced);
 }
 
 bool redlock__recovery_needs_init(const struct redlock__monitor *monitor)

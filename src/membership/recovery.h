@@ -1,9 +1,9 @@
 /*
  * Restores the fencing state of nodes that have lost it. See "Fencing" in docs/safety.md.
  *
- * Every token was committed on a quorum, so any N - quorum + 1 other nodes know a number that is at
- * least as high. They must be read after the node's quarantine, which outlasts every attempt that
- * the node served before the loss.
+ * Every token was committed on a quorum, so any majority of the nodes knows a number that is at
+ * least as high. These sources must be read after the node's quarantine, which outlasts every
+ * attempt that the node served before the loss.
  */
 #ifndef REDLOCK__RECOVERY_H
 #define REDLOCK__RECOVERY_H

@@ -190,8 +190,7 @@ static void trace_setup(const struct swarm *swarm)
 /* Set up fencing as an operator would, but only if the clients cannot restore it themselves. */
 static void repair_fencing(struct swarm *swarm)
 {
-    if (swarm->fence_percent == 0 ||
-        (!swarm->restricted && redlock__count_nodes(swarm->fencing_lost) < sim_quorum(swarm->sim)))
+    if (swarm->fence_percent == 0 || (!swarm->restricted && swarm_fencing_can_recover(swarm)))
         return;
     swarm_start_init(swarm, 0);
     (void)await_operator(swarm);

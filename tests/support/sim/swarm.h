@@ -196,6 +196,9 @@ void swarm_restart_client(struct swarm *swarm, uint32_t client);
 /* Let a client with another quorum or node count ask for a fenced lock, which must fail. */
 void swarm_run_stray_client(struct swarm *swarm);
 
+/* Return true if a majority of the nodes has never lost its fencing state. */
+bool swarm_fencing_can_recover(const struct swarm *swarm);
+
 /* Run `redlock init` until it succeeds. Like the next two, this needs an idle operator. */
 void swarm_start_init(struct swarm *swarm, unsigned flags);
 

@@ -156,8 +156,7 @@ static void expect_detection(struct swarm *swarm, const struct swarm_injection *
 /* "Limits": tokens can decrease if a majority loses its data and clocks were set back. */
 static void update_fencing_assumption(struct swarm *swarm)
 {
-    if (swarm->fence_percent != 0 && swarm->clock_set_back &&
-        redlock__count_nodes(swarm->fencing_lost) >= sim_quorum(swarm->sim))
+    if (swarm->fence_percent != 0 && swarm->clock_set_back && !swarm_fencing_can_recover(swarm))
         swarm->result.waived |= SIM_CHECK_FENCING;
 }
 

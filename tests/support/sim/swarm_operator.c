@@ -55,7 +55,7 @@ static void poll_init(struct sim *sim, void *context)
         sim_trace(sim, "operator: node %u: %s", i, swarm->init_call->results[i].text);
     redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->init_call);
     if (result == REDLOCK_ERR_MISCONFIGURED) {
-        if (redlock__count_nodes(swarm->fencing_lost) < sim_quorum(sim))
+        if (swarm_fencing_can_recover(swarm))
             sim_violate(sim, SIM_CHECK_RECOVERY, "init fails, although fencing can recover");
         swarm->init_flags |= REDLOCK_RECOVER_FENCING;
     }
@@ -76,6 +76,13 @@ static void call_init(struct sim *sim, void *context)
     swarm->faults_before_call = swarm->result.faults;
     swarm->init_call = sim_start_admin(sim, swarm->clients, swarm->init_flags);
     sim_at(sim, 0, poll_init, swarm);
+}
+
+bool swarm_fencing_can_recover(const struct swarm *swarm)
+{
+    uint32_t n = swarm->sim->config.n;
+
+    return n - redlock__count_nodes(swarm->fencing_lost) >= redlock__majority(n);
 }
 
 void swarm_start_init(struct swarm *swarm, unsigned flags)

@@ -151,18 +151,17 @@ enum {
     UNUSABLE_KINDS = 8
 };
 
-/* With a quorum of all three nodes, one other node is enough. */
-START_TEST(test_recovery_needs_a_usable_source_in_every_quorum)
+/* With a quorum of all three nodes, one source would know every token, but it could be a wrong
+ * entry in the list. */
+START_TEST(test_recovery_needs_a_majority_of_usable_sources)
 {
-    bool unanimous = _i >= UNUSABLE_KINDS;
-
-    start(3, unanimous ? 3 : 2);
+    start(3, _i < UNUSABLE_KINDS ? 2 : 3);
     store_epoch(2, stored_epoch(2), first.number + 7);
     spoil_source(_i % UNUSABLE_KINDS);
     cluster_restart(cluster, 0);
     run_for(RECOVERY_MS);
     ck_assert(health_of(0).can_vote);
-    ck_assert_int_eq(stored_epoch(0).number, unanimous ? first.number : -1);
+    ck_assert_int_eq(stored_epoch(0).number, -1);
 }
 END_TEST
 
@@ -285,8 +284,7 @@ int main(void)
 
     tcase_add_checked_fixture(t, NULL, teardown);
     tcase_add_loop_test(t, test_recovery_takes_the_maximum_of_the_other_nodes, 0, 4);
-    tcase_add_loop_test(t, test_recovery_needs_a_usable_source_in_every_quorum, 0,
-                        2 * UNUSABLE_KINDS);
+    tcase_add_loop_test(t, test_recovery_needs_a_majority_of_usable_sources, 0, 2 * UNUSABLE_KINDS);
     tcase_add_test(t, test_source_must_be_read_after_the_quarantine);
     tcase_add_loop_test(t, test_foreign_state_is_never_overwritten, 0, 2);
     tcase_add_test(t, test_refused_recovery_is_explained_and_repeated_once_a_second);
