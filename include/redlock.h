@@ -346,8 +346,8 @@ struct redlock_options {
      * A nonzero value turns strict mode on: longer TTLs are refused, and a node that may have lost
      * its data cannot vote for `max_ttl_ms` + drift + 1 s. That includes a node that no strict
      * client has used yet; see redlock_initialize_nodes(). The value must cover every TTL that
-     * other clients use for the same keys. Strict mode needs INFO, TIME, scripts and write access
-     * to the key `libredlock:marker`. The default, 0, selects standard mode.
+     * other strict clients use on these nodes. Strict mode needs INFO, TIME, scripts and write
+     * access to the key `libredlock:marker`. The default, 0, selects standard mode.
      */
     int64_t max_ttl_ms;
 
