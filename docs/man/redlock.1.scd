@@ -67,7 +67,7 @@ live (TTL) unless it is renewed. A lock alone cannot stop a delayed write; see *
 # OPTIONS
 
 Options may precede or follow _key_ and cannot be abbreviated. Put *--* before a key that begins with
-a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms or 1.5s.
+a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms, 1.5s or 1m30s.
 
 ## Locking (run and acquire)
 
@@ -136,7 +136,7 @@ Percent-encode special characters and put IPv6 addresses in brackets. Append ?pr
 Passwords are never printed, but *ps*(1) may briefly show one that is on the command line.
 
 *--node* _uri_
-	Add a node. Repeat the option for each node.
+	Add a node. Repeat the option, or separate the nodes with commas.
 
 *--nodes-file* _file_
 	Read one URI per line. A word that begins with # starts a comment.
@@ -192,7 +192,7 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 	Print details for each node. Repeat the option for debug logging.
 
 *-h*, *--help*, *-V*, *--version*
-	Print the options of a command, or the version.
+	Print the options of a command, or the version. *redlock help* _command_ also prints the options.
 
 # SUPERVISION
 
@@ -206,8 +206,11 @@ once. On Linux these signals reach all descendants, and elsewhere only the proce
 The signals TERM, INT, HUP, QUIT, USR1, USR2, TSTP, CONT and WINCH are forwarded. The command gets the
 terminal as it would without *redlock*. Ctrl-Z also stops renewal.
 
-Unlike with *flock*(1), background processes do not keep the lock after the command exits. An
-unlimited wait for the lock of an enclosing *run* fails with status 75.
+After TERM, INT, HUP or QUIT, or if the command dies of a signal, the lock is kept until all
+descendants have exited (on Linux). Those that outlive the command by the grace period get SIGTERM.
+
+Otherwise, unlike with *flock*(1), background processes do not keep the lock after the command exits.
+An unlimited wait for the lock of an enclosing *run* fails with status 75.
 
 # STRICT MODE
 
@@ -312,6 +315,8 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 	key and event, which is quarantined, waiting, failed, acquired, started, no_exec, renewed,
 	shortened, renewal_failing, margin, lost, stopped, terminating, killed, exited, released or
 	orphaned. If standard error is full, lines are discarded and counted in the field dropped.
+	The events acquired, failed and released have wait_ms, the time spent waiting for the lock.
+	The event released also has hold_ms, the time from the acquire to the release.
 
 # ENVIRONMENT
 
@@ -325,6 +330,9 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 
 *REDLOCK_OUTER*
 	Set by *run* to identify all enclosing locks, for deadlock detection.
+
+*LISTEN_PID*
+	If it names *run*, it is changed to name the command, so socket activation works.
 
 # EXAMPLES
 
