@@ -10,7 +10,7 @@ redlock_tests(sim TIMEOUT 1800 LIBRARIES test_simulator
 target_link_options(test_sim_bounds PRIVATE "LINKER:--wrap=redlock__conn_request")
 # Break rules of the library.
 target_link_options(test_sim_swarm_controls PRIVATE
-    "LINKER:--wrap=redlock__fence_choose,--wrap=redlock__error_is_permanent"
+    "LINKER:--wrap=redlock__fence_choose,--wrap=redlock__recovery_advance"
     "LINKER:--wrap=redlock__lease_begin_attempt,--wrap=redlock__lease_handle_deadline"
     "LINKER:--wrap=redlock__monitor_restarted_nodes,--wrap=redlock__marker_is_current")
 # Count how often lease deadlines are handled.

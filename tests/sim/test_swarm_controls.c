@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lock/validity.h"
+#include "membership/recovery.h"
 #include "proto/fence.h"
 #include "proto/marker.h"
 #include "scenario.h"
@@ -40,7 +41,7 @@ static enum {
     FORGETS_REPORTED_DEADLINE,
     IMPORTS_RESTORED_KEYS,
     IGNORES_LATE_GRANTS,
-    REMEMBERS_TRANSIENT_ERRORS,
+    NEVER_RESTORES_FENCING,
     IGNORES_MAXIMUM_HOLD,
     IGNORES_PROMOTIONS
 } defect;
@@ -50,14 +51,14 @@ typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
                               const struct redlock__lease *lease);
 typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim, uint32_t young,
                         int64_t grant_timeout_ns, int64_t now_ns);
-typedef bool permanent_fn(const char *text);
+typedef void recovery_fn(struct redlock__recovery *recovery, int64_t now_ns);
 typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
                         const char *promotion);
 
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
 attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_attempt;
-permanent_fn __real_redlock__error_is_permanent, __wrap_redlock__error_is_permanent;
+recovery_fn __real_redlock__recovery_advance, __wrap_redlock__recovery_advance;
 current_fn __real_redlock__marker_is_current, __wrap_redlock__marker_is_current;
 
 void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
@@ -86,10 +87,10 @@ void __wrap_redlock__lease_begin_attempt(struct redlock__lease *lease, struct re
     __real_redlock__lease_begin_attempt(lease, claim, young, grant_timeout_ns, now_ns);
 }
 
-bool __wrap_redlock__error_is_permanent(const char *text)
+void __wrap_redlock__recovery_advance(struct redlock__recovery *recovery, int64_t now_ns)
 {
-    return defect == REMEMBERS_TRANSIENT_ERRORS ? text[0] != '\0'
-                                                : __real_redlock__error_is_permanent(text);
+    if (defect != NEVER_RESTORES_FENCING)
+        __real_redlock__recovery_advance(recovery, now_ns);
 }
 
 bool __wrap_redlock__marker_is_current(const struct redlock__marker *marker, const char *run_id,
@@ -125,12 +126,10 @@ END_TEST
 
 START_TEST(test_finds_a_client_that_never_recovers)
 {
-    struct swarm_control control = {.mode = SWARM_STRICT,
-                                    .faults = 1 << SWARM_ERROR | 1 << SWARM_RESTART,
-                                    .always_fence = true};
+    struct swarm_control control = {
+        .mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART, .always_fence = true};
 
-    REQUIRE_TIER(TEST_TIER_FULL);
-    defect = REMEMBERS_TRANSIENT_ERRORS;
+    defect = NEVER_RESTORES_FENCING;
     assert_violation(SIM_CHECK_RECOVERY, control);
 }
 END_TEST
