@@ -96,10 +96,22 @@ typedef struct redlock_error redlock_error;
  * A URI has one of these forms:
  * - `redis://[[user][:password]@]host[:port][/database]`, with an IPv6 host in brackets
  * - `rediss://...`, the same with TLS
+ * - `redis[s]+sentinel://[[user][:password]@]host[:port]/service[/database][?parameters]`, for the
+ *   primary that Sentinels name. The user and password are the primary's. The parameters are joined
+ *   with `&`: `addr=host[:port]` for each of up to six further Sentinels, `sentinel_user=` and
+ *   `sentinel_password=`. The default port is 26379. TLS applies to Sentinels and primary alike.
  * - `unix://[[user][:password]@]/path[?db=database]`
  *
  * Percent-encode special characters, including commas and spaces, in the user, password and path.
  * Append `?proxy=1` for a proxy such as twemproxy, which forwards only commands with a key.
+ *
+ * A URI may name any member of a Redis Cluster, in standard mode only. With several shards, the
+ * client keeps its locks in one hash slot: that of the hash tag in its prefix, or else that of its
+ * first key. An acquire in another slot fails with REDLOCK_ERR_MISCONFIGURED.
+ *
+ * A Sentinel service or a cluster is one node with one vote. Its replication is asynchronous, so a
+ * failover can lose a lock. Only a lock with automatic renewal keeps that node's vote through a
+ * failover or slot migration.
  *
  * Thread-safe. Reads the TLS files, but does not wait for the network.
  *

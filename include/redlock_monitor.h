@@ -199,6 +199,14 @@ typedef enum redlock_fencing_state {
     REDLOCK_FENCING_FOREIGN = 3  /**< It was initialized with other nodes or another quorum. */
 } redlock_fencing_state;
 
+/** How the client finds a node's primary. Every kind of node has one vote. */
+typedef enum redlock_topology {
+    REDLOCK_TOPOLOGY_STANDALONE, /**< The configured address, or not known yet. */
+    REDLOCK_TOPOLOGY_SENTINEL,   /**< Sentinels name the primary. */
+    REDLOCK_TOPOLOGY_CLUSTER,    /**< A cluster in which one primary has every hash slot. */
+    REDLOCK_TOPOLOGY_SHARDED     /**< A cluster in which the client's keys must share a slot. */
+} redlock_topology;
+
 /** The client's view of one node. Clocks are sampled while locks are held or a quarantine runs. */
 typedef struct redlock_node_health {
     /** The configured address, without credentials. */
@@ -245,6 +253,14 @@ typedef struct redlock_node_health {
     int32_t rate_bound_ppm;
     /** Whether the node can issue fencing tokens. */
     redlock_fencing_state fencing;
+    /** How the client finds the primary. */
+    redlock_topology topology;
+    /** The primary that Sentinels or the cluster named, or empty if it is the configured host. */
+    char primary[REDLOCK_ADDRESS_LEN];
+    /** Number of Sentinels in the URI. */
+    uint32_t sentinels;
+    /** Number of those that are connected and have named a primary. */
+    uint32_t sentinels_answering;
 } redlock_node_health;
 
 /**

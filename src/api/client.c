@@ -37,6 +37,7 @@ static struct redlock__engine *create_engine(const redlock_client *client)
                                             .muted_log_levels = UINT32_MAX
                                                                 << (settings->log_level + 1),
                                             .label = settings->label,
+                                            .prefix = settings->prefix,
                                             .entropy = redlock__read_entropy,
                                             .entropy_context = client->driver.process};
 
@@ -46,6 +47,7 @@ static struct redlock__engine *create_engine(const redlock_client *client)
         nodes[i].user = endpoint->user;
         nodes[i].password = endpoint->password;
         nodes[i].client_name = settings->client_name;
+        nodes[i].sentinels = endpoint->sentinels;
         nodes[i].proxy = endpoint->proxy;
         nodes[i].database = endpoint->database;
         nodes[i].connect_timeout_ns = redlock__ms_to_ns(settings->connect_timeout_ms);
@@ -297,7 +299,8 @@ static int set_credentials_locked(redlock_client *client, uint32_t i, const char
                                   const char *password)
 {
     struct redlock__endpoint *endpoint = &client->settings->endpoints[i];
-    struct redlock__endpoint previous = *endpoint, next = {0};
+    struct redlock__endpoint previous = {.user = endpoint->user, .password = endpoint->password},
+                             next = {0};
 
     if (user == NULL)
         user = endpoint->user;

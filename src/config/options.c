@@ -18,10 +18,13 @@ static const char reserved[] = "libredlock:";
 
 /* ---- client options ----------------------------------------------------- */
 
-/* Return true if two endpoints have the same host and port. The database is ignored, because a
- * server has only one vote. */
+/* Return true if two endpoints have the same host, port and service. The database is ignored,
+ * because a server has only one vote. */
 static bool is_same_server(const struct redlock__endpoint *a, const struct redlock__endpoint *b)
 {
+    if (a->sentinels != NULL && b->sentinels != NULL &&
+        strcmp(a->sentinels->service, b->sentinels->service) != 0)
+        return false;
     return a->unix_socket == b->unix_socket && a->port == b->port && strcmp(a->host, b->host) == 0;
 }
 

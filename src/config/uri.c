@@ -2,6 +2,8 @@
  * Parser for node URIs:
  *
  *   "redis[s]://"  [user [":" password] "@"]  host [":" port] ["/" database]
+ *   "redis[s]+sentinel://"  [user [":" password] "@"]  host [":" port] "/" service ["/" database]
+ *                           ["?" name "=" value {"&" name "=" value}]
  *   "unix://"      [user [":" password] "@"]  "/" path ["?db=" database]
  *
  * The credentials end at the last "@" before the first "/", so a password may contain an unescaped
@@ -98,6 +100,18 @@ static bool strip_suffix(const char *text, size_t *len, const char *suffix)
     if (*len < suffix_len || memcmp(text + *len - suffix_len, suffix, suffix_len) != 0)
         return false;
     *len -= suffix_len;
+    return true;
+}
+
+/* Advance *text past `prefix` and return true if it starts with it, ignoring case. */
+static bool skip_prefix(const char **text, const char *prefix)
+{
+    size_t len = strlen(prefix);
+
+    for (size_t i = 0; i < len; i++)
+        if (to_lower((*text)[i]) != prefix[i])
+            return false;
+    *text += len;
     return true;
 }
 
@@ -201,7 +215,7 @@ static const char *parse_user(const char *text, size_t len, struct redlock__endp
  * otherwise be reported as a bad host, port or database. */
 static const char *diagnose_address(const char *text, size_t len)
 {
-    if (strstr(text, "://") != NULL)
+    if (memmem(text, len, "://", 3) != NULL)
         return "the URI contains a second ://; each URI must name one node";
     if (strcspn(text, "@") < len)
         return unescaped_slash;
@@ -218,13 +232,13 @@ static const char *diagnose_address(const char *text, size_t len)
     return NULL;
 }
 
-/* Parse host[:port][/database]. */
+/* Parse host[:port][/database]. endpoint->port is the default. */
 static const char *parse_redis(const char *text, size_t len, struct redlock__endpoint *endpoint)
 {
     const char *slash = memchr(text, '/', len);
     size_t authority = slash == NULL ? len : (size_t)(slash - text);
     size_t at = 0;
-    uint32_t port = REDLOCK__DEFAULT_PORT;
+    uint32_t port = endpoint->port;
     const char *reason = diagnose_address(text, len);
     const char *brackets = text[0] == '[' ? "[]" : "";
 
@@ -243,6 +257,84 @@ static const char *parse_redis(const char *text, size_t len, struct redlock__end
     (void)snprintf(endpoint->address, sizeof endpoint->address, "%.1s%s%s:%u", brackets,
                    endpoint->host, brackets[0] != '\0' ? "]" : "", (unsigned)port);
     return NULL;
+}
+
+/* Parse a Sentinel's host[:port] into *endpoint, and append it to `sentinels`. */
+static const char *add_sentinel(const char *text, size_t len, struct redlock__endpoint *endpoint,
+                                struct redlock__sentinels *sentinels)
+{
+    const char *reason;
+
+    endpoint->port = REDLOCK__DEFAULT_SENTINEL_PORT;
+    reason = parse_redis(text, len, endpoint);
+    if (reason != NULL)
+        return reason;
+    if (sentinels->count == REDLOCK__MAX_SENTINELS)
+        return "a URI may name at most 7 Sentinels";
+    memcpy(sentinels->hosts[sentinels->count].name, endpoint->host, sizeof endpoint->host);
+    sentinels->hosts[sentinels->count++].port = endpoint->port;
+    return NULL;
+}
+
+/* Parse one name=value parameter of a Sentinel URI. */
+static const char *parse_sentinel_parameter(const char *text, size_t len,
+                                            struct redlock__sentinels *sentinels,
+                                            bool *out_of_memory)
+{
+    const char *value = text;
+    char **field = NULL;
+
+    if (skip_prefix(&value, "addr="))
+        return add_sentinel(value, len - (size_t)(value - text), &(struct redlock__endpoint){0},
+                            sentinels);
+    if (skip_prefix(&value, "sentinel_user="))
+        field = &sentinels->user;
+    else if (skip_prefix(&value, "sentinel_password="))
+        field = &sentinels->password;
+    if (field == NULL || *field != NULL)
+        return "unknown or repeated query parameter; a Sentinel URI takes addr, sentinel_user and "
+               "sentinel_password";
+    *field = percent_decode(value, len - (size_t)(value - text), out_of_memory);
+    if (*field == NULL)
+        return "invalid percent-escape in the Sentinel credentials; write a literal % as %25";
+    return strlen(*field) > REDLOCK_MAX_PASSWORD_LEN
+               ? "the Sentinel user name or password is longer than 16384 bytes"
+               : NULL;
+}
+
+/* Parse host[:port]/service[/database][?parameters]. */
+static const char *parse_sentinel(const char *text, struct redlock__endpoint *endpoint,
+                                  bool *out_of_memory)
+{
+    struct redlock__sentinels *sentinels = endpoint->sentinels;
+    size_t len = strcspn(text, "/?"), used;
+    const char *reason = strcspn(text, "@") < strcspn(text, "?")
+                             ? unescaped_slash
+                             : add_sentinel(text, len, endpoint, sentinels);
+
+    if (reason != NULL)
+        return reason;
+    text += len + (text[len] == '/');
+    len = strcspn(text, "/?");
+    used = strlen(endpoint->address);
+    if (len == 0)
+        return "the URI names no service; use the form redis+sentinel://host:port/SERVICE";
+    if (len > REDLOCK__MAX_SERVICE_LEN || used + len > REDLOCK__MAX_HOST_LEN)
+        return "the service name is too long";
+    memcpy(sentinels->service, text, len);
+    (void)snprintf(endpoint->address + used, sizeof endpoint->address - used, "/%.*s", (int)len,
+                   text);
+    text += len + (text[len] == '/');
+    len = strcspn(text, "?");
+    if (len > 0 && !parse_number(text, len, INT32_MAX, &endpoint->database))
+        return "the database must be a number from 0 to 2147483647";
+    for (text += len; *text != '\0' && reason == NULL; text += len) {
+        len = strcspn(++text, "&");
+        reason = parse_sentinel_parameter(text, len, sentinels, out_of_memory);
+    }
+    if (reason == NULL && sentinels->user != NULL && sentinels->password == NULL)
+        return "sentinel_user needs sentinel_password";
+    return reason;
 }
 
 /* Parse a percent-encoded Unix socket address, /path[?db=n]. */
@@ -277,18 +369,6 @@ static const char *parse_unix(const char *text, size_t len, struct redlock__endp
     return NULL;
 }
 
-/* Advance *text past `scheme` and return true if it starts with it, ignoring case. */
-static bool skip_scheme(const char **text, const char *scheme)
-{
-    size_t len = strlen(scheme);
-
-    for (size_t i = 0; i < len; i++)
-        if (to_lower((*text)[i]) != scheme[i])
-            return false;
-    *text += len;
-    return true;
-}
-
 /* Return a static error message for a URI that does not start with a known scheme. */
 static const char *diagnose_scheme(const char *uri)
 {
@@ -296,7 +376,7 @@ static const char *diagnose_scheme(const char *uri)
         return "the URI starts with whitespace";
     if (uri[0] == '"' || uri[0] == '\'')
         return "the URI starts with a quotation mark";
-    return "the URI must start with redis://, rediss:// or unix://";
+    return "the URI must start with redis://, rediss://, redis+sentinel:// or unix://";
 }
 
 /* Parse the text after the scheme, which is unix:// if `local` is set. */
@@ -313,7 +393,9 @@ static const char *parse_rest(const char *text, bool local, struct redlock__endp
         user_end--;
     if (user_end > 0)
         reason = parse_user(text, user_end - 1, endpoint, out_of_memory);
-    if (reason == NULL)
+    if (reason == NULL && endpoint->sentinels != NULL)
+        reason = parse_sentinel(text + user_end, endpoint, out_of_memory);
+    else if (reason == NULL)
         reason = local ? parse_unix(text + user_end, len - user_end, endpoint, out_of_memory)
                        : parse_redis(text + user_end, len - user_end, endpoint);
     return reason;
@@ -322,20 +404,28 @@ static const char *parse_rest(const char *text, bool local, struct redlock__endp
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason)
 {
-    bool out_of_memory = false, local = false;
+    const char *start = uri;
+    bool out_of_memory = false, sentinel = false, local;
     size_t used;
 
     memset(endpoint, 0, sizeof *endpoint);
-    endpoint->tls = skip_scheme(&uri, "rediss://");
+    local = skip_prefix(&uri, "unix://");
+    if (!local && skip_prefix(&uri, "redis")) {
+        endpoint->tls = skip_prefix(&uri, "s");
+        endpoint->port = REDLOCK__DEFAULT_PORT;
+        sentinel = skip_prefix(&uri, "+sentinel");
+    }
+    if (!local && (uri == start || !skip_prefix(&uri, "://"))) {
+        *reason = diagnose_scheme(start);
+        return REDLOCK_ERR_ARGUMENT;
+    }
     if (endpoint->tls && !REDLOCK__HAS_TLS) {
         *reason = "libredlock was built without TLS support";
         return REDLOCK_ERR_UNSUPPORTED;
     }
-    if (!endpoint->tls && skip_scheme(&uri, "unix://")) {
-        local = true;
-    } else if (!endpoint->tls && !skip_scheme(&uri, "redis://")) {
-        *reason = diagnose_scheme(uri);
-        return REDLOCK_ERR_ARGUMENT;
+    if (sentinel && (endpoint->sentinels = calloc(1, sizeof *endpoint->sentinels)) == NULL) {
+        *reason = "out of memory";
+        return REDLOCK_ERR_MEMORY;
     }
     *reason = parse_rest(uri, local, endpoint, &out_of_memory);
     if (*reason != NULL) {
@@ -349,12 +439,22 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
     return 0;
 }
 
+/* Wipe a password, and free it and the user name. Either may be NULL. */
+static void free_credentials(char *user, char *password)
+{
+    if (password != NULL)
+        explicit_bzero(password, strlen(password));
+    free(user);
+    free(password);
+}
+
 void redlock__endpoint_clear(struct redlock__endpoint *endpoint)
 {
-    if (endpoint->password != NULL)
-        explicit_bzero(endpoint->password, strlen(endpoint->password));
-    free(endpoint->user);
-    free(endpoint->password);
+    free_credentials(endpoint->user, endpoint->password);
+    if (endpoint->sentinels != NULL)
+        free_credentials(endpoint->sentinels->user, endpoint->sentinels->password);
+    free(endpoint->sentinels);
     endpoint->user = NULL;
     endpoint->password = NULL;
+    endpoint->sentinels = NULL;
 }

@@ -12,13 +12,14 @@
 
 enum {
     REDLOCK__DEFAULT_PORT = 6379,
+    REDLOCK__DEFAULT_SENTINEL_PORT = 26379,
     REDLOCK__MAX_IPV6_LEN = 45,
     REDLOCK__MAX_PATH_LEN = 103, /* fits sun_path on every platform */
 };
 
 struct redlock__endpoint {
     /* Canonical address without credentials: host:port, [v6]:port or the socket path, followed by
-     * the database unless it is 0. */
+     * any Sentinel service, and by the database unless it is 0. */
     char address[REDLOCK_ADDRESS_LEN];
     char host[REDLOCK__MAX_HOST_LEN + 1]; /* lower case; without brackets; or the path */
     bool unix_socket;                     /* host is the path of a unix socket */
@@ -27,16 +28,17 @@ struct redlock__endpoint {
     bool proxy;                           /* the URI ends with ?proxy=1 */
     uint16_t port;
     uint32_t database;
-    char *user;     /* NULL: none */
-    char *password; /* NULL: no AUTH */
+    char *user;                           /* NULL: none */
+    char *password;                       /* NULL: no AUTH */
+    struct redlock__sentinels *sentinels; /* NULL unless `host` is a Sentinel */
 };
 
-/* Parse a redis://, rediss:// or unix:// URI. Return 0, after which the caller must clear
+/* Parse a node URI. Return 0, after which the caller must clear
  * *endpoint, or else ERR_ARGUMENT, ERR_UNSUPPORTED or ERR_MEMORY with a static message in
  * *reason. */
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason);
-/* Wipe the endpoint's password, free it and the user name, and set both to NULL. */
+/* Wipe the endpoint's password, and free everything that it owns. */
 void redlock__endpoint_clear(struct redlock__endpoint *endpoint);
 
 #endif

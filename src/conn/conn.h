@@ -41,18 +41,6 @@ struct redlock__conn_summary {
     int64_t deadline_ns; /* lower bound of all deadlines; the owner resets it when it passes */
 };
 
-enum {
-    REDLOCK__MAX_SENTINELS = 7 /* per node */
-};
-
-/* The Sentinels that know a node's primary. */
-struct redlock__sentinels {
-    char service[REDLOCK_ADDRESS_LEN];
-    char *user, *password; /* for the Sentinels themselves; may be NULL */
-    uint32_t count;
-    struct redlock__host hosts[REDLOCK__MAX_SENTINELS];
-};
-
 /* The settings of a connection. Pointers are borrowed and must outlive the connection. */
 struct redlock__conn_config {
     char address[REDLOCK_ADDRESS_LEN]; /* for messages; contains no credentials */

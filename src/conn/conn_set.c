@@ -241,6 +241,17 @@ struct redlock__aux_conn *redlock__conn_set_open_host(struct redlock__conn_set *
     return aux;
 }
 
+void redlock__conn_set_reconnect_aux(struct redlock__conn_set *conns, uint32_t node, int64_t now_ns)
+{
+    for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++) {
+        struct redlock__conn *conn = conns->aux[i].conn;
+
+        if (conn != NULL && conns->aux[i].node == node && redlock__conn_host(conn) == NULL)
+            redlock__conn_fail(conn, "the primary may have moved to another server", now_ns);
+    }
+    conns->dirty |= REDLOCK__ALL_DIRTY;
+}
+
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns)
 {

@@ -120,6 +120,10 @@ struct redlock__aux_conn *redlock__conn_set_open_host(struct redlock__conn_set *
                                                       const struct redlock__host *host,
                                                       int64_t now_ns);
 
+/* Make the auxiliary connections that use the address of the node's main connection reconnect. */
+void redlock__conn_set_reconnect_aux(struct redlock__conn_set *conns, uint32_t node,
+                                     int64_t now_ns);
+
 /* Start closing an auxiliary connection and abandon its requests. `aux` must not be used again. */
 void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
                                  int64_t now_ns);

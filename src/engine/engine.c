@@ -400,6 +400,7 @@ static void connect_modules(struct redlock__engine *engine)
     engine->inspector.alarm = &engine->alarm;
     engine->inspector.conns = &engine->conns;
     engine->inspector.leases = &engine->leases;
+    engine->inspector.locator = &engine->locator;
     engine->inspector.monitor = &engine->monitor;
 
     engine->scheduler.conns = &engine->conns;
@@ -705,6 +706,7 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
+    redlock__locator_bind_pattern(&engine->locator, pattern, pattern_len, now_ns);
     rc = redlock__inspector_add(&engine->inspector, pattern, pattern_len, scan, now_ns, inspection);
     run_until_idle(engine, now_ns);
     return rc;
@@ -747,6 +749,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns)
 {
     redlock__monitor_describe_node(&engine->monitor, i, health, now_ns);
+    redlock__locator_describe_node(&engine->locator, i, health);
     health->can_wake = redlock__waiter_can_wake(&engine->waiter, i, now_ns);
 }
 

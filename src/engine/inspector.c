@@ -246,7 +246,8 @@ static void record_page(struct redlock__inspector *inspector,
 static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {
-    uint32_t ready = redlock__conn_set_ready(inspector->conns);
+    const struct redlock__key *key = inspection->key;
+    uint32_t ready = redlock__conn_set_ready(inspector->conns), misplaced;
     int64_t deadline_ns = redlock__monitor_handshake_deadline(
         inspector->monitor, ready, inspector->conns->all_nodes, inspection->grace_ns,
         inspection->start_deadline_ns, now_ns);
@@ -262,9 +263,18 @@ static void start_inspection(struct redlock__inspector *inspector,
     /* redlock_verify() must not count a node that was demoted while this client was idle. */
     redlock__monitor_sample_if_overdue(inspector->monitor, now_ns);
     ready = redlock__conn_set_ready(inspector->conns);
+    misplaced = inspection->scan != NULL
+                    ? redlock__locator_unscannable(inspector->locator, key->bytes, key->len)
+                    : redlock__locator_misplaced(inspector->locator, key->bytes, key->len);
     for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 
+        if (redlock__has_node(misplaced, i)) {
+            result->vote = REDLOCK_VOTE_ERROR;
+            result->elapsed_us = -1;
+            (void)snprintf(result->text, sizeof result->text, "%s", redlock__misplaced_text);
+            continue;
+        }
         if (redlock__has_node(ready, i) && inspection->scan != NULL) {
             request_page(inspector, inspection, i, now_ns);
             continue;

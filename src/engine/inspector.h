@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "conn/conn_set.h"
+#include "engine/locator.h"
 #include "lock/lease_table.h"
 #include "membership/monitor.h"
 #include "proto/scan.h"
@@ -43,6 +44,7 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
 struct redlock__inspector {
     struct redlock__alarm *alarm;
     struct redlock__conn_set *conns;
+    const struct redlock__locator *locator;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
 

@@ -18,6 +18,10 @@ enum {
 
 _Static_assert((int)CLUSTER_DIRECTORIES <= (int)REDLOCK__MAX_SENTINELS, "they share an array");
 
+const char redlock__misplaced_text[] =
+    "in a cluster with several shards, the keys of a client must share a hash slot; set a prefix "
+    "with a hash tag, such as \"{locks}:\"";
+
 /* A server that knows the node's primary. */
 struct directory {
     struct redlock__aux_conn *aux; /* NULL if unused */
@@ -429,12 +433,16 @@ void redlock__locator_handle_handshake(struct redlock__locator *locator, uint32_
     struct redlock__conn *conn = locator->conns->slots[node];
     struct redlock__host configured = {0};
 
-    /* Strict mode refuses a cluster, which the monitor reports. */
-    if (locator->locations[node] != NULL || redlock__conn_phase(conn) != REDLOCK__CONN_READY ||
-        redlock__conn_server_info(conn)->mode != REDLOCK__SERVER_CLUSTER ||
-        locator->conns->configs[node].strict)
+    if (redlock__conn_phase(conn) != REDLOCK__CONN_READY)
         return;
-    if (!add_location(locator, node, &configured, 1, now_ns))
+    if (locator->locations[node] != NULL) {
+        redlock__conn_set_reconnect_aux(locator->conns, node, now_ns);
+        return;
+    }
+    /* Strict mode refuses a cluster, which the monitor reports. */
+    if (redlock__conn_server_info(conn)->mode == REDLOCK__SERVER_CLUSTER &&
+        !locator->conns->configs[node].strict &&
+        !add_location(locator, node, &configured, 1, now_ns))
         redlock__conn_fail(conn, "out of memory or connections", now_ns);
 }
 
@@ -455,6 +463,56 @@ uint32_t redlock__locator_misplaced(const struct redlock__locator *locator, cons
     return locator->sharded != 0 && redlock__key_slot(key, key_len) != locator->slot
                ? locator->sharded
                : 0;
+}
+
+/* Return true if the pattern has a hash tag that all matching keys share. */
+static bool has_literal_tag(const char *pattern, size_t len)
+{
+    const char *tag = redlock__hash_tag(pattern, len, &len);
+
+    for (const char *at = pattern; tag != NULL && at < tag + len; at++)
+        if (strchr("*?[\\", *at) != NULL)
+            return false;
+    return tag != NULL;
+}
+
+void redlock__locator_bind_pattern(struct redlock__locator *locator, const char *pattern,
+                                   size_t len, int64_t now_ns)
+{
+    if (has_literal_tag(pattern, len))
+        redlock__locator_bind_slot(locator, pattern, len, now_ns);
+}
+
+uint32_t redlock__locator_unscannable(const struct redlock__locator *locator, const char *pattern,
+                                      size_t len)
+{
+    return has_literal_tag(pattern, len) ? redlock__locator_misplaced(locator, pattern, len)
+                                         : locator->sharded;
+}
+
+void redlock__locator_describe_node(const struct redlock__locator *locator, uint32_t node,
+                                    redlock_node_health *health)
+{
+    const struct redlock__location *location = locator->locations[node];
+    const struct redlock__conn *conn = locator->conns->slots[node];
+    const struct redlock__host *host = redlock__conn_host(conn);
+
+    health->topology = REDLOCK_TOPOLOGY_STANDALONE;
+    if (location != NULL && location->sentinels != NULL)
+        health->topology = REDLOCK_TOPOLOGY_SENTINEL;
+    else if (location != NULL || redlock__conn_server_info(conn)->mode == REDLOCK__SERVER_CLUSTER)
+        health->topology = redlock__has_node(locator->sharded, node) ? REDLOCK_TOPOLOGY_SHARDED
+                                                                     : REDLOCK_TOPOLOGY_CLUSTER;
+    health->primary[0] = '\0';
+    if (host != NULL && host->name[0] != '\0')
+        (void)snprintf(health->primary, sizeof health->primary,
+                       strchr(host->name, ':') != NULL ? "[%s]:%u" : "%s:%u", host->name,
+                       (unsigned)host->port);
+    health->sentinels = health->sentinels_answering = 0;
+    if (health->topology != REDLOCK_TOPOLOGY_SENTINEL)
+        return;
+    for (; health->sentinels < location->sentinels->count; health->sentinels++)
+        health->sentinels_answering += location->directories[health->sentinels].has_answer;
 }
 
 bool redlock__locator_has_pending(const struct redlock__locator *locator, bool requests_only)

@@ -41,11 +41,27 @@ void redlock__locator_destroy(struct redlock__locator *locator);
 void redlock__locator_bind_slot(struct redlock__locator *locator, const char *key, size_t key_len,
                                 int64_t now_ns);
 
+/* The explanation for a misplaced key. */
+extern const char redlock__misplaced_text[];
+
 /* Return the nodes that cannot store `key`, because it is not in the client's hash slot. */
 uint32_t redlock__locator_misplaced(const struct redlock__locator *locator, const char *key,
                                     size_t key_len);
 
-/* If the node's first handshake has revealed a cluster, close its connection and start locating. */
+/* Choose the hash slot of the keys that match a SCAN pattern, if they share one. */
+void redlock__locator_bind_pattern(struct redlock__locator *locator, const char *pattern,
+                                   size_t len, int64_t now_ns);
+
+/* Return the nodes on which a key that matches the pattern may be outside the client's slot. */
+uint32_t redlock__locator_unscannable(const struct redlock__locator *locator, const char *pattern,
+                                      size_t len);
+
+/* Fill in the topology fields of a node's health. */
+void redlock__locator_describe_node(const struct redlock__locator *locator, uint32_t node,
+                                    redlock_node_health *health);
+
+/* If the node's first handshake has revealed a cluster, close its connection and start locating.
+ * After a later one, make its BLPOP and WAIT connections follow to the same server. */
 void redlock__locator_handle_handshake(struct redlock__locator *locator, uint32_t node,
                                        int64_t now_ns);
 

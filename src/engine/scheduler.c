@@ -174,10 +174,7 @@ static bool check_hash_slot(struct redlock__scheduler *scheduler, struct redlock
 
     if (nodes == 0)
         return true;
-    redlock__lease_record_vote(lease, nodes, REDLOCK_VOTE_INELIGIBLE,
-                               "in a cluster with several shards, the keys of a client must share "
-                               "a hash slot; set a prefix with a hash tag, such as \"{locks}:\"",
-                               0);
+    redlock__lease_record_vote(lease, nodes, REDLOCK_VOTE_INELIGIBLE, redlock__misplaced_text, 0);
     redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
     return false;
 }

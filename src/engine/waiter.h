@@ -2,8 +2,8 @@
  * Wake-ups and probes, which pass a released lock to the next waiting client quickly and in order.
  *
  * Waiters always poll with backoff, so a lost wake-up costs at most one retry delay. A client that
- * finds a lock busy also sets libredlock:waiting:KEY on one node and blocks in BLPOP
- * libredlock:wake:KEY on an auxiliary connection. The release script reports whether the waiting
+ * finds a lock busy also sets libredlock:waiting:{KEY} on one node and blocks in BLPOP
+ * libredlock:wake:{KEY} on an auxiliary connection. The release script reports whether the waiting
  * key exists. If it does, the releaser pushes one element once a quorum has confirmed the release.
  * The server gives it to the client that has been blocked longest. If waiters are already known,
  * the push directly follows the release. This saves a round trip, but may overtake the release on

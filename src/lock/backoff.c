@@ -8,6 +8,7 @@
 
 enum {
     TIMER_SLACK_MS = 5, /* allowance for a timer that fires late */
+    MAX_REPEATS = 3,    /* of a single attempt */
     MAX_TRIES = 40      /* enough doublings to reach any cap from 1 ms */
 };
 
@@ -58,12 +59,22 @@ bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, 
 
     if (last_start_ns != REDLOCK__NEVER)
         last_start_ns -= 2 * round_trip + redlock__ms_to_ns(TIMER_SLACK_MS);
-    if (backoff->single_attempt || last_start_ns <= now_ns)
+    if (backoff->single_attempt)
+        return backoff->retry_ns > start_ns; /* See redlock__backoff_allow_repeat(). */
+    if (last_start_ns <= now_ns)
         return false;
     increase_backoff(backoff);
     backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, base, random));
     backoff->retry_ns = redlock__min(backoff->retry_ns, last_start_ns);
     return true;
+}
+
+void redlock__backoff_allow_repeat(struct redlock__backoff *backoff, int64_t now_ns)
+{
+    if (!backoff->single_attempt || backoff->tries >= MAX_REPEATS)
+        return;
+    backoff->tries++;
+    backoff->retry_ns = now_ns;
 }
 
 void redlock__backoff_prolong(struct redlock__backoff *backoff, bool upper_half, uint64_t *random,

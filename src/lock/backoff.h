@@ -33,9 +33,13 @@ int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff);
 
 /* Set the retry time after an attempt that began at start_ns has failed. The delay is cut short so
  * that a final attempt can finish before the wait ends. Returns false, changing nothing, for a
- * single attempt or if no time remains. */
+ * single attempt that may not be repeated, or if no time remains. */
 bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, uint64_t *random,
                             int64_t now_ns);
+
+/* Let a single attempt be repeated if it fails, because a node has moved to another server. This
+ * works only a few times. */
+void redlock__backoff_allow_repeat(struct redlock__backoff *backoff, int64_t now_ns);
 
 /* Double the upper bound and draw a new retry time from now_ns, which may fall after the end of the
  * wait. If `upper_half` is true, the delay is at least half of the bound. */

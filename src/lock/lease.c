@@ -25,7 +25,6 @@ enum {
 };
 
 enum {
-    MAX_REPEATS = 3,        /* of an attempt that a redirection has interrupted */
     PROMPT_RENEWAL_MS = 100 /* least time between rounds while keys are being restored */
 };
 
@@ -524,7 +523,6 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
     lease->counted = 0;
     lease->awaited = all_nodes(lease);
     lease->acquire.grant_timeout_ns = grant_timeout_ns;
-    lease->acquire.redirected = false;
     lease->fencing.token = 0;
     begin_round(lease, lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
                 all_nodes(lease), now_ns);
@@ -546,10 +544,7 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
                              int64_t now_ns)
 {
     lease->acquire.last_reason = reason;
-    if (lease->backoff.single_attempt && lease->acquire.redirected && reason == REDLOCK_NO_QUORUM &&
-        lease->acquire.repeats++ < MAX_REPEATS)
-        lease->state = REDLOCK__LEASE_WAITING;
-    else if (redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
+    if (redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
         lease->state = REDLOCK__LEASE_WAITING;
     else
         give_up_acquire(lease, reason);
@@ -947,7 +942,8 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
         check_key_loss(lease, vote->nodes, vote->vote, now_ns);
     if (vote->round_no != lease->round_no)
         return;
-    lease->acquire.redirected |= vote->redirected;
+    if (vote->redirected && lease->state == REDLOCK__LEASE_ACQUIRING)
+        redlock__backoff_allow_repeat(&lease->backoff, now_ns);
     redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
     if (redlock__round_vote(&lease->round, vote->nodes,
                             shielded_release ? REDLOCK_VOTE_OURS : vote->vote))

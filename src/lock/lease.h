@@ -202,8 +202,6 @@ struct redlock__lease {
         int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
         int last_reason;          /* why the last attempt failed, or REDLOCK_PENDING if none has */
         uint32_t busy_nodes;      /* nodes with another owner in the last attempt */
-        uint8_t repeats;          /* attempts that were repeated after a redirection */
-        bool redirected;          /* a node moved to another server during the current attempt */
     } acquire;
 
     struct {

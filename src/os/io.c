@@ -58,17 +58,18 @@ enum transport_state {
 /* The socket, TLS stream and addresses of one connection. */
 struct transport {
     enum transport_state state;
-    int fd;              /* -1 without a socket */
-    uint32_t generation; /* changes with fd and with state */
-    bool blocked;        /* the socket's send buffer is full */
-    uint32_t registered; /* events registered with epoll, or 0 */
-    const struct redlock__endpoint *endpoint;
-    struct redlock__tls_stream *tls;     /* NULL until a TLS handshake starts */
-    struct redlock__lookup *lookup;      /* running name lookup, or NULL */
-    uint32_t first, tried;               /* first address to try, and number tried so far */
-    struct redlock__addresses addresses; /* from the last successful lookup */
-    struct redlock__address peer;        /* of the current or last connection */
-    bool skip_lookup;                    /* `addresses` is fresh enough for the next connection */
+    int fd;                                   /* -1 without a socket */
+    uint32_t generation;                      /* changes with fd and with state */
+    bool blocked;                             /* the socket's send buffer is full */
+    uint32_t registered;                      /* events registered with epoll, or 0 */
+    const struct redlock__endpoint *endpoint; /* a configured one, or a transport's `located` */
+    struct redlock__endpoint located;         /* the host that the engine last chose */
+    struct redlock__tls_stream *tls;          /* NULL until a TLS handshake starts */
+    struct redlock__lookup *lookup;           /* running name lookup, or NULL */
+    uint32_t first, tried;                    /* first address to try, and number tried so far */
+    struct redlock__addresses addresses;      /* from the last successful lookup */
+    struct redlock__address peer;             /* of the current or last connection */
+    bool skip_lookup; /* `addresses` is fresh enough for the next connection */
 };
 
 /* One poller's snapshot of the sockets. */
@@ -86,6 +87,7 @@ struct poll_set {
 struct redlock__io {
     struct redlock__engine *engine;
     struct redlock__tls *tls; /* NULL if no node uses TLS */
+    const struct redlock__endpoint *endpoints;
     uint32_t node_count;
     int64_t user_timeout_ms;
     int64_t last_read_ns;
@@ -216,6 +218,36 @@ static void try_addresses(struct redlock__io *io, uint32_t i)
     fail_transport(io, i, "connect: ", NULL, errnum);
 }
 
+/* Discard what the transport knows about its previous host. */
+static void forget_host(struct transport *transport)
+{
+    redlock__lookup_free(transport->lookup);
+    transport->lookup = NULL;
+    transport->addresses.count = 0;
+    transport->skip_lookup = false;
+}
+
+/* Make connection i use `host`, which Sentinels or a cluster have named. */
+static void use_host(struct redlock__io *io, uint32_t i, const struct redlock__host *host)
+{
+    struct transport *transport = &io->transports[i];
+    const struct redlock__endpoint *node = &io->endpoints[redlock__engine_conn_node(io->engine, i)];
+    struct redlock__endpoint next = {.tls = node->tls,
+                                     .unix_socket = node->unix_socket && host->name[0] == '\0',
+                                     .port = host->port != 0 ? host->port : node->port};
+    struct redlock__addresses literal;
+
+    memcpy(next.host, host->name[0] != '\0' ? host->name : node->host, sizeof next.host);
+    if (transport->endpoint != &transport->located || transport->located.port != next.port ||
+        strcmp(transport->located.host, next.host) != 0)
+        forget_host(transport);
+    next.numeric = redlock__resolve_numeric(&next, &literal);
+    if (next.numeric)
+        transport->addresses = literal;
+    transport->located = next;
+    transport->endpoint = &transport->located;
+}
+
 /* Make auxiliary connection i use the address of its node's main connection, without a lookup. */
 static void copy_address_to_aux(struct redlock__io *io, uint32_t i)
 {
@@ -223,6 +255,7 @@ static void copy_address_to_aux(struct redlock__io *io, uint32_t i)
     const struct transport *main_transport =
         &io->transports[redlock__engine_conn_node(io->engine, i)];
 
+    forget_host(transport);
     transport->endpoint = main_transport->endpoint;
     transport->addresses.list[0] = main_transport->peer;
     transport->addresses.count = 1;
@@ -243,8 +276,11 @@ static void finish_resolving(struct redlock__io *io, uint32_t i, const char *err
 static void start_connect(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
+    const struct redlock__host *host = redlock__conn_host(redlock__engine_conn(io->engine, i));
 
-    if (i >= io->node_count)
+    if (host != NULL)
+        use_host(io, i, host);
+    else if (i >= io->node_count)
         copy_address_to_aux(io, i);
     transport->tried = 0;
     if (transport->endpoint->numeric || transport->skip_lookup) {
@@ -759,6 +795,7 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     if (created == NULL)
         return REDLOCK_ERR_MEMORY;
     created->engine = engine;
+    created->endpoints = settings->endpoints;
     created->node_count = settings->node_count;
     created->user_timeout_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : USER_TIMEOUT_MS;
     created->last_read_ns = redlock__clock_ns();

@@ -17,6 +17,7 @@
 #include "lua_scripts.h"
 #include "proto/fence.h"
 #include "proto/marker.h"
+#include "proto/topology.h"
 
 enum {
     MAX_NUMBER_LEN = 24,
@@ -36,7 +37,8 @@ const char redlock__fence_recover_script[] = REDLOCK__LUA_FENCE_RECOVER;
 /* Placeholders for the fields of struct redlock__args. They are recognized by their address. */
 static const char KEY[] = "key", VALUE[] = "value", TEXT[] = "text", NUMBER[] = "number";
 
-/* Placeholders for the keys that are derived from the lock's key, which replaces the asterisk. */
+/* Placeholders for the keys that are derived from the lock's key, which replaces the asterisk.
+ * The first two are in the hash slot of the lock's key. */
 static const char WAITING_KEY[] = "libredlock:waiting:*", WAKE_KEY[] = "libredlock:wake:*",
                   COUNTER_KEY[] = "libredlock:fence:{*}";
 
@@ -77,7 +79,8 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .decoder = REDLOCK__DECODE_VALUE, .handler = REDLOCK__HANDLER_CLAIMS,
         .needs = REDLOCK__CAN_SET_IFEQ},
     [REDLOCK__CMD_RELEASE_CHECK_WAITERS] = {
-        .words = {"EVAL", redlock__release_check_waiters_script, "1", KEY, VALUE},
+        .words = {"EVAL", redlock__release_check_waiters_script, "1", KEY, VALUE,
+                  WAITING_KEY},
         .decoder = REDLOCK__DECODE_RELEASE, .handler = REDLOCK__HANDLER_CLAIMS,
         .needs = REDLOCK__CAN_EVAL},
     [REDLOCK__CMD_DELIFEQ] = {
@@ -230,13 +233,26 @@ static void add_number(struct argv *argv, int64_t value)
 /* Append `pattern` with the key in place of its asterisk. A request has at most one such key. */
 static void add_derived_key(struct argv *argv, const char *pattern, const void *key, size_t key_len)
 {
-    size_t prefix_len = strcspn(pattern, "*"), suffix_len = strlen(pattern) - prefix_len - 1;
+    size_t used = strcspn(pattern, "*");
+    const char *suffix = pattern + used + 1;
+    char *name = argv->derived_key;
 
-    assert(prefix_len + suffix_len <= MAX_AFFIX_LEN && key_len <= REDLOCK_MAX_KEY_LEN);
-    memcpy(argv->derived_key, pattern, prefix_len);
-    memcpy(argv->derived_key + prefix_len, key, key_len);
-    memcpy(argv->derived_key + prefix_len + key_len, pattern + prefix_len + 1, suffix_len);
-    add_bytes(argv, argv->derived_key, prefix_len + key_len + suffix_len);
+    assert(strlen(pattern) + strlen("{ab}") <= MAX_AFFIX_LEN && key_len <= REDLOCK_MAX_KEY_LEN);
+    memcpy(name, pattern, used);
+    /* A key without a hash tag becomes the tag, unless a brace in it would end that too early. */
+    if (pattern != COUNTER_KEY && redlock__hash_tag(key, key_len, &(size_t){0}) == NULL) {
+        name[used++] = '{';
+        if (memchr(key, '}', key_len) == NULL) {
+            suffix = "}";
+        } else {
+            redlock__slot_tag(redlock__key_slot(key, key_len), name + used);
+            used += 2;
+            name[used++] = '}';
+        }
+    }
+    memcpy(name + used, key, key_len);
+    memcpy(name + used + key_len, suffix, strlen(suffix));
+    add_bytes(argv, name, used + key_len + strlen(suffix));
 }
 
 struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redlock__command command,

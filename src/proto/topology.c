@@ -73,6 +73,20 @@ uint32_t redlock__key_slot(const char *key, size_t len)
     return crc % REDLOCK__HASH_SLOTS;
 }
 
+void redlock__slot_tag(uint32_t slot, char tag[2])
+{
+    /* Four checksums give the slot. Run the CRC backwards until the result has no closing brace. */
+    do {
+        uint32_t bits = slot;
+
+        for (int bit = 0; bit < 16; bit++)
+            bits = (bits & 1) != 0 ? (bits ^ 0x11021) >> 1 : bits >> 1;
+        tag[0] = (char)(bits >> 8);
+        tag[1] = (char)bits;
+        slot += REDLOCK__HASH_SLOTS;
+    } while (tag[0] == '}' || tag[1] == '}');
+}
+
 enum redlock__redirect redlock__parse_redirect(const char *error, uint32_t *slot,
                                                struct redlock__host *host)
 {

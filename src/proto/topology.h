@@ -11,6 +11,8 @@
 
 enum {
     REDLOCK__MAX_HOST_LEN = 238, /* so that host, port and database fit into an address text */
+    REDLOCK__MAX_SERVICE_LEN = 128,
+    REDLOCK__MAX_SENTINELS = 7, /* per node */
     REDLOCK__MAX_PEERS = 8,
     REDLOCK__HASH_SLOTS = 16384
 };
@@ -19,6 +21,14 @@ enum {
 struct redlock__host {
     char name[REDLOCK__MAX_HOST_LEN + 1];
     uint16_t port;
+};
+
+/* The Sentinels that know a node's primary. */
+struct redlock__sentinels {
+    char service[REDLOCK__MAX_SERVICE_LEN + 1];
+    char *user, *password; /* for the Sentinels themselves; may be NULL */
+    uint32_t count;
+    struct redlock__host hosts[REDLOCK__MAX_SENTINELS];
 };
 
 /* Parse "name:port", in which an IPv6 name has no brackets. If the name is empty or unknown, keep
@@ -34,6 +44,9 @@ const char *redlock__hash_tag(const char *key, size_t len, size_t *tag_len);
 
 /* Return the hash slot of a key. */
 uint32_t redlock__key_slot(const char *key, size_t len);
+
+/* Store in `tag` two bytes that can serve as a hash tag for `slot`. */
+void redlock__slot_tag(uint32_t slot, char tag[2]);
 
 enum redlock__redirect {
     REDLOCK__REDIRECT_NONE,

@@ -194,7 +194,7 @@ START_TEST(test_documented_permissions_are_sufficient)
 
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
-                                         "~libredlock:wake:app:*", "~libredlock:waiting:app:*",
+                                         "~libredlock:wake:{app:*", "~libredlock:waiting:{app:*",
                                          "~libredlock:fence:{app:*", "~libredlock:marker",
                                          "~libredlock:epoch", PERMISSIONS, NULL),
                          "OK");

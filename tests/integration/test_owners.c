@@ -287,7 +287,7 @@ START_TEST(test_forced_release_wakes_a_waiter_with_a_larger_fencing_token)
     request.options.retry_base_ms = request.options.retry_cap_ms = UNREACHED_MS;
     assert_rc(redlock_start_acquire(waiter, "job", TTL_MS, &request.options, &next, NULL),
               REDLOCK_OK);
-    AWAIT(servers_with_key("libredlock:waiting:job") == 1 && is_idle_with_nodes(waiter, NODES));
+    AWAIT(servers_with_key("libredlock:waiting:{job}") == 1 && is_idle_with_nodes(waiter, NODES));
 
     assert_rc(redlock_force_release(client, "job", 0, NULL, &released, test_error()), REDLOCK_OK);
     ck_assert_pstr_eq(redlock_owner_label(released.owner), LABEL);

@@ -48,7 +48,9 @@ static bool is_type_error(const char *reply)
 /* Run an extend or release script on the key "lock" as the owner "ours". */
 static const char *run_as_owner(const char *script)
 {
-    return COMMAND("EVAL", script, "1", "lock", "ours", HOUR_MS);
+    return COMMAND("EVAL", script, "1", "lock", "ours",
+                   script == redlock__release_check_waiters_script ? "libredlock:waiting:{lock}"
+                                                                   : HOUR_MS);
 }
 
 START_TEST(test_only_the_owner_can_extend_or_release)
@@ -101,14 +103,14 @@ END_TEST
 
 START_TEST(test_release_reports_a_waiter)
 {
-    COMMAND("SET", "libredlock:waiting:lock", "1");
+    COMMAND("SET", "libredlock:waiting:{lock}", "1");
     ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "3");
     COMMAND("SET", "lock", "theirs");
     ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "2");
     COMMAND("SET", "lock", "ours");
     ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "4");
 
-    set_wrong_type("libredlock:waiting:lock");
+    set_wrong_type("libredlock:waiting:{lock}");
     COMMAND("SET", "lock", "ours");
     ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "1");
 }

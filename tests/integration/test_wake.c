@@ -215,7 +215,7 @@ START_TEST(test_sixteen_processes_are_woken_in_order)
         AWAIT(strstr(servers_command(0, "INFO", "clients", NULL), blocked) != NULL);
     }
     (void)servers_command(0, "DEL", "job", NULL);
-    (void)servers_command(0, "LPUSH", "libredlock:wake:job", "1", NULL);
+    (void)servers_command(0, "LPUSH", "libredlock:wake:{job}", "1", NULL);
     await_children(PROCESSES);
     if (servers_count(0, "blpop") > PROCESSES && servers_now_ms() - start_ms >= BLPOP_TIMEOUT_MS)
         SKIP("the machine was so slow that a BLPOP timed out, which changes the order");

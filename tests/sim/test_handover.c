@@ -85,7 +85,7 @@ static void queue_end(struct queue *queue)
     struct sim *sim = queue->sim;
     queue_serve(queue, 1);
     sim_run(sim, 5 * SIM_S);
-    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:{k}"), 0);
     scenario_end(sim);
 }
 
@@ -266,7 +266,7 @@ START_TEST(test_unused_wake_up_leaves_no_keys)
     ck_assert_uint_eq(scenario_count_blocked(sim), 0);
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     sim_run(sim, 2 * SIM_MS);
-    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:k"), UINT32_C(1) << queue.node);
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:{k}"), UINT32_C(1) << queue.node);
     if (_i % 2 == 0) { /* no waiter is left, so there is no fairness delay */
         int64_t since_ns = sim->now_ns;
         struct sim_lock *lock = start_waiter(sim, 0, 10, 1000);
@@ -282,8 +282,8 @@ START_TEST(test_unused_wake_up_leaves_no_keys)
         ck_assert_int_eq(sim_release_now(sim, queue.locks[1]), REDLOCK_OK);
     }
     sim_run(sim, 10 * SIM_S);
-    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:k"), 0);
-    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:{k}"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:{k}"), 0);
     scenario_end(sim);
 }
 END_TEST
@@ -350,9 +350,9 @@ START_TEST(test_contention_is_kept_if_the_wake_node_never_granted)
     ck_assert_ptr_nonnull(sim_conn_of(sim, 0, queue.node));
     for (uint32_t i = 0; i < 5; i++)
         if (i != queue.node) /* delete the waiting keys of client 0 */
-            sim_delete_key(sim, i, "libredlock:waiting:k");
+            sim_delete_key(sim, i, "libredlock:waiting:{k}");
     ck_assert_uint_eq(sim_lock_nodes(sim, queue.locks[0]) >> queue.node & 1, 0);
-    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:k"), UINT32_C(1) << queue.node);
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:{k}"), UINT32_C(1) << queue.node);
     uint64_t pushed = sim_count(sim, SIM_ALL, SIM_LPUSH);
     ck_assert_int_eq(sim_release_now(sim, queue.locks[0]), REDLOCK_OK);
     sim_run(sim, 3 * SIM_MS);
@@ -435,7 +435,7 @@ START_TEST(test_waiting_key_is_refreshed_once_per_second)
         ck_assert_int_eq(sim_wait(sim, next), REDLOCK_OK);
         queue.held = next;
         sim_run(sim, 4 * SIM_MS);
-        ck_assert_int_gt(sim_pttl(sim, queue.node, "libredlock:waiting:k"), 3000);
+        ck_assert_int_gt(sim_pttl(sim, queue.node, "libredlock:waiting:{k}"), 3000);
     }
     ck_assert_uint_ge(sim_count(sim, (int)queue.node, SIM_BLPOP) - pops, turns);
     ck_assert_uint_le(sim_count(sim, (int)queue.node, SIM_WAITING) - refreshes, 5 * (1 + WAITERS));

@@ -54,8 +54,8 @@ START_TEST(test_waiters_of_many_clients_are_served_in_order)
         ck_assert_int_eq(sim_release_now(sim, locks[k]), REDLOCK_OK);
     }
     sim_run(sim, 10 * SIM_S); /* the wake-up keys expire */
-    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:k"), 0);
-    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:k"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:{k}"), 0);
+    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:{k}"), 0);
     ck_assert_uint_eq(scenario_count_blocked(sim), 0);
     for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         ck_assert_uint_lt(conn->link, sim->config.n);
@@ -108,7 +108,7 @@ START_TEST(test_waiters_move_when_the_wake_node_fails)
     sim_stop_server(sim, node);
     sim_run(sim, 100 * SIM_MS);
     ck_assert_uint_eq(scenario_count_blocked(sim), 2);
-    ck_assert_uint_eq(redlock__count_nodes(sim_key_nodes(sim, "libredlock:waiting:k")),
+    ck_assert_uint_eq(redlock__count_nodes(sim_key_nodes(sim, "libredlock:waiting:{k}")),
                       2); /* old and new */
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, 20 * SIM_MS);
@@ -165,7 +165,7 @@ START_TEST(test_waiter_check_skips_a_node_that_never_granted)
         sim_refuse(sim, client, (int)first, true);
         sim_cut(sim, client, (int)first, false);
     }
-    (void)sim_server_delete(&sim->servers[first], "libredlock:waiting:k");
+    (void)sim_server_delete(&sim->servers[first], "libredlock:waiting:{k}");
     sim_run(sim, 5 * SIM_S);
     held = sim_lock_now(sim, 0, "k", 30000);
     lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
@@ -206,8 +206,8 @@ START_TEST(test_contention_is_kept_if_waiters_cannot_be_checked)
         for (int k = 0; k < 2 && !scripts && !pushes; k++)
             sim_set_error(sim, i, k == 0 ? SIM_LPUSH : SIM_PEXPIRE,
                           "NOPERM no permissions to run it");
-        (void)sim_server_delete(&sim->servers[i], "libredlock:waiting:k");
-        (void)sim_server_delete(&sim->servers[i], "libredlock:wake:k"); /* left by client 1 */
+        (void)sim_server_delete(&sim->servers[i], "libredlock:waiting:{k}");
+        (void)sim_server_delete(&sim->servers[i], "libredlock:wake:{k}"); /* left by client 1 */
     }
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
@@ -327,7 +327,7 @@ START_TEST(test_blocked_waiter_sends_few_commands)
     sim_run(sim, 30 * SIM_S);
     ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 11);
     ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 9);
-    ck_assert_int_gt(sim_pttl(sim, node, "libredlock:waiting:k"), 1500); /* refreshed in time */
+    ck_assert_int_gt(sim_pttl(sim, node, "libredlock:waiting:{k}"), 1500); /* refreshed in time */
     ck_assert_uint_eq(sim_count(sim, (int)node, SIM_LPUSH), 0);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);

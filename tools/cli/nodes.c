@@ -248,7 +248,7 @@ char *nodes_join(const struct nodes *nodes)
 bool nodes_use_tls(const struct nodes *nodes)
 {
     for (size_t i = 0; i < nodes->count; i++)
-        if (strncasecmp(nodes->uris[i], "rediss://", strlen("rediss://")) == 0 ||
+        if (strncasecmp(nodes->uris[i], "rediss", strlen("rediss")) == 0 ||
             strncasecmp(nodes->uris[i], "valkeys://", strlen("valkeys://")) == 0)
             return true;
     return false;

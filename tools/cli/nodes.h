@@ -39,7 +39,7 @@ char *nodes_join(const struct nodes *nodes);
 /* Wipe and free a string that may be NULL. */
 void nodes_free_secret(char *text);
 
-/* Return true if any URI starts with "rediss://". */
+/* Return true if any URI selects TLS. */
 bool nodes_use_tls(const struct nodes *nodes);
 
 /* Return true if a valid URI has its own password, which overrides the common one. */

@@ -11,7 +11,8 @@
  * not. */
 static inline size_t redact_match_node_scheme(const char *text)
 {
-    static const char *const schemes[] = {"rediss", "redis", "valkeys", "valkey", "unix"};
+    static const char *const schemes[] = {"rediss+sentinel", "redis+sentinel", "rediss", "redis",
+                                          "valkeys",         "valkey",         "unix"};
 
     for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
         size_t length = strlen(schemes[i]);

@@ -2,6 +2,7 @@
 --
 -- KEYS[1]  lock key
 -- ARGV[1]  the owner's random value
+-- ARGV[2]  waiting key, in the same hash slot
 --
 -- Returns the result of release.lua, plus 3 if a client is waiting.
 
@@ -12,8 +13,8 @@ if owner == ARGV[1] then
 end
 
 -- This key is undeclared and read with pcall, so that a user without access to it can still
--- release. It is WAITING_KEY in command.c.
-if redis.pcall('GET', 'libredlock:waiting:' .. KEYS[1]) == '1' then
+-- release. A cluster would also refuse a script with two keys while their slot is migrating.
+if redis.pcall('GET', ARGV[2]) == '1' then
     return result + 3
 end
 return result

@@ -183,7 +183,7 @@ void scenario_outlive_flaps(struct sim *sim)
 
 uint32_t scenario_wake_node(struct sim *sim)
 {
-    uint32_t mask = sim_key_nodes(sim, "libredlock:waiting:k"), i = 0;
+    uint32_t mask = sim_key_nodes(sim, "libredlock:waiting:{k}"), i = 0;
     ck_assert_uint_eq(redlock__count_nodes(mask), 1);
     while (mask != UINT32_C(1) << i)
         i++;

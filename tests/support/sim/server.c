@@ -344,16 +344,11 @@ static void execute_native(struct sim_server *server, struct sim_peer *peer,
 static int64_t release_result(struct sim_server *server, struct sim_peer *peer,
                               const struct sim_args *args, int64_t status, int64_t now_ns)
 {
-    char key[sizeof "libredlock:waiting:" + REDLOCK_MAX_KEY_LEN];
-    size_t prefix = strlen("libredlock:waiting:"), len = args->len[3];
-
     if (!sim_arg_equals(args, 1, redlock__release_check_waiters_script) ||
-        server->error[SIM_WAITING] != NULL || len > sizeof key - prefix)
+        server->error[SIM_WAITING] != NULL ||
+        sim_server_find(server, peer->database, args->data[5], args->len[5], now_ns) == NULL)
         return status;
-    memcpy(key, "libredlock:waiting:", prefix);
-    memcpy(key + prefix, args->data[3], len);
-    return sim_server_find(server, peer->database, key, prefix + len, now_ns) == NULL ? status
-                                                                                      : status + 3;
+    return status + 3;
 }
 
 /* Execute the extend or release script. */

@@ -45,7 +45,8 @@ static const struct {
     [REDLOCK__CMD_EXTEND] = {"EVAL %s 1 k v 7 a", redlock__extend_script},
     [REDLOCK__CMD_RELEASE] = {"EVAL %s 1 k v", redlock__release_script},
     [REDLOCK__CMD_EXTEND_NATIVE] = {"SET k v IFEQ v GET PX 7", NULL},
-    [REDLOCK__CMD_RELEASE_CHECK_WAITERS] = {"EVAL %s 1 k v", redlock__release_check_waiters_script},
+    [REDLOCK__CMD_RELEASE_CHECK_WAITERS] = {"EVAL %s 1 k v libredlock:waiting:{k}",
+                                            redlock__release_check_waiters_script},
     [REDLOCK__CMD_DELIFEQ] = {"DELIFEQ k v", NULL},
     [REDLOCK__CMD_DELEX] = {"DELEX k IFEQ v", NULL},
     [REDLOCK__CMD_HOLD] = {"EVAL %s 1 k v a 7", redlock__release_hold_script},
@@ -56,11 +57,16 @@ static const struct {
     [REDLOCK__CMD_PTTL] = {"PTTL k", NULL},
     [REDLOCK__CMD_SCAN] = {"EVAL %s 0 a k 7 8", redlock__scan_script},
     [REDLOCK__CMD_PROBE] = {"PTTL k", NULL},
-    [REDLOCK__CMD_SET_WAITING] = {"SET libredlock:waiting:k 1 PX 7", NULL},
-    [REDLOCK__CMD_WAKE_POP] = {"BLPOP libredlock:wake:k 7", NULL},
-    [REDLOCK__CMD_WAKE_CLEAR] = {"DEL libredlock:wake:k", NULL},
-    [REDLOCK__CMD_WAKE_PUSH] = {"LPUSH libredlock:wake:k 1", NULL},
-    [REDLOCK__CMD_WAKE_EXPIRE] = {"PEXPIRE libredlock:wake:k 7", NULL},
+    [REDLOCK__CMD_SET_WAITING] = {"SET libredlock:waiting:{k} 1 PX 7", NULL},
+    [REDLOCK__CMD_WAKE_POP] = {"BLPOP libredlock:wake:{k} 7", NULL},
+    [REDLOCK__CMD_WAKE_CLEAR] = {"DEL libredlock:wake:{k}", NULL},
+    [REDLOCK__CMD_WAKE_PUSH] = {"LPUSH libredlock:wake:{k} 1", NULL},
+    [REDLOCK__CMD_WAKE_EXPIRE] = {"PEXPIRE libredlock:wake:{k} 7", NULL},
+    [REDLOCK__CMD_SENTINEL_EPOCH] = {"SENTINEL MASTER a", NULL},
+    [REDLOCK__CMD_SENTINEL_ADDRESS] = {"SENTINEL GET-MASTER-ADDR-BY-NAME a", NULL},
+    [REDLOCK__CMD_SENTINEL_SERVICES] = {"INFO sentinel", NULL},
+    [REDLOCK__CMD_CLUSTER_NODES] = {"CLUSTER NODES", NULL},
+    [REDLOCK__CMD_ASKING] = {"ASKING", NULL},
     [REDLOCK__CMD_INFO_SERVER] = {"INFO server", NULL},
     [REDLOCK__CMD_INFO_REPLICATION] = {"INFO replication", NULL},
     [REDLOCK__CMD_INFO_MEMORY] = {"INFO memory", NULL},
@@ -157,8 +163,8 @@ START_TEST(test_embedding_strips_comments_and_indentation)
                      "local owner = redis.call('GET', KEYS[1]) "
                      "if owner == ARGV[1] then return redis.call('DEL', KEYS[1]) end "
                      "return owner and -1 or 0");
-    ck_assert_ptr_nonnull(strstr(redlock__release_check_waiters_script,
-                                 "end if redis.pcall('GET', 'libredlock:waiting:'"));
+    ck_assert_ptr_nonnull(
+        strstr(redlock__release_check_waiters_script, "end if redis.pcall('GET', ARGV[2])"));
 }
 END_TEST
 
