@@ -35,7 +35,7 @@ static struct db *db;
 static pid_t owner;
 static int count;
 static const char *uris[SERVERS_MAX];
-static char directory[64];
+static char directory[64], sentinel_uri[512];
 static char program[4096] = "redis-server";
 static struct endpoint black_hole = {.fd = -1}, refused = {.fd = -1};
 
@@ -137,6 +137,41 @@ void servers_start_with_clocks(int n)
 void servers_start_durable_with_clocks(int n)
 {
     start_servers(n, (struct db_options){0}, PERSIST_ALWAYS);
+}
+
+void servers_start_sentinel(int replicas, int sentinels)
+{
+    int first = 1 + replicas;
+    struct db_sentinels group = {.first = NODE(first),
+                                 .count = (unsigned)sentinels,
+                                 .primary = NODE(0),
+                                 .replicas = (unsigned)replicas,
+                                 .down_after_ms = 1000};
+    char *end = sentinel_uri;
+
+    servers_start(first + sentinels);
+    for (int i = 1; i < first; i++)
+        servers_replicate(i, 0);
+    ASSERT_DB(db_start_sentinels(db, &group));
+    end += sprintf(end, "redis+sentinel://%s/" DB_SERVICE, servers_address(first));
+    for (int i = first + 1; i < count; i++)
+        end += sprintf(end, "%caddr=%s", i == first + 1 ? '?' : '&', servers_address(i));
+}
+
+const char *servers_sentinel_uri(void)
+{
+    return sentinel_uri;
+}
+
+int servers_ask_sentinel(int i)
+{
+    return (int)db_ask_sentinel(db, NODE(i)) - 1;
+}
+
+void servers_start_cluster(int shards, int replicas)
+{
+    servers_start(shards * (1 + replicas));
+    ASSERT_DB(db_start_cluster(db, (unsigned)shards));
 }
 
 /* Return the endpoint's URI, binding its socket on first use. */

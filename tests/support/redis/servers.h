@@ -54,6 +54,12 @@ void servers_start_durable(int n);
 void servers_start_with_clocks(int n);
 /* Start `n` durable servers with adjustable wall clocks. */
 void servers_start_durable_with_clocks(int n);
+/* Start a primary (server 0), then `replicas` replicas, then `sentinels` Sentinels that monitor it
+ * as the service "locks" and consider it down after one second. */
+void servers_start_sentinel(int replicas, int sentinels);
+/* Start a cluster of `shards` primaries, which share the slots in order, and then `replicas`
+ * replicas for each. Server i belongs to shard i % shards. Takes at least two seconds. */
+void servers_start_cluster(int shards, int replicas);
 /* Kill all servers, in any state, and delete their files. */
 void servers_stop(void);
 
@@ -62,6 +68,10 @@ int servers_port(int i);
 const char *servers_uri(int i);        /* redis://127.0.0.1:port */
 const char *servers_address(int i);    /* 127.0.0.1:port, as in node results */
 const char *const *servers_uris(void); /* the URIs of all servers, in order */
+/* Return redis+sentinel://host:port/locks, with the other Sentinels in order as ?addr=. */
+const char *servers_sentinel_uri(void);
+/* Return the index of the server that Sentinel `i` names as the primary, or -1 without a reply. */
+int servers_ask_sentinel(int i);
 
 /* Kill a server with SIGKILL and wait for it to exit. */
 void servers_kill(int i);

@@ -89,6 +89,11 @@ static void write_settings(FILE *file, const struct db *db, unsigned node)
     (void)fputs("repl-diskless-sync yes\nrepl-diskless-sync-delay 0\n", file);
     if (db->debug && db->major_version >= 7)
         (void)fputs("enable-debug-command yes\nenable-protected-configs yes\n", file);
+    if (server->cluster)
+        (void)fprintf(file,
+                      "cluster-enabled yes\ncluster-port %d\ncluster-announce-ip 127.0.0.1\n"
+                      "cluster-node-timeout %d\n",
+                      server->bus_port, DB_CLUSTER_TIMEOUT_MS);
     if (server->tls_port != 0) {
         (void)fprintf(file, "tls-port %d\ntls-auth-clients no\n", server->tls_port);
         write_arguments(file,
@@ -100,8 +105,11 @@ static void write_settings(FILE *file, const struct db *db, unsigned node)
 int db_write_config(struct db *db, unsigned node)
 {
     char path[DB_PATH_SIZE];
-    FILE *file = fopen(db_node_path(db, node, "redis.conf", path), "we");
+    FILE *file;
 
+    if (db->nodes[node].sentinel)
+        return 0;
+    file = fopen(db_node_path(db, node, "redis.conf", path), "we");
     if (file == NULL)
         return db_fail(db, "cannot create %s: %s", path, strerror(errno));
     write_settings(file, db, node);

@@ -54,8 +54,7 @@ int db_parse_version(struct db *db, const char *output)
     return 0;
 }
 
-/* Reserve a port until db_free(), so that it stays available while its server is down. */
-static int reserve_port(struct db *db, int *port)
+int db_reserve_port(struct db *db, int *port)
 {
     int fd;
 
@@ -73,13 +72,13 @@ static int prepare_node(struct db *db, unsigned node, const struct db_options *o
     char uri[32];
     int port;
 
-    if (reserve_port(db, &port) != 0)
+    if (db_reserve_port(db, &port) != 0)
         return -1;
     (void)snprintf(uri, sizeof uri, "redis://127.0.0.1:%d", port);
     if (db_set_uri(db, node, uri) != 0)
         return -1;
     if (options->tls) {
-        if (reserve_port(db, &server->tls_port) != 0)
+        if (db_reserve_port(db, &server->tls_port) != 0)
             return -1;
         (void)snprintf(server->tls_uri, sizeof server->tls_uri, "rediss://127.0.0.1:%d",
                        server->tls_port);
@@ -146,7 +145,7 @@ static int apply_options(struct db *db, const struct db_options *options)
 
     /* The backend may enter a network namespace, so ports are reserved afterwards. */
     if (prepare_directory(db, options->directory) != 0 || choose_backend(db, options) != 0 ||
-        reserve_port(db, &db->closed_port) != 0)
+        db_reserve_port(db, &db->closed_port) != 0)
         return -1;
     for (unsigned node = 1; node <= db->node_count; node++)
         if (prepare_node(db, node, options) != 0)

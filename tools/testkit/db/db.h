@@ -26,8 +26,11 @@ struct link;
 struct proxy;
 
 enum {
-    DB_NODES_MAX = 31
+    DB_NODES_MAX = 31,
+    DB_CLUSTER_TIMEOUT_MS = 2000 /* cluster-node-timeout */
 };
+
+#define DB_SERVICE "locks" /* the name under which Sentinels monitor the primary */
 
 enum db_kind {
     DB_AUTO, /* Docker if it is available, otherwise local processes */
@@ -139,6 +142,23 @@ bool db_can_drop(const struct db *db);
 /* Start or stop dropping the node's incoming data packets in the kernel. Connections stay open, and
  * TCP retransmits the data afterwards. Killing the node ends the fault. */
 int db_drop(struct db *db, unsigned node, bool on);
+
+/* ---- Sentinel and Cluster; both need local processes, and last until the next reset ---- */
+
+struct db_sentinels {
+    unsigned first, count; /* the nodes that become Sentinels; a majority is their quorum */
+    unsigned primary;      /* the node that they monitor; with options.tls, on its TLS port */
+    unsigned replicas;     /* the number of its replicas; must be 0 with options.tls */
+    int down_after_ms;     /* the failover timeout is five times as long */
+};
+
+/* Restart nodes as Sentinels, and wait until each of them could promote any replica. */
+int db_start_sentinels(struct db *db, const struct db_sentinels *group);
+/* Return the node that a Sentinel names as the primary, or 0 if it does not reply. */
+unsigned db_ask_sentinel(struct db *db, unsigned sentinel);
+/* Restart all nodes as one cluster and wait until it serves requests. The first `shards` nodes
+ * share the slots in order, and the others replicate them in turn. Needs Redis 7 or Valkey. */
+int db_start_cluster(struct db *db, unsigned shards);
 
 /* ---- run directories ---- */
 

@@ -27,7 +27,8 @@ struct db_node {
     struct sockaddr_storage address; /* resolved; only for external servers */
     socklen_t address_size;
     struct tunnel *tunnel; /* for an external TLS server; the endpoint then names its port */
-    int tls_port;
+    int tls_port, bus_port;
+    bool sentinel, cluster; /* the mode of the next start */
     char tls_uri[32];
     char data_directory[DB_PATH_SIZE];
     struct clock_plan *clock;
@@ -60,7 +61,7 @@ struct db {
     const struct db_backend *backend; /* NULL for external servers */
     unsigned node_count;
     struct db_node nodes[DB_NODES_MAX + 1]; /* indexed by node number */
-    int port_sockets[2 * DB_NODES_MAX + 1];
+    int port_sockets[3 * DB_NODES_MAX + 1];
     unsigned port_count;
     int closed_port; /* refuses connections */
     enum persistence persistence;
@@ -90,6 +91,8 @@ int db_require_managed(struct db *db);
 /* Store and return the path of a file in the node's directory. */
 const char *db_node_path(const struct db *db, unsigned node, const char *name,
                          char path[DB_PATH_SIZE]);
+/* Reserve a port until db_free(), so that it stays available while its server is down. */
+int db_reserve_port(struct db *db, int *port);
 /* Record the version from the output of `redis-server --version`. */
 int db_parse_version(struct db *db, const char *output);
 
@@ -99,7 +102,7 @@ int db_parse_version(struct db *db, const char *output);
 int db_create_node_files(struct db *db, unsigned node, bool with_clock);
 /* Create a self-signed certificate for localhost and 127.0.0.1. */
 int db_create_certificate(struct db *db);
-/* Write redis.conf for the next start. */
+/* Write redis.conf for the next start, except for a Sentinel, which keeps its state there. */
 int db_write_config(struct db *db, unsigned node);
 
 /* connection.c */

@@ -128,7 +128,7 @@ static int restore_defaults(struct db *db, unsigned node)
 
     if (server->host_network && docker_remove_container(db, node) != 0)
         return -1;
-    server->host_network = false;
+    server->host_network = server->sentinel = server->cluster = false;
     if (server->clock != NULL)
         clock_plan_reset(server->clock);
     if (fs_remove(db_node_path(db, node, "snapshot", snapshot)) != 0)

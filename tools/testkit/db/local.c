@@ -108,7 +108,8 @@ static int start_server(struct db *db, unsigned node)
                        db_node_path(db, node, "clock", path));
     }
     pid = subprocess_spawn(&(struct subprocess_options){
-        .argv = SUBPROCESS_ARGS(db->server, db_node_path(db, node, "redis.conf", path)),
+        .argv = SUBPROCESS_ARGS(db->server, db_node_path(db, node, "redis.conf", path),
+                                db->nodes[node].sentinel ? "--sentinel" : NULL),
         .env = SUBPROCESS_ARGS(preload, plan),
         .stdout_fd = log,
         .stderr_fd = log,
