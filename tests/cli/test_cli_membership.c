@@ -150,6 +150,18 @@ START_TEST(test_init_waits_for_quarantined_nodes)
 }
 END_TEST
 
+/* docs/operations.md, "Changing the maximum TTL", on nodes with new markers. */
+START_TEST(test_init_prepares_for_a_longer_maximum_ttl)
+{
+    ck_assert_int_eq(RUN(&driver, "acquire", "held"), 69); /* writes the markers */
+    skip_quarantine();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "held"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "70s"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--max-ttl", "70s", "--ttl", "70s", "k"), 0);
+    ck_assert_int_eq(servers_with_key("held"), N);
+}
+END_TEST
+
 START_TEST(test_signal_ends_the_wait_of_init)
 {
     START(&driver, "init", "--max-ttl", "1m");
@@ -373,6 +385,7 @@ static void add_cases(TCase *membership)
     tcase_add_test(membership, test_init_waits_for_earlier_locks);
     tcase_add_loop_test(membership, test_assume_no_locks_does_not_skip_a_quarantine, 1, 4);
     tcase_add_test(membership, test_init_waits_for_quarantined_nodes);
+    tcase_add_test(membership, test_init_prepares_for_a_longer_maximum_ttl);
     tcase_add_test(membership, test_signal_ends_the_wait_of_init);
     tcase_add_test(membership, test_init_with_one_down_does_not_start_fencing);
     tcase_add_loop_test(membership, test_init_names_a_missing_permission, 0, 2);
