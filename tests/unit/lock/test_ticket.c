@@ -100,6 +100,15 @@ START_TEST(test_unprintable_label_is_refused)
 }
 END_TEST
 
+START_TEST(test_forgotten_promotion_is_no_change_of_run)
+{
+    uint32_t plain = redlock__ticket_run("a", "none"), promoted = redlock__ticket_run("a", "p+1");
+
+    ck_assert(redlock__ticket_run_changed(plain, promoted));
+    ck_assert(!redlock__ticket_run_changed(promoted, plain));
+}
+END_TEST
+
 START_TEST(test_node_state_follows_the_address)
 {
     static const char *const detacher[] = {"b:1", "c:1", "a:1"};
@@ -130,6 +139,7 @@ int main(void)
     tcase_add_test(tcase, test_longest_ticket_survives_a_round_trip);
     tcase_add_test(tcase, test_ticket_for_another_list_is_refused);
     tcase_add_test(tcase, test_damaged_or_truncated_ticket_is_refused);
+    tcase_add_test(tcase, test_forgotten_promotion_is_no_change_of_run);
     tcase_add_test(tcase, test_node_state_follows_the_address);
     tcase_add_test(tcase, test_inconsistent_ticket_is_refused);
     tcase_add_test(tcase, test_unprintable_label_is_refused);
