@@ -142,8 +142,9 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
  * @param key         The key, without the client's prefix.
  * @param key_len     Length of a binary key in bytes, or 0 for a C string.
  * @param inspection  Receives the summary.
- * @param nodes       Receives one entry per node. Any existing key is REDLOCK_VOTE_OTHER_OWNER. May
- *                    be NULL.
+ * @param nodes       Receives one entry per node. Any existing key is REDLOCK_VOTE_OTHER_OWNER. If
+ *                    it is not a string, its owner is empty, and without a TTL it is
+ *                    REDLOCK_VOTE_ERROR. May be NULL.
  * @param node_count  Capacity of `nodes`.
  * @param error       Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK, even if no node replied; REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_STATE or

@@ -50,6 +50,10 @@ static void record_reply(struct redlock__inspection *inspection, uint32_t node,
         return;
     }
     inspection->pending &= ~bit;
+    /* An expiring key of another type is another program's lock, such as Redisson's hash. */
+    if (redlock__error_is_wrong_type(entry->text) && reply->vote == REDLOCK_VOTE_OTHER_OWNER &&
+        reply->value >= 0)
+        entry->vote = REDLOCK_VOTE_OTHER_OWNER;
     if (entry->vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
     if (reply->vote == REDLOCK_VOTE_OTHER_OWNER)

@@ -393,11 +393,25 @@ START_TEST(test_key_with_other_data_is_not_a_conflict)
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 78);
     driver_assert_output(&driver, causes[_i]);
 
-    /* Follow the remedy. The keys that remain on a minority are harmless. */
+    /* The keys that remain on a minority are harmless. */
     servers_command(0, "DEL", "k", NULL);
     WAIT_UNTIL(servers_with_key("k") == N / 2);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "50s", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 75);
+}
+END_TEST
+
+START_TEST(test_expiring_hash_is_the_lock_of_another_program)
+{
+    for (int i = 0; i < N; i++) {
+        servers_command(i, "HSET", "k", "owner", "1", NULL);
+        servers_command(i, "EXPIRE", "k", "600", NULL);
+    }
+    ck_assert_int_eq(RUN(&driver, "run", "-n", "k", "--", "true"), BUSY);
+    driver_assert_output(&driver, "'k' is held by another program on ");
+    ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "release", "--force", "k"), MISCONFIGURED);
+    driver_assert_output(&driver, "was not deleted\n");
 }
 END_TEST
 
@@ -428,6 +442,7 @@ static Suite *commands_suite(void)
     tcase_add_loop_test(five, test_extend_with_any_two_of_five_killed, 0, N);
     tcase_add_test(five, test_signal_ends_a_waiting_acquire);
     tcase_add_loop_test(five, test_key_with_other_data_is_not_a_conflict, 0, 2);
+    tcase_add_test(five, test_expiring_hash_is_the_lock_of_another_program);
     tcase_add_test(five, test_run_stops_waiting_for_a_key_that_never_expires);
     tcase_add_test(five, test_prefix_is_part_of_the_key);
     tcase_add_test(five, test_two_of_five_killed_works);

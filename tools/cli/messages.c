@@ -256,6 +256,8 @@ const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN]
     const char *label = redlock_owner_label(owner);
     char start[OWNER_SHOWN + sizeof "..."];
 
+    if (*owner == '\0')
+        return strcpy(text, "another program");
     if (label && *label)
         return format_escape(label, strlen(label), text);
     snprintf(start, sizeof start, "%.*s...", OWNER_SHOWN, owner);
@@ -330,11 +332,9 @@ static void report_misconfigured(const struct client *client, const char *key)
 
     node_status_read(client, &health);
     if (client->not_a_lock)
-        message_print(
-            client->args,
-            "the key %s holds data that is not a lock. Choose another key, or delete this "
-            "one with DEL if the data is not needed",
-            key);
+        message_print(client->args,
+                      "the key %s holds data that is not a lock. Choose another key, or a --prefix",
+                      key);
     else if (client->args->fence &&
              node_status_count_fencing(&health, REDLOCK_FENCING_MISSING) >= client->quorum)
         message_print(client->args, "%s: fencing requires initialized nodes; run 'redlock init'",

@@ -284,10 +284,11 @@ static int report_refused_key(struct client *client, const char *key)
     client->not_a_lock = 1;
     if (found.votes == 0 || client->args->json) /* Only a string can be released by its value. */
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
-    message_print(client->args,
-                  "%s is not a libredlock lock and was not deleted. For another library's "
-                  "lock, pass its value: redlock release --force KEY VALUE",
-                  key);
+    message_print(
+        client->args, "%s is not a libredlock lock and was not deleted%s", key,
+        found.owner[0]
+            ? ". For another library's lock, pass its value: redlock release --force KEY VALUE"
+            : "");
     return CLI_MISCONFIGURED;
 }
 
