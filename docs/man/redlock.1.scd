@@ -298,6 +298,7 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 
 *show* _key_, and each element of locks in *list*
 	key, state (held, free or unknown), votes, owner, label and remaining_ms (-1 without a TTL).
+	A lock that stays only for its *--min-hold* adds released.
 
 *show*, *doctor*
 	mode, max_ttl_ms, voters and quorum. *doctor* adds findings, each with

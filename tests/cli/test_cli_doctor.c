@@ -145,6 +145,8 @@ START_TEST(test_a_user_that_is_limited_to_a_prefix)
     }
     ck_assert_int_eq(RUN(&driver, "doctor"), 69);
     driver_assert_output(&driver, "-> pass --prefix");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "  latency "), N);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "no reply"), 0);
     ck_assert_int_eq(RUN(&driver, "doctor", "--prefix", "app:"), 0);
 }
 END_TEST

@@ -72,7 +72,7 @@ static int64_t count_voters(void)
 START_TEST(test_uninitialized_nodes_cannot_vote)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
-    driver_assert_output(&driver, "no quorum for 'k': 0 of 5 nodes voted, 5 cannot vote");
+    driver_assert_output(&driver, "no quorum for 'k': it needs 3 of 5 nodes, but 5 cannot vote");
     for (int i = 0; i < N; i++)
         driver_assert_output(&driver, servers_address(i));
     driver_assert_output(&driver, "can vote in ");
@@ -325,7 +325,7 @@ START_TEST(test_quarantined_majority_is_an_outage)
     for (int i = 0; i < 3; i++)
         restart_empty(i);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
-    driver_assert_output(&driver, "0 of 5 nodes voted, 3 cannot vote");
+    driver_assert_output(&driver, "it needs 3 of 5 nodes, but 3 cannot vote");
     ck_assert_int_eq(count_voters(), N - 3);
     skip_quarantine();
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);

@@ -213,6 +213,9 @@ START_TEST(test_min_hold_travels_in_the_ticket)
 {
     ck_assert_int_eq(run_script("$0 release k $($0 acquire --ttl 1m --min-hold 9m k)"), 0);
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
+    driver_assert_output(&driver, "'k': kept for its minimum hold after a release by ");
+    ck_assert_int_eq(RUN(&driver, "list"), 0);
+    driver_assert_output(&driver, "(released, minimum hold)");
 }
 END_TEST
 

@@ -15,6 +15,7 @@
 #include "cli/stderr.h"
 #include "common/duration.h"
 
+#define FAILURES_LEN 160
 #define OWNER_SHOWN 8 /* enough characters to compare owners, but too few to release a lock */
 
 struct result_name {
@@ -152,28 +153,18 @@ void message_verbose(const struct cli_args *args, const char *format, ...)
 
 /* ---- nodes --------------------------------------------------------------- */
 
-static int is_vote(redlock_vote vote)
+static size_t count_results(const redlock_node_result *results, size_t count, redlock_vote vote)
 {
-    return vote == REDLOCK_VOTE_OURS || vote == REDLOCK_VOTE_FREE ||
-           vote == REDLOCK_VOTE_OTHER_OWNER;
-}
+    size_t matches = 0;
 
-static size_t count_votes(const struct client *client)
-{
-    size_t votes = 0;
-
-    for (size_t i = 0; i < client->node_count; i++)
-        votes += (size_t)is_vote(client->results[i].vote);
-    return votes;
+    for (size_t i = 0; i < count; i++)
+        matches += results[i].vote == vote;
+    return matches;
 }
 
 size_t message_count_ineligible(const redlock_node_result *results, size_t count)
 {
-    size_t ineligible = 0;
-
-    for (size_t i = 0; i < count; i++)
-        ineligible += results[i].vote == REDLOCK_VOTE_INELIGIBLE;
-    return ineligible;
+    return count_results(results, count, REDLOCK_VOTE_INELIGIBLE);
 }
 
 /* Format a node's result, such as "down, connection refused". Server text is escaped. */
@@ -251,6 +242,18 @@ void message_summarize_nodes(const redlock_node_result *results, size_t count, c
 
 /* ---- results ------------------------------------------------------------- */
 
+bool message_is_released(const char *owner)
+{
+    static const char zeros[] = "0000000000000000"; /* replace the second half of the random part */
+
+    return redlock_owner_label(owner) && memcmp(owner + strlen(zeros), zeros, strlen(zeros)) == 0;
+}
+
+const char *message_held_by(const char *owner)
+{
+    return message_is_released(owner) ? "kept for its minimum hold after a release by" : "held by";
+}
+
 const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN])
 {
     const char *label = redlock_owner_label(owner);
@@ -270,10 +273,10 @@ const char *message_format_lock(const struct client *client, const redlock_inspe
     char owner[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
     int expires = found->remaining_ms >= 0;
 
-    snprintf(text, MESSAGE_LOCK_LEN, "held by %s on %u of %zu nodes, %s%s",
-             message_format_owner(found->owner, owner), (unsigned)found->votes, client->node_count,
-             expires ? duration_text(found->remaining_ms, left) : "no expiry",
-             expires ? " left" : "");
+    snprintf(
+        text, MESSAGE_LOCK_LEN, "%s %s on %u of %zu nodes, %s%s", message_held_by(found->owner),
+        message_format_owner(found->owner, owner), (unsigned)found->votes, client->node_count,
+        expires ? duration_text(found->remaining_ms, left) : "no expiry", expires ? " left" : "");
     return text;
 }
 
@@ -307,18 +310,40 @@ static void report_conflict(const struct client *client, const char *key)
     message_votes(client);
 }
 
+/* Format the failures, such as ", but 2 cannot vote and 1 did not reply". Nodes that were not asked
+ * or whose replies were not awaited may be healthy, and are left out. Return `text`. */
+static const char *count_failures(const struct client *client, char text[FAILURES_LEN])
+{
+    static const struct {
+        redlock_vote vote;
+        const char *phrase;
+    } kinds[] = {{REDLOCK_VOTE_INELIGIBLE, "cannot vote"},
+                 {REDLOCK_VOTE_DOWN, "could not be reached"},
+                 {REDLOCK_VOTE_TIMEOUT, "did not reply"},
+                 {REDLOCK_VOTE_ERROR, "replied with an error"}};
+    size_t used = 0;
+
+    text[0] = '\0';
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        size_t count = count_results(client->results, client->node_count, kinds[i].vote);
+
+        if (count > 0)
+            used += (size_t)snprintf(text + used, FAILURES_LEN - used, "%s %zu %s",
+                                     used ? " and" : ", but", count, kinds[i].phrase);
+    }
+    return text;
+}
+
 static void report_no_quorum(const struct client *client, const char *key)
 {
     size_t ineligible = message_count_ineligible(client->results, client->node_count);
     size_t quorum = client->quorum;
-    char more[80] = "", left[DURATION_TEXT_LEN];
+    char failures[FAILURES_LEN], left[DURATION_TEXT_LEN];
     struct node_status health;
     int64_t ms;
 
-    if (ineligible > 0)
-        snprintf(more, sizeof more, ", %zu cannot vote", ineligible);
-    message_print_always("no quorum for %s: %zu of %zu nodes voted%s, quorum is %zu", key,
-                         count_votes(client), client->node_count, more, quorum);
+    message_print_always("no quorum for %s: it needs %zu of %zu nodes%s", key, quorum,
+                         client->node_count, count_failures(client, failures));
     print_nodes(client);
     node_status_read(client, &health);
     ms = ineligible > 0 ? node_status_wait_ms(&health, quorum) : -1;
@@ -357,7 +382,7 @@ static void report_library_error(const struct client *client, const char *key, i
 void message_failure(const struct client *client, int rc)
 {
     const struct cli_args *args = client->args;
-    char key[FORMAT_QUOTED_LEN];
+    char key[FORMAT_QUOTED_LEN], ttl[DURATION_TEXT_LEN];
 
     format_quote(client->key, key);
     switch (rc) {
@@ -379,7 +404,8 @@ void message_failure(const struct client *client, int rc)
                           "ticket is for another key",
                           key);
         else
-            message_print(args, "the TTL of %s expired before a quorum replied", key);
+            message_print(args, "the TTL of %s, %s, expired before a quorum replied; raise --ttl",
+                          key, duration_text(args->ttl_ms, ttl));
         report_nodes(client);
         break;
     case REDLOCK_LOST:
@@ -411,6 +437,8 @@ void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)
     format_set_text(json, "owner", start);
     if (label)
         format_set_text(json, "label", label);
+    if (message_is_released(owner))
+        format_set(json, "released", json_integer(1));
     format_set(json, "remaining_ms", json_integer(remaining_ms));
 }
 

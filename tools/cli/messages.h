@@ -6,7 +6,7 @@
 #include "cli/format.h"
 #include "redlock_monitor.h"
 
-#define MESSAGE_LOCK_LEN (FORMAT_QUOTED_LEN + 96)
+#define MESSAGE_LOCK_LEN (FORMAT_QUOTED_LEN + 128)
 #define MESSAGE_AUTH_FAILED                                                                        \
     "authentication failed. Check the user and password in the node URIs, --password-file or "     \
     "REDLOCK_PASSWORD."
@@ -45,6 +45,12 @@ void message_votes(const struct client *client);
 /* Return the JSON name of a result or lock state, such as "no_quorum". */
 const char *message_result_name(int rc);
 const char *message_state_name(redlock_lock_state state);
+
+/* Return true if the value belongs to a released lock that stays for its minimum hold. */
+bool message_is_released(const char *owner);
+
+/* Return "held by", or the words for a released lock that stays for its minimum hold. */
+const char *message_held_by(const char *owner);
 
 /* Format the escaped label of a lock's value, or else the value's start. Return `text`. */
 const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN]);

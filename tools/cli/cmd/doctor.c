@@ -44,7 +44,7 @@ static void measure_latency(const struct client *client, struct doctor_data *dat
                             NULL) != REDLOCK_OK)
             return;
         for (size_t i = 0; i < client->node_count; i++) {
-            if (nodes[i].vote == REDLOCK_VOTE_FREE && nodes[i].elapsed_us >= 0)
+            if (nodes[i].elapsed_us >= 0) /* An error is a reply too. */
                 times[i][replies[i]++] = nodes[i].elapsed_us;
             timeouts += nodes[i].vote == REDLOCK_VOTE_TIMEOUT;
         }

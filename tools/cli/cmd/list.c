@@ -19,6 +19,7 @@ static void print_row(void *context, const char *key, size_t key_len,
                       const redlock_inspection *lock)
 {
     struct listing *listing = context;
+    const char *hold = message_is_released(lock->owner) ? " (released, minimum hold)" : "";
     char name[FORMAT_QUOTED_LEN], owner[FORMAT_QUOTED_LEN], nodes[32], left[DURATION_TEXT_LEN];
 
     if (listing->rows++ == 0 && !listing->client->args->quiet)
@@ -26,7 +27,7 @@ static void print_row(void *context, const char *key, size_t key_len,
     snprintf(nodes, sizeof nodes, "%u/%zu", (unsigned)lock->votes, listing->client->node_count);
     printf(ROW_FORMAT, format_escape(key, key_len, name), message_format_owner(lock->owner, owner),
            nodes, lock->remaining_ms >= 0 ? duration_text(lock->remaining_ms, left) : "no expiry",
-           lock->state == REDLOCK_LOCK_HELD ? "" : " (below quorum)");
+           lock->state == REDLOCK_LOCK_HELD ? hold : " (below quorum)");
 }
 
 static void add_json_entry(void *context, const char *key, size_t key_len,

@@ -28,8 +28,8 @@ static void print_key_state(const redlock_node_result *node)
 
     printf("  %s: ", node->address);
     if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms >= 0)
-        printf("held by %s, %s left\n", message_format_owner(node->owner, text),
-               duration_text(node->remaining_ms, left));
+        printf("%s %s, %s left\n", message_held_by(node->owner),
+               message_format_owner(node->owner, text), duration_text(node->remaining_ms, left));
     else if (node->vote == REDLOCK_VOTE_OTHER_OWNER)
         printf("held by %s, no expiry\n", message_format_owner(node->owner, text));
     else if (node->text[0] != '\0')
