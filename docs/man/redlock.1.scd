@@ -118,6 +118,10 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms, 1
 *--grace* _duration_
 	If renewal fails, send SIGTERM this long before the deadline (default: TTL / 5, at most TTL / 2).
 
+*--kill-after* _duration_
+	If the nodes lose the key, send SIGTERM and delay SIGKILL by this long, but not beyond the lock's
+	last deadline (default: 0). The command may then run alongside the next owner.
+
 *--max-hold* _duration_
 	Terminate the command so that it holds the lock for at most this long.
 
@@ -200,8 +204,13 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 
 *run* starts the command in its own process group, under a watchdog process named rlk-watchdog. If
 renewals stop, the watchdog sends SIGTERM one grace period before the deadline, and SIGKILL
-min(100ms, TTL / 10) before it. If the lock is lost, or either process dies, the command is killed at
-once. On Linux these signals reach all descendants, and elsewhere only the process group.
+min(100ms, TTL / 10) before it. On Linux these signals reach all descendants, and elsewhere only the
+process group.
+
+If the nodes lose the key, another owner may start at once, so the command is killed without a grace
+period; see *--kill-after*. In strict mode, restarted nodes are quarantined, so the lock stays
+exclusive until its deadline and the command gets its grace period. The command is also killed at once
+if *run* or the watchdog dies.
 
 The signals TERM, INT, HUP, QUIT, USR1, USR2, TSTP, CONT and WINCH are forwarded. The command gets the
 terminal as it would without *redlock*. Ctrl-Z also stops renewal.
@@ -316,6 +325,7 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 	key and event, which is quarantined, waiting, failed, acquired, started, no_exec, renewed,
 	shortened, renewal_failing, margin, lost, stopped, terminating, killed, exited, released or
 	orphaned. If standard error is full, lines are discarded and counted in the field dropped.
+	The event lost has the cause in text.
 	The events acquired, failed and released have wait_ms, the time spent waiting for the lock.
 	The event released also has hold_ms, the time from the acquire to the release.
 

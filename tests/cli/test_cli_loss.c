@@ -232,6 +232,45 @@ START_TEST(test_loss_kills_the_command_immediately)
 }
 END_TEST
 
+START_TEST(test_kill_after_gives_the_command_time_after_a_loss)
+{
+    int64_t beat_ns;
+
+    virtual_time_acquire(&driver,
+                         ARGS("run", "--kill-after", "3m", "--ttl", VIRTUAL_TTL, "k", "--",
+                              worker_program(), "--worker", worker_board_path(), "-", "s"),
+                         N);
+    worker_wait(board, 2);
+    steal_lock();
+    virtual_time_advance(4 * MINUTE_NS);
+    driver_expect(&driver, "terminating the command: ");
+    WAIT_UNTIL(board->workers[0].signal == SIGTERM);
+    virtual_time_advance(MINUTE_NS);
+    beat_ns = board->workers[1].beat;
+    WAIT_UNTIL(board->workers[1].beat > beat_ns + 50 * MILLISECOND_NS);
+    virtual_time_advance(2 * MINUTE_NS);
+    expect_lost();
+    driver_assert_output(&driver, "killing the command: it is still running");
+}
+END_TEST
+
+START_TEST(test_quarantine_leaves_the_command_its_grace_period)
+{
+    START_WORKERS("-");
+    for (int i = 0; i < QUORUM; i++) {
+        servers_kill(i);
+        servers_restart(i);
+        WAIT_UNTIL(servers_count(i, "eval") > 1);
+    }
+    virtual_time_advance(4 * MINUTE_NS);
+    driver_expect(&driver, "\"event\":\"renewal_failing\"");
+    ck_assert_int_eq(board->workers[0].signal, 0);
+    expect_dead_before_deadline(GRACE_NS);
+    expect_lost();
+    ck_assert_int_eq(board->workers[0].signal, SIGTERM);
+}
+END_TEST
+
 START_TEST(test_clock_jump_lowers_the_watchdog_deadline)
 {
     int64_t deadline_ns;
@@ -269,6 +308,7 @@ START_TEST(test_no_grace_period_after_expiry)
     START_WORKERS("s");
     jump_server_clocks(11 * MINUTE_NS);
     expect_lost();
+    driver_assert_output(&driver, "jump");
 }
 END_TEST
 
@@ -316,7 +356,9 @@ START_TEST(test_loss_is_explained_in_one_line)
     virtual_time_advance(4 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "the lock 'k' "));
+    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "'k'"));
+    driver_assert_output(&driver, "redlock: killing the command: ");
+    driver_assert_output(&driver, "another owner");
     driver_assert_output(&driver, servers_address(1));
 }
 END_TEST
@@ -577,6 +619,8 @@ static Suite *loss_suite(void)
     tcase_add_test(lost, test_long_node_timeout_is_honored);
     tcase_add_test(lost, test_overwritten_key_ends_the_command);
     tcase_add_test(lost, test_loss_kills_the_command_immediately);
+    tcase_add_test(lost, test_kill_after_gives_the_command_time_after_a_loss);
+    tcase_add_test(lost, test_quarantine_leaves_the_command_its_grace_period);
     tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);
     tcase_add_test(lost, test_clock_jump_is_repaired_by_renewal);
     tcase_add_test(lost, test_no_grace_period_after_expiry);

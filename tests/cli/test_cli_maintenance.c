@@ -114,6 +114,8 @@ START_TEST(test_job_is_killed_if_the_only_node_lost_its_key)
     start_job(&(struct plan){.nodes = 1, .ttl = "10m"});
     restart_cleanly(0);
     ck_assert_int_eq(driver_wait(&job), 73);
+    driver_assert_output(&job, "killing the command: ");
+    driver_assert_output(&job, "restart");
     ck_assert(!driver_is_alive(board->workers[0].pid));
 }
 END_TEST

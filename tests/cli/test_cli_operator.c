@@ -291,7 +291,7 @@ START_TEST(test_losing_one_key_kills_the_command)
     set_on_all_nodes("b", "another owner");
     virtual_time_advance(4 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_assert_output(&driver, "the lock 'b' is lost");
+    driver_assert_output(&driver, "the lock 'b' was lost");
     ck_assert_int_eq(servers_with_key("a"), 0);
 }
 END_TEST
@@ -306,7 +306,7 @@ START_TEST(test_earliest_deadline_applies)
     driver_expect(&driver, "'b' could not be renewed");
     virtual_time_advance(4 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_assert_output(&driver, "the lock 'b' cannot be renewed");
+    driver_assert_output(&driver, "the lock 'b' was not renewed in time");
 }
 END_TEST
 

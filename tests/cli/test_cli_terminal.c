@@ -165,7 +165,7 @@ START_TEST(test_shell_and_its_jobs_end_with_the_lock)
     servers_kill(0);
     servers_kill(1);
     virtual_time_advance(9 * MINUTE_NS);
-    driver_expect(&driver, "the lock 'k' cannot be renewed");
+    driver_expect(&driver, "the lock 'k' was not renewed in time");
     virtual_time_advance(1 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_int_eq(driver_is_alive(board->workers[0].pid), 0);
@@ -317,7 +317,7 @@ START_TEST(test_terminal_modes_are_restored_after_a_kill)
     type_line(line);
     driver_expect(&driver, "[2]");
     virtual_time_advance(5 * MINUTE_NS);
-    driver_expect(&driver, "--max-hold: terminating the command");
+    driver_expect(&driver, "killing the command: 'k' reached --max-hold");
     type_line("stty -a; echo [$((1000+1))]\n");
     driver_expect(&driver, "[1001]");
     ck_assert_ptr_nonnull(strstr(driver.out.bytes, " icanon"));

@@ -81,6 +81,7 @@ static const struct option_spec options[] = {
     {"nonblock", 'n', VALUE_NO_WAIT, RUN_OR_ACQUIRE, 0, 0, 0},
     {"conflict-exit-code", 'E', VALUE_NUMBER, RUN_OR_ACQUIRE, AT(busy_status), 0, 255},
     {"grace", 0, VALUE_DURATION, COMMAND_RUN, AT(grace_ms), 0, REDLOCK_MAX_TTL_MS},
+    {"kill-after", 0, VALUE_DURATION, COMMAND_RUN, AT(kill_after_ms), 0, REDLOCK_MAX_TTL_MS},
     {"max-hold", 0, VALUE_DURATION, COMMAND_RUN, AT(max_hold_ms), 1, REDLOCK_MAX_WAIT_MS},
     {"min-hold", 0, VALUE_DURATION, RUN_OR_ACQUIRE, AT(min_hold_ms), 0, REDLOCK_MAX_TTL_MS},
     {"label", 0, VALUE_TEXT, RUN_OR_ACQUIRE, AT(label), 0, 0},

@@ -41,7 +41,7 @@ struct cli_args {
     int64_t max_ttl_ms, quorum; /* 0 if not given */
     int nonblock;               /* wait_ms comes from -n, not from --wait */
     int64_t allow_eviction;
-    int64_t grace_ms, min_hold_ms, max_hold_ms;
+    int64_t grace_ms, kill_after_ms, min_hold_ms, max_hold_ms;
     int64_t drift_ppm;
     int64_t replicas, replica_timeout_ms;
     int64_t sample_ms;                        /* doctor */

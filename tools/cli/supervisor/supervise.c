@@ -85,7 +85,7 @@ static void forward_event(struct supervisor *supervisor, const redlock_lock *loc
     deadline_ns = supervise_deadline_ns(supervisor);
 
     /* Save the reason now, because the next round replaces the node results. */
-    if (kind == EVENT_FAILING || kind == EVENT_LOST) {
+    if (kind == EVENT_FAILING) {
         char reason[SUPERVISE_REASON_LEN] = "";
 
         summarize_nodes(lock, reason);
@@ -185,24 +185,40 @@ static void report_margin(struct supervisor *supervisor, size_t i)
                     quoted_key(supervisor, key), margin);
 }
 
-/* Explain why the command is being terminated. Only the first call prints. */
-static void report_termination(struct supervisor *supervisor, int64_t deadline_ns)
+static void print_loss_event(const struct supervisor *supervisor, size_t i)
 {
+    redlock_error loss = REDLOCK_ERROR_INIT;
+    json_t *json;
+
+    if (!supervisor->args->json)
+        return;
+    redlock_loss(supervisor->locks[i], &loss);
+    json = supervise_new_event(supervisor, "lost");
+    format_set_text(&json, "text", loss.message);
+    format_print_json(json, STDERR_FILENO);
+}
+
+/* Explain why the command is being stopped. `action` is "terminating" or "killing". */
+static void report_termination(struct supervisor *supervisor, const char *action,
+                               int64_t deadline_ns)
+{
+    const struct cli_args *args = supervisor->args;
     char key[FORMAT_QUOTED_LEN], reason[SUPERVISE_REASON_LEN];
+    redlock_error loss = REDLOCK_ERROR_INIT;
     size_t i = find_earliest_lock(supervisor);
 
-    if (supervisor->lock_ended)
-        return;
-    supervisor->lock_ended = 1;
-    format_quote(supervisor->args->keys[i], key);
-    if (deadline_ns == supervisor->hold_until_ns) {
-        message_print(supervisor->args, "%s reached --max-hold: terminating the command", key);
-        return;
-    }
+    format_quote(args->keys[i], key);
     get_reason(supervisor, i, reason);
-    message_print(supervisor->args, "the lock %s %s (%s): terminating the command", key,
-                  redlock_is_held(supervisor->locks[i]) ? "cannot be renewed" : "is lost",
-                  reason[0] ? reason : "this process was stopped, or too slow");
+    if (supervisor->lock_ended)
+        message_print(args, "%s the command: it is still running after SIGTERM", action);
+    else if (redlock_loss(supervisor->locks[i], &loss) != REDLOCK_OK)
+        message_print(args, "%s the command: %s", action, loss.message);
+    else if (deadline_ns == supervisor->hold_until_ns)
+        message_print(args, "%s the command: %s reached --max-hold", action, key);
+    else
+        message_print(args, "%s the command: the lock %s was not renewed in time%s%s%s", action,
+                      key, reason[0] ? " (" : "", reason, reason[0] ? ")" : "");
+    supervisor->lock_ended = 1;
 }
 
 /* ---- job control --------------------------------------------------------- */
@@ -286,8 +302,10 @@ static void handle_lock_event(struct supervisor *supervisor, const struct event 
         report_margin(supervisor, i);
         break;
     case EVENT_LOST:
-        kill_timer_kill_by(&supervisor->backup, clock_now_ns() + supervisor->backup.margin_ns);
-        print_event(supervisor, "lost", NULL, 0);
+        kill_timer_kill_by(&supervisor->backup,
+                           clock_now_ns() + supervisor->backup.margin_ns +
+                               clock_ms_to_ns(supervisor->args->kill_after_ms));
+        print_loss_event(supervisor, i);
         break;
     default:
         break;
@@ -361,12 +379,12 @@ static void on_message(struct supervisor *supervisor, const struct ipc_message *
         if (supervisor->backup.state == KILL_TIMER_RUNNING)
             supervisor->backup.state = KILL_TIMER_TERMINATING; /* ignore later renewals */
         print_event(supervisor, "terminating", "deadline_ns", message->deadline_ns);
-        report_termination(supervisor, message->deadline_ns);
+        report_termination(supervisor, "terminating", message->deadline_ns);
         break;
     case IPC_KILLED:
         supervisor->backup.state = KILL_TIMER_IDLE; /* the watchdog acted in time */
         print_event(supervisor, "killed", "deadline_ns", message->deadline_ns);
-        report_termination(supervisor, message->deadline_ns);
+        report_termination(supervisor, "killing", message->deadline_ns);
         break;
     case IPC_EXITED:
         on_ended(supervisor, message->value);
@@ -436,7 +454,7 @@ static void check_watchdog(struct supervisor *supervisor)
     if (now_ns < supervisor->backup.kill_ns ||
         kill_timer_due(&supervisor->backup, now_ns) != KILL_TIMER_KILL)
         return;
-    report_termination(supervisor, supervisor->backup.deadline_ns);
+    report_termination(supervisor, "killing", supervisor->backup.deadline_ns);
     take_over(supervisor);
 }
 
@@ -445,14 +463,15 @@ static void check_watchdog(struct supervisor *supervisor)
 /* Report a lock that was lost before the command started, and end the main loop. */
 static void cancel_start(struct supervisor *supervisor)
 {
-    char key[FORMAT_QUOTED_LEN];
+    redlock_error loss = REDLOCK_ERROR_INIT;
+    size_t i = find_earliest_lock(supervisor);
 
     supervisor->lock_ended = 1;
     supervisor->ended = 1;
-    supervisor->client->key = supervisor->args->keys[find_earliest_lock(supervisor)];
-    print_event(supervisor, "lost", NULL, 0);
-    message_print(supervisor->args, "the lock %s is lost: the command was not started",
-                  quoted_key(supervisor, key));
+    supervisor->client->key = supervisor->args->keys[i];
+    print_loss_event(supervisor, i);
+    redlock_loss(supervisor->locks[i], &loss);
+    message_print(supervisor->args, "the command was not started: %s", loss.message);
 }
 
 /* Send the values to the watchdog. Return 0, or -1 if a lock has ended or the watchdog has died. */

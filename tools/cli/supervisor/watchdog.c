@@ -236,6 +236,19 @@ static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
         check_descendants(watchdog);
 }
 
+/* Kill the command at once, or after --kill-after if that comes before its deadline. */
+static void handle_loss(struct watchdog *watchdog, int64_t now_ns)
+{
+    bool was_running = watchdog->timer.state == KILL_TIMER_RUNNING;
+
+    kill_timer_kill_by(&watchdog->timer,
+                       now_ns + clock_ms_to_ns(watchdog->config->args->kill_after_ms));
+    if (was_running && now_ns < watchdog->timer.kill_ns) {
+        terminate_tree(watchdog);
+        send_to_supervisor(watchdog, IPC_TERMINATING, 0);
+    }
+}
+
 static void handle_message(struct watchdog *watchdog, int64_t now_ns)
 {
     struct ipc_message message;
@@ -260,7 +273,7 @@ static void handle_message(struct watchdog *watchdog, int64_t now_ns)
         kill_timer_update(&watchdog->timer, message.deadline_ns, now_ns);
         break;
     case IPC_LOST:
-        kill_timer_kill_by(&watchdog->timer, now_ns);
+        handle_loss(watchdog, now_ns);
         break;
     case IPC_SIGNAL:
         watchdog->signalled |= signals_is_shutdown(message.value);
