@@ -92,16 +92,13 @@ END_TEST
 /* The restart ends the lock, although the key is still there. */
 START_TEST(test_release_after_a_loss_deletes_the_key)
 {
-    servers_start(1);
-    driver_set_nodes(servers_uris(), 1);
+    servers_start(2);
+    driver_set_nodes(servers_uris(), 2);
     START(&driver, "run", "--ttl", "1h", "k", "-c", "trap '' TERM; echo started; exec sleep 100");
     driver_expect(&driver, "started");
-    ck_assert_str_eq(servers_command(0, "SAVE", NULL), "OK");
-    driver_stop_process(driver.pid);
+    ck_assert_int_eq(servers_with_key("k"), 2);
     servers_kill(0);
     servers_restart(0);
-    ck_assert_int_eq(servers_with_key("k"), 1);
-    kill(driver.pid, SIGCONT);
     ck_assert_int_eq(driver_wait(&driver), 73);
     ck_assert_int_eq(servers_with_key("k"), 0);
 }
