@@ -89,7 +89,7 @@ START_TEST(test_one_replica_among_five_causes_a_warning)
 }
 END_TEST
 
-/* The restart ends the lock, although the key is still there. */
+/* The restart ends the lock, although the other node still has the key. */
 START_TEST(test_release_after_a_loss_deletes_the_key)
 {
     servers_start(2);
