@@ -36,8 +36,8 @@
  *
  * @par Threads
  * Any thread may use a client and its locks. Do not release or detach a lock while another thread
- * uses it, other than its own callback. No function is async-signal-safe. The library's threads
- * block all signals.
+ * uses it, other than its own callback. Only redlock_cancel() is async-signal-safe. The library's
+ * threads block all signals.
  *
  * @par Blocking
  * "Does not block" means that a function waits neither for the network nor for a callback. Stated
@@ -184,8 +184,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
  * @param lock   A lock handle. NULL is harmless and returns REDLOCK_ERR_ARGUMENT.
  * @param error  Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK if a quorum still had the lock; REDLOCK_EXPIRED or REDLOCK_LOST if it had
- *         ended; REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_CANCELLED or (with `external_loop`)
- *         REDLOCK_PENDING if that is unknown; REDLOCK_ERR_STATE in the callback of a lock that is
+ *         ended; REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH or (with `external_loop`) REDLOCK_PENDING
+ *         if that is unknown; REDLOCK_ERR_STATE in the callback of a lock that is
  *         already being released. If an asynchronous acquire failed, its result is repeated.
  */
 REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
@@ -194,7 +194,7 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * Finish pending releases, deliver the remaining callbacks and free the client.
  *
  * Release or detach every lock first: remaining handles are freed, but their keys stay until they
- * expire. No other thread may be using the client or cancelling those locks. Do not call this from
+ * expire. No other thread may be using the client. Do not call this from
  * a callback, or while holding a mutex that a callback takes. No callback runs after it returns.
  *
  * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
@@ -510,7 +510,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client,
 
 /* ---- Cancellation -------------------------------------------------------- */
 
-/** Interrupts the operations of all locks that have it as their `cancel` option. */
+/** Interrupts the acquires and extends of all locks that have it as their `cancel` option. */
 typedef struct redlock_cancel_handle redlock_cancel_handle;
 
 /**
@@ -524,21 +524,24 @@ typedef struct redlock_cancel_handle redlock_cancel_handle;
 REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **cancel);
 
 /**
- * Make all current and future operations that use this handle return REDLOCK_CANCELLED.
+ * Make all current and future acquires and extends that use this handle return REDLOCK_CANCELLED.
  *
- * The keys of a cancelled acquire or release are still deleted in the background. The handle cannot
- * be reset. In a forked child, the call does nothing.
+ * The keys of a cancelled acquire are deleted in the background. A held lock stays held and is
+ * still renewed, and its release works as usual. A running operation ends shortly after this call,
+ * and may succeed in the meantime. The handle cannot be reset. In a forked child, the call does
+ * nothing.
  *
- * Thread-safe, also with `external_loop`, but not usable in a signal handler. Does not block.
+ * Thread-safe and async-signal-safe, also with `external_loop` or during redlock_client_free().
+ * Does not block, and does not change `errno`.
  *
- * @param cancel  A cancel handle.
+ * @param cancel  A cancel handle, or NULL.
  */
 REDLOCK_API void redlock_cancel(redlock_cancel_handle *cancel);
 
 /**
  * Free a cancel handle.
  *
- * No lock or other thread may still be using it. Does not block.
+ * No lock, other thread or signal handler may still be using it. Does not block.
  *
  * @param cancel  A cancel handle, or NULL.
  */

@@ -1,5 +1,5 @@
 /*
- * Links locks to cancel handles. A cancel handle's mutex is always taken before a client's mutex.
+ * Links locks to cancel handles.
  */
 #ifndef REDLOCK__CANCEL_H
 #define REDLOCK__CANCEL_H
@@ -10,19 +10,19 @@
 struct redlock__cancel_target {
     redlock_cancel_handle *cancel; /* NULL if the lock has none */
     struct redlock__driver *driver;
-    struct redlock__lease *const *lease; /* the lock's lease pointer; read under the mutex */
+    struct redlock__interrupt interrupt;
     struct redlock__link link;
 };
 
-/* Add a lock to its cancel handle, if it has one, or remove it. `target` must stay valid in
- * between. The client's mutex must not be held. */
+/* Add a lock to the list of its cancel handle, if it has one, so that redlock_cancel() reaches it.
+ * `target` must stay valid until it is unregistered and its interrupt has been applied. */
 void redlock__cancel_register(struct redlock__cancel_target *target);
+
+/* Remove a lock from the list of its cancel handle, if it has one, so that redlock_cancel() no
+ * longer reaches it. Its interrupt may already have been posted. */
 void redlock__cancel_unregister(struct redlock__cancel_target *target);
 
 /* Return true if the lock has a cancel handle on which redlock_cancel() has been called. */
 bool redlock__cancel_requested(const struct redlock__cancel_target *target);
-
-/* End the lock's running operation, if any, with REDLOCK_CANCELLED if that was requested. */
-void redlock__cancel_apply_locked(const struct redlock__cancel_target *target);
 
 #endif

@@ -150,6 +150,31 @@ static void flush_or_defer_locked(struct redlock__driver *driver, bool about_to_
         flush_output_locked(driver);
 }
 
+void redlock__post_interrupt(struct redlock__driver *driver, struct redlock__interrupt *interrupt)
+{
+    struct redlock__interrupt *first = atomic_load(&driver->interrupts);
+
+    do {
+        interrupt->next = first;
+    } while (!atomic_compare_exchange_weak(&driver->interrupts, &first, interrupt));
+    if (first == NULL)
+        redlock__io_wake_unlocked(driver->io);
+}
+
+void redlock__apply_interrupts_locked(struct redlock__driver *driver)
+{
+    if (atomic_load(&driver->interrupts) == NULL)
+        return;
+    driver->now_ns = redlock__clock_ns();
+    for (struct redlock__interrupt *at = atomic_exchange(&driver->interrupts, NULL); at != NULL;
+         at = at->next) {
+        struct redlock__lease *lease = *at->lease;
+
+        if (lease != NULL && (lease->op == REDLOCK__OP_ACQUIRE || lease->op == REDLOCK__OP_EXTEND))
+            redlock__engine_stop(driver->engine, lease, REDLOCK_CANCELLED, driver->now_ns);
+    }
+}
+
 void redlock__wake_loop_locked(struct redlock__driver *driver)
 {
     if (!driver->processing)
@@ -160,6 +185,7 @@ void redlock__wake_loop_locked(struct redlock__driver *driver)
  * request that it has just queued. */
 static void propagate_changes_locked(struct redlock__driver *driver, bool about_to_wait)
 {
+    redlock__apply_interrupts_locked(driver);
     if (redlock__io_needs_flush(driver->io)) {
         if (driver->threaded)
             flush_or_defer_locked(driver, about_to_wait);

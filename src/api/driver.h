@@ -40,6 +40,12 @@ struct redlock__call {
     struct redlock__sleeper *sleeper;
 };
 
+/* A request, made without the mutex, to cancel a lock's running acquire or extend. */
+struct redlock__interrupt {
+    struct redlock__lease *const *lease; /* the lock's lease pointer; read under the mutex */
+    struct redlock__interrupt *next;
+};
+
 struct redlock__driver {
     struct redlock__process_state *process; /* fork detection and entropy */
     bool threaded;                          /* false with an external event loop */
@@ -47,6 +53,7 @@ struct redlock__driver {
     void *update_context;
     pthread_t background;
     atomic_uint arriving; /* threads waiting for the mutex in redlock__enter() */
+    struct redlock__interrupt *_Atomic interrupts; /* posted, but not yet applied */
 
     pthread_mutex_t mutex; /* guards the fields below, the dispatcher and all lock handles */
     struct redlock__engine *engine;
@@ -119,6 +126,14 @@ void redlock__complete_call_locked(struct redlock__driver *driver, struct redloc
 /* Wake `poller` if its poll has outdated descriptors or would last beyond `until_ns`. */
 void redlock__wake_poller_locked(struct redlock__driver *driver, enum redlock__poller poller,
                                  int64_t until_ns);
+
+/* Make the background thread or external event loop apply `interrupt`, which must stay valid until
+ * then. This is async-signal-safe, but may change errno. */
+void redlock__post_interrupt(struct redlock__driver *driver, struct redlock__interrupt *interrupt);
+
+/* End the acquire or extend of each interrupted lock with REDLOCK_CANCELLED. The keys of an aborted
+ * acquire are deleted in the background. Every update of the driver does this. */
+void redlock__apply_interrupts_locked(struct redlock__driver *driver);
 
 /* Make an external event loop call redlock_process(), unless that is already running. */
 void redlock__wake_loop_locked(struct redlock__driver *driver);

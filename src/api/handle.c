@@ -19,10 +19,10 @@ bool redlock__ensure_extras(redlock_lock *lock)
     lock->extras = malloc(sizeof *lock->extras);
     if (lock->extras == NULL)
         return false;
-    *lock->extras =
-        (struct redlock__lock_extras){.lock = lock,
-                                      .target = {.driver = lock->driver, .lease = &lock->lease},
-                                      .notifier = {.fds = {-1, -1}}};
+    *lock->extras = (struct redlock__lock_extras){
+        .lock = lock,
+        .target = {.driver = lock->driver, .interrupt.lease = &lock->lease},
+        .notifier = {.fds = {-1, -1}}};
     return true;
 }
 
@@ -45,7 +45,6 @@ redlock_lock *redlock__handle_new(const struct redlock__settings *settings,
     lock->extras->on_event = options->on_event;
     lock->extras->event_context = options->event_context;
     lock->extras->target.cancel = options->cancel;
-    redlock__cancel_register(&lock->extras->target);
     return lock;
 }
 
@@ -59,12 +58,8 @@ void redlock__close_extras_locked(redlock_lock *lock)
 {
     struct redlock__lock_extras *extras = lock->extras;
 
-    if (extras->target.cancel != NULL) {
-        /* The cancel handle's mutex must be taken before the client's. */
-        redlock__leave(lock->driver, PTHREAD_CANCEL_DISABLE);
-        redlock__cancel_unregister(&extras->target);
-        (void)redlock__enter(lock->driver);
-    }
+    redlock__cancel_unregister(&extras->target);
+    redlock__apply_interrupts_locked(lock->driver); /* One of them may point to this handle. */
     extras->target.cancel = NULL;
     redlock__notifier_close(&extras->notifier);
     lock->unread.count = 0;

@@ -50,8 +50,8 @@ struct redlock_lock {
     bool async;                    /* a redlock_start_*() operation is running */
 };
 
-/* Create a handle and register it for cancellation, or return NULL if out of memory. The client's
- * mutex must not be held. Close it with redlock__close_handle_and_leave(). */
+/* Create a handle, or return NULL if out of memory. Close it with
+ * redlock__close_handle_and_leave(). */
 redlock_lock *redlock__handle_new(const struct redlock__settings *settings,
                                   struct redlock__driver *driver,
                                   struct redlock__dispatcher *dispatcher,
@@ -65,7 +65,7 @@ void redlock__handle_free(redlock_lock *lock);
 bool redlock__ensure_extras(redlock_lock *lock);
 
 /* Unregister the lock from its cancel handle, close its event descriptor and discard its unread
- * events. Callbacks stay set. Unregistering releases the mutex temporarily and may run I/O. */
+ * events. Callbacks stay set. */
 void redlock__close_extras_locked(redlock_lock *lock);
 
 /* Stop counting the lock's asynchronous operation, if any. This does not stop the operation. */

@@ -101,8 +101,6 @@ static int wait_for_operation_locked(redlock_lock *lock)
 
     /* cppcheck-suppress autoVariables ; the pointer is cleared when the operation ends */
     lock->call = &call;
-    if (is_cancelled(lock))
-        redlock__cancel_apply_locked(&lock->extras->target);
     redlock__wait_locked(lock->driver, &call);
     return call.result;
 }
@@ -114,8 +112,6 @@ static void continue_async_locked(redlock_lock *lock)
 
     lock->async = true;
     driver->async_count++;
-    if (is_cancelled(lock))
-        redlock__cancel_apply_locked(&lock->extras->target);
     redlock__wake_poller_locked(driver, REDLOCK__POLLER_BACKGROUND, INT64_MIN);
 }
 
@@ -130,6 +126,8 @@ static int start_lease_locked(redlock_lock *lock, const struct redlock__lock_req
     int rc;
 
     config.user = lock;
+    if (lock->extras != NULL)
+        redlock__cancel_register(&lock->extras->target);
     lock->waiting = request->ticket == NULL && request->options.wait_ms != 0;
     if (request->ticket != NULL)
         rc = redlock__engine_import(driver->engine, request->key.text, request->key.len,

@@ -485,6 +485,11 @@ void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller)
     redlock__notifier_raise(&io->poll_sets[poller].notifier);
 }
 
+void redlock__io_wake_unlocked(const struct redlock__io *io)
+{
+    (void)redlock__wake_pipe(io->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier.fds[1]);
+}
+
 /* ---- moving bytes ------------------------------------------------------- */
 
 /* Fail connection i if its TLS stream has failed or was closed by the server. */

@@ -77,6 +77,9 @@ bool redlock__io_poll_is_stale(const struct redlock__io *io, enum redlock__polle
                                int64_t until_ns);
 /* Make the current or next poll of `poller` return at once. */
 void redlock__io_wake(struct redlock__io *io, enum redlock__poller poller);
+/* Wake the background thread or external event loop. This needs no mutex and is async-signal-safe,
+ * but may change errno. */
+void redlock__io_wake_unlocked(const struct redlock__io *io);
 
 /* Return the epoll descriptor for the application's event loop, or ERR_UNSUPPORTED if there is
  * none. It is readable when a socket is ready or a wakeup is pending. `io` owns it. */

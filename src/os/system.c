@@ -45,6 +45,11 @@ int64_t redlock__wall_ns(void)
     return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
+void redlock__sleep_ns(long time_ns)
+{
+    (void)nanosleep(&(struct timespec){.tv_nsec = time_ns}, NULL);
+}
+
 /* ---- this process, and entropy ------------------------------------------ */
 
 struct redlock__process_state {
@@ -183,7 +188,6 @@ void redlock__notifier_clear(struct redlock__notifier *notifier)
 
 void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns)
 {
-    struct timespec pause = {.tv_nsec = POLL_FAILED_MS * 1000000L};
     bool failed;
     int rc;
 #if defined(__linux__)
@@ -196,7 +200,7 @@ void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns)
 #endif
     failed = rc < 0 && errno != EINTR;
     if (failed)
-        (void)nanosleep(&pause, NULL);
+        redlock__sleep_ns(POLL_FAILED_MS * 1000000L);
     /* poll() fails if `count` exceeds RLIMIT_NOFILE, so try the descriptors one at a time. */
     for (unsigned i = 0; rc < 0 && i < count; i++)
         if (!failed || poll(&fds[i], 1, 0) < 0)

@@ -16,6 +16,8 @@
 int64_t redlock__clock_ns(void);
 /* Return the Unix time in nanoseconds. It can jump, so validity must never depend on it. */
 int64_t redlock__wall_ns(void);
+/* Sleep for `time_ns`, which is less than a second, or until a signal arrives. */
+void redlock__sleep_ns(long time_ns);
 
 /* ---- this process, and entropy ------------------------------------------ */
 

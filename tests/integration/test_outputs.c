@@ -130,8 +130,7 @@ START_TEST(test_cancelled_calls_do_not_report_earlier_votes)
     FILL(results);
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_CANCELLED);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_CANCELLED);
-    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_OK);
     ck_assert_int_eq(
         redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
         REDLOCK_CANCELLED);

@@ -393,7 +393,7 @@ START_TEST(test_cancel_wakes_the_polling_thread)
 }
 END_TEST
 
-START_TEST(test_cancelled_release_does_not_wait)
+START_TEST(test_release_after_a_cancellation_has_its_real_result)
 {
     redlock_client *client = connect_client(0);
     struct lock_request request = lock_request(60000, 0);
@@ -406,10 +406,91 @@ START_TEST(test_cancelled_release_does_not_wait)
     redlock_cancel(cancel);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(redlock_extend(lock, 0, NULL), REDLOCK_CANCELLED);
-    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_CANCELLED);
-    AWAIT(servers_with_key("job") == 0);
+    if (_i == 1)
+        for (int i = 0; i < N; i++)
+            (void)servers_command(i, "SET", "job", "other", NULL);
+    ck_assert_int_eq(redlock_release(lock, NULL), _i == 0 ? REDLOCK_OK : REDLOCK_LOST);
+    AWAIT(servers_with_key("job") == _i * N);
     redlock_client_free(client);
     redlock_cancel_free(cancel);
+}
+END_TEST
+
+static void *run_release(void *lock)
+{
+    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_OK);
+    return NULL;
+}
+
+START_TEST(test_cancel_does_not_end_a_running_release)
+{
+    redlock_client *client = connect_client_to(1, 0, LONG_TIMEOUT_MS);
+    struct lock_request request = lock_request(60000, 0);
+    redlock_lock *lock;
+    uint64_t requests;
+    pthread_t id;
+
+    ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
+    lock = acquire(client, &request);
+    servers_suspend(0);
+    requests = stats_of(client).requests;
+    ck_assert_int_eq(pthread_create(&id, NULL, run_release, lock), 0);
+    AWAIT(stats_of(client).requests > requests);
+    redlock_cancel(request.options.cancel);
+    AWAIT(atomic_load(&client->driver.interrupts) == NULL);
+    servers_resume(0);
+    (void)pthread_join(id, NULL);
+    redlock_client_free(client);
+    redlock_cancel_free(request.options.cancel);
+}
+END_TEST
+
+static redlock_cancel_handle *_Atomic signal_cancel;
+
+static void cancel_in_handler(int number)
+{
+    (void)number;
+    redlock_cancel(signal_cancel);
+}
+
+/* Register and unregister locks without a pause. Each attempt queues behind a local owner. */
+static void *start_until_cancelled(void *argument)
+{
+    struct waiter *waiter = argument;
+    redlock_lock *lock;
+
+    while (redlock_start_acquire(waiter->client, "job", 30000, &waiter->request.options, &lock,
+                                 NULL) == 0)
+        (void)redlock_release(lock, NULL);
+    return NULL;
+}
+
+/* The signal interrupts a thread that polls, or one that keeps changing the handle's list. */
+START_TEST(test_signal_handler_cancels_at_any_moment)
+{
+    redlock_client *client = connect_client(0);
+    struct lock_request request = lock_request(60000, 0);
+    redlock_lock *lock = acquire(client, &request);
+
+    (void)signal(SIGUSR1, cancel_in_handler);
+    for (int round = 0; round < scale_rounds(100); round++) {
+        struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 0};
+        pthread_t ids[2];
+
+        ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
+        signal_cancel = waiter.request.options.cancel;
+        ck_assert_int_eq(pthread_create(&ids[0], NULL, run_waiter, &waiter), 0);
+        AWAIT(stats_of(client).locks == 2);
+        ck_assert_int_eq(pthread_create(&ids[1], NULL, start_until_cancelled, &waiter), 0);
+        (void)poll(NULL, 0, 1);
+        ck_assert_int_eq(pthread_kill(ids[round % 2], SIGUSR1), 0);
+        for (int i = 0; i < 2; i++)
+            (void)pthread_join(ids[i], NULL);
+        ck_assert_int_eq(waiter.rc, REDLOCK_CANCELLED);
+        redlock_cancel_free(signal_cancel);
+    }
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
+    redlock_client_free(client);
 }
 END_TEST
 
@@ -807,13 +888,7 @@ START_TEST(test_replies_received_during_a_stall_are_counted)
 }
 END_TEST
 
-static void *run_cancel(void *argument)
-{
-    redlock_cancel(argument);
-    return NULL;
-}
-
-/* Cancelling in another thread makes the descriptor of an idle loop readable. */
+/* A signal handler that interrupts the holder of the client's mutex wakes an idle loop. */
 START_TEST(test_cancel_wakes_an_external_loop)
 {
     redlock_client *client = connect_client(1);
@@ -821,7 +896,6 @@ START_TEST(test_cancel_wakes_an_external_loop)
     struct lock_request waiting = lock_request(60000, REDLOCK_WAIT_FOREVER);
     redlock_lock *lock = NULL, *second = NULL;
     redlock_cancel_handle *cancel = NULL;
-    pthread_t id;
 
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     waiting.options.cancel = cancel;
@@ -830,8 +904,11 @@ START_TEST(test_cancel_wakes_an_external_loop)
     second = start_acquire(client, "job", &waiting);
     AWAIT(redlock_process(client) == 0 && is_idle_with_nodes(client, N) &&
           !is_readable(redlock_fd(client)));
-    ck_assert_int_eq(pthread_create(&id, NULL, run_cancel, cancel), 0);
-    (void)pthread_join(id, NULL);
+    signal_cancel = cancel;
+    (void)signal(SIGUSR1, cancel_in_handler);
+    (void)pthread_mutex_lock(&client->driver.mutex);
+    (void)raise(SIGUSR1);
+    (void)pthread_mutex_unlock(&client->driver.mutex);
     ck_assert(is_readable(redlock_fd(client)));
     ck_assert_int_eq(run_until_done(client, second), REDLOCK_CANCELLED);
     ck_assert_int_eq(redlock_release(second, NULL), REDLOCK_CANCELLED);
@@ -860,7 +937,9 @@ int main(void)
     tcase_set_timeout(cancels, 60);
     tcase_add_test(cancels, test_cancel_wakes_waiters);
     tcase_add_test(cancels, test_cancel_wakes_the_polling_thread);
-    tcase_add_test(cancels, test_cancelled_release_does_not_wait);
+    tcase_add_loop_test(cancels, test_release_after_a_cancellation_has_its_real_result, 0, 2);
+    tcase_add_test(cancels, test_cancel_does_not_end_a_running_release);
+    tcase_add_test(cancels, test_signal_handler_cancels_at_any_moment);
     tcase_add_test(cancels, test_inspect_works_while_another_thread_polls);
     tcase_add_test(cancels, test_cancel_leaves_no_key);
     tcase_add_test(cancels, test_pthread_cancel_is_deferred);
