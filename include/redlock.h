@@ -96,6 +96,8 @@ typedef struct redlock_error redlock_error;
  * A URI has one of these forms:
  * - `redis://[[user][:password]@]host[:port][/database]`, with an IPv6 host in brackets
  * - `rediss://...`, the same with TLS
+ * - `valkey://...` and `valkeys://...`, other names for those two
+ * - `host:port`, short for `redis://host:port`
  * - `unix://[[user][:password]@]/path[?db=database]`
  *
  * Percent-encode special characters, including commas and spaces, in the user, password and path.

@@ -4,6 +4,8 @@
  *   "redis[s]://"  [user [":" password] "@"]  host [":" port] ["/" database]
  *   "unix://"      [user [":" password] "@"]  "/" path ["?db=" database]
  *
+ * "valkey[s]://" means "redis[s]://", and the scheme may be omitted from host ":" port.
+ *
  * The credentials end at the last "@" before the first "/", so a password may contain an unescaped
  * "@". Error messages never quote the input, because any part of a malformed URI may be a password.
  *
@@ -289,6 +291,13 @@ static bool skip_scheme(const char **text, const char *scheme)
     return true;
 }
 
+/* Recognize host:port without a scheme. A lone word or anything with credentials is more likely to
+ * be part of a URI that was split inside its password. */
+static bool is_bare_address(const char *uri)
+{
+    return strchr(uri, ':') != NULL && strstr(uri, ":/") == NULL && strchr(uri, '@') == NULL;
+}
+
 /* Return a static error message for a URI that does not start with a known scheme. */
 static const char *diagnose_scheme(const char *uri)
 {
@@ -296,7 +305,8 @@ static const char *diagnose_scheme(const char *uri)
         return "the URI starts with whitespace";
     if (uri[0] == '"' || uri[0] == '\'')
         return "the URI starts with a quotation mark";
-    return "the URI must start with redis://, rediss:// or unix://";
+    return "the URI must start with redis://, rediss://, valkey://, valkeys:// or unix://, or "
+           "be host:port";
 }
 
 /* Parse the text after the scheme, which is unix:// if `local` is set. */
@@ -326,14 +336,15 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
     size_t used;
 
     memset(endpoint, 0, sizeof *endpoint);
-    endpoint->tls = skip_scheme(&uri, "rediss://");
+    endpoint->tls = skip_scheme(&uri, "rediss://") || skip_scheme(&uri, "valkeys://");
     if (endpoint->tls && !REDLOCK__HAS_TLS) {
         *reason = "libredlock was built without TLS support";
         return REDLOCK_ERR_UNSUPPORTED;
     }
     if (!endpoint->tls && skip_scheme(&uri, "unix://")) {
         local = true;
-    } else if (!endpoint->tls && !skip_scheme(&uri, "redis://")) {
+    } else if (!endpoint->tls && !skip_scheme(&uri, "redis://") &&
+               !skip_scheme(&uri, "valkey://") && !is_bare_address(uri)) {
         *reason = diagnose_scheme(uri);
         return REDLOCK_ERR_ARGUMENT;
     }

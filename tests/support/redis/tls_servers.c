@@ -115,7 +115,7 @@ void tls_servers_start(int n)
     db = servers_start_with_tls(n, arguments);
     for (int i = 0; i < n; i++) {
         uris[i] = db_tls_uri(db, (unsigned)i + 1);
-        (void)snprintf(uris_by_name[i], sizeof uris_by_name[i], "rediss://localhost%s",
+        (void)snprintf(uris_by_name[i], sizeof uris_by_name[i], "valkeys://localhost%s",
                        strrchr(uris[i], ':'));
     }
 }

@@ -30,7 +30,7 @@ void tls_servers_start(int n);
 void tls_servers_use(int i, const char *certificate, const char *auth_clients);
 
 const char *tls_uri(int i);         /* rediss://127.0.0.1:port */
-const char *tls_uri_by_name(int i); /* rediss://localhost:port */
+const char *tls_uri_by_name(int i); /* valkeys://localhost:port */
 const char *const *tls_uris(void);  /* tls_uri() of every server */
 
 /* Convert a redis:// URI to rediss://. The result uses one of eight rotating static buffers. */

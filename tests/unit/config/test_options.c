@@ -61,6 +61,9 @@ static const struct good {
     bool unix_socket, numeric;
 } good[] = {
     {"redis://h", "h:6379", "h", NULL, NULL, 6379, 0, false, false},
+    {"Valkey://u:pw@h/2", "h:6379/2", "h", "u", "pw", 6379, 2, false, false},
+    {"redis:7000", "redis:7000", "redis", NULL, NULL, 7000, 0, false, false},
+    {"[::1]:7000", "[::1]:7000", "::1", NULL, NULL, 7000, 0, false, true},
     {"redis://h/", "h:6379", "h", NULL, NULL, 6379, 0, false, false},
     {"redis://h/0", "h:6379", "h", NULL, NULL, 6379, 0, false, false},
     {"REDIS://Host.Example:1/15", "host.example:1/15", "host.example", NULL, NULL, 1, 15, false,
@@ -107,7 +110,9 @@ static const struct bad {
     const char *uri, *part;
 } bad[] = {
     {"", "must start with"},
-    {"localhost:6379", "must start with"},
+    {"localhost", "must start with"},
+    {"u:pw@h:1", "must start with"},
+    {"user:password", "port"},
     {"http://h", "must start with"},
     {"redis:/h", "must start with"},
     {"redis://", "no host"},
