@@ -188,6 +188,7 @@ static void *run_dispatcher(void *argument)
 {
     struct redlock__dispatcher *dispatcher = argument;
 
+    redlock__name_thread("redlock-events");
     (void)pthread_mutex_lock(&dispatcher->driver->mutex);
     for (;;) {
         redlock__drain_callbacks_locked(dispatcher);

@@ -409,6 +409,7 @@ static void *run_background(void *argument)
 {
     struct redlock__driver *driver = argument;
 
+    redlock__name_thread("redlock-io");
     (void)pthread_mutex_lock(&driver->mutex);
     while (!driver->stopping) {
         redlock__update_locked(driver);

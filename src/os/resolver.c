@@ -152,8 +152,10 @@ static void *run_lookup(void *argument)
     struct redlock__lookup *lookup = argument;
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     struct addrinfo *found = NULL;
-    int rc = getaddrinfo(lookup->host, lookup->port, &hints, &found);
+    int rc;
 
+    redlock__name_thread("redlock-dns");
+    rc = getaddrinfo(lookup->host, lookup->port, &hints, &found);
     (void)pthread_mutex_lock(&lookup->mutex);
     for (struct addrinfo *a = rc == 0 ? found : NULL; a != NULL; a = a->ai_next)
         add_address(&lookup->addresses, a->ai_addr, a->ai_addrlen);

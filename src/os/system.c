@@ -308,6 +308,17 @@ int redlock__start_thread(pthread_t *thread, bool detached, void *(*run)(void *)
     return rc;
 }
 
+void redlock__name_thread(const char *name)
+{
+#if defined(__APPLE__)
+    (void)pthread_setname_np(name);
+#elif defined(__linux__)
+    (void)pthread_setname_np(pthread_self(), name);
+#else
+    (void)name;
+#endif
+}
+
 bool redlock__set_nonblock_cloexec(int fd)
 {
     int flags = fcntl(fd, F_GETFL);

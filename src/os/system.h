@@ -106,6 +106,8 @@ void redlock__semaphore_wait(struct redlock__semaphore *semaphore);
 
 /* Start a thread with all signals blocked. Return 0 or an errno value. */
 int redlock__start_thread(pthread_t *thread, bool detached, void *(*run)(void *), void *argument);
+/* Name the calling thread for debuggers and ps(1), with at most 15 characters. */
+void redlock__name_thread(const char *name);
 
 /* Make `fd` non-blocking and close-on-exec. Return false on failure. */
 bool redlock__set_nonblock_cloexec(int fd);

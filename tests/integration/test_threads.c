@@ -333,6 +333,19 @@ START_TEST(test_calls_return_while_servers_fail)
 }
 END_TEST
 
+START_TEST(test_threads_have_names)
+{
+    redlock_client *client = connect_client(0);
+    char name[16];
+
+    AWAIT(pthread_getname_np(client->driver.background, name, sizeof name) == 0 &&
+          strcmp(name, "redlock-io") == 0);
+    AWAIT(pthread_getname_np(client->dispatcher.thread, name, sizeof name) == 0 &&
+          strcmp(name, "redlock-events") == 0);
+    redlock_client_free(client);
+}
+END_TEST
+
 /* ---- cancelling --------------------------------------------------------- */
 
 START_TEST(test_cancel_wakes_waiters)
@@ -960,6 +973,7 @@ int main(void)
     tcase_add_test(loops, test_descriptor_is_not_readable_after_processing);
     tcase_add_test(loops, test_replies_received_during_a_stall_are_counted);
     tcase_add_test(loops, test_cancel_wakes_an_external_loop);
+    tcase_add_test(loops, test_threads_have_names);
     suite_add_tcase(suite, loops);
     return test_run_suite(suite);
 }
