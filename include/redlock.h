@@ -195,9 +195,10 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 /**
  * Finish pending releases, deliver the remaining callbacks and free the client.
  *
- * Release or detach every lock first: remaining handles are freed, but their keys stay until they
- * expire. No other thread may be using the client. Do not call this from
- * a callback, or while holding a mutex that a callback takes. No callback runs after it returns.
+ * Release or detach every lock first. Remaining locks are no longer renewed and get no new events.
+ * Their handles are freed, but their keys stay until they expire. No other thread may be using the
+ * client. Do not call this from a callback, or while holding a mutex that a callback takes. No
+ * callback runs after it returns.
  *
  * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
  * timeout (500 ms unless set) for slow nodes.

@@ -199,6 +199,7 @@ void redlock_client_free(redlock_client *client)
         redlock__dispatcher_stop(&client->dispatcher);
         redlock__driver_stop(&client->driver);
     } else {
+        redlock__dispatcher_close(&client->dispatcher);
         finish_releases(client);
         (void)pthread_mutex_lock(&client->driver.mutex);
         client->driver.processing = true;

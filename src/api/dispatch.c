@@ -56,7 +56,7 @@ static void route_event_locked(redlock_lock *lock, redlock_event event)
         if (extras != NULL && extras->notifier.fds[0] >= 0)
             redlock__notifier_raise(&extras->notifier);
     }
-    if (extras != NULL && extras->on_event != NULL) {
+    if (extras != NULL && extras->on_event != NULL && !lock->dispatcher->closing) {
         redlock__push_event(&extras->undelivered, event);
         redlock__queue_callback_locked(lock);
     }
@@ -205,12 +205,20 @@ int redlock__dispatcher_start(struct redlock__dispatcher *dispatcher)
     return redlock__start_thread(&dispatcher->thread, false, run_dispatcher, dispatcher);
 }
 
+void redlock__dispatcher_close(struct redlock__dispatcher *dispatcher)
+{
+    struct redlock__driver *driver = dispatcher->driver;
+    int cancel_state = redlock__enter(driver);
+
+    dispatcher->closing = true;
+    redlock__engine_begin_shutdown(driver->engine, driver->now_ns);
+    (void)pthread_cond_signal(&dispatcher->callback_due);
+    redlock__leave(driver, cancel_state);
+}
+
 void redlock__dispatcher_stop(struct redlock__dispatcher *dispatcher)
 {
-    (void)pthread_mutex_lock(&dispatcher->driver->mutex);
-    dispatcher->closing = true;
-    (void)pthread_cond_signal(&dispatcher->callback_due);
-    (void)pthread_mutex_unlock(&dispatcher->driver->mutex);
+    redlock__dispatcher_close(dispatcher);
     (void)pthread_join(dispatcher->thread, NULL);
 }
 

@@ -20,7 +20,7 @@ struct redlock__dispatcher {
 
     pthread_t thread;
     pthread_cond_t callback_due; /* wakes the thread */
-    bool closing;                /* the thread exits when it has no work left */
+    bool closing;                /* no new events; the thread exits when it is idle */
 };
 
 /* Initialize a dispatcher without starting its thread. `driver` and `log_context` must outlive
@@ -34,6 +34,10 @@ void redlock__dispatcher_destroy(struct redlock__dispatcher *dispatcher);
 
 /* Start the thread that runs the application's callbacks. Return 0 or an errno value. */
 int redlock__dispatcher_start(struct redlock__dispatcher *dispatcher);
+
+/* Stop the renewals and queue no more events or log lines, so that the callbacks come to an end.
+ * Releases still complete. The mutex must not be held. */
+void redlock__dispatcher_close(struct redlock__dispatcher *dispatcher);
 
 /* Stop and join the callback thread, which first finishes the asynchronous releases and queued
  * callbacks. The client's mutex must not be held. */

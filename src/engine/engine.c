@@ -537,6 +537,19 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
     return !redlock__engine_detach_pending(lease);
 }
 
+void redlock__engine_begin_shutdown(struct redlock__engine *engine, int64_t now_ns)
+{
+    struct redlock__lease *lease;
+
+    engine->log.muted_levels = UINT32_MAX;
+    for (uint32_t i = 0; (lease = redlock__lease_table_at(&engine->leases, i)) != NULL; i++) {
+        redlock__lease_start_detach(lease);
+        redlock__lease_table_schedule(&engine->leases, lease);
+    }
+    redlock__engine_handle_deadline(engine, now_ns);
+    run_until_idle(engine, now_ns);
+}
+
 void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__lease *lease,
                                 bool leave_keys, int64_t now_ns)
 {

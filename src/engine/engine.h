@@ -167,6 +167,9 @@ void redlock__engine_write_ticket(const struct redlock__engine *engine,
                                   const struct redlock__lease *lease,
                                   struct redlock__ticket *ticket);
 
+/* Stop renewing every lease, and log nothing more. */
+void redlock__engine_begin_shutdown(struct redlock__engine *engine, int64_t now_ns);
+
 /* Free a lease and let the next local waiter proceed. Unless leave_keys is true, cancel its
  * operation and release its keys in the background. Also runs due timers and processes pending
  * events. */

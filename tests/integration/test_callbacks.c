@@ -454,6 +454,42 @@ START_TEST(test_client_free_delivers_every_closed_event)
 }
 END_TEST
 
+static atomic_int slow_callbacks;
+
+/* Return only after the next renewal has raised another event, or the lock has expired. */
+static void outlast_a_renewal(void *context, redlock_lock *lock, redlock_event event)
+{
+    int64_t deadline_ns = redlock_deadline_ns(lock);
+
+    (void)context;
+    (void)event;
+    atomic_fetch_add(&slow_callbacks, 1);
+    AWAIT(!redlock_is_held(lock) || redlock_deadline_ns(lock) > deadline_ns);
+}
+
+/* Start another operation whenever one ends. */
+static void extend_again(void *context, redlock_lock *lock, redlock_event event)
+{
+    (void)context;
+    (void)event;
+    atomic_fetch_add(&slow_callbacks, 1);
+    if (redlock_start_extend(lock, 0, NULL) == REDLOCK_OK)
+        AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
+}
+
+START_TEST(test_client_free_ends_although_callbacks_never_catch_up)
+{
+    struct lock_request request = _i == 0 ? renewing_request(200) : lock_request(LONG_MS, 0);
+
+    slow_callbacks = 0;
+    request.options.on_event = _i == 0 ? outlast_a_renewal : extend_again;
+    (void)start_acquire(client, "job", &request);
+    AWAIT(atomic_load(&slow_callbacks) > 0);
+    redlock_client_free(client);
+    client = NULL;
+}
+END_TEST
+
 /* ---- an external loop is never blocked ---------------------------------------- */
 
 static void switch_to_external_loop(void)
@@ -605,6 +641,7 @@ int main(void)
     tcase_add_test(tcase, test_callbacks_release_each_others_locks);
     tcase_add_test(tcase, test_a_blocked_log_callback_does_not_stop_renewal);
     tcase_add_loop_test(tcase, test_client_free_delivers_every_closed_event, 0, 2);
+    tcase_add_loop_test(tcase, test_client_free_ends_although_callbacks_never_catch_up, 0, 2);
     tcase_add_test(tcase, test_concurrent_extends_all_return);
     tcase_add_test(tcase, test_detach_races_with_extend_in_a_callback);
     tcase_add_test(tcase, test_stalled_poller_does_not_block_other_locks);
