@@ -182,6 +182,18 @@ if(REDLOCK_HAVE_VERSION_SCRIPT)
     set_target_properties(redlock PROPERTIES LINK_DEPENDS ${symbols})
 endif()
 
+# A name lookup cannot be stopped and may outlive its client, so its code must never be unloaded.
+check_linker_flag(C "-Wl,-z,nodelete" REDLOCK_HAVE_NODELETE)
+if(REDLOCK_HAVE_NODELETE)
+    set(pc_nodelete " -Wl,-z,nodelete")
+    target_link_options(redlock_static INTERFACE "LINKER:-z,nodelete")
+    if(BUILD_SHARED_LIBS)
+        target_link_options(redlock PRIVATE "LINKER:-z,nodelete")
+    else()
+        target_link_options(redlock INTERFACE "LINKER:-z,nodelete")
+    endif()
+endif()
+
 # ---- install --------------------------------------------------------------
 
 if(REDLOCK_INSTALL)

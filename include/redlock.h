@@ -200,6 +200,9 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * client. Do not call this from a callback, or while holding a mutex that a callback takes. No
  * callback runs after it returns.
  *
+ * A name lookup may outlive the client, so dlclose() must not unload the library. It is linked with
+ * `-z nodelete`, which CMake and `pkg-config --static` also give to users of the static library.
+ *
  * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
  * timeout (500 ms unless set) for slow nodes.
  *

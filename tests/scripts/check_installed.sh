@@ -66,6 +66,13 @@ expect_version() { # expect_version COMMAND...: must print the project's version
         $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig" pkg-config --static --cflags --libs redlock)
     expect_version "$work/static/main"
 
+    begin_step "the library stays loaded, for the sake of its name lookups"
+    $cc -shared -fPIC "$root/tests/consumer/main.c" -o "$work/static/plugin.so" \
+        $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig" pkg-config --static --cflags --libs redlock)
+    for file in "$libdir/libredlock.so" "$work/static/plugin.so"; do
+        readelf -d "$file" | grep -q NODELETE || fail "dlclose() can unload $file"
+    done
+
     begin_step "CMake package"
     if ! { cmake -S "$root/tests/consumer" -B "$work/cmake" -G "$generator" -DCMAKE_PREFIX_PATH="$prefix" -DCMAKE_C_COMPILER="$cc" &&
         cmake --build "$work/cmake"; } >"$work/log" 2>&1; then
