@@ -414,6 +414,10 @@ struct redlock_options {
      * PEM file of trusted CAs. The default, NULL, selects the system trust store. Certificates are
      * always verified. A server certificate that is itself in this file is pinned: it needs neither
      * a trusted issuer nor a name that matches the URI. The TLS options require a `rediss://` node.
+     *
+     * New connections use the current `ca_file`, `cert_file` and `key_file`, so give absolute
+     * paths. While the files are incomplete or do not match, the previous ones stay in use. The
+     * system trust store is loaded once.
      */
     const char *ca_file;
 

@@ -9,6 +9,9 @@
  * The server's alert can then be lost to a TCP reset. The stream records the certificate request,
  * so that it can still explain the failure.
  *
+ * Each new stream checks whether the certificate files have changed, and replaces the context if
+ * they all load. Existing streams keep a reference to the previous one.
+ *
  * Renegotiation, compression and session resumption are disabled. Connections are long-lived, and
  * a resumed session would skip certificate verification.
  */
@@ -22,9 +25,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "config/uri.h"
 #include "util/error.h"
+#include "util/hash.h"
+
+#if defined(__APPLE__)
+#define st_ctim st_ctimespec
+#endif
 
 enum {
     MAX_RECORD_SIZE = 16384, /* maximum plaintext bytes per record */
@@ -36,6 +45,7 @@ enum {
 struct redlock__tls {
     SSL_CTX *context;
     const struct redlock__tls_settings *settings;
+    uint64_t version; /* of the files in `context` */
 };
 
 struct redlock__tls_stream {
@@ -46,6 +56,7 @@ struct redlock__tls_stream {
     bool received_ciphertext;
     bool received_plaintext;
     bool certificate_missing; /* the server requested one and the client had no suitable one */
+    bool stale;               /* opened while the changed files did not load */
     bool has_certificate;     /* a client certificate is configured */
     char name[REDLOCK__MAX_HOST_LEN + 1]; /* expected in the server's certificate */
     char text[REDLOCK_TEXT_LEN];
@@ -155,6 +166,10 @@ static void fail_stream(struct redlock__tls_stream *stream)
         (void)snprintf(stream->text, sizeof stream->text, "%.*s", (int)sizeof stream->text - 1,
                        text);
     }
+    if (stream->stale)
+        (void)snprintf(stream->text + strlen(stream->text),
+                       sizeof stream->text - strlen(stream->text),
+                       "; the changed TLS files are unreadable, incomplete or mismatched");
     stream->state = REDLOCK__TLS_FAILED;
 }
 
@@ -234,11 +249,15 @@ static int load_key(SSL_CTX *context, const struct redlock__tls_settings *settin
 }
 
 /* Load the CA certificates and any client certificate and key. */
-static int load_files(struct redlock__tls *tls, redlock_error *error)
+static int load_files(struct redlock__tls *tls, SSL_CTX *previous, redlock_error *error)
 {
     const struct redlock__tls_settings *settings = tls->settings;
-    int rc = load_ca_certificates(tls, settings->ca_file, error);
+    int rc = 0;
 
+    if (previous != NULL && settings->ca_file == NULL) /* The system store is slow to load. */
+        SSL_CTX_set1_cert_store(tls->context, SSL_CTX_get_cert_store(previous));
+    else
+        rc = load_ca_certificates(tls, settings->ca_file, error);
     if (rc != 0 || settings->cert_file == NULL)
         return rc;
     clear_errors();
@@ -324,6 +343,47 @@ static SSL_CTX *new_context(const struct redlock__tls_settings *settings)
     return context;
 }
 
+/* Return a number that changes with the certificate files, or 0 if they cannot be read again
+ * because one is missing or is a pipe. */
+static uint64_t read_version(const struct redlock__tls_settings *settings)
+{
+    const char *files[] = {settings->ca_file, settings->cert_file, settings->key_file};
+    uint64_t version = REDLOCK__HASH_INIT;
+    struct stat status;
+
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        if (files[i] == NULL)
+            continue;
+        if (stat(files[i], &status) != 0 || !S_ISREG(status.st_mode))
+            return 0;
+        version = redlock__hash_add(version, &status.st_ino, sizeof status.st_ino);
+        version = redlock__hash_add(version, &status.st_size, sizeof status.st_size);
+        version = redlock__hash_add(version, &status.st_ctim.tv_sec, sizeof(time_t));
+        version = redlock__hash_add(version, &status.st_ctim.tv_nsec, sizeof(long));
+    }
+    return version;
+}
+
+/* Replace the context with one for the current files. After an error, the previous one stays. */
+static int load_context(struct redlock__tls *tls, redlock_error *error)
+{
+    struct redlock__tls next = {.settings = tls->settings, .version = read_version(tls->settings)};
+    int rc = REDLOCK_ERR_MEMORY;
+
+    clear_errors();
+    next.context = new_context(tls->settings);
+    if (next.context != NULL) {
+        SSL_CTX_set_cert_verify_callback(next.context, verify_certificate, tls);
+        rc = load_files(&next, tls->context, error);
+    }
+    if (rc != 0 && ran_out_of_memory())
+        rc = REDLOCK_ERR_MEMORY;
+    SSL_CTX_free(rc == 0 ? tls->context : next.context);
+    if (rc == 0)
+        *tls = next;
+    return rc;
+}
+
 int redlock__tls_new(const struct redlock__tls_settings *settings, struct redlock__tls **tls,
                      redlock_error *error)
 {
@@ -337,15 +397,8 @@ int redlock__tls_new(const struct redlock__tls_settings *settings, struct redloc
 #endif
     /* Any earlier OpenSSL call, even ERR_clear_error(), would install the exit handler. */
     if (OPENSSL_init_ssl(init_flags, NULL) == 1 && created != NULL) {
-        clear_errors();
-        created->context = new_context(settings);
-    }
-    if (created != NULL && created->context != NULL) {
         created->settings = settings;
-        SSL_CTX_set_cert_verify_callback(created->context, verify_certificate, created);
-        rc = load_files(created, error);
-        if (rc != 0 && ran_out_of_memory())
-            rc = REDLOCK_ERR_MEMORY;
+        rc = load_context(created, error);
     }
     clear_errors();
     if (rc != 0)
@@ -420,9 +473,11 @@ struct redlock__tls_stream *redlock__tls_open(struct redlock__tls *tls, const ch
 {
     struct redlock__tls_stream *stream = calloc(1, sizeof *stream);
     const char *name = tls->settings->server_name != NULL ? tls->settings->server_name : host;
+    uint64_t version = read_version(tls->settings);
 
     if (stream == NULL)
         return NULL;
+    stream->stale = version != tls->version && (version == 0 || load_context(tls, NULL) != 0);
     stream->has_certificate = tls->settings->cert_file != NULL;
     clear_errors();
     if (!create_ssl(stream, tls) || !set_name(stream, name)) {

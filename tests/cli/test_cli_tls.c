@@ -74,6 +74,44 @@ START_TEST(test_certificate_and_name)
 }
 END_TEST
 
+/* Both processes load a certificate that expires after five seconds, and reconnect after that. */
+START_TEST(test_owner_and_standby_outlive_their_certificate)
+{
+    static struct driver standby;
+    const char *ca = tls_file("ca.crt"), *cert = tls_file("now.crt"), *key = tls_file("now.key");
+
+    REQUIRE_TIER(TEST_TIER_FULL);
+    for (int i = 0; i < N; i++)
+        tls_servers_use(i, "server", "yes");
+    tls_files_run(
+        "printf "
+        "'[ca]\\ndefault_ca=a\\n[a]\\ndatabase=index\\nserial=serial\\npolicy=p\\n[p]\\nCN="
+        "supplied\\n' "
+        ">ca.cnf;"
+        ": >index; openssl ca -batch -config ca.cnf -cert ca.crt -keyfile ca.key -md sha256 "
+        "-outdir . -rand_serial -in intruder.csr -out brief.crt "
+        "-enddate $(date -ud '5 sec' +%y%m%d%H%M%SZ); cp brief.crt now.crt; cp intruder.key "
+        "now.key");
+    START(&driver, "run", "--cacert", ca, "--cert", cert, "--key-file", key, "--ttl", "9s", "k",
+          "--", "sh", "-c", "echo owner; until [ -e $0 ]; do sleep 0.1; done", tls_file("finish"));
+    driver_expect(&driver, "owner");
+    START(&standby, "run", "--cacert", ca, "--cert", cert, "--key-file", key, "k", "true");
+    WAIT_UNTIL(servers_count(0, "pttl") > 0);
+    tls_files_run("cp client.crt now.crt; cp client.key now.key;"
+                  "while openssl verify -CAfile ca.crt brief.crt; do sleep 0.1; done");
+    for (int i = 0; i < N; i++)
+        (void)servers_command(i, "CLIENT", "KILL", "TYPE", "normal", NULL);
+    for (int i = 0; i < N; i++) { /* Each node sees a renewal. */
+        long long calls = servers_count(i, "pexpire");
+
+        WAIT_UNTIL(servers_count(i, "pexpire") > calls);
+    }
+    tls_files_run(": >finish");
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    ck_assert_int_eq(driver_wait(&standby), 0);
+}
+END_TEST
+
 /* ---- errors -------------------------------------------------------------- */
 
 START_TEST(test_errors_name_their_cause)
@@ -134,6 +172,7 @@ static Suite *tls_suite(void)
     tcase_add_test(tests, test_certificate_and_name);
     tcase_add_test(tests, test_errors_name_their_cause);
     tcase_add_test(tests, test_system_directory_and_bundle_both_apply);
+    tcase_add_test(tests, test_owner_and_standby_outlive_their_certificate);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -387,6 +387,42 @@ START_TEST(test_client_certificates)
 }
 END_TEST
 
+/* Close the client's connection to node 0, and wait until a new one works. */
+static void reconnect(const redlock_client *client)
+{
+    uint64_t connects = stats_of(client).connects;
+
+    (void)servers_command(0, "CLIENT", "KILL", "TYPE", "normal", NULL);
+    AWAIT(stats_of(client).connects > connects && is_idle_with_nodes(client, 1));
+}
+
+START_TEST(test_new_connections_use_the_current_files)
+{
+    redlock_options options = tls_options();
+    redlock_client *client;
+
+    tls_files_run("cp stranger.crt now.ca; cp intruder.crt now.crt; cp intruder.key now.key");
+    options.ca_file = tls_file("now.ca");
+    options.cert_file = tls_file("now.crt");
+    options.key_file = tls_file("now.key");
+    tls_servers_use(0, "server", "yes");
+    client = new_client(tls_uris(), 1, &options);
+    assert_health_contains(client, "certificate verify failed");
+    tls_files_run("cp client.crt now.crt; cp ca.crt now.ca");
+    AWAIT(strstr(node_health(client, 0).text, "incomplete or mismatched") != NULL);
+    tls_files_run("cp client.key now.key");
+    AWAIT(is_idle_with_nodes(client, 1));
+
+    tls_files_run("cp intruder.crt now.crt");
+    reconnect(client);
+    tls_files_run("head -c 200 client.crt >now.crt");
+    reconnect(client);
+    tls_files_run("cp client.crt now.crt; rm now.key; mkfifo now.key");
+    reconnect(client);
+    redlock_client_free(client);
+}
+END_TEST
+
 static const char *const unused_uri = "rediss://127.0.0.1:1";
 
 /* Assert that creating a client fails with a message that starts with "option file: why". */
@@ -709,6 +745,7 @@ static Suite *tls_suite(void)
     tcase_add_test(refusals, test_pinned_certificate);
     tcase_add_test(refusals, test_server_name_is_verified);
     tcase_add_loop_test(refusals, test_client_certificates, 0, 2);
+    tcase_add_test(refusals, test_new_connections_use_the_current_files);
     suite_add_tcase(suite, refusals);
     tcase_add_checked_fixture(peers, start_five, servers_stop);
     tcase_set_timeout(peers, 60);

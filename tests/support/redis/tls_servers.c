@@ -88,6 +88,16 @@ const char *tls_file(const char *name)
     return paths[i];
 }
 
+void tls_files_run(const char *commands)
+{
+    struct subprocess shell;
+
+    ck_assert_msg(subprocess_run(
+                      &shell, OPENSSL_TIMEOUT_MS,
+                      SUBPROCESS_ARGS("sh", "-ec", "cd $0; eval \"$1\"", directory, commands)) == 0,
+                  "%s: %s", commands, shell.errors);
+}
+
 /* ---- servers ------------------------------------------------------------ */
 
 void tls_servers_use(int i, const char *certificate, const char *auth_clients)

@@ -23,6 +23,8 @@
 void tls_files_make(void);
 /* Return the path of a generated file, such as "ca.crt". The string is valid until exit. */
 const char *tls_file(const char *name);
+/* Run shell commands in the directory of the generated files. */
+void tls_files_run(const char *commands);
 
 /* Start `n` servers, each with a TLS port and the certificate "server". */
 void tls_servers_start(int n);
