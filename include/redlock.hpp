@@ -16,9 +16,11 @@
 #ifndef REDLOCK_HPP
 #define REDLOCK_HPP
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -131,6 +133,13 @@ struct lock_options {
         return *this;
     }
 
+    /** Let redlock_cancel() end the wait. The handle must outlive the lock. */
+    lock_options &cancel(redlock_cancel_handle *handle) noexcept
+    {
+        native.cancel = handle;
+        return *this;
+    }
+
     /** Obtain a fencing token. */
     lock_options &fence(bool enabled = true) noexcept
     {
@@ -185,6 +194,13 @@ class [[nodiscard]] lock
         return redlock_is_held(handle_) != 0;
     }
     bool is_held() const && = delete;
+
+    /** Throw, with the key and the cause, if the lock has expired or been lost. Does not block. */
+    void throw_if_lost() const &
+    {
+        detail::call(redlock_loss, handle_);
+    }
+    void throw_if_lost() const && = delete;
 
     /** Get the time until the deadline, or zero if the lock is not held. */
     milliseconds remaining() const noexcept
@@ -338,6 +354,12 @@ class client
     }
 
   private:
+    friend class mutex;
+
+    explicit client(std::shared_ptr<redlock_client> handle) noexcept : handle_(std::move(handle))
+    {
+    }
+
     /** Store the key's length in `options` and return its bytes. Length 0 requires a C string. */
     static const char *pass_key(std::string_view key, lock_options &options) noexcept
     {
@@ -346,6 +368,94 @@ class client
     }
 
     std::shared_ptr<redlock_client> handle_;
+};
+
+/**
+ * A key that works with std::unique_lock, std::scoped_lock and their timed forms. Threads may share
+ * it. It is not recursive, and it is renewed while it is locked.
+ *
+ * Unlike a local mutex it can be lost, and unlock() cannot report that. Check it during the work:
+ *
+ * @code
+ * redlock::mutex report(client, "report", 30s);
+ * std::unique_lock guard(report);
+ *
+ * for (auto &chunk : chunks) {
+ *     report.current().throw_if_lost();
+ *     write(chunk);
+ * }
+ * @endcode
+ */
+class mutex
+{
+  public:
+    /** Name a key without locking it. The `wait` and `renew` options are ignored. */
+    mutex(const client &nodes, std::string key, milliseconds ttl, lock_options options = {})
+        : client_(nodes.handle_), key_(std::move(key)), ttl_(ttl), options_(options.renew())
+    {
+    }
+
+    /** Wait for the lock, also through an outage. Throws after a cancellation or an error. */
+    void lock()
+    {
+        std::unique_lock local(local_);
+
+        current_ = client_.acquire(key_, ttl_, options_.wait(forever));
+        local.release();
+    }
+
+    /** Make one attempt. Return false if another owner holds the lock. An outage throws. */
+    [[nodiscard]] bool try_lock()
+    {
+        return try_lock_for(milliseconds::zero());
+    }
+
+    /** Like try_lock(), but keep trying for `time`, or for at most REDLOCK_MAX_WAIT_MS. */
+    template <typename Rep, typename Period>
+    [[nodiscard]] bool try_lock_for(std::chrono::duration<Rep, Period> time)
+    {
+        using namespace std::chrono;
+        auto wait = std::clamp<duration<double>>(time, 0ms, milliseconds(REDLOCK_MAX_WAIT_MS));
+        auto end = steady_clock::now() + ceil<milliseconds>(wait);
+        std::unique_lock local(local_, std::try_to_lock);
+
+        if (!local && !local.try_lock_until(end))
+            return false;
+        options_.wait(ceil<milliseconds>(end - steady_clock::now()));
+        current_ = client_.try_acquire(key_, ttl_, options_);
+        if (!current_)
+            return false;
+        local.release();
+        return true;
+    }
+
+    /** Like try_lock(), but keep trying until `time`. */
+    template <typename Clock, typename Duration>
+    [[nodiscard]] bool try_lock_until(std::chrono::time_point<Clock, Duration> time)
+    {
+        return try_lock_for(time - Clock::now());
+    }
+
+    /** Release the lock and ignore the result. */
+    void unlock() noexcept
+    {
+        current_ = redlock::lock();
+        local_.unlock();
+    }
+
+    /** Get the lock, to check it or read its fencing token. Only its thread may call this. */
+    const redlock::lock &current() const noexcept
+    {
+        return current_;
+    }
+
+  private:
+    client client_;
+    std::string key_;
+    milliseconds ttl_;
+    std::timed_mutex local_; /* guards the fields below, even after the lock is lost */
+    lock_options options_;
+    redlock::lock current_;
 };
 
 } // namespace redlock

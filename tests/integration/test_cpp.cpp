@@ -110,6 +110,44 @@ START_TEST(test_one_of_several_locks_can_be_handed_over)
 }
 END_TEST
 
+START_TEST(test_mutex_works_with_the_standard_guards)
+{
+    auto client = make_client();
+    redlock::mutex a(make_client(), "a", 10min), b(client, "b", 10min), rival(client, "a", 10min);
+
+    {
+        std::scoped_lock both(a, b);
+
+        ck_assert_int_eq(servers_with_key("a") + servers_with_key("b"), 2);
+        ck_assert(!std::unique_lock(rival, std::try_to_lock));
+        ck_assert(!std::unique_lock(rival, 1ms));
+        ck_assert(!std::unique_lock(rival, std::chrono::system_clock::now() - 1h));
+    }
+    ck_assert_int_eq(servers_with_key("a") + servers_with_key("b"), 0);
+    ck_assert(std::unique_lock(rival, std::chrono::hours::max()).owns_lock());
+}
+END_TEST
+
+START_TEST(test_mutex_reports_a_loss_and_a_cancellation)
+{
+    redlock_cancel_handle *cancel;
+
+    ck_assert_int_eq(redlock_cancel_new(&cancel), REDLOCK_OK);
+    redlock::mutex mutex(make_client(), "a", 10min, redlock::lock_options().cancel(cancel));
+    std::unique_lock guard(mutex);
+
+    mutex.current().throw_if_lost();
+    servers_command(0, "SET", "a", "other", nullptr);
+    ck_assert_int_eq(redlock_extend(mutex.current().native_handle(), 0, nullptr), REDLOCK_LOST);
+    ck_assert_int_eq(catch_code([&] { mutex.current().throw_if_lost(); }), REDLOCK_LOST);
+    guard.unlock();
+    redlock_cancel(cancel);
+    for (int i = 0; i < 2; i++) /* A failure leaves the mutex unlocked. */
+        ck_assert_int_eq(catch_code([&] { guard.lock(); }), REDLOCK_CANCELLED);
+    redlock_cancel_free(cancel);
+}
+END_TEST
+
 int main()
 {
     Suite *suite = suite_create("C++");
@@ -119,6 +157,8 @@ int main()
     tcase_add_test(tcase, test_lock_outlives_its_client_and_is_released_once);
     tcase_add_test(tcase, test_only_contention_does_not_throw);
     tcase_add_test(tcase, test_one_of_several_locks_can_be_handed_over);
+    tcase_add_test(tcase, test_mutex_works_with_the_standard_guards);
+    tcase_add_test(tcase, test_mutex_reports_a_loss_and_a_cancellation);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
