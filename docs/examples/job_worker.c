@@ -18,11 +18,12 @@ enum {
 
 static void log_events(redlock_lock *lock)
 {
+    redlock_error error = REDLOCK_ERROR_INIT;
     redlock_event event;
 
     while ((event = redlock_next_event(lock)) != REDLOCK_EVENT_NONE)
-        if (event == REDLOCK_EVENT_LOST)
-            puts("lock lost");
+        if (event == REDLOCK_EVENT_LOST && redlock_loss(lock, &error) != REDLOCK_OK)
+            printf("lock lost: %s\n", error.message);
 }
 
 /* Process jobs until the queue is closed or the lock is lost. Return the exit status. */

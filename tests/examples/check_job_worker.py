@@ -18,7 +18,7 @@ def test(sandbox):
 
     for node in nodes:
         node.command("SET", "worker", "another owner")
-    expect("notices the loss while idle", worker.read_line() in ("lock lost", "stopping"), True)
+    expect("notices the loss while idle", worker.read_line().startswith(("lock lost: ", "stopping")), True)
     worker.send("second")
     status, lines = worker.finish()
     expect("stops", [line for line in lines if line.startswith("processed")], [])
