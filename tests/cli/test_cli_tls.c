@@ -95,8 +95,9 @@ START_TEST(test_owner_and_standby_outlive_their_certificate)
     START(&driver, "run", "--cacert", ca, "--cert", cert, "--key-file", key, "--ttl", "9s", "k",
           "--", "sh", "-c", "echo owner; until [ -e $0 ]; do sleep 0.1; done", tls_file("finish"));
     driver_expect(&driver, "owner");
-    START(&standby, "run", "--cacert", ca, "--cert", cert, "--key-file", key, "k", "true");
-    WAIT_UNTIL(servers_count(0, "pttl") > 0);
+    START(&standby, "run", "--verbose", "--cacert", ca, "--cert", cert, "--key-file", key, "k",
+          "true");
+    driver_expect(&standby, "waiting for 'k'");
     tls_files_run("cp client.crt now.crt; cp client.key now.key;"
                   "while openssl verify -CAfile ca.crt brief.crt; do sleep 0.1; done");
     for (int i = 0; i < N; i++)
@@ -108,7 +109,7 @@ START_TEST(test_owner_and_standby_outlive_their_certificate)
     }
     tls_files_run(": >finish");
     ck_assert_int_eq(driver_wait(&driver), 0);
-    ck_assert_int_eq(driver_wait(&standby), 0);
+    ck_assert_msg(driver_wait(&standby) == 0, "%s", standby.err.bytes);
 }
 END_TEST
 
