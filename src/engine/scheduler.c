@@ -232,7 +232,7 @@ uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *schedu
 }
 
 /* Open an extend round and queue it on the connected nodes, except where the key may come from a
- * snapshot. If the rest cannot form a quorum, the round fails unsent. */
+ * snapshot. If the rest cannot form a quorum, the round fails, and only checks restarted nodes. */
 static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                          int64_t now_ns)
 {
@@ -252,7 +252,7 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     ready = redlock__conn_set_ready(scheduler->conns) & ~lease->claim->distrusted;
     if (!redlock__monitor_has_quorum(scheduler->monitor, ready & lease->round.counted))
-        ready = 0;
+        ready &= lease->counted & lease->renewal.restoring;
     sent = send_extend(scheduler, lease->claim, lease->round_no, ready, lease->renewal.round_ttl_ms,
                        now_ns);
     if (sent != 0)

@@ -929,8 +929,10 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns)
 {
     /* The lock was exclusive until its release, although a shielded node has lost the key. */
-    bool shielded_release = vote->command == REDLOCK__CMD_RELEASE &&
-                            vote->vote == REDLOCK_VOTE_FREE && (vote->nodes & lease->shielded) != 0;
+    bool shielded_release =
+        vote->command == REDLOCK__CMD_RELEASE && vote->vote == REDLOCK_VOTE_FREE &&
+        (vote->nodes & lease->shielded) != 0 &&
+        lease->nodes[redlock__first_node(vote->nodes)].expiry_ns > lease->round.start_ns;
 
     if (vote->vote == REDLOCK_VOTE_OURS)
         finish_restore(lease, vote->nodes);

@@ -188,20 +188,21 @@ static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, bo
             redlock__lease_handle_restart(lease, node, quarantined, random, now_ns);
         else
             redlock__lease_handle_data_loss(lease, node, random, now_ns);
-        if (new_run)
-            redlock__lease_restore(lease, lease->counted & redlock__node_bit(node));
         redlock__lease_table_schedule(monitor->leases, lease);
     }
 }
 
-/* Make every renewing lease that does not count `nodes` restore its key there. */
-static void restore_keys(struct redlock__monitor *monitor, uint32_t nodes)
+/* Make every renewing lease check its key on the `restarted` nodes that it counts, and restore it
+ * on the `new_voters` that it does not count. */
+static void restore_keys(struct redlock__monitor *monitor, uint32_t restarted, uint32_t new_voters)
 {
     struct redlock__lease *lease;
 
-    for (uint32_t k = 0;
-         nodes != 0 && (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
-        redlock__lease_restore(lease, nodes & ~(lease->counted | lease->awaited));
+    if ((restarted | new_voters) == 0)
+        return;
+    for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
+        redlock__lease_restore(lease, (restarted & lease->counted) |
+                                          (new_voters & ~(lease->counted | lease->awaited)));
         redlock__lease_table_schedule(monitor->leases, lease);
     }
 }
@@ -408,7 +409,7 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
     redlock__alarm_schedule(monitor->alarm, monitor->next_update_ns);
     monitor->misconfigured = is_list_wrong(monitor, unsuitable);
     withdraw_votes(monitor, (unsuitable & ~replicas) | lost_durability, now_ns);
-    restore_keys(monitor, eligible & ready & ~monitor->voters);
+    restore_keys(monitor, 0, eligible & ready & ~monitor->voters);
     if ((eligible & ~monitor->eligible) != 0 || (fenced & ~monitor->fenced) != 0)
         redlock__lease_table_schedule_waiting(monitor->leases);
     monitor->eligible = eligible;
@@ -429,6 +430,8 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
 
     if (redlock__member_handle_handshake(member, &monitor->membership, info, now_ns))
         handle_data_loss(monitor, node, new_run, now_ns);
+    if (new_run) /* Even a server with durable settings may have lost its disk. */
+        restore_keys(monitor, redlock__node_bit(node), 0);
     /* The replies may have waited in the network or in the socket of a paused process. */
     monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->conns->slots[node]);
     if (info->known[REDLOCK__INFO_CLOCK])

@@ -1,0 +1,365 @@
+/*
+ * Keeping a lock through restarts and failovers ("Restarts while a lock is held" in
+ * docs/safety.md).
+ */
+#include "lock/validity.h"
+#include "scenario.h"
+
+enum {
+    TTL_MS = 30000, /* the first regular renewal is due after 10 s */
+    QUARANTINE_MS = 31400,
+    RECONNECT_MS = 300,
+    SAMPLE_MS = 1100,
+    RESTORE_MS = 1500
+};
+
+static struct sim *create_nodes(uint32_t n, bool strict)
+{
+    struct sim_config config = sim_defaults(n, 2, scenario_seed(1));
+
+    return strict ? scenario_initialized(config, TTL_MS, false) : scenario_with(&config);
+}
+
+static struct sim_lock *hold_renewed(struct sim *sim)
+{
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim_run(sim, SIM_S);
+    return lock;
+}
+
+/* Restart a node, and give the owner time to reconnect and check it. */
+static void restart(struct sim *sim, uint32_t node, bool keep_data)
+{
+    sim_restart_server(sim, node, keep_data);
+    sim_run(sim, RECONNECT_MS * SIM_MS);
+}
+
+/* Assert that a lock has been lost for `reason`, release it and end the simulation. */
+static void end_with_loss(struct sim *sim, struct sim_lock *lock, int reason)
+{
+    ck_assert_uint_eq(lock->lost, 1);
+    ck_assert_int_eq(sim_release_now(sim, lock), reason);
+    sim_run(sim, 5 * SIM_MS);
+    scenario_end(sim);
+}
+
+/* Stop checking that keys exist, because the test removes them without a quarantine. */
+static void allow_key_loss(struct sim *sim)
+{
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
+}
+
+/* ---- checking and restoring keys ---------------------------------------- */
+
+START_TEST(test_lock_survives_a_rolling_restart)
+{
+    bool strict = (_i & 1) != 0, keep_data = (_i & 2) != 0;
+    uint32_t n = (_i & 4) != 0 ? 5 : 3;
+    struct sim *sim = create_nodes(n, strict);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    for (uint32_t i = 0; i < 2 * n; i++) {
+        restart(sim, i % n, keep_data);
+        ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_BUSY);
+        sim_run(sim, ((strict ? QUARANTINE_MS : 0) + RESTORE_MS) * SIM_MS);
+        ck_assert_uint_eq(redlock__count_nodes(lock->lease->counted), n);
+    }
+    ck_assert_uint_eq(lock->failing, 0);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_lock_survives_restarts_of_its_only_node)
+{
+    struct sim *sim = create_nodes(1, _i == 1);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    for (int i = 0; i < 3; i++)
+        restart(sim, 0, true);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, lock));
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_check_extends_a_key_with_an_older_expiry)
+{
+    struct sim *sim = create_nodes(1, _i == 1);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    sim_restart_server(sim, 0, true);
+    sim_server_set(&sim->servers[0], "k", sim_lock_value(lock), 1000, sim->now_ns);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_gt(sim_pttl(sim, 0, "k"), TTL_MS - 2000);
+    ck_assert(sim_held(sim, lock));
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_missing_key_ends_the_lock_in_standard_mode)
+{
+    struct sim_config config = sim_defaults(3, 1, scenario_seed(1));
+    struct sim *sim = sim_new(&config);
+    struct sim_lock *lock;
+
+    sim->servers[0].durable = _i == 2; /* It loses its disk. */
+    scenario_connect(sim);
+    allow_key_loss(sim);
+    sim_stop_server(sim, 2);
+    lock = hold_renewed(sim);
+    if (_i == 1) /* No extend can succeed, but the restarted node must still be checked. */
+        sim_stop_server(sim, 1);
+    restart(sim, 0, false);
+    ck_assert(!sim_held(sim, lock));
+    sim_heal(sim);
+    sim_run(sim, RESTORE_MS * SIM_MS);
+    end_with_loss(sim, lock, REDLOCK_LOST);
+}
+END_TEST
+
+/* Demote the only node, and wait until the owner has noticed. */
+static void demote(struct sim *sim)
+{
+    sim->servers[0].replica = true;
+    sim_run(sim, SAMPLE_MS * SIM_MS);
+}
+
+START_TEST(test_lock_follows_a_demoted_primary_to_its_successor)
+{
+    bool strict = (_i & 1) != 0, has_key = (_i & 2) != 0;
+    struct sim *sim = create_nodes(1, strict);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    demote(sim);
+    ck_assert(sim_held(sim, lock));
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
+    if (!strict)
+        allow_key_loss(sim);
+    sim->servers[0].replica = false; /* A proxy now leads to the new primary. */
+    sim_restart_server(sim, 0, has_key);
+    sim_server_promote(&sim->servers[0]);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    if (!has_key) {
+        end_with_loss(sim, lock, strict ? REDLOCK_EXPIRED : REDLOCK_LOST);
+        return;
+    }
+    ck_assert(sim_held(sim, lock));
+    scenario_end(sim);
+}
+END_TEST
+
+/* Negative control: no client can tell that a server which still answers has been superseded. */
+START_TEST(test_old_primary_that_keeps_its_connections_allows_two_owners)
+{
+    struct sim *sim = create_nodes(1, _i == 1);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    sim_replace_server(sim, 0);
+    sim_server_copy_keys(&sim->servers[0], &sim->old_server); /* The replica misses nothing. */
+    sim_server_promote(&sim->servers[0]);
+    sim->clients[1].lists_old_server = false;
+    sim_start_client(sim, 1);
+    sim_run(sim, QUARANTINE_MS * SIM_MS);
+    ck_assert_ptr_null(sim_violation(sim));
+    ck_assert_int_eq(sim_lock_now(sim, 1, "k", TTL_MS)->result, REDLOCK_OK);
+    ck_assert(sim_held(sim, lock));
+    ck_assert_uint_gt(sim_violations(sim, SIM_CHECK_EXCLUSIVE), 0);
+    sim_free(sim);
+}
+END_TEST
+
+START_TEST(test_prompt_renewals_are_rate_limited)
+{
+    struct sim *sim = create_nodes(3, false);
+    struct sim_lock *lock = hold_renewed(sim);
+    uint64_t before = sim_count(sim, 1, SIM_EXTEND);
+
+    /* The check is sent at once, but the extend that lets the new key count has to wait. */
+    sim_restart_server(sim, 0, false);
+    while (sim_count(sim, 1, SIM_EXTEND) == before)
+        ck_assert(sim_step(sim, 2 * SIM_S));
+    sim_run(sim, 90 * SIM_MS);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x7);
+    ck_assert_uint_eq(sim_count(sim, 1, SIM_EXTEND), before + 1);
+    sim_run(sim, 20 * SIM_MS);
+    ck_assert_uint_eq(lock->lease->counted, 0x7);
+
+    /* A node that keeps losing the key gets no further prompt rounds. */
+    sim_restart_server(sim, 0, false);
+    for (int i = 0; i < 300; i++) {
+        sim_run(sim, 10 * SIM_MS);
+        sim_delete_key(sim, 0, "k");
+    }
+    ck_assert_uint_eq(sim_count(sim, 1, SIM_EXTEND), before + 4);
+    scenario_end(sim);
+}
+END_TEST
+
+/* ---- locks that are not checked ----------------------------------------- */
+
+START_TEST(test_restart_withdraws_the_vote_of_a_lock_that_cannot_check_it)
+{
+    bool strict = (_i & 1) != 0, imported = (_i & 2) != 0;
+    struct sim *sim = create_nodes(1, strict);
+    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
+
+    if (imported) {
+        struct redlock__ticket ticket = sim_detach(sim, lock);
+        struct redlock__lease_config config = sim_lock_config(TTL_MS);
+
+        config.renew = true;
+        lock = sim_import_with(sim, 1, "k", &ticket, &config);
+        ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    }
+    restart(sim, 0, true);
+    ck_assert_uint_eq(lock->lease->counted, 0);
+    ck_assert_int_eq(sim_held(sim, lock), strict);
+    sim_run(sim, TTL_MS * SIM_MS);
+    end_with_loss(sim, lock, strict ? REDLOCK_EXPIRED : REDLOCK_LOST);
+}
+END_TEST
+
+START_TEST(test_restart_does_not_make_an_unanswered_set_count)
+{
+    struct sim *sim = create_nodes(3, _i == 1);
+    struct sim_lock *lock;
+
+    sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_DROP_REPLY);
+    lock = scenario_hold_renewed(sim, 0, TTL_MS);
+    restart(sim, 0, true);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    ck_assert_uint_eq(lock->lease->counted | lock->lease->shielded, 0x6);
+    scenario_end(sim);
+}
+END_TEST
+
+/* ---- the shield --------------------------------------------------------- */
+
+/* Return a lock that lasts only because nodes 0 and 1 of three are quarantined. */
+static struct sim_lock *hold_shielded(struct sim *sim)
+{
+    struct sim_lock *lock = hold_renewed(sim);
+
+    sim_restart_server(sim, 0, false);
+    sim_restart_server(sim, 1, false);
+    sim_run(sim, RESTORE_MS * SIM_MS);
+    ck_assert_uint_eq(lock->lease->counted, 0x4);
+    ck_assert(sim_held(sim, lock));
+    return lock;
+}
+
+START_TEST(test_shielded_lock_ends_at_its_deadline)
+{
+    struct sim *sim = create_nodes(3, true);
+    struct sim_lock *lock = hold_shielded(sim);
+    int64_t deadline_ns = lock->deadline_ns;
+
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
+    restart(sim, 0, false);
+    sim_run(sim, sim_instant(&sim->clients[0], deadline_ns) - sim->now_ns - 5 * SIM_MS);
+    ck_assert_int_ne(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+    ck_assert(sim_held(sim, lock));
+    sim_run(sim, 5 * SIM_MS);
+    end_with_loss(sim, lock, REDLOCK_EXPIRED);
+}
+END_TEST
+
+START_TEST(test_shielded_lock_is_released_successfully)
+{
+    struct sim *sim = create_nodes(3, true);
+
+    ck_assert_int_eq(sim_release_now(sim, hold_shielded(sim)), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_expired_shield_does_not_confirm_a_release)
+{
+    struct sim *sim = create_nodes(3, true);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    sim_restart_server(sim, 0, false);
+    sim_run(sim, TTL_MS * SIM_MS);
+    allow_key_loss(sim);
+    sim_delete_key(sim, 1, "k");
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
+    sim_run(sim, 5 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_other_evidence_ends_a_shielded_vote)
+{
+    struct sim *sim = create_nodes(1, true);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    sim_restart_server(sim, 0, false);
+    if (_i == 0)
+        sim_set_other_owner(sim, 0, "k", TTL_MS);
+    sim_run(sim, RECONNECT_MS * SIM_MS);
+    ck_assert_int_eq(sim_held(sim, lock), _i != 0);
+    if (_i == 1)
+        sim_server_flush(&sim->servers[0]);
+    if (_i == 2)
+        sim_server_promote(&sim->servers[0]);
+    sim_run(sim, SAMPLE_MS * SIM_MS);
+    end_with_loss(sim, lock, REDLOCK_LOST);
+}
+END_TEST
+
+START_TEST(test_loss_without_a_new_run_is_not_shielded)
+{
+    struct sim *sim = create_nodes(1, true);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    allow_key_loss(sim);
+    if (_i == 0)
+        sim_server_flush(&sim->servers[0]);
+    else
+        sim_server_promote(&sim->servers[0]);
+    sim_run(sim, SAMPLE_MS * SIM_MS);
+    end_with_loss(sim, lock, REDLOCK_LOST);
+}
+END_TEST
+
+START_TEST(test_durable_node_without_the_key_is_not_shielded)
+{
+    struct sim *sim = scenario_initialized(sim_defaults(1, 1, scenario_seed(1)), TTL_MS, true);
+    struct sim_lock *lock = hold_renewed(sim);
+
+    allow_key_loss(sim);
+    /* With weaker settings, the owner replaces a marker that another client might keep. */
+    sim->servers[0].skips_fsync = _i == 1;
+    sim_delete_key(sim, 0, "k");
+    restart(sim, 0, true);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_LOST);
+    end_with_loss(sim, lock, REDLOCK_LOST);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("restarts");
+    TCase *t = scenario_case(suite, "restarts", 120);
+
+    tcase_add_loop_test(t, test_lock_survives_a_rolling_restart, 0, 8);
+    tcase_add_loop_test(t, test_lock_survives_restarts_of_its_only_node, 0, 2);
+    tcase_add_loop_test(t, test_check_extends_a_key_with_an_older_expiry, 0, 2);
+    tcase_add_loop_test(t, test_missing_key_ends_the_lock_in_standard_mode, 0, 3);
+    tcase_add_loop_test(t, test_lock_follows_a_demoted_primary_to_its_successor, 0, 4);
+    tcase_add_loop_test(t, test_old_primary_that_keeps_its_connections_allows_two_owners, 0, 2);
+    tcase_add_test(t, test_prompt_renewals_are_rate_limited);
+    tcase_add_loop_test(t, test_restart_withdraws_the_vote_of_a_lock_that_cannot_check_it, 0, 4);
+    tcase_add_loop_test(t, test_restart_does_not_make_an_unanswered_set_count, 0, 2);
+    tcase_add_test(t, test_shielded_lock_ends_at_its_deadline);
+    tcase_add_test(t, test_shielded_lock_is_released_successfully);
+    tcase_add_test(t, test_expired_shield_does_not_confirm_a_release);
+    tcase_add_loop_test(t, test_other_evidence_ends_a_shielded_vote, 0, 3);
+    tcase_add_loop_test(t, test_loss_without_a_new_run_is_not_shielded, 0, 2);
+    tcase_add_loop_test(t, test_durable_node_without_the_key_is_not_shielded, 0, 2);
+    return scenario_main(suite);
+}
