@@ -970,6 +970,8 @@ static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t re
     remove_from_counted_set(lease, removed, cause, now_ns);
     if (redlock__round_vote(&lease->round, bit, REDLOCK_VOTE_DOWN))
         finish_round(lease, random, now_ns);
+    else if (lease->state == REDLOCK__LEASE_RENEWING) /* The node may still reply. */
+        (void)redlock__round_exclude(&lease->round, removed);
 }
 
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,

@@ -311,6 +311,28 @@ START_TEST(test_other_evidence_ends_a_shielded_vote)
 }
 END_TEST
 
+START_TEST(test_withdrawn_node_does_not_confirm_an_open_extend)
+{
+    struct sim *sim = create_nodes(3, true);
+    struct sim_lock *lock = hold_renewed(sim);
+    uint64_t samples;
+
+    /* The sample that reveals a promotion is answered just before an extend that finds the key. */
+    sim_server_promote(&sim->servers[1]);
+    sim_delay(sim, 0, 1, SIM_DOWN);
+    samples = sim_count(sim, 1, SIM_INFO_REPLICATION);
+    sim_pause_client(sim, 1);
+    while (sim_count(sim, 1, SIM_INFO_REPLICATION) == samples)
+        ck_assert(sim_step(sim, 5 * SIM_S));
+    sim_delay(sim, 0, 0, SIM_DOWN);
+    ck_assert_int_eq(sim_extend(sim, lock, 0), 0);
+    sim_run(sim, 5 * SIM_MS);
+    sim_deliver(sim, 0, 1);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_NO_QUORUM);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_loss_without_a_new_run_is_not_shielded)
 {
     struct sim *sim = create_nodes(1, true);
@@ -359,6 +381,7 @@ int main(void)
     tcase_add_test(t, test_shielded_lock_is_released_successfully);
     tcase_add_test(t, test_expired_shield_does_not_confirm_a_release);
     tcase_add_loop_test(t, test_other_evidence_ends_a_shielded_vote, 0, 3);
+    tcase_add_test(t, test_withdrawn_node_does_not_confirm_an_open_extend);
     tcase_add_loop_test(t, test_loss_without_a_new_run_is_not_shielded, 0, 2);
     tcase_add_loop_test(t, test_durable_node_without_the_key_is_not_shielded, 0, 2);
     return scenario_main(suite);
