@@ -36,13 +36,16 @@ static uint64_t assert_violation(uint32_t check, struct swarm_control control)
 
 /* ---- broken library rules ----------------------------------------------- */
 
-static enum {
+static enum defect {
     NO_DEFECT,
     FORGETS_REPORTED_DEADLINE,
     IMPORTS_RESTORED_KEYS,
     IGNORES_LATE_GRANTS,
     NEVER_RESTORES_FENCING,
     IGNORES_MAXIMUM_HOLD,
+    SHIELDS_IN_STANDARD_MODE,
+    SHIELDS_AFTER_A_FLUSH,
+    SKIPS_THE_CHECK,
     IGNORES_PROMOTIONS
 } defect;
 
@@ -51,6 +54,10 @@ typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
                               const struct redlock__lease *lease);
 typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim, uint32_t young,
                         int64_t grant_timeout_ns, int64_t now_ns);
+typedef void restart_fn(struct redlock__lease *lease, uint32_t node, bool quarantined,
+                        uint64_t *random, int64_t now_ns);
+typedef void loss_fn(struct redlock__lease *lease, uint32_t node, uint64_t *random, int64_t now_ns);
+typedef void restore_fn(struct redlock__lease *lease, uint32_t nodes);
 typedef void recovery_fn(struct redlock__recovery *recovery, int64_t now_ns);
 typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
                         const char *promotion);
@@ -58,6 +65,9 @@ typedef bool current_fn(const struct redlock__marker *marker, const char *run_id
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
 attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_attempt;
+restart_fn __real_redlock__lease_handle_restart, __wrap_redlock__lease_handle_restart;
+loss_fn __real_redlock__lease_handle_data_loss, __wrap_redlock__lease_handle_data_loss;
+restore_fn __real_redlock__lease_restore, __wrap_redlock__lease_restore;
 recovery_fn __real_redlock__recovery_advance, __wrap_redlock__recovery_advance;
 current_fn __real_redlock__marker_is_current, __wrap_redlock__marker_is_current;
 
@@ -85,6 +95,28 @@ void __wrap_redlock__lease_begin_attempt(struct redlock__lease *lease, struct re
     if (defect == IGNORES_MAXIMUM_HOLD)
         lease->max_hold_ms = 0;
     __real_redlock__lease_begin_attempt(lease, claim, young, grant_timeout_ns, now_ns);
+}
+
+void __wrap_redlock__lease_handle_restart(struct redlock__lease *lease, uint32_t node,
+                                          bool quarantined, uint64_t *random, int64_t now_ns)
+{
+    __real_redlock__lease_handle_restart(
+        lease, node, quarantined || defect == SHIELDS_IN_STANDARD_MODE, random, now_ns);
+}
+
+void __wrap_redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node,
+                                            uint64_t *random, int64_t now_ns)
+{
+    if (defect == SHIELDS_AFTER_A_FLUSH)
+        __real_redlock__lease_handle_restart(lease, node, true, random, now_ns);
+    else
+        __real_redlock__lease_handle_data_loss(lease, node, random, now_ns);
+}
+
+void __wrap_redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes)
+{
+    if (defect != SKIPS_THE_CHECK)
+        __real_redlock__lease_restore(lease, nodes);
 }
 
 void __wrap_redlock__recovery_advance(struct redlock__recovery *recovery, int64_t now_ns)
@@ -147,6 +179,31 @@ START_TEST(test_finds_a_second_owner_after_an_ignored_promotion)
 
     defect = IGNORES_PROMOTIONS;
     ck_assert_uint_le(assert_violation(SIM_CHECK_EXCLUSIVE, control), DEFAULT_SEEDS);
+}
+END_TEST
+
+static const struct {
+    enum defect defect;
+    uint32_t check;
+    struct swarm_control control;
+} restart_defects[] = {
+    {SHIELDS_IN_STANDARD_MODE,
+     SIM_CHECK_VALIDITY,
+     {.mode = SWARM_STANDARD, .faults = 1 << SWARM_EMPTY_RESTART}},
+    {SHIELDS_AFTER_A_FLUSH, SIM_CHECK_VALIDITY, {.mode = SWARM_STRICT, .faults = 1 << SWARM_FLUSH}},
+    {SKIPS_THE_CHECK,
+     SIM_CHECK_VALIDITY,
+     {.mode = SWARM_STANDARD, .faults = 1 << SWARM_EMPTY_RESTART}},
+    {SKIPS_THE_CHECK, SIM_CHECK_ROLLING, {0}},
+    {NO_DEFECT,
+     SIM_CHECK_VALIDITY,
+     {.mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART, .trust_restarts = true}},
+};
+
+START_TEST(test_finds_a_mishandled_restart)
+{
+    defect = restart_defects[_i].defect;
+    assert_violation(restart_defects[_i].check, restart_defects[_i].control);
 }
 END_TEST
 
@@ -280,6 +337,8 @@ int main(void)
     tcase_add_test(t, test_finds_a_client_that_never_recovers);
     tcase_add_test(t, test_finds_a_lock_beyond_its_maximum_hold);
     tcase_add_test(t, test_finds_a_second_owner_after_an_ignored_promotion);
+    tcase_add_loop_test(scenario_case(suite, "restarts", 600), test_finds_a_mishandled_restart, 0,
+                        (int)(sizeof restart_defects / sizeof restart_defects[0]));
     tcase_add_test(t, test_finds_a_vote_during_the_quarantine);
     tcase_add_loop_test(t, test_finds_a_second_owner_after_unprotected_data_loss, 0,
                         (int)(sizeof unprotected / sizeof unprotected[0]));

@@ -9,10 +9,12 @@
 #include <string.h>
 
 #include "lock/validity.h"
+#include "proto/marker.h"
 #include "sim.h"
 
 enum {
-    SLACK_MS = 2
+    SLACK_MS = 2,
+    QUARANTINE_MARGIN_MS = 1000
 };
 
 const char *sim_check_name(uint32_t check)
@@ -21,7 +23,7 @@ const char *sim_check_name(uint32_t check)
         "mutual-exclusion", "validity",          "cleanup",       "blocking-bounds",
         "events",           "loss-notification", "safe-commands", "no-busy-loop",
         "continuity",       "no-early-delete",   "fencing-order", "extend-availability",
-        "recovery",         "quarantine",        "ttl-limits"};
+        "recovery",         "quarantine",        "ttl-limits",    "rolling-restart"};
     return names[__builtin_ctz(check)];
 }
 
@@ -60,6 +62,32 @@ const char *sim_violation(const struct sim *sim)
     return sim->first_violation[0] != '\0' ? sim->first_violation : NULL;
 }
 
+/* Return true if a server stopped at most one TTL before `at_ns`, so that every client reads its
+ * marker again, and the marker keeps every strict client from counting it at that time. */
+static bool shields_lock(struct sim *sim, struct sim_server *server, const struct sim_lock *lock,
+                         int64_t at_ns)
+{
+    const struct sim_entry *entry = sim_server_find(
+        server, sim->config.database, REDLOCK__MARKER_KEY, strlen(REDLOCK__MARKER_KEY), at_ns);
+    struct redlock__marker marker;
+    char run_id[41], promotion[64];
+    bool current, kept;
+
+    if (sim->clients[lock->client].max_ttl_ms == 0 || server->stopped_ns == 0 ||
+        at_ns - server->stopped_ns > lock->longest_ttl_ms * SIM_MS)
+        return false;
+    if (entry == NULL || !redlock__marker_parse(entry->value, &marker))
+        return true;
+    sim_server_run_id(server, run_id);
+    (void)snprintf(promotion, sizeof promotion, "%040x+%lld", server->replid2,
+                   (long long)server->second_offset);
+    current = !server->down && strcmp(marker.run_id, run_id) == 0 &&
+              (server->second_offset == -1 || strcmp(marker.promotion, promotion) == 0);
+    kept = marker.durable && server->durable && server->replicas == 0;
+    return (!current && !kept) || sim_server_wall_ms(server, at_ns) - marker.since_us / 1000 <
+                                      lock->longest_ttl_ms + QUARANTINE_MARGIN_MS;
+}
+
 void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at_ns)
 {
     const char *value = sim_lock_value(lock);
@@ -71,13 +99,16 @@ void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at
         return;
     sim->applied |= SIM_CHECK_VALIDITY;
     for (uint32_t i = 0; i < sim->config.n && count < quorum; i++) {
-        const struct sim_entry *e = sim_server_find(
-            sim_server_of(sim, lock->client, i), sim->config.database, lock->key, key_len, at_ns);
-        count += (lost_nodes >> i & 1) != 0 || (e != NULL && strcmp(e->value, value) == 0);
+        struct sim_server *server = sim_server_of(sim, lock->client, i);
+        const struct sim_entry *e =
+            sim_server_find(server, sim->config.database, lock->key, key_len, at_ns);
+
+        count += (lost_nodes >> i & 1) != 0 || (e != NULL && strcmp(e->value, value) == 0) ||
+                 shields_lock(sim, server, lock, at_ns);
     }
     if (count < quorum)
         sim_violate(sim, SIM_CHECK_VALIDITY,
-                    "client %u holds %s (%.8s), but %u of %u nodes have the key at %lld us",
+                    "client %u holds %s (%.8s), but %u of %u nodes protect it at %lld us",
                     lock->client, lock->key, value, count, sim->config.n,
                     (long long)(at_ns / 1000));
 }

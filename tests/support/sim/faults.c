@@ -26,6 +26,7 @@ void sim_resume_server(struct sim *sim, uint32_t node)
 void sim_stop_server(struct sim *sim, uint32_t node)
 {
     sim->servers[node].down = true;
+    sim->servers[node].stopped_ns = sim->now_ns;
     sim->servers[node].paused = false;
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         if (conn->server == &sim->servers[node])

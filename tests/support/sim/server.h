@@ -119,6 +119,7 @@ struct sim_server {
     bool paused, down;
     uint32_t number, run; /* these form the run ID */
     uint32_t starts, promotions;
+    int64_t stopped_ns;     /* when it last closed all connections, or 0 */
     int64_t started_wall_s; /* start time, for the uptime in INFO */
     bool durable;           /* reports durable settings; does not affect restarts */
     bool skips_fsync;       /* reports no-appendfsync-on-rewrite yes */

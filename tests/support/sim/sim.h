@@ -161,6 +161,7 @@ struct sim_link {
 struct sim_exposure {
     int64_t started_ns;           /* when the value was first sent */
     uint32_t lost_nodes;          /* nodes on which a fault removed or shortened the key */
+    uint32_t restarted_nodes;     /* nodes on which only the quarantine makes up for the key */
     int64_t unprotected_until_ns; /* an attempt that starts before this time may also succeed */
     bool released;                /* a process that has the value released the lock */
 };
@@ -231,7 +232,7 @@ struct sim_config {
 
 enum {
     SIM_CHECK_EXCLUSIVE = 1, /* a key has at most one holder at a time */
-    SIM_CHECK_VALIDITY = 2,  /* a holder's key exists on a quorum of nodes */
+    SIM_CHECK_VALIDITY = 2,  /* a quorum has a held lock's key or shields it */
     SIM_CHECK_ORPHANS = 4,   /* no key outlives its lock (sim_check_orphans) */
     SIM_CHECK_BOUNDS = 8,    /* each operation ends by its deadline */
     SIM_CHECK_EVENTS = 16,   /* one DONE per operation, and no event after sim_free_lock() */
@@ -247,8 +248,9 @@ enum {
     SIM_CHECK_RECOVERY = 4096, /* every node votes for every client after the faults end */
     SIM_CHECK_QUARANTINE = 8192,  /* no lock counts a quarantined server */
     SIM_CHECK_TTL_LIMITS = 16384, /* no lock outlasts the maximum TTL or its maximum hold time */
+    SIM_CHECK_ROLLING = 32768,    /* a renewed lock survives a rolling restart by the guide */
 
-    SIM_CHECK_COUNT = 15,
+    SIM_CHECK_COUNT = 16,
     SIM_CHECK_ALL = (1 << SIM_CHECK_COUNT) - 1
 };
 
@@ -521,7 +523,8 @@ redlock_stats sim_stats(const struct sim *sim, uint32_t client);
 /* Return the name of a SIM_CHECK_* bit. */
 const char *sim_check_name(uint32_t check);
 
-/* Check that a quorum of nodes will store a held lock's key at simulation time `at_ns`. */
+/* Check that a quorum of nodes will store a held lock's key, or shield it, at simulation time
+ * `at_ns`. */
 void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at_ns);
 
 /* Record a violation of `check` if that checker is enabled. */

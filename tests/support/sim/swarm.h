@@ -95,6 +95,8 @@ struct swarm_value {
     bool detached;
     bool ended;      /* an importer has lost the lock, which deletes its keys like a release */
     bool restored;   /* a snapshot brought one of its keys back */
+    bool revived;    /* that key was missing, and no quarantine had covered its loss */
+    bool forced;     /* released by force */
     bool may_remain; /* no client is responsible for deleting the keys */
     bool continuity_waived;
 };
@@ -208,6 +210,10 @@ void swarm_start_max_ttl_change(struct swarm *swarm);
 /* Replace a node with an empty server at another address, one client at a time. */
 void swarm_start_replacement(struct swarm *swarm, uint32_t node);
 
+/* Restart every node in turn, and check that a renewed lock survives. The faults must have ended.
+ */
+void swarm_check_rolling_restart(struct swarm *swarm);
+
 /* Make the operator abort an init that uses REDLOCK_ASSUME_NO_LOCKS and repeat it without. */
 void swarm_withdraw_assumption(struct swarm *swarm);
 
@@ -216,6 +222,9 @@ void swarm_schedule_faults(struct swarm *swarm);
 
 /* Record that a lock is about to be released by force, which breaks assumption A4. */
 void swarm_record_forced_release(struct swarm *swarm, struct swarm_value *value);
+
+/* Stop a node for maintenance. */
+void swarm_stop_node(struct swarm *swarm, uint32_t node, bool keep_data);
 
 /* Record that an empty server has just taken the place of `node`. */
 void swarm_record_replacement(struct swarm *swarm, uint32_t node);

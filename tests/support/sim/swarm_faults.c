@@ -59,7 +59,8 @@ static void waive_early_continuity(struct swarm *swarm, struct swarm_value *valu
     swarm->result.waived |= SIM_CHECK_CONTINUITY;
 }
 
-/* Record that a fault is about to remove or shorten the lock keys on a node. */
+/* Record that a fault is about to remove or shorten the lock keys on a node. If
+ * `unprotected_until_ns` is 0, the quarantine must make up for them, and nothing is excused. */
 static void record_key_loss(struct swarm *swarm, uint32_t node, int64_t unprotected_until_ns)
 {
     struct sim *sim = swarm->sim;
@@ -72,7 +73,10 @@ static void record_key_loss(struct swarm *swarm, uint32_t node, int64_t unprotec
 
         if (value == NULL)
             continue;
-        value->exposure.lost_nodes |= UINT32_C(1) << node;
+        if (unprotected_until_ns == 0)
+            value->exposure.restarted_nodes |= UINT32_C(1) << node;
+        else
+            value->exposure.lost_nodes |= UINT32_C(1) << node;
         waive_exclusion(swarm, value, unprotected_until_ns);
         waive_early_continuity(swarm, value);
     }
@@ -80,7 +84,7 @@ static void record_key_loss(struct swarm *swarm, uint32_t node, int64_t unprotec
 
 void swarm_record_forced_release(struct swarm *swarm, struct swarm_value *value)
 {
-    value->exposure.released = true;
+    value->exposure.released = value->forced = true;
     swarm->result.waived |= SIM_CHECK_EXCLUSIVE;
     waive_early_continuity(swarm, value);
 }
@@ -108,9 +112,11 @@ static void record_data_loss(struct swarm *swarm, uint32_t node, int64_t noticed
 /* Record a fault that can hide a node's earlier data loss or end its quarantine early. */
 static void waive_quarantine(struct swarm *swarm, uint32_t node)
 {
-    for (struct swarm_value *value = swarm->values; value != NULL; value = value->next)
+    for (struct swarm_value *value = swarm->values; value != NULL; value = value->next) {
+        value->exposure.lost_nodes |= value->exposure.restarted_nodes & UINT32_C(1) << node;
         if ((value->exposure.lost_nodes >> node & 1) != 0)
             waive_exclusion(swarm, value, INT64_MAX);
+    }
     for (uint32_t i = 0; i < swarm->loss_count; i++)
         if (swarm->losses[i].node == node && swarm->losses[i].noticed_ns != INT64_MAX) {
             swarm->losses[i].noticed_ns = INT64_MAX;
@@ -151,6 +157,19 @@ static void expect_detection(struct swarm *swarm, const struct swarm_injection *
                        sim->config.lateness_ns + 2 * sim->config.latency_max_ns;
 
     sim_at(sim, delay_ns, require_detection, &swarm->injections[fault - swarm->injections]);
+}
+
+/* Require owners to check a node that has just started, as soon as they have reconnected. Their
+ * backoff doubles during its downtime, and the check may have to wait for another round. */
+static void expect_check(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+    int64_t down_ms = (sim->now_ns - sim->servers[fault->node].stopped_ns) / SIM_MS;
+    int64_t delay_ms = redlock__min(2 * down_ms + 50, 1250) +
+                       redlock__max(100, sim_node_timeout_ms(sim, swarm->max_ttl_ms));
+
+    sim_at(sim, sim_client_duration_ns(sim, delay_ms) + 20 * sim->config.latency_max_ns,
+           require_detection, &swarm->injections[fault - swarm->injections]);
 }
 
 /* "Limits": tokens can decrease if a majority loses its data and clocks were set back. */
@@ -345,6 +364,10 @@ static void start_node(struct swarm *swarm, const struct swarm_injection *fault)
         sim->servers[fault->node].started_wall_s -= 300;
     if (swarm->control->trust_restarts)
         sim_init_fencing(sim, fault->node, 0);
+    /* A lock without renewal trusts a node whose settings are durable. */
+    if (swarm->mode == SWARM_STANDARD && !swarm->restarts_hidden &&
+        !sim->servers[fault->node].durable)
+        expect_check(swarm, fault);
 }
 
 static void stop_and_empty_node(struct swarm *swarm, const struct swarm_injection *fault)
@@ -354,20 +377,35 @@ static void stop_and_empty_node(struct swarm *swarm, const struct swarm_injectio
     sim_server_flush(&swarm->sim->servers[fault->node]);
 }
 
+/* "Restarts while a lock is held": an extend cannot reveal an earlier loss of the key that no
+ * quarantine covered, if a snapshot brings the key back before the owner has noticed it. */
+static void record_restored_key(struct swarm *swarm, struct swarm_value *value, uint32_t node)
+{
+    const char *stored = sim_value(swarm->sim, node, value->key);
+
+    value->restored = true;
+    if ((stored != NULL && strcmp(stored, value->text) == 0) ||
+        ((value->exposure.lost_nodes >> node & 1) == 0 && !value->forced))
+        return;
+    value->revived = true;
+    swarm->result.waived |= SIM_CHECK_CONTINUITY;
+}
+
 /* Put a node's snapshot in place, including the marker and the fencing state that it has. */
 static void load_snapshot(struct swarm *swarm, uint32_t node, int64_t noticed_ns)
 {
     struct sim_server *server = &swarm->sim->servers[node];
+    const struct sim_server *snapshot = swarm->snapshots[node];
 
-    record_data_loss(swarm, node, noticed_ns);
-    sim_server_copy_keys(server, swarm->snapshots[node]);
-    waive_cleanup(swarm, server);
-    for (size_t i = 0; i < server->entry_count; i++) {
-        struct swarm_value *value = swarm_find_value(swarm, server->entries[i].value);
+    for (size_t i = 0; i < snapshot->entry_count; i++) {
+        struct swarm_value *value = swarm_find_value(swarm, snapshot->entries[i].value);
 
         if (value != NULL)
-            value->restored = true;
+            record_restored_key(swarm, value, node);
     }
+    record_data_loss(swarm, node, noticed_ns);
+    sim_server_copy_keys(server, snapshot);
+    waive_cleanup(swarm, server);
 }
 
 /* Stop a node and load its snapshot. A durable node has no snapshot and keeps its data. */
@@ -520,6 +558,15 @@ static void replace_server(struct swarm *swarm, const struct swarm_injection *fa
 {
     if (swarm->max_ttl_ms <= SWARM_STRICT_MAX_TTL_MS && !swarm->operator_busy)
         swarm_start_replacement(swarm, fault->node);
+}
+
+void swarm_stop_node(struct swarm *swarm, uint32_t node, bool keep_data)
+{
+    const struct swarm_injection fault = {.node = node};
+
+    for (uint32_t c = 0; c < swarm->clients; c++)
+        swarm->disturbed_until_ns[c][node] = INT64_MAX;
+    (keep_data ? stop_node : stop_and_empty_node)(swarm, &fault);
 }
 
 void swarm_record_replacement(struct swarm *swarm, uint32_t node)

@@ -149,6 +149,7 @@ static void check_continuity(struct swarm *swarm, const struct sim_lock *lock)
 
     /* If the next round has already begun, its result is checked instead. */
     if (value->continuity_waived || (value->restored && swarm->restarts_hidden) ||
+        (value->revived && !lock->lease->ticket.imported) ||
         lock->lease->round.verdict != REDLOCK__ROUND_WON)
         return;
     sim->applied |= SIM_CHECK_CONTINUITY;

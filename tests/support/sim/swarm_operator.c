@@ -3,6 +3,7 @@
  * is a chain of scheduled steps, and `operator_busy` is set until its last one.
  */
 #include "lock/validity.h"
+#include "scenario.h"
 #include "swarm.h"
 
 /* Keep the workload running for another `duration_ms`, unless that takes too many steps. */
@@ -193,4 +194,56 @@ void swarm_start_replacement(struct swarm *swarm, uint32_t node)
     sim_replace_server(sim, node);
     swarm_record_replacement(swarm, node);
     sim_at(sim, sim_client_duration_ns(sim, wait_ms), roll_out_node_list, swarm);
+}
+
+/* ---- rolling restart ---------------------------------------------------- */
+
+static bool can_all_vote(struct sim *sim, void *context)
+{
+    const struct swarm *swarm = context;
+
+    for (uint32_t i = 0; i < sim->config.n; i++)
+        if (!scenario_health(sim, swarm->clients, i).can_vote)
+            return false;
+    return true;
+}
+
+/* Wait as `redlock wait-ready` does. */
+static void wait_ready(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    int64_t restore_ms =
+        1250 + sim->config.connect_timeout_ms + 3 * sim_node_timeout_ms(sim, swarm->max_ttl_ms);
+
+    sim->clients[swarm->clients].lists_old_server = false;
+    sim_start_client(sim, swarm->clients);
+    if (!sim_run_until(sim, can_all_vote, swarm, 60 * SIM_S))
+        sim_violate(sim, SIM_CHECK_ROLLING, "a restarted node never votes again");
+    sim_run(sim, restore_ms * SIM_MS);
+    sim_kill_client(sim, swarm->clients);
+}
+
+void swarm_check_rolling_restart(struct swarm *swarm)
+{
+    struct sim *sim = swarm->sim;
+    struct redlock__lease_config config = sim_lock_config(swarm->max_ttl_ms);
+    uint32_t applied = sim->applied, keep_percent = 50 * swarm_pick(swarm, 2);
+    struct sim_lock *lock;
+
+    config.renew = true;
+    lock = sim_acquire(sim, 1, "r", &config, NULL);
+    (void)sim_wait(sim, lock);
+    sim_run(sim, swarm_between(swarm, 10, 1000) * SIM_MS);
+    for (uint32_t i = 0; i < sim->config.n; i++) {
+        sim_trace(sim, "operator: restart node %u", i);
+        swarm_stop_node(swarm, i, swarm_chance(swarm, keep_percent));
+        sim_run(sim, swarm_between(swarm, 0, swarm_chance(swarm, 50) ? 100 : 4000) * SIM_MS);
+        sim_start_server(sim, i, true);
+        wait_ready(swarm);
+        if (redlock__lease_margin(lock->lease, sim_clock(&sim->clients[1], sim->now_ns)) !=
+            (int)(sim->config.n - sim_quorum(sim)))
+            sim_violate(sim, SIM_CHECK_ROLLING, "the lock is not on every node after restart %u",
+                        i);
+    }
+    sim->applied = applied | SIM_CHECK_ROLLING;
 }
