@@ -628,7 +628,9 @@ struct redlock_lock_options {
 
     /**
      * Set to 1 to renew the lock in the background, after a third of (TTL - `min_validity_ms`).
-     * Renewals due within min(10 ms, TTL / 64) of each other are batched. Default: 0.
+     * Renewals due within min(10 ms, TTL / 64) of each other are batched. Unless the lock is
+     * imported, renewal also checks a restarted node at once, and restores the key as soon as the
+     * node can vote. Default: 0.
      */
     int renew;
 
@@ -840,7 +842,8 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
  *
  * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It only
  * reads the key, and a missing key does not change the handle. The lock can end right after a
- * successful check, so this does not replace a fencing token.
+ * successful check, so this does not replace a fencing token. In strict mode, it can report
+ * REDLOCK_LOST after restarts although their quarantine keeps the lock valid until its deadline.
  *
  * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
  * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
@@ -933,6 +936,7 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  * @param ticket_size  Size of `ticket` in bytes, at least REDLOCK_TICKET_LEN.
  * @param error        Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_PENDING; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended;
+ *         REDLOCK_LOST also if it is held only because restarted nodes are quarantined;
  *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket,

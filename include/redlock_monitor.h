@@ -92,8 +92,9 @@ static inline size_t redlock_node_results(const redlock_lock *lock, redlock_node
 /**
  * Count how many of the nodes that store a lock can lose the key before the quorum is lost.
  *
- * An unreachable node counts until its copy expires, so check redlock_health() as well to learn
- * whether a renewal can succeed. Renewal raises the margin again when nodes come back.
+ * An unreachable node, and in strict mode one that restarted without the key, counts until its copy
+ * would have expired. Check redlock_health() as well to learn whether a renewal can succeed.
+ * Renewal raises the margin again when nodes come back.
  *
  * Thread-safe. Does not block.
  *
