@@ -550,6 +550,87 @@ START_TEST(test_margin_is_negative_after_expiry)
 }
 END_TEST
 
+static void assert_cause(enum redlock__loss cause, int64_t ms)
+{
+    ck_assert_int_eq(redlock__lease_loss(lease, at(ms)), cause);
+    tick(ms);
+    ck_assert_int_eq(lease->state, REDLOCK__LEASE_LOST);
+    redlock__lease_start_release(lease);
+    ck_assert_int_eq(redlock__lease_loss(lease, at(10 * ms)), cause);
+}
+
+static void restart_majority(bool quarantined)
+{
+    for (uint32_t i = 0; i < 3; i++)
+        redlock__lease_handle_restart(lease, i, quarantined, &random_state, at(10));
+}
+
+START_TEST(test_cause_of_an_expiry)
+{
+    hold_all();
+    jump_clocks(ALL_NODES, REDLOCK__MS, 10);
+    ck_assert_int_eq(redlock__lease_loss(lease, at(10)), REDLOCK__LOSS_NONE);
+    assert_cause(REDLOCK__LOSS_UNRENEWED, TTL_MS);
+
+    config.renew = true;
+    hold_all();
+    assert_cause(REDLOCK__LOSS_STALL, TTL_MS);
+
+    hold_all();
+    tick(TTL_MS / 2);
+    begin_extend(TTL_MS / 2);
+    replies("eeeee", TTL_MS / 2);
+    assert_cause(REDLOCK__LOSS_NO_QUORUM, TTL_MS);
+
+    config.max_hold_ms = TTL_MS / 2;
+    hold_all();
+    assert_cause(REDLOCK__LOSS_MAX_HOLD, TTL_MS);
+}
+END_TEST
+
+START_TEST(test_clock_jump_is_the_cause_until_an_extend_succeeds)
+{
+    hold_all();
+    jump_clocks(ALL_NODES, 20 * jump_ns, 10);
+    assert_cause(REDLOCK__LOSS_CLOCK_JUMP, 10);
+
+    hold_all();
+    jump_clocks(ALL_NODES, 5 * jump_ns, 10);
+    assert_cause(REDLOCK__LOSS_CLOCK_JUMP, TTL_MS);
+
+    hold_all();
+    jump_clocks(ALL_NODES, 5 * jump_ns, 10);
+    extend(TTL_MS, 20);
+    replies("ooooo", 21);
+    assert_cause(REDLOCK__LOSS_UNRENEWED, 2 * TTL_MS);
+}
+END_TEST
+
+START_TEST(test_cause_of_a_missing_key)
+{
+    hold_all();
+    extend(TTL_MS, 10);
+    replies(_i == 0 ? "fff" : "xxx", 11);
+    assert_cause(_i == 0 ? REDLOCK__LOSS_MISSING_KEY : REDLOCK__LOSS_OTHER_OWNER, 11);
+
+    hold_all();
+    for (uint32_t i = 0; i < 3; i++)
+        lose_data(i, 10);
+    assert_cause(REDLOCK__LOSS_DATA, 10);
+
+    hold_all();
+    restart_majority(false);
+    assert_cause(REDLOCK__LOSS_RESTART, 10);
+
+    config.renew = true;
+    hold_all();
+    restart_majority(_i == 1);
+    extend(TTL_MS, 20);
+    replies("fffoo", 21);
+    assert_cause(REDLOCK__LOSS_EMPTY_RESTART, TTL_MS);
+}
+END_TEST
+
 /* ---- main ---- */
 
 static void add_clocks(TCase *t)
@@ -592,6 +673,9 @@ static void add_data_loss(TCase *t)
     tcase_add_test(t, test_data_loss_can_fail_an_open_extend);
     tcase_add_test(t, test_data_loss_ends_an_imported_lease);
     tcase_add_test(t, test_data_loss_is_ignored_between_attempts);
+    tcase_add_test(t, test_cause_of_an_expiry);
+    tcase_add_test(t, test_clock_jump_is_the_cause_until_an_extend_succeeds);
+    tcase_add_loop_test(t, test_cause_of_a_missing_key, 0, 2);
     tcase_add_test(t, test_only_voters_join_the_counted_set);
 }
 
