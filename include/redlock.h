@@ -324,6 +324,10 @@ enum {
 /**
  * Receive one log line.
  *
+ * Warnings report lost locks and failed renewals, with the key and the cause, and problems of a
+ * node. An error that repeats is a warning only once. REDLOCK_LOG_INFO adds connections and
+ * recoveries, and REDLOCK_LOG_DEBUG adds the votes of every acquire, extend and release.
+ *
  * The threading rules of ::redlock_event_fn apply. The first call may come before
  * redlock_client_new() returns. If the callback falls more than 64 lines behind, the oldest lines
  * are dropped.

@@ -24,21 +24,21 @@ static struct redlock__engine *create_engine(const redlock_client *client)
 {
     const struct redlock__settings *settings = client->settings;
     struct redlock__conn_config nodes[REDLOCK_MAX_NODES] = {0};
-    struct redlock__engine_config config = {.node_count = settings->node_count,
-                                            .nodes = nodes,
-                                            .quorum = settings->quorum,
-                                            .drift_ppm = settings->drift_ppm,
-                                            .max_ttl_ms = settings->max_ttl_ms,
-                                            .allow_eviction = settings->allow_eviction,
-                                            .read_only = settings->read_only,
-                                            .node_timeout_ms = settings->node_timeout_ms,
-                                            .replicas = settings->replicas,
-                                            .replica_timeout_ms = settings->replica_timeout_ms,
-                                            .muted_log_levels = UINT32_MAX
-                                                                << (settings->log_level + 1),
-                                            .label = settings->label,
-                                            .entropy = redlock__read_entropy,
-                                            .entropy_context = client->driver.process};
+    struct redlock__engine_config config = {
+        .node_count = settings->node_count,
+        .nodes = nodes,
+        .quorum = settings->quorum,
+        .drift_ppm = settings->drift_ppm,
+        .max_ttl_ms = settings->max_ttl_ms,
+        .allow_eviction = settings->allow_eviction,
+        .read_only = settings->read_only,
+        .node_timeout_ms = settings->node_timeout_ms,
+        .replicas = settings->replicas,
+        .replica_timeout_ms = settings->replica_timeout_ms,
+        .muted_log_levels = UINT32_MAX << (settings->log != NULL ? settings->log_level + 1 : 0),
+        .label = settings->label,
+        .entropy = redlock__read_entropy,
+        .entropy_context = client->driver.process};
 
     for (uint32_t i = 0; i < settings->node_count; i++) {
         const struct redlock__endpoint *endpoint = &settings->endpoints[i];

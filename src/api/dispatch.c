@@ -69,8 +69,10 @@ void redlock__collect_events_locked(void *context)
     redlock_event event;
 
     while ((event = redlock__engine_pull_event(dispatcher->driver->engine, &lease)) !=
-           REDLOCK_EVENT_NONE)
+           REDLOCK_EVENT_NONE) {
+        redlock__log_event_locked(lease->user, event);
         route_event_locked(lease->user, event);
+    }
     if (dispatcher->log != NULL && !dispatcher->has_line)
         dispatcher->has_line = redlock__engine_pull_log(dispatcher->driver->engine,
                                                         &dispatcher->line_level, dispatcher->line);

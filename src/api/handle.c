@@ -127,9 +127,18 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
     return result;
 }
 
-/* Write a sentence that names the lock and the cause of its loss. */
-static void describe_loss(const redlock_lock *lock, int rc, enum redlock__loss loss,
-                          char text[REDLOCK__LOG_LEN])
+/* Write the printable key of the lock, without the client's prefix. */
+static void format_key(const redlock_lock *lock, char text[REDLOCK_TEXT_LEN])
+{
+    const struct redlock__key *key = lock->lease->key;
+    size_t skip = lock->settings->prefix_len;
+
+    redlock__copy_printable(text, REDLOCK_TEXT_LEN, key->bytes + skip, key->len - skip);
+}
+
+/* Write a sentence that names the lock and explains `rc`, which is LOST or EXPIRED. Return `text`,
+ * or NULL if the lease knows no cause. */
+static const char *describe_loss(const redlock_lock *lock, int rc, char text[REDLOCK__LOG_LEN])
 {
     static const char *const causes[] = {
         [REDLOCK__LOSS_UNRENEWED] = "it was not extended within its TTL",
@@ -143,16 +152,24 @@ static void describe_loss(const redlock_lock *lock, int rc, enum redlock__loss l
         [REDLOCK__LOSS_MISSING_KEY] = "its key was deleted or has expired on the nodes",
         [REDLOCK__LOSS_OTHER_OWNER] = "another owner has its key"};
     const struct redlock__lease *lease = lock->lease;
-    size_t prefix_len = lock->settings->prefix_len;
+    enum redlock__loss loss = redlock__lease_loss(lease, redlock__clock_ns());
     char key[REDLOCK_TEXT_LEN], limit[sizeof " of -9223372036854775808 ms"] = "";
 
-    redlock__copy_printable(key, sizeof key, lease->key->bytes + prefix_len,
-                            lease->key->len - prefix_len);
+    format_key(lock, key);
+    if (rc == REDLOCK_EXPIRED && !lease->was_held && !lease->ticket.imported) {
+        (void)snprintf(text, REDLOCK__LOG_LEN,
+                       "the lock '%s' was granted too late for its TTL of %" PRId64 " ms", key,
+                       lease->ttl_ms);
+        return text;
+    }
+    if (loss == REDLOCK__LOSS_NONE)
+        return NULL;
     if (loss == REDLOCK__LOSS_UNRENEWED || loss == REDLOCK__LOSS_MAX_HOLD)
         (void)snprintf(limit, sizeof limit, " of %" PRId64 " ms",
                        loss == REDLOCK__LOSS_MAX_HOLD ? lease->max_hold_ms : lease->ttl_ms);
     (void)snprintf(text, REDLOCK__LOG_LEN, "the lock '%s' %s: %s%s", key,
                    rc == REDLOCK_LOST ? "was lost" : "has expired", causes[loss], limit);
+    return text;
 }
 
 /* Return true if the stored replies explain `rc`. Otherwise they may belong to an earlier call. */
@@ -175,14 +192,8 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
                                        .nodes = nodes};
     char summary[REDLOCK__LOG_LEN];
 
-    if (error != NULL && lease != NULL && (rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED)) {
-        enum redlock__loss loss = redlock__lease_loss(lease, redlock__clock_ns());
-
-        if (loss != REDLOCK__LOSS_NONE) {
-            describe_loss(lock, rc, loss, summary);
-            outcome.summary = summary;
-        }
-    }
+    if (error != NULL && lease != NULL && (rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED))
+        outcome.summary = describe_loss(lock, rc, summary);
     /* The engine checks no other argument. A lost lease may have dropped its claim since then. */
     if (rc == REDLOCK_ERR_ARGUMENT && lock->lease->claim != NULL)
         return redlock__fail(
@@ -194,4 +205,33 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
     for (uint32_t i = 0; i < lock->settings->node_count; i++)
         nodes[i] = redlock__node_result_locked(lock, lease, i);
     return redlock__report_locked(lock->driver, &outcome, error);
+}
+
+void redlock__log_event_locked(redlock_lock *lock, redlock_event event)
+{
+    struct redlock__log *log = redlock__engine_log(lock->driver->engine);
+    bool recovered = event == REDLOCK_EVENT_RENEWED && lock->failing;
+    char key[REDLOCK_TEXT_LEN], subject[REDLOCK__LOG_LEN];
+    redlock_error error;
+
+    if (!redlock__log_wants(log, REDLOCK_LOG_WARNING) ||
+        (!recovered && event != REDLOCK_EVENT_RENEWAL_FAILING && event != REDLOCK_EVENT_LOST))
+        return;
+    error = (redlock_error)REDLOCK_ERROR_INIT;
+    lock->failing = event == REDLOCK_EVENT_RENEWAL_FAILING;
+    if (event == REDLOCK_EVENT_LOST) {
+        (void)redlock__report_operation_locked(lock, redlock__lease_lost_reason(lock->lease),
+                                               &error);
+        redlock__log_write(log, REDLOCK_LOG_WARNING, NULL, error.message);
+        return;
+    }
+    format_key(lock, key);
+    (void)snprintf(subject, sizeof subject, "the lock '%s' %s", key,
+                   recovered ? "is being renewed again" : "could not be renewed");
+    if (recovered) {
+        redlock__log_write(log, REDLOCK_LOG_INFO, NULL, subject);
+    } else {
+        (void)redlock__report_operation_locked(lock, REDLOCK_NO_QUORUM, &error);
+        redlock__log_write(log, REDLOCK_LOG_WARNING, subject, error.message);
+    }
 }

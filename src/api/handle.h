@@ -47,6 +47,7 @@ struct redlock_lock {
     enum redlock__handle_phase phase;
     struct redlock__events unread; /* events for redlock_next_event() */
     bool waiting;                  /* its acquire was allowed to wait */
+    bool failing;                  /* a failed renewal has been logged */
     bool async;                    /* a redlock_start_*() operation is running */
 };
 
@@ -88,5 +89,8 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
 
 /* Call redlock__report_locked() for `rc`, the result of the lock's latest operation. */
 int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error);
+
+/* Log a loss, a failed renewal, or the first successful one after that. Ignore other events. */
+void redlock__log_event_locked(redlock_lock *lock, redlock_event event);
 
 #endif

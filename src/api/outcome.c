@@ -156,11 +156,12 @@ int redlock__report_locked(const struct redlock__driver *driver,
     if (error == NULL)
         return code;
     redlock__result(error, code);
-    if (outcome->summary != NULL)
+    if (outcome->summary != NULL && code == cause)
         redlock__fail(error, code, "%s", outcome->summary);
     error->cause = cause;
     if (cause != code)
-        redlock__error_append(error, ": %s", redlock_strerror(cause));
+        redlock__error_append(
+            error, ": %s", outcome->summary != NULL ? outcome->summary : redlock_strerror(cause));
     append_advice(driver, outcome, cause, error);
     if (code != REDLOCK_OK)
         append_nodes(outcome, error);

@@ -18,7 +18,7 @@ struct redlock__outcome {
     int code;            /* the engine's result */
     bool acquiring;      /* the operation was an acquire */
     bool waited;         /* the operation was an acquire with a wait */
-    const char *summary; /* replaces the generic text of the code; may be NULL */
+    const char *summary; /* replaces the generic text of the cause; may be NULL */
     uint32_t node_count;
     const redlock_node_result *nodes;
 };

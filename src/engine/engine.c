@@ -33,6 +33,7 @@
 #include "membership/recovery.h"
 #include "util/alarm.h"
 #include "util/arith.h"
+#include "util/hash.h"
 #include "util/log.h"
 
 struct redlock__engine {
@@ -53,6 +54,8 @@ struct redlock__engine {
 
     enum redlock__conn_phase phases[REDLOCK_MAX_NODES]; /* last handled phase of each node */
     uint32_t changes[REDLOCK_MAX_NODES];                /* last handled count of phase changes */
+    uint64_t
+        logged_errors[REDLOCK_MAX_NODES]; /* hash of the error logged last, or 0 if connected */
 };
 
 void redlock__engine_free(struct redlock__engine *engine)
@@ -94,11 +97,17 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     }
     if (new_phase == REDLOCK__CONN_READY) {
         redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
-                           "connected");
+                           engine->logged_errors[i] != 0 ? "connected again" : "connected");
+        engine->logged_errors[i] = 0;
         redlock__claim_table_retry_releases(&engine->claims, now_ns);
     } else if (new_phase == REDLOCK__CONN_DOWN || old_phase == REDLOCK__CONN_READY) {
-        redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__conn_address(conn),
-                           redlock__conn_last_error(conn));
+        uint64_t hash = redlock__hash_text(redlock__conn_last_error(conn));
+
+        redlock__log_write(&engine->log,
+                           hash == engine->logged_errors[i] ? REDLOCK_LOG_DEBUG
+                                                            : REDLOCK_LOG_WARNING,
+                           redlock__conn_address(conn), redlock__conn_last_error(conn));
+        engine->logged_errors[i] = hash;
     }
     redlock__scheduler_start_grace(&engine->scheduler, now_ns);
     redlock__lease_table_schedule_waiting(&engine->leases);
@@ -331,6 +340,8 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine)
 /* Give each module its pointers to the modules that it uses. */
 static void connect_modules(struct redlock__engine *engine)
 {
+    engine->leases.log = &engine->log;
+
     engine->monitor.log = &engine->log;
     engine->monitor.alarm = &engine->alarm;
     engine->monitor.conns = &engine->conns;
@@ -708,6 +719,11 @@ redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **lease)
 {
     return redlock__lease_table_pull_event(&engine->leases, lease);
+}
+
+struct redlock__log *redlock__engine_log(struct redlock__engine *engine)
+{
+    return &engine->log;
 }
 
 bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,

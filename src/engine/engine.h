@@ -183,6 +183,9 @@ struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engin
 redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **lease);
 
+/* Return the queue of log lines, to which the client adds its own. */
+struct redlock__log *redlock__engine_log(struct redlock__engine *engine);
+
 /* Remove the oldest log line and copy it out. Return false if there is none. */
 bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
                               char line[REDLOCK__LOG_LEN]);

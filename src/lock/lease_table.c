@@ -4,6 +4,8 @@
 #include "lock/lease_table.h"
 
 #include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
 
 #include "util/arith.h"
 
@@ -124,11 +126,37 @@ static void count_failed_attempt(struct redlock__lease_table *leases,
         leases->stats.no_quorum++;
 }
 
+/* Log the verdict of the round that has just ended, and the votes in the order of the nodes. */
+static void trace_round(struct redlock__log *log, const struct redlock__lease *lease,
+                        const char *name)
+{
+    static const char *const verdicts[] = {[REDLOCK__ROUND_OPEN] = "was interrupted",
+                                           [REDLOCK__ROUND_WON] = "succeeded",
+                                           [REDLOCK__ROUND_BUSY] = "was refused",
+                                           [REDLOCK__ROUND_NO_QUORUM] = "had no quorum"};
+    char key[REDLOCK_TEXT_LEN], text[REDLOCK__LOG_LEN];
+    size_t used = (size_t)snprintf(text, sizeof text, "%s round %" PRIu32 " %s", name,
+                                   lease->round_no, verdicts[lease->round.verdict]);
+
+    for (uint32_t i = 0; i < lease->node_count && used < sizeof text; i++)
+        used += (size_t)snprintf(text + used, sizeof text - used, "%s %s", i == 0 ? ":" : ",",
+                                 redlock_vote_name(lease->nodes[i].vote));
+    redlock__copy_printable(key, sizeof key, lease->key->bytes, lease->key->len);
+    redlock__log_write(log, REDLOCK_LOG_DEBUG, key, text);
+}
+
 /* Update the statistics and the counts of open rounds after a lease's state change. */
 static void count_state_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
 {
     enum redlock__lease_state old_state = lease->last_state, new_state = lease->state;
+    static const char *const rounds[REDLOCK__LEASE_ENDED + 1] = {
+        [REDLOCK__LEASE_ACQUIRING] = "acquire",
+        [REDLOCK__LEASE_RENEWING] = "extend",
+        [REDLOCK__LEASE_RELEASING] = "release"};
 
+    if (leases->log != NULL && redlock__log_wants(leases->log, REDLOCK_LOG_DEBUG) &&
+        rounds[old_state] != NULL)
+        trace_round(leases->log, lease, rounds[old_state]);
     lease->last_state = new_state;
     leases->open_rounds += redlock__lease_in_round(new_state) - redlock__lease_in_round(old_state);
     if (old_state == REDLOCK__LEASE_ACQUIRING && new_state == REDLOCK__LEASE_HELD) {

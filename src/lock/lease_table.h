@@ -12,11 +12,13 @@
 
 #include "lock/key_table.h"
 #include "lock/lease.h"
+#include "util/log.h"
 #include "util/timers.h"
 
 struct redlock__lease_table {
     struct redlock__timers timers; /* one per lease; also used to enumerate the leases */
     struct redlock__key_table keys;
+    struct redlock__log *log; /* borrowed; may be NULL */
     uint32_t count;
     uint32_t node_count, quorum;
     const uint32_t *node_ppm; /* drift allowance of each node; borrowed */

@@ -6,19 +6,20 @@
 #include <stdio.h>
 #include <string.h>
 
-void redlock__log_write(struct redlock__log *log, int level, const char *address,
+void redlock__log_write(struct redlock__log *log, int level, const char *subject,
                         const char *message)
 {
     uint32_t slot = (log->first + log->count) % REDLOCK__LOG_LINES;
 
-    if ((log->muted_levels >> level & 1) != 0)
+    if (!redlock__log_wants(log, level))
         return;
     if (log->count == REDLOCK__LOG_LINES)
         log->first = (log->first + 1) % REDLOCK__LOG_LINES;
     else
         log->count++;
     log->lines[slot].level = level;
-    (void)snprintf(log->lines[slot].text, sizeof log->lines[slot].text, "%s: %s", address, message);
+    (void)snprintf(log->lines[slot].text, sizeof log->lines[slot].text, "%s%s%s",
+                   subject != NULL ? subject : "", subject != NULL ? ": " : "", message);
 }
 
 bool redlock__log_pull(struct redlock__log *log, int *level, char line[REDLOCK__LOG_LEN])

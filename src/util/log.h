@@ -25,9 +25,15 @@ struct redlock__log {
     uint32_t muted_levels; /* bit N is set if level N is discarded */
 };
 
-/* Queue a copy of "address: message", truncated to fit REDLOCK__LOG_LEN, for the log callback
- * unless `level` is muted. A full queue drops its oldest line. */
-void redlock__log_write(struct redlock__log *log, int level, const char *address,
+/* Return true unless `level` is muted. */
+static inline bool redlock__log_wants(const struct redlock__log *log, int level)
+{
+    return (log->muted_levels >> level & 1) == 0;
+}
+
+/* Queue a copy of "subject: message", truncated to fit REDLOCK__LOG_LEN, for the log callback
+ * unless `level` is muted. `subject` may be NULL. A full queue drops its oldest line. */
+void redlock__log_write(struct redlock__log *log, int level, const char *subject,
                         const char *message);
 
 /* Remove the oldest line and copy it to `level` and `line`. Return false if the queue is empty. */

@@ -12,6 +12,7 @@
 #include "locking.h"
 #include "redlock_admin.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -26,7 +27,7 @@ static redlock_client *client;
 
 static void start(void)
 {
-    servers_start(NODES);
+    servers_start_with_clocks(NODES);
     redlock_options_init(&options);
     options.node_timeout_ms = options.connect_timeout_ms = options.response_timeout_ms = TTL_MS;
     redlock_lock_options_init(&lock_options);
@@ -64,7 +65,7 @@ static int try_acquire(int64_t ttl_ms)
 
 #define ASSERT_MESSAGE(part) ck_assert_msg(strstr(error.message, part) != NULL, "%s", error.message)
 
-static void initialize_nodes(void)
+static void init_nodes(void)
 {
     int64_t wait_ms;
 
@@ -142,7 +143,7 @@ START_TEST(test_ttl_out_of_range)
 {
     options.max_ttl_ms = TTL_MS;
     connect_client();
-    initialize_nodes();
+    init_nodes();
     ck_assert_int_eq(try_acquire(2), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("TTL 2 ms");
     ck_assert_int_eq(try_acquire(TTL_MS + 1), REDLOCK_ERR_ARGUMENT);
@@ -166,7 +167,7 @@ START_TEST(test_fencing_requires_strict_mode_and_initialized_nodes)
     connect_client();
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_MISCONFIGURED);
     ASSERT_MESSAGE("redlock init");
-    initialize_nodes();
+    init_nodes();
     ck_assert_int_eq(try_acquire(TTL_MS), 0);
 }
 END_TEST
@@ -227,7 +228,7 @@ START_TEST(test_imported_ttl_is_limited_to_the_maximum)
     ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), 0);
     options.max_ttl_ms = TTL_MS;
     connect_client();
-    initialize_nodes();
+    init_nodes();
     ck_assert_int_eq(redlock_import(client, "job", ticket, NULL, &lock, NULL), 0);
     ck_assert_int_eq(redlock_start_extend(lock, 1, NULL), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_extend(lock, 2 * TTL_MS, &error), REDLOCK_ERR_ARGUMENT);
@@ -354,6 +355,83 @@ START_TEST(test_misuse_is_explained)
 }
 END_TEST
 
+static char log_text[65536];
+
+static void record_line(void *context, int level, const char *line)
+{
+    size_t used = strlen(log_text);
+
+    (void)context;
+    (void)snprintf(log_text + used, sizeof log_text - used, "%d %s\n", level, line);
+}
+
+static void await_log(const char *part)
+{
+    while (strstr(log_text, part) == NULL)
+        run_loop_once(client);
+}
+
+static void connect_logging_client(void)
+{
+    log_text[0] = '\0';
+    options.external_loop = 1;
+    options.log = record_line;
+    options.log_level = REDLOCK_LOG_DEBUG;
+    connect_client();
+}
+
+START_TEST(test_log_and_results_explain_a_lock)
+{
+    char key[sizeof "job"];
+    redlock_lock *lock;
+
+    options.prefix = "app:";
+    connect_logging_client();
+    lock_options.renew = 1;
+    ck_assert_int_eq(redlock_start_acquire(client, "job", TTL_MS, &lock_options, &lock, NULL), 0);
+    await_log("3 app:job: acquire round 1 succeeded: ");
+    ck_assert_int_eq(redlock_loss(lock, &error), REDLOCK_OK);
+    ck_assert_int_eq(redlock_key(lock, key, sizeof key - 1), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_key(lock, key, sizeof key), 3);
+    ck_assert_str_eq(key, "job");
+
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
+    skip_time(TTL_MS / 3);
+    await_log("1 the lock 'job' could not be renewed: too few nodes");
+    await_log("NOREPLICAS");
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "0", NULL);
+    skip_time(TTL_MS / 10);
+    await_log("2 the lock 'job' is being renewed again");
+
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "SET", "app:job", "other", NULL);
+    skip_time(TTL_MS / 3);
+    await_log("1 the lock 'job' was lost: another owner has its key");
+    ck_assert_int_eq(redlock_loss(lock, &error), REDLOCK_LOST);
+    ASSERT_MESSAGE("'job' was lost: another owner");
+    ck_assert_int_eq(redlock_release(lock, &error), REDLOCK_LOST);
+    ASSERT_MESSAGE("'job' was lost: another owner");
+}
+END_TEST
+
+START_TEST(test_repeated_connection_error_is_a_warning_once)
+{
+    char line[128];
+
+    servers_kill(0);
+    connect_logging_client();
+    (void)snprintf(line, sizeof line, "3 %s: ", servers_address(0));
+    await_log(line);
+    line[0] = '1';
+    ck_assert_ptr_nonnull(strstr(log_text, line));
+    ck_assert_ptr_null(strstr(strstr(log_text, line) + 1, line));
+    servers_restart(0);
+    await_log("connected again");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("errors");
@@ -375,6 +453,8 @@ int main(void)
     tcase_add_test(tcase, test_extend_is_refused_until_the_previous_result_is_delivered);
     tcase_add_test(tcase, test_client_creation_reports_out_of_memory);
     tcase_add_test(tcase, test_symlink_loop_in_a_socket_path_is_named);
+    tcase_add_test(tcase, test_log_and_results_explain_a_lock);
+    tcase_add_test(tcase, test_repeated_connection_error_is_a_warning_once);
     tcase_add_test(tcase, test_misuse_is_explained);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

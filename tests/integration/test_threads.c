@@ -870,6 +870,7 @@ static bool acquire_with_a_stalled_loop(void)
     options.external_loop = 1;
     options.node_timeout_ms = TIMEOUT_MS;
     options.log = count_refusals;
+    options.log_level = REDLOCK_LOG_DEBUG;
     options.log_context = &refusals;
     client = new_client(servers_uris(), 3, &options);
     while (refusals < 2 || count_ready(client) < 2)

@@ -14,6 +14,7 @@
 #include "cli/password_file.h"
 #include "cli/supervisor/signals.h"
 #include "common/clock.h"
+#include "common/redact.h"
 
 #define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
 #define REPLY_POLL_NS 200000 /* about one round trip in a local network */
@@ -21,9 +22,12 @@
 static void log_line(void *context, int level, const char *line)
 {
     const struct cli_args *args = context;
+    char text[REDLOCK_MESSAGE_LEN];
 
     (void)level;
-    message_log(args, "%s", line);
+    snprintf(text, sizeof text, "%s", line);
+    redact_credentials(text); /* A URI may have been given as the key. */
+    message_log(args, "%s", text);
 }
 
 /* Format the default label as "HOST:PID". Return `label`. */
