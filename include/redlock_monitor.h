@@ -290,6 +290,10 @@ typedef struct redlock_stats {
     uint64_t disconnects;   /**< Connections closed by either side. */
     uint64_t locks;         /**< Current number of lock handles. */
     uint64_t cleanups;      /**< Current number of keys that await deletion. */
+    uint64_t waits;         /**< Acquires that have ended, with or without the lock. */
+    uint64_t wait_us;       /**< Total duration of those acquires. */
+    uint64_t holds;         /**< Held locks that have been released, lost or detached. */
+    uint64_t hold_us;       /**< Total time for which those locks were held. */
 } redlock_stats;
 
 /**

@@ -114,6 +114,12 @@ static void print_counter(FILE *out, const char *name, uint64_t value)
     fprintf(out, "# TYPE %s counter\n%s %" PRIu64 "\n", name, name, value);
 }
 
+static void print_summary(FILE *out, const char *name, uint64_t count, uint64_t sum_us)
+{
+    fprintf(out, "# TYPE %s summary\n%s_count %" PRIu64 "\n%s_sum %.6f\n", name, name, count, name,
+            (double)sum_us / 1e6);
+}
+
 static void print_metrics(FILE *out)
 {
     redlock_stats stats = {.size = sizeof stats};
@@ -133,6 +139,8 @@ static void print_metrics(FILE *out)
     print_counter(out, "redlock_lost_total", stats.lost);
     print_counter(out, "redlock_late_replies_total", stats.late_replies);
     print_counter(out, "redlock_disconnects_total", stats.disconnects);
+    print_summary(out, "redlock_wait_seconds", stats.waits, stats.wait_us);
+    print_summary(out, "redlock_hold_seconds", stats.holds, stats.hold_us);
 }
 
 static void handle_request(const char *request, FILE *out)

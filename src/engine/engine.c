@@ -443,6 +443,7 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     if (rc != REDLOCK_OK)
         return rc;
     redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
+    redlock__lease_table_update_times(&engine->leases, lease, false, now_ns);
     redlock__waiter_delay_if_contended(&engine->waiter, lease, now_ns);
     redlock__scheduler_start_operation(&engine->scheduler, lease, now_ns);
     if (config->wait_ms == 0 &&
@@ -573,6 +574,7 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
     redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->key));
     redlock__throttle_cancel(&engine->throttle, lease);
     redlock__replica_wait_cancel(&engine->replicas, lease);
+    redlock__lease_table_update_times(&engine->leases, lease, true, now_ns);
     redlock__lease_table_remove(&engine->leases, lease);
     if (redlock__waiter_needs_update(lease->key))
         redlock__waiter_update(&engine->waiter, lease->key, now_ns);

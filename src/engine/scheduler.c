@@ -614,6 +614,7 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
     }
     if (redlock__waiter_needs_update(lease->key))
         redlock__waiter_update(scheduler->waiter, lease->key, now_ns);
+    redlock__lease_table_update_times(scheduler->leases, lease, false, now_ns);
     redlock__lease_table_post_events(scheduler->leases, lease);
     if (redlock__lease_has_deadline(lease))
         redlock__monitor_schedule_sample(scheduler->monitor, now_ns);

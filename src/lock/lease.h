@@ -147,6 +147,8 @@ struct redlock__lease {
     struct redlock__link work_link, event_link;
     struct redlock__key *key;             /* holds a reference */
     enum redlock__lease_state last_state; /* as of the last update of the table's counters */
+    bool waiting, holding;                /* which of the two is being timed */
+    int64_t timed_since_ns;
 
     /* Written by engine/scheduler.c. */
     bool reread;               /* the fencing state was read again for this acquire */

@@ -186,3 +186,25 @@ void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
     if (lease->last_state != lease->state)
         count_state_change(leases, lease);
 }
+
+void redlock__lease_table_update_times(struct redlock__lease_table *leases,
+                                       struct redlock__lease *lease, bool freed, int64_t now_ns)
+{
+    bool waiting = !freed && lease->op == REDLOCK__OP_ACQUIRE;
+    bool holding = !freed && redlock__lease_has_deadline(lease);
+    uint64_t elapsed_us;
+
+    if (waiting == lease->waiting && holding == lease->holding)
+        return;
+    elapsed_us = (uint64_t)redlock__max(now_ns - lease->timed_since_ns, 0) / 1000;
+    if (lease->waiting) {
+        leases->stats.waits++;
+        leases->stats.wait_us += elapsed_us;
+    } else if (lease->holding) {
+        leases->stats.holds++;
+        leases->stats.hold_us += elapsed_us;
+    }
+    lease->waiting = waiting;
+    lease->holding = holding;
+    lease->timed_since_ns = now_ns;
+}

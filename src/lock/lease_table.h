@@ -81,4 +81,9 @@ redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *lease
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
 
+/* Add a wait or hold that has ended to the statistics, and start timing the next one. `freed`
+ * means that the lease is about to be freed. */
+void redlock__lease_table_update_times(struct redlock__lease_table *leases,
+                                       struct redlock__lease *lease, bool freed, int64_t now_ns);
+
 #endif

@@ -10,6 +10,7 @@ from fixture import TIMEOUT_S, Control, check_example, expect, require_ci_tier, 
 
 SHARDS = 1000
 METRIC = re.compile(r"# TYPE (\w+) (?:counter|gauge)\n\1 (\d+)\n")
+SUMMARY = re.compile(r"# TYPE (\w+) summary\n\1_count (\d+)\n\1_sum \d+\.\d+\n")
 
 
 def get(address, path):
@@ -26,8 +27,8 @@ def test(sandbox):
 
     def metric(name):
         status, body = get(address, "/metrics")
-        expect("uses the Prometheus format", (status, METRIC.sub("", body)), (200, ""))
-        return int(dict(METRIC.findall(body))["redlock_" + name])
+        expect("uses the Prometheus format", (status, SUMMARY.sub("", METRIC.sub("", body))), (200, ""))
+        return int(dict(METRIC.findall(body) + SUMMARY.findall(body))["redlock_" + name])
 
     wait_until(lambda: metric("held") == SHARDS)
     expect("serves a held shard", get(address, "/shards/7"), (200, "serving shard 7\n"))
@@ -45,6 +46,7 @@ def test(sandbox):
         node.command("DEL", "shard:7")
     wait_until(lambda: get(address, "/shards/7")[0] == 200)
     expect("counts the acquires", metric("acquired_total"), SHARDS + 1)
+    expect("counts the waits and holds", (metric("wait_seconds"), metric("hold_seconds")), (SHARDS + 1, 1))
 
     service.terminate()
     expect("exits cleanly", service.finish(), (0, []))

@@ -521,6 +521,25 @@ START_TEST(test_late_extend_does_not_shorten_the_ttl)
 }
 END_TEST
 
+START_TEST(test_statistics_add_up_waits_and_holds)
+{
+    struct sim *sim = scenario_new(1, 1, 395);
+    struct redlock__lease_config config = sim_lock_config(60000);
+    struct sim_lock *lock = sim_lock_now(sim, 0, "k", 60000);
+
+    config.wait_ms = 2000;
+    (void)sim_wait(sim, sim_acquire(sim, 0, "k", &config, NULL));
+    sim_run(sim, 3000 * SIM_MS);
+    ck_assert_uint_eq(sim_stats(sim, 0).holds, 0);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    ck_assert_uint_eq(sim_stats(sim, 0).waits, 2);
+    ck_assert_uint_eq(sim_stats(sim, 0).wait_us / 100000, 20);
+    ck_assert_uint_eq(sim_stats(sim, 0).holds, 1);
+    ck_assert_uint_eq(sim_stats(sim, 0).hold_us / 100000, 50);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("engine");
@@ -533,6 +552,7 @@ int main(void)
 
     t = scenario_case(suite, "acquiring", 20);
     tcase_add_loop_test(t, test_uncontended_acquire_sends_one_set_per_node, 0, 10);
+    tcase_add_test(t, test_statistics_add_up_waits_and_holds);
     tcase_add_loop_test(t, test_first_acquire_waits_for_connections, 0, 20);
     tcase_add_test(t, test_quorum_includes_nodes_that_were_down_at_startup);
     tcase_add_test(t, test_nothing_is_sent_without_a_reachable_quorum);
