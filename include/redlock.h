@@ -457,9 +457,9 @@ struct redlock_options {
     int64_t replica_timeout_ms;
 
     /**
-     * Text that identifies this client as an owner, such as its host name and process ID. It is
-     * stored in the value of every lock that the client acquires; see redlock_owner_label(). Use at
-     * most REDLOCK_MAX_LABEL_LEN printable ASCII characters. Default: NULL.
+     * Text that identifies this client as an owner. It is stored in the value of every lock that
+     * the client acquires; see redlock_owner_label(). Use at most REDLOCK_MAX_LABEL_LEN printable
+     * ASCII characters, or "" for no label. The default, NULL, selects "HOST:PID".
      */
     const char *label;
 };

@@ -166,7 +166,7 @@ static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const
  * Thread-safe. Does not block.
  *
  * @param owner  A value from redlock_owner(), redlock_inspect() or redlock_list(), or NULL.
- * @return A pointer into `owner`, which is an empty string if the owner set no `label`. NULL if
+ * @return A pointer into `owner`, which is an empty string if the `label` was empty. NULL if
  *         the value does not have this library's format.
  */
 REDLOCK_API const char *redlock_owner_label(const char *owner);

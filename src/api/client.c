@@ -142,6 +142,8 @@ int redlock_client_new(const char *uris, const redlock_options *options, redlock
         free(created);
         return rc;
     }
+    if (!created->settings->has_label)
+        redlock__process_label(created->settings->label, sizeof created->settings->label);
     redlock__driver_init(&created->driver, redlock__collect_events_locked, &created->dispatcher);
     redlock__dispatcher_init(&created->dispatcher, &created->driver, created->settings->log,
                              created->settings->log_context);

@@ -224,7 +224,8 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->log_level = options->log_level;
     settings->log_context = options->log_context;
     settings->external_loop = options->external_loop != 0;
-    if (options->label != NULL)
+    settings->has_label = options->label != NULL;
+    if (settings->has_label)
         (void)snprintf(settings->label, sizeof settings->label, "%s", options->label);
     for (uint32_t i = 0; i < settings->node_count; i++)
         addresses[i] = settings->endpoints[i].address;

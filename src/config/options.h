@@ -36,6 +36,7 @@ struct redlock__settings {
     size_t prefix_len;
     char *client_name;
     char label[REDLOCK_MAX_LABEL_LEN + 1];
+    bool has_label; /* otherwise the client fills in the default */
     redlock_log_fn *log;
     void *log_context;
     int log_level;

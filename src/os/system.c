@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/utsname.h>
 #include <time.h>
 #include <unistd.h>
 #if defined(__APPLE__)
@@ -51,6 +52,17 @@ void redlock__sleep_ns(long time_ns)
 }
 
 /* ---- this process, and entropy ------------------------------------------ */
+
+void redlock__process_label(char *label, size_t size)
+{
+    struct utsname host;
+
+    (void)snprintf(label, size, "%.64s:%d", uname(&host) >= 0 ? host.nodename : "unknown",
+                   (int)getpid());
+    for (; *label != '\0'; label++)
+        if (*label < ' ' || *label > '~')
+            *label = '?';
+}
 
 struct redlock__process_state {
     bool alive;  /* zeroed by the kernel in a forked child */

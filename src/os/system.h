@@ -40,6 +40,9 @@ bool redlock__is_same_process(const struct redlock__process_state *process);
  * engine's entropy callback, and it is not thread-safe. */
 void redlock__read_entropy(void *process, void *buf, size_t len);
 
+/* Write "HOST:PID" as printable text. */
+void redlock__process_label(char *label, size_t size);
+
 /* ---- a descriptor that is readable while raised ------------------------- */
 
 struct redlock__notifier {

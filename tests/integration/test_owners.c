@@ -3,6 +3,7 @@
  */
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "locking.h"
 #include "redlock_admin.h"
@@ -299,6 +300,23 @@ START_TEST(test_forced_release_wakes_a_waiter_with_a_larger_fencing_token)
 }
 END_TEST
 
+START_TEST(test_default_label_names_the_process)
+{
+    char owner[REDLOCK_OWNER_LEN], host[65] = "", expected[REDLOCK_OWNER_LEN] = "";
+    redlock_lock *lock;
+
+    ck_assert_int_eq(gethostname(host, sizeof host), 0);
+    if (_i == 0)
+        (void)snprintf(expected, sizeof expected, "%s:%d", host, (int)getpid());
+    options.label = _i == 0 ? NULL : "";
+    reconnect();
+    lock = acquire(client, &request);
+    assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
+    ck_assert_str_eq(redlock_owner_label(owner), expected);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("owners");
@@ -306,6 +324,7 @@ int main(void)
 
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 300);
+    tcase_add_loop_test(tcase, test_default_label_names_the_process, 0, 2);
     tcase_add_test(tcase, test_invalid_labels_are_refused);
     tcase_add_test(tcase, test_label_survives_fencing_and_import);
     tcase_add_test(tcase, test_other_data_is_neither_listed_nor_released);

@@ -1,12 +1,10 @@
 /* Create the library's client from the command-line options, and map results to exit statuses. */
 #include "cli/client.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "cli/exit_codes.h"
@@ -30,24 +28,10 @@ static void log_line(void *context, int level, const char *line)
     message_log(args, "%s", text);
 }
 
-/* Format the default label as "HOST:PID". Return `label`. */
-static const char *format_default_label(char label[REDLOCK_MAX_LABEL_LEN + 1])
-{
-    struct utsname host;
-
-    snprintf(label, REDLOCK_MAX_LABEL_LEN + 1, "%.64s:%d",
-             uname(&host) == 0 ? host.nodename : "unknown", (int)getpid());
-    for (char *at = label; *at; at++)
-        if (!isprint((unsigned char)*at))
-            *at = '?';
-    return label;
-}
-
 static int create_handle(struct client *client, bool read_only)
 {
     const struct cli_args *args = client->args;
     redlock_options options;
-    char label[REDLOCK_MAX_LABEL_LEN + 1];
     char *uris = nodes_join(&args->nodes);
     int rc;
 
@@ -65,7 +49,7 @@ static int create_handle(struct client *client, bool read_only)
     options.replicas = (uint32_t)args->replicas;
     options.replica_timeout_ms = args->replica_timeout_ms;
     options.prefix = args->prefix;
-    options.label = args->label ? args->label : format_default_label(label);
+    options.label = args->label;
     options.client_name = "redlock-cli";
     options.ca_file = args->ca_file;
     options.cert_file = args->cert_file;
