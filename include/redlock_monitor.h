@@ -42,7 +42,7 @@ typedef struct redlock_node_result {
     int64_t elapsed_us;                /**< Time until the reply, or -1 if there was none. */
     char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
     int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
-    char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: the start of the key's value. */
+    char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: as in ::redlock_inspection. */
 } redlock_node_result;
 
 /**
@@ -117,10 +117,11 @@ typedef enum redlock_lock_state {
  * quorum, `remaining_ms` is the time until its last copy expires.
  */
 typedef struct redlock_inspection {
-    redlock_lock_state state;      /**< Whether the lock is held. */
-    int64_t remaining_ms;          /**< Time until the quorum expires, or -1 for no TTL. */
-    uint32_t votes;                /**< Number of nodes that store the most common value. */
-    char owner[REDLOCK_OWNER_LEN]; /**< The start of that value, made printable. */
+    redlock_lock_state state; /**< Whether the lock is held. */
+    int64_t remaining_ms;     /**< Time until the quorum expires, or -1 for no TTL. */
+    uint32_t votes;           /**< Number of nodes that store the most common value. */
+    /** That value. One that is too long or not printable becomes `#`, a hash, and its start. */
+    char owner[REDLOCK_OWNER_LEN];
 } redlock_inspection;
 
 /**

@@ -185,7 +185,7 @@ struct redlock__reply {
     redlock_vote vote;                   /* OURS, FREE, OTHER_OWNER or ERROR */
     int64_t value;                       /* the reply, if it is an expected integer */
     enum redlock__waiter_report waiters; /* set by the release scripts */
-    char text[REDLOCK_TEXT_LEN];         /* error or the key's value, printable and truncated */
+    char text[REDLOCK_TEXT_LEN];         /* error, or the value from redlock__copy_value() */
     const char *page;                    /* result of scan.lua; points into the hiredis reply */
     size_t page_len;
 };
@@ -223,6 +223,10 @@ bool redlock__error_is_from_replica(const char *text);
 
 /* Copy at most size - 1 bytes and a final NUL, replacing all but printable ASCII with '?'. */
 void redlock__copy_printable(char *to, size_t size, const char *from, size_t len);
+
+/* Copy a key's value as printable text that identifies it. If the text is not the exact value, it
+ * starts with a hash of all bytes. */
+void redlock__copy_value(char to[REDLOCK_OWNER_LEN], const char *from, size_t len);
 
 /* Replace `text` with "..." from the first occurrence of `secret` onward. If the text fills its
  * `size`-byte buffer, also redact a truncated secret at its end. `secret` may be NULL. */

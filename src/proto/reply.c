@@ -12,6 +12,7 @@
 
 #include "proto/command.h"
 #include "proto/fence.h"
+#include "util/hash.h"
 
 void redlock__copy_printable(char *to, size_t size, const char *from, size_t len)
 {
@@ -21,6 +22,19 @@ void redlock__copy_printable(char *to, size_t size, const char *from, size_t len
     for (; n < len && n < size - 1; n++)
         to[n] = from[n] >= ' ' && from[n] <= '~' ? from[n] : '?';
     to[n] = '\0';
+}
+
+void redlock__copy_value(char to[REDLOCK_OWNER_LEN], const char *from, size_t len)
+{
+    size_t used;
+
+    redlock__copy_printable(to, REDLOCK_OWNER_LEN, from, len);
+    if (len < REDLOCK_OWNER_LEN && memcmp(to, from, len) == 0)
+        return;
+    /* The hash comes first, so that the text cannot equal the value of a lock. */
+    used = (size_t)snprintf(to, REDLOCK_OWNER_LEN, "#%016" PRIx64 " ",
+                            redlock__hash_add(REDLOCK__HASH_INIT, from, len));
+    redlock__copy_printable(to + used, REDLOCK_OWNER_LEN - used, from, len);
 }
 
 void redlock__redact(char *text, size_t size, const char *secret)
@@ -292,8 +306,8 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         decoded->page_len = reply->len;
     } else if (decoder == REDLOCK__DECODE_RELEASE) {
         decoded->waiters = reply->integer > 1 ? REDLOCK__WAITERS_PRESENT : REDLOCK__WAITERS_NONE;
-    } else if (decoder == REDLOCK__DECODE_VALUE) {
-        copy_text(decoded, reply);
+    } else if (decoder == REDLOCK__DECODE_VALUE && reply->str != NULL) {
+        redlock__copy_value(decoded->text, reply->str, reply->len);
     } else if (reply->type == REDIS_REPLY_INTEGER) {
         decoded->value = reply->integer;
     }

@@ -91,7 +91,7 @@ const char *redlock__scan_add_page(struct redlock__scan *scan, uint32_t node, co
             key_len + value_len > end - page)
             return malformed;
         entry.key_len = (size_t)key_len;
-        redlock__copy_printable(entry.owner, sizeof entry.owner, page + key_len, (size_t)value_len);
+        redlock__copy_value(entry.owner, page + key_len, (size_t)value_len);
         if (redlock_owner_label(entry.owner) != NULL) /* The script checks only the tag. */
             failure = add_entry(scan, entry, page);
         page += key_len + value_len;

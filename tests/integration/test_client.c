@@ -214,7 +214,8 @@ START_TEST(test_inspect_a_long_value)
         ck_assert_int_eq(inspection.state, REDLOCK_LOCK_HELD);
         ck_assert_uint_eq(inspection.votes, N);
         ck_assert_int_eq(inspection.remaining_ms, -1);
-        ck_assert_uint_eq(strspn(inspection.owner, "?"), REDLOCK_OWNER_LEN - 1);
+        ck_assert_uint_eq(strspn(strchr(inspection.owner, ' ') + 1, "?"),
+                          REDLOCK_OWNER_LEN - sizeof "#0123456789abcdef ");
     }
     ck_assert_uint_eq(stats_of(client).disconnects, 0);
     redlock_client_free(client);

@@ -317,6 +317,26 @@ START_TEST(test_default_label_names_the_process)
 }
 END_TEST
 
+START_TEST(test_values_that_look_alike_are_different_owners)
+{
+    static const char *const scripts[] = {
+        "redis.call('SET', 'job', string.char(128 + ARGV[1]))",
+        "redis.call('SET', 'job', string.rep('a', 300) .. ARGV[1])",
+        "redis.call('SET', 'job', '" DIGEST ":redlock:' .. string.char(128 + ARGV[1]))"};
+    redlock_inspection found;
+
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "EVAL", scripts[_i], "0", (char[]){(char)('0' + i), 0}, NULL);
+    assert_rc(redlock_inspect(client, "job", 0, &found, NULL, 0, test_error()), REDLOCK_OK);
+    ck_assert_uint_eq(found.votes, 1);
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_int_eq(listed.held, 0);
+    (void)servers_command(1, "EVAL", scripts[_i], "0", "0", NULL);
+    assert_rc(redlock_inspect(client, "job", 0, &found, NULL, 0, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(found.state, REDLOCK_LOCK_HELD);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("owners");
@@ -325,6 +345,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 300);
     tcase_add_loop_test(tcase, test_default_label_names_the_process, 0, 2);
+    tcase_add_loop_test(tcase, test_values_that_look_alike_are_different_owners, 0, 3);
     tcase_add_test(tcase, test_invalid_labels_are_refused);
     tcase_add_test(tcase, test_label_survives_fencing_and_import);
     tcase_add_test(tcase, test_other_data_is_neither_listed_nor_released);

@@ -223,7 +223,8 @@ START_TEST(test_long_value_is_truncated)
                 ck_assert_int_eq(event.result, REDLOCK__RESULT_REPLY);
                 ck_assert_uint_eq(event.tag.round, i);
                 ck_assert_int_eq(event.reply.vote, REDLOCK_VOTE_OTHER_OWNER);
-                ck_assert_uint_eq(strspn(event.reply.text, "x"), REDLOCK_TEXT_LEN - 1);
+                ck_assert_uint_eq(strspn(strchr(event.reply.text, ' ') + 1, "x"),
+                                  REDLOCK_OWNER_LEN - sizeof "#0123456789abcdef ");
             }
         }
         ck_assert_uint_eq(replies, 1);

@@ -277,7 +277,7 @@ static const struct {
     {REDLOCK__CMD_GET, "$-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
     {REDLOCK__CMD_GET, "$5\r\nowner\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "owner"},
     {REDLOCK__CMD_GET, "$0\r\n\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
-    {REDLOCK__CMD_GET, "$3\r\n\t\r\n\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "???"},
+    {REDLOCK__CMD_GET, "$3\r\n\t\r\n\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "#160063188e758533 ???"},
     {REDLOCK__CMD_GET, ":3\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 3"},
     {REDLOCK__CMD_EXTEND_NATIVE, "$-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
     {REDLOCK__CMD_EXTEND_NATIVE, "$5\r\nowner\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "owner"},

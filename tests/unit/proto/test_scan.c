@@ -10,15 +10,16 @@
 
 START_TEST(test_page_yields_binary_keys_and_printable_values)
 {
-    static const char page[] = "17 -1 3 42 a\0b" VALUE ":\033"
-                               "5 1 41 c" VALUE "s";
+    static const char page[] = "17 -1 3 42 a\0b" VALUE ":x"
+                               "5 1 41 c" VALUE "s"
+                               "5 1 42 d" VALUE ":\033";
     struct redlock__scan scan = {0};
 
     ck_assert_ptr_null(redlock__scan_add_page(&scan, 2, page, sizeof page - 1));
     ck_assert_uint_eq(scan.nodes[2].cursor, 17);
     ck_assert_uint_eq(scan.count, 1);
     ck_assert_mem_eq(scan.entries[0].key, "a\0b", 4);
-    ck_assert_str_eq(scan.entries[0].owner, VALUE ":?");
+    ck_assert_str_eq(scan.entries[0].owner, VALUE ":x");
     ck_assert_int_eq(scan.entries[0].remaining_ms, -1);
     redlock__scan_destroy(&scan);
 }
