@@ -155,9 +155,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @retval REDLOCK_NO_QUORUM            Too few nodes gave a usable reply.
  * @retval REDLOCK_QUARANTINED          A quorum is possible once a quarantine has ended.
  * @retval REDLOCK_EXPIRED              The quorum replied after the validity was used up.
- * @retval REDLOCK_ERR_AUTH             The nodes rejected the credentials.
- * @retval REDLOCK_TIMED_OUT            With a wait, the five failures above are retried, and this
+ * @retval REDLOCK_TIMED_OUT            With a wait, the four failures above are retried, and this
  *                                      replaces them. redlock_error::cause has the last one.
+ * @retval REDLOCK_ERR_AUTH             Rejected credentials prevent a quorum. A wait also ends with
+ *                                      this result if ACL rules deny the commands that it needs.
  * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
  * @retval REDLOCK_ERR_ARGUMENT         The key is invalid, the TTL leaves no validity, or the TTL
  *                                      or `min_hold_ms` exceeds the maximum TTL.
@@ -255,7 +256,7 @@ typedef enum redlock_result {
     REDLOCK_ERR_FORKED = -25,        /**< The client belongs to the parent process. */
     REDLOCK_ERR_UNSUPPORTED = -26,   /**< The feature is not available. */
     REDLOCK_ERR_MISCONFIGURED = -27, /**< The node list or the servers must be corrected. */
-    REDLOCK_ERR_AUTH = -28           /**< Rejected credentials prevent a quorum. */
+    REDLOCK_ERR_AUTH = -28           /**< Credentials or ACL rules prevent a quorum. */
 } redlock_result;
 
 /**
@@ -494,8 +495,8 @@ static inline void redlock_options_init(redlock_options *options)
  * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
  *                    `external_loop`.
  * @param error       Receives the reason for each node that cannot vote. May be NULL.
- * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED as for redlock_acquire();
- *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED or REDLOCK_ERR_AUTH as for
+ *         redlock_acquire(); REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int64_t timeout_ms,
                                                     redlock_error *error);
@@ -508,7 +509,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
  *
  * Established connections and held locks are not affected. The client reconnects with the new
  * credentials when a server closes the connection or replies NOAUTH. This call does not check them.
- * It is thread-safe and does not wait for the network.
+ * A refused login ends a waiting acquire with REDLOCK_ERR_AUTH, so call this before the servers
+ * stop accepting the old credentials.
+ *
+ * Thread-safe. Does not block.
  *
  * @param client   The client.
  * @param node     Index in the node list, starting at 0, or REDLOCK_ALL_NODES.

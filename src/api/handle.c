@@ -177,7 +177,7 @@ static bool result_has_votes(int rc)
 {
     if (rc == REDLOCK_CANCELLED || rc == REDLOCK_PENDING)
         return false;
-    return rc > REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED;
+    return rc > REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED || rc == REDLOCK_ERR_AUTH;
 }
 
 int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error)

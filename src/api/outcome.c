@@ -113,8 +113,7 @@ static void append_advice(const struct redlock__driver *driver,
             redlock__error_append(error, ", or set a longer wait_ms");
         break;
     case REDLOCK_ERR_AUTH:
-        redlock__error_append(
-            error, ". Check the user and password in the node URIs, or the password option");
+        redlock__error_append(error, ". Check the user, its password and its permissions");
         break;
     default:
         break;

@@ -30,6 +30,7 @@ struct redlock__conn {
     int64_t deadline_ns;             /* lower bound of the next deadline */
     struct redlock__conn_config config;
     enum redlock__conn_failure last_failure;
+    bool login_refused; /* the last handshake, which used the current credentials, was refused */
     char last_error[REDLOCK_TEXT_LEN]; /* reason for the last failure, or "" */
 
     struct redlock__pending_queue queue; /* dropped requests, then pending ones */
@@ -370,6 +371,7 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
                             strlen(conn->last_error));
 
     conn->last_failure = REDLOCK__FAILURE_OTHER;
+    conn->login_refused = false;
     conn->closing = drop_requests(conn) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
     free(conn->out);
     conn->out = NULL;
@@ -383,12 +385,14 @@ static void fail_with_server_error(struct redlock__conn *conn, struct redlock__r
                                    int64_t now_ns)
 {
     bool auth = redlock__error_is_auth(decoded->text);
+    bool in_handshake = conn->phase == REDLOCK__CONN_HANDSHAKE;
 
     /* Some servers and proxies repeat the arguments of a command they refuse. */
     redlock__redact(decoded->text, sizeof(decoded->text), conn->config.password);
     fail_connection(conn, now_ns, "%s", decoded->text);
     if (auth)
         conn->last_failure = REDLOCK__FAILURE_AUTH;
+    conn->login_refused = auth && in_handshake;
 }
 
 /* ---- replies ------------------------------------------------------------ */
@@ -568,6 +572,11 @@ const char *redlock__conn_address(const struct redlock__conn *conn)
     return conn->config.address;
 }
 
+bool redlock__conn_login_refused(const struct redlock__conn *conn)
+{
+    return conn->login_refused && conn->phase == REDLOCK__CONN_DOWN;
+}
+
 enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn *conn)
 {
     return conn->last_failure;
@@ -665,6 +674,7 @@ void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
 {
     conn->config.user = user;
     conn->config.password = password;
+    conn->login_refused = false;
     /* The reply to AUTH may quote the old password, which can no longer be redacted. */
     if (conn->phase == REDLOCK__CONN_HANDSHAKE)
         fail_connection(conn, now_ns, "the credentials changed during the handshake");

@@ -115,6 +115,9 @@ const char *redlock__conn_address(const struct redlock__conn *conn);
 
 enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn *conn);
 
+/* Return true if the connection is down because the server has refused the current credentials. */
+bool redlock__conn_login_refused(const struct redlock__conn *conn);
+
 /* Return the reason for the last failure, or "". The connection owns the string. */
 const char *redlock__conn_last_error(const struct redlock__conn *conn);
 

@@ -626,6 +626,8 @@ int redlock__engine_verify(const struct redlock__engine *engine, const struct re
 
 int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns)
 {
+    uint32_t allowed = 0;
+
     if (engine->monitor.misconfigured)
         return REDLOCK_ERR_MISCONFIGURED;
     if (redlock__monitor_has_quorum(&engine->monitor,
@@ -633,6 +635,10 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
         return REDLOCK_OK;
     if (now_ns >= until_ns)
         return REDLOCK_TIMED_OUT;
+    for (uint32_t i = 0; i < engine->conns.node_count; i++)
+        allowed += !redlock__monitor_is_denied(&engine->monitor, i);
+    if (allowed < engine->monitor.membership.quorum)
+        return REDLOCK_ERR_AUTH;
     redlock__alarm_schedule(&engine->alarm, until_ns);
     return REDLOCK_PENDING;
 }

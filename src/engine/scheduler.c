@@ -166,6 +166,24 @@ static bool check_configuration(struct redlock__scheduler *scheduler, struct red
     return false;
 }
 
+/* End a wait that only a change of credentials or permissions could help. Returns true if so. */
+static bool stop_if_denied(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
+{
+    uint32_t denied = 0;
+
+    if (lease->state != REDLOCK__LEASE_WAITING || lease->acquire.last_reason != REDLOCK_NO_QUORUM)
+        return false;
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        if (lease->nodes[i].vote == REDLOCK_VOTE_ERROR
+                ? redlock__error_is_acl(redlock__lease_vote_text(lease, i))
+                : redlock__monitor_is_denied(scheduler->monitor, i))
+            denied |= redlock__node_bit(i);
+    if (redlock__monitor_has_quorum(scheduler->monitor, scheduler->conns->all_nodes & ~denied))
+        return false;
+    redlock__lease_stop(lease, REDLOCK_ERR_AUTH);
+    return true;
+}
+
 /* Take local ownership of the key, and send a new random value to every node that can vote (Redlock
  * steps 1 and 2). A configuration error or resource limit fails the whole acquire. */
 static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
@@ -603,7 +621,7 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
     redlock__throttle_cancel(scheduler->throttle, lease);
     for (;;) {
         redlock__lease_table_update_counters(scheduler->leases, lease);
-        if (perform_next_action(scheduler, lease, now_ns))
+        if (perform_next_action(scheduler, lease, now_ns) || stop_if_denied(scheduler, lease))
             continue;
         update_key_queue(scheduler, lease, now_ns);
         if (!may_attempt(scheduler, lease, now_ns))

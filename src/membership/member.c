@@ -253,6 +253,19 @@ bool redlock__member_is_quarantined_for_all(const struct redlock__member *member
            now_ns < quarantine_end_ns(member, membership, now_ns);
 }
 
+/* Return the verdict on a node that answered a request of strict mode with `error`. */
+static struct redlock__eligibility describe_refusal(const char *problem, const char *error,
+                                                    const char *permissions)
+{
+    char text[REDLOCK_TEXT_LEN];
+    struct redlock__eligibility eligibility =
+        make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER, "%s: %s", problem,
+                         redlock__explain_error(text, error, permissions));
+
+    eligibility.denied = redlock__error_is_acl(error);
+    return eligibility;
+}
+
 /* Return whether and when the node's marker lets it vote. */
 static struct redlock__eligibility check_quarantine(const struct redlock__member *member,
                                                     const struct redlock__membership *membership,
@@ -260,7 +273,6 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
 {
     int64_t end_ns = quarantine_end_ns(member, membership, now_ns);
     int64_t seconds = ceil_seconds(end_ns - now_ns);
-    char error[REDLOCK_TEXT_LEN];
 
     assert(member->marker_status != REDLOCK__MARKER_UNKNOWN);
     if (redlock__member_lost_durability(member))
@@ -271,10 +283,8 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "it has lost no lock that could still be held");
     if (member->marker_status == REDLOCK__MARKER_LOST && member->info.marker_write_error[0] != '\0')
-        return make_eligibility(
-            REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
-            "strict mode cannot write the marker: %s",
-            redlock__explain_error(error, member->info.marker_write_error, MARKER_PERMISSIONS));
+        return describe_refusal("strict mode cannot write the marker",
+                                member->info.marker_write_error, MARKER_PERMISSIONS);
     if (member->marker_status == REDLOCK__MARKER_UNVERIFIED)
         return make_eligibility(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                                 "restarted, and this user cannot check that it kept its data, so "
@@ -301,10 +311,10 @@ static struct redlock__eligibility check_unreadable(const struct redlock__member
 {
     char error[REDLOCK_TEXT_LEN];
 
-    (void)redlock__explain_error(error, member->info.errors[kind], permission);
     if (membership->strict)
-        return make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
-                                "strict mode needs INFO, TIME and scripts: %s", error);
+        return describe_refusal("strict mode needs INFO, TIME and scripts",
+                                member->info.errors[kind], permission);
+    (void)redlock__explain_error(error, member->info.errors[kind], permission);
     return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                             "standard mode needs no server info: %s", error);
 }

@@ -36,6 +36,7 @@ struct redlock__membership {
 
 /* Whether a node can vote at a given time, and why. */
 struct redlock__eligibility {
+    bool denied; /* it cannot vote because an ACL rule denies a command */
     redlock_eligibility kind;
     bool can_vote;
     int64_t can_vote_at_ns;      /* REDLOCK__NEVER if waiting will not help */

@@ -657,3 +657,11 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
     }
     return restarted & redlock__conn_set_ready(monitor->conns);
 }
+
+bool redlock__monitor_is_denied(const struct redlock__monitor *monitor, uint32_t node)
+{
+    const struct redlock__conn *conn = monitor->conns->slots[node];
+
+    return redlock__conn_phase(conn) == REDLOCK__CONN_READY ? monitor->eligibility[node].denied
+                                                            : redlock__conn_login_refused(conn);
+}

@@ -161,4 +161,7 @@ bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uin
 void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint32_t node,
                                     redlock_node_health *health, int64_t now_ns);
 
+/* Return true if the node refuses the login, or a command that it needs in order to vote. */
+bool redlock__monitor_is_denied(const struct redlock__monitor *monitor, uint32_t node);
+
 #endif

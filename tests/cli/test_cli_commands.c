@@ -243,15 +243,24 @@ START_TEST(test_waiting_run_reports_an_outage)
 END_TEST
 
 /* The nodes allow reads, so only the acquire attempts reveal the cause. */
-START_TEST(test_waiting_run_reports_node_errors)
+START_TEST(test_denied_command_ends_the_wait)
 {
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-set", NULL);
+    ck_assert_int_eq(RUN(&driver, "run", "k", "--", "true"), 78);
+    driver_assert_output(&driver, "NOPERM");
+}
+END_TEST
+
+START_TEST(test_waiting_run_reports_node_errors)
+{
+    for (int i = 0; i < 3; i++)
+        servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
     START(&driver, "run", "k", "--", "sh", "-c", "exit 8");
     driver_expect(&driver, "too few nodes replied (");
-    driver_expect(&driver, "NOPERM");
+    driver_expect(&driver, "NOREPLICAS");
     for (int i = 0; i < 3; i++)
-        servers_command(i, "ACL", "SETUSER", "default", "+set", NULL);
+        servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "0", NULL);
     ck_assert_int_eq(driver_wait(&driver), 8);
 }
 END_TEST
@@ -259,10 +268,10 @@ END_TEST
 START_TEST(test_waiting_event_includes_node_errors)
 {
     for (int i = 0; i < 3; i++)
-        servers_command(i, "ACL", "SETUSER", "default", "-set", NULL);
+        servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
     START(&driver, "run", "--json", "k", "--", "true");
     driver_expect(&driver, "\"event\":\"waiting\",\"key\":\"k\",\"state\":\"unknown\"");
-    driver_expect(&driver, "\"text\":\"NOPERM");
+    driver_expect(&driver, "\"text\":\"NOREPLICAS");
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
 }
@@ -448,6 +457,7 @@ static Suite *commands_suite(void)
     tcase_add_test(five, test_two_of_five_killed_works);
     tcase_add_test(five, test_three_of_five_killed_is_69_and_lists_each);
     tcase_add_test(five, test_waiting_run_reports_an_outage);
+    tcase_add_test(five, test_denied_command_ends_the_wait);
     tcase_add_test(five, test_waiting_run_reports_node_errors);
     tcase_add_test(five, test_waiting_event_includes_node_errors);
     tcase_add_test(five, test_waiting_for_an_outer_run_is_refused);

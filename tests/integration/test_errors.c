@@ -432,6 +432,34 @@ START_TEST(test_repeated_connection_error_is_a_warning_once)
 }
 END_TEST
 
+START_TEST(test_permanent_error_ends_a_wait)
+{
+    static const char *const rules[] = {"resetpass", "-set", "-eval"};
+
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "ACL", "SETUSER", "default", rules[_i], NULL);
+    options.max_ttl_ms = _i == 2 ? TTL_MS : 0;
+    lock_options.wait_ms = REDLOCK_WAIT_FOREVER;
+    connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_AUTH);
+    ASSERT_MESSAGE(_i == 0 ? "NOAUTH" : "NOPERM");
+    ck_assert_int_eq(redlock_wait_ready(client, REDLOCK_WAIT_FOREVER, NULL),
+                     _i == 1 ? REDLOCK_OK : REDLOCK_ERR_AUTH);
+}
+END_TEST
+
+START_TEST(test_wait_succeeds_with_corrected_credentials)
+{
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "CONFIG", "SET", "requirepass", "secret", NULL);
+    lock_options.wait_ms = REDLOCK_WAIT_FOREVER;
+    connect_client();
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_AUTH);
+    ck_assert_int_eq(redlock_set_credentials(client, REDLOCK_ALL_NODES, NULL, "secret", NULL), 0);
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_OK);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("errors");
@@ -455,6 +483,8 @@ int main(void)
     tcase_add_test(tcase, test_symlink_loop_in_a_socket_path_is_named);
     tcase_add_test(tcase, test_log_and_results_explain_a_lock);
     tcase_add_test(tcase, test_repeated_connection_error_is_a_warning_once);
+    tcase_add_loop_test(tcase, test_permanent_error_ends_a_wait, 0, 3);
+    tcase_add_test(tcase, test_wait_succeeds_with_corrected_credentials);
     tcase_add_test(tcase, test_misuse_is_explained);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);

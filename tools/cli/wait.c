@@ -27,6 +27,7 @@
 #define QUARANTINE_POLL_MS 100
 #define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
 #define STACK_SIZE (1024 * 1024)  /* musl's default of 128 KiB leaves little margin */
+#define LOGIN_RETRY_MS 100
 #define SPLIT_RETRIES 5
 #define SPLIT_BACKOFF_MS 10 /* doubles with each retry */
 #define REASON_LEN 2048
@@ -56,9 +57,20 @@ static int acquire_keys(struct attempt *attempt, const redlock_lock_options *opt
 {
     struct client *client = attempt->client;
     const struct cli_args *args = client->args;
-    int rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms, options,
-                                 attempt->locks, &client->error);
+    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(options->wait_ms);
+    redlock_lock_options rest = *options;
+    int rc;
 
+    /* A refused login ends the library's wait, but the password file may still be corrected. */
+    for (;;) {
+        rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms, &rest,
+                                 attempt->locks, &client->error);
+        rest.wait_ms = (end_ns - clock_now_ns()) / CLOCK_NS_PER_MS - LOGIN_RETRY_MS;
+        if (rc != REDLOCK_ERR_AUTH || rest.wait_ms <= 0 ||
+            !password_file_can_change(client->password_file))
+            break;
+        poll(NULL, 0, LOGIN_RETRY_MS);
+    }
     if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes an owner from an outage. */
         rc = client->error.cause;
     if (rc == REDLOCK_BUSY)
@@ -90,7 +102,7 @@ static int is_worth_waiting(const struct client *client, int rc)
     return rc == REDLOCK_BUSY || client_lacks_quorum(rc) || rc == REDLOCK_EXPIRED;
 }
 
-/* Wait without a timeout. The wait runs in slices, because node errors such as NOPERM are available
+/* Wait without a timeout. The wait runs in slices, because node errors such as OOM are available
  * only after a call has returned. */
 static int acquire_forever(struct attempt *attempt)
 {
