@@ -140,9 +140,12 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
             continue;
         redlock__error_append(error, "%s%s", separator, node->address);
         separator = ", ";
-        if (i + 1 == outcome->node_count || !have_same_reason(node, &outcome->nodes[i + 1]))
-            redlock__error_append(
-                error, " (%s)", node->text[0] != '\0' ? node->text : redlock_vote_name(node->vote));
+        if (i + 1 < outcome->node_count && have_same_reason(node, node + 1))
+            continue;
+        redlock__error_append(error, " (%s%s)",
+                              i > 0 && have_same_reason(node, node - 1) ? "each: " : "",
+                              node->text[0] != '\0' ? node->text : redlock_vote_name(node->vote));
+        separator = "; ";
     }
 }
 

@@ -262,6 +262,10 @@ static struct redlock__eligibility describe_refusal(const char *problem, const c
         make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER, "%s: %s", problem,
                          redlock__explain_error(text, error, permissions));
 
+    if (redlock__error_is_wrong_type(error))
+        return make_eligibility(
+            REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
+            "its marker is not a string; run DEL libredlock:marker on this node");
     eligibility.denied = redlock__error_is_acl(error);
     return eligibility;
 }

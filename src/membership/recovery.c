@@ -114,6 +114,8 @@ const char *redlock__recovery_explain(const struct redlock__monitor *monitor, ui
 {
     const struct redlock__member *member = &monitor->members[node];
 
+    if (redlock__error_is_wrong_type(member->info.errors[REDLOCK__INFO_FENCE_STATE]))
+        return "its fencing state is not a sorted set; run DEL libredlock:epoch on this node";
     if (!member->info.known[REDLOCK__INFO_FENCE_STATE])
         return redlock__explain_error(text, member->info.errors[REDLOCK__INFO_FENCE_STATE],
                                       FENCING_PERMISSIONS);

@@ -89,7 +89,8 @@ bool redlock__error_is_auth(const char *text)
 
 bool redlock__error_is_wrong_type(const char *text)
 {
-    return starts_with(text, "WRONGTYPE ");
+    /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
+    return starts_with(text, "WRONGTYPE ") || strstr(text, ": WRONGTYPE ") != NULL;
 }
 
 bool redlock__error_is_acl(const char *text)

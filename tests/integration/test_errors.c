@@ -113,6 +113,7 @@ START_TEST(test_outage_is_not_blamed_on_one_password)
     ASSERT_MESSAGE(servers_address(1));
     ASSERT_MESSAGE(servers_address(2));
     ASSERT_MESSAGE("refused");
+    ASSERT_MESSAGE("(each: ");
 }
 END_TEST
 
@@ -460,6 +461,28 @@ START_TEST(test_wait_succeeds_with_corrected_credentials)
 }
 END_TEST
 
+START_TEST(test_internal_key_of_the_wrong_type_has_a_remedy)
+{
+    const char *key = _i == 0 ? "libredlock:marker" : "libredlock:epoch";
+    char remedy[64];
+    int64_t wait_ms;
+
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "LPUSH", key, "x", NULL);
+    options.max_ttl_ms = TTL_MS;
+    connect_client();
+    ck_assert_int_lt(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, &error),
+                     REDLOCK_PENDING);
+    (void)snprintf(remedy, sizeof remedy, "run DEL %s", key);
+    ASSERT_MESSAGE(remedy);
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "DEL", key, NULL);
+    init_nodes();
+    lock_options.fence = 1;
+    ck_assert_int_eq(try_acquire(TTL_MS), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("errors");
@@ -485,6 +508,7 @@ int main(void)
     tcase_add_test(tcase, test_repeated_connection_error_is_a_warning_once);
     tcase_add_loop_test(tcase, test_permanent_error_ends_a_wait, 0, 3);
     tcase_add_test(tcase, test_wait_succeeds_with_corrected_credentials);
+    tcase_add_loop_test(tcase, test_internal_key_of_the_wrong_type_has_a_remedy, 0, 2);
     tcase_add_test(tcase, test_misuse_is_explained);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
