@@ -36,8 +36,8 @@
  *
  * @par Threads
  * Any thread may use a client and its locks. Do not release or detach a lock while another thread
- * uses it, other than its own callback. No function is async-signal-safe. The library's threads
- * block all signals.
+ * uses it, other than its own callback. Only redlock_cancel() is async-signal-safe. The library's
+ * threads, named `redlock-io`, `redlock-events` and `redlock-dns`, block all signals.
  *
  * @par Blocking
  * "Does not block" means that a function waits neither for the network nor for a callback. Stated
@@ -96,6 +96,8 @@ typedef struct redlock_error redlock_error;
  * A URI has one of these forms:
  * - `redis://[[user][:password]@]host[:port][/database]`, with an IPv6 host in brackets
  * - `rediss://...`, the same with TLS
+ * - `valkey://...` and `valkeys://...`, other names for those two
+ * - `host:port`, short for `redis://host:port`
  * - `redis[s]+sentinel://[[user][:password]@]host[:port]/service[/database][?parameters]`, for the
  *   primary that Sentinels name. The user and password are the primary's. The parameters are joined
  *   with `&`: `addr=host[:port]` for each of up to six further Sentinels, `sentinel_user=` and
@@ -165,9 +167,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @retval REDLOCK_NO_QUORUM            Too few nodes gave a usable reply.
  * @retval REDLOCK_QUARANTINED          A quorum is possible once a quarantine has ended.
  * @retval REDLOCK_EXPIRED              The quorum replied after the validity was used up.
- * @retval REDLOCK_ERR_AUTH             The nodes rejected the credentials.
- * @retval REDLOCK_TIMED_OUT            With a wait, the five failures above are retried, and this
+ * @retval REDLOCK_TIMED_OUT            With a wait, the four failures above are retried, and this
  *                                      replaces them. redlock_error::cause has the last one.
+ * @retval REDLOCK_ERR_AUTH             Rejected credentials prevent a quorum. A wait also ends with
+ *                                      this result if ACL rules deny the commands that it needs.
  * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
  * @retval REDLOCK_ERR_ARGUMENT         The key is invalid, the TTL leaves no validity, or the TTL
  *                                      or `min_hold_ms` exceeds the maximum TTL.
@@ -196,8 +199,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
  * @param lock   A lock handle. NULL is harmless and returns REDLOCK_ERR_ARGUMENT.
  * @param error  Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK if a quorum still had the lock; REDLOCK_EXPIRED or REDLOCK_LOST if it had
- *         ended; REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_CANCELLED or (with `external_loop`)
- *         REDLOCK_PENDING if that is unknown; REDLOCK_ERR_STATE in the callback of a lock that is
+ *         ended; REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH or (with `external_loop`) REDLOCK_PENDING
+ *         if that is unknown; REDLOCK_ERR_STATE in the callback of a lock that is
  *         already being released. If an asynchronous acquire failed, its result is repeated.
  */
 REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
@@ -205,9 +208,13 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 /**
  * Finish pending releases, deliver the remaining callbacks and free the client.
  *
- * Release or detach every lock first: remaining handles are freed, but their keys stay until they
- * expire. No other thread may be using the client or cancelling those locks. Do not call this from
- * a callback, or while holding a mutex that a callback takes. No callback runs after it returns.
+ * Release or detach every lock first. Remaining locks are no longer renewed and get no new events.
+ * Their handles are freed, but their keys stay until they expire. No other thread may be using the
+ * client. Do not call this from a callback, or while holding a mutex that a callback takes. No
+ * callback runs after it returns.
+ *
+ * A name lookup may outlive the client, so dlclose() must not unload the library. It is linked with
+ * `-z nodelete`, which CMake and `pkg-config --static` also give to users of the static library.
  *
  * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
  * timeout (500 ms unless set) for slow nodes.
@@ -261,7 +268,7 @@ typedef enum redlock_result {
     REDLOCK_ERR_FORKED = -25,        /**< The client belongs to the parent process. */
     REDLOCK_ERR_UNSUPPORTED = -26,   /**< The feature is not available. */
     REDLOCK_ERR_MISCONFIGURED = -27, /**< The node list or the servers must be corrected. */
-    REDLOCK_ERR_AUTH = -28           /**< Rejected credentials prevent a quorum. */
+    REDLOCK_ERR_AUTH = -28           /**< Credentials or ACL rules prevent a quorum. */
 } redlock_result;
 
 /**
@@ -329,6 +336,10 @@ enum {
 
 /**
  * Receive one log line.
+ *
+ * Warnings report lost locks and failed renewals, with the key and the cause, and problems of a
+ * node. An error that repeats is a warning only once. REDLOCK_LOG_INFO adds connections and
+ * recoveries, and REDLOCK_LOG_DEBUG adds the votes of every acquire, extend and release.
  *
  * The threading rules of ::redlock_event_fn apply. The first call may come before
  * redlock_client_new() returns. If the callback falls more than 64 lines behind, the oldest lines
@@ -420,6 +431,10 @@ struct redlock_options {
      * PEM file of trusted CAs. The default, NULL, selects the system trust store. Certificates are
      * always verified. A server certificate that is itself in this file is pinned: it needs neither
      * a trusted issuer nor a name that matches the URI. The TLS options require a `rediss://` node.
+     *
+     * New connections use the current `ca_file`, `cert_file` and `key_file`, so give absolute
+     * paths. While the files are incomplete or do not match, the previous ones stay in use. The
+     * system trust store is loaded once.
      */
     const char *ca_file;
 
@@ -455,9 +470,9 @@ struct redlock_options {
     int64_t replica_timeout_ms;
 
     /**
-     * Text that identifies this client as an owner, such as its host name and process ID. It is
-     * stored in the value of every lock that the client acquires; see redlock_owner_label(). Use at
-     * most REDLOCK_MAX_LABEL_LEN printable ASCII characters. Default: NULL.
+     * Text that identifies this client as an owner. It is stored in the value of every lock that
+     * the client acquires; see redlock_owner_label(). Use at most REDLOCK_MAX_LABEL_LEN printable
+     * ASCII characters, or "" for no label. The default, NULL, selects "HOST:PID".
      */
     const char *label;
 };
@@ -492,8 +507,8 @@ static inline void redlock_options_init(redlock_options *options)
  * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
  *                    `external_loop`.
  * @param error       Receives the reason for each node that cannot vote. May be NULL.
- * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED as for redlock_acquire();
- *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED or REDLOCK_ERR_AUTH as for
+ *         redlock_acquire(); REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int64_t timeout_ms,
                                                     redlock_error *error);
@@ -506,7 +521,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
  *
  * Established connections and held locks are not affected. The client reconnects with the new
  * credentials when a server closes the connection or replies NOAUTH. This call does not check them.
- * It is thread-safe and does not wait for the network.
+ * A refused login ends a waiting acquire with REDLOCK_ERR_AUTH, so call this before the servers
+ * stop accepting the old credentials.
+ *
+ * Thread-safe. Does not block.
  *
  * @param client   The client.
  * @param node     Index in the node list, starting at 0, or REDLOCK_ALL_NODES.
@@ -522,7 +540,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client,
 
 /* ---- Cancellation -------------------------------------------------------- */
 
-/** Interrupts the operations of all locks that have it as their `cancel` option. */
+/** Interrupts the acquires and extends of all locks that have it as their `cancel` option. */
 typedef struct redlock_cancel_handle redlock_cancel_handle;
 
 /**
@@ -536,21 +554,24 @@ typedef struct redlock_cancel_handle redlock_cancel_handle;
 REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **cancel);
 
 /**
- * Make all current and future operations that use this handle return REDLOCK_CANCELLED.
+ * Make all current and future acquires and extends that use this handle return REDLOCK_CANCELLED.
  *
- * The keys of a cancelled acquire or release are still deleted in the background. The handle cannot
- * be reset. In a forked child, the call does nothing.
+ * The keys of a cancelled acquire are deleted in the background. A held lock stays held and is
+ * still renewed, and its release works as usual. A running operation ends shortly after this call,
+ * and may succeed in the meantime. The handle cannot be reset. In a forked child, the call does
+ * nothing.
  *
- * Thread-safe, also with `external_loop`, but not usable in a signal handler. Does not block.
+ * Thread-safe and async-signal-safe, also with `external_loop` or during redlock_client_free().
+ * Does not block, and does not change `errno`.
  *
- * @param cancel  A cancel handle.
+ * @param cancel  A cancel handle, or NULL.
  */
 REDLOCK_API void redlock_cancel(redlock_cancel_handle *cancel);
 
 /**
  * Free a cancel handle.
  *
- * No lock or other thread may still be using it. Does not block.
+ * No lock, other thread or signal handler may still be using it. Does not block.
  *
  * @param cancel  A cancel handle, or NULL.
  */
@@ -627,7 +648,9 @@ struct redlock_lock_options {
 
     /**
      * Set to 1 to renew the lock in the background, after a third of (TTL - `min_validity_ms`).
-     * Renewals due within min(10 ms, TTL / 64) of each other are batched. Default: 0.
+     * Renewals due within min(10 ms, TTL / 64) of each other are batched. Unless the lock is
+     * imported, renewal also checks a restarted node at once, and restores the key as soon as the
+     * node can vote. Default: 0.
      */
     int renew;
 
@@ -839,7 +862,8 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
  *
  * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It only
  * reads the key, and a missing key does not change the handle. The lock can end right after a
- * successful check, so this does not replace a fencing token.
+ * successful check, so this does not replace a fencing token. In strict mode, it can report
+ * REDLOCK_LOST after restarts although their quarantine keeps the lock valid until its deadline.
  *
  * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
  * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
@@ -932,6 +956,7 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  * @param ticket_size  Size of `ticket` in bytes, at least REDLOCK_TICKET_LEN.
  * @param error        Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_PENDING; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended;
+ *         REDLOCK_LOST also if it is held only because restarted nodes are quarantined;
  *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket,

@@ -42,7 +42,7 @@ typedef struct redlock_node_result {
     int64_t elapsed_us;                /**< Time until the reply, or -1 if there was none. */
     char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
     int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
-    char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: the start of the key's value. */
+    char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: as in ::redlock_inspection. */
 } redlock_node_result;
 
 /**
@@ -92,8 +92,9 @@ static inline size_t redlock_node_results(const redlock_lock *lock, redlock_node
 /**
  * Count how many of the nodes that store a lock can lose the key before the quorum is lost.
  *
- * An unreachable node counts until its copy expires, so check redlock_health() as well to learn
- * whether a renewal can succeed. Renewal raises the margin again when nodes come back.
+ * An unreachable node, and in strict mode one that restarted without the key, counts until its copy
+ * would have expired. Check redlock_health() as well to learn whether a renewal can succeed.
+ * Renewal raises the margin again when nodes come back.
  *
  * Thread-safe. Does not block.
  *
@@ -116,10 +117,11 @@ typedef enum redlock_lock_state {
  * quorum, `remaining_ms` is the time until its last copy expires.
  */
 typedef struct redlock_inspection {
-    redlock_lock_state state;      /**< Whether the lock is held. */
-    int64_t remaining_ms;          /**< Time until the quorum expires, or -1 for no TTL. */
-    uint32_t votes;                /**< Number of nodes that store the most common value. */
-    char owner[REDLOCK_OWNER_LEN]; /**< The start of that value, made printable. */
+    redlock_lock_state state; /**< Whether the lock is held. */
+    int64_t remaining_ms;     /**< Time until the quorum expires, or -1 for no TTL. */
+    uint32_t votes;           /**< Number of nodes that store the most common value. */
+    /** That value. One that is too long or not printable becomes `#`, a hash, and its start. */
+    char owner[REDLOCK_OWNER_LEN];
 } redlock_inspection;
 
 /**
@@ -142,8 +144,9 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
  * @param key         The key, without the client's prefix.
  * @param key_len     Length of a binary key in bytes, or 0 for a C string.
  * @param inspection  Receives the summary.
- * @param nodes       Receives one entry per node. Any existing key is REDLOCK_VOTE_OTHER_OWNER. May
- *                    be NULL.
+ * @param nodes       Receives one entry per node. Any existing key is REDLOCK_VOTE_OTHER_OWNER. If
+ *                    it is not a string, its owner is empty, and without a TTL it is
+ *                    REDLOCK_VOTE_ERROR. May be NULL.
  * @param node_count  Capacity of `nodes`.
  * @param error       Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK, even if no node replied; REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_STATE or
@@ -164,7 +167,7 @@ static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const
  * Thread-safe. Does not block.
  *
  * @param owner  A value from redlock_owner(), redlock_inspect() or redlock_list(), or NULL.
- * @return A pointer into `owner`, which is an empty string if the owner set no `label`. NULL if
+ * @return A pointer into `owner`, which is an empty string if the `label` was empty. NULL if
  *         the value does not have this library's format.
  */
 REDLOCK_API const char *redlock_owner_label(const char *owner);
@@ -304,6 +307,10 @@ typedef struct redlock_stats {
     uint64_t disconnects;   /**< Connections closed by either side. */
     uint64_t locks;         /**< Current number of lock handles. */
     uint64_t cleanups;      /**< Current number of keys that await deletion. */
+    uint64_t waits;         /**< Acquires that have ended, with or without the lock. */
+    uint64_t wait_us;       /**< Total duration of those acquires. */
+    uint64_t holds;         /**< Held locks that have been released, lost or detached. */
+    uint64_t hold_us;       /**< Total time for which those locks were held. */
 } redlock_stats;
 
 /**

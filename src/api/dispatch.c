@@ -56,7 +56,7 @@ static void route_event_locked(redlock_lock *lock, redlock_event event)
         if (extras != NULL && extras->notifier.fds[0] >= 0)
             redlock__notifier_raise(&extras->notifier);
     }
-    if (extras != NULL && extras->on_event != NULL) {
+    if (extras != NULL && extras->on_event != NULL && !lock->dispatcher->closing) {
         redlock__push_event(&extras->undelivered, event);
         redlock__queue_callback_locked(lock);
     }
@@ -69,8 +69,10 @@ void redlock__collect_events_locked(void *context)
     redlock_event event;
 
     while ((event = redlock__engine_pull_event(dispatcher->driver->engine, &lease)) !=
-           REDLOCK_EVENT_NONE)
+           REDLOCK_EVENT_NONE) {
+        redlock__log_event_locked(lease->user, event);
         route_event_locked(lease->user, event);
+    }
     if (dispatcher->log != NULL && !dispatcher->has_line)
         dispatcher->has_line = redlock__engine_pull_log(dispatcher->driver->engine,
                                                         &dispatcher->line_level, dispatcher->line);
@@ -188,6 +190,7 @@ static void *run_dispatcher(void *argument)
 {
     struct redlock__dispatcher *dispatcher = argument;
 
+    redlock__name_thread("redlock-events");
     (void)pthread_mutex_lock(&dispatcher->driver->mutex);
     for (;;) {
         redlock__drain_callbacks_locked(dispatcher);
@@ -204,12 +207,20 @@ int redlock__dispatcher_start(struct redlock__dispatcher *dispatcher)
     return redlock__start_thread(&dispatcher->thread, false, run_dispatcher, dispatcher);
 }
 
+void redlock__dispatcher_close(struct redlock__dispatcher *dispatcher)
+{
+    struct redlock__driver *driver = dispatcher->driver;
+    int cancel_state = redlock__enter(driver);
+
+    dispatcher->closing = true;
+    redlock__engine_begin_shutdown(driver->engine, driver->now_ns);
+    (void)pthread_cond_signal(&dispatcher->callback_due);
+    redlock__leave(driver, cancel_state);
+}
+
 void redlock__dispatcher_stop(struct redlock__dispatcher *dispatcher)
 {
-    (void)pthread_mutex_lock(&dispatcher->driver->mutex);
-    dispatcher->closing = true;
-    (void)pthread_cond_signal(&dispatcher->callback_due);
-    (void)pthread_mutex_unlock(&dispatcher->driver->mutex);
+    redlock__dispatcher_close(dispatcher);
     (void)pthread_join(dispatcher->thread, NULL);
 }
 

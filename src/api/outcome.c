@@ -113,8 +113,7 @@ static void append_advice(const struct redlock__driver *driver,
             redlock__error_append(error, ", or set a longer wait_ms");
         break;
     case REDLOCK_ERR_AUTH:
-        redlock__error_append(
-            error, ". Check the user and password in the node URIs, or the password option");
+        redlock__error_append(error, ". Check the user, its password and its permissions");
         break;
     default:
         break;
@@ -141,9 +140,12 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
             continue;
         redlock__error_append(error, "%s%s", separator, node->address);
         separator = ", ";
-        if (i + 1 == outcome->node_count || !have_same_reason(node, &outcome->nodes[i + 1]))
-            redlock__error_append(
-                error, " (%s)", node->text[0] != '\0' ? node->text : redlock_vote_name(node->vote));
+        if (i + 1 < outcome->node_count && have_same_reason(node, node + 1))
+            continue;
+        redlock__error_append(error, " (%s%s)",
+                              i > 0 && have_same_reason(node, node - 1) ? "each: " : "",
+                              node->text[0] != '\0' ? node->text : redlock_vote_name(node->vote));
+        separator = "; ";
     }
 }
 
@@ -156,11 +158,12 @@ int redlock__report_locked(const struct redlock__driver *driver,
     if (error == NULL)
         return code;
     redlock__result(error, code);
-    if (outcome->summary != NULL)
+    if (outcome->summary != NULL && code == cause)
         redlock__fail(error, code, "%s", outcome->summary);
     error->cause = cause;
     if (cause != code)
-        redlock__error_append(error, ": %s", redlock_strerror(cause));
+        redlock__error_append(
+            error, ": %s", outcome->summary != NULL ? outcome->summary : redlock_strerror(cause));
     append_advice(driver, outcome, cause, error);
     if (code != REDLOCK_OK)
         append_nodes(outcome, error);

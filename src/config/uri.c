@@ -6,6 +6,8 @@
  *                           ["?" name "=" value {"&" name "=" value}]
  *   "unix://"      [user [":" password] "@"]  "/" path ["?db=" database]
  *
+ * "valkey[s]://" means "redis[s]://", and the scheme may be omitted from host ":" port.
+ *
  * The credentials end at the last "@" before the first "/", so a password may contain an unescaped
  * "@". Error messages never quote the input, because any part of a malformed URI may be a password.
  *
@@ -369,6 +371,13 @@ static const char *parse_unix(const char *text, size_t len, struct redlock__endp
     return NULL;
 }
 
+/* Recognize host:port without a scheme. A lone word or anything with credentials is more likely to
+ * be part of a URI that was split inside its password. */
+static bool is_bare_address(const char *uri)
+{
+    return strchr(uri, ':') != NULL && strstr(uri, ":/") == NULL && strchr(uri, '@') == NULL;
+}
+
 /* Return a static error message for a URI that does not start with a known scheme. */
 static const char *diagnose_scheme(const char *uri)
 {
@@ -376,7 +385,8 @@ static const char *diagnose_scheme(const char *uri)
         return "the URI starts with whitespace";
     if (uri[0] == '"' || uri[0] == '\'')
         return "the URI starts with a quotation mark";
-    return "the URI must start with redis://, rediss://, redis+sentinel:// or unix://";
+    return "the URI must start with redis://, rediss://, valkey://, valkeys://, "
+           "redis+sentinel:// or unix://, or be host:port";
 }
 
 /* Parse the text after the scheme, which is unix:// if `local` is set. */
@@ -405,20 +415,25 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason)
 {
     const char *start = uri;
-    bool out_of_memory = false, sentinel = false, local;
+    bool out_of_memory = false, sentinel = false, local = false;
     size_t used;
 
     memset(endpoint, 0, sizeof *endpoint);
-    local = skip_prefix(&uri, "unix://");
-    if (!local && skip_prefix(&uri, "redis")) {
+    if (skip_prefix(&uri, "redis") || skip_prefix(&uri, "valkey")) {
         endpoint->tls = skip_prefix(&uri, "s");
-        endpoint->port = REDLOCK__DEFAULT_PORT;
         sentinel = skip_prefix(&uri, "+sentinel");
+    } else {
+        local = skip_prefix(&uri, "unix");
     }
-    if (!local && (uri == start || !skip_prefix(&uri, "://"))) {
-        *reason = diagnose_scheme(start);
-        return REDLOCK_ERR_ARGUMENT;
+    if (uri == start || !skip_prefix(&uri, "://")) {
+        if (!is_bare_address(start)) {
+            *reason = diagnose_scheme(start);
+            return REDLOCK_ERR_ARGUMENT;
+        }
+        uri = start;
+        endpoint->tls = sentinel = local = false;
     }
+    endpoint->port = local ? 0 : REDLOCK__DEFAULT_PORT;
     if (endpoint->tls && !REDLOCK__HAS_TLS) {
         *reason = "libredlock was built without TLS support";
         return REDLOCK_ERR_UNSUPPORTED;

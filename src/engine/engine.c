@@ -34,6 +34,7 @@
 #include "membership/recovery.h"
 #include "util/alarm.h"
 #include "util/arith.h"
+#include "util/hash.h"
 #include "util/log.h"
 
 struct redlock__engine {
@@ -55,6 +56,8 @@ struct redlock__engine {
 
     enum redlock__conn_phase phases[REDLOCK_MAX_NODES]; /* last handled phase of each node */
     uint32_t changes[REDLOCK_MAX_NODES];                /* last handled count of phase changes */
+    uint64_t
+        logged_errors[REDLOCK_MAX_NODES]; /* hash of the error logged last, or 0 if connected */
 };
 
 void redlock__engine_free(struct redlock__engine *engine)
@@ -106,12 +109,18 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     }
     if (new_phase == REDLOCK__CONN_READY) {
         redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
-                           "connected");
+                           engine->logged_errors[i] != 0 ? "connected again" : "connected");
+        engine->logged_errors[i] = 0;
         redlock__claim_table_retry_releases(&engine->claims, now_ns);
     } else if (!redlock__has_node(engine->conns.locating, i) &&
                (new_phase == REDLOCK__CONN_DOWN || old_phase == REDLOCK__CONN_READY)) {
-        redlock__log_write(&engine->log, REDLOCK_LOG_WARNING, redlock__conn_address(conn),
-                           redlock__conn_last_error(conn));
+        uint64_t hash = redlock__hash_text(redlock__conn_last_error(conn));
+
+        redlock__log_write(&engine->log,
+                           hash == engine->logged_errors[i] ? REDLOCK_LOG_DEBUG
+                                                            : REDLOCK_LOG_WARNING,
+                           redlock__conn_address(conn), redlock__conn_last_error(conn));
+        engine->logged_errors[i] = hash;
     }
     resume_calls(engine, now_ns);
 }
@@ -359,6 +368,8 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine)
 /* Give each module its pointers to the modules that it uses. */
 static void connect_modules(struct redlock__engine *engine)
 {
+    engine->leases.log = &engine->log;
+
     engine->locator.alarm = &engine->alarm;
     engine->locator.conns = &engine->conns;
 
@@ -471,6 +482,7 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     if (rc != REDLOCK_OK)
         return rc;
     redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
+    redlock__lease_table_update_times(&engine->leases, lease, false, now_ns);
     redlock__waiter_delay_if_contended(&engine->waiter, lease, now_ns);
     redlock__scheduler_start_operation(&engine->scheduler, lease, now_ns);
     if (config->wait_ms == 0 &&
@@ -577,6 +589,19 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
     return !redlock__engine_detach_pending(lease);
 }
 
+void redlock__engine_begin_shutdown(struct redlock__engine *engine, int64_t now_ns)
+{
+    struct redlock__lease *lease;
+
+    engine->log.muted_levels = UINT32_MAX;
+    for (uint32_t i = 0; (lease = redlock__lease_table_at(&engine->leases, i)) != NULL; i++) {
+        redlock__lease_start_detach(lease);
+        redlock__lease_table_schedule(&engine->leases, lease);
+    }
+    redlock__engine_handle_deadline(engine, now_ns);
+    run_until_idle(engine, now_ns);
+}
+
 void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__lease *lease,
                                 bool leave_keys, int64_t now_ns)
 {
@@ -589,6 +614,7 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
     redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->key));
     redlock__throttle_cancel(&engine->throttle, lease);
     redlock__replica_wait_cancel(&engine->replicas, lease);
+    redlock__lease_table_update_times(&engine->leases, lease, true, now_ns);
     redlock__lease_table_remove(&engine->leases, lease);
     if (redlock__waiter_needs_update(lease->key))
         redlock__waiter_update(&engine->waiter, lease->key, now_ns);
@@ -640,6 +666,8 @@ int redlock__engine_verify(const struct redlock__engine *engine, const struct re
 
 int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns)
 {
+    uint32_t allowed = 0;
+
     if (engine->monitor.misconfigured)
         return REDLOCK_ERR_MISCONFIGURED;
     if (redlock__monitor_has_quorum(&engine->monitor,
@@ -647,6 +675,10 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
         return REDLOCK_OK;
     if (now_ns >= until_ns)
         return REDLOCK_TIMED_OUT;
+    for (uint32_t i = 0; i < engine->conns.node_count; i++)
+        allowed += !redlock__monitor_is_denied(&engine->monitor, i);
+    if (allowed < engine->monitor.membership.quorum)
+        return REDLOCK_ERR_AUTH;
     redlock__alarm_schedule(&engine->alarm, until_ns);
     return REDLOCK_PENDING;
 }
@@ -737,6 +769,11 @@ redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **lease)
 {
     return redlock__lease_table_pull_event(&engine->leases, lease);
+}
+
+struct redlock__log *redlock__engine_log(struct redlock__engine *engine)
+{
+    return &engine->log;
 }
 
 bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,

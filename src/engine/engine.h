@@ -168,6 +168,9 @@ void redlock__engine_write_ticket(const struct redlock__engine *engine,
                                   const struct redlock__lease *lease,
                                   struct redlock__ticket *ticket);
 
+/* Stop renewing every lease, and log nothing more. */
+void redlock__engine_begin_shutdown(struct redlock__engine *engine, int64_t now_ns);
+
 /* Free a lease and let the next local waiter proceed. Unless leave_keys is true, cancel its
  * operation and release its keys in the background. Also runs due timers and processes pending
  * events. */
@@ -180,6 +183,9 @@ struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engin
 /* Remove and return the next event, or REDLOCK_EVENT_NONE, and store its lease in *lease. */
 redlock_event redlock__engine_pull_event(struct redlock__engine *engine,
                                          struct redlock__lease **lease);
+
+/* Return the queue of log lines, to which the client adds its own. */
+struct redlock__log *redlock__engine_log(struct redlock__engine *engine);
 
 /* Remove the oldest log line and copy it out. Return false if there is none. */
 bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,

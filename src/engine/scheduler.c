@@ -179,6 +179,24 @@ static bool check_hash_slot(struct redlock__scheduler *scheduler, struct redlock
     return false;
 }
 
+/* End a wait that only a change of credentials or permissions could help. Returns true if so. */
+static bool stop_if_denied(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
+{
+    uint32_t denied = 0;
+
+    if (lease->state != REDLOCK__LEASE_WAITING || lease->acquire.last_reason != REDLOCK_NO_QUORUM)
+        return false;
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        if (lease->nodes[i].vote == REDLOCK_VOTE_ERROR
+                ? redlock__error_is_acl(redlock__lease_vote_text(lease, i))
+                : redlock__monitor_is_denied(scheduler->monitor, i))
+            denied |= redlock__node_bit(i);
+    if (redlock__monitor_has_quorum(scheduler->monitor, scheduler->conns->all_nodes & ~denied))
+        return false;
+    redlock__lease_stop(lease, REDLOCK_ERR_AUTH);
+    return true;
+}
+
 /* Take local ownership of the key, and send a new random value to every node that can vote (Redlock
  * steps 1 and 2). A configuration error or resource limit fails the whole acquire. */
 static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
@@ -245,7 +263,7 @@ uint32_t redlock__scheduler_extend_nodes(const struct redlock__scheduler *schedu
 }
 
 /* Open an extend round and queue it on the connected nodes, except where the key may come from a
- * snapshot. If the rest cannot form a quorum, the round fails unsent. */
+ * snapshot. If the rest cannot form a quorum, the round fails, and only checks restarted nodes. */
 static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                          int64_t now_ns)
 {
@@ -265,7 +283,7 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     ready = redlock__conn_set_ready(scheduler->conns) & ~lease->claim->distrusted;
     if (!redlock__monitor_has_quorum(scheduler->monitor, ready & lease->round.counted))
-        ready = 0;
+        ready &= lease->counted & lease->renewal.restoring;
     sent = send_extend(scheduler, lease->claim, lease->round_no, ready, lease->renewal.round_ttl_ms,
                        now_ns);
     if (sent != 0)
@@ -616,7 +634,7 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
     redlock__throttle_cancel(scheduler->throttle, lease);
     for (;;) {
         redlock__lease_table_update_counters(scheduler->leases, lease);
-        if (perform_next_action(scheduler, lease, now_ns))
+        if (perform_next_action(scheduler, lease, now_ns) || stop_if_denied(scheduler, lease))
             continue;
         update_key_queue(scheduler, lease, now_ns);
         if (!may_attempt(scheduler, lease, now_ns))
@@ -627,6 +645,7 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
     }
     if (redlock__waiter_needs_update(lease->key))
         redlock__waiter_update(scheduler->waiter, lease->key, now_ns);
+    redlock__lease_table_update_times(scheduler->leases, lease, false, now_ns);
     redlock__lease_table_post_events(scheduler->leases, lease);
     if (redlock__lease_has_deadline(lease))
         redlock__monitor_schedule_sample(scheduler->monitor, now_ns);

@@ -929,8 +929,10 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns)
 {
     /* The lock was exclusive until its release, although a shielded node has lost the key. */
-    bool shielded_release = vote->command == REDLOCK__CMD_RELEASE &&
-                            vote->vote == REDLOCK_VOTE_FREE && (vote->nodes & lease->shielded) != 0;
+    bool shielded_release =
+        vote->command == REDLOCK__CMD_RELEASE && vote->vote == REDLOCK_VOTE_FREE &&
+        (vote->nodes & lease->shielded) != 0 &&
+        lease->nodes[redlock__first_node(vote->nodes)].expiry_ns > lease->round.start_ns;
 
     if (vote->vote == REDLOCK_VOTE_OURS)
         finish_restore(lease, vote->nodes);
@@ -970,6 +972,8 @@ static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t re
     remove_from_counted_set(lease, removed, cause, now_ns);
     if (redlock__round_vote(&lease->round, bit, REDLOCK_VOTE_DOWN))
         finish_round(lease, random, now_ns);
+    else if (lease->state == REDLOCK__LEASE_RENEWING) /* The node may still reply. */
+        (void)redlock__round_exclude(&lease->round, removed);
 }
 
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,

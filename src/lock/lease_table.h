@@ -12,11 +12,13 @@
 
 #include "lock/key_table.h"
 #include "lock/lease.h"
+#include "util/log.h"
 #include "util/timers.h"
 
 struct redlock__lease_table {
     struct redlock__timers timers; /* one per lease; also used to enumerate the leases */
     struct redlock__key_table keys;
+    struct redlock__log *log; /* borrowed; may be NULL */
     uint32_t count;
     uint32_t node_count, quorum;
     const uint32_t *node_ppm; /* drift allowance of each node; borrowed */
@@ -78,5 +80,10 @@ redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *lease
  * rounds. */
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
+
+/* Add a wait or hold that has ended to the statistics, and start timing the next one. `freed`
+ * means that the lease is about to be freed. */
+void redlock__lease_table_update_times(struct redlock__lease_table *leases,
+                                       struct redlock__lease *lease, bool freed, int64_t now_ns);
 
 #endif

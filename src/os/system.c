@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/utsname.h>
 #include <time.h>
 #include <unistd.h>
 #if defined(__APPLE__)
@@ -45,7 +46,23 @@ int64_t redlock__wall_ns(void)
     return (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
 }
 
+void redlock__sleep_ns(long time_ns)
+{
+    (void)nanosleep(&(struct timespec){.tv_nsec = time_ns}, NULL);
+}
+
 /* ---- this process, and entropy ------------------------------------------ */
+
+void redlock__process_label(char *label, size_t size)
+{
+    struct utsname host;
+
+    (void)snprintf(label, size, "%.64s:%d", uname(&host) >= 0 ? host.nodename : "unknown",
+                   (int)getpid());
+    for (; *label != '\0'; label++)
+        if (*label < ' ' || *label > '~')
+            *label = '?';
+}
 
 struct redlock__process_state {
     bool alive;  /* zeroed by the kernel in a forked child */
@@ -183,7 +200,6 @@ void redlock__notifier_clear(struct redlock__notifier *notifier)
 
 void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns)
 {
-    struct timespec pause = {.tv_nsec = POLL_FAILED_MS * 1000000L};
     bool failed;
     int rc;
 #if defined(__linux__)
@@ -196,7 +212,7 @@ void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns)
 #endif
     failed = rc < 0 && errno != EINTR;
     if (failed)
-        (void)nanosleep(&pause, NULL);
+        redlock__sleep_ns(POLL_FAILED_MS * 1000000L);
     /* poll() fails if `count` exceeds RLIMIT_NOFILE, so try the descriptors one at a time. */
     for (unsigned i = 0; rc < 0 && i < count; i++)
         if (!failed || poll(&fds[i], 1, 0) < 0)
@@ -302,6 +318,17 @@ int redlock__start_thread(pthread_t *thread, bool detached, void *(*run)(void *)
     if (rc == 0 && detached)
         (void)pthread_detach(*thread);
     return rc;
+}
+
+void redlock__name_thread(const char *name)
+{
+#if defined(__APPLE__)
+    (void)pthread_setname_np(name);
+#elif defined(__linux__)
+    (void)pthread_setname_np(pthread_self(), name);
+#else
+    (void)name;
+#endif
 }
 
 bool redlock__set_nonblock_cloexec(int fd)

@@ -16,6 +16,8 @@
 int64_t redlock__clock_ns(void);
 /* Return the Unix time in nanoseconds. It can jump, so validity must never depend on it. */
 int64_t redlock__wall_ns(void);
+/* Sleep for `time_ns`, which is less than a second, or until a signal arrives. */
+void redlock__sleep_ns(long time_ns);
 
 /* ---- this process, and entropy ------------------------------------------ */
 
@@ -37,6 +39,9 @@ bool redlock__is_same_process(const struct redlock__process_state *process);
  * the kernel refuses a refill, the previous block is mixed with the clock instead. This is the
  * engine's entropy callback, and it is not thread-safe. */
 void redlock__read_entropy(void *process, void *buf, size_t len);
+
+/* Write "HOST:PID" as printable text. */
+void redlock__process_label(char *label, size_t size);
 
 /* ---- a descriptor that is readable while raised ------------------------- */
 
@@ -104,6 +109,8 @@ void redlock__semaphore_wait(struct redlock__semaphore *semaphore);
 
 /* Start a thread with all signals blocked. Return 0 or an errno value. */
 int redlock__start_thread(pthread_t *thread, bool detached, void *(*run)(void *), void *argument);
+/* Name the calling thread for debuggers and ps(1), with at most 15 characters. */
+void redlock__name_thread(const char *name);
 
 /* Make `fd` non-blocking and close-on-exec. Return false on failure. */
 bool redlock__set_nonblock_cloexec(int fd);

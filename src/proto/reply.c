@@ -13,6 +13,7 @@
 
 #include "proto/command.h"
 #include "proto/fence.h"
+#include "util/hash.h"
 
 void redlock__copy_printable(char *to, size_t size, const char *from, size_t len)
 {
@@ -22,6 +23,19 @@ void redlock__copy_printable(char *to, size_t size, const char *from, size_t len
     for (; n < len && n < size - 1; n++)
         to[n] = from[n] >= ' ' && from[n] <= '~' ? from[n] : '?';
     to[n] = '\0';
+}
+
+void redlock__copy_value(char to[REDLOCK_OWNER_LEN], const char *from, size_t len)
+{
+    size_t used;
+
+    redlock__copy_printable(to, REDLOCK_OWNER_LEN, from, len);
+    if (len < REDLOCK_OWNER_LEN && memcmp(to, from, len) == 0)
+        return;
+    /* The hash comes first, so that the text cannot equal the value of a lock. */
+    used = (size_t)snprintf(to, REDLOCK_OWNER_LEN, "#%016" PRIx64 " ",
+                            redlock__hash_add(REDLOCK__HASH_INIT, from, len));
+    redlock__copy_printable(to + used, REDLOCK_OWNER_LEN - used, from, len);
 }
 
 void redlock__redact(char *text, size_t size, const char *secret)
@@ -76,7 +90,8 @@ bool redlock__error_is_auth(const char *text)
 
 bool redlock__error_is_wrong_type(const char *text)
 {
-    return starts_with(text, "WRONGTYPE ");
+    /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
+    return starts_with(text, "WRONGTYPE ") || strstr(text, ": WRONGTYPE ") != NULL;
 }
 
 bool redlock__error_is_acl(const char *text)
@@ -310,8 +325,8 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         for (size_t i = 0; i < reply->elements; i += 2)
             if (strcmp(element_text(reply, i), "config-epoch") == 0)
                 decoded->value = strtoll(element_text(reply, i + 1), NULL, 10);
-    } else if (decoder == REDLOCK__DECODE_VALUE) {
-        copy_text(decoded, reply);
+    } else if (decoder == REDLOCK__DECODE_VALUE && reply->str != NULL) {
+        redlock__copy_value(decoded->text, reply->str, reply->len);
     } else if (reply->type == REDIS_REPLY_INTEGER) {
         decoded->value = reply->integer;
     }

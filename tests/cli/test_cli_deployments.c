@@ -1,5 +1,5 @@
 /*
- * The CLI against twemproxy, HAProxy, Sentinel and Redis Cluster.
+ * The CLI against twemproxy, HAProxy, and misconfigured Sentinel and Cluster nodes.
  */
 #include <check.h>
 #include <signal.h>
@@ -269,7 +269,7 @@ START_TEST(test_sentinel_is_named)
 }
 END_TEST
 
-START_TEST(test_cluster_is_named)
+START_TEST(test_unusable_cluster_is_explained)
 {
     if (servers_command(PRIMARY, "CONFIG", "GET", "cluster-port", NULL)[0] == '\0')
         SKIP("cluster-port needs Redis 7");
@@ -280,13 +280,18 @@ START_TEST(test_cluster_is_named)
                  "cluster-config-file %s\n",
                  port_text(SERVICE), port_text(SERVICE_EXTRA), driver_file("", state_path));
     start_service(ARGS("redis-server", config_path));
-    expect_unsupported("Redis Cluster");
+    EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
+    driver_assert_output(&driver, "no server has hash slot");
+    EXPECT_EXIT(MISCONFIGURED, "init", "--max-ttl", "1m");
+    driver_assert_output(&driver, "strict mode and fencing do not support Redis Cluster");
     use_node(SERVICE, "/1");
-    expect_unsupported("Redis Cluster");
+    EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
+    driver_assert_output(&driver, "SELECT is not allowed in cluster mode");
 
     (void)servers_command(SERVICE, "ACL", "SETUSER", "default", "-info", NULL);
     use_node(SERVICE, "");
-    expect_unsupported("CLUSTERDOWN Hash slot not served; Redis Cluster");
+    EXPECT_EXIT(MISCONFIGURED, "run", "-n", "k", "--", "true");
+    driver_assert_output(&driver, "to use Redis Cluster, grant +info");
 }
 END_TEST
 
@@ -333,7 +338,7 @@ static Suite *deployments_suite(void)
     tcase_add_test(tcase, test_job_survives_a_planned_failover_behind_haproxy);
     tcase_add_test(tcase, test_haproxy_without_servers_is_not_blamed_on_tls);
     tcase_add_test(tcase, test_sentinel_is_named);
-    tcase_add_test(tcase, test_cluster_is_named);
+    tcase_add_test(tcase, test_unusable_cluster_is_explained);
     tcase_add_test(tcase, test_refused_select_does_not_fall_back_to_database_zero);
     tcase_add_test(tcase, test_disabled_eval_is_not_blamed_on_permissions);
     suite_add_tcase(suite, tcase);

@@ -72,7 +72,7 @@ static int64_t count_voters(void)
 START_TEST(test_uninitialized_nodes_cannot_vote)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
-    driver_assert_output(&driver, "no quorum for 'k': 0 of 5 nodes voted, 5 cannot vote");
+    driver_assert_output(&driver, "no quorum for 'k': it needs 3 of 5 nodes, but 5 cannot vote");
     for (int i = 0; i < N; i++)
         driver_assert_output(&driver, servers_address(i));
     driver_assert_output(&driver, "can vote in ");
@@ -147,6 +147,18 @@ START_TEST(test_init_waits_for_quarantined_nodes)
     driver_assert_output(&driver, "waiting "); /* the time varies */
     driver_assert_output(&driver, " s for 1 quarantined node\n");
     ck_assert_int_eq(count_epochs(), N);
+}
+END_TEST
+
+/* docs/operations.md, "Changing the maximum TTL", on nodes with new markers. */
+START_TEST(test_init_prepares_for_a_longer_maximum_ttl)
+{
+    ck_assert_int_eq(RUN(&driver, "acquire", "held"), 69); /* writes the markers */
+    skip_quarantine();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "held"), 0);
+    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "70s"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--max-ttl", "70s", "--ttl", "70s", "k"), 0);
+    ck_assert_int_eq(servers_with_key("held"), N);
 }
 END_TEST
 
@@ -313,7 +325,7 @@ START_TEST(test_quarantined_majority_is_an_outage)
     for (int i = 0; i < 3; i++)
         restart_empty(i);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
-    driver_assert_output(&driver, "0 of 5 nodes voted, 3 cannot vote");
+    driver_assert_output(&driver, "it needs 3 of 5 nodes, but 3 cannot vote");
     ck_assert_int_eq(count_voters(), N - 3);
     skip_quarantine();
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
@@ -373,6 +385,7 @@ static void add_cases(TCase *membership)
     tcase_add_test(membership, test_init_waits_for_earlier_locks);
     tcase_add_loop_test(membership, test_assume_no_locks_does_not_skip_a_quarantine, 1, 4);
     tcase_add_test(membership, test_init_waits_for_quarantined_nodes);
+    tcase_add_test(membership, test_init_prepares_for_a_longer_maximum_ttl);
     tcase_add_test(membership, test_signal_ends_the_wait_of_init);
     tcase_add_test(membership, test_init_with_one_down_does_not_start_fencing);
     tcase_add_loop_test(membership, test_init_names_a_missing_permission, 0, 2);

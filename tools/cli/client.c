@@ -1,12 +1,10 @@
 /* Create the library's client from the command-line options, and map results to exit statuses. */
 #include "cli/client.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "cli/exit_codes.h"
@@ -14,6 +12,7 @@
 #include "cli/password_file.h"
 #include "cli/supervisor/signals.h"
 #include "common/clock.h"
+#include "common/redact.h"
 
 #define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
 #define REPLY_POLL_NS 200000 /* about one round trip in a local network */
@@ -21,29 +20,18 @@
 static void log_line(void *context, int level, const char *line)
 {
     const struct cli_args *args = context;
+    char text[REDLOCK_MESSAGE_LEN];
 
     (void)level;
-    message_log(args, "%s", line);
-}
-
-/* Format the default label as "HOST:PID". Return `label`. */
-static const char *format_default_label(char label[REDLOCK_MAX_LABEL_LEN + 1])
-{
-    struct utsname host;
-
-    snprintf(label, REDLOCK_MAX_LABEL_LEN + 1, "%.64s:%d",
-             uname(&host) == 0 ? host.nodename : "unknown", (int)getpid());
-    for (char *at = label; *at; at++)
-        if (!isprint((unsigned char)*at))
-            *at = '?';
-    return label;
+    snprintf(text, sizeof text, "%s", line);
+    redact_credentials(text); /* A URI may have been given as the key. */
+    message_log(args, "%s", text);
 }
 
 static int create_handle(struct client *client, bool read_only)
 {
     const struct cli_args *args = client->args;
     redlock_options options;
-    char label[REDLOCK_MAX_LABEL_LEN + 1];
     char *uris = nodes_join(&args->nodes);
     int rc;
 
@@ -61,7 +49,7 @@ static int create_handle(struct client *client, bool read_only)
     options.replicas = (uint32_t)args->replicas;
     options.replica_timeout_ms = args->replica_timeout_ms;
     options.prefix = args->prefix;
-    options.label = args->label ? args->label : format_default_label(label);
+    options.label = args->label;
     options.client_name = "redlock-cli";
     options.ca_file = args->ca_file;
     options.cert_file = args->cert_file;

@@ -30,9 +30,11 @@ static const char general_page[] =
 static const char run_page[] =
     "Usage: redlock run [OPTION...] KEY [--] CMD [ARG...]\n"
     "Acquire the lock KEY, renew it while CMD runs, and release it when CMD exits.\n"
-    "If the lock cannot be kept, terminate CMD and its descendants. An overloaded\n"
-    "machine can do that late, so set --grace to the shutdown time of CMD plus the\n"
-    "longest stall you expect.\n"
+    "If renewal fails, send SIGTERM to CMD and its descendants while the lock is\n"
+    "still exclusive, and SIGKILL just before it expires. An overloaded machine can\n"
+    "do that late, so set --grace to the shutdown time of CMD plus the longest stall\n"
+    "you expect. If the nodes lose the key, another owner may start at once, so CMD\n"
+    "gets SIGKILL without a grace period; see --kill-after.\n"
     "\n"
     "  redlock run nightly-report -- ./report.sh\n"
     "  redlock run -n -E 0 --min-hold 30s cleanup -- ./cleanup.sh   # cron job\n"
@@ -50,6 +52,8 @@ static const char run_page[] =
     "  -c, --command SCRIPT     run SCRIPT with $SHELL -c instead of CMD\n"
     "      --grace DUR          send SIGTERM this long before the lock expires\n"
     "                           (default: TTL / 5)\n"
+    "      --kill-after DUR     if the key is lost, send SIGTERM and delay SIGKILL;\n"
+    "                           CMD may then overlap the next owner (default: 0)\n"
     "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
     "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
     "      --label TEXT         name of this owner (default: HOST:PID)\n"
@@ -203,6 +207,7 @@ static const char common_page[] =
     "  -V, --version            show the version\n"
     "\n"
     "URI is redis://[user[:password]@]host[:port][/db] or unix:///path[?db=N].\n"
+    "Behind Sentinel, use redis+sentinel://host[:port]/SERVICE[?addr=host:port&...].\n"
     "Use rediss:// for TLS, and brackets around IPv6 addresses.\n"
     "DUR is a number with the unit ms, s, m or h, such as 500ms, 1.5s or 1m30s.\n";
 

@@ -86,7 +86,12 @@ static size_t first_uri_length(const char *list)
 static void hide_credentials(char *uri, size_t length)
 {
     char *user = strstr(uri, "://"), *at = uri + length;
+    char *parameter = memmem(uri, length, "password=", strlen("password="));
 
+    if (parameter != NULL) {
+        parameter += strlen("password=");
+        memset(parameter, '*', (size_t)(at - parameter));
+    }
     while (at > uri && *at != '@')
         at--;
     user = user && user + 3 <= at ? user + 3 : uri;
@@ -248,8 +253,9 @@ char *nodes_join(const struct nodes *nodes)
 bool nodes_use_tls(const struct nodes *nodes)
 {
     for (size_t i = 0; i < nodes->count; i++)
-        if (strncasecmp(nodes->uris[i], "rediss", strlen("rediss")) == 0 ||
-            strncasecmp(nodes->uris[i], "valkeys://", strlen("valkeys://")) == 0)
+        if (strstr(nodes->uris[i], "://") != NULL &&
+            (strncasecmp(nodes->uris[i], "rediss", strlen("rediss")) == 0 ||
+             strncasecmp(nodes->uris[i], "valkeys", strlen("valkeys")) == 0))
             return true;
     return false;
 }

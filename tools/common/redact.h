@@ -11,14 +11,17 @@
  * not. */
 static inline size_t redact_match_node_scheme(const char *text)
 {
-    static const char *const schemes[] = {"rediss+sentinel", "redis+sentinel", "rediss", "redis",
-                                          "valkeys",         "valkey",         "unix"};
+    static const char *const schemes[] = {"rediss", "redis", "valkeys", "valkey", "unix"};
 
     for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
         size_t length = strlen(schemes[i]);
 
         if (strncasecmp(text, schemes[i], length) == 0) {
-            size_t separator = strspn(text + length, ":;/");
+            size_t separator;
+
+            if (strncasecmp(text + length, "+sentinel", strlen("+sentinel")) == 0)
+                length += strlen("+sentinel");
+            separator = strspn(text + length, ":;/");
 
             return separator >= 2 && memchr(text + length, '/', separator) ? length + separator : 0;
         }

@@ -88,6 +88,16 @@ const char *tls_file(const char *name)
     return paths[i];
 }
 
+void tls_files_run(const char *commands)
+{
+    struct subprocess shell;
+
+    ck_assert_msg(subprocess_run(
+                      &shell, OPENSSL_TIMEOUT_MS,
+                      SUBPROCESS_ARGS("sh", "-ec", "cd $0; eval \"$1\"", directory, commands)) == 0,
+                  "%s: %s", commands, shell.errors);
+}
+
 /* ---- servers ------------------------------------------------------------ */
 
 void tls_servers_use(int i, const char *certificate, const char *auth_clients)
@@ -115,7 +125,7 @@ void tls_servers_start(int n)
     db = servers_start_with_tls(n, arguments);
     for (int i = 0; i < n; i++) {
         uris[i] = db_tls_uri(db, (unsigned)i + 1);
-        (void)snprintf(uris_by_name[i], sizeof uris_by_name[i], "rediss://localhost%s",
+        (void)snprintf(uris_by_name[i], sizeof uris_by_name[i], "valkeys://localhost%s",
                        strrchr(uris[i], ':'));
     }
 }
