@@ -1,0 +1,328 @@
+/*
+ * The CLI against real Sentinels and clusters.
+ */
+#include <check.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "driver.h"
+#include "servers.h"
+#include "support.h"
+#include "worker.h"
+
+/* The servers of servers_start_sentinel(1, 3). */
+enum {
+    PRIMARY,
+    REPLICA,
+    SENTINEL
+};
+
+/* The shards of the key "sync" in a cluster of three. */
+enum {
+    HOME = 2,
+    HOME_REPLICA = 5,
+    AWAY = 0
+};
+
+static struct driver driver, owner;
+
+#define EXPECT_EXIT(status, ...)                                                                   \
+    do {                                                                                           \
+        int actual_ = RUN(&driver, __VA_ARGS__);                                                   \
+        ck_assert_msg(actual_ == (status), "exit %d: %.900s", actual_, driver.err.bytes);          \
+    } while (0)
+
+#define EXPECT_OK(i, ...) ck_assert_str_eq(servers_command(i, __VA_ARGS__, NULL), "OK")
+
+static void use_uri(const char *uri)
+{
+    driver_set_nodes(ARGS(uri), 1);
+}
+
+static long count_keys(int i)
+{
+    return atol(servers_command(i, "DBSIZE", NULL));
+}
+
+static void start_job(const char *ttl)
+{
+    START(&owner, "run", "--ttl", ttl, "sync", "-c", "echo started; exec sleep 600");
+    driver_expect(&owner, "started");
+}
+
+/* Expect the job's lock to be renewed on server i. Replication does not copy EVAL itself. */
+static void expect_renewal(int i)
+{
+    long before = servers_count(i, "eval");
+
+    WAIT_UNTIL(servers_count(i, "eval") >= before + 2 || !driver_is_alive(owner.pid));
+    EXPECT_EXIT(BUSY, "acquire", "-n", "sync");
+}
+
+/* Expect the job to be still running, and its end to delete the key on server i. */
+static void end_job(int i)
+{
+    (void)kill(owner.pid, SIGTERM);
+    ck_assert_msg(driver_wait(&owner) == 128 + SIGTERM, "%.900s", owner.err.bytes);
+    ck_assert_str_eq(servers_command(i, "KEYS", "sync", NULL), "");
+}
+
+/* ---- Sentinel ----------------------------------------------------------- */
+
+static void start_sentinels(int replicas)
+{
+    servers_start_sentinel(replicas, 3);
+    use_uri(servers_sentinel_uri());
+}
+
+START_TEST(test_job_survives_sentinel_failover_with_a_dead_sentinel)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_sentinels(1);
+    servers_kill(SENTINEL);
+    start_job("6s");
+    AWAIT(count_keys(REPLICA) == 1);
+    EXPECT_OK(SENTINEL + 1, "SENTINEL", "FAILOVER", "locks");
+    expect_renewal(REPLICA);
+    end_job(REPLICA);
+}
+END_TEST
+
+START_TEST(test_job_survives_a_crash_if_its_key_was_replicated)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_sentinels(1);
+    start_job("15s");
+    AWAIT(count_keys(REPLICA) == 1);
+    servers_kill(PRIMARY);
+    expect_renewal(REPLICA);
+    end_job(REPLICA);
+}
+END_TEST
+
+START_TEST(test_job_is_stopped_if_the_new_primary_lacks_its_key)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_sentinels(1);
+    start_job("10m");
+    AWAIT(count_keys(REPLICA) == 1);
+    EXPECT_OK(REPLICA, "CONFIG", "SET", "replica-read-only", "no");
+    ck_assert_str_eq(servers_command(REPLICA, "DEL", "sync", NULL), "1");
+    servers_kill(PRIMARY);
+    ck_assert_int_gt(driver_wait(&owner), 0);
+    driver_assert_output(&owner, "lost");
+}
+END_TEST
+
+/* The CLI's timeouts are longer than the test's, so waiting for either Sentinel would fail it. */
+START_TEST(test_dead_and_silent_sentinels_do_not_delay_a_call)
+{
+    char uri[256];
+
+    servers_start_sentinel(0, 1);
+    (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/locks/3?addr=%s&addr=%s",
+                   servers_black_hole() + strlen("redis://"),
+                   servers_refused() + strlen("redis://"), servers_address(1));
+    use_uri(uri);
+    EXPECT_EXIT(0, "acquire", "--connect-timeout", "10m", "--ttl", "10m", "sync");
+    ck_assert_ptr_nonnull(strstr(servers_command(PRIMARY, "INFO", "keyspace", NULL), "db3:keys=1"));
+}
+END_TEST
+
+START_TEST(test_unknown_service_lists_the_known_ones)
+{
+    char uri[256];
+
+    servers_start_sentinel(0, 1);
+    EXPECT_OK(1, "SENTINEL", "MONITOR", "cache", "127.0.0.1", "1", "1");
+    (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/lock", servers_address(1));
+    use_uri(uri);
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    driver_assert_output(&driver, "no service is named \"lock\"; the known ones are: ");
+    driver_assert_output(&driver, "locks");
+    driver_assert_output(&driver, "cache");
+}
+END_TEST
+
+START_TEST(test_sentinels_have_their_own_credentials)
+{
+    char uri[256];
+
+    servers_start_sentinel(0, 1);
+    EXPECT_OK(PRIMARY, "ACL", "SETUSER", "app", "on", ">data", "~*", "+@all");
+    EXPECT_OK(1, "ACL", "SETUSER", "finder", "on", ">" DRIVER_PASSWORD,
+              "+sentinel|get-master-addr-by-name");
+    EXPECT_OK(1, "ACL", "SETUSER", "default", "off");
+    (void)snprintf(uri, sizeof uri, "redis+sentinel://app:data@%s/locks", servers_address(1));
+    use_uri(uri);
+    ck_assert_int_ne(RUN(&driver, "acquire", "-n", "sync"), 0);
+    driver_assert_output(&driver, "Sentinel: NOAUTH");
+
+    strcat(uri, "?sentinel_user=finder&sentinel_password=" DRIVER_PASSWORD);
+    START(&owner, "run", "-vv", "--node", uri, "sync", "-c", "echo started; exec sleep 600");
+    driver_expect(&owner, "started");
+    driver_expect_secret_hidden(owner.pid);
+    ck_assert_ptr_nonnull(strstr(servers_command(PRIMARY, "CLIENT", "LIST", NULL), "user=app"));
+    end_job(PRIMARY);
+    driver_expect_secret_kept(&owner);
+}
+END_TEST
+
+/* ---- Cluster ------------------------------------------------------------ */
+
+static void start_cluster(int shards, int replicas)
+{
+    servers_start_cluster(shards, replicas);
+    use_uri(servers_uri(AWAY));
+}
+
+/* Run CLUSTER SETSLOT on server i for the slot of "sync", with the ID of server `other`. */
+static void set_slot(int i, const char *action, int other)
+{
+    char slot[8], id[64];
+
+    (void)snprintf(slot, sizeof slot, "%s", servers_command(i, "CLUSTER", "KEYSLOT", "sync", NULL));
+    (void)snprintf(id, sizeof id, "%s", servers_command(other, "CLUSTER", "MYID", NULL));
+    EXPECT_OK(i, "CLUSTER", "SETSLOT", slot, action, id);
+}
+
+START_TEST(test_one_shard_takes_any_keys)
+{
+    REQUIRE_TIER(TEST_TIER_CI);
+    start_cluster(1, 0);
+    EXPECT_EXIT(0, "run", "a", "b", "c", "--", "true");
+    EXPECT_EXIT(0, "acquire", "--ttl", "10m", "sync");
+    EXPECT_EXIT(0, "list");
+    driver_assert_output(&driver, "sync");
+}
+END_TEST
+
+START_TEST(test_keys_on_several_shards_must_share_a_slot)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_cluster(3, 0);
+    EXPECT_EXIT(MISCONFIGURED, "run", "a", "b", "--", "true");
+    driver_assert_output(&driver, "\"{locks}:\"");
+    EXPECT_EXIT(0, "run", "--prefix", "{locks}:", "a", "b", "--", "true");
+    EXPECT_EXIT(0, "run", "{sync}a", "{sync}b", "--", "true");
+
+    EXPECT_EXIT(0, "acquire", "--prefix", "{sync}:", "--ttl", "10m", "first");
+    EXPECT_EXIT(0, "list", "--prefix", "{sync}:");
+    driver_assert_output(&driver, "first");
+    ck_assert_int_ne(RUN(&driver, "list"), 0);
+    driver_assert_output(&driver, "\"{locks}:\"");
+}
+END_TEST
+
+START_TEST(test_job_runs_from_any_seed_and_survives_cluster_failover)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_cluster(3, 1);
+    for (int i = 0; i < servers_total(); i++) {
+        use_uri(servers_uri(i));
+        EXPECT_EXIT(0, "run", "-n", "sync", "--", "true");
+    }
+    start_job("6s");
+    AWAIT(count_keys(HOME_REPLICA) == 1);
+    EXPECT_OK(HOME_REPLICA, "CLUSTER", "FAILOVER");
+    expect_renewal(HOME_REPLICA);
+    end_job(HOME_REPLICA);
+}
+END_TEST
+
+START_TEST(test_job_survives_a_crash_of_its_seed_and_primary)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_cluster(3, 1);
+    use_uri(servers_uri(HOME));
+    start_job("21s");
+    AWAIT(count_keys(HOME_REPLICA) == 1);
+    servers_kill(HOME);
+    use_uri(servers_uri(AWAY));
+    expect_renewal(HOME_REPLICA);
+    end_job(HOME_REPLICA);
+}
+END_TEST
+
+START_TEST(test_job_survives_a_migration_of_its_slot)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_cluster(3, 1);
+    start_job("3s");
+    set_slot(AWAY, "IMPORTING", HOME);
+    set_slot(HOME, "MIGRATING", AWAY);
+    expect_renewal(HOME);
+    EXPECT_OK(HOME, "MIGRATE", "127.0.0.1", strchr(servers_address(AWAY), ':') + 1, "sync", "0",
+              "10000");
+    expect_renewal(AWAY);
+    EXPECT_EXIT(0, "run", "-n", "{sync}new", "--", "true");
+    ck_assert_int_eq(count_keys(AWAY), 1);
+    set_slot(AWAY, "NODE", AWAY);
+    set_slot(HOME, "NODE", AWAY);
+    expect_renewal(AWAY);
+    end_job(AWAY);
+}
+END_TEST
+
+/* redsync sends this SET to the key's shard. */
+START_TEST(test_cluster_lock_excludes_other_libraries)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_cluster(3, 0);
+    start_job("10m");
+    ck_assert_ptr_null(servers_command(HOME, "SET", "sync", "x", "NX", "PX", "600000", NULL));
+    end_job(HOME);
+    EXPECT_OK(HOME, "SET", "sync", "x", "NX", "PX", "600000");
+    EXPECT_EXIT(BUSY, "run", "-n", "sync", "--", "true");
+}
+END_TEST
+
+START_TEST(test_release_wakes_a_waiter_on_a_cluster)
+{
+    char ticket[REDLOCK_TICKET_LEN];
+
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_cluster(3, 0);
+    EXPECT_EXIT(0, "acquire", "--ttl", "10m", "sync");
+    driver_copy_ticket(&driver, ticket);
+    START(&owner, "run", "sync", "--", "true");
+    AWAIT(strstr(servers_command(HOME, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
+    EXPECT_EXIT(0, "release", "sync", ticket);
+    ck_assert_int_eq(driver_wait(&owner), 0);
+    ck_assert_int_ge(servers_count(HOME, "lpush"), 1);
+}
+END_TEST
+
+static Suite *topologies_suite(void)
+{
+    Suite *suite = suite_create("cli topologies");
+    TCase *sentinel = tcase_create("sentinel"), *cluster = tcase_create("cluster");
+
+    tcase_add_checked_fixture(sentinel, NULL, servers_stop);
+    tcase_set_timeout(sentinel, 120);
+    tcase_add_test(sentinel, test_job_survives_sentinel_failover_with_a_dead_sentinel);
+    tcase_add_test(sentinel, test_job_survives_a_crash_if_its_key_was_replicated);
+    tcase_add_test(sentinel, test_job_is_stopped_if_the_new_primary_lacks_its_key);
+    tcase_add_test(sentinel, test_dead_and_silent_sentinels_do_not_delay_a_call);
+    tcase_add_test(sentinel, test_unknown_service_lists_the_known_ones);
+    tcase_add_test(sentinel, test_sentinels_have_their_own_credentials);
+    suite_add_tcase(suite, sentinel);
+    tcase_add_checked_fixture(cluster, NULL, servers_stop);
+    tcase_set_timeout(cluster, 120);
+    tcase_add_test(cluster, test_one_shard_takes_any_keys);
+    tcase_add_test(cluster, test_keys_on_several_shards_must_share_a_slot);
+    tcase_add_test(cluster, test_job_runs_from_any_seed_and_survives_cluster_failover);
+    tcase_add_test(cluster, test_job_survives_a_crash_of_its_seed_and_primary);
+    tcase_add_test(cluster, test_job_survives_a_migration_of_its_slot);
+    tcase_add_test(cluster, test_cluster_lock_excludes_other_libraries);
+    tcase_add_test(cluster, test_release_wakes_a_waiter_on_a_cluster);
+    suite_add_tcase(suite, cluster);
+    return suite;
+}
+
+int main(int argc, char **argv)
+{
+    return worker_main(argc, argv, REDLOCK_CLI_PATH, topologies_suite);
+}
