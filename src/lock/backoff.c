@@ -41,28 +41,18 @@ static int64_t draw_delay_ns(const struct redlock__backoff *backoff, int64_t min
     return redlock__ms_to_ns(min_ms + (int64_t)(redlock__random(random) % (uint64_t)spread));
 }
 
-/* Begin a new delay, which doubles the upper bound of the retry delay up to cap_ms. */
-static void increase_backoff(struct redlock__backoff *backoff)
-{
-    if (backoff->tries < MAX_TRIES)
-        backoff->tries++;
-    backoff->slowed = false;
-}
-
 bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, uint64_t *random,
                             int64_t now_ns)
 {
-    int64_t base = backoff->base_ms;
-    int64_t round_trip = redlock__add_saturating(now_ns, -start_ns);
-    int64_t last_start_ns = backoff->wait_until_ns;
+    int64_t slack_ns = redlock__ms_to_ns(TIMER_SLACK_MS);
+    int64_t final_ns = backoff->wait_until_ns - slack_ns - 2 * (now_ns - start_ns);
 
-    if (last_start_ns != REDLOCK__NEVER)
-        last_start_ns -= 2 * round_trip + redlock__ms_to_ns(TIMER_SLACK_MS);
-    if (backoff->single_attempt || last_start_ns <= now_ns)
+    if (backoff->single_attempt || backoff->wait_until_ns - 2 * slack_ns <= now_ns)
         return false;
-    increase_backoff(backoff);
-    backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, base, random));
-    backoff->retry_ns = redlock__min(backoff->retry_ns, last_start_ns);
+    redlock__backoff_prolong(backoff, false, random, now_ns);
+    /* The failed attempt may have stalled, so its duration is no reason to stop trying. */
+    if (backoff->wait_until_ns != REDLOCK__NEVER && final_ns > now_ns)
+        redlock__backoff_hasten(backoff, final_ns);
     return true;
 }
 
@@ -71,7 +61,9 @@ void redlock__backoff_prolong(struct redlock__backoff *backoff, bool upper_half,
 {
     int64_t min_ms = backoff->base_ms;
 
-    increase_backoff(backoff);
+    if (backoff->tries < MAX_TRIES)
+        backoff->tries++;
+    backoff->slowed = false;
     if (upper_half)
         min_ms = redlock__max(min_ms, redlock__backoff_max_delay_ms(backoff) / 2);
     backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, min_ms, random));

@@ -31,9 +31,9 @@ void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, i
 /* Return the current upper bound of the delay. */
 int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff);
 
-/* Set the retry time after an attempt that began at start_ns has failed. The delay is cut short so
- * that a final attempt can finish before the wait ends. Returns false, changing nothing, for a
- * single attempt or if no time remains. */
+/* Set the retry time after an attempt that began at start_ns has failed. The delay is cut short if
+ * that lets a final attempt finish before the wait ends. Returns false, changing nothing, for a
+ * single attempt or in the last 10 ms of the wait. */
 bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, uint64_t *random,
                             int64_t now_ns);
 

@@ -311,6 +311,24 @@ START_TEST(test_outage_is_not_reported_as_busy_behind_a_local_waiter)
 }
 END_TEST
 
+/* The first attempt lasts 500 ms, whether it times out or is refused late. */
+START_TEST(test_stalled_attempt_does_not_end_the_wait_early)
+{
+    struct sim *sim = scenario_new(5, 1, 1390);
+    for (uint32_t i = 0; i < 3; i++) {
+        sim_set_other_owner(sim, i, "k", 900);
+        sim_pause_server(sim, i);
+    }
+    struct sim_lock *lock = start_waiter(sim, 0, "k", 1400);
+    sim_run(sim, (_i == 0 ? 700 : 499) * SIM_MS);
+    sim_heal(sim);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("waiting");
@@ -318,6 +336,7 @@ int main(void)
     tcase_add_loop_test(t, test_waiters_of_one_client_are_served_in_order, 0, 10);
     tcase_add_test(t, test_single_attempt_behind_a_local_holder_is_busy_immediately);
     tcase_add_test(t, test_wait_behind_a_local_holder_times_out);
+    tcase_add_loop_test(t, test_stalled_attempt_does_not_end_the_wait_early, 0, 2);
     tcase_add_test(t, test_cancelled_waiter_leaves_the_queue);
     tcase_add_loop_test(t, test_first_waiter_moves_to_the_back_after_no_quorum, 0, 10);
     tcase_add_loop_test(t, test_first_waiter_stays_first_after_busy, 0, 10);
