@@ -16,7 +16,10 @@ after the other. The output shows the medians over the rounds, and the median,
 minimum and maximum of the ratios. *--help* lists the workloads.
 
 A cycle is one acquire and one release. Thresholds for speed apply only with the
-default numbers of nodes and workers.
+default numbers of nodes and workers, and without *--rtt*.
+
+The *waiters* workload reads the servers' command counters with INFO, so it also
+counts the commands inside scripts and those of any other client.
 
 # OPTIONS
 
@@ -27,6 +30,11 @@ default numbers of nodes and workers.
 	Use your own server. Repeat the option for each node. The benchmark locks
 	only keys that start with "redlock-bench:", but it loads the servers fully.
 	TLS is not supported, because the baseline uses raw sockets.
+
+*--rtt* _time_
+	Reach every node through a proxy that adds this much to a round trip, half in
+	each direction. The baselines use the proxy too, and it counts towards the
+	CPU figures.
 
 *--workers* _n_
 	Number of threads, or of operations in flight (default: 16, maximum: 128).

@@ -72,12 +72,32 @@ START_TEST(test_all_workloads_run_on_temporary_servers)
     ck_assert_int_eq(unsetenv("TMPDIR"), 0);
     ck_assert_ptr_null(strstr(bench.errors, "skipped"));
     assert_contains(bench.output, "\nfenced: ");
+    assert_contains(bench.output, "commands per cycle");
     assert_contains(bench.output, "locks kept                    20.00      20.00");
     /* This removes the directory only if the run has left nothing but the launcher's lock file. */
     ck_assert_int_eq(subprocess_run(&find, 60000,
                                     SUBPROCESS_ARGS("find", directory, "(", "-type", "d", "-o",
                                                     "-name", "lock", ")", "-delete")),
                      0);
+}
+END_TEST
+
+/* A delay is a lower bound on any machine. */
+START_TEST(test_rtt_delays_the_library_and_the_baseline)
+{
+    double library_us, baseline_us;
+
+    servers_start(1);
+    START("--node", servers_uri(0), "--json", "--rtt=20ms", "cycle");
+    finish_with(0);
+
+    json_t *document = json_loads(bench.output, 0, NULL);
+
+    ck_assert_int_eq(json_unpack(document, "{s[{sf sf}]}", "metrics", "value", &library_us,
+                                 "baseline", &baseline_us),
+                     0);
+    ck_assert(library_us >= 40000 && baseline_us >= 40000);
+    json_decref(document);
 }
 END_TEST
 
@@ -221,6 +241,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, NULL, servers_stop);
     tcase_set_timeout(tcase, 180);
     tcase_add_test(tcase, test_all_workloads_run_on_temporary_servers);
+    tcase_add_test(tcase, test_rtt_delays_the_library_and_the_baseline);
     tcase_add_test(tcase, test_own_servers_keep_their_data);
     tcase_add_test(tcase, test_initialized_servers_serve_plain_and_fenced_workloads);
     tcase_add_test(tcase, test_baseline_prefers_a_native_release);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/subprocess.h"
+#include "testkit/db/db.h"
 #include "testkit/uris.h"
 
 enum {
@@ -33,6 +34,17 @@ bool bench_is_stopping(const struct bench *bench)
 void bench_format_key(const struct bench *bench, unsigned index, char key[BENCH_KEY_SIZE])
 {
     (void)snprintf(key, BENCH_KEY_SIZE, "redlock-bench:%016" PRIx64 ":%u", bench->id, index);
+}
+
+struct link *bench_link(struct bench *bench, const struct db *db, unsigned i, struct proxy *proxy,
+                        char uri[BENCH_URI_SIZE])
+{
+    struct link *link = proxy != NULL ? db_link(db, i + 1, proxy, "bench") : NULL;
+
+    if (link != NULL && db_uri_via(db, i + 1, link_port(link), uri, BENCH_URI_SIZE) == 0)
+        return link;
+    (void)bench_fail(bench, "cannot start a proxy for %s", db_address(db, i + 1));
+    return NULL;
 }
 
 redlock_options bench_client_options(void)

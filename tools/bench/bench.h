@@ -10,14 +10,16 @@
 
 #include "bench/options.h"
 #include "redlock.h"
+#include "testkit/proxy/proxy.h"
 
 enum {
-    BENCH_KEY_SIZE = 64
+    BENCH_KEY_SIZE = 64,
+    BENCH_URI_SIZE = 4096
 };
 
 struct bench {
     struct options options;
-    struct db *db;
+    struct db *db; /* the nodes as the workloads reach them, which includes --rtt */
     const char *uris[REDLOCK_MAX_NODES]; /* owned by db */
     json_t *results;                     /* see results.h */
     const char *workload;                /* the name of the running workload */
@@ -35,6 +37,11 @@ bool bench_is_stopping(const struct bench *bench);
 
 /* Write the name of this run's key number `index`. */
 void bench_format_key(const struct bench *bench, unsigned index, char key[BENCH_KEY_SIZE]);
+
+/* Add a link from `proxy` to node `i` of `db`, counted from 0, and write its URI. `proxy` may be
+ * the NULL of a failed proxy_start(). Return the link, or NULL after bench_fail(). */
+struct link *bench_link(struct bench *bench, const struct db *db, unsigned i, struct proxy *proxy,
+                        char uri[BENCH_URI_SIZE]);
 
 /* Return the options that all clients of the benchmark share. */
 redlock_options bench_client_options(void);

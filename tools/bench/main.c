@@ -3,11 +3,13 @@
  */
 #include <signal.h>
 #include <stdio.h>
+#include <sys/resource.h>
 #include <sysexits.h>
 #include <unistd.h>
 
 #include "bench/results.h"
 #include "bench/workloads.h"
+#include "common/clock.h"
 #include "common/subprocess.h"
 #include "testkit/db/db.h"
 
@@ -33,6 +35,17 @@ static void catch_signals(void)
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
+/* A hundred clients and their proxy need more descriptors than the usual soft limit allows. */
+static void raise_descriptor_limit(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
 static void run_rounds(struct bench *bench, const struct workload *workload)
 {
     unsigned rounds = workload->single_round ? 1 : bench->options.rounds;
@@ -50,15 +63,11 @@ static void run_rounds(struct bench *bench, const struct workload *workload)
         (void)fputs("\r\033[K", stderr);
 }
 
-/* Run a workload on empty temporary servers or on the user's, or add it to `skipped`. */
+/* Run a workload on bench->db, or add it to `skipped`. */
 static void run_workload(struct bench *bench, const struct workload *workload, json_t *skipped)
 {
     const char *skip_reason = NULL;
 
-    if (db_reset(bench->db, PERSIST_NONE) != 0) {
-        (void)bench_fail(bench, "%s", db_error(bench->db));
-        return;
-    }
     for (unsigned i = 0; i < bench->options.nodes; i++)
         bench->uris[i] = db_uri(bench->db, i + 1);
     if (workload->prepare != NULL)
@@ -75,12 +84,58 @@ static void run_workload(struct bench *bench, const struct workload *workload, j
         results_print(bench->results, workload->name, workload->description);
 }
 
+/* Put `proxy` with the delay of --rtt in front of `servers`. Return its ports as external servers
+ * for db_free(), or NULL after bench_fail(). */
+static struct db *delay_servers(struct bench *bench, const struct db *servers, struct proxy *proxy)
+{
+    struct delay one_way = {.base_ns = clock_ms_to_ns(bench->options.rtt_ms) / 2};
+    char texts[REDLOCK_MAX_NODES][BENCH_URI_SIZE], message[REDLOCK_MESSAGE_LEN];
+    const char *uris[REDLOCK_MAX_NODES];
+    struct db_options options = {.kind = DB_EXTERNAL, .uris = uris, .nodes = bench->options.nodes};
+    struct db *delayed;
+
+    for (unsigned i = 0; i < options.nodes; i++) {
+        struct link *link = bench_link(bench, servers, i, proxy, texts[i]);
+
+        if (link == NULL)
+            return NULL;
+        link_delay(link, REQUESTS, one_way);
+        link_delay(link, REPLIES, one_way);
+        uris[i] = texts[i];
+    }
+    delayed = db_new(&options, message, sizeof message);
+    if (delayed == NULL)
+        (void)bench_fail(bench, "%s", message);
+    return delayed;
+}
+
+/* Empty the servers if they are temporary, and run a workload on them with the delay of --rtt. */
+static void run_on_servers(struct bench *bench, struct db *servers, const struct workload *workload,
+                           json_t *skipped)
+{
+    if (db_reset(servers, PERSIST_NONE) != 0) {
+        (void)bench_fail(bench, "%s", db_error(servers));
+    } else if (bench->options.rtt_ms == 0) {
+        bench->db = servers;
+        run_workload(bench, workload, skipped);
+    } else {
+        struct proxy *proxy = proxy_start(bench->id, NULL, NULL);
+
+        bench->db = delay_servers(bench, servers, proxy);
+        if (bench->db != NULL)
+            run_workload(bench, workload, skipped);
+        db_free(bench->db);
+        proxy_stop(proxy);
+    }
+}
+
 static void print_json(const struct bench *bench, json_t *skipped)
 {
     const struct options *options = &bench->options;
     json_t *settings =
-        json_pack("{si si sI sI}", "nodes", options->nodes, "workers", options->workers, "ttl_ms",
-                  (json_int_t)options->ttl_ms, "duration_ms", (json_int_t)options->duration_ms);
+        json_pack("{si si sI sI sI}", "nodes", options->nodes, "workers", options->workers,
+                  "ttl_ms", (json_int_t)options->ttl_ms, "duration_ms",
+                  (json_int_t)options->duration_ms, "rtt_ms", (json_int_t)options->rtt_ms);
     json_t *document = json_pack("{ss so sb sO sO}", "version", redlock_version(), "settings",
                                  settings, "complete", !bench_is_stopping(bench), "skipped",
                                  skipped, "metrics", bench->results);
@@ -93,23 +148,24 @@ static void print_json(const struct bench *bench, json_t *skipped)
 static void run_selected_workloads(struct bench *bench)
 {
     const struct options *options = &bench->options;
-    struct db_options servers = {.kind = options->uri_count != 0 ? DB_EXTERNAL : DB_PROCESS,
-                                 .uris = (const char *const *)options->uris,
-                                 .nodes = options->nodes,
-                                 .real_clocks = true};
+    struct db_options server_options = {.kind = options->uri_count != 0 ? DB_EXTERNAL : DB_PROCESS,
+                                        .uris = (const char *const *)options->uris,
+                                        .nodes = options->nodes,
+                                        .real_clocks = true};
     char message[REDLOCK_MESSAGE_LEN];
     json_t *skipped = json_object();
+    struct db *servers;
 
     if (getentropy(&bench->id, sizeof bench->id) != 0)
         (void)bench_fail(bench, "cannot read random bytes from the operating system");
-    bench->db = db_new(&servers, message, sizeof message);
-    if (bench->db == NULL)
+    servers = db_new(&server_options, message, sizeof message);
+    if (servers == NULL)
         (void)bench_fail(bench, "%s", message);
     for (unsigned i = 0; workloads[i].name != NULL && !bench_is_stopping(bench) && !ferror(stdout);
          i++)
         if (options->selected & (1u << i))
-            run_workload(bench, &workloads[i], skipped);
-    db_free(bench->db);
+            run_on_servers(bench, servers, &workloads[i], skipped);
+    db_free(servers);
     if (options->json)
         print_json(bench, skipped);
     json_decref(skipped);
@@ -137,6 +193,7 @@ int main(int argc, char **argv)
 
     if (status == OPTIONS_CONTINUE) {
         catch_signals();
+        raise_descriptor_limit();
         run_selected_workloads(&bench);
         status = exit_status(&bench);
     }

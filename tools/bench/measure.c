@@ -9,12 +9,11 @@
 #include "common/clock.h"
 #include "common/stats.h"
 #include "testkit/db/db.h"
-#include "testkit/proxy/proxy.h"
 
 enum {
     MAX_SAMPLES = 1 << 22, /* later cycles count for the throughput, but not for percentiles */
     WARM_UP_CYCLES = 3,
-    URI_SIZE = 4096,
+    INFO_TIMEOUT_MS = 5000,
     SLOW_REPLY_MS = 100,
     CONTENDED_WAIT_MS = 30000
 };
@@ -35,7 +34,7 @@ struct trial {
     redlock_options client_options;
     redlock_lock_options lock_options;
     struct proxy *proxy;
-    char proxy_uris[REDLOCK_MAX_NODES][URI_SIZE];
+    char proxy_uris[REDLOCK_MAX_NODES][BENCH_URI_SIZE];
     unsigned worker_count;
     struct worker workers[MAX_WORKERS];
     int64_t end_ns;
@@ -91,12 +90,10 @@ static bool start_proxy(struct trial *trial)
 
     trial->proxy = proxy_start(bench->id, NULL, NULL);
     for (unsigned i = 0; i < bench->options.nodes; i++) {
-        struct link *link =
-            trial->proxy != NULL ? db_link(bench->db, i + 1, trial->proxy, "bench") : NULL;
+        struct link *link = bench_link(bench, bench->db, i, trial->proxy, trial->proxy_uris[i]);
 
-        if (link == NULL ||
-            db_uri_via(bench->db, i + 1, link_port(link), trial->proxy_uris[i], URI_SIZE) != 0)
-            return bench_fail(bench, "cannot start a proxy for %s", db_address(bench->db, i + 1));
+        if (link == NULL)
+            return false;
         trial->uris[i] = trial->proxy_uris[i];
         if (i < minority && trial->subject->fault == FAULT_UNREACHABLE)
             link_refuse(link, true);
@@ -140,7 +137,7 @@ static void prepare_trial(struct trial *trial)
 {
     const struct subject *subject = trial->subject;
 
-    trial->worker_count = subject->threaded ? trial->bench->options.workers : 1;
+    trial->worker_count = subject->threads != 0 ? subject->threads : 1;
     memcpy(trial->uris, trial->bench->uris, sizeof trial->uris);
     trial->client_options = bench_client_options();
     trial->client_options.max_ttl_ms = subject->strict ? trial->bench->options.max_ttl_ms : 0;
@@ -168,6 +165,27 @@ static void run_workers(struct trial *trial)
     }
     for (unsigned i = 0; i < started; i++)
         (void)pthread_join(trial->workers[i].thread, NULL);
+}
+
+/* Return the number of commands that all nodes have run, including those inside scripts. */
+static double count_server_commands(struct bench *bench)
+{
+    static const char field[] = "total_commands_processed:";
+    double total = 0;
+
+    for (unsigned node = 1; node <= bench->options.nodes; node++) {
+        redisContext *connection = db_connect(bench->db, node, INFO_TIMEOUT_MS);
+        redisReply *reply = connection != NULL ? redisCommand(connection, "INFO stats") : NULL;
+        const char *line = reply != NULL && reply->str != NULL ? strstr(reply->str, field) : NULL;
+
+        if (line != NULL)
+            total += strtod(line + strlen(field), NULL);
+        else
+            (void)bench_fail(bench, "cannot read INFO stats from %s", db_address(bench->db, node));
+        freeReplyObject(reply);
+        redisFree(connection);
+    }
+    return total;
 }
 
 static struct measurement summarize_trial(struct trial *trial, int64_t elapsed_ns, int64_t cpu_ns)
@@ -216,6 +234,7 @@ struct measurement measure_subject(struct bench *bench, const struct subject *su
     trial->subject = subject;
     prepare_trial(trial);
 
+    double commands = subject->count_commands ? count_server_commands(bench) : 0;
     int64_t start_ns = clock_now_ns(), start_cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
 
     trial->end_ns = start_ns + clock_ms_to_ns(bench->options.duration_ms);
@@ -223,6 +242,8 @@ struct measurement measure_subject(struct bench *bench, const struct subject *su
     if (!bench_is_stopping(bench))
         measurement = summarize_trial(trial, clock_now_ns() - start_ns,
                                       clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) - start_cpu_ns);
+    if (subject->count_commands)
+        measurement.commands = (count_server_commands(bench) - commands) / (double)trial->cycles;
     free_trial(trial);
     return measurement;
 }

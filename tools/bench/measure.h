@@ -15,12 +15,13 @@ enum fault {
 
 /* The subject of a measurement. All zeros mean one thread that uses the library. */
 struct subject {
+    unsigned threads;      /* at most MAX_WORKERS; 0 means 1 */
     bool raw_sockets;      /* use baseline.h instead of the library */
     bool one_node;         /* with raw_sockets: use only the first node */
-    bool threaded;         /* run --workers threads */
     bool pipelined;        /* keep --workers operations in flight on one thread */
     bool separate_clients; /* give each thread its own client, as separate processes have */
     bool contended;        /* use one key for all threads, and hold it for 1 ms */
+    bool count_commands;   /* needs INFO on the nodes */
     bool strict;
     bool fenced; /* needs strict */
     enum fault fault;
@@ -31,6 +32,7 @@ struct measurement {
     double cycles_per_s;
     double cpu_us;         /* CPU time of this process per cycle */
     double p50_us, p99_us; /* duration of a cycle, including any wait for the lock */
+    double commands;       /* run by all nodes per cycle, if the subject counts them */
     double fairness;       /* Jain's index of the threads' cycle counts: 1 if all are equal */
 };
 

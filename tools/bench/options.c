@@ -16,13 +16,21 @@ enum {
 };
 
 static const struct option long_options[] = {
-    {"node", required_argument, NULL, 'u'},    {"nodes", required_argument, NULL, 'n'},
-    {"workers", required_argument, NULL, 'w'}, {"locks", required_argument, NULL, 'l'},
-    {"rounds", required_argument, NULL, 'r'},  {"duration", required_argument, NULL, 'd'},
-    {"ttl", required_argument, NULL, 't'},     {"max-ttl", required_argument, NULL, 'm'},
-    {"json", no_argument, NULL, 'j'},          {"check", no_argument, NULL, 'c'},
-    {"quiet", no_argument, NULL, 'q'},         {"version", no_argument, NULL, 'V'},
-    {"help", no_argument, NULL, 'h'},          {0},
+    {"node", required_argument, NULL, 'u'},
+    {"nodes", required_argument, NULL, 'n'},
+    {"workers", required_argument, NULL, 'w'},
+    {"locks", required_argument, NULL, 'l'},
+    {"rounds", required_argument, NULL, 'r'},
+    {"duration", required_argument, NULL, 'd'},
+    {"ttl", required_argument, NULL, 't'},
+    {"max-ttl", required_argument, NULL, 'm'},
+    {"json", no_argument, NULL, 'j'},
+    {"check", no_argument, NULL, 'c'},
+    {"quiet", no_argument, NULL, 'q'},
+    {"version", no_argument, NULL, 'V'},
+    {"help", no_argument, NULL, 'h'},
+    {"rtt", required_argument, NULL, 'R'},
+    {0},
 };
 
 static void print_help(void)
@@ -36,6 +44,7 @@ static void print_help(void)
         "\nOptions:\n"
         "  --nodes N        number of temporary servers to start (default: 5)\n"
         "  --node URI       use your own server instead; repeat it for each node\n"
+        "  --rtt TIME       add this much to each node's round trip, through a proxy\n"
         "  --workers N      threads, or operations in flight (default: 16)\n"
         "  --locks N        locks held by the renewal workload (default: 10000)\n"
         "  --ttl TIME       TTL of every lock (default: 10s)\n"
@@ -130,6 +139,8 @@ static int apply_option(struct options *options, int option, const char *word)
         return parse_time("--duration", MAX_DURATION_MINUTES, &options->duration_ms);
     case 't':
         return parse_time("--ttl", MAX_DURATION_MINUTES, &options->ttl_ms);
+    case 'R':
+        return parse_time("--rtt", 1, &options->rtt_ms);
     case 'm':
         return parse_time("--max-ttl", REDLOCK_MAX_TTL_MS / 60000, &options->max_ttl_ms);
     case 'j':

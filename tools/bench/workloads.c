@@ -10,7 +10,8 @@
 #include "redlock_admin.h"
 
 enum {
-    HELD_TTLS = 3
+    HELD_TTLS = 3,
+    WAITERS = 100
 };
 
 struct pair {
@@ -33,10 +34,11 @@ static struct pair measure_pair(struct bench *bench, struct subject subject,
     return pair;
 }
 
-/* Add a sample, unless its round was cut short. Thresholds hold only for the default sizes. */
+/* Add a sample, unless its round was cut short. Thresholds hold only for the default setup. */
 static void record_sample(struct bench *bench, struct sample sample)
 {
-    if (bench->options.nodes != DEFAULT_NODES || bench->options.workers != DEFAULT_WORKERS)
+    if (bench->options.nodes != DEFAULT_NODES || bench->options.workers != DEFAULT_WORKERS ||
+        bench->options.rtt_ms != 0)
         sample.at_least = sample.at_most = 0;
     if (!bench_is_stopping(bench))
         results_add(bench->results, bench->workload, sample);
@@ -80,7 +82,8 @@ static void run_single_node(struct bench *bench)
 
 static void run_threads(struct bench *bench)
 {
-    struct subject library = {.threaded = true}, baseline = {.threaded = true, .raw_sockets = true};
+    struct subject library = {.threads = bench->options.workers},
+                   baseline = {.threads = bench->options.workers, .raw_sockets = true};
 
     record_throughput(bench, measure_pair(bench, library, baseline), 2.7);
 }
@@ -124,7 +127,7 @@ static const char *prepare_fenced(struct bench *bench)
 static void run_contention(struct bench *bench, bool separate_clients, double at_least)
 {
     struct subject workers = {
-        .contended = true, .threaded = true, .separate_clients = separate_clients};
+        .contended = true, .threads = bench->options.workers, .separate_clients = separate_clients};
     struct pair pair = measure_pair(bench, workers, (struct subject){.contended = true});
 
     record_throughput(bench, pair, at_least);
@@ -140,6 +143,22 @@ static void run_one_key_threads(struct bench *bench)
 static void run_one_key_clients(struct bench *bench)
 {
     run_contention(bench, true, 0.9);
+}
+
+static void run_waiters(struct bench *bench)
+{
+    struct subject many = {
+        .threads = WAITERS, .contended = true, .separate_clients = true, .count_commands = true};
+    struct subject few = many;
+
+    few.threads = bench->options.workers;
+
+    struct pair pair = measure_pair(bench, many, few);
+
+    record_sample(bench, (struct sample){"commands per cycle", pair.subject.commands,
+                                         .baseline = pair.baseline.commands});
+    record_throughput(bench, pair, 0);
+    record_value(bench, "fairness (1 is equal)", pair.subject.fairness);
 }
 
 static const char *require_minority(struct bench *bench)
@@ -246,6 +265,7 @@ const struct workload workloads[] = {
      .run_round = run_one_key_threads},
     {"one-key-clients", "clients that compete for a key, against one client",
      .run_round = run_one_key_clients},
+    {"waiters", "100 clients that compete for a key, against --workers", .run_round = run_waiters},
     {"minority-down", "a minority is unreachable, against no fault", .run_round = run_minority_down,
      .prepare = require_minority},
     {"minority-slow", "a minority replies after 100 ms, against no fault",
