@@ -730,16 +730,17 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
 /**
  * Acquire several keys, all or none.
  *
- * The keys are acquired one at a time in byte order, so calls with overlapping sets cannot
- * deadlock. Earlier keys stay held and are renewed while the call waits for a later one. If one of
- * them is lost, the call starts again while `wait_ms` allows. After a failure, all keys are deleted
- * in the background, regardless of `min_hold_ms`, and no callback runs.
+ * Free keys are acquired in parallel batches, so 500 of them take four round trips. While the call
+ * waits for a busy key, it holds and renews only those that precede it in byte order, so calls with
+ * overlapping sets cannot deadlock. If one of them is lost, the call starts again while `wait_ms`
+ * allows. After a failure, all keys are deleted in the background, regardless of `min_hold_ms`, and
+ * no callback runs.
  *
  * Each key has an ordinary handle with its own deadline, fencing token and events. The set is valid
  * only while all of them are held; see redlock_remaining_all_ms(). The validity of an earlier key
  * counts from its last renewal, so it can be well below `ttl_ms` when the call returns.
  *
- * Thread-safe. Blocks for at most `wait_ms`, plus one redlock_acquire() without a wait per key.
+ * Thread-safe. Blocks for at most `wait_ms`, plus two attempts without a wait per key.
  * Not available with `external_loop`.
  *
  * @param client   A client.
@@ -774,7 +775,8 @@ REDLOCK_API int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t 
 /**
  * Release several locks and free all of their handles, whatever the result.
  *
- * Thread safety and blocking are as for one redlock_release() per lock.
+ * Up to 512 locks are released in parallel, in one round trip. Thread safety and blocking are as
+ * for one redlock_release() per such batch.
  *
  * @param locks  Lock handles.
  * @param count  Number of handles.

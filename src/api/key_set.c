@@ -1,12 +1,19 @@
 /*
- * Several keys at once. They are acquired in byte order, which rules out deadlock. Their leases are
- * provisional until the last one is granted.
+ * Several keys at once. A call waits for a key only while it holds exactly the keys that precede it
+ * in byte order, which rules out deadlock. To save round trips, it tries a batch of the following
+ * keys without waiting, and gives back those behind the first failure. The leases are provisional
+ * until the last one is granted.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "api/lock.h"
 #include "util/error.h"
+
+enum {
+    MAX_BATCH = 512, /* keys whose requests are in flight together */
+    BATCH_GROWTH = 8 /* batches grow by this factor, so that a busy key wastes few requests */
+};
 
 struct set_member {
     const char *key;
@@ -76,7 +83,6 @@ static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl
         }
     }
     config->provisional = true;
-    set->request.blocking = true;
     set->wait_until_ns = redlock__clock_ns() + redlock__ms_to_ns(redlock__max(0, config->wait_ms));
     return 0;
 }
@@ -89,26 +95,75 @@ static int64_t remaining_wait_ms(const struct key_set *set)
     return redlock__remaining_ms(set->wait_until_ns, redlock__clock_ns());
 }
 
-/* Acquire a provisional lock for each member in turn. Return 0 or the first failure. */
-static int acquire_members(struct key_set *set, redlock_error *error)
+/* Create the member's provisional handle. Return the result of its acquire if `blocking` is set,
+ * and otherwise 0 once it has started. */
+static int create_member(struct key_set *set, struct set_member *member, int64_t wait_ms,
+                         bool blocking, redlock_error *error)
 {
     struct redlock__lock_request *request = &set->request;
 
-    for (size_t i = 0; i < set->count; i++) {
-        struct set_member *member = &set->members[i];
-        int rc;
+    (void)redlock__full_key(set->client->settings, member->key, member->len, &request->key, NULL);
+    request->config.wait_ms = wait_ms;
+    request->blocking = blocking;
+    return redlock__create_lock(set->client, request, &member->lock, error);
+}
 
-        (void)redlock__full_key(set->client->settings, member->key, member->len, &request->key,
-                                NULL);
-        request->config.wait_ms = remaining_wait_ms(set);
-        rc = redlock__create_lock(set->client, request, &member->lock, error);
-        /* The earlier keys may have left too little time for one complete attempt. */
-        if (rc == REDLOCK_TIMED_OUT && i > 0 && request->config.wait_ms != 0) {
-            request->config.wait_ms = 0;
-            rc = redlock__create_lock(set->client, request, &member->lock, error);
+/* Free the provisional handles from member `first` on, and delete their keys in the background. */
+static void roll_back_members(struct key_set *set, size_t first)
+{
+    for (size_t i = first; i < set->count && set->members[i].lock != NULL; i++) {
+        int cancel_state = redlock__enter(&set->client->driver);
+
+        redlock__drop_lease_locked(set->members[i].lock, false);
+        redlock__close_handle_and_leave(set->members[i].lock, cancel_state);
+        set->members[i].lock = NULL;
+    }
+}
+
+/* Acquire member `i` within the set's wait. Return 0, or a failure that is explained in `error`. */
+static int wait_for_member(struct key_set *set, size_t i, redlock_error *error)
+{
+    struct set_member *member = &set->members[i];
+    int64_t wait_ms = remaining_wait_ms(set);
+    int rc = create_member(set, member, wait_ms, true, error);
+
+    /* The earlier keys may have left too little time for one complete attempt. */
+    if (rc == REDLOCK_TIMED_OUT && i > 0 && wait_ms != 0)
+        rc = create_member(set, member, 0, true, error);
+    return rc != 0 ? name_failed_key(member, rc, error) : 0;
+}
+
+/* Make one attempt for each member from `first` up to `end`, in parallel. Keep those before the
+ * first failure, and return its index, or `end` if there is none. */
+static size_t try_members(struct key_set *set, size_t first, size_t end)
+{
+    size_t started = first, held = first;
+
+    while (started < end && create_member(set, &set->members[started], 0, false, NULL) == 0)
+        started++;
+    while (held < started && redlock__await_result(set->members[held].lock) == 0)
+        held++;
+    roll_back_members(set, held);
+    return held;
+}
+
+/* Acquire a provisional lock for each member. Return 0 or the first failure. */
+static int acquire_members(struct key_set *set, redlock_error *error)
+{
+    size_t held = 0, batch = 1;
+
+    while (held < set->count) {
+        size_t end = set->count - held < batch ? set->count : held + batch;
+
+        if (end == held + 1) {
+            int rc = wait_for_member(set, held++, error);
+
+            if (rc != 0)
+                return rc;
+        } else {
+            held = try_members(set, held, end);
         }
-        if (rc != 0)
-            return name_failed_key(member, rc, error);
+        batch = held < end ? 1 : (size_t)redlock__min((int64_t)batch * BATCH_GROWTH, MAX_BATCH);
     }
     return 0;
 }
@@ -139,18 +194,6 @@ static bool publish_members(struct key_set *set)
     return held;
 }
 
-/* Free the members' provisional handles, and delete their keys in the background. */
-static void roll_back_members(struct key_set *set)
-{
-    for (size_t i = 0; i < set->count && set->members[i].lock != NULL; i++) {
-        int cancel_state = redlock__enter(&set->client->driver);
-
-        redlock__drop_lease_locked(set->members[i].lock, false);
-        redlock__close_handle_and_leave(set->members[i].lock, cancel_state);
-        set->members[i].lock = NULL;
-    }
-}
-
 /* Acquire all members of a prepared set, starting again if one is lost before the last is granted.
  * Return 0, or a failure after which none is held. */
 static int acquire_set(struct key_set *set, redlock_error *error)
@@ -161,7 +204,7 @@ static int acquire_set(struct key_set *set, redlock_error *error)
         rc = acquire_members(set, error);
         if (rc == 0 && publish_members(set))
             return 0;
-        roll_back_members(set);
+        roll_back_members(set, 0);
         if (rc != 0)
             return rc;
     } while (remaining_wait_ms(set) != 0);
@@ -212,11 +255,20 @@ int redlock_release_all(redlock_lock *const *locks, size_t count, redlock_error 
 {
     int rc = redlock__result(error, locks == NULL && count > 0 ? REDLOCK_ERR_ARGUMENT : REDLOCK_OK);
 
-    for (size_t i = 0; locks != NULL && i < count; i++) {
-        if (rc == REDLOCK_OK)
-            rc = redlock_release(locks[i], error);
-        else
-            (void)redlock_release(locks[i], NULL);
+    for (size_t first = 0; locks != NULL && first < count; first += MAX_BATCH) {
+        size_t batch = count - first < MAX_BATCH ? count - first : MAX_BATCH;
+        int results[MAX_BATCH];
+
+        for (size_t i = 0; i < batch; i++)
+            results[i] = redlock__begin_release(locks[first + i]);
+        for (size_t i = 0; i < batch; i++) {
+            redlock_error *report = rc == REDLOCK_OK ? error : NULL;
+            int result = results[i] == 0 ? redlock__finish_release(locks[first + i], report)
+                                         : redlock__result(report, results[i]);
+
+            if (rc == REDLOCK_OK)
+                rc = result;
+        }
     }
     return rc;
 }

@@ -105,6 +105,24 @@ static int wait_for_operation_locked(redlock_lock *lock)
     return call.result;
 }
 
+/* Return the result of the lock's latest operation, and block for it if it is still running. With
+ * an external event loop, return PENDING instead of blocking. */
+static int await_result_locked(redlock_lock *lock)
+{
+    if (lock->lease->op == REDLOCK__OP_NONE)
+        return lock->lease->result;
+    return lock->driver->threaded ? wait_for_operation_locked(lock) : REDLOCK_PENDING;
+}
+
+int redlock__await_result(redlock_lock *lock)
+{
+    int cancel_state = redlock__enter(lock->driver);
+    int rc = await_result_locked(lock);
+
+    redlock__leave(lock->driver, cancel_state);
+    return rc;
+}
+
 /* Leave the running operation to the background thread or the external event loop. */
 static void continue_async_locked(redlock_lock *lock)
 {
@@ -290,30 +308,53 @@ static bool begin_release_locked(redlock_lock *lock)
     return lease->op != REDLOCK__OP_NONE;
 }
 
-int redlock_release(redlock_lock *lock, redlock_error *error)
+/* Begin an API call and the lock's release, and return 0. After a failure the call has ended. */
+static int enter_and_begin_release(redlock_lock *lock, int *cancel_state)
 {
-    struct redlock__driver *driver;
-    int cancel_state, rc;
-
     if (lock == NULL)
-        return redlock__result(error, REDLOCK_ERR_ARGUMENT);
-    driver = lock->driver;
-    if (redlock__is_forked(driver))
-        return redlock__result(error, discard_in_child(lock));
-    cancel_state = redlock__enter(driver);
+        return REDLOCK_ERR_ARGUMENT;
+    if (redlock__is_forked(lock->driver))
+        return discard_in_child(lock);
+    *cancel_state = redlock__enter(lock->driver);
     if (lock->phase != REDLOCK__HANDLE_OPEN) {
-        redlock__leave(driver, cancel_state);
-        return redlock__result(error, REDLOCK_ERR_STATE);
+        redlock__leave(lock->driver, *cancel_state);
+        return REDLOCK_ERR_STATE;
     }
     lock->phase = REDLOCK__HANDLE_CLOSING;
-    if (!begin_release_locked(lock))
-        rc = lock->lease->result;
-    else
-        rc = driver->threaded ? wait_for_operation_locked(lock) : REDLOCK_PENDING;
-    rc = redlock__report_operation_locked(lock, rc, error);
+    (void)begin_release_locked(lock);
+    return 0;
+}
+
+int redlock__begin_release(redlock_lock *lock)
+{
+    int cancel_state, rc = enter_and_begin_release(lock, &cancel_state);
+
+    if (rc == 0)
+        redlock__leave(lock->driver, cancel_state);
+    return rc;
+}
+
+/* Wait for a release that has begun, fill `error`, free the handle and end the API call. */
+static int finish_release_and_leave(redlock_lock *lock, int cancel_state, redlock_error *error)
+{
+    int rc = redlock__report_operation_locked(lock, await_result_locked(lock), error);
+
     redlock__drop_lease_locked(lock, false);
     redlock__close_handle_and_leave(lock, cancel_state);
     return rc;
+}
+
+int redlock__finish_release(redlock_lock *lock, redlock_error *error)
+{
+    return finish_release_and_leave(lock, redlock__enter(lock->driver), error);
+}
+
+int redlock_release(redlock_lock *lock, redlock_error *error)
+{
+    int cancel_state, rc = enter_and_begin_release(lock, &cancel_state);
+
+    return rc != 0 ? redlock__result(error, rc)
+                   : finish_release_and_leave(lock, cancel_state, error);
 }
 
 /* Run redlock_start_release(). A failure changes nothing. */

@@ -27,6 +27,16 @@ int redlock__check_lock_request(redlock_client *client, const char *key, int64_t
 int redlock__create_lock(redlock_client *client, const struct redlock__lock_request *request,
                          redlock_lock **lock, redlock_error *error);
 
+/* Block until the lock's asynchronous operation has ended, and return the engine's result. */
+int redlock__await_result(redlock_lock *lock);
+
+/* Run the first half of redlock_release(), which sends the requests. If it returns 0, the caller
+ * must call redlock__finish_release(). */
+int redlock__begin_release(redlock_lock *lock);
+
+/* Run the second half of redlock_release(): wait for the result and free the handle. */
+int redlock__finish_release(redlock_lock *lock, redlock_error *error);
+
 /* Allow operations on the handle, and queue the callback for any events that were held back. */
 void redlock__open_handle_locked(redlock_lock *lock);
 

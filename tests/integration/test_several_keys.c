@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -11,13 +12,15 @@
 #include <unistd.h>
 
 #include "locking.h"
+#include "proxy.h"
 #include "servers.h"
 #include "support.h"
 
 enum {
     NODES = 3,
     TTL_MS = 600000,
-    ROUNDS = 1000
+    ROUNDS = 1000,
+    MANY = 500
 };
 
 static const char *const sorted[] = {"a", "b"};
@@ -25,7 +28,7 @@ static const char *const reversed[] = {"b", "a"};
 
 static redlock_client *client;
 static struct lock_request request;
-static redlock_lock *locks[2];
+static redlock_lock *locks[MANY];
 static atomic_int events;
 
 static void set_up(void)
@@ -143,6 +146,78 @@ START_TEST(test_earlier_key_is_renewed_and_reacquired_during_the_wait)
 }
 END_TEST
 
+/* Acquire the keys "000" to "499" into `locks`, and store the result. */
+static void *acquire_many(void *result)
+{
+    char names[MANY][4];
+    const char *keys[MANY];
+
+    for (unsigned i = 0; i < MANY; i++) {
+        (void)snprintf(names[i], sizeof names[i], "%03u", i);
+        keys[i] = names[i];
+    }
+    *(int *)result = redlock_acquire_all(client, keys, MANY, TTL_MS, &request.options, locks, NULL);
+    return NULL;
+}
+
+static void *release_many(void *result)
+{
+    *(int *)result = redlock_release_all(locks, MANY, NULL);
+    return NULL;
+}
+
+/* The proxy holds back the replies until all requests of a round trip have arrived. */
+START_TEST(test_many_free_keys_take_four_round_trips_and_their_release_one)
+{
+    static const long sent_by_round_trip[] = {1, 9, 73, MANY};
+    struct proxy *proxy = proxy_new(servers_port(0));
+    pthread_t thread;
+    int result;
+
+    redlock_client_free(client);
+    client = client_of((const char *[]){proxy_uri(proxy)}, 1, UNREACHED_MS);
+    AWAIT(is_idle_with_nodes(client, 1));
+    proxy_set_at(proxy, "SET", 1, PROXY_REPLIES, PROXY_HOLD);
+    ck_assert_int_eq(pthread_create(&thread, NULL, acquire_many, &result), 0);
+    for (int i = 0; i < 4; i++) {
+        proxy_await_command(proxy, "SET", sent_by_round_trip[i]);
+        proxy_set_at(proxy, "SET", 1, PROXY_REPLIES, PROXY_HOLD);
+        proxy_set(proxy, PROXY_REPLIES, PROXY_PASS);
+    }
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_OK);
+
+    proxy_set(proxy, PROXY_REPLIES, PROXY_HOLD);
+    ck_assert_int_eq(pthread_create(&thread, NULL, release_many, &result), 0);
+    AWAIT(strcmp(servers_command(0, "DBSIZE", NULL), "0") == 0);
+    proxy_set(proxy, PROXY_REPLIES, PROXY_PASS);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_OK);
+    proxy_free(proxy);
+}
+END_TEST
+
+/* Keeping a later key during the wait could deadlock with the owner of the busy one. */
+START_TEST(test_only_the_keys_before_a_busy_one_are_kept_during_the_wait)
+{
+    pthread_t thread;
+    int result;
+
+    occupy_key("020");
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    ck_assert_int_eq(pthread_create(&thread, NULL, acquire_many, &result), 0);
+    AWAIT(servers_with_key("libredlock:waiting:020") > 0);
+    for (int i = 0; i < NODES; i++)
+        AWAIT(strcmp(servers_command(i, "EVAL", "return #redis.call('KEYS', '[0-9]*')", "0", NULL),
+                     "21") == 0);
+    for (int i = 0; i < NODES; i++)
+        servers_command(i, "DEL", "020", NULL);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_OK);
+    assert_rc(redlock_release_all(locks, MANY, test_error()), REDLOCK_OK);
+}
+END_TEST
+
 /* Take the keys ROUNDS times with a new client. Return false after a failure or an overlap. */
 static bool run_contender(const char *const *keys, atomic_int *holders)
 {
@@ -195,6 +270,8 @@ int main(void)
     tcase_add_test(tcase, test_hold_limits_apply_after_success);
     tcase_add_test(tcase, test_rollback_ignores_the_minimum_hold_and_runs_no_callback);
     tcase_add_test(tcase, test_earlier_key_is_renewed_and_reacquired_during_the_wait);
+    tcase_add_test(tcase, test_many_free_keys_take_four_round_trips_and_their_release_one);
+    tcase_add_test(tcase, test_only_the_keys_before_a_busy_one_are_kept_during_the_wait);
     tcase_add_test(tcase, test_opposite_orders_neither_deadlock_nor_overlap);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
