@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "driver.h"
+#include "proxy.h"
 #include "servers.h"
 #include "virtual_time.h"
 #include "worker.h"
@@ -278,6 +279,27 @@ START_TEST(test_refused_key_is_named)
 }
 END_TEST
 
+/* The proxy holds back the replies until the requests for all keys have arrived. */
+START_TEST(test_run_extends_and_releases_its_keys_in_parallel)
+{
+    struct proxy *proxy = proxy_new(servers_port(0));
+
+    driver_set_nodes((const char *[]){proxy_uri(proxy)}, 1);
+    unsetenv("REDLOCK_MAX_TTL"); /* Strict mode sends other scripts. */
+    proxy_set_at(proxy, "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
+    START(&driver, "run", "-v", "--ttl=10m", "--key", "a", "--key", "b", "sleep", "100");
+    proxy_await_command(proxy, "EVAL", 2);
+    proxy_set(proxy, PROXY_REPLIES, PROXY_PASS);
+    driver_expect(&driver, "the command is process");
+    proxy_set(proxy, PROXY_REPLIES, PROXY_HOLD);
+    kill(driver.pid, SIGTERM);
+    AWAIT(servers_with_key("a") + servers_with_key("b") == 0);
+    proxy_set(proxy, PROXY_REPLIES, PROXY_PASS);
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+    proxy_free(proxy);
+}
+END_TEST
+
 static void start_job_with_two_keys(void)
 {
     START(&driver, "run", "-v", "--ttl", VIRTUAL_TTL, "--key", "a", "--key", "b", "sleep", "100");
@@ -328,6 +350,7 @@ static Suite *operator_suite(void)
     tcase_add_test(tests, test_min_hold_runs_a_job_once);
     tcase_add_test(tests, test_min_hold_travels_in_the_ticket);
     tcase_add_test(tests, test_split_vote_is_retried_and_reported);
+    tcase_add_test(tests, test_run_extends_and_releases_its_keys_in_parallel);
     tcase_add_test(tests, test_tickets_follow_the_order_of_the_keys);
     tcase_add_test(tests, test_busy_key_is_named_and_the_others_are_released);
     tcase_add_test(tests, test_refused_key_is_named);

@@ -15,7 +15,6 @@
 #include "common/redact.h"
 
 #define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
-#define REPLY_POLL_NS 200000 /* about one round trip in a local network */
 
 static void log_line(void *context, int level, const char *line)
 {
@@ -198,7 +197,7 @@ void client_await_replies(const struct client *client, const redlock_lock *lock,
             pending += results[i].vote == REDLOCK_VOTE_NONE;
         if (pending == 0 || clock_now_ns() >= end_ns)
             return;
-        clock_sleep_ns(REPLY_POLL_NS);
+        clock_sleep_ns(CLIENT_REPLY_POLL_NS);
     }
 }
 

@@ -6,6 +6,8 @@
 #include "cli/supervisor/self_pipe.h"
 #include "redlock_monitor.h"
 
+#define CLIENT_REPLY_POLL_NS 200000 /* about one round trip in a local network */
+
 struct client {
     const struct cli_args *args;
     const char *key; /* the key that messages refer to, or NULL */

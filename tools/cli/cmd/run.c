@@ -9,6 +9,7 @@
  * so the lock stays held until the last process has exited.
  */
 #include <errno.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -110,13 +111,17 @@ static bool has_node_error(const struct client *client)
     return false;
 }
 
-/* Extend lock i, so that the command does not start under a lock that the nodes refuse to renew or
- * that a slow acquire left without its grace period. Return the library's result. */
-static int test_renewal(const struct supervisor *supervisor, size_t i)
+/* Wait for the extend of lock i, whose start returned `rc`. Return REDLOCK_OK if the command may
+ * start, or else the library's result. */
+static int check_renewal(const struct supervisor *supervisor, size_t i, int rc)
 {
     struct client *client = supervisor->client;
-    int rc = redlock_extend(supervisor->locks[i], 0, &client->error);
 
+    if (rc != REDLOCK_OK) /* Repeat the call for the details of its failure. */
+        rc = redlock_extend(supervisor->locks[i], 0, &client->error);
+    else
+        while ((rc = redlock_poll_result(supervisor->locks[i], &client->error)) == REDLOCK_PENDING)
+            clock_sleep_ns(CLIENT_REPLY_POLL_NS);
     if (redlock_remaining_ms(supervisor->locks[i]) <= supervisor->args->grace_ms)
         return rc == REDLOCK_OK ? REDLOCK_EXPIRED : rc;
     if (rc == REDLOCK_OK || !has_node_error(client))
@@ -124,6 +129,21 @@ static int test_renewal(const struct supervisor *supervisor, size_t i)
     message_print(client->args,
                   "the command was not started, because the nodes refuse to renew "
                   "the lock. Renewal needs scripts, or SET IFEQ (Redis 8.4, Valkey 8.1)");
+    return rc;
+}
+
+/* Extend all locks in parallel, so that the command does not start under a lock that the nodes
+ * refuse to renew or that a slow acquire left without its grace period. */
+static int test_renewals(const struct supervisor *supervisor)
+{
+    int started[MAX_KEYS], rc = REDLOCK_OK;
+
+    for (size_t i = 0; i < supervisor->lock_count; i++)
+        started[i] = redlock_start_extend(supervisor->locks[i], 0, NULL);
+    for (size_t i = 0; i < supervisor->lock_count && rc == REDLOCK_OK; i++) {
+        supervisor->client->key = supervisor->args->keys[i];
+        rc = check_renewal(supervisor, i, started[i]);
+    }
     return rc;
 }
 
@@ -151,10 +171,8 @@ static int acquire_locks(struct supervisor *supervisor)
             supervisor->acquired_ns + clock_ms_to_ns(client->args->max_hold_ms);
     client_await_grants(client, supervisor->locks, supervisor->lock_count,
                         client->args->ttl_ms / 20);
-    for (size_t i = 0; i < supervisor->lock_count && rc == REDLOCK_OK; i++) {
-        client->key = client->args->keys[i];
-        rc = test_renewal(supervisor, i);
-    }
+    if (rc == REDLOCK_OK)
+        rc = test_renewals(supervisor);
     if (rc != REDLOCK_OK)
         return report_failure(supervisor, rc);
     message_unsuitable_nodes(client);
@@ -175,16 +193,15 @@ static void report_not_released(const struct supervisor *supervisor, const char 
                   duration_text(supervisor->args->ttl_ms, ttl), reason);
 }
 
-/* Release the lock. A loss discovered here means that the command may have run unprotected. */
-static void release_lock(struct supervisor *supervisor, size_t i)
+/* Report the release of lock i. A loss that it discovers means that the command may have run
+ * unprotected. */
+static void report_release(struct supervisor *supervisor, size_t i, int rc)
 {
     char key[FORMAT_QUOTED_LEN];
     int64_t hold_ms = (clock_now_ns() - supervisor->acquired_ns) / CLOCK_NS_PER_MS;
     json_t *json;
-    int rc;
 
     supervisor->client->key = supervisor->args->keys[i];
-    rc = redlock_release(supervisor->locks[i], &supervisor->client->error);
     if (supervisor->args->json) {
         json = supervise_new_event(supervisor, "released");
         format_set_text(&json, "result", message_result_name(rc));
@@ -207,6 +224,38 @@ static void release_lock(struct supervisor *supervisor, size_t i)
     }
     message_verbose(supervisor->args, "%s released: %s", key, redlock_strerror(rc));
     message_votes(supervisor->client);
+}
+
+struct release {
+    struct supervisor *supervisor;
+    size_t index;
+    sem_t *done;
+};
+
+static void on_released(void *context, const redlock_lock *lock, int result)
+{
+    const struct release *release = context;
+
+    (void)redlock_poll_result(lock, &release->supervisor->client->error);
+    report_release(release->supervisor, release->index, result);
+    sem_post(release->done);
+}
+
+/* Release all locks in parallel. The callback thread reports them while this thread waits. */
+static void release_locks(struct supervisor *supervisor)
+{
+    struct release releases[MAX_KEYS];
+    size_t pending = 0;
+    sem_t done;
+
+    sem_init(&done, 0, 0);
+    for (size_t i = 0; i < supervisor->lock_count; i++) {
+        releases[i] = (struct release){supervisor, i, &done};
+        pending += redlock_start_release(supervisor->locks[i], on_released, &releases[i]) == 0;
+    }
+    while (pending > 0)
+        pending -= sem_wait(&done) == 0;
+    sem_destroy(&done);
 }
 
 static int choose_exit_status(const struct supervisor *supervisor)
@@ -233,8 +282,7 @@ static int get_terminal_signal(const struct supervisor *supervisor, const struct
 static void clean_up(struct supervisor *supervisor)
 {
     terminal_take(&supervisor->terminal, supervisor->status < 0);
-    for (size_t i = 0; i < supervisor->lock_count; i++)
-        release_lock(supervisor, i);
+    release_locks(supervisor);
     if (supervisor->watchdog > 0) {
         kill(supervisor->watchdog, SIGKILL);
         waitpid(supervisor->watchdog, NULL, 0);
