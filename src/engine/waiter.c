@@ -6,14 +6,18 @@
  * A wait that ends during BLPOP closes its connection, so that the server gives the next element to
  * another client. Otherwise the idle slot keeps the connection for reuse.
  *
- * Contention: if the PEXPIRE after a push finds no list, a blocked client took the element. The key
- * then counts as contended for CONTENDED_MS. During that time this client yields after a release,
- * queues before its first attempt and polls less often.
+ * Contention: a key counts as contended for CONTENDED_MS after this client was woken, or after the
+ * PEXPIRE behind its push found no list because a blocked client took the element. During that time
+ * the client yields after a release and queues before its first attempt.
+ *
+ * A queued client rarely polls until its first BLPOP ends, because a client ahead of it owns the
+ * lock and will push a wake-up. If another library takes the lock in between, the client that was
+ * woken in vain polls at the usual rate, and resumes the wake-ups once it has had the lock.
  *
  * Probes: a failed attempt costs two writes per node and can split the vote, so a retry first
  * checks the key with PTTL. With v voters and quorum q, an attempt must fail if v - q + 1 nodes
- * have the key, so only that many are probed. A missing key, error or timeout triggers an attempt
- * at once.
+ * have the key, so only that many are probed. An error, a timeout or a key that is missing twice in
+ * a row triggers an attempt at once.
  */
 #include "engine/waiter.h"
 
@@ -35,6 +39,7 @@ enum {
     FAIRNESS_PERIOD = 8,   /* without known waiters, one in this many fairness delays is kept */
     FAIRNESS_DIVISOR = 4,  /* a delay that is kept is divided by this */
     CONTENDED_MS = 1000,   /* how long a key counts as contended */
+    QUEUED_POLL_MS = 500,  /* a queued waiter polls after one to two times this delay */
     REFUSED_MS = 10000,    /* backoff after a permanent error */
     RETRY_MS = 1000,       /* backoff after any other error */
 };
@@ -182,6 +187,8 @@ static void clear_contention(struct redlock__waiter *waiter, struct redlock__key
 
     if (key->contention != NULL) {
         key->contention->contended_until_ns = 0;
+        if (key->contention->slot != NULL)
+            key->contention->slot->queued = false;
         key->contention->not_before_ns = shorten_fairness_delay(key, now_ns);
     }
     if (head != NULL && head->acquire.last_reason == REDLOCK_PENDING)
@@ -260,14 +267,12 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
     claim->wakeup.due = 0;
 }
 
-/* Return true if the client can rely on a wake-up instead of frequent polling: the key is
- * contended, BLPOP is pending, and no recent wake-up found the lock busy. */
-static bool expects_wakeup(const struct redlock__key *key, int64_t now_ns)
+/* Return true if the client can rely on a wake-up instead of frequent polling. */
+static bool expects_wakeup(const struct redlock__key *key)
 {
-    const struct redlock__contention *contention = redlock__key_contention(key);
+    const struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
 
-    return now_ns < contention->contended_until_ns && contention->slot != NULL &&
-           contention->slot->blocked && !contention->slot->eager;
+    return slot != NULL && slot->queued && slot->blocked;
 }
 
 /* Return true if the client should listen with BLPOP for the key's release. */
@@ -345,7 +350,7 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *
 
     if (slot->woken && !used && slot->aux != NULL)
         redlock__waiter_send_wakeup(waiter, key, slot->aux->node, now_ns);
-    slot->waiting = slot->woken = slot->eager = false;
+    slot->waiting = slot->woken = slot->overdue = false;
     if (slot->aux != NULL &&
         (slot->blocked || redlock__conn_phase(slot->aux->conn) != REDLOCK__CONN_READY))
         close_slot_connection(waiter, slot, now_ns);
@@ -353,16 +358,13 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *
     redlock__alarm_schedule(waiter->alarm, slot->idle_until_ns);
 }
 
-/* Consume a BLPOP wake-up whose attempt found the lock busy, restart the first local waiter's
- * backoff from its shortest delay, and schedule it. Polling stays frequent for a while, because the
- * wake-up may have overtaken the release on other nodes. */
+/* Discard any wake-up, and restart the first local waiter's backoff from its shortest delay. */
 static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                             int64_t now_ns)
 {
     struct redlock__lease *head = redlock__queue_head(slot->key);
 
     slot->woken = false;
-    slot->eager = true;
     redlock__backoff_restart(&head->backoff, &waiter->leases->random, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
@@ -440,13 +442,22 @@ static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wa
 static void slow_polling(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                          int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(slot->key);
-    int64_t min_delay_ms = redlock__max(head->backoff.cap_ms / 2, head->backoff.base_ms);
+    struct redlock__backoff *backoff = &redlock__queue_head(slot->key)->backoff;
 
-    if (redlock__backoff_max_delay_ms(&head->backoff) > min_delay_ms)
-        slot->eager = false;
-    if (expects_wakeup(slot->key, now_ns) && !slot->woken && head->backoff.retry_ns > now_ns)
-        redlock__backoff_slow_down(&head->backoff, min_delay_ms, &waiter->leases->random, now_ns);
+    if (expects_wakeup(slot->key) && backoff->retry_ns > now_ns)
+        redlock__backoff_slow_down(backoff, QUEUED_POLL_MS, &waiter->leases->random, now_ns);
+}
+
+/* Return true if a wait that begins now is behind other clients that pass wake-ups on. That is
+ * doubtful if an attempt has lost the key to an unknown owner, or if pushes fail. */
+static bool joins_queue(const struct redlock__waiter *waiter, const struct redlock__key *key,
+                        int64_t now_ns)
+{
+    uint32_t node = find_wakeup_node(waiter, key);
+
+    return now_ns < key->contention->contended_until_ns &&
+           redlock__queue_head(key)->acquire.last_reason == REDLOCK_PENDING &&
+           node < waiter->conns->node_count && redlock__waiter_can_wake(waiter, node, now_ns);
 }
 
 void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
@@ -463,6 +474,8 @@ void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key 
         slot = allocate_slot(waiter, key, now_ns);
     if (slot == NULL)
         return;
+    if (!slot->waiting)
+        slot->queued = joins_queue(waiter, key, now_ns);
     slot->waiting = true;
     apply_wakeup(waiter, slot, now_ns);
     listen_for_wakeup(waiter, slot, now_ns);
@@ -490,16 +503,22 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
 {
     bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
-    if (replied && event->reply.vote == REDLOCK_VOTE_ERROR)
+    if (replied && event->reply.vote == REDLOCK_VOTE_ERROR) {
         suspend_wakeups(waiter, waiter->no_block_until_ns, slot->aux->node, event->reply.text,
                         now_ns);
+        slot->overdue = true;
+    }
     if (event->tag.command != REDLOCK__CMD_WAKE_POP || event->result == REDLOCK__RESULT_TIMEOUT)
         return;
-    slot->blocked = false;
     if (replied && event->reply.vote == REDLOCK_VOTE_OURS) {
+        mark_contended(waiter, slot->key, now_ns);
         slot->woken = true;
         slot->woken_ns = now_ns;
+    } else if (expects_wakeup(slot->key) && redlock__queue_head(slot->key) != NULL) {
+        restart_backoff(waiter, slot, now_ns);
     }
+    slot->blocked = slot->queued = false;
+    slot->overdue = !slot->woken;
 }
 
 /* Process a slot's events. Return true after any event or change of phase. */
@@ -605,6 +624,23 @@ static uint32_t send_pttl(struct redlock__waiter *waiter, const struct redlock__
     return sent;
 }
 
+/* Repeat a probe that found no key on `nodes`, once. The key is missing for one round trip while a
+ * woken client takes over, and an attempt would race that client. An overdue waiter does race, or
+ * another library's busy loop could starve it. Return true if the probe was queued. */
+static bool recheck_missing_key(struct redlock__waiter *waiter, const struct redlock__lease *head,
+                                uint32_t nodes, const struct redlock__conn_event *event,
+                                int64_t now_ns)
+{
+    struct redlock__wait_slot *slot = head->key->contention->slot;
+
+    if (event->result != REDLOCK__RESULT_REPLY || event->reply.vote != REDLOCK_VOTE_FREE ||
+        !slot->blocked || slot->overdue || (slot->rechecked & nodes) != 0)
+        return false;
+    slot->rechecked |= nodes;
+    slot->probing |= send_pttl(waiter, head, nodes, slot->probe_no, now_ns);
+    return (slot->probing & nodes) != 0;
+}
+
 /* Move the first waiter's retry earlier, and make it a real attempt, if a probe suggests that. */
 static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__lease *head,
                                const struct redlock__conn_event *event, int64_t now_ns)
@@ -628,7 +664,7 @@ static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__l
 static void apply_ttl_hint(struct redlock__waiter *waiter, struct redlock__lease *head,
                            const struct redlock__reply *reply, int64_t now_ns)
 {
-    bool is_free = reply->vote == REDLOCK_VOTE_FREE && !expects_wakeup(head->key, now_ns);
+    bool is_free = reply->vote == REDLOCK_VOTE_FREE && !expects_wakeup(head->key);
 
     if (!is_free && reply->vote != REDLOCK_VOTE_OTHER_OWNER)
         return;
@@ -648,6 +684,13 @@ bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t nod
     return now_ns >= waiter->no_push_until_ns[node] && now_ns >= waiter->no_block_until_ns[node];
 }
 
+/* Return true if the lease's last attempt found the lock busy, or if it queued without one. */
+static bool seems_busy(const struct redlock__lease *lease)
+{
+    return lease->acquire.last_reason == REDLOCK_BUSY ||
+           (lease->acquire.last_reason == REDLOCK_PENDING && expects_wakeup(lease->key));
+}
+
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns)
 {
@@ -658,10 +701,11 @@ bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease
     if (slot == NULL)
         return false;
     attempt = !slot->waiting || slot->woken || slot->maybe_free || slot->probing != 0 ||
-              lease->acquire.last_reason != REDLOCK_BUSY || wait_ends_soon(lease, now_ns);
+              !seems_busy(lease) || wait_ends_soon(lease, now_ns);
     slot->probe_no = ++waiter->probes;
     slot->probing = 0;
     slot->maybe_free = false;
+    slot->rechecked = 0;
     if (attempt)
         return false;
     nodes = choose_probe_nodes(waiter, lease);
@@ -687,7 +731,8 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
     } else if (slot != NULL && slot->probe_no == event->tag.probe_no &&
                (slot->probing & bit) != 0) {
         slot->probing &= ~bit;
-        if (head != NULL && head->state == REDLOCK__LEASE_WAITING)
+        if (head != NULL && head->state == REDLOCK__LEASE_WAITING &&
+            !recheck_missing_key(waiter, head, bit, event, now_ns))
             apply_probe_result(waiter, head, event, now_ns);
     }
     if (event->result != REDLOCK__RESULT_TIMEOUT)

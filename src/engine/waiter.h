@@ -1,7 +1,7 @@
 /*
  * Wake-ups and probes, which pass a released lock to the next waiting client quickly and in order.
  *
- * Waiters always poll with backoff, so a lost wake-up costs at most one retry delay. A client that
+ * Waiters always poll, so a lost wake-up costs at most one delay between polls. A client that
  * finds a lock busy also sets libredlock:waiting:KEY on one node and blocks in BLPOP
  * libredlock:wake:KEY on an auxiliary connection. The release script reports whether the waiting
  * key exists. If it does, the releaser pushes one element once a quorum has confirmed the release.
@@ -38,13 +38,15 @@ struct redlock__wait_slot {
     bool waiting;                  /* a local lease waits for the key */
     bool blocked;                  /* a BLPOP is pending */
     bool woken;                    /* a wake-up has arrived and is still unused */
-    bool eager;                    /* the lock was still busy after a wake-up, so poll quickly */
-    bool maybe_free;               /* a probe suggests a free lock, so make an attempt next */
-    uint32_t probing;              /* nodes that have not replied to the latest probe */
-    uint32_t probe_no;             /* sequence number of the latest probe */
-    int64_t woken_ns;              /* arrival time of the wake-up */
-    int64_t announce_ns;           /* earliest time to refresh the waiting key */
-    int64_t idle_until_ns;         /* time at which an idle slot is freed */
+    bool queued;         /* the wait began on a contended key, and its first BLPOP has not ended */
+    bool overdue;        /* a BLPOP has failed or timed out since the last wake-up */
+    bool maybe_free;     /* a probe suggests a free lock, so make an attempt next */
+    uint32_t probing;    /* nodes that have not replied to the latest probe */
+    uint32_t rechecked;  /* nodes that were asked again in the latest probe */
+    uint32_t probe_no;   /* sequence number of the latest probe */
+    int64_t woken_ns;    /* arrival time of the wake-up */
+    int64_t announce_ns; /* earliest time to refresh the waiting key */
+    int64_t idle_until_ns; /* time at which an idle slot is freed */
 };
 
 /* Return true if redlock__waiter_update() may have work to do for the key. */

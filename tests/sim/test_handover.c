@@ -132,11 +132,9 @@ START_TEST(test_wake_up_that_overtakes_the_release_is_not_lost)
     uint64_t attempts = sim_stats(sim, 1).attempts;
     int64_t late_ms = _i * 3;
     int64_t backoff_ms = INT64_C(10) << (1 + (3 + late_ms) / 10); /* maximum backoff by then */
-    for (uint32_t i = 0, holds = 0; i < 5 && holds < 3; i++)
-        if (i != queue.node) {
+    for (uint32_t i = 0; i < 5; i++)
+        if (i != queue.node)
             sim_trigger(sim, 0, (int)i, SIM_RELEASE, 1, SIM_DELAY_REQUEST);
-            holds++;
-        }
     ck_assert_int_eq(sim_release(sim, queue.held), REDLOCK_OK);
     sim_run(sim, 3 * SIM_MS + late_ms * SIM_MS);
     ck_assert_uint_eq(sim_stats(sim, 1).attempts, attempts + 1);
@@ -152,47 +150,25 @@ START_TEST(test_wake_up_that_overtakes_the_release_is_not_lost)
 }
 END_TEST
 
-/* A client that queued without an attempt does not know which nodes to probe. */
-START_TEST(test_first_poll_of_a_queued_waiter_is_an_attempt)
-{
-    struct queue queue = queue_new(1940 + (uint64_t)_i, LONG_DELAY_MS);
-    struct sim *sim = queue.sim;
-    uint64_t attempts[1 + WAITERS];
-    for (uint32_t k = 1; k <= WAITERS; k++) {
-        ck_assert_int_eq(queue.locks[k]->lease->acquire.last_reason, REDLOCK_PENDING);
-        attempts[k] = sim_stats(sim, k).attempts;
-    }
-    sim_run(sim, 3100 * SIM_MS);
-    for (uint32_t k = 1; k <= WAITERS; k++) {
-        ck_assert_uint_eq(sim_stats(sim, k).attempts, attempts[k] + 1);
-        ck_assert_int_eq(queue.locks[k]->lease->acquire.last_reason, REDLOCK_BUSY);
-    }
-    ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
-    queue_end(&queue);
-}
-END_TEST
-
-/* While a client expects a wake-up, each backoff is at least half of the cap. */
+/* A client that queued without an attempt polls after 500 to 1000 ms, and only with probes. */
 START_TEST(test_waiter_that_expects_a_wake_up_rarely_probes)
 {
     struct queue queue = queue_new(2010 + (uint64_t)_i, SHORT_DELAY_MS);
     struct sim *sim = queue.sim;
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
-    int64_t since_ns = sim->now_ns;
-    queue.locks[0] = start_waiter(sim, 0, 10, 300);
+    queue.locks[0] = start_waiter(sim, 0, 10, 150);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
-    while (queue.locks[0]->lease->acquire.last_reason != REDLOCK_BUSY &&
-           sim->now_ns < since_ns + SIM_S)
-        sim_run(sim, SIM_MS);
-    sim_run(sim, 10 * SIM_MS); /* the attempt and its PTTL queries complete */
-    uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
-    while (sim_count(sim, SIM_ALL, SIM_PTTL) == probes && sim->now_ns < since_ns + SIM_S)
-        sim_run(sim, SIM_MS);
-    sim_run(sim, 5 * SIM_MS);
-    ck_assert_int_le(sim->now_ns - since_ns, 700 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 3);
-    sim_run(sim, 140 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 3);
+    uint64_t attempts = sim_stats(sim, 0).attempts, probes = sim_count(sim, SIM_ALL, SIM_PTTL);
+    sim_run(sim, 490 * SIM_MS);
+    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), probes);
+    sim_run(sim, 520 * SIM_MS);
+    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 3);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 6);
+    ck_assert_uint_eq(sim_stats(sim, 0).attempts, attempts);
+    sim_run(sim, 2500 * SIM_MS); /* Its BLPOP times out, and it polls at the usual rate again. */
+    probes = sim_stats(sim, 0).requests;
+    sim_run(sim, 460 * SIM_MS);
+    ck_assert_uint_ge(sim_stats(sim, 0).requests, probes + 9);
     queue_leave(&queue, 0);
     ck_assert_int_eq(sim_release_now(sim, queue.locks[1]), REDLOCK_OK);
     queue_serve(&queue, 2);
@@ -457,7 +433,6 @@ int main(void)
     TCase *t = scenario_case(suite, "queue", 30);
     tcase_add_loop_test(t, test_wake_up_is_sent_with_the_release, 0, 20);
     tcase_add_loop_test(t, test_wake_up_that_overtakes_the_release_is_not_lost, 0, 20);
-    tcase_add_loop_test(t, test_first_poll_of_a_queued_waiter_is_an_attempt, 0, 10);
     tcase_add_loop_test(t, test_waiter_that_expects_a_wake_up_rarely_probes, 0, 20);
     tcase_add_loop_test(t, test_waiter_without_wake_ups_keeps_a_short_backoff, 0, 10);
     tcase_add_loop_test(t, test_fairness_delay_respects_the_wait_deadline, 0, 10);

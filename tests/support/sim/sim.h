@@ -21,7 +21,7 @@
 #include "server.h"
 
 enum {
-    SIM_MAX_CLIENTS = 8,
+    SIM_MAX_CLIENTS = 100,
     SIM_MAX_NODES = 9,
     SIM_REPLICA_TIMEOUT_MS = 100,
     SIM_ALL = -1
