@@ -124,11 +124,10 @@ START_TEST(test_holder_outlives_two_restarts)
     start_contender(&contender, lock);
     crash_and_restart(0);
     AWAIT(is_quarantined(client, 0));
-    AWAIT(redlock_margin(lock) == 1);
     crash_and_restart(1);
-    AWAIT(redlock_margin(lock) == 0);
     await_quarantine_start(client, 0);
     await_quarantine_start(client, 1);
+    ck_assert_int_eq(redlock_margin(lock), 2); /* Both are shielded. */
     skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(all_can_vote(client));
     AWAIT(marker_is_current(0) && marker_is_current(1));
@@ -142,13 +141,14 @@ START_TEST(test_holder_outlives_two_restarts)
 }
 END_TEST
 
-/* No other client acquires before the quarantine ends. */
+/* The lock lasts until its deadline, and no other client acquires before the quarantine ends. */
 START_TEST(test_three_restarts_end_the_lease)
 {
     const struct contest *contest = &contests[_i];
     struct contender contender = make_contender(contest);
     redlock_client *client;
     redlock_lock *lock;
+    char ticket[REDLOCK_TICKET_LEN];
     int64_t first_ms;
 
     initialize_all();
@@ -158,17 +158,18 @@ START_TEST(test_three_restarts_end_the_lease)
     first_ms = library_clock_ms();
     for (int i = 0; i < 3; i++)
         crash_and_restart(i);
-    AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
-    ck_assert_int_eq(redlock_is_held(lock), 0);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
     for (int i = 0; i < 3; i++)
         await_quarantine_start(client, i);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
+    AWAIT(is_idle_with_nodes(client, N));
+    assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_is_held(lock), 1);
     skip_time(first_ms + QUARANTINE_MS - UNSKIPPED_MS - library_clock_ms());
     AWAIT(contender.acquired > 0);
     stop_contender(&contender);
     ck_assert_int_eq(contender.overlaps, 0);
     ck_assert_int_ge(contender.first_ms - first_ms, QUARANTINE_MS);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     redlock_client_free(client);
 }
 END_TEST
