@@ -200,6 +200,19 @@ void skip_time(int64_t ms)
             servers_resume(i);
 }
 
+void skip_to_renewal(void)
+{
+    skipped_ns += LONG_TTL_MS / 3 * CLOCK_NS_PER_MS;
+}
+
+void await_renewal(const redlock_lock *lock)
+{
+    int64_t deadline_ns = redlock_deadline_ns(lock);
+
+    skip_to_renewal();
+    AWAIT(redlock_deadline_ns(lock) > deadline_ns);
+}
+
 void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms)
 {
     enum {

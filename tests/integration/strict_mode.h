@@ -81,6 +81,11 @@ void crash_and_restart(int i);
 int64_t library_clock_ms(void);
 /* Advance the clocks of all clients and servers, as if the machine were suspended. */
 void skip_time(int64_t ms);
+/* Advance only the clients' clock until the lock's renewal is due, and wait for that renewal. The
+ * lock's TTL must be LONG_TTL_MS, and its client's timeouts must be as long. */
+void await_renewal(const redlock_lock *lock);
+/* Advance only the clients' clock, so that a lock with LONG_TTL_MS is due for renewal. */
+void skip_to_renewal(void);
 /* Skip time in steps, and extend the client's lock after each step. */
 void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms);
 /* Wait until the client has read the marker that starts the quarantine of node `i`. Time that is

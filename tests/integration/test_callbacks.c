@@ -18,6 +18,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -255,18 +256,16 @@ START_TEST(test_a_blocked_log_callback_does_not_stop_renewal)
 {
     struct blocker blocker = {0};
     redlock_options options = long_timeout_options();
-    struct lock_request renewing = renewing_request(1000);
+    struct lock_request renewing = renewing_request(LONG_TTL_MS / 3);
     redlock_client *logging;
     redlock_lock *lock;
-    int64_t later_ns;
 
     options.log = block_on_log;
     options.log_context = &blocker;
     logging = new_client(servers_uris(), N, &options);
     AWAIT(atomic_load(&blocker.entered));
     lock = acquire(logging, &renewing);
-    later_ns = redlock_deadline_ns(lock) + INT64_C(500000000);
-    AWAIT(redlock_deadline_ns(lock) > later_ns);
+    await_renewal(lock);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     atomic_store(&blocker.resume, true);
     redlock_client_free(logging);
@@ -511,7 +510,7 @@ static bool is_awaiting_reply(const redlock_lock *lock)
 
 START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
 {
-    struct lock_request request = renewing_request(1000);
+    struct lock_request request = renewing_request(LONG_TTL_MS / 3);
     char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
     int rc = REDLOCK_PENDING;
@@ -522,6 +521,7 @@ START_TEST(test_detach_in_an_external_loop_does_not_wait_for_a_renewal)
     AWAIT(redlock_process(client) == 0 && is_idle_with_nodes(client, N));
     for (int i = 0; i < N; i++)
         servers_suspend(i);
+    skip_to_renewal();
     AWAIT(redlock_process(client) == 0 && is_awaiting_reply(lock));
     ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_PENDING);
     for (int i = 0; i < N; i++)

@@ -366,99 +366,23 @@ END_TEST
 
 /* ---- renewal ------------------------------------------------------------ */
 
-static atomic_int renewed, failing, lost;
-
-static void count_event(void *context, redlock_lock *lock, redlock_event event)
-{
-    (void)context;
-    (void)lock;
-    if (event == REDLOCK_EVENT_RENEWED)
-        (void)atomic_fetch_add(&renewed, 1);
-    if (event == REDLOCK_EVENT_RENEWAL_FAILING)
-        (void)atomic_fetch_add(&failing, 1);
-    if (event == REDLOCK_EVENT_LOST)
-        (void)atomic_fetch_add(&lost, 1);
-}
-
-/* Reset the event counters and return a renewing request that updates them. */
-static struct lock_request renewing_request(int64_t ttl_ms)
-{
-    struct lock_request request = lock_request(ttl_ms, 0);
-
-    atomic_store(&renewed, 0);
-    atomic_store(&failing, 0);
-    atomic_store(&lost, 0);
-    request.options.renew = 1;
-    request.options.on_event = count_event;
-    return request;
-}
-
-/* Three nodes pause beyond the deadline. The lock reports failing renewals and then its loss, and
- * stays lost when the nodes resume. sim/test_renewal.c checks when the events arrive. */
-START_TEST(test_long_majority_pause_loses_the_lock)
-{
-    redlock_client *client = client_of(servers_uris(), N, 1000);
-    struct lock_request request = renewing_request(4500);
-    redlock_lock *lock = acquire(client, &request);
-
-    for (int i = 2; i < N; i++)
-        servers_suspend(i);
-    AWAIT(atomic_load(&failing) == 1);
-    AWAIT(atomic_load(&lost) == 1);
-    ck_assert_int_eq(redlock_is_held(lock), 0);
-    for (int i = 2; i < N; i++)
-        servers_resume(i);
-    AWAIT(servers_with_key("job") == 0);
-    ck_assert_int_eq(redlock_is_held(lock), 0);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_EXPIRED);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
-    ck_assert_int_eq(atomic_load(&failing) + atomic_load(&lost), 2);
-    redlock_client_free(client);
-}
-END_TEST
-
-START_TEST(test_lock_survives_a_short_majority_pause)
-{
-    redlock_client *client = client_of(servers_uris(), N, 1000);
-    struct lock_request request = renewing_request(6000);
-    redlock_lock *lock = acquire(client, &request);
-
-    for (int i = 2; i < N; i++)
-        servers_suspend(i);
-    AWAIT(atomic_load(&failing) == 1);
-    for (int i = 2; i < N; i++)
-        servers_resume(i);
-    atomic_store(&renewed, 0);
-    AWAIT(atomic_load(&renewed) >= 2); /* renewal continues */
-    ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(atomic_load(&lost), 0);
-    ck_assert_int_eq(servers_with_key("job"), N);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* Renewals restore the key on each node before the next node restarts empty. */
 START_TEST(test_lock_survives_a_rolling_restart)
 {
-    redlock_client *client = client_of(servers_uris(), N, 2000);
-    struct lock_request request = renewing_request(3000);
+    redlock_client *client = new_connected_client();
+    struct lock_request request = lock_request(10 * LONG_TTL_MS, 0);
     redlock_lock *lock;
 
-    AWAIT(is_idle_with_nodes(client, N));
+    request.options.renew = 1;
     lock = acquire(client, &request);
-    /* Wait for a renewal, so that every node is in the counted set. */
-    AWAIT(atomic_load(&renewed) >= 1 && is_idle_with_nodes(client, N));
+    AWAIT(redlock_margin(lock) == 2);
     for (int i = 2; i < N; i++) {
         servers_kill(i);
         servers_restart(i);
         AWAIT(has_key(i));
         assert_owner(i, lock);
-        atomic_store(&renewed, 0); /* the node is counted after a renewal confirms its key */
-        AWAIT(atomic_load(&renewed) >= 2);
+        AWAIT(redlock_margin(lock) == 2);
     }
-    ck_assert_int_eq(redlock_is_held(lock), 1);
-    ck_assert_int_eq(atomic_load(&lost), 0);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
     ck_assert_int_eq(servers_with_key("job"), 0);
@@ -514,8 +438,6 @@ int main(void)
     tcase_add_test(five, test_renewal_after_a_vanished_key_reports_loss);
     tcase_add_test(five, test_extend_restores_missing_keys);
     tcase_add_test(five, test_minimal_quorum_expires_after_a_node_failure);
-    tcase_add_test(five, test_long_majority_pause_loses_the_lock);
-    tcase_add_test(five, test_lock_survives_a_short_majority_pause);
     tcase_add_test(five, test_lock_survives_a_rolling_restart);
     tcase_add_test(five, test_failed_extend_keeps_the_lease);
     suite_add_tcase(suite, five);

@@ -41,8 +41,7 @@ END_TEST
 
 START_TEST(test_margin_recovers_after_restarts)
 {
-    /* The margin falls when the keys on the stopped nodes expire. */
-    struct lock_request request = lock_request(6000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock;
 
@@ -54,6 +53,8 @@ START_TEST(test_margin_recovers_after_restarts)
     AWAIT(redlock_margin(lock) == 2);
     servers_kill(1);
     servers_kill(3);
+    for (int i = 0; i < 3; i++) /* The votes of the stopped nodes expire. */
+        await_renewal(lock);
     AWAIT(redlock_margin(lock) == 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     servers_restart(1);

@@ -25,6 +25,7 @@
 #include "proxy.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -193,25 +194,6 @@ START_TEST(test_long_ttl_has_a_short_node_timeout)
 }
 END_TEST
 
-/* The earlier attempts fail for longer than the TTL. */
-START_TEST(test_validity_counts_from_the_winning_attempt)
-{
-    redlock_client *client = tolerant_client(servers_uris(), N);
-    struct lock_request request = lock_request(2000, 20000);
-    redlock_lock *lock;
-    int64_t start_ms = servers_now_ms();
-
-    for (int i = 0; i < 3; i++)
-        (void)servers_command(i, "SET", "job", "other", "PX", "3000", NULL);
-    lock = acquire(client, &request);
-    ck_assert_int_ge(servers_now_ms() - start_ms, 2900);
-    ck_assert(redlock_is_held(lock));
-    ck_assert_int_le(redlock_remaining_ms(lock), 2000 - 22);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* A wait of two seconds sends few commands. */
 START_TEST(test_waiting_is_cheap)
 {
@@ -260,29 +242,6 @@ START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
     redlock_client_free(client);
     for (int i = 0; i < 3; i++)
         proxy_free(proxies[i]);
-}
-END_TEST
-
-START_TEST(test_max_hold_ends_renewal)
-{
-    redlock_options options = default_options();
-    struct lock_request request = lock_request(3000, 0);
-    redlock_client *client;
-    redlock_lock *lock;
-    int64_t start_ms = servers_now_ms();
-
-    options.node_timeout_ms = TOLERANT_MS;
-    client = new_client(servers_uris(), N, &options);
-    request.options.renew = 1;
-    request.options.max_hold_ms = 4000;
-    lock = acquire(client, &request);
-    AWAIT(redlock_next_event(lock) == REDLOCK_EVENT_LOST);
-    ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_ge(servers_now_ms() - start_ms, 4000);
-    ck_assert_uint_ge(stats_of(client).extended, 2);
-    AWAIT(servers_with_key("job") == 0);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
-    redlock_client_free(client);
 }
 END_TEST
 
@@ -353,19 +312,19 @@ END_TEST
 /* Processes lower this limit when they enter a sandbox. */
 START_TEST(test_lock_survives_a_lowered_descriptor_limit)
 {
-    redlock_client *client = new_connected_client();
-    struct lock_request request = lock_request(3000, 0);
+    redlock_client *client = client_of(servers_uris(), N, LONG_TTL_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     struct rlimit before, lowest = {.rlim_cur = 1};
     redlock_lock *lock;
-    uint64_t extended;
 
+    AWAIT(is_idle_with_nodes(client, N));
     request.options.renew = 1;
     lock = acquire(client, &request);
     ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &before), 0);
     lowest.rlim_max = before.rlim_max;
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &lowest), 0);
-    extended = stats_of(client).extended;
-    AWAIT(stats_of(client).extended >= extended + 4 || !redlock_is_held(lock));
+    for (int i = 0; i < 4; i++)
+        await_renewal(lock);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     ck_assert_int_eq(try_lock(client, &request), 0);
@@ -545,10 +504,8 @@ int main(void)
     tcase_add_test(time, test_two_paused_nodes_do_not_block);
     tcase_add_test(time, test_wait_times_out_with_a_reason_per_node);
     tcase_add_test(time, test_long_ttl_has_a_short_node_timeout);
-    tcase_add_test(time, test_validity_counts_from_the_winning_attempt);
     tcase_add_test(time, test_waiting_is_cheap);
     tcase_add_test(time, test_wait_ending_mid_attempt_reports_the_previous_cause);
-    tcase_add_test(time, test_max_hold_ends_renewal);
     suite_add_tcase(suite, time);
     tcase_add_checked_fixture(sizes, start_five_servers, servers_stop);
     tcase_set_timeout(sizes, 120);

@@ -13,6 +13,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -260,7 +261,7 @@ END_TEST
 /* Check that acquire, extend, automatic renewal and release all succeed. */
 static void exercise_lock(redlock_client *client)
 {
-    struct lock_request request = lock_request(2000, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = hold_on_all_nodes(client, LONG_TTL_MS);
 
     assert_rc(redlock_extend(lock, LONG_TTL_MS / 2, test_error()), REDLOCK_OK);
@@ -268,10 +269,7 @@ static void exercise_lock(redlock_client *client)
     AWAIT(is_idle_with_nodes(client, N) && servers_with_key("job") == 0);
     request.options.renew = 1;
     lock = acquire(client, &request);
-    for (int64_t until_ms = servers_now_ms() + 2500; servers_now_ms() < until_ms;) {
-        ck_assert(redlock_is_held(lock));
-        (void)poll(NULL, 0, 1);
-    }
+    await_renewal(lock);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N) && servers_with_key("job") == 0);
 }

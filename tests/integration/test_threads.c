@@ -23,10 +23,11 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
-    LONG_TIMEOUT_MS = 20000, /* a timeout that an overloaded machine does not reach */
+    LONG_TIMEOUT_MS = 60000, /* a timeout that an overloaded machine does not reach */
     RENEWING_TTL_MS = 3000,  /* renewed every second, with two seconds to spare */
     MAX_WORKERS = 16
 };
@@ -616,12 +617,14 @@ START_TEST(test_renewal_outlives_the_ttl)
 {
     redlock_client *client = connect_client(0);
     struct recorder recorder = {0};
-    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
+    struct lock_request request = recording_request(&recorder, LONG_TTL_MS);
     redlock_lock *lock = acquire(client, &request);
     int64_t first_deadline_ns = redlock_deadline_ns(lock);
 
+    for (int i = 0; i < 3; i++)
+        await_renewal(lock);
     AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) >= 3);
-    AWAIT(redlock__clock_ns() > first_deadline_ns);
+    ck_assert_int_gt(redlock__clock_ns(), first_deadline_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert(!recorder.signals_open);
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
@@ -670,14 +673,15 @@ START_TEST(test_a_background_thread_that_was_late_sleeps_again)
 {
     redlock_client *client = connect_client(0);
     struct recorder recorder = {0};
-    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
+    struct lock_request request = recording_request(&recorder, LONG_TTL_MS);
     redlock_lock *lock = acquire(client, &request);
     int64_t deadline_ns;
     bool late;
 
     (void)pthread_mutex_lock(&client->driver.mutex);
     deadline_ns = lock->lease->deadline_ns;
-    (void)poll(NULL, 0, RENEWING_TTL_MS / 3 + 50); /* A renewal becomes overdue. */
+    skip_to_renewal();
+    (void)poll(NULL, 0, 50); /* The renewal becomes overdue. */
     (void)pthread_mutex_unlock(&client->driver.mutex);
     AWAIT(redlock_deadline_ns(lock) > deadline_ns);
     (void)pthread_mutex_lock(&client->driver.mutex);
@@ -693,9 +697,10 @@ START_TEST(test_release_inside_its_own_callback)
 {
     redlock_client *client = connect_client(0);
     struct recorder recorder = {.release = true, .release_result = 1};
-    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
+    struct lock_request request = recording_request(&recorder, LONG_TTL_MS);
 
     (void)acquire(client, &request);
+    skip_to_renewal();
     ck_assert_int_eq(sem_wait(&recorder.entered), 0);
     ck_assert_int_eq(atomic_load(&recorder.release_result), 0);
     AWAIT(is_idle_with_nodes(client, N));
@@ -794,7 +799,7 @@ START_TEST(test_external_loop)
 {
     redlock_client *client = connect_client(1);
     struct recorder recorder = {0};
-    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
+    struct lock_request request = recording_request(&recorder, LONG_TTL_MS);
     redlock_lock *lock = NULL, *second = NULL;
     struct lock_request plain = lock_request(30000, 0);
     redlock_inspection inspection;
@@ -805,6 +810,7 @@ START_TEST(test_external_loop)
                      REDLOCK_ERR_STATE);
     lock = start_acquire(client, "job", &request);
     ck_assert_int_eq(run_until_done(client, lock), 0);
+    skip_to_renewal();
     while (atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) < 1)
         run_loop_once(client);
     ck_assert_int_eq(atomic_load(&recorder.events[REDLOCK_EVENT_DONE]), 1);

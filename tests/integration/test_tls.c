@@ -20,6 +20,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 #include "tls_servers.h"
 
@@ -74,25 +75,19 @@ START_TEST(test_acquire_extend_release)
 }
 END_TEST
 
-static void count_renewals(void *context, redlock_lock *lock, redlock_event event)
-{
-    (void)lock;
-    if (event == REDLOCK_EVENT_RENEWED)
-        (void)atomic_fetch_add((atomic_int *)context, 1);
-}
-
 START_TEST(test_renewal)
 {
-    redlock_client *client = tls_client();
-    struct lock_request request = lock_request(3000, 0);
-    atomic_int renewed = 0;
+    redlock_options options = options_with_timeouts(LONG_TTL_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    redlock_client *client;
     redlock_lock *lock;
 
+    options.ca_file = tls_file("ca.crt");
+    client = new_client(tls_uris(), N, &options);
     request.options.renew = 1;
-    request.options.on_event = count_renewals;
-    request.options.event_context = &renewed;
     lock = acquire(client, &request);
-    AWAIT(atomic_load(&renewed) >= 4);
+    for (int i = 0; i < 4; i++)
+        await_renewal(lock);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
