@@ -90,7 +90,14 @@ static void start_three(void)
 
 static struct proxy *late_proxies[2];
 
-/* Create `*client`, acquire on nodes {0,1,2} only, and then make nodes 3 and 4 reachable. */
+static void reach_late_nodes(void)
+{
+    for (int i = 0; i < 2; i++)
+        proxy_refuse(late_proxies[i], 0);
+}
+
+/* Create `*client`, acquire on nodes {0,1,2} only, and then make nodes 3 and 4 reachable. A
+ * renewing lock would renew at once, so its test calls reach_late_nodes() itself. */
 static redlock_lock *hold_bare_majority(redlock_client **client, struct lock_request *request)
 {
     const char *uris[N] = {servers_uri(0), servers_uri(1), servers_uri(2)};
@@ -104,9 +111,9 @@ static redlock_lock *hold_bare_majority(redlock_client **client, struct lock_req
     *client = client_of(uris, N, 2000);
     lock = acquire(*client, request);
     ck_assert_int_eq(servers_with_key("job"), 3);
-    for (int i = 0; i < 2; i++)
-        proxy_refuse(late_proxies[i], 0);
-    AWAIT(is_idle_with_nodes(*client, N));
+    if (!request->options.renew)
+        reach_late_nodes();
+    AWAIT(is_idle_with_nodes(*client, request->options.renew ? 3 : N));
     return lock;
 }
 
@@ -167,7 +174,7 @@ START_TEST(test_renewal_after_a_vanished_key_reports_loss)
 
     request.options.renew = 1;
     lock = interpose_second_holder(&client, &request);
-    skip_time(LONG_TTL_MS / 3); /* the renewal is due, and the deadline is far away */
+    reach_late_nodes();
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_LOST);
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
@@ -348,8 +355,9 @@ START_TEST(test_minimal_quorum_expires_after_a_node_failure)
     servers_reset_counts();
     servers_kill(0);
     deadline_ns = redlock_deadline_ns(lock);
-    skip_time(LONG_TTL_MS / 3);
+    reach_late_nodes();
     ck_assert_int_eq(await_event(lock), REDLOCK_EVENT_RENEWAL_FAILING);
+    AWAIT(count_ready_nodes(client) == N - 1);
     ck_assert_int_eq(redlock_is_held(lock), 1); /* valid until the old deadline */
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
     skip_time(redlock_remaining_ms(lock));
