@@ -106,8 +106,10 @@ static void follow_answer(struct redlock__locator *locator, struct redlock__loca
     struct redlock__conn *conn = location->conn;
     bool has_failed = redlock__conn_phase(conn) == REDLOCK__CONN_DOWN &&
                       redlock__conn_last_failure(conn) != REDLOCK__FAILURE_MOVED;
+    /* Sentinels may hide their epochs. In a cluster, an answer may predate a MOVED reply. */
+    int64_t min_epoch = redlock__add_saturating(location->epoch, location->sentinels == NULL);
 
-    if (!redlock__conn_is_suspended(conn) && !has_failed && best->epoch <= location->epoch)
+    if (!redlock__conn_is_suspended(conn) && !has_failed && best->epoch < min_epoch)
         return;
     location->epoch = best->epoch;
     if (!redlock__conn_is_suspended(conn) &&

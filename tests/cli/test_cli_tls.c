@@ -52,6 +52,24 @@ START_TEST(test_acquire_extend_release_and_run)
 }
 END_TEST
 
+START_TEST(test_sentinel_and_its_primary_are_both_verified)
+{
+    const char *ca = tls_file("ca.crt");
+    char uri[128];
+
+    tls_servers_start_sentinel();
+    (void)snprintf(uri, sizeof uri, "rediss+sentinel://localhost%s/locks",
+                   strrchr(tls_uri(1), ':'));
+    driver_set_nodes(ARGS(uri), 1);
+    ck_assert_int_eq(RUN(&driver, "run", "-n", "--cacert", ca, "k", "--", "true"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", tls_file("stranger.crt"), "k"), NO_QUORUM);
+    expect_err("Sentinel: TLS: certificate verify failed");
+    tls_servers_use(0, "other", "no");
+    ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), NO_QUORUM);
+    expect_err("IP address mismatch for 127.0.0.1");
+}
+END_TEST
+
 START_TEST(test_certificate_and_name)
 {
     const char *ca = tls_file("ca.crt"), *cert = tls_file("client.crt");
@@ -170,6 +188,7 @@ static Suite *tls_suite(void)
     tcase_add_checked_fixture(tests, set_up, servers_stop);
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_acquire_extend_release_and_run);
+    tcase_add_test(tests, test_sentinel_and_its_primary_are_both_verified);
     tcase_add_test(tests, test_certificate_and_name);
     tcase_add_test(tests, test_errors_name_their_cause);
     tcase_add_test(tests, test_system_directory_and_bundle_both_apply);

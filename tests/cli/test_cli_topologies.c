@@ -192,7 +192,7 @@ START_TEST(test_one_shard_takes_any_keys)
 {
     REQUIRE_TIER(TEST_TIER_CI);
     start_cluster(1, 0);
-    EXPECT_EXIT(0, "run", "a", "b", "c", "--", "true");
+    EXPECT_EXIT(0, "run", "--key", "a", "--key", "b", "--", "true");
     EXPECT_EXIT(0, "acquire", "--ttl", "10m", "sync");
     EXPECT_EXIT(0, "list");
     driver_assert_output(&driver, "sync");
@@ -203,10 +203,10 @@ START_TEST(test_keys_on_several_shards_must_share_a_slot)
 {
     REQUIRE_TIER(TEST_TIER_FULL);
     start_cluster(3, 0);
-    EXPECT_EXIT(MISCONFIGURED, "run", "a", "b", "--", "true");
+    EXPECT_EXIT(MISCONFIGURED, "run", "--key", "a", "--key", "b", "--", "true");
     driver_assert_output(&driver, "\"{locks}:\"");
-    EXPECT_EXIT(0, "run", "--prefix", "{locks}:", "a", "b", "--", "true");
-    EXPECT_EXIT(0, "run", "{sync}a", "{sync}b", "--", "true");
+    EXPECT_EXIT(0, "run", "--prefix", "{locks}:", "--key", "a", "--key", "b", "--", "true");
+    EXPECT_EXIT(0, "run", "--key", "{sync}a", "--key", "{sync}b", "--", "true");
 
     EXPECT_EXIT(0, "acquire", "--prefix", "{sync}:", "--ttl", "10m", "first");
     EXPECT_EXIT(0, "list", "--prefix", "{sync}:");
@@ -266,6 +266,30 @@ START_TEST(test_job_survives_a_migration_of_its_slot)
 }
 END_TEST
 
+/* Unless a periodic query intervenes, the client learns of each move from a MOVED reply. */
+START_TEST(test_single_attempt_follows_a_moved_slot)
+{
+    redlock_options options;
+    redlock_client *client;
+    redlock_lock *lock;
+
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_cluster(3, 0);
+    redlock_options_init(&options);
+    options.node_timeout_ms = options.connect_timeout_ms = 60000;
+    ck_assert_int_eq(redlock_client_new(servers_uri(AWAY), &options, &client, NULL), REDLOCK_OK);
+    for (int i = 0, from = HOME, to = AWAY; i < 3; i++, from = to, to = HOME + AWAY - to) {
+        ck_assert_int_eq(redlock_acquire(client, "sync", 600000, NULL, &lock, NULL), REDLOCK_OK);
+        ck_assert_int_eq(count_keys(from), 1);
+        ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_OK);
+        set_slot(to, "IMPORTING", from);
+        set_slot(to, "NODE", to);
+        set_slot(from, "NODE", to);
+    }
+    redlock_client_free(client);
+}
+END_TEST
+
 /* redsync sends this SET to the key's shard. */
 START_TEST(test_cluster_lock_excludes_other_libraries)
 {
@@ -316,6 +340,7 @@ static Suite *topologies_suite(void)
     tcase_add_test(cluster, test_job_runs_from_any_seed_and_survives_cluster_failover);
     tcase_add_test(cluster, test_job_survives_a_crash_of_its_seed_and_primary);
     tcase_add_test(cluster, test_job_survives_a_migration_of_its_slot);
+    tcase_add_test(cluster, test_single_attempt_follows_a_moved_slot);
     tcase_add_test(cluster, test_cluster_lock_excludes_other_libraries);
     tcase_add_test(cluster, test_release_wakes_a_waiter_on_a_cluster);
     suite_add_tcase(suite, cluster);

@@ -11,11 +11,12 @@ bool fuzz_reached_goal;
 
 static void check_canonical_address(const struct redlock__endpoint *endpoint)
 {
-    char uri[sizeof "redis://" + REDLOCK_ADDRESS_LEN];
+    char uri[sizeof "redis+sentinel://" + REDLOCK_ADDRESS_LEN];
     struct redlock__endpoint again;
     const char *reason;
 
-    (void)snprintf(uri, sizeof uri, "redis://%s", endpoint->address);
+    (void)snprintf(uri, sizeof uri, "redis%s://%s", endpoint->sentinels != NULL ? "+sentinel" : "",
+                   endpoint->address);
     FUZZ_CHECK(redlock__endpoint_parse(uri, &again, &reason) == 0);
     FUZZ_CHECK(strcmp(again.host, endpoint->host) == 0);
     FUZZ_CHECK(again.port == endpoint->port && again.database == endpoint->database);

@@ -33,16 +33,15 @@ START_TEST(test_durable_node_votes_right_after_restart)
     servers_restart(0);
     AWAIT(is_quarantined(client, 0));
     ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
-    ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK); /* the quarantine shielded it */
     redlock_client_free(client);
 }
 END_TEST
 
 START_TEST(test_margin_recovers_after_restarts)
 {
-    /* The margin falls when the keys on the stopped nodes expire. */
-    struct lock_request request = lock_request(6000, 0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock;
 
@@ -54,6 +53,8 @@ START_TEST(test_margin_recovers_after_restarts)
     AWAIT(redlock_margin(lock) == 2);
     servers_kill(1);
     servers_kill(3);
+    for (int i = 0; i < 3; i++) /* The votes of the stopped nodes expire. */
+        await_renewal(lock);
     AWAIT(redlock_margin(lock) == 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     servers_restart(1);

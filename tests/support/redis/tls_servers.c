@@ -113,7 +113,7 @@ void tls_servers_use(int i, const char *certificate, const char *auth_clients)
     ck_assert_msg(strcmp(reply, "OK") == 0, "redis-server without TLS? %s", reply);
 }
 
-void tls_servers_start(int n)
+static const struct db *start_servers(int n)
 {
     static const char *arguments[] = {
         "--tls-ca-cert-file", NULL, "--tls-cert-file", NULL, "--tls-key-file", NULL, NULL};
@@ -128,6 +128,19 @@ void tls_servers_start(int n)
         (void)snprintf(uris_by_name[i], sizeof uris_by_name[i], "valkeys://localhost%s",
                        strrchr(uris[i], ':'));
     }
+    return db;
+}
+
+void tls_servers_start(int n)
+{
+    (void)start_servers(n);
+}
+
+void tls_servers_start_sentinel(void)
+{
+    struct db_sentinels group = {.first = 2, .count = 1, .primary = 1, .down_after_ms = 60000};
+
+    ck_assert_int_eq(db_start_sentinels((struct db *)(uintptr_t)start_servers(2), &group), 0);
 }
 
 const char *tls_uri(int i)

@@ -28,6 +28,8 @@ void tls_files_run(const char *commands);
 
 /* Start `n` servers, each with a TLS port and the certificate "server". */
 void tls_servers_start(int n);
+/* Start a primary (server 0) and a Sentinel that names its TLS port as the service "locks". */
+void tls_servers_start_sentinel(void);
 /* Set the certificate of server `i`, and its tls-auth-clients option: "no", "yes" or "optional". */
 void tls_servers_use(int i, const char *certificate, const char *auth_clients);
 

@@ -1,0 +1,177 @@
+/*
+ * Tests of hash slots, Sentinel URIs and the replies that say where a primary is.
+ */
+#include <check.h>
+#include <string.h>
+
+#include "config/uri.h"
+#include "proto/command.h"
+#include "proto/topology.h"
+#include "support.h"
+
+static uint32_t slot_of(const char *key)
+{
+    return redlock__key_slot(key, strlen(key));
+}
+
+static void assert_host(const struct redlock__host *host, const char *name, int port)
+{
+    ck_assert_str_eq(host->name, name);
+    ck_assert_int_eq(host->port, port);
+}
+
+/* The numbers are from CLUSTER KEYSLOT. */
+START_TEST(test_slots_match_the_server)
+{
+    ck_assert_uint_eq(slot_of("123456789"), 12739);
+    ck_assert_uint_eq(slot_of("a{foo}b{bar}"), 12182);
+    ck_assert_uint_eq(slot_of("a{{bar}}"), slot_of("{bar"));
+    ck_assert_uint_ne(slot_of("{}{foo}"), 12182);
+}
+END_TEST
+
+START_TEST(test_every_slot_has_a_tag)
+{
+    char key[] = "{..}";
+    uint32_t wrong = 0;
+
+    for (uint32_t slot = 0; slot < REDLOCK__HASH_SLOTS; slot++) {
+        redlock__slot_tag(slot, key + 1);
+        wrong += redlock__key_slot(key, 4) != slot;
+    }
+    ck_assert_uint_eq(wrong, 0);
+}
+END_TEST
+
+START_TEST(test_wake_key_is_in_the_slot_of_its_lock)
+{
+    static const char *const keys[] = {"k", "a{b}c", "a{b", "a}b", "{}", "}{"};
+
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        struct redlock__args args = {.key = keys[i], .key_len = strlen(keys[i])};
+        struct redlock__bytes bytes;
+        const char *name = strstr(redlock__encode(&bytes, REDLOCK__CMD_WAKE_CLEAR, &args)->data,
+                                  "libredlock:wake:");
+        size_t len = bytes.len - (size_t)(name - bytes.data) - strlen("\r\n");
+
+        ck_assert_uint_eq(redlock__key_slot(name, len), slot_of(keys[i]));
+        redlock__bytes_free(&bytes);
+    }
+}
+END_TEST
+
+START_TEST(test_redirections)
+{
+    static const char *const malformed[] = {"MOVED ",      "MOVED 1",       "MOVED 1 a",
+                                            "ASK 1 a:0",   "ASK 1 a:65536", "ASK 1 a:1x",
+                                            "ASKING 1 a:1"};
+    struct redlock__host host = {"seed", 1};
+    uint32_t slot;
+
+    for (size_t i = 0; i < sizeof malformed / sizeof malformed[0]; i++)
+        ck_assert_int_eq(redlock__parse_redirect(malformed[i], &slot, &host),
+                         REDLOCK__REDIRECT_NONE);
+    ck_assert_int_eq(redlock__parse_redirect("ASK 7 :2", &slot, &host), REDLOCK__REDIRECT_ASK);
+    assert_host(&host, "seed", 2);
+    ck_assert_int_eq(redlock__parse_redirect("MOVED 8 ::1:3", &slot, &host),
+                     REDLOCK__REDIRECT_MOVED);
+    assert_host(&host, "::1", 3);
+    ck_assert_uint_eq(slot, 8);
+}
+END_TEST
+
+START_TEST(test_cluster_nodes)
+{
+    static const char nodes[] = "a 10.0.0.1:1@2 myself,master - 0 0 4 connected 0-99 [100-<-b]\n"
+                                "b 10.0.0.2:3@4,b.example master - 0 0 5 connected 100 200-300\n"
+                                "c 10.0.0.3:5@6 slave,fail a 0 0 4 disconnected\n"
+                                "d :0@0 master,noaddr - 0 0 6 disconnected 400\n"
+                                "e";
+    struct redlock__host seed = {"seed", 9};
+    struct redlock__cluster_view view;
+
+    ck_assert(redlock__parse_cluster_nodes(nodes, &seed, 99, &view));
+    assert_host(&view.primary, "seed", 9);
+    ck_assert(redlock__parse_cluster_nodes(nodes, &seed, 100, &view));
+    assert_host(&view.primary, "b.example", 3);
+    ck_assert(view.epoch == 5 && !view.serves_all && view.peer_count == 1);
+    ck_assert(!redlock__parse_cluster_nodes(nodes, &seed, 400, &view));
+    ck_assert(redlock__parse_cluster_nodes("a :1@2 myself - 0 0 1 up 0-16383", &seed, 5, &view));
+    ck_assert(view.serves_all);
+}
+END_TEST
+
+START_TEST(test_list_of_services_is_truncated)
+{
+    char names[8];
+
+    redlock__list_services("master0:name=a,status=ok\r\nmaster1:name=bcdefgh,\r\nmaster2:name=i",
+                           names, sizeof names);
+    ck_assert_str_eq(names, "a, bcde");
+    redlock__list_services("", names, sizeof names);
+    ck_assert_str_eq(names, "none");
+}
+END_TEST
+
+START_TEST(test_sentinel_uri)
+{
+    struct redlock__endpoint endpoint;
+    const char *reason;
+
+    ck_assert_int_eq(redlock__endpoint_parse("redis+sentinel://u:p@A/Locks/2?addr=[::1]:7&addr=c"
+                                             "&sentinel_user=v&sentinel_password=@%26",
+                                             &endpoint, &reason),
+                     0);
+    ck_assert_str_eq(endpoint.address, "a:26379/Locks/2");
+    ck_assert_str_eq(endpoint.password, "p");
+    ck_assert_str_eq(endpoint.sentinels->service, "Locks");
+    ck_assert_str_eq(endpoint.sentinels->user, "v");
+    ck_assert_str_eq(endpoint.sentinels->password, "@&");
+    ck_assert_uint_eq(endpoint.sentinels->count, 3);
+    assert_host(&endpoint.sentinels->hosts[1], "::1", 7);
+    assert_host(&endpoint.sentinels->hosts[2], "c", 26379);
+    redlock__endpoint_clear(&endpoint);
+}
+END_TEST
+
+START_TEST(test_malformed_sentinel_uris)
+{
+    static const char *const cases[][2] = {
+        {"redis+sentinel://a", "no service"},
+        {"redis+sentinel://a/?addr=b", "no service"},
+        {"redis+sentinel:///s", "no host"},
+        {"redis+sentinel://:p/q@a/s", "contains a slash"},
+        {"redis+sentinel://a/s/x", "database"},
+        {"redis+sentinel://a/s?addr=", "no host"},
+        {"redis+sentinel://a/s?addr=b:0", "port"},
+        {"redis+sentinel://a/s?proxy=1", "unknown"},
+        {"redis+sentinel://a/s?sentinel_user=u", "needs sentinel_password"},
+        {"redis+sentinel://a/s?sentinel_password=p&sentinel_password=q", "repeated"},
+        {"redis+sentinel://a/s?addr=b&addr=c&addr=d&addr=e&addr=f&addr=g&addr=h", "at most 7"}};
+    struct redlock__endpoint endpoint;
+    const char *reason;
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        ck_assert_int_eq(redlock__endpoint_parse(cases[i][0], &endpoint, &reason),
+                         REDLOCK_ERR_ARGUMENT);
+        ck_assert_msg(strstr(reason, cases[i][1]) != NULL, "%s: %s", cases[i][0], reason);
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("topology");
+    TCase *tcase = tcase_create("topology");
+
+    tcase_add_test(tcase, test_slots_match_the_server);
+    tcase_add_test(tcase, test_every_slot_has_a_tag);
+    tcase_add_test(tcase, test_wake_key_is_in_the_slot_of_its_lock);
+    tcase_add_test(tcase, test_redirections);
+    tcase_add_test(tcase, test_cluster_nodes);
+    tcase_add_test(tcase, test_list_of_services_is_truncated);
+    tcase_add_test(tcase, test_sentinel_uri);
+    tcase_add_test(tcase, test_malformed_sentinel_uris);
+    suite_add_tcase(suite, tcase);
+    return test_run_suite(suite);
+}
