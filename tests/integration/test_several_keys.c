@@ -206,7 +206,7 @@ START_TEST(test_only_the_keys_before_a_busy_one_are_kept_during_the_wait)
     occupy_key("020");
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
     ck_assert_int_eq(pthread_create(&thread, NULL, acquire_many, &result), 0);
-    AWAIT(servers_with_key("libredlock:waiting:020") > 0);
+    AWAIT(servers_with_key("libredlock:waiting:{020}") > 0);
     for (int i = 0; i < NODES; i++)
         AWAIT(strcmp(servers_command(i, "EVAL", "return #redis.call('KEYS', '[0-9]*')", "0", NULL),
                      "21") == 0);
