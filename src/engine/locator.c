@@ -240,6 +240,7 @@ static void handle_reply(struct redlock__locator *locator, struct redlock__locat
     } else if (command == REDLOCK__CMD_SENTINEL_SERVICES) {
         if (reply->page != NULL)
             redlock__list_services(reply->page, names, sizeof names);
+        redlock__copy_printable(names, sizeof names, names, strlen(names));
         (void)snprintf(directory->error, sizeof directory->error,
                        "no service is named \"%.64s\"; the known ones are: %s",
                        location->sentinels->service, names);

@@ -318,7 +318,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         decoded->page_len = reply->len;
     } else if (decoder == REDLOCK__DECODE_RELEASE) {
         decoded->waiters = reply->integer > 1 ? REDLOCK__WAITERS_PRESENT : REDLOCK__WAITERS_NONE;
-    } else if (decoder == REDLOCK__DECODE_ADDRESS) {
+    } else if (decoder == REDLOCK__DECODE_ADDRESS && reply->elements > 0) {
         (void)snprintf(decoded->text, sizeof decoded->text, "%s:%s", element_text(reply, 0),
                        element_text(reply, 1));
     } else if (decoder == REDLOCK__DECODE_EPOCH) {

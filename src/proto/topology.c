@@ -7,8 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/command.h"
-
 /* The first fields of a line of CLUSTER NODES. The slot ranges follow them. */
 enum {
     FIELD_ADDRESS = 1,
@@ -23,8 +21,11 @@ static bool set_name(struct redlock__host *host, const char *name, size_t len)
 {
     if (len > REDLOCK__MAX_HOST_LEN)
         return false;
+    for (size_t i = 0; i < len; i++)
+        if (name[i] <= ' ' || name[i] > '~')
+            return false;
     if (len > 0 && name[0] != '?')
-        redlock__copy_printable(host->name, sizeof host->name, name, len);
+        (void)snprintf(host->name, sizeof host->name, "%.*s", (int)len, name);
     return true;
 }
 
@@ -193,5 +194,4 @@ void redlock__list_services(const char *info, char *names, size_t size)
         used += (size_t)snprintf(names + used, size - used, "%s%.*s", used > 0 ? ", " : "",
                                  (int)strcspn(info, ",\r\n"), info);
     }
-    redlock__copy_printable(names, size, names, strlen(names));
 }

@@ -125,7 +125,7 @@ enum sim_command sim_classify(const struct sim_args *args)
             return SIM_RELEASE;
         if (sim_arg_equals(args, 1, redlock__release_script) && args->count == 5)
             return SIM_RELEASE;
-        if (sim_arg_equals(args, 1, redlock__release_check_waiters_script) && args->count == 5)
+        if (sim_arg_equals(args, 1, redlock__release_check_waiters_script) && args->count == 6)
             return SIM_RELEASE;
     }
     return SIM_UNKNOWN;
