@@ -42,6 +42,7 @@ enum job_state {
     JOB_WAITING,
     JOB_RUNNING,
     JOB_FINISHED,
+    JOB_NEEDS_PROCESSES,
     JOB_CANNOT_DROP, /* It needs drop-packets, which the runtime does not support. */
     JOB_ABORTED
 };
@@ -136,8 +137,8 @@ static struct db *open_servers(const struct suite *suite, const char *directory)
     for (size_t i = 0; i < suite->queue->count; i++) {
         const struct scenario *scenario = suite->queue->jobs[i].entry->scenario;
 
-        if (options.nodes < scenario->nodes + scenario->replicas)
-            options.nodes = scenario->nodes + scenario->replicas;
+        if (options.nodes < scenario_count_servers(scenario))
+            options.nodes = scenario_count_servers(scenario);
         if (scenario_uses_action(scenario, ACTION_DROP_PACKETS))
             options.own_network = true;
     }
@@ -160,6 +161,10 @@ static int run_job(struct job *job, struct run_options options)
 
     if (scenario_uses_action(scenario, ACTION_DROP_PACKETS) && !db_can_drop(options.db)) {
         job->state = JOB_CANNOT_DROP;
+        return 0;
+    }
+    if (scenario->sentinels > 0 && db_kind(options.db) != DB_PROCESS) {
+        job->state = JOB_NEEDS_PROCESSES;
         return 0;
     }
     options.history_path = job->history_path;
@@ -275,6 +280,8 @@ static void report_finished_jobs(struct suite *suite)
         else if (state == JOB_CANNOT_DROP)
             report_skipped(suite, job->entry->scenario,
                            "drop-packets needs --runtime process, root and iptables");
+        else if (state == JOB_NEEDS_PROCESSES)
+            report_skipped(suite, job->entry->scenario, "Sentinels need --runtime process");
         else if (state == JOB_ABORTED || suite->running == 0)
             report_add_unfinished(suite->report, job->entry->scenario->name);
         else

@@ -4,7 +4,8 @@
 #include "common/info.h"
 
 enum {
-    COMMAND_TIMEOUT_MS = 10000
+    COMMAND_TIMEOUT_MS = 10000,
+    SENTINEL_TIMEOUT_MS = 60000 /* allows for elections with a split vote */
 };
 
 unsigned server_to_node(const struct run *run, unsigned server)
@@ -62,7 +63,8 @@ redisReply *server_command(struct run *run, unsigned server, const json_t *words
 static void execute_command(struct run *run, const struct step *step, unsigned server,
                             const json_t *words)
 {
-    redisReply *reply = server_command(run, server, words, false);
+    /* Sentinels close the connections of a server when they change its role. */
+    redisReply *reply = server_command(run, server, words, run->scenario->sentinels > 0);
 
     if (reply == NULL || reply->type == REDIS_REPLY_ERROR)
         run_fail(run, "%s: %s failed on server %u: %s", step->path,
@@ -82,8 +84,8 @@ static void kill_server(struct run *run, const struct step *step, unsigned serve
 /* Make a running server replicate the primary, if it is a replica and the primary is up. */
 static void attach_replica(struct run *run, const struct step *step, unsigned server)
 {
-    if (server_to_node(run, server) == 0 && db_state(run->db, server) == NODE_UP &&
-        db_state(run->db, run->primary) == NODE_UP)
+    if (server_to_node(run, server) == 0 && server < run_first_sentinel(run) &&
+        db_state(run->db, server) == NODE_UP && db_state(run->db, run->primary) == NODE_UP)
         (void)check_db(run, step, server, db_replicate(run->db, server, run->primary));
 }
 
@@ -206,7 +208,34 @@ static unsigned find_freshest_replica(struct run *run)
     return best;
 }
 
-void server_fail_over(struct run *run, const struct step *step)
+static void follow_primary(struct run *run, unsigned server)
+{
+    run->primary = server;
+    clock_record(run, server);
+    server_record_state(run, server, "up", true);
+    observer_follow(run->observer, 1, server);
+}
+
+/* Wait for the Sentinels, which promote a replica and redirect the clients and servers. */
+static void await_sentinels(struct run *run, const struct step *step)
+{
+    int64_t begin_ns = history_now();
+
+    do {
+        unsigned server = db_ask_sentinel(run->db, run_first_sentinel(run));
+
+        if (server != 0 && server != run->primary) {
+            follow_primary(run, server);
+            return;
+        }
+    } while (run_keep_waiting(run, begin_ns, SENTINEL_TIMEOUT_MS));
+    run_fail(
+        run,
+        "%s: the Sentinels did not replace the primary; kill it or send SENTINEL FAILOVER first",
+        step->path);
+}
+
+static void promote_replica(struct run *run, const struct step *step)
 {
     unsigned server = step->replica != 0 ? 1 + step->replica : find_freshest_replica(run);
 
@@ -216,11 +245,16 @@ void server_fail_over(struct run *run, const struct step *step)
     }
     if (!check_db(run, step, server, db_promote(run->db, server)))
         return;
-    run->primary = server;
-    clock_record(run, server);
-    server_record_state(run, server, "up", true);
-    observer_follow(run->observer, 1, server);
+    follow_primary(run, server);
     for (unsigned g = 0; g < run->scenario->group_count; g++)
         link_target(run->links[g][0], db_port(run->db, server));
     attach_replicas(run, step, 0);
+}
+
+void server_fail_over(struct run *run, const struct step *step)
+{
+    if (run->scenario->sentinels > 0)
+        await_sentinels(run, step);
+    else
+        promote_replica(run, step);
 }

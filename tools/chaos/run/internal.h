@@ -74,6 +74,9 @@ void run_sleep(struct run *run, int64_t ms);
  * `timeout_ms` has passed since `begin_ns`. */
 bool run_keep_waiting(struct run *run, int64_t begin_ns, int64_t timeout_ms);
 
+/* Return the server number of the Sentinel that the clients ask, if there are Sentinels. */
+unsigned run_first_sentinel(const struct run *run);
+
 int64_t elapsed_ms(int64_t begin_ns);
 
 /* ---- steps.c ---- */

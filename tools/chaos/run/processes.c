@@ -17,8 +17,14 @@ enum {
 static json_t *make_node_uris(struct run *run, unsigned g)
 {
     const struct group *group = &run->scenario->groups[g];
-    json_t *uris = json_array();
+    json_t *uris;
 
+    if (run->scenario->sentinels > 0)
+        return json_pack("[o]",
+                         json_sprintf("redis+sentinel://127.0.0.1:%d/" DB_SERVICE,
+                                      group->direct ? db_port(run->db, run_first_sentinel(run))
+                                                    : link_port(run->links[g][0])));
+    uris = json_array();
     for (unsigned i = 0; i < group->node_count; i++) {
         unsigned node = group->node_list[i];
         char uri[URI_SIZE] = "";

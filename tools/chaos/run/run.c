@@ -19,7 +19,8 @@
 #include "testkit/uris.h"
 
 enum {
-    SETUP_TIMEOUT_MS = 10000
+    SETUP_TIMEOUT_MS = 10000,
+    SENTINEL_DOWN_AFTER_MS = 2000
 };
 
 const char *runtime_name(enum db_kind kind)
@@ -58,6 +59,11 @@ void run_fail(struct run *run, const char *format, ...)
     va_end(arguments);
     run_record(run, "error", "{s:o}", "text",
                text != NULL ? text : json_string("the error message is not valid UTF-8"));
+}
+
+unsigned run_first_sentinel(const struct run *run)
+{
+    return run->scenario->nodes + run->scenario->replicas + 1;
 }
 
 int64_t elapsed_ms(int64_t begin_ns)
@@ -159,10 +165,17 @@ static void choose_key_prefix(struct run *run)
 static bool prepare_servers(struct run *run)
 {
     const struct scenario *scenario = run->scenario;
-    int rc = db_reset_first(run->db, scenario->nodes + scenario->replicas, scenario->persistence);
+    struct db_sentinels sentinels = {.first = run_first_sentinel(run),
+                                     .count = scenario->sentinels,
+                                     .primary = 1,
+                                     .replicas = scenario->replicas,
+                                     .down_after_ms = SENTINEL_DOWN_AFTER_MS};
+    int rc = db_reset_first(run->db, scenario_count_servers(scenario), scenario->persistence);
 
     for (unsigned replica = 1; rc == 0 && replica <= scenario->replicas; replica++)
         rc = db_replicate(run->db, 1 + replica, 1);
+    if (rc == 0 && scenario->sentinels > 0)
+        rc = db_start_sentinels(run->db, &sentinels);
     if (rc != 0) {
         if (!*run->options->interrupted)
             warnx("%s: %s", scenario->name, db_error(run->db));
@@ -243,10 +256,12 @@ static bool open_links(struct run *run)
         const struct group *group = &run->scenario->groups[g];
 
         for (unsigned i = 0; i < group->node_count; i++) {
+            unsigned server =
+                run->scenario->sentinels > 0 ? run_first_sentinel(run) : group->node_list[i];
             char name[SCENARIO_MAX_NAME + 16];
 
             (void)snprintf(name, sizeof name, "%s:%u", group->name, i + 1);
-            run->links[g][i] = db_link(run->db, group->node_list[i], run->proxy, name);
+            run->links[g][i] = db_link(run->db, server, run->proxy, name);
             if (run->links[g][i] == NULL)
                 return false;
         }

@@ -15,7 +15,7 @@ struct run_progress {
 };
 
 struct run_options {
-    struct db *db;         /* Needs a server for each node and replica of the scenario. */
+    struct db *db;         /* Needs a server for each node, replica and Sentinel. */
     const char *directory; /* For temporary files. */
     const char *history_path;
     uint64_t seed;

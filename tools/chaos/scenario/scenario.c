@@ -12,6 +12,7 @@
 enum {
     QUICK_PHASE_MS = 2000,
     MAX_REPLICAS = 4,
+    MAX_SENTINELS = 5,
     MAX_KEYS = 16,
     MAX_PROBES = 16,
     MAX_TAGS = 16,
@@ -165,7 +166,7 @@ static void read_topology(struct parser *parser, const struct section *root)
     struct section section = section_child(root, "topology");
     bool fixed = section_bool(&section, "fixed", false);
 
-    section_allow(&section, "nodes replicas persistence fixed");
+    section_allow(&section, "nodes replicas sentinels persistence fixed");
     scenario->replicas = section_count(&section, "replicas", 0, MAX_REPLICAS, 0);
     scenario->nodes = section_count(&section, "nodes", 1, SCENARIO_MAX_NODES, 5);
     scenario->persistence = section_choice(&section, "persistence", "none everysec always");
@@ -175,6 +176,13 @@ static void read_topology(struct parser *parser, const struct section *root)
     }
     if (scenario->replicas > 0 && parser->overrides.external_servers)
         skip(parser, "it sets up replication, which --node does not allow");
+    scenario->sentinels = section_count(&section, "sentinels", 0, MAX_SENTINELS, 0);
+    if (scenario->sentinels > 0 && scenario->replicas == 0) {
+        section_fail(&section, "sentinels", "Sentinels need a replica; set topology.replicas");
+        scenario->sentinels = 0;
+    }
+    if (scenario->sentinels > 0 && parser->overrides.external_client)
+        skip(parser, "it uses Sentinels, which the adapters for --client do not support");
     parser->file_nodes = scenario->nodes;
     if (parser->overrides.nodes == 0 || parser->overrides.nodes == scenario->nodes)
         return;
@@ -577,6 +585,8 @@ static void check_fault_step(struct parser *parser, const struct section *sectio
     if ((action == ACTION_FAILOVER || action == ACTION_CUT_REPLICA) && scenario->replicas == 0)
         section_fail(section, "do", "%s needs a replica; set topology.replicas",
                      actions[action].name);
+    if (action == ACTION_FAILOVER && step->replica != 0 && scenario->sentinels > 0)
+        section_fail(section, "replica", "the Sentinels choose the replica; remove this field");
     if (action == ACTION_SNAPSHOT && scenario->persistence == PERSIST_NONE)
         section_fail(section, "do", "the nodes have no files to copy; set topology.persistence");
     if (action == ACTION_SNAPSHOT)
@@ -625,12 +635,13 @@ static void add_step(struct parser *parser, const struct section *section, enum 
     struct step *steps;
 
     (void)snprintf(step.path, sizeof step.path, "%.47s", section->path);
-    step.nodes = read_nodes(parser, section, "nodes",
-                            kind == KIND_SERVER || kind == KIND_CLOCK ? scenario->replicas : 0);
+    step.nodes = read_nodes(
+        parser, section, "nodes",
+        kind == KIND_SERVER || kind == KIND_CLOCK ? scenario->replicas + scenario->sentinels : 0);
     step.groups = read_groups(parser, section, "client");
-    /* Without a node set, heal also covers the replicas. */
+    /* Without a node set, heal also covers the replicas and Sentinels. */
     if (action == ACTION_HEAL && section_get(section, "nodes") == NULL)
-        step.nodes = FIRST_NODES(scenario->nodes + scenario->replicas);
+        step.nodes = FIRST_NODES(scenario_count_servers(scenario));
     step.names_client = section_get(section, "client") != NULL;
     read_timing(parser, section, &step);
     read_fault_fields(parser, section, &step);
@@ -772,6 +783,11 @@ void scenario_free(struct scenario *scenario)
     json_decref(scenario->document);
     free(scenario->steps);
     free(scenario);
+}
+
+unsigned scenario_count_servers(const struct scenario *scenario)
+{
+    return scenario->nodes + scenario->replicas + scenario->sentinels;
 }
 
 bool scenario_has_tag(const struct scenario *scenario, const char *tag)

@@ -100,7 +100,7 @@ struct scenario {
     /* The reason why the scenario cannot run with the overrides, or "". */
     char skip_reason[160];
 
-    unsigned nodes, replicas;
+    unsigned nodes, replicas, sentinels; /* The servers are numbered in this order. */
     enum persistence persistence;
 
     bool strict, fencing;
@@ -130,6 +130,7 @@ struct scenario *scenario_parse(const char *name, const char *text, size_t size,
 /* Free a scenario. Accepts NULL. */
 void scenario_free(struct scenario *scenario);
 
+unsigned scenario_count_servers(const struct scenario *scenario);
 bool scenario_has_tag(const struct scenario *scenario, const char *tag);
 bool scenario_uses_action(const struct scenario *scenario, enum action action);
 
