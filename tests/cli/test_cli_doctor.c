@@ -8,6 +8,7 @@
 #include "driver.h"
 #include "proxy.h"
 #include "servers.h"
+#include "support.h"
 #include "worker.h"
 
 enum {
@@ -312,6 +313,78 @@ START_TEST(test_signal_interrupts_sampling)
 }
 END_TEST
 
+/* ---- Sentinel and Cluster ------------------------------------------------ */
+
+static int count_findings(const char *id)
+{
+    char text[64];
+
+    snprintf(text, sizeof text, "\"id\":\"%s\"", id);
+    return driver_count(driver.out.bytes, text);
+}
+
+static void expect_primary(const char *before, int i)
+{
+    char text[160];
+
+    snprintf(text, sizeof text, "%s%s", before, servers_address(i));
+    driver_assert_output(&driver, text);
+}
+
+START_TEST(test_sentinel_failover_is_unsafe_unless_every_replica_is_required)
+{
+    REQUIRE_TIER(TEST_TIER_CI);
+    servers_start_sentinel(2, 3);
+    driver_set_nodes(ARGS(servers_sentinel_uri()), 1);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--replicas", "1", "--replica-timeout", "3s"), 0);
+    expect_primary("3 of 3 Sentinels answer, primary ", 0);
+    driver_assert_output(&driver, "can admit two owners, because a lock waits for 1 of 2 replicas");
+
+    servers_kill(3);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--replicas", "2", "--replica-timeout", "3s"),
+                     0);
+    expect_primary("\"topology\":\"sentinel\",\"primary\":\"", 0);
+    ck_assert_int_eq(count_findings("unsafe_failover"), 0);
+    ck_assert_int_eq(count_findings("sentinel_down"), 1);
+}
+END_TEST
+
+START_TEST(test_single_sentinel_without_replicas)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    servers_start_sentinel(0, 1);
+    driver_set_nodes(ARGS(servers_sentinel_uri()), 1);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_int_eq(count_findings("single_sentinel"), 1);
+    ck_assert_int_eq(count_findings("single_node"), 1);
+    ck_assert_int_eq(count_findings("unsafe_failover"), 0);
+
+    servers_kill(1);
+    ck_assert_int_eq(RUN(&driver, "doctor"), NO_QUORUM);
+    driver_assert_output(&driver, "-> check the Sentinels' addresses");
+}
+END_TEST
+
+START_TEST(test_cluster_is_checked_on_the_shard_of_the_prefix)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    servers_start_cluster(3, 1);
+    driver_set_nodes(servers_uris(), 1);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_int_eq(count_findings("no_hash_tag"), 1);
+    ck_assert_int_eq(count_findings("unsafe_failover"), 1);
+    ck_assert_int_eq(count_findings("single_node") + count_findings("no_wakeups"), 0);
+
+    ck_assert_int_eq(RUN(&driver, "doctor", "--prefix", "{foo}:"), 0);
+    expect_primary("cluster with several shards, primary ", 2);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "hash tag"), 0);
+
+    ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), MISCONFIGURED);
+    driver_assert_output(&driver, "do not support Redis Cluster");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "redlock init"), 0);
+}
+END_TEST
+
 static void add_case(Suite *suite, const char *name, void (*fixture)(void),
                      const TTest *const *tests)
 {
@@ -341,6 +414,11 @@ static Suite *doctor_suite(void)
     add_case(suite, "clocks", set_up_clocks,
              (const TTest *const[]){test_clock_offset, test_a_clock_that_runs_too_fast,
                                     test_signal_interrupts_sampling, NULL});
+    add_case(
+        suite, "topologies", NULL,
+        (const TTest *const[]){test_sentinel_failover_is_unsafe_unless_every_replica_is_required,
+                               test_single_sentinel_without_replicas,
+                               test_cluster_is_checked_on_the_shard_of_the_prefix, NULL});
     tcase_add_checked_fixture(acl_case, set_up, servers_stop);
     tcase_add_loop_test(acl_case, test_missing_permission, 0,
                         (int)(sizeof permissions / sizeof permissions[0]));

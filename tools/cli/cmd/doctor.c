@@ -28,13 +28,14 @@
 /* ---- tests --------------------------------------------------------------- */
 
 /* Measure the median latency of each node. Stop early if a node times out. */
-static void measure_latency(const struct client *client, struct doctor_data *data)
+static void measure_latency(const struct probe *probe, struct doctor_data *data)
 {
+    const struct client *client = probe->client;
     int64_t times[REDLOCK_MAX_NODES][LATENCY_SAMPLES];
     size_t replies[REDLOCK_MAX_NODES] = {0}, timeouts = 0;
     char key[PROBE_KEY_LEN];
 
-    probe_make_key(key);
+    probe_make_key(probe, key);
     for (int sample = 0; sample < LATENCY_SAMPLES && timeouts == 0; sample++) {
         redlock_node_result nodes[REDLOCK_MAX_NODES];
         redlock_inspection found;
@@ -109,7 +110,7 @@ static void try_lock(struct probe *probe, struct doctor_data *data)
     redlock_lock_options options;
     redlock_lock *lock;
 
-    probe_make_key(key);
+    probe_make_key(probe, key);
     client_lock_options(probe->client, &options);
     if (acquire_test_lock(probe, key, &options, data->results[PROBE_LOCK], &lock) != REDLOCK_OK) {
         redlock_release(lock, NULL);
@@ -132,9 +133,9 @@ static void try_waking(struct probe *probe, struct client *other, int64_t pause_
 
     client_lock_options(probe->client, &options);
     for (int i = 0; i < WAKE_KEYS && probe->signal_number == 0; i++) {
-        char key[32];
+        char key[PROBE_KEY_LEN];
 
-        snprintf(key, sizeof key, "redlock-doctor-%d", i);
+        snprintf(key, sizeof key, "%s%d", probe->key_prefix, i);
         options.wait_ms = 0;
         if (probe_acquire(probe, key, &options, results, &locks[i]) != REDLOCK_OK)
             continue;
@@ -199,7 +200,7 @@ static void test_nodes(struct probe *probe, struct doctor_data *data)
 
     for (size_t i = 0; i < REDLOCK_MAX_NODES; i++)
         data->latency_us[i] = -1;
-    measure_latency(client, data);
+    measure_latency(probe, data);
     refresh_health(client, data);
     if (node_status_misconfigured(&data->health, data->quorum) ||
         node_status_count_voters(&data->health) < data->quorum)
@@ -246,6 +247,25 @@ static const char *durable_text(const redlock_node_health *node)
     return node->durable < 0 ? "" : node->durable ? "durable" : "not durable";
 }
 
+static const char *const topology_names[] = {[REDLOCK_TOPOLOGY_STANDALONE] = "standalone",
+                                             [REDLOCK_TOPOLOGY_SENTINEL] = "sentinel",
+                                             [REDLOCK_TOPOLOGY_CLUSTER] = "cluster",
+                                             [REDLOCK_TOPOLOGY_SHARDED] = "sharded"};
+
+static void print_topology(const redlock_node_health *node)
+{
+    char primary[FORMAT_QUOTED_LEN];
+
+    format_escape(doctor_primary(node), strlen(doctor_primary(node)), primary);
+    if (node->topology == REDLOCK_TOPOLOGY_SENTINEL)
+        printf("    %" PRIu32 " of %" PRIu32 " Sentinels answer", node->sentinels_answering,
+               node->sentinels);
+    else
+        printf("    cluster with %s",
+               node->topology == REDLOCK_TOPOLOGY_SHARDED ? "several shards" : "one shard");
+    printf(", primary %s\n", primary);
+}
+
 static void print_node(const struct doctor_data *data, size_t i, int width)
 {
     const redlock_node_health *node = &data->health.nodes[i];
@@ -266,6 +286,8 @@ static void print_node(const struct doctor_data *data, size_t i, int width)
     printf("  %-*s  %-11s  %-14s  %-16s  %-11s  %s%s\n", width, node->address,
            node->can_vote ? "can vote" : "cannot vote", node->server, latency, durable_text(node),
            clock, rate);
+    if (node->topology != REDLOCK_TOPOLOGY_STANDALONE)
+        print_topology(node);
 }
 
 static void print_nodes(const struct doctor_data *data)
@@ -369,6 +391,8 @@ static int print_report_json(const struct doctor_data *data, const struct findin
         format_set_text(&entry, "address", health->nodes[i].address);
         format_set_text(&entry, "text", health->nodes[i].text);
         format_set_text(&entry, "server", health->nodes[i].server);
+        format_set_text(&entry, "topology", topology_names[health->nodes[i].topology]);
+        format_set_text(&entry, "primary", doctor_primary(&health->nodes[i]));
         format_set(&entry, "durable", json_integer(health->nodes[i].durable));
         format_set(&entry, "replicas", json_integer(health->nodes[i].replicas));
         format_set(&entry, "latency_us", json_integer(data->latency_us[i]));
@@ -436,6 +460,7 @@ int command_doctor(const struct cli_args *args)
         status = probe_begin(&probe, &client);
     if (status == CLI_CONTINUE) {
         node_status_wait(&client, &data.health);
+        probe_choose_keys(&probe, &data.health);
         if (args->sample_ms > 0)
             probe_sample(&probe);
         if (probe.signal_number == 0)

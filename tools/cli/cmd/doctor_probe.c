@@ -43,9 +43,18 @@ void probe_sleep(struct probe *probe, int64_t ms)
         redlock_cancel(probe->client->cancel);
 }
 
-void probe_make_key(char key[PROBE_KEY_LEN])
+void probe_choose_keys(struct probe *probe, const struct node_status *health)
 {
-    snprintf(key, PROBE_KEY_LEN, "redlock-doctor-%ld-%" PRId64, (long)getpid(), clock_now_ns());
+    probe->key_prefix = "redlock-doctor-";
+    for (size_t i = 0; i < health->count; i++)
+        if (health->nodes[i].topology == REDLOCK_TOPOLOGY_SHARDED)
+            probe->key_prefix = "{redlock-doctor}-";
+}
+
+void probe_make_key(const struct probe *probe, char key[PROBE_KEY_LEN])
+{
+    snprintf(key, PROBE_KEY_LEN, "%s%ld-%" PRId64, probe->key_prefix, (long)getpid(),
+             clock_now_ns());
 }
 
 int probe_finish(struct probe *probe, const redlock_lock *lock,
@@ -82,7 +91,7 @@ void probe_sample(struct probe *probe)
     redlock_lock *lock;
     int rc;
 
-    probe_make_key(key);
+    probe_make_key(probe, key);
     client_lock_options(probe->client, &options);
     options.renew = 1;
     rc = probe_acquire(probe, key, &options, results, &lock);

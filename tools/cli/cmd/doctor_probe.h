@@ -3,6 +3,7 @@
 #define CLI_CMD_DOCTOR_PROBE_H
 
 #include "cli/client.h"
+#include "cli/node_status.h"
 #include "cli/supervisor/self_pipe.h"
 #include "cli/supervisor/signals.h"
 #include "redlock_monitor.h"
@@ -15,6 +16,7 @@ struct probe {
     struct client *client;
     struct signals signals;
     struct self_pipe events;
+    const char *key_prefix;
     int signal_number; /* the terminating signal, or 0 */
 };
 
@@ -25,8 +27,10 @@ int probe_end(struct probe *probe);
 
 void probe_sleep(struct probe *probe, int64_t ms);
 
+/* Keep the probe's keys in one hash slot, if one of the nodes needs that. */
+void probe_choose_keys(struct probe *probe, const struct node_status *health);
 /* Build a unique key from the process ID and the time. */
-void probe_make_key(char key[PROBE_KEY_LEN]);
+void probe_make_key(const struct probe *probe, char key[PROBE_KEY_LEN]);
 
 /* Acquire a lock for PROBE_TTL_MS. `results` includes late replies. Return the library's result.
  * The caller releases *lock even after a failure. */

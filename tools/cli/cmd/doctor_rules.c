@@ -57,6 +57,11 @@ static int is_ready(const struct doctor_data *data, size_t i)
     return data->health.nodes[i].state == REDLOCK_NODE_READY;
 }
 
+const char *doctor_primary(const redlock_node_health *node)
+{
+    return node->primary[0] != '\0' ? node->primary : node->address;
+}
+
 /* ---- remedies for server errors ------------------------------------------ */
 
 struct remedy {
@@ -80,7 +85,7 @@ static const char *remedy_for(const char *text)
         {"NOREPLICAS", "set min-replicas-to-write 0; lock nodes do not need replicas"},
         {"BUSY ", "stop the running script with 'redis-cli SCRIPT KILL'"},
         {"LOADING", "wait until the node has loaded its data"},
-        {"MOVED", "use standalone servers instead of Redis Cluster nodes"},
+        {"CLUSTERDOWN", "find the cause with 'redis-cli --cluster check'"},
         {"ERR max number of clients", "raise maxclients, or close other connections"},
     };
 
@@ -157,10 +162,6 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
                         "'redlock init'"
                               : DURABLE_SETTINGS,
                     "writes are not known to be durable, so %s", effect);
-    if (node->replicas > 0 && data->health.count > 1)
-        add_finding(findings, FINDING_WARNING, "replicas", i,
-                    "remove the replicas; lock nodes do not need them",
-                    "the node has replicas, and a failover may lose locks");
     if (node->fencing == REDLOCK_FENCING_READY && node->durable != 1 && data->health.count == 1)
         add_finding(findings, FINDING_WARNING, "manual_fencing_recovery", i,
                     "run 'redlock init --recover-fencing' after each restart, or use durable nodes "
@@ -169,6 +170,58 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
                     node->replicas > 0
                         ? "a restart cannot be distinguished from a failover to a replica"
                         : "no other node can restore the fencing state");
+}
+
+/* Warn if a failover of node i can admit two owners. */
+static void check_failover(const struct doctor_data *data, size_t i, struct findings *findings)
+{
+    const redlock_node_health *node = &data->health.nodes[i];
+    int64_t required = data->args->replicas;
+
+    if (node->replicas <= 0 || node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
+        return;
+    if (data->health.count > 1)
+        add_finding(findings, FINDING_WARNING, "replicas", i,
+                    node->topology == REDLOCK_TOPOLOGY_STANDALONE
+                        ? "remove the replicas; lock nodes do not need them"
+                        : "use standalone servers without replicas, or accept the risk",
+                    "the node has replicas, and a failover can admit two owners of a lock that "
+                    "only a bare majority has");
+    else if (required < node->replicas)
+        add_finding(findings, FINDING_WARNING, "unsafe_failover", i,
+                    "require every replica with --replicas, which stops locking while one is down, "
+                    "or use three independent nodes",
+                    "a failover can admit two owners, because a lock waits for %" PRId64
+                    " of %" PRId64 " replicas",
+                    required, (int64_t)node->replicas);
+}
+
+/* Return true if the prefix decides the hash slot of every key. */
+static bool has_hash_tag(const char *prefix)
+{
+    const char *open = prefix ? strchr(prefix, '{') : NULL;
+
+    return open && open[1] != '}' && strchr(open, '}');
+}
+
+static void check_topology(const struct doctor_data *data, size_t i, struct findings *findings)
+{
+    const redlock_node_health *node = &data->health.nodes[i];
+
+    if (node->sentinels == 1)
+        add_finding(findings, FINDING_WARNING, "single_sentinel", i,
+                    "add the other Sentinels to the URI as ?addr=HOST:PORT&addr=HOST:PORT",
+                    "the primary cannot be found while the only listed Sentinel is down");
+    else if (node->sentinels_answering < node->sentinels)
+        add_finding(findings, FINDING_WARNING, "sentinel_down", i,
+                    "check that each Sentinel in the URI is reachable and monitors the service",
+                    "only %" PRIu32 " of %" PRIu32 " Sentinels name a primary",
+                    node->sentinels_answering, node->sentinels);
+    if (node->topology == REDLOCK_TOPOLOGY_SHARDED && !has_hash_tag(data->args->prefix))
+        add_finding(
+            findings, FINDING_WARNING, "no_hash_tag", i,
+            "give every client and doctor a prefix with a hash tag, such as --prefix '{locks}:'",
+            "only one of the cluster's shards was checked, and your locks may be on others");
 }
 
 /* Return the node timeout that the library uses for the test locks. */
@@ -241,6 +294,9 @@ static void check_node(const struct doctor_data *data, size_t i, struct findings
     const redlock_node_health *node = &data->health.nodes[i];
     const char *remedy = remedy_for(node->text);
 
+    if (node->sentinels > 0 && node->sentinels_answering == 0)
+        remedy = "check the Sentinels' addresses, the service name, sentinel_user and "
+                 "sentinel_password in the URI";
     if (!is_ready(data, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
         add_finding(findings, FINDING_ERROR, "unreachable", i,
                     remedy ? remedy : "check the URI, and that the server is running and reachable",
@@ -249,6 +305,8 @@ static void check_node(const struct doctor_data *data, size_t i, struct findings
     }
     check_eligibility(data, i, findings);
     check_durability(data, i, findings);
+    check_failover(data, i, findings);
+    check_topology(data, i, findings);
     check_latency(data, i, findings);
     check_probes(data, i, findings);
 }
@@ -403,9 +461,12 @@ static void check_fencing(const struct doctor_data *data, struct findings *findi
 
 static void check_node_count(const struct doctor_data *data, struct findings *findings)
 {
+    const redlock_node_health *first = &data->health.nodes[0];
+    bool fails_over = first->topology != REDLOCK_TOPOLOGY_STANDALONE &&
+                      (first->replicas != 0 || !is_ready(data, 0));
     size_t n = data->health.count;
 
-    if (n == 1 && data->args->replicas == 0)
+    if (n == 1 && data->args->replicas == 0 && !fails_over)
         add_finding(findings, FINDING_WARNING, "single_node", ALL_NODES,
                     "use three or five nodes on separate machines",
                     "locks are unavailable whenever the only node is down");
@@ -437,8 +498,8 @@ static size_t count_nodes_on_host(const struct node_status *health, const char *
     for (size_t i = 0; i < health->count; i++) {
         const char *other;
 
-        count +=
-            host_of(health->nodes[i].address, &other) == length && memcmp(other, host, length) == 0;
+        count += host_of(doctor_primary(&health->nodes[i]), &other) == length &&
+                 memcmp(other, host, length) == 0;
     }
     return count;
 }
@@ -450,7 +511,7 @@ static void check_machines(const struct doctor_data *data, struct findings *find
 
     for (size_t i = 0; i < health->count && health->count > 1; i++) {
         const char *host;
-        size_t length = host_of(health->nodes[i].address, &host);
+        size_t length = host_of(doctor_primary(&health->nodes[i]), &host);
         size_t count = count_nodes_on_host(health, host, length);
 
         if (count == 1 || health->count - count >= data->quorum)
@@ -470,7 +531,7 @@ void doctor_evaluate(const struct doctor_data *data, struct findings *findings)
         check_node(data, i, findings);
     check_clocks(data, findings);
     check_quorum(data, findings);
-    if (data->args->max_ttl_ms > 0)
+    if (data->args->max_ttl_ms > 0 && !node_status_misconfigured(&data->health, data->quorum))
         check_fencing(data, findings);
     check_node_count(data, findings);
     check_machines(data, findings);

@@ -49,6 +49,9 @@ struct findings {
 /* Sort a non-empty array and return its lower median. */
 int64_t doctor_median(int64_t *numbers, size_t count);
 
+/* Return the address of the server that stores the node's locks. */
+const char *doctor_primary(const redlock_node_health *node);
+
 /* Return the number of nodes that can vote and, unless it was skipped, granted the test lock. */
 size_t doctor_count_grants(const struct doctor_data *data);
 
