@@ -133,11 +133,20 @@ replica, loses its vote and causes a warning. A node URI is one of:
 ```
 redis://[[user][:password]@]host[:port][/database]
 rediss://...            (TLS; the certificate is always verified)
+redis[s]+sentinel://[[user][:password]@]host[:port]/SERVICE[/database]
 unix:///path[?db=N]
 ```
 
 Percent-encode special characters and put IPv6 addresses in brackets. Append ?proxy=1 for twemproxy.
 Passwords are never printed, but *ps*(1) may briefly show one that is on the command line.
+
+A Sentinel URI takes further Sentinels as ?addr=host:port&addr=host:port, and their credentials as
+sentinel\_user= and sentinel\_password=. For Redis Cluster, list one member with a redis:// URI. A
+cluster supports only standard mode. With several shards, the keys of one command must share a hash
+slot, for example through *--prefix* '{locks}:'.
+
+A Sentinel service or a cluster is one node with one vote. Its replication is asynchronous, so a
+failover can admit two owners; see *--replicas*.
 
 *--node* _uri_
 	Add a node. Repeat the option, or separate the nodes with commas.
@@ -173,7 +182,8 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 
 *--replicas* _number_, *--replica-timeout* _duration_
 	With a single node, require this many replicas to acknowledge each acquire and extend within the
-	timeout (default: 100ms).
+	timeout (default: 100ms). A failover can still admit two owners unless every replica is required.
+	If every replica is required, locking stops while any of the servers is down.
 
 *--max-ttl* _duration_
 	Use strict mode and refuse longer TTLs. The value must cover the TTLs of all other clients.
@@ -312,7 +322,8 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 *show*, *doctor*
 	mode, max_ttl_ms, voters and quorum. *doctor* adds findings, each with
 	level, a stable id, address, text and advice. In nodes, fencing is ready, missing, foreign or
-	unknown, and a negative bound, age or latency means that there is no measurement.
+	unknown, and a negative bound, age or latency means that there is no measurement. *doctor* also
+	gives each node's primary, and its topology: standalone, sentinel, cluster or sharded.
 
 *init*
 	result, text and max_ttl_ms.
