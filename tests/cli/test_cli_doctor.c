@@ -358,6 +358,8 @@ START_TEST(test_single_sentinel_without_replicas)
     ck_assert_int_eq(count_findings("single_sentinel"), 1);
     ck_assert_int_eq(count_findings("single_node"), 1);
     ck_assert_int_eq(count_findings("unsafe_failover"), 0);
+    driver_init_nodes("1m");
+    ck_assert_int_eq(RUN(&driver, "doctor"), 0);
 
     servers_kill(1);
     ck_assert_int_eq(RUN(&driver, "doctor"), NO_QUORUM);
