@@ -191,7 +191,7 @@ typedef enum redlock_eligibility {
     REDLOCK_ELIGIBILITY_REPLICA = 5,     /**< It is a replica. */
     REDLOCK_ELIGIBILITY_DUPLICATE = 6,   /**< It is the same server as an earlier node. */
     REDLOCK_ELIGIBILITY_EVICTING = 7,    /**< Its maxmemory-policy may evict locks. */
-    REDLOCK_ELIGIBILITY_UNSUPPORTED = 8  /**< It is a Redis Cluster node or a Sentinel. */
+    REDLOCK_ELIGIBILITY_UNSUPPORTED = 8  /**< It is a Sentinel, or a cluster in strict mode. */
 } redlock_eligibility;
 
 /** Whether a node can issue fencing tokens to this client, once it can vote. */
