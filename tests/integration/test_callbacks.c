@@ -404,7 +404,7 @@ START_TEST(test_stalled_poller_does_not_block_other_locks)
     (void)sigaction(SIGUSR1, &action, &usual);
     ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
     taken = acquire_key(client, "taken", &request);
-    request = renewing_request(1000);
+    request = renewing_request(LONG_TTL_MS / 3);
     request.options.on_event = count_event;
     request.options.event_context = events;
     renewed = acquire(client, &request);
@@ -413,6 +413,8 @@ START_TEST(test_stalled_poller_does_not_block_other_locks)
     before = atomic_load(&events[REDLOCK_EVENT_RENEWED]);
     ck_assert_int_eq(redlock_acquire(client, "other", 10000, NULL, &other, test_error()), 0);
     ck_assert_int_eq(redlock_release(other, test_error()), 0);
+    await_renewal(renewed);
+    await_renewal(renewed);
     AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= before + 2);
     ck_assert_int_eq(atomic_load(&events[REDLOCK_EVENT_LOST]), 0);
     ck_assert_int_eq(write(stall_pipe[1], "x", 1), 1);

@@ -28,7 +28,6 @@
 
 enum {
     LONG_TIMEOUT_MS = 60000, /* a timeout that an overloaded machine does not reach */
-    RENEWING_TTL_MS = 3000,  /* renewed every second, with two seconds to spare */
     MAX_WORKERS = 16
 };
 
@@ -639,9 +638,9 @@ END_TEST
 
 START_TEST(test_loss_is_reported_by_callback_and_descriptor)
 {
-    redlock_client *client = connect_client_to(N, 0, RENEWING_TTL_MS / 3);
+    redlock_client *client = connect_client_to(N, 0, TOLERANT_MS);
     struct recorder recorder = {0};
-    struct lock_request request = recording_request(&recorder, RENEWING_TTL_MS);
+    struct lock_request request = recording_request(&recorder, LONG_TTL_MS);
     redlock_lock *lock = acquire(client, &request);
     int fd = redlock_event_fd(lock);
 
@@ -649,8 +648,11 @@ START_TEST(test_loss_is_reported_by_callback_and_descriptor)
     ck_assert(!is_readable(fd));
     for (int i = 0; i < 3; i++)
         servers_suspend(i);
+    skip_to_renewal();
     AWAIT(is_readable(fd));
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_RENEWAL_FAILING);
+    skip_to_renewal();
+    skip_to_renewal(); /* The deadline has passed. */
     AWAIT(is_readable(fd));
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_remaining_ms(lock), 0);
