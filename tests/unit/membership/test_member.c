@@ -239,7 +239,7 @@ static const struct {
 } unsuitable[] = {
     {{"a", "", REPLICA}, REDLOCK_ELIGIBILITY_REPLICA, false, "list its primary instead"},
     {{"a", "", SENTINEL}, REDLOCK_ELIGIBILITY_UNSUPPORTED, false, "Sentinel"},
-    {{"a", "", CLUSTER}, REDLOCK_ELIGIBILITY_UNSUPPORTED, false, "set no maximum TTL"},
+    {{"a", "", CLUSTER}, REDLOCK_ELIGIBILITY_UNSUPPORTED, true, "set no maximum TTL"},
     {{"a", "", EVICTS}, REDLOCK_ELIGIBILITY_EVICTING, true, "volatile-lru may evict locks"},
     {{"", "", NO_SERVER_INFO}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "NOPERM no; grant +info"},
     {{"", "", 0}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "no run_id"},
