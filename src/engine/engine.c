@@ -606,11 +606,14 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
                                 bool leave_keys, int64_t now_ns)
 {
     redlock__engine_handle_deadline(engine, now_ns);
+    if (lease->provisional) /* A call that won one permit was probably first in line for all. */
+        redlock__waiter_check_lost_wakeup(&engine->waiter, lease, now_ns);
     if (!leave_keys && lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
-    redlock__claim_table_drop(&engine->claims, lease, leave_keys, now_ns);
+    /* Yield first, or the release would take this lease for a successor and wake no client. */
     redlock__queue_leave(lease);
     redlock__queue_yield(lease, now_ns);
+    redlock__claim_table_drop(&engine->claims, lease, leave_keys, now_ns);
     redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->key));
     redlock__throttle_cancel(&engine->throttle, lease);
     redlock__replica_wait_cancel(&engine->replicas, lease);

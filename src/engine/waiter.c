@@ -44,6 +44,9 @@ enum {
     RETRY_MS = 1000,       /* backoff after any other error */
 };
 
+/* The probe number of redlock__waiter_check_lost_wakeup(). */
+#define LOST_WAKEUP_PROBE UINT32_MAX
+
 static bool slot_is_free(const struct redlock__wait_slot *slot)
 {
     return slot->key == NULL;
@@ -679,6 +682,16 @@ void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter,
                     lease->acquire.busy_nodes & redlock__conn_set_ready(waiter->conns), 0, now_ns);
 }
 
+void redlock__waiter_check_lost_wakeup(struct redlock__waiter *waiter,
+                                       const struct redlock__lease *lease, int64_t now_ns)
+{
+    const struct redlock__wait_slot *slot = redlock__key_contention(lease->key)->slot;
+
+    if (slot != NULL && slot->blocked && redlock__queue_head(lease->key) == lease)
+        (void)send_pttl(waiter, lease, redlock__node_bit(slot->aux->node), LOST_WAKEUP_PROBE,
+                        now_ns);
+}
+
 bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns)
 {
     return now_ns >= waiter->no_push_until_ns[node] && now_ns >= waiter->no_block_until_ns[node];
@@ -728,6 +741,10 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
     if (event->tag.probe_no == 0) {
         if (head != NULL)
             apply_ttl_hint(waiter, head, &event->reply, now_ns);
+    } else if (event->tag.probe_no == LOST_WAKEUP_PROBE) {
+        if (event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_FREE &&
+            key->owner == NULL && head == NULL)
+            redlock__waiter_send_wakeup(waiter, key, node, now_ns);
     } else if (slot != NULL && slot->probe_no == event->tag.probe_no &&
                (slot->probing & bit) != 0) {
         slot->probing &= ~bit;

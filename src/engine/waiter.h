@@ -123,6 +123,12 @@ void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now
 void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter,
                                       const struct redlock__lease *lease, int64_t now_ns);
 
+/* Call this before a waiting lease ends, if a wake-up is likely to be on its way to it. Closing the
+ * BLPOP connection would discard that wake-up, so PTTL checks the key, and another client is woken
+ * if it is free. A needless wake-up can change the order of the other waiters. */
+void redlock__waiter_check_lost_wakeup(struct redlock__waiter *waiter,
+                                       const struct redlock__lease *lease, int64_t now_ns);
+
 /* Return true if wake-ups are supported on `node` and not suspended after an error. */
 bool redlock__waiter_can_wake(const struct redlock__waiter *waiter, uint32_t node, int64_t now_ns);
 

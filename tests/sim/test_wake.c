@@ -249,6 +249,35 @@ START_TEST(test_unneeded_wake_up_is_passed_on)
 }
 END_TEST
 
+/* A provisional waiter is freed just before its wake-up arrives, or once it holds the lock. */
+START_TEST(test_freed_waiter_wakes_the_next)
+{
+    struct sim *sim = scenario_new(5, 3, 1700 + (uint64_t)_i);
+    struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
+    struct redlock__lease_config config = sim_lock_config(30000);
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.retry_base_ms = config.retry_cap_ms = 3000;
+    config.provisional = true;
+    struct sim_lock *first = sim_acquire(sim, 1, "k", &config, NULL);
+    sim_run(sim, 50 * SIM_MS);
+    struct sim_lock *second = start_slow_waiter(sim, 2, REDLOCK_WAIT_FOREVER);
+    sim_run(sim, 50 * SIM_MS);
+    ck_assert_int_eq(sim_release(sim, held), REDLOCK_OK);
+    while (scenario_count_blocked(sim) == 2)
+        ck_assert(sim_step(sim, sim->now_ns + SIM_S));
+    if (_i % 2 == 0)
+        ck_assert_int_eq(sim_wait(sim, first), REDLOCK_OK);
+    sim_free_lock(sim, first, false);
+    int64_t since_ns = sim->now_ns;
+    ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
+    ck_assert_int_le(sim->now_ns - since_ns, 20 * SIM_MS);
+    ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
+    sim_free_lock(sim, held, false);
+    sim_run(sim, 20 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_timed_out_waiter_consumes_no_wake_up)
 {
     struct sim *sim = scenario_new(5, 3, 1510 + (uint64_t)_i);
@@ -460,6 +489,7 @@ int main(void)
     tcase_add_loop_test(t, test_waiters_of_many_clients_are_served_in_order, 0, 20);
     tcase_add_test(t, test_uncontended_cycle_sends_two_commands_per_node);
     tcase_add_loop_test(t, test_unneeded_wake_up_is_passed_on, 0, 20);
+    tcase_add_loop_test(t, test_freed_waiter_wakes_the_next, 0, 20);
     tcase_add_loop_test(t, test_timed_out_waiter_consumes_no_wake_up, 0, 20);
     tcase_add_loop_test(t, test_wake_up_waits_until_a_quorum_is_free, 0, 10);
     tcase_add_test(t, test_blocked_waiter_sends_few_commands);
