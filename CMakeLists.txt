@@ -102,6 +102,7 @@ add_library(redlock_objects OBJECT
     src/api/keys.c
     src/api/lock.c
     src/api/outcome.c
+    src/api/permit.c
     src/config/options.c
     src/config/tls_options.c
     src/config/uri.c

@@ -233,6 +233,7 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
 #define REDLOCK_MAX_TTL_MS 31536000000  /**< Longest TTL: 365 days. */
 #define REDLOCK_MAX_WAIT_MS 31536000000 /**< Longest finite wait: 365 days. */
 #define REDLOCK_MAX_DRIFT_PPM 500000    /**< Largest drift allowance: half the TTL. */
+#define REDLOCK_MAX_PERMITS 256         /**< Permits of a semaphore. */
 #define REDLOCK_MAX_LOCKS 1048576       /**< Locks per client, including pending deletions. */
 
 /* Buffer sizes in bytes, including the terminating NUL. */
@@ -796,6 +797,45 @@ REDLOCK_API int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t 
  * @return REDLOCK_OK, or the first failure of redlock_release().
  */
 REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, redlock_error *error);
+
+/* ---- Semaphores ---------------------------------------------------------- */
+
+/** The key of a permit is the semaphore's name, this text and a number from 1 to the limit. */
+#define REDLOCK_PERMIT_INFIX ":{permit}:"
+
+/**
+ * Acquire one of the `limit` permits of a semaphore.
+ *
+ * Each permit is an ordinary lock, with a key such as `export:{permit}:2`; see redlock_key(). The
+ * keys share a Redis Cluster hash slot. They do not exclude a lock whose key is `name`.
+ *
+ * The call tries the permits in turn, starting with a random one. With a wait, it takes whichever
+ * is freed first. If it obtains several at once, it releases all but one before it returns,
+ * regardless of `min_hold_ms`. A client receives wake-ups for up to 16 keys, with one connection
+ * each, and polls for any others.
+ *
+ * The nodes do not store the limit. If clients disagree, the largest limit applies. A fencing token
+ * orders only the owners of the same permit.
+ *
+ * Thread-safe. Blocks for at most `wait_ms`, plus one redlock_acquire() without a wait per permit.
+ * Not available with `external_loop`.
+ *
+ * @param client   A client.
+ * @param name     The name of the semaphore, which follows the rules for a key. The first `{` of
+ *                 the prefix and the name must not be followed by `}`.
+ * @param limit    Number of permits, from 1 to REDLOCK_MAX_PERMITS.
+ * @param ttl_ms   The TTL of the permit in milliseconds.
+ * @param options  Options, or NULL for one attempt per permit without renewal. They are copied.
+ * @param lock     Receives the permit's handle on success. The caller must pass it to
+ *                 redlock_release() or redlock_detach().
+ * @param error    Receives the details of a failure. May be NULL.
+ * @return A result of redlock_acquire(). REDLOCK_BUSY means that each permit was held or being
+ *         acquired when the call tried it.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_permit(redlock_client *client, const char *name,
+                                                        uint32_t limit, int64_t ttl_ms,
+                                                        const redlock_lock_options *options,
+                                                        redlock_lock **lock, redlock_error *error);
 
 /* ---- State of a lock ----------------------------------------------------- */
 

@@ -333,6 +333,32 @@ class client
         return locks;
     }
 
+    /** Acquire one of the `limit` permits of a semaphore. Throws after any failure. */
+    lock acquire_permit(std::string_view name, std::uint32_t limit, milliseconds ttl,
+                        lock_options options = {})
+    {
+        redlock_lock *handle = nullptr;
+
+        detail::call(redlock_acquire_permit, native_handle(), pass_key(name, options), limit,
+                     ttl.count(), &options.native, &handle);
+        return lock(handle_, handle);
+    }
+
+    /** Acquire a permit, or return an empty lock if all are in use. An outage throws. */
+    lock try_acquire_permit(std::string_view name, std::uint32_t limit, milliseconds ttl,
+                            lock_options options = {})
+    {
+        redlock_error details = REDLOCK_ERROR_INIT;
+        redlock_lock *handle = nullptr;
+
+        if (redlock_acquire_permit(native_handle(), pass_key(name, options), limit, ttl.count(),
+                                   &options.native, &handle, &details) == REDLOCK_OK)
+            return lock(handle_, handle);
+        if (details.cause == REDLOCK_BUSY)
+            return lock();
+        throw error(details.code, details.cause, details.message);
+    }
+
     /**
      * Become the only owner of a detached lock; see redlock_import(). It is not held until
      * lock::extend() succeeds. Destroying the result releases the lock, so call lock::detach() to

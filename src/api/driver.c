@@ -101,6 +101,8 @@ void redlock__complete_call_locked(struct redlock__driver *driver, struct redloc
 /* Return true if a blocking call can return. An unfinished wait for readiness re-arms its timer. */
 static bool call_is_done(struct redlock__driver *driver, const struct redlock__call *call)
 {
+    if (call->condition != NULL)
+        return call->condition(call->context);
     if (call->all_votes)
         return call->lease->op == REDLOCK__OP_NONE && call->lease->round.pending == 0;
     if (call->lease != NULL)

@@ -112,10 +112,7 @@ static int create_member(struct key_set *set, struct set_member *member, int64_t
 static void roll_back_members(struct key_set *set, size_t first)
 {
     for (size_t i = first; i < set->count && set->members[i].lock != NULL; i++) {
-        int cancel_state = redlock__enter(&set->client->driver);
-
-        redlock__drop_lease_locked(set->members[i].lock, false);
-        redlock__close_handle_and_leave(set->members[i].lock, cancel_state);
+        redlock__discard_lock(set->members[i].lock);
         set->members[i].lock = NULL;
     }
 }
@@ -168,8 +165,7 @@ static int acquire_members(struct key_set *set, redlock_error *error)
     return 0;
 }
 
-/* If every member is still held, pass all handles to the caller and return true. Events from the
- * time in which they were provisional are discarded. */
+/* If every member is still held, pass all handles to the caller and return true. */
 static bool publish_members(struct key_set *set)
 {
     struct redlock__driver *driver = &set->client->driver;
@@ -182,13 +178,8 @@ static bool publish_members(struct key_set *set)
     for (size_t i = 0; held && i < set->count; i++) {
         redlock_lock *lock = set->members[i].lock;
 
-        redlock__engine_confirm(driver->engine, lock->lease, set->request.config.renew,
-                                driver->now_ns);
-        lock->unread.count = 0;
-        if (lock->extras != NULL)
-            lock->extras->undelivered.count = 0;
         set->locks[set->members[i].index] = lock;
-        redlock__open_handle_locked(lock);
+        redlock__confirm_lock_locked(lock, set->request.config.renew);
     }
     redlock__leave(driver, cancel_state);
     return held;

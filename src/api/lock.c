@@ -77,6 +77,23 @@ void redlock__open_handle_locked(redlock_lock *lock)
     redlock__queue_callback_locked(lock);
 }
 
+void redlock__confirm_lock_locked(redlock_lock *lock, bool renew)
+{
+    redlock__engine_confirm(lock->driver->engine, lock->lease, renew, lock->driver->now_ns);
+    lock->unread.count = 0;
+    if (lock->extras != NULL)
+        lock->extras->undelivered.count = 0;
+    redlock__open_handle_locked(lock);
+}
+
+void redlock__discard_lock(redlock_lock *lock)
+{
+    int cancel_state = redlock__enter(lock->driver);
+
+    redlock__drop_lease_locked(lock, false);
+    redlock__close_handle_and_leave(lock, cancel_state);
+}
+
 /* Return true if redlock_cancel() has been called on the lock's cancel handle. */
 static bool is_cancelled(const redlock_lock *lock)
 {

@@ -1,5 +1,5 @@
 /*
- * The steps of creating a lock handle, which api/key_set.c shares with api/lock.c.
+ * The steps of creating a lock handle, which api/key_set.c and api/permit.c share with api/lock.c.
  */
 #ifndef REDLOCK__LOCK_H
 #define REDLOCK__LOCK_H
@@ -39,6 +39,12 @@ int redlock__finish_release(redlock_lock *lock, redlock_error *error);
 
 /* Allow operations on the handle, and queue the callback for any events that were held back. */
 void redlock__open_handle_locked(redlock_lock *lock);
+
+/* Open the handle of a held provisional lock, without the events that it has had so far. */
+void redlock__confirm_lock_locked(redlock_lock *lock, bool renew);
+
+/* Free a provisional handle, and delete its keys in the background. */
+void redlock__discard_lock(redlock_lock *lock);
 
 /* Return 0 if the lock may still be held, judging by local state only. Otherwise return LOST,
  * EXPIRED, or ERR_STATE if it is not acquired or is released. */

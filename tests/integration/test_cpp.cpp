@@ -148,6 +148,18 @@ START_TEST(test_mutex_reports_a_loss_and_a_cancellation)
 }
 END_TEST
 
+START_TEST(test_permits_are_locks)
+{
+    auto client = make_client();
+    auto first = client.acquire_permit(std::string_view("abc", 1), 2, 10min);
+    auto second = client.try_acquire_permit("a", 2, 10min);
+    auto third = client.try_acquire_permit("a", 2, 10min);
+
+    ck_assert(first.is_held() && second.is_held() && !third);
+    ck_assert_int_eq(catch_code([&] { return client.acquire_permit("a", 2, 1s); }), REDLOCK_BUSY);
+}
+END_TEST
+
 int main()
 {
     Suite *suite = suite_create("C++");
@@ -159,6 +171,7 @@ int main()
     tcase_add_test(tcase, test_one_of_several_locks_can_be_handed_over);
     tcase_add_test(tcase, test_mutex_works_with_the_standard_guards);
     tcase_add_test(tcase, test_mutex_reports_a_loss_and_a_cancellation);
+    tcase_add_test(tcase, test_permits_are_locks);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
