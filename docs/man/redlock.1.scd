@@ -46,7 +46,8 @@ live (TTL) unless it is renewed. A lock alone cannot stop a delayed write; see *
 
 *show*
 	Print the owner and remaining time of the lock. With *-v* or without _key_, print the
-	eligibility, fencing state and clock of each node.
+	eligibility, fencing state and clock of each node. With *--limit*, print each permit of the
+	semaphore _key_, and exit with 0 if any of them is held.
 
 *list*
 	Print the key, owner, nodes and remaining time of each libredlock lock that matches the glob
@@ -114,6 +115,11 @@ a hyphen. A _duration_ is a number with the unit ms, s, m or h, such as 500ms, 1
 
 *-c*, *--command* _script_
 	Run _script_ with $SHELL -c, or with /bin/sh if SHELL is unset.
+
+*--limit* _number_
+	Treat _key_ as a semaphore with this many permits, at most 256, and hold whichever is free first.
+	Each permit is a lock named _key_:{permit}:_N_, where _N_ counts from 1. If clients disagree, the
+	largest limit applies. A fencing token orders only the owners of one permit.
 
 *--grace* _duration_
 	If renewal fails, send SIGTERM this long before the deadline (default: TTL / 5, at most TTL / 2).
@@ -339,6 +345,7 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 	The event lost has the cause in text.
 	The events acquired, failed and released have wait_ms, the time spent waiting for the lock.
 	The event released also has hold_ms, the time from the acquire to the release.
+	With *--limit*, key is the name of the semaphore, and the event acquired has permit.
 
 # ENVIRONMENT
 
@@ -349,6 +356,9 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 *REDLOCK_KEY*, *REDLOCK_OWNER*, *REDLOCK_FENCE*
 	Set by *run* to the first key, its value and its fencing token. The second key has
 	*REDLOCK_KEY_2*, and so on.
+
+*REDLOCK_PERMIT*
+	Set by *run --limit* to the number of the permit. *REDLOCK_KEY* is then the permit's key.
 
 *REDLOCK_OUTER*
 	Set by *run* to identify all enclosing locks, for deadlock detection.

@@ -18,6 +18,7 @@ add_executable(redlock_cli
     node_status.c
     nodes.c
     password_file.c
+    permits.c
     stderr.c
     supervisor/ipc.c
     supervisor/kill_timer.c

@@ -86,6 +86,7 @@ static const struct option_spec options[] = {
     {"min-hold", 0, VALUE_DURATION, RUN_OR_ACQUIRE, AT(min_hold_ms), 0, REDLOCK_MAX_TTL_MS},
     {"label", 0, VALUE_TEXT, RUN_OR_ACQUIRE, AT(label), 0, 0},
     {"key", 0, VALUE_KEY, RUN_OR_ACQUIRE | WITH_TICKET, 0, 0, 0},
+    {"limit", 0, VALUE_NUMBER, COMMAND_RUN | COMMAND_SHOW, AT(limit), 1, REDLOCK_MAX_PERMITS},
     {"force", 0, VALUE_NONE, COMMAND_RELEASE, AT(force), 0, 0},
     {"json", 0, VALUE_NONE, COMMAND_ALL, AT(json), 0, 0},
     {"quiet", 'q', VALUE_NONE, COMMAND_ALL, AT(quiet), 0, 0},
@@ -552,6 +553,8 @@ static int check_arguments(const struct parser *parser)
             return usage_error(parser, "%s has no option --%s", args->name, options[i].name);
     if (assign_operands(parser) != CLI_CONTINUE)
         return CLI_USAGE;
+    if (args->limit > 0 && args->key_count != 1)
+        return usage_error(parser, "--limit needs exactly one KEY, the name of the semaphore");
     if (args->command == COMMAND_RUN && (!args->argv || !args->argv[0]))
         return usage_error(parser, "the command to run is missing: redlock run KEY -- CMD");
     if (check_max_ttl(parser) != CLI_CONTINUE || check_times(parser) != CLI_CONTINUE)

@@ -56,6 +56,7 @@ static const char run_page[] =
     "                           CMD may then overlap the next owner (default: 0)\n"
     "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
     "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
+    "      --limit N            let up to N commands with this KEY run at once\n"
     "      --label TEXT         name of this owner (default: HOST:PID)\n"
     "      --min-hold DUR       keep the key at least this long after the acquire,\n"
     "                           even if the lock is released earlier\n"
@@ -127,7 +128,10 @@ static const char show_page[] =
     "\n"
     "  redlock show\n"
     "  redlock show deploy\n"
-    "  while redlock show -q deploy; do sleep 1; done\n";
+    "  while redlock show -q deploy; do sleep 1; done\n"
+    "\n"
+    "      --limit N            show the N permits of the semaphore KEY; the status\n"
+    "                           is 0 if any of them is held\n";
 
 static const char init_page[] =
     "Usage: redlock init [OPTION...] --max-ttl DUR\n"

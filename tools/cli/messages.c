@@ -286,7 +286,9 @@ static void report_conflict(const struct client *client, const char *key)
     const struct cli_args *args = client->args;
     char held[MESSAGE_LOCK_LEN] = "held by another client", wait[DURATION_TEXT_LEN];
 
-    if (client->conflict.state == REDLOCK_LOCK_HELD)
+    if (args->limit > 0)
+        snprintf(held, sizeof held, "at its limit of %d", (int)args->limit);
+    else if (client->conflict.state == REDLOCK_LOCK_HELD)
         message_format_lock(client, &client->conflict, held);
     if (client->conflict.state == REDLOCK_LOCK_UNKNOWN && client->conflict.votes > 0) {
         message_print_always("%s may be held, but too few nodes replied to confirm an owner", key);

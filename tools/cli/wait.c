@@ -15,6 +15,7 @@
 #include "cli/messages.h"
 #include "cli/node_status.h"
 #include "cli/password_file.h"
+#include "cli/permits.h"
 #include "cli/supervisor/signals.h"
 #include "common/clock.h"
 #include "common/duration.h"
@@ -47,8 +48,7 @@ static void inspect_conflict(struct client *client, const char *key)
     redlock_node_result nodes[REDLOCK_MAX_NODES];
 
     client->conflict = (redlock_inspection){0};
-    if (redlock_inspect(client->handle, key, 0, &client->conflict, nodes, client->node_count,
-                        NULL) == REDLOCK_OK)
+    if (permit_inspect(client, key, &client->conflict, nodes) == REDLOCK_OK)
         client_check_key_data(client, nodes);
 }
 
@@ -63,8 +63,12 @@ static int acquire_keys(struct attempt *attempt, const redlock_lock_options *opt
 
     /* A refused login ends the library's wait, but the password file may still be corrected. */
     for (;;) {
-        rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms, &rest,
-                                 attempt->locks, &client->error);
+        if (args->limit > 0)
+            rc = redlock_acquire_permit(client->handle, args->keys[0], (uint32_t)args->limit,
+                                        args->ttl_ms, &rest, attempt->locks, &client->error);
+        else
+            rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms,
+                                     &rest, attempt->locks, &client->error);
         rest.wait_ms = (end_ns - clock_now_ns()) / CLOCK_NS_PER_MS - LOGIN_RETRY_MS;
         if (rc != REDLOCK_ERR_AUTH || rest.wait_ms <= 0 ||
             !password_file_can_change(client->password_file))
@@ -163,7 +167,9 @@ static void report_owner(const struct client *client, const redlock_inspection *
     char key[FORMAT_QUOTED_LEN], held[MESSAGE_LOCK_LEN];
 
     format_quote(client->key, key);
-    if (found->state == REDLOCK_LOCK_HELD)
+    if (found->state == REDLOCK_LOCK_HELD && client->args->limit > 0)
+        message_print(client->args, "waiting for %s: every permit is in use", key);
+    else if (found->state == REDLOCK_LOCK_HELD)
         message_print(client->args, "waiting for %s: %s", key,
                       message_format_lock(client, found, held));
     else
@@ -266,8 +272,7 @@ static void check_wait_reason(struct client *client, struct notice *notice)
     redlock_inspection found;
 
     client->key = find_awaited_key(client);
-    if (redlock_inspect(client->handle, client->key, 0, &found, nodes, client->node_count, NULL) ==
-        REDLOCK_OK) {
+    if (permit_inspect(client, client->key, &found, nodes) == REDLOCK_OK) {
         enum wait_reason reason = found.state == REDLOCK_LOCK_UNKNOWN ? WAIT_OUTAGE : WAIT_OWNER;
         /* A free key does not prove that an outage is over: the nodes may refuse only writes. */
         int still_failing = notice->last == WAIT_OUTAGE && found.state == REDLOCK_LOCK_FREE;
@@ -337,19 +342,29 @@ static int has_owner(const char *outer, const char *owner)
     return 0;
 }
 
-/* Return 1 and set client->key if an enclosing `redlock run` holds one of the keys. Comparing the
- * stored value with its own rules out other node lists and stale environment variables. */
-static int is_held_by_outer_run(struct client *client)
+/* Return 1 if an enclosing `redlock run` holds `key`. Comparing the stored value with its own rules
+ * out other node lists and stale environment variables. */
+static int is_outer_key(const struct client *client, const char *key)
 {
     const char *outer = getenv("REDLOCK_OUTER");
     redlock_inspection found;
 
-    for (size_t i = 0; outer && i < client->args->key_count; i++) {
-        const char *key = client->args->keys[i];
+    return outer && redlock_inspect(client->handle, key, 0, &found, NULL, 0, NULL) == REDLOCK_OK &&
+           found.state == REDLOCK_LOCK_HELD && has_owner(outer, found.owner);
+}
 
-        if (redlock_inspect(client->handle, key, 0, &found, NULL, 0, NULL) == REDLOCK_OK &&
-            found.state == REDLOCK_LOCK_HELD && has_owner(outer, found.owner)) {
-            client->key = key;
+/* Return 1 and set client->key if enclosing runs hold one of the keys, or every permit. */
+static int is_held_by_outer_run(struct client *client)
+{
+    const struct cli_args *args = client->args;
+    char permit[PERMIT_KEY_LEN];
+
+    for (int number = 1; number <= args->limit; number++)
+        if (!is_outer_key(client, permit_key(args, number, permit)))
+            return 0;
+    for (size_t i = 0; i < args->key_count; i++) {
+        if (args->limit > 0 || is_outer_key(client, args->keys[i])) {
+            client->key = args->keys[i];
             return 1;
         }
     }

@@ -19,6 +19,7 @@
 #include "cli/cmd/commands.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "cli/permits.h"
 #include "cli/supervisor/signals.h"
 #include "cli/supervisor/supervise.h"
 #include "cli/supervisor/watchdog.h"
@@ -75,6 +76,9 @@ static void report_acquired(struct supervisor *supervisor, size_t i)
         format_set(&json, "wait_ms", json_integer(supervisor->wait_ms));
         if (supervisor->args->fence)
             format_set(&json, "fence", json_integer(redlock_fencing_token(supervisor->locks[i])));
+        if (supervisor->args->limit > 0)
+            format_set(&json, "permit",
+                       json_integer(permit_number(supervisor->args, supervisor->locks[i])));
         format_set(&json, "margin", json_integer(supervisor->margins[i]));
         message_add_nodes(&json, client->results, client->node_count);
         format_print_json(json, STDERR_FILENO);

@@ -11,6 +11,7 @@
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
 #include "cli/node_status.h"
+#include "cli/permits.h"
 #include "common/duration.h"
 
 /* ---- with a key ---------------------------------------------------------- */
@@ -124,6 +125,22 @@ static int show_key(struct client *client)
     return lock_status(client, &found);
 }
 
+/* Show each permit as a lock, and stop at a failure. Return CLI_OK if any of them is held. */
+static int show_permits(struct client *client)
+{
+    char key[PERMIT_KEY_LEN];
+    int status = CLI_FREE, held = 0;
+
+    for (int number = 1; number <= client->args->limit && (status == CLI_OK || status == CLI_FREE);
+         number++) {
+        client->key = permit_key(client->args, number, key);
+        status = show_key(client);
+        held |= status == CLI_OK;
+    }
+    client->key = client->args->keys[0];
+    return held && status == CLI_FREE ? CLI_OK : status;
+}
+
 /* ---- without a key ------------------------------------------------------- */
 
 static void print_nodes(const struct client *client, const struct node_status *health)
@@ -197,7 +214,9 @@ int command_show(const struct cli_args *args)
     struct client client;
     int status = client_open(&client, args);
 
-    if (status == CLI_CONTINUE)
+    if (status == CLI_CONTINUE && args->limit > 0)
+        status = show_permits(&client);
+    else if (status == CLI_CONTINUE)
         status = client.key ? show_key(&client) : show_nodes(&client);
     client_close(&client);
     return status;

@@ -8,7 +8,7 @@
 
 enum ipc_kind {
     /* supervisor to watchdog */
-    IPC_LOCK = 1, /* value: index of a key; owner, fence */
+    IPC_LOCK = 1, /* value: index of a key; owner, fence, permit */
     IPC_START,    /* fork the command: deadline_ns */
     IPC_GO,       /* the terminal is ready, so exec the command */
     IPC_DEADLINE, /* the deadline changed: deadline_ns */
@@ -28,7 +28,8 @@ struct ipc_message {
     int32_t kind;
     int32_t value;
     int64_t deadline_ns;
-    int64_t fence; /* fencing token, or 0 */
+    int64_t fence;  /* fencing token, or 0 */
+    int64_t permit; /* number of the permit, or 0 */
     char owner[REDLOCK_OWNER_LEN];
 };
 

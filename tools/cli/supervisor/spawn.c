@@ -16,6 +16,7 @@
 #endif
 
 #include "cli/exit_codes.h"
+#include "cli/permits.h"
 #include "cli/supervisor/self_pipe.h"
 
 static void die_with_parent(pid_t watchdog)
@@ -64,12 +65,16 @@ static int set_environment(const struct watchdog_config *config, const struct ip
 {
     for (size_t i = 0; i < MAX_KEYS; i++) {
         const char *key = config->args->keys[i];
-        char fence[24];
+        char fence[24], number[24], permit[PERMIT_KEY_LEN];
 
+        if (locks[i].permit > 0)
+            key = permit_key(config->args, (int)locks[i].permit, permit);
+        snprintf(number, sizeof number, "%" PRId64, locks[i].permit);
         snprintf(fence, sizeof fence, "%" PRId64, locks[i].fence);
         if (set_key_variable("REDLOCK_KEY", i, key) != 0 ||
             set_key_variable("REDLOCK_OWNER", i, key ? locks[i].owner : NULL) != 0 ||
             set_key_variable("REDLOCK_FENCE", i, locks[i].fence > 0 ? fence : NULL) != 0 ||
+            set_key_variable("REDLOCK_PERMIT", i, locks[i].permit > 0 ? number : NULL) != 0 ||
             (key && append_outer(locks[i].owner) != 0))
             return -1;
     }

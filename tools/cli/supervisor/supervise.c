@@ -19,6 +19,7 @@
 
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "cli/permits.h"
 #include "cli/stderr.h"
 #include "cli/supervisor/ipc.h"
 #include "cli/supervisor/signals.h"
@@ -480,6 +481,7 @@ static int send_locks(const struct supervisor *supervisor)
     for (size_t i = 0; i < supervisor->lock_count; i++) {
         struct ipc_message message = {.kind = IPC_LOCK, .value = (int32_t)i};
 
+        message.permit = permit_number(supervisor->args, supervisor->locks[i]);
         if (supervisor->args->fence)
             message.fence = redlock_fencing_token(supervisor->locks[i]);
         if (redlock_owner(supervisor->locks[i], message.owner, sizeof message.owner) !=

@@ -1,0 +1,86 @@
+/* The semaphore of run --limit and show --limit. */
+#include <check.h>
+#include <signal.h>
+#include <stdlib.h>
+
+#include "driver.h"
+#include "servers.h"
+#include "worker.h"
+
+#define JOB "echo \"has $REDLOCK_KEY as $REDLOCK_PERMIT\"; exec sleep 600"
+
+static struct driver driver, first, second;
+
+static void set_up(void)
+{
+    servers_start(1);
+    driver_set_nodes(servers_uris(), 1);
+    unsetenv("REDLOCK_MAX_TTL");
+}
+
+START_TEST(test_a_third_command_waits_for_one_of_two_permits)
+{
+    ck_assert_int_eq(RUN(&driver, "show", "--limit", "2", "s"), 1);
+    START(&first, "run", "--limit", "1", "--label", "alice", "s", "sh", "-c", JOB);
+    driver_expect(&first, "has s:{permit}:1 as 1");
+    ck_assert_int_eq(RUN(&driver, "show", "--limit", "2", "s"), 0);
+    driver_assert_output(&driver, "'s:{permit}:1': held by alice");
+    driver_assert_output(&driver, "'s:{permit}:2': free");
+
+    START(&second, "run", "--limit", "2", "--label", "bob", "--json", "s", "sh", "-c", JOB);
+    driver_expect(&second, "has s:{permit}:2 as 2");
+    ck_assert_int_eq(driver_last_number(&second, "permit"), 2);
+    ck_assert_int_eq(RUN(&driver, "list", "s:*"), 0);
+    driver_assert_output(&driver, "alice");
+    driver_assert_output(&driver, "bob");
+    ck_assert_int_eq(RUN(&driver, "run", "-n", "--limit", "2", "s", "true"), BUSY);
+    driver_assert_output(&driver, "'s' is at its limit of 2");
+
+    START(&driver, "run", "-v", "--limit", "2", "s", "printenv", "REDLOCK_KEY");
+    driver_expect(&driver, "every permit is in use");
+    kill(second.pid, SIGTERM);
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    driver_assert_output(&driver, "s:{permit}:2\n");
+    kill(first.pid, SIGTERM);
+    driver_wait(&first);
+    driver_wait(&second);
+}
+END_TEST
+
+START_TEST(test_a_nested_run_fails_only_if_the_outer_runs_have_every_permit)
+{
+    ck_assert_int_eq(RUN(&driver, "run", "--limit", "1", "s", REDLOCK_CLI_PATH, "run", "--limit",
+                         "2", "s", "true"),
+                     0);
+    ck_assert_int_eq(RUN(&driver, "run", "--limit", "1", "s", REDLOCK_CLI_PATH, "run", "--limit",
+                         "1", "s", "true"),
+                     BUSY);
+}
+END_TEST
+
+START_TEST(test_a_limit_needs_one_key)
+{
+    ck_assert_int_eq(RUN(&driver, "show", "--limit", "2"), USAGE);
+    ck_assert_int_eq(RUN(&driver, "run", "--limit", "2", "--key", "a", "--key", "b", "true"),
+                     USAGE);
+}
+END_TEST
+
+static Suite *limit_suite(void)
+{
+    Suite *suite = suite_create("cli limit");
+    TCase *tests = tcase_create("limit");
+
+    tcase_add_checked_fixture(tests, set_up, servers_stop);
+    tcase_set_timeout(tests, 120);
+    tcase_add_test(tests, test_a_third_command_waits_for_one_of_two_permits);
+    tcase_add_test(tests, test_a_nested_run_fails_only_if_the_outer_runs_have_every_permit);
+    tcase_add_test(tests, test_a_limit_needs_one_key);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
+
+int main(int argc, char **argv)
+{
+    return worker_main(argc, argv, REDLOCK_CLI_PATH, limit_suite);
+}
