@@ -251,6 +251,7 @@ START_TEST(test_a_counter_per_node_admits_three_owners_but_permits_admit_two)
         redlock_client_free(partitioned); /* The keys stay. */
     }
     ck_assert_int_eq(by_counter, 3);
+    ck_assert(!admit_by_counter(0, 1)); /* Each node does enforce the limit. */
     ck_assert_int_eq(by_permit, 2);
 }
 END_TEST
