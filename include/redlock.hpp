@@ -6,7 +6,7 @@
  * redlock::client client("redis://a,redis://b,redis://c");
  *
  * if (auto lock = client.try_acquire("report", 30s, redlock::lock_options().renew()))
- *     write_report(); // The lock is released at the end of this statement.
+ *     write_report(); // The lock is released when the `if` ends.
  * @endcode
  *
  * Failures throw redlock::error. Thread safety and blocking times are those of the C functions, and

@@ -230,8 +230,8 @@ drift allowance plus 1s. The nodes store no settings, so other applications are 
 *init* checks the nodes, starts fencing, and waits until every node can vote and issue fencing tokens.
 All nodes must be up. The command is safe to repeat.
 
-To raise the maximum TTL, raise it on every client and then use longer TTLs. To lower it, use shorter
-TTLs, let the longer locks end, and then lower it on the clients.
+To raise the maximum TTL, run *init* with it, raise it on every client, and then use longer TTLs. To
+lower it, let all longer locks end first.
 
 *--assume-no-locks*
 	Skip the first quarantine. Pass it only if no client holds a lock. It has no effect if any node has
