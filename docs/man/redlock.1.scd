@@ -24,8 +24,8 @@ A client holds a lock when a majority of the nodes store its key. The lock expir
 live (TTL) unless it is renewed. A lock alone cannot stop a delayed write; see *FENCING*.
 
 *run*
-	Acquire the lock, renew it while _command_ runs, and release it when the command exits. If the
-	lock cannot be kept, terminate the command and its descendants.
+	Acquire the lock, renew it while _command_ runs, and release it when the command and its
+	descendants have exited. If the lock cannot be kept, terminate them.
 
 *acquire*
 	Acquire the lock and print its ticket. The lock is not renewed. Only one process may use the
@@ -215,10 +215,15 @@ if *run* or the watchdog dies.
 The signals TERM, INT, HUP, QUIT, USR1, USR2, TSTP, CONT and WINCH are forwarded. The command gets the
 terminal as it would without *redlock*. Ctrl-Z also stops renewal.
 
-After TERM, INT, HUP or QUIT, or if the command dies of a signal, the lock is kept until all
-descendants have exited (on Linux). Those that outlive the command by the grace period get SIGTERM.
+On Linux, the lock is kept until all descendants have exited, however the command ends. *run* prints a
+message if they outlive the command by 1s. As with *flock*(1), this includes daemons, such as an ssh
+ControlPersist master, but closing descriptors does not help. Start a daemon outside *run*, or through
+a service manager.
 
-Otherwise, unlike with *flock*(1), background processes do not keep the lock after the command exits.
+If *run* has received TERM, INT, HUP or QUIT, or the command dies of a signal, descendants that outlive
+the command by the grace period get SIGTERM. If *run* receives one of these signals after the command
+has exited, they get SIGTERM at once. The exit status remains that of the command.
+
 An unlimited wait for the lock of an enclosing *run* fails with status 75.
 
 # STRICT MODE
@@ -323,7 +328,7 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 
 *run*
 	key and event, which is quarantined, waiting, failed, acquired, started, no_exec, renewed,
-	shortened, renewal_failing, margin, lost, stopped, terminating, killed, exited, released or
+	shortened, renewal_failing, margin, lost, stopped, lingering, terminating, killed, exited, released or
 	orphaned. If standard error is full, lines are discarded and counted in the field dropped.
 	The event lost has the cause in text.
 	The events acquired, failed and released have wait_ms, the time spent waiting for the lock.

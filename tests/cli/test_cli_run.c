@@ -340,14 +340,14 @@ END_TEST
 START_TEST(test_lock_is_kept_until_descendants_have_exited)
 {
     static const char *const scripts[] = {"$0 --worker $1 s; exit 1", /* the shell dies */
-                                          "trap 'exit 143' TERM; $0 --worker $1 s & wait"};
+                                          "trap 'exit 0' TERM; $0 --worker $1 s & wait"};
     pid_t shell;
 
-    START(&driver, "run", "--ttl", VIRTUAL_TTL, "--grace", "0", "k", "sh", "-c", scripts[_i == 1],
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "--grace", "0", "k", "sh", "-c", scripts[_i % 2],
           worker_program(), worker_board_path());
     worker_wait(board, 1);
     shell = driver_parent_of(board->workers[0].pid);
-    kill(_i == 2 ? shell : driver.pid, SIGTERM); /* A terminal also bypasses the supervisor. */
+    kill(_i >= 2 ? shell : driver.pid, SIGTERM); /* A terminal also bypasses the supervisor. */
     WAIT_UNTIL(!driver_is_alive(shell));
     ck_assert_int_eq(RUN(&other, "acquire", "k"), BUSY);
     for (int i = 0; i < 3; i++)
@@ -357,8 +357,23 @@ START_TEST(test_lock_is_kept_until_descendants_have_exited)
     board->stop = 1;
     driver_expect(&other, "ran\n");
     ck_assert(!driver_is_alive(board->workers[0].pid));
-    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+    ck_assert_int_eq(driver_wait(&driver), _i % 2 ? 0 : 128 + SIGTERM);
     ck_assert_int_eq(driver_wait(&other), 0);
+}
+END_TEST
+
+/* Each process of the chain starts the next and exits, so a scan of /proc can miss them all. */
+START_TEST(test_lock_is_kept_for_a_chain_of_short_processes)
+{
+    setenv("LINK",
+           "if [ $0 = 0 ]; then $REDLOCK show k >/dev/null; echo status $?; "
+           "else sh -c \"$LINK\" $(($0 - 1)) & fi",
+           1);
+    setenv("REDLOCK", REDLOCK_CLI_PATH, 1);
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "sh", "-c", "sh -c \"$LINK\" 200 & kill $$");
+    driver_expect(&driver, "status ");
+    driver_assert_output(&driver, "status 0");
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
 }
 END_TEST
 
@@ -488,13 +503,20 @@ START_TEST(test_conflict_exit_code)
 }
 END_TEST
 
-START_TEST(test_background_process_survives_without_the_lock)
+START_TEST(test_daemon_keeps_the_lock_until_ctrl_c)
 {
-    start_worker("o", "-");
+    driver_start_program(&driver,
+                         ARGS(REDLOCK_CLI_PATH, "run", "--ttl", VIRTUAL_TTL, "k", "--",
+                              worker_program(), "--worker", worker_board_path(), "o", "d"),
+                         1);
+    driver_expect(&driver, "until its background processes exit");
+    virtual_time_renew();
+    ck_assert_int_eq(RUN(&other, "acquire", "k"), BUSY);
+    ck_assert_int_eq(board->workers[1].signal, 0);
+    driver_type(&driver, "\x03");
     ck_assert_int_eq(driver_wait(&driver), 0);
+    ck_assert_int_eq(board->workers[1].signal, SIGTERM);
     expect_free("k");
-    ck_assert_int_eq(driver_is_alive(board->workers[1].pid), 1);
-    kill(board->workers[1].pid, SIGKILL);
 }
 END_TEST
 
@@ -592,7 +614,8 @@ static Suite *run_suite(void)
     tcase_add_loop_test(tests, test_signals_reach_the_whole_group, 0, 4);
     tcase_add_test(tests, test_signal_terminates_a_stopped_command);
     tcase_add_test(tests, test_ignored_signal_keeps_the_lock);
-    tcase_add_loop_test(tests, test_lock_is_kept_until_descendants_have_exited, 0, 3);
+    tcase_add_loop_test(tests, test_lock_is_kept_until_descendants_have_exited, 0, 4);
+    tcase_add_test(tests, test_lock_is_kept_for_a_chain_of_short_processes);
     tcase_add_test(tests, test_descendant_that_missed_the_signal_is_terminated);
     tcase_add_loop_test(tests, test_signal_while_waiting_ends_the_wait, 0, 3);
     tcase_add_test(tests, test_lock_is_held_until_the_command_exits);
@@ -601,7 +624,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_second_run_waits_for_the_first);
     tcase_add_test(tests, test_acquire_honors_the_wait_option);
     tcase_add_test(tests, test_conflict_exit_code);
-    tcase_add_test(tests, test_background_process_survives_without_the_lock);
+    tcase_add_test(tests, test_daemon_keeps_the_lock_until_ctrl_c);
     tcase_add_test(tests, test_orphan_is_reaped_while_the_command_runs);
     tcase_add_test(tests, test_max_hold_ends_the_command);
     tcase_add_test(tests, test_events_are_printed_in_order);

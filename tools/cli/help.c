@@ -29,7 +29,8 @@ static const char general_page[] =
 
 static const char run_page[] =
     "Usage: redlock run [OPTION...] KEY [--] CMD [ARG...]\n"
-    "Acquire the lock KEY, renew it while CMD runs, and release it when CMD exits.\n"
+    "Acquire the lock KEY, renew it while CMD runs, and release it when CMD and its\n"
+    "background processes have exited.\n"
     "If renewal fails, send SIGTERM to CMD and its descendants while the lock is\n"
     "still exclusive, and SIGKILL just before it expires. An overloaded machine can\n"
     "do that late, so set --grace to the shutdown time of CMD plus the longest stall\n"

@@ -19,6 +19,7 @@ enum ipc_kind {
     IPC_NOT_STARTED, /* value: errno of fork */
     IPC_NO_EXEC,     /* value: errno of exec */
     IPC_STOPPED,     /* value: the signal that stopped the command */
+    IPC_LINGERING,   /* descendants outlive the command; value: as in IPC_EXITED */
     IPC_TERMINATING, /* TERM was sent: deadline_ns in force */
     IPC_KILLED,      /* KILL was sent: deadline_ns in force */
     IPC_EXITED       /* value: exit status, or the negated signal number */

@@ -2,7 +2,7 @@
  * Signalling the command's process group is not enough, because timeout(1), interactive shells and
  * daemons create their own groups. On Linux this process becomes a subreaper, so all descendants
  * can be found through their parent IDs in /proc. A scan may miss a concurrent fork, so callers
- * repeat SIGKILL until no process is left.
+ * repeat SIGKILL, and the kernel decides whether a process is left.
  *
  * On other systems, or without /proc, only the process group is signalled.
  */
@@ -184,6 +184,15 @@ static void mark_descendants(const struct process_tree *tree, const struct proce
     }
 }
 
+/* Return 1 if this process has a live child, as a subreaper does while any descendant is alive.
+ * Without WEXITED, Linux does not count zombies. */
+static int has_live_child(void)
+{
+    siginfo_t info;
+
+    return waitid(P_ALL, 0, &info, WSTOPPED | WNOHANG | WNOWAIT) == 0;
+}
+
 int process_tree_signal(const struct process_tree *tree, pid_t leader, int number)
 {
     struct processes all = {NULL, 0, 0};
@@ -191,6 +200,8 @@ int process_tree_signal(const struct process_tree *tree, pid_t leader, int numbe
 
     if (number != 0 && leader > 0)
         kill(-leader, number);
+    if (!tree->group_only && number == 0 && !has_live_child())
+        return 0; /* saves the scan after an ordinary command */
     if (tree->group_only || read_all(&all) != 0)
         goto out;
     mark_descendants(tree, &all, getpid());
@@ -208,6 +219,8 @@ int process_tree_signal(const struct process_tree *tree, pid_t leader, int numbe
         if (number != 0 && process->group != leader)
             kill(process->pid, number);
     }
+    if (tree->unrelated_count == 0)
+        living = has_live_child();
 out:
     free(all.list);
     return living;

@@ -20,7 +20,7 @@ void process_tree_adopt(struct process_tree *tree);
 
 /* Send a signal (0 for none) to the process group of `leader` (0 for none) and to all other
  * descendants. Reap dead children except `leader`, whose zombie prevents reuse of the group ID.
- * Return the number of live descendants, or PROCESS_TREE_UNKNOWN. */
+ * Return a positive number if descendants are alive, 0 if none is, or PROCESS_TREE_UNKNOWN. */
 int process_tree_signal(const struct process_tree *tree, pid_t leader, int number);
 
 #endif

@@ -350,6 +350,21 @@ static void on_no_exec(const struct supervisor *supervisor, int reason)
     print_event(supervisor, "no_exec", "errno", reason);
 }
 
+static void on_lingering(struct supervisor *supervisor, int status)
+{
+    char key[FORMAT_QUOTED_LEN];
+
+    /* Ctrl-C must now reach this process. After a signal, the watchdog sends SIGTERM by itself. */
+    if (status >= 0) {
+        terminal_take(&supervisor->terminal, 0);
+        supervisor->terminal.wanted = 0;
+    }
+    print_event(supervisor, "lingering", NULL, 0);
+    message_print(supervisor->args,
+                  "the command has exited; keeping the lock %s until its background processes exit",
+                  quoted_key(supervisor, key));
+}
+
 static void on_ended(struct supervisor *supervisor, int status)
 {
     supervisor->ended = 1;
@@ -374,6 +389,9 @@ static void on_message(struct supervisor *supervisor, const struct ipc_message *
         break;
     case IPC_STOPPED:
         on_stopped(supervisor, message->value);
+        break;
+    case IPC_LINGERING:
+        on_lingering(supervisor, message->value);
         break;
     case IPC_TERMINATING:
         if (supervisor->backup.state == KILL_TIMER_RUNNING)

@@ -6,9 +6,9 @@
  *                 <--STARTED, STOPPED, EXITED, ...--
  *
  * If the supervisor dies, the whole process tree is killed at once. The command is reaped last,
- * because its zombie prevents reuse of the process group ID. A normal exit is reported immediately.
- * An exit after a signal is reported only when all descendants have exited too, so the lock is kept
- * for a worker that outlives its shell.
+ * because its zombie prevents reuse of the process group ID. Its exit is reported only when all
+ * descendants have exited too, so the lock is kept for a worker that outlives its shell. This holds
+ * for every exit, because a shell that traps Ctrl-C looks like one that has finished.
  */
 #include "cli/supervisor/watchdog.h"
 
@@ -36,6 +36,7 @@
 #define MIN_KILL_INTERVAL_NS (2 * CLOCK_NS_PER_MS) /* doubles after each SIGKILL */
 #define MAX_KILL_INTERVAL_NS (128 * CLOCK_NS_PER_MS)
 #define RESEND_INTERVAL_NS (50 * CLOCK_NS_PER_MS) /* while the supervisor's socket is full */
+#define NOTICE_DELAY_NS (1000 * CLOCK_NS_PER_MS)  /* descendants that exit soon cause no message */
 
 struct watchdog {
     const struct watchdog_config *config;
@@ -53,7 +54,8 @@ struct watchdog {
     int64_t kill_interval_ns; /* time until SIGKILL is repeated */
     int signalled;            /* the command was asked to shut down, or died of a signal */
     int64_t leftovers_ns;     /* time of SIGTERM for descendants that outlive a signalled command */
-    int tree_exited;          /* the terminated command and all descendants have exited */
+    int64_t notice_ns;        /* time of IPC_LINGERING */
+    int tree_exited;          /* the command and all descendants have exited */
 };
 
 static int send_to_supervisor(struct watchdog *watchdog, enum ipc_kind kind, int value)
@@ -66,15 +68,8 @@ static int send_to_supervisor(struct watchdog *watchdog, enum ipc_kind kind, int
 
 static bool awaits_descendants(const struct watchdog *watchdog)
 {
-    return (watchdog->timer.state >= KILL_TIMER_TERMINATING ||
-            (watchdog->signalled && watchdog->ended)) &&
+    return (watchdog->timer.state >= KILL_TIMER_TERMINATING || watchdog->ended) &&
            !watchdog->tree_exited;
-}
-
-/* Return true if the lock may be released. */
-static bool is_finished(const struct watchdog *watchdog)
-{
-    return watchdog->ended && !awaits_descendants(watchdog);
 }
 
 /* ---- time ---------------------------------------------------------------- */
@@ -115,9 +110,11 @@ static int64_t next_ns(const struct watchdog *watchdog, int64_t now_ns)
 
     if (watchdog->timer.state == KILL_TIMER_KILLING && !watchdog->tree_exited)
         return now_ns + watchdog->kill_interval_ns;
-    if (is_finished(watchdog) && !watchdog->reported && watchdog->supervisor_fd >= 0)
+    if (watchdog->tree_exited && !watchdog->reported && watchdog->supervisor_fd >= 0)
         return now_ns + RESEND_INTERVAL_NS;
-    return signal_ns < watchdog->leftovers_ns ? signal_ns : watchdog->leftovers_ns;
+    if (watchdog->leftovers_ns < signal_ns)
+        signal_ns = watchdog->leftovers_ns;
+    return signal_ns < watchdog->notice_ns ? signal_ns : watchdog->notice_ns;
 }
 
 /* ---- the command --------------------------------------------------------- */
@@ -173,6 +170,7 @@ static void check_command(struct watchdog *watchdog, int64_t now_ns)
         check_exec(watchdog);
     watchdog->ended = 1;
     watchdog->status = info.si_code == CLD_EXITED ? info.si_status : -info.si_status;
+    watchdog->notice_ns = now_ns + NOTICE_DELAY_NS;
     watchdog->signalled |= watchdog->status < 0;
     /* Descendants in other groups have had no signal, and background jobs ignore SIGINT. */
     if (watchdog->signalled && watchdog->timer.state == KILL_TIMER_RUNNING)
@@ -249,6 +247,25 @@ static void handle_loss(struct watchdog *watchdog, int64_t now_ns)
     }
 }
 
+static void forward_signal(struct watchdog *watchdog, int number)
+{
+    watchdog->signalled |= signals_is_shutdown(number);
+    if (watchdog->command > 0 && !watchdog->ended)
+        kill(-watchdog->command, number);
+    else if (watchdog->ended && signals_is_shutdown(number))
+        terminate_tree(watchdog);
+}
+
+/* Tell the supervisor once that only descendants keep the lock. */
+static void report_lingering(struct watchdog *watchdog, int64_t now_ns)
+{
+    if (now_ns < watchdog->notice_ns)
+        return;
+    watchdog->notice_ns = CLOCK_NEVER;
+    if (!watchdog->tree_exited && watchdog->timer.state == KILL_TIMER_RUNNING)
+        send_to_supervisor(watchdog, IPC_LINGERING, watchdog->status);
+}
+
 static void handle_message(struct watchdog *watchdog, int64_t now_ns)
 {
     struct ipc_message message;
@@ -276,9 +293,7 @@ static void handle_message(struct watchdog *watchdog, int64_t now_ns)
         handle_loss(watchdog, now_ns);
         break;
     case IPC_SIGNAL:
-        watchdog->signalled |= signals_is_shutdown(message.value);
-        if (watchdog->command > 0)
-            kill(-watchdog->command, message.value);
+        forward_signal(watchdog, message.value);
         break;
     default:
         break;
@@ -337,7 +352,8 @@ static void run_loop(struct watchdog *watchdog)
         if (watchdog->command > 0)
             check_command(watchdog, now_ns);
         send_due_signals(watchdog, now_ns);
-        if (is_finished(watchdog) && !watchdog->reported)
+        report_lingering(watchdog, now_ns);
+        if (watchdog->tree_exited && !watchdog->reported)
             watchdog->reported = send_to_supervisor(watchdog, IPC_EXITED, watchdog->status) == 0;
     }
     if (watchdog->tree_exited)
@@ -360,6 +376,7 @@ static void watchdog_main(const struct watchdog_config *config, int supervisor_f
                                 .supervisor_fd = supervisor_fd,
                                 .exec_fd = -1,
                                 .leftovers_ns = CLOCK_NEVER,
+                                .notice_ns = CLOCK_NEVER,
                                 .kill_interval_ns = MIN_KILL_INTERVAL_NS};
 
     setpgid(0, 0);
