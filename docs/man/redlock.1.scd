@@ -133,6 +133,9 @@ replica, loses its vote and causes a warning. A node URI is one of:
 ```
 redis://[[user][:password]@]host[:port][/database]
 rediss://...            (TLS; the certificate is always verified)
+valkey://...            (same as redis://)
+valkeys://...           (same as rediss://)
+host:port               (same as redis://host:port)
 unix:///path[?db=N]
 ```
 
@@ -248,9 +251,10 @@ lower it, let all longer locks end first.
 # MAINTENANCE
 
 Restart one node at a time, and run *wait-ready* before each restart and after the last. Give it the
-clients' nodes, maximum TTL and timeouts. It waits until every node is connected and can vote, and
+clients' nodes, maximum TTL and timeouts. It waits until every node can vote, grants a test lock, and
 has its fencing state if any other node has. In strict mode it starts a node's quarantine if no
-client has.
+client has. The user must be allowed to lock redlock-wait-ready-\*; pass *--prefix* if ACL rules limit
+its keys.
 
 The nodes must then stay ready, without a restart, while renewing owners restore their keys. This
 takes 1.25s plus the connect timeout plus three node timeouts, which is 3.75s by default. Locks that

@@ -93,6 +93,28 @@ START_TEST(test_timeout_names_the_nodes_that_are_not_ready)
 }
 END_TEST
 
+START_TEST(test_a_node_that_refuses_writes_is_not_ready)
+{
+    servers_command(0, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
+    START(&driver, "wait-ready");
+    driver_expect(&driver, "waiting ");
+    driver_expect(&driver, "\n");
+    driver_assert_output(&driver, "NOREPLICAS");
+    ck_assert_int_eq(driver_count(driver.err.bytes, OWNERS_NOTICE), 0);
+    servers_command(0, "CONFIG", "SET", "min-replicas-to-write", "0", NULL);
+    driver_expect(&driver, OWNERS_NOTICE);
+}
+END_TEST
+
+START_TEST(test_lost_fencing_state_of_a_majority_has_a_remedy)
+{
+    for (int i = 0; i < 2; i++)
+        servers_command(i, "DEL", "libredlock:epoch", NULL);
+    ck_assert_int_eq(RUN(&driver, "wait-ready", "--timeout", "1"), NO_QUORUM);
+    driver_assert_output(&driver, "init --recover-fencing");
+}
+END_TEST
+
 START_TEST(test_a_wrong_password_ends_the_wait)
 {
     setenv("REDLOCK_PASSWORD", DRIVER_PASSWORD, 1);
@@ -113,6 +135,8 @@ static Suite *wait_ready_suite(void)
     tcase_add_test(tests, test_a_restart_starts_the_wait_for_owners_again);
     tcase_add_test(tests, test_quarantine_is_started_and_fencing_state_is_awaited);
     tcase_add_test(tests, test_timeout_names_the_nodes_that_are_not_ready);
+    tcase_add_test(tests, test_a_node_that_refuses_writes_is_not_ready);
+    tcase_add_test(tests, test_lost_fencing_state_of_a_majority_has_a_remedy);
     tcase_add_test(tests, test_a_wrong_password_ends_the_wait);
     suite_add_tcase(suite, tests);
     return suite;

@@ -159,8 +159,8 @@ static const char doctor_page[] =
 
 static const char wait_ready_page[] =
     "Usage: redlock wait-ready [OPTION...]\n"
-    "Wait until the next node may be restarted: every node can vote, its fencing\n"
-    "state has recovered, and renewing owners have had time to restore their keys.\n"
+    "Wait until the next node may be restarted: every node grants a test lock, its\n"
+    "fencing state has recovered, and renewing owners have had time to restore keys.\n"
     "Pass the clients' nodes, maximum TTL and timeouts. Locks that are imported or\n"
     "not renewed are not restored, so wait until they have ended.\n"
     "Exit status: 0 ready, 69 timed out, 78 authentication failed.\n"

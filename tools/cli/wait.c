@@ -1,6 +1,6 @@
 /*
- * redlock_cancel() is not async-signal-safe, so the acquire runs in its own thread while the main
- * thread turns signals into a cancellation and prints the reason for the wait.
+ * The acquire blocks, so it runs in its own thread. The main thread prints the reason for the wait,
+ * and turns signals into a cancellation.
  */
 #include "cli/wait.h"
 

@@ -5,8 +5,10 @@
  * long as a renewing owner needs to restore its key. Connecting in strict mode starts the
  * quarantine and the recovery of fencing state, as it does in every other client.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/cmd/commands.h"
 #include "cli/exit_codes.h"
@@ -17,7 +19,8 @@
 
 #define POLL_MS 100
 #define PROBE_KEY "redlock-wait-ready"
-#define RECONNECT_MS 1250           /* the library's longest pause between connection attempts */
+#define PROBE_TTL_MS 600000 /* in standard mode; long enough for any node timeout */
+#define RETRY_MS 1250       /* an owner's longest pause before it reconnects or writes again */
 #define DEFAULT_NODE_TIMEOUT_MS 500 /* for a long TTL */
 #define RESTORE_ROUNDS 3            /* extend, SET and extend */
 
@@ -25,7 +28,8 @@ enum obstacle {
     OBSTACLE_NONE,
     OBSTACLE_NO_REPLY,
     OBSTACLE_NO_VOTE,
-    OBSTACLE_FENCING
+    OBSTACLE_FENCING,
+    OBSTACLE_NO_GRANT
 };
 
 struct readiness {
@@ -41,10 +45,10 @@ static int64_t restore_ms(const struct cli_args *args)
 {
     int64_t node_ms = args->node_timeout_ms > 0 ? args->node_timeout_ms : DEFAULT_NODE_TIMEOUT_MS;
 
-    return RECONNECT_MS + args->connect_timeout_ms + RESTORE_ROUNDS * node_ms;
+    return RETRY_MS + args->connect_timeout_ms + RESTORE_ROUNDS * node_ms;
 }
 
-/* Return true if the node answered the probe. The user may lack permission for its key. */
+/* Return true if the node answered the read. The test lock reports a missing permission. */
 static bool has_replied(const redlock_node_result *result)
 {
     if (result->vote == REDLOCK_VOTE_ERROR)
@@ -68,6 +72,18 @@ static enum obstacle find_obstacle(const struct readiness *readiness, size_t i)
     return OBSTACLE_NONE;
 }
 
+static const char *describe_fencing(const struct node_status *health,
+                                    const redlock_node_health *node)
+{
+    if (node->fencing != REDLOCK_FENCING_MISSING)
+        return "its fencing state cannot be used; 'redlock doctor' explains why";
+    if (node_status_count_fencing(health, REDLOCK_FENCING_READY) > health->count / 2)
+        return "its fencing state is being restored; if this persists, 'redlock doctor' explains "
+               "why";
+    return "too few nodes have their fencing state; if this persists, run 'redlock init "
+           "--recover-fencing'";
+}
+
 /* Return the reason why node i is not ready, or "". It may contain server text. */
 static const char *describe_obstacle(const struct readiness *readiness, size_t i)
 {
@@ -80,9 +96,9 @@ static const char *describe_obstacle(const struct readiness *readiness, size_t i
     case OBSTACLE_NO_VOTE:
         return node->eligibility_text;
     case OBSTACLE_FENCING:
-        return node->fencing == REDLOCK_FENCING_MISSING
-                   ? "its fencing state is being restored; if this persists, run 'redlock init'"
-                   : "its fencing state cannot be used; 'redlock doctor' explains why";
+        return describe_fencing(&readiness->health, node);
+    case OBSTACLE_NO_GRANT:
+        return result->text[0] ? result->text : "it did not grant a test lock";
     case OBSTACLE_NONE:
         break;
     }
@@ -98,12 +114,38 @@ static void print_obstacle(const struct readiness *readiness, size_t i, const ch
                   format_escape(reason, strlen(reason), text));
 }
 
+/* Take a test lock, because a node that can vote may still refuse writes, as with NOREPLICAS or
+ * OOM. Record the nodes that do not grant it, and return the library's result. */
+static int check_grants(struct readiness *readiness)
+{
+    struct client *client = readiness->client;
+    int64_t ttl_ms = client->args->max_ttl_ms != 0 ? client->args->max_ttl_ms : PROBE_TTL_MS;
+    redlock_lock *lock = NULL;
+    char key[64];
+    int rc;
+
+    snprintf(key, sizeof key, PROBE_KEY "-%ld-%" PRId64, (long)getpid(), clock_now_ns());
+    rc = redlock_acquire(client->handle, key, ttl_ms, NULL, &lock, &client->error);
+    if (rc == REDLOCK_OK) {
+        client_await_replies(client, lock, client->results, client_reply_timeout_ms(client));
+        redlock_release(lock, NULL);
+    }
+    for (size_t i = 0; i < client->node_count; i++) {
+        redlock_vote vote = client->results[i].vote;
+
+        /* A failed acquire does not wait for every reply. */
+        if (vote != REDLOCK_VOTE_OURS && (vote != REDLOCK_VOTE_NONE || rc == REDLOCK_OK))
+            readiness->obstacles[i] = OBSTACLE_NO_GRANT;
+    }
+    return rc;
+}
+
 /* Read the state of the nodes, print what has changed and update end_ns. Return the library's
  * result. */
 static int check_nodes(struct readiness *readiness)
 {
     struct client *client = readiness->client;
-    struct node_status previous = readiness->health;
+    struct readiness before = *readiness;
     redlock_inspection unused;
     char wait[DURATION_TEXT_LEN];
     bool all_ready = true;
@@ -115,20 +157,28 @@ static int check_nodes(struct readiness *readiness)
         return rc;
     node_status_read(client, &readiness->health);
     for (size_t i = 0; i < client->node_count; i++) {
-        enum obstacle before = readiness->obstacles[i];
-
         readiness->obstacles[i] = find_obstacle(readiness, i);
-        if (readiness->obstacles[i] != OBSTACLE_NONE && readiness->obstacles[i] != before)
+        all_ready &= readiness->obstacles[i] == OBSTACLE_NONE;
+    }
+    if (all_ready) {
+        rc = check_grants(readiness);
+        if (rc == REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED)
+            return rc;
+        all_ready = rc == REDLOCK_OK;
+    }
+    for (size_t i = 0; i < client->node_count; i++) {
+        if (readiness->obstacles[i] != OBSTACLE_NONE &&
+            readiness->obstacles[i] != before.obstacles[i])
             print_obstacle(readiness, i, "waiting for ");
         all_ready &= readiness->obstacles[i] == OBSTACLE_NONE;
         /* A new connection reveals a restart, even where the run ID cannot be read. */
-        if (!all_ready || readiness->health.nodes[i].connects != previous.nodes[i].connects)
+        if (!all_ready || readiness->health.nodes[i].connects != before.health.nodes[i].connects)
             readiness->end_ns = CLOCK_NEVER;
     }
     if (all_ready && readiness->end_ns == CLOCK_NEVER) {
         readiness->end_ns = clock_now_ns() + clock_ms_to_ns(restore_ms(client->args));
         message_print(client->args,
-                      "all nodes can vote; waiting %s for owners to restore their keys",
+                      "all nodes grant locks; waiting %s for owners to restore their keys",
                       duration_text(restore_ms(client->args), wait));
     }
     return client_outage_status(client) == CLI_MISCONFIGURED ? REDLOCK_ERR_AUTH : REDLOCK_OK;
