@@ -29,7 +29,8 @@ static const char general_page[] =
 
 static const char run_page[] =
     "Usage: redlock run [OPTION...] KEY [--] CMD [ARG...]\n"
-    "Acquire the lock KEY, renew it while CMD runs, and release it when CMD exits.\n"
+    "Acquire the lock KEY, renew it while CMD runs, and release it when CMD and its\n"
+    "background processes have exited.\n"
     "If renewal fails, send SIGTERM to CMD and its descendants while the lock is\n"
     "still exclusive, and SIGKILL just before it expires. An overloaded machine can\n"
     "do that late, so set --grace to the shutdown time of CMD plus the longest stall\n"
@@ -162,8 +163,8 @@ static const char doctor_page[] =
 
 static const char wait_ready_page[] =
     "Usage: redlock wait-ready [OPTION...]\n"
-    "Wait until the next node may be restarted: every node can vote, its fencing\n"
-    "state has recovered, and renewing owners have had time to restore their keys.\n"
+    "Wait until the next node may be restarted: every node grants a test lock, its\n"
+    "fencing state has recovered, and renewing owners have had time to restore keys.\n"
     "Pass the clients' nodes, maximum TTL and timeouts. Locks that are imported or\n"
     "not renewed are not restored, so wait until they have ended.\n"
     "Exit status: 0 ready, 69 timed out, 78 authentication failed.\n"
