@@ -635,7 +635,8 @@ struct redlock_lock_options {
     int64_t min_validity_ms;
 
     /**
-     * Set to 1 to renew the lock in the background, after a third of (TTL - `min_validity_ms`).
+     * Set to 1 to renew the lock in the background, after a third of (TTL - `min_validity_ms`),
+     * or about once a second while a connected node that can vote lacks the key.
      * Renewals due within min(10 ms, TTL / 64) of each other are batched. Unless the lock is
      * imported, renewal also checks a restarted node at once, and restores the key as soon as the
      * node can vote. Default: 0.

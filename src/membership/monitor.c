@@ -193,16 +193,16 @@ static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, bo
 }
 
 /* Make every renewing lease check its key on the `restarted` nodes that it counts, and restore it
- * on the `new_voters` that it does not count. */
-static void restore_keys(struct redlock__monitor *monitor, uint32_t restarted, uint32_t new_voters)
+ * on the `voters` that it does not count. */
+static void restore_keys(struct redlock__monitor *monitor, uint32_t restarted, uint32_t voters)
 {
     struct redlock__lease *lease;
 
-    if ((restarted | new_voters) == 0)
+    if ((restarted | voters) == 0)
         return;
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
         redlock__lease_restore(lease, (restarted & lease->counted) |
-                                          (new_voters & ~(lease->counted | lease->awaited)));
+                                          (voters & ~(lease->counted | lease->awaited)));
         redlock__lease_table_schedule(monitor->leases, lease);
     }
 }
@@ -492,6 +492,7 @@ void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t 
         monitor->next_sample_ns = REDLOCK__NEVER;
         if (should_keep_sampling(monitor)) {
             sample_nodes(monitor, 0, now_ns);
+            restore_keys(monitor, 0, monitor->voters);
             redlock__monitor_schedule_sample(monitor, now_ns);
         }
     }

@@ -171,6 +171,26 @@ START_TEST(test_old_primary_that_keeps_its_connections_allows_two_owners)
 }
 END_TEST
 
+/* Node 2 has a rival's key or refuses writes when the lock is acquired. */
+START_TEST(test_lock_adds_a_voter_that_did_not_grant_it)
+{
+    struct sim *sim = create_nodes(3, false);
+    struct sim_lock *lock;
+
+    if (_i == 0)
+        sim_server_set(&sim->servers[2], "k", "rival", 1500, sim->now_ns);
+    else
+        sim->servers[2].error[SIM_SET] = "NOREPLICAS Not enough good replicas to write.";
+    lock = hold_renewed(sim);
+    sim_run(sim, 500 * SIM_MS);
+    ck_assert_uint_eq(lock->lease->counted, 0x3);
+    sim->servers[2].error[SIM_SET] = NULL;
+    sim_run(sim, RESTORE_MS * SIM_MS);
+    ck_assert_uint_eq(lock->lease->counted, 0x7);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_prompt_renewals_are_rate_limited)
 {
     struct sim *sim = create_nodes(3, false);
@@ -187,13 +207,13 @@ START_TEST(test_prompt_renewals_are_rate_limited)
     sim_run(sim, 20 * SIM_MS);
     ck_assert_uint_eq(lock->lease->counted, 0x7);
 
-    /* A node that keeps losing the key gets no further prompt rounds. */
+    /* A node that keeps losing the key costs at most two rounds a second, after the check. */
     sim_restart_server(sim, 0, false);
     for (int i = 0; i < 300; i++) {
         sim_run(sim, 10 * SIM_MS);
         sim_delete_key(sim, 0, "k");
     }
-    ck_assert_uint_eq(sim_count(sim, 1, SIM_EXTEND), before + 4);
+    ck_assert_uint_le(sim_count(sim, 1, SIM_EXTEND), before + 4 + 2 * 3);
     scenario_end(sim);
 }
 END_TEST
@@ -374,6 +394,7 @@ int main(void)
     tcase_add_loop_test(t, test_missing_key_ends_the_lock_in_standard_mode, 0, 3);
     tcase_add_loop_test(t, test_lock_follows_a_demoted_primary_to_its_successor, 0, 4);
     tcase_add_loop_test(t, test_old_primary_that_keeps_its_connections_allows_two_owners, 0, 2);
+    tcase_add_loop_test(t, test_lock_adds_a_voter_that_did_not_grant_it, 0, 2);
     tcase_add_test(t, test_prompt_renewals_are_rate_limited);
     tcase_add_loop_test(t, test_restart_withdraws_the_vote_of_a_lock_that_cannot_check_it, 0, 4);
     tcase_add_loop_test(t, test_restart_does_not_make_an_unanswered_set_count, 0, 2);
