@@ -404,7 +404,7 @@ class mutex
         local.release();
     }
 
-    /** Make one attempt. Return false if another owner holds the lock. An outage throws. */
+    /** Make one attempt. Return false if the lock is busy or too few nodes reply in time. */
     [[nodiscard]] bool try_lock()
     {
         return try_lock_for(milliseconds::zero());
@@ -422,7 +422,12 @@ class mutex
         if (!local && !local.try_lock_until(end))
             return false;
         options_.wait(ceil<milliseconds>(end - steady_clock::now()));
-        current_ = client_.try_acquire(key_, ttl_, options_);
+        try {
+            current_ = client_.try_acquire(key_, ttl_, options_);
+        } catch (const error &failure) {
+            if (failure.cause() != REDLOCK_NO_QUORUM)
+                throw;
+        }
         if (!current_)
             return false;
         local.release();

@@ -125,6 +125,9 @@ START_TEST(test_mutex_works_with_the_standard_guards)
     }
     ck_assert_int_eq(servers_with_key("a") + servers_with_key("b"), 0);
     ck_assert(std::unique_lock(rival, std::chrono::hours::max()).owns_lock());
+    servers_suspend(0);
+    ck_assert(!rival.try_lock_for(1ms));
+    servers_resume(0);
 }
 END_TEST
 
