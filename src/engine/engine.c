@@ -458,7 +458,14 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
 void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lease *lease,
                              bool renew, int64_t now_ns)
 {
+    uint32_t unchecked = renew ? 0 : lease->renewal.restoring & lease->counted;
+
     redlock__lease_confirm(lease, renew, now_ns);
+    /* No renewal will check the nodes that have just restarted. */
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        if (redlock__has_node(unchecked, i))
+            redlock__lease_handle_restart(lease, i, redlock__has_node(lease->shielded, i),
+                                          &engine->leases.random, now_ns);
     redlock__lease_table_set_timer(&engine->leases, lease, now_ns);
 }
 

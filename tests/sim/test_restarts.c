@@ -242,6 +242,29 @@ START_TEST(test_restart_withdraws_the_vote_of_a_lock_that_cannot_check_it)
 }
 END_TEST
 
+/* The first restart delays the check of the second, and the renewal ends in between. */
+START_TEST(test_end_of_renewal_withdraws_an_unchecked_vote)
+{
+    struct sim *sim = create_nodes(3, false);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    config.provisional = true;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, SIM_S);
+    for (uint32_t i = 0; i < 2; i++) {
+        sim_restart_server(sim, i, true);
+        while (lock->lease->renewal.restoring == 0)
+            ck_assert(sim_step(sim, 3 * SIM_S));
+        sim_run(sim, 10 * SIM_MS);
+    }
+    sim_confirm(sim, lock, false);
+    ck_assert_uint_eq(lock->lease->counted, 0x5);
+    sim_run(sim, SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_restart_does_not_make_an_unanswered_set_count)
 {
     struct sim *sim = create_nodes(3, _i == 1);
@@ -397,6 +420,7 @@ int main(void)
     tcase_add_loop_test(t, test_lock_adds_a_voter_that_did_not_grant_it, 0, 2);
     tcase_add_test(t, test_prompt_renewals_are_rate_limited);
     tcase_add_loop_test(t, test_restart_withdraws_the_vote_of_a_lock_that_cannot_check_it, 0, 4);
+    tcase_add_test(t, test_end_of_renewal_withdraws_an_unchecked_vote);
     tcase_add_loop_test(t, test_restart_does_not_make_an_unanswered_set_count, 0, 2);
     tcase_add_test(t, test_shielded_lock_ends_at_its_deadline);
     tcase_add_test(t, test_shielded_lock_is_released_successfully);
