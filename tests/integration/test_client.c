@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -563,6 +564,8 @@ static pid_t fork_idle_child(void)
 {
     pid_t child = fork();
 
+    if (child == 0) /* After a failed test, it would keep CTest waiting. */
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     while (child == 0)
         (void)pause();
     ck_assert_int_gt(child, 0);
