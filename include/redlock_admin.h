@@ -86,8 +86,8 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * @param[out] error The message and per-node results. A node that was scanned completely has the
  *                   vote REDLOCK_VOTE_OURS. May be NULL.
  * @return REDLOCK_OK if a quorum of the nodes was scanned; REDLOCK_NO_QUORUM or REDLOCK_ERR_AUTH if
- *         not; REDLOCK_ERR_ARGUMENT if the pattern is too long; REDLOCK_ERR_STATE or
- *         REDLOCK_ERR_MEMORY.
+ *         not; REDLOCK_ERR_MISCONFIGURED if the keys can be on several shards of a cluster;
+ *         REDLOCK_ERR_ARGUMENT if the pattern is too long; REDLOCK_ERR_STATE or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_list(redlock_client *client, const char *pattern,
                                               redlock_list_fn *on_lock, void *context,

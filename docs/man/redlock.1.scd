@@ -152,7 +152,7 @@ Passwords are never printed, but *ps*(1) may briefly show one that is on the com
 A Sentinel URI takes further Sentinels as ?addr=host:port&addr=host:port, and their credentials as
 sentinel\_user= and sentinel\_password=. For Redis Cluster, list one member with a redis:// URI. A
 cluster supports only standard mode. With several shards, the keys of one command must share a hash
-slot, for example through *--prefix* '{locks}:'.
+slot, for example through *--prefix* 'app:{locks}:'.
 
 A Sentinel service or a cluster is one node with one vote. Its replication is asynchronous, so a
 failover can admit two owners; see *--replicas*.

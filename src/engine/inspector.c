@@ -270,6 +270,7 @@ static void start_inspection(struct redlock__inspector *inspector,
     misplaced = inspection->scan != NULL
                     ? redlock__locator_unscannable(inspector->locator, key->bytes, key->len)
                     : redlock__locator_misplaced(inspector->locator, key->bytes, key->len);
+    inspection->misplaced = misplaced != 0;
     for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 

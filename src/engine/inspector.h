@@ -23,6 +23,7 @@ struct redlock__inspection {
     uint32_t requests;         /* number of pending requests that refer to this inspection */
     uint32_t pending;          /* nodes without a complete result */
     bool started;              /* the requests have been queued */
+    bool misplaced;            /* a cluster may store the key on another shard */
     bool abandoned;            /* the caller gave it up; freed after the last request */
     int64_t grace_ns;          /* latest start if a quorum is connected */
     int64_t start_deadline_ns; /* latest start otherwise */

@@ -19,8 +19,8 @@ enum {
 _Static_assert((int)CLUSTER_DIRECTORIES <= (int)REDLOCK__MAX_SENTINELS, "they share an array");
 
 const char redlock__misplaced_text[] =
-    "in a cluster with several shards, the keys of a client must share a hash slot; set a prefix "
-    "with a hash tag, such as \"{locks}:\"";
+    "in a cluster with several shards, the keys of a client must share a hash slot; add a hash "
+    "tag to the prefix, as in \"app:{locks}:\"";
 
 /* A server that knows the node's primary. */
 struct directory {

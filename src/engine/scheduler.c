@@ -243,7 +243,7 @@ static void report_distrusted(struct redlock__scheduler *scheduler, struct redlo
                                        .command = REDLOCK__CMD_EXTEND,
                                        .round_no = lease->round_no,
                                        .vote = REDLOCK_VOTE_FREE,
-                                       .text = "the node restarted after it granted the lock",
+                                       .text = "the node has since restarted or failed over",
                                        .random = &scheduler->leases->random};
 
     if (vote.nodes != 0)

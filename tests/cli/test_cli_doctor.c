@@ -345,6 +345,7 @@ START_TEST(test_sentinel_failover_is_unsafe_unless_every_replica_is_required)
                      0);
     expect_primary("\"topology\":\"sentinel\",\"primary\":\"", 0);
     ck_assert_int_eq(count_findings("unsafe_failover"), 0);
+    ck_assert_int_eq(count_findings("uncounted_replicas"), 1);
     ck_assert_int_eq(count_findings("sentinel_down"), 1);
 }
 END_TEST
@@ -384,6 +385,10 @@ START_TEST(test_cluster_is_checked_on_the_shard_of_the_prefix)
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), MISCONFIGURED);
     driver_assert_output(&driver, "do not support Redis Cluster");
     ck_assert_int_eq(driver_count(driver.out.bytes, "redlock init"), 0);
+
+    servers_command(0, "ACL", "SETUSER", "default", "-cluster", NULL);
+    ck_assert_int_ne(RUN(&driver, "doctor"), 0);
+    driver_assert_output(&driver, "-> grant +cluster|nodes");
 }
 END_TEST
 

@@ -159,6 +159,7 @@ START_TEST(test_sentinels_have_their_own_credentials)
     use_uri(uri);
     ck_assert_int_ne(RUN(&driver, "acquire", "-n", "sync"), 0);
     driver_assert_output(&driver, "Sentinel: NOAUTH");
+    driver_assert_output(&driver, "Check sentinel_user and sentinel_password");
 
     strcat(uri, "?sentinel_user=finder&sentinel_password=" DRIVER_PASSWORD);
     START(&owner, "run", "-vv", "--node", uri, "sync", "-c", "echo started; exec sleep 600");
@@ -204,15 +205,15 @@ START_TEST(test_keys_on_several_shards_must_share_a_slot)
     REQUIRE_TIER(TEST_TIER_FULL);
     start_cluster(3, 0);
     EXPECT_EXIT(MISCONFIGURED, "run", "--key", "a", "--key", "b", "--", "true");
-    driver_assert_output(&driver, "\"{locks}:\"");
+    driver_assert_output(&driver, "\"app:{locks}:\"");
     EXPECT_EXIT(0, "run", "--prefix", "{locks}:", "--key", "a", "--key", "b", "--", "true");
     EXPECT_EXIT(0, "run", "--key", "{sync}a", "--key", "{sync}b", "--", "true");
 
     EXPECT_EXIT(0, "acquire", "--prefix", "{sync}:", "--ttl", "10m", "first");
     EXPECT_EXIT(0, "list", "--prefix", "{sync}:");
     driver_assert_output(&driver, "first");
-    ck_assert_int_ne(RUN(&driver, "list"), 0);
-    driver_assert_output(&driver, "\"{locks}:\"");
+    EXPECT_EXIT(MISCONFIGURED, "list");
+    driver_assert_output(&driver, "\"app:{locks}:\"");
 }
 END_TEST
 

@@ -381,6 +381,18 @@ static void report_library_error(const struct client *client, const char *key, i
         message_print_always("%s: %s", key, format_escape(reason, strlen(reason), text));
 }
 
+const char *message_auth_failed(const struct client *client)
+{
+    struct node_status health;
+
+    node_status_read(client, &health);
+    for (size_t i = 0; i < health.count; i++)
+        if (health.nodes[i].sentinels > 0 && health.nodes[i].sentinels_answering == 0)
+            return "authentication failed. Check sentinel_user and sentinel_password in the URI.";
+    return "authentication failed. Check the user and password in the node URIs, --password-file "
+           "or REDLOCK_PASSWORD.";
+}
+
 void message_failure(const struct client *client, int rc)
 {
     const struct cli_args *args = client->args;
@@ -396,14 +408,14 @@ void message_failure(const struct client *client, int rc)
         report_no_quorum(client, key);
         break;
     case REDLOCK_ERR_AUTH:
-        message_print_always("%s: " MESSAGE_AUTH_FAILED, key);
+        message_print_always("%s: %s", key, message_auth_failed(client));
         print_nodes(client);
         break;
     case REDLOCK_EXPIRED:
         if (args->command == COMMAND_EXTEND || args->command == COMMAND_RELEASE)
             message_print(args,
-                          "the nodes do not have the lock %s: it expired, it was released, or the "
-                          "ticket is for another key",
+                          "the nodes do not have the lock %s: it expired, it was released, a node "
+                          "restarted or failed over, or the ticket is for another key",
                           key);
         else
             message_print(args, "the TTL of %s, %s, expired before a quorum replied; raise --ttl",

@@ -7,9 +7,9 @@
 #include "redlock_monitor.h"
 
 #define MESSAGE_LOCK_LEN (FORMAT_QUOTED_LEN + 128)
-#define MESSAGE_AUTH_FAILED                                                                        \
-    "authentication failed. Check the user and password in the node URIs, --password-file or "     \
-    "REDLOCK_PASSWORD."
+
+/* Return the message for REDLOCK_ERR_AUTH, which names the credentials to check. */
+const char *message_auth_failed(const struct client *client);
 
 /* Print "redlock: " and a line, unless --quiet or --json is set. */
 void message_print(const struct cli_args *args, const char *format, ...)

@@ -85,6 +85,7 @@ static const char *remedy_for(const char *text)
         {"NOREPLICAS", "set min-replicas-to-write 0; lock nodes do not need replicas"},
         {"BUSY ", "stop the running script with 'redis-cli SCRIPT KILL'"},
         {"LOADING", "wait until the node has loaded its data"},
+        {"cluster: NOPERM", "grant +cluster|nodes +asking"},
         {"CLUSTERDOWN", "find the cause with 'redis-cli --cluster check'"},
         {"ERR max number of clients", "raise maxclients, or close other connections"},
     };
@@ -178,9 +179,9 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
     const redlock_node_health *node = &data->health.nodes[i];
     int64_t required = data->args->replicas;
 
-    if (node->replicas <= 0 || node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
+    if (node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
         return;
-    if (data->health.count > 1)
+    if (node->replicas > 0 && data->health.count > 1)
         add_finding(findings, FINDING_WARNING, "replicas", i,
                     node->topology == REDLOCK_TOPOLOGY_STANDALONE
                         ? "remove the replicas; lock nodes do not need them"
@@ -194,6 +195,12 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
                     "a failover can admit two owners, because a lock waits for %" PRId64
                     " of %" PRId64 " replicas",
                     required, (int64_t)node->replicas);
+    else if (required > 0 && node->topology != REDLOCK_TOPOLOGY_STANDALONE)
+        add_finding(findings, FINDING_WARNING, "uncounted_replicas", i,
+                    "check that --replicas counts every replica that can be promoted, including "
+                    "disconnected ones",
+                    "--replicas covers the connected replicas, but a failover to any other can "
+                    "admit two owners");
 }
 
 /* Return true if the prefix decides the hash slot of every key. */
@@ -220,7 +227,8 @@ static void check_topology(const struct doctor_data *data, size_t i, struct find
     if (node->topology == REDLOCK_TOPOLOGY_SHARDED && !has_hash_tag(data->args->prefix))
         add_finding(
             findings, FINDING_WARNING, "no_hash_tag", i,
-            "give every client and doctor a prefix with a hash tag, such as --prefix '{locks}:'",
+            "add a hash tag to the prefix of every client and doctor, as in --prefix "
+            "'app:{locks}:'",
             "only one of the cluster's shards was checked, and your locks may be on others");
 }
 

@@ -70,7 +70,7 @@ static int initialize_nodes(struct client *client, const struct self_pipe *event
 
 /* ---- output ------------------------------------------------------------- */
 
-static const char *describe_result(int rc)
+static const char *describe_result(const struct client *client, int rc)
 {
     switch (rc) {
     case REDLOCK_CANCELLED:
@@ -78,7 +78,7 @@ static const char *describe_result(int rc)
     case REDLOCK_NO_QUORUM:
         return "init needs all nodes; fix these errors and run the command again";
     case REDLOCK_ERR_AUTH:
-        return MESSAGE_AUTH_FAILED;
+        return message_auth_failed(client);
     case REDLOCK_ERR_MISCONFIGURED:
         return "init cannot use these nodes";
     default:
@@ -90,7 +90,7 @@ static void print_failure(const struct client *client, int rc)
 {
     char text[FORMAT_QUOTED_LEN];
 
-    message_print(client->args, "%s", describe_result(rc));
+    message_print(client->args, "%s", describe_result(client, rc));
     for (size_t i = 0; i < client->node_count; i++) {
         const redlock_node_result *result = &client->results[i];
 
@@ -124,7 +124,7 @@ static int print_json(const struct client *client, int rc, int status)
 
     format_set_text(&json, "command", client->args->name);
     format_set_text(&json, "result", message_result_name(rc));
-    format_set_text(&json, "text", describe_result(rc));
+    format_set_text(&json, "text", describe_result(client, rc));
     format_set(&json, "status", json_integer(status));
     format_set(&json, "max_ttl_ms", json_integer(client->args->max_ttl_ms));
     message_add_nodes(&json, client->results, client->node_count);

@@ -221,7 +221,7 @@ static const char *describe_result(const struct readiness *readiness, int rc)
                    ? "timed out; do not restart another node, because these are not ready:"
                    : "timed out before owners had time to restore their keys; raise --timeout";
     case REDLOCK_ERR_AUTH:
-        return MESSAGE_AUTH_FAILED;
+        return message_auth_failed(readiness->client);
     default:
         return redlock_strerror(rc);
     }
