@@ -113,8 +113,7 @@ void redlock__claim_allow_reordering(struct redlock__claim *claim, uint32_t node
 /* Return the value that identifies the lock's owner, as the nodes store it. */
 struct redlock__value redlock__claim_value(const struct redlock__claim *claim);
 
-/* Record that a SET with ttl_ms is pending on `nodes`, which will need a release. Also update the
- * time and TTL that bound the lifetime of the keys. */
+/* Record that a SET with ttl_ms is pending on `nodes`, which will need a release. */
 void redlock__claim_set_sent(struct redlock__claim *claim, uint32_t nodes, int64_t ttl_ms,
                              int64_t now_ns);
 
@@ -126,8 +125,7 @@ void redlock__claim_extend_sent(struct redlock__claim *claim, int64_t ttl_ms, in
 void redlock__claim_handle_set_reply(struct redlock__claim *claim, uint32_t nodes,
                                      redlock_vote vote);
 
-/* Record from an extend reply whether `nodes` store this lock's value. If they do, they will need a
- * release and their SET is no longer pending. Errors are ignored. */
+/* Record from an extend reply whether `nodes` store this lock's value. */
 void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 
@@ -143,8 +141,8 @@ bool redlock__claim_allows_ttl(const struct redlock__claim *claim, int64_t ttl_m
 void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 
-/* Record that a SET succeeded on `node` after the release of its key began, so that another release
- * is due at once. Sends nothing. */
+/* Record that a SET succeeded on `node` after the claim was abandoned, so another release is
+ * due. */
 void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node);
 
 /* Record that `node` restarted, was flushed or was replaced, so its key is no longer confirmed. If
@@ -167,12 +165,10 @@ void redlock__claim_start_hold(struct redlock__claim *claim, int64_t hold_ms, in
 /* Return the remainder of the minimum hold, rounded up, or 0 if a release may delete the key. */
 int64_t redlock__claim_remaining_hold_ms(const struct redlock__claim *claim, int64_t now_ns);
 
-/* Return the nodes that still need a release and have neither one in flight nor a retry delay
- * running. Returns 0 until the keys are marked for release. */
+/* Return the nodes that need a release now. There are none until the claim is abandoned. */
 uint32_t redlock__claim_due_releases(const struct redlock__claim *claim, int64_t now_ns);
 
-/* Record that a release is in flight to `nodes`, and cancel their scheduled retries. The keys must
- * already be marked for release. */
+/* Record that a release of an abandoned claim is in flight to `nodes`. */
 void redlock__claim_release_sent(struct redlock__claim *claim, uint32_t nodes);
 
 /* Record the reply of `nodes` to a release, and repeat it at retry_ns if necessary. A `transient`
@@ -185,12 +181,11 @@ void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t 
  * REDLOCK__NEVER if no release is outstanding. */
 int64_t redlock__claim_next_deadline(const struct redlock__claim *claim);
 
-/* Make the release retries that are due ready to send, and stop releasing once the keys must have
- * expired. Does nothing until the keys are marked for release. */
+/* Make the due retries ready to send, and stop releasing once the keys must have expired. */
 void redlock__claim_handle_deadline(struct redlock__claim *claim, int64_t now_ns);
 
-/* Return true if the state that tracks an attempt's keys can be freed: it has no lease, pending
- * request or outstanding release. */
+/* Return true if the claim can be freed: it has no lease, pending request or outstanding
+ * release. */
 bool redlock__claim_is_done(const struct redlock__claim *claim);
 
 #endif

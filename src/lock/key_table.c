@@ -26,8 +26,7 @@ static struct redlock__key **find_bucket(const struct redlock__key_table *keys, 
     return &keys->buckets[i < keys->used ? i : i - keys->size / 2];
 }
 
-/* Allocate or double the bucket array, leaving new entries uninitialized. Returns false if out of
- * memory. */
+/* Allocate or double the bucket array without initializing it. Return false if out of memory. */
 static bool grow_bucket_array(struct redlock__key_table *keys)
 {
     uint32_t size = keys->size == 0 ? INITIAL_BUCKETS : 2 * keys->size;
@@ -85,7 +84,7 @@ static struct redlock__key *find_in_chain(struct redlock__key *key, uint64_t has
     return key;
 }
 
-/* Free a key table entry, including its state about competing clients. Does not unlink it. */
+/* Free an entry without unlinking it. */
 static void free_key(struct redlock__key *key)
 {
     free(key->contention);

@@ -34,8 +34,7 @@ static uint32_t all_nodes(const struct redlock__lease *lease)
     return (UINT32_C(1) << lease->node_count) - 1;
 }
 
-/* Return max(ttl_ms - min_validity_ms, 1) / divisor in nanoseconds: a fraction of the time for
- * which the lock is held. */
+/* Return a fraction of the time for which a lock with ttl_ms is held. */
 static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64_t divisor)
 {
     int64_t held_ms = redlock__max(ttl_ms - lease->min_validity_ms, 1);
@@ -45,8 +44,7 @@ static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_m
 
 /* ---- Per-node results ---- */
 
-/* Reset each node's vote, text, latency, proposed fencing token and recorded clock jumps before a
- * new request to all nodes. Only the expiry time is kept. */
+/* Forget each node's result in the previous round. Only its expiry time is kept. */
 static void clear_votes(struct redlock__lease *lease)
 {
     for (uint32_t i = 0; i < lease->node_count; i++) {
@@ -98,9 +96,7 @@ static void finish_operation(struct redlock__lease *lease, int result)
     lease->events |= REDLOCK__EVENT_BIT_DONE;
 }
 
-/* Enter LOST, end validity and renewal, raise the LOST event and fail any operation with `reason`
- * (REDLOCK_LOST or REDLOCK_EXPIRED). Pending actions are cancelled. The keys are not released yet.
- */
+/* Enter LOST, and fail any operation with `reason`. */
 static void lose_lease(struct redlock__lease *lease, int reason, enum redlock__loss cause)
 {
     assert(lease->claim != NULL);
@@ -118,8 +114,7 @@ static void lose_lease(struct redlock__lease *lease, int reason, enum redlock__l
     finish_operation(lease, reason);
 }
 
-/* Return the result for a lease whose keys are gone. It is REDLOCK_LOST if this process ever held
- * the lock or saw another owner, and REDLOCK_EXPIRED otherwise. */
+/* Return the result for a lease whose keys are gone. Those of a ticket may simply have expired. */
 static int missing_key_reason(const struct redlock__lease *lease, bool other_owner)
 {
     return lease->was_held || other_owner ? REDLOCK_LOST : REDLOCK_EXPIRED;
@@ -194,8 +189,7 @@ enum redlock__loss redlock__lease_loss(const struct redlock__lease *lease, int64
 
 /* ---- Validity (Redlock step 4) ---- */
 
-/* Set the time at which the key expires on `nodes`: the start of the current attempt or extend plus
- * ttl_ms, minus each node's drift allowance and clock jumps. */
+/* Record that the current round has given the key on `nodes` a TTL of ttl_ms. */
 static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
 {
     lease->shielded &= ~nodes;
@@ -249,17 +243,14 @@ static void move_deadline(struct redlock__lease *lease, int64_t deadline_ns)
     lease->deadline_ns = deadline_ns;
 }
 
-/* Set the deadline to the time until which a quorum has the key (Redlock step 4), limited by the
- * maximum hold time. Raises the SHORTENED event if it moves earlier. Also track the latest deadline
- * ever set, until which a lost lock keeps its keys. */
+/* Set the deadline to the time until which a quorum has the key (Redlock step 4). */
 static void update_deadline(struct redlock__lease *lease)
 {
     move_deadline(lease, redlock__min(quorum_expiry(lease), lease->hold_limit_ns));
     lease->promised_ns = redlock__max(lease->promised_ns, lease->deadline_ns);
 }
 
-/* Limit the lease's deadline and every node's expiry time to deadline_ns. Raises the SHORTENED
- * event if the deadline moves. */
+/* Limit the lease's deadline and every node's expiry time to deadline_ns. */
 static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
 {
     for (uint32_t i = 0; i < lease->node_count; i++)
@@ -267,9 +258,7 @@ static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
     move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
 }
 
-/* Lower a held lock's deadline after a node lost the key or its clock jumped, and mark the lease as
- * lost if too little validity remains. If automatic renewal is on and no extend is in progress, a
- * shortened lease renews immediately. */
+/* Shorten or lose a held lock after a node lost the key or its clock jumped. */
 static void recheck_validity(struct redlock__lease *lease, enum redlock__loss cause, int64_t now_ns)
 {
     int64_t expiry_ns = quorum_expiry(lease);
@@ -290,8 +279,7 @@ static void recheck_validity(struct redlock__lease *lease, enum redlock__loss ca
 
 /* ---- Node failures ---- */
 
-/* Stop counting `nodes` towards the lease's quorum. If the lease is held or imported, recompute its
- * deadline, and mark it as lost if less than a quorum or too little validity remains. */
+/* Stop counting `nodes` towards the quorum, which may shorten or lose the lease. */
 static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes,
                                     enum redlock__loss cause, int64_t now_ns)
 {
@@ -413,8 +401,7 @@ struct redlock__claim *redlock__lease_drop_claim(struct redlock__lease *lease)
 
 /* ---- Rounds ---- */
 
-/* Start collecting the nodes' votes on `command` under a new round number, and clear the previous
- * votes. Only the nodes in `counted` can form the quorum. Sends nothing. */
+/* Start collecting votes on `command`. Only the nodes in `counted` can form the quorum. */
 static void begin_round(struct redlock__lease *lease, enum redlock__command command,
                         uint32_t counted, int64_t now_ns)
 {
@@ -444,8 +431,7 @@ void redlock__lease_commit_sent(struct redlock__lease *lease, uint32_t nodes)
     lease->fencing.uncommitted &= ~nodes;
 }
 
-/* Return true if the clock of a node that counts towards the lease's quorum has jumped forward
- * since the latest acquire or extend round began. */
+/* Return true if a counted node's clock has jumped forward since the latest round began. */
 static bool clock_jumped_in_round(const struct redlock__lease *lease)
 {
     for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
@@ -529,8 +515,7 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
     lease->round.young = young;
 }
 
-/* End the lease, discard its fencing token and fail its acquire with `reason`. Does not release any
- * keys. */
+/* End the lease and fail its acquire with `reason`. This releases no keys. */
 static void give_up_acquire(struct redlock__lease *lease, int reason)
 {
     lease->state = REDLOCK__LEASE_ENDED;
@@ -538,8 +523,7 @@ static void give_up_acquire(struct redlock__lease *lease, int reason)
     finish_operation(lease, reason);
 }
 
-/* Record `reason` as the last attempt's failure and schedule another attempt after a backoff. If
- * the wait allows no more, end the lease and fail the acquire with `reason`. */
+/* Schedule another attempt if the wait allows one, and otherwise fail the acquire with `reason`. */
 static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
                              int64_t now_ns)
 {
@@ -550,9 +534,7 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
         give_up_acquire(lease, reason);
 }
 
-/* Discard a failed attempt's grants and fencing token, request the release of its keys (Redlock
- * step 5), then retry or fail the acquire with `reason`. Before a retry, also request the TTL of
- * any other owner's key. */
+/* Request the release of a failed attempt's keys (Redlock step 5), then retry or give up. */
 static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *random, int64_t now_ns)
 {
     lease->acquire.busy_nodes = lease->round.other_owner;
@@ -565,8 +547,7 @@ static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *ran
         lease->wants |= REDLOCK__WANT_TTL_HINT;
 }
 
-/* Set the lease's fencing token to the highest that the granting nodes proposed, and request that
- * it be written to the nodes that lack it. Returns true if a quorum already has it. */
+/* Choose the fencing token and request its commit. Return true if a quorum already has it. */
 static bool choose_fence(struct redlock__lease *lease)
 {
     int64_t proposals[REDLOCK_MAX_NODES] = {0};
@@ -580,8 +561,7 @@ static bool choose_fence(struct redlock__lease *lease)
     return redlock__count_nodes(committed) >= lease->quorum;
 }
 
-/* Set the time beyond which the lock cannot be extended to max_hold_ms after start_ns. Does nothing
- * if there is no maximum or the lease is provisional. */
+/* Start the maximum hold time, if any, at start_ns. */
 static void set_hold_limit(struct redlock__lease *lease, int64_t start_ns)
 {
     if (lease->max_hold_ms > 0 && !lease->provisional)
@@ -589,10 +569,7 @@ static void set_hold_limit(struct redlock__lease *lease, int64_t start_ns)
             redlock__add_saturating(start_ns, redlock__ms_to_ns(lease->max_hold_ms));
 }
 
-/* Conclude an acquire attempt that the votes have decided (Redlock steps 3 and 4). With a quorum
- * and enough validity, set the deadline, enter HELD, schedule renewal and complete the acquire.
- * Otherwise request the release of the keys, and retry or give up. With fencing, a quorum first
- * leads to the choice of a token, and the lease stays ACQUIRING until a quorum stores it. */
+/* Conclude an acquire attempt that the votes have decided (Redlock steps 3 and 4). */
 static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     const struct redlock__round *round = &lease->round;
@@ -704,10 +681,8 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
     begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
 }
 
-/* Apply the votes of the `replied` nodes in a successful extend round, and update the deadline.
- * Extended nodes that were known to have the key before the round now count towards the quorum.
- * Unless the lease is imported, request a new SET on nodes that lack the key and have no SET
- * pending. */
+/* Apply the votes of the `replied` nodes in a successful extend round. A node joins the counted set
+ * only if it was known to have the key before the round. */
 static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
 {
     lease->counted |= lease->round.ours & lease->renewal.may_join & replied;
@@ -723,9 +698,7 @@ static void apply_extend_replies(struct redlock__lease *lease, uint32_t replied)
         lease->wants |= REDLOCK__WANT_REFILL;
 }
 
-/* Return to HELD or IMPORTED after a failed extend round, and schedule an early retry if the lock
- * is held and renews automatically. A manual extend fails with REDLOCK_NO_QUORUM. The first of
- * consecutive failed renewals raises the FAILING event. */
+/* Report a failed extend round and schedule an early renewal. The deadline still applies. */
 static void fail_extend(struct redlock__lease *lease, int64_t now_ns)
 {
     /* The requested TTL may be longer than the one in effect. */
@@ -743,10 +716,7 @@ static void fail_extend(struct redlock__lease *lease, int64_t now_ns)
     lease->renewal.failing = true;
 }
 
-/* Conclude an extend that the votes have decided. On success, adopt the new TTL and deadline,
- * request missing keys to be set again, schedule renewal and notify the application, or expire the
- * lease if too little validity remains. An imported lock's first success starts its maximum hold
- * time. On failure, keep the deadline, report it and let automatic renewal retry early. */
+/* Conclude an extend that the votes have decided. */
 static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
 {
     assert(lease->state == REDLOCK__LEASE_RENEWING && lease->round.verdict != REDLOCK__ROUND_OPEN);
@@ -776,10 +746,8 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
         finish_operation(lease, REDLOCK_OK);
 }
 
-/* Stop counting `nodes` towards a held or imported lease's quorum if their reply to any extend,
- * even an earlier one, shows a missing key or another owner. This may shorten or lose the lease.
- * Another owner is remembered for the result. A lease already below its quorum is lost on any
- * vote. */
+/* Stop counting `nodes` if their reply to any extend, even an earlier one, shows that the key is
+ * gone. A lease that is already below its quorum is lost on any vote. */
 static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                            int64_t now_ns)
 {
@@ -824,9 +792,8 @@ void redlock__lease_begin_release(struct redlock__lease *lease, int64_t now_ns)
     begin_round(lease, REDLOCK__CMD_RELEASE, all_nodes(lease), now_ns);
 }
 
-/* End the lease and complete its release with REDLOCK_OK, REDLOCK_NO_QUORUM, or the reason for a
- * loss. A failed release is a loss only if the key was gone from a node that counted towards the
- * lease's quorum. Does nothing while a pending reply could still reveal such a loss. */
+/* Conclude a release. A failed one is a loss only if the key was gone from a counted node, so wait
+ * while a pending reply could still show that. */
 static void finish_release(struct redlock__lease *lease)
 {
     const struct redlock__round *round = &lease->round;
@@ -850,8 +817,7 @@ static void finish_release(struct redlock__lease *lease)
 
 /* ---- Votes ---- */
 
-/* Conclude the lease's acquire attempt, extend or release once the nodes' votes have decided it.
- * Does nothing if none is in progress. */
+/* Conclude the round in progress, if any, which the votes have decided. */
 static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     switch (lease->state) {
@@ -873,9 +839,8 @@ static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t
     }
 }
 
-/* Record the fencing token that a node proposed with its grant, or that the node now stores the
- * chosen one. If the lock is already held and a late grant proposed less, request a background
- * write of the chosen token. Ignores replies to other commands. */
+/* Record the fencing token that a node proposed with its grant, or that it stores the chosen
+ * one. */
 static void record_fencing_reply(struct redlock__lease *lease,
                                  const struct redlock__lease_vote *vote)
 {
@@ -897,10 +862,8 @@ static void record_fencing_reply(struct redlock__lease *lease,
         lease->wants |= REDLOCK__WANT_COMMIT;
 }
 
-/* Count a node's grant of the acquire towards the lease's quorum if it is read within the node
- * timeout, even after the verdict. Otherwise exclude the node from any open extend round, which may
- * finish that round. The clock is checked here because a paused process reads replies before it
- * sees their timeouts. */
+/* Count a grant that is read within the node timeout, even after the verdict. The clock is checked
+ * here because a paused process reads replies before it sees their timeouts. */
 static void count_timely_grant(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
                                int64_t now_ns)
 {
@@ -1026,8 +989,7 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
     }
 }
 
-/* Return the time at which the lock stops being held, allowing for min_validity_ms. Returns
- * REDLOCK__NEVER if it is not held. */
+/* Return the time at which the lock stops being held, or REDLOCK__NEVER if it is not held. */
 static int64_t held_until(const struct redlock__lease *lease)
 {
     if (!redlock__lease_has_deadline(lease))
@@ -1049,8 +1011,7 @@ void redlock__lease_start_detach(struct redlock__lease *lease)
                      held_until(lease) - ttl_fraction_ns(lease, lease->ttl_ms, 2));
 }
 
-/* Return when a held lease that is being detached for another process stops waiting for the
- * remaining replies to its acquire. Returns REDLOCK__NEVER if it is not waiting. */
+/* Return when a detach stops waiting for the replies to the acquire, or REDLOCK__NEVER. */
 static int64_t detach_deadline(const struct redlock__lease *lease)
 {
     bool waiting =
@@ -1080,9 +1041,8 @@ int64_t redlock__lease_next_deadline(const struct redlock__lease *lease)
     return REDLOCK__NEVER;
 }
 
-/* Fail an acquire whose wait has ended, and request the release of an interrupted attempt's keys.
- * The result is the reason of the last complete attempt, else that of the interrupted one, else
- * REDLOCK_TIMED_OUT. */
+/* Fail an acquire whose wait has ended. A complete attempt explains the failure better than an
+ * interrupted one, so its reason takes precedence. */
 static void time_out_acquire(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
     int previous_reason = lease->acquire.last_reason;

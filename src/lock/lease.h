@@ -274,9 +274,9 @@ bool redlock__lease_start_imported(struct redlock__lease *lease, struct redlock_
  * LOST, the operation completes at once with REDLOCK_LOST or REDLOCK_EXPIRED. */
 void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms);
 
-/* End validity and renewal immediately, cancel pending actions, ignore any extend in flight, and
- * request that the scheduler send the release. A LOST lease instead ends at once with the reason
- * for the loss, and any keys that it still tracks are released in the background. */
+/* End validity and renewal immediately, and request that the scheduler send the release. A LOST
+ * lease instead ends at once with the reason for the loss, and releases its keys in the
+ * background. */
 void redlock__lease_start_release(struct redlock__lease *lease);
 
 /* Abort the operation in progress, if any, with `reason` as its result. Aborting an acquire or
@@ -332,10 +332,8 @@ void redlock__lease_commit_sent(struct redlock__lease *lease, uint32_t nodes);
 void redlock__lease_apply_shorter_ttl(struct redlock__lease *lease, uint32_t drift_ppm,
                                       int64_t now_ns);
 
-/* Enter RENEWING, cancel the scheduled renewal and start collecting votes for an extend, which the
- * caller sends. A manual extend uses its requested TTL, and a renewal the current one. Only nodes
- * whose grant counts for the lease can form the quorum. Others may count afterwards if they are in
- * `voters` and already known to have the key. */
+/* Enter RENEWING and start collecting votes for an extend, which the caller sends. Of the nodes
+ * outside the counted set, only `voters` can join it afterwards. */
 void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, int64_t now_ns);
 
 /* Enter RELEASING and start collecting the nodes' votes on a release, which the caller sends. */
@@ -353,21 +351,18 @@ struct redlock__lease_vote {
     uint64_t *random; /* generator state for the backoff, in case the attempt fails */
 };
 
-/* Apply a node's reply, timeout or disconnect to the lease, and finish the attempt, extend or
- * release if this decides it. A late reply can still change the deadline and the nodes that count
- * towards the quorum, request a background write of the key or fencing token, or lose the lease. */
+/* Apply a node's vote, and finish the round if this decides it. A vote that arrives after the
+ * verdict can still change the counted set and the deadline, or lose the lease. */
 void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns);
 
-/* Move a node's expiry time earlier because its clock jumped forward by jump_ns. The jump is also
- * deducted from any expiry time that the current round sets later. This may shorten or lose the
- * lease. Does nothing unless the lease is acquiring, held or imported from another process. */
+/* Move a node's expiry time earlier because its clock jumped forward by jump_ns, which may shorten
+ * or lose the lease. The jump is also deducted from any expiry that the current round sets. */
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                                       int64_t now_ns);
 
-/* Withdraw the vote of a node that has lost its data or is unsuitable, and stop counting it towards
- * the quorum. This may decide the open round, or shorten or lose the lease. Does nothing unless the
- * lease is acquiring, held or imported from another process. */
+/* Withdraw the vote of a node that has lost its data or is unsuitable, and stop counting it. This
+ * may decide the open round, or shorten or lose the lease. */
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
                                      int64_t now_ns);
 
@@ -389,25 +384,21 @@ int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
  * imported, and no release has started. */
 bool redlock__lease_has_counted_set(const struct redlock__lease *lease);
 
-/* Return true if the lease also has a deadline, which an imported one gets from its first extend.
- */
+/* Return true if the lease also has a deadline. An imported one has none before its first
+ * extend. */
 bool redlock__lease_has_deadline(const struct redlock__lease *lease);
 
 /* Return true if more than min_validity_ms of validity remains at now_ns. */
 bool redlock__lease_is_held(const struct redlock__lease *lease, int64_t now_ns);
 
-/* Return when the lease's next timed transition is due (acquire timeout, renewal, expiry, end of a
- * detach's wait, or release of a lost lock's keys), or REDLOCK__NEVER. Acquire retries are not
- * included. */
+/* Return when the next timed transition is due, or REDLOCK__NEVER. Acquire retries do not count. */
 int64_t redlock__lease_next_deadline(const struct redlock__lease *lease);
 
 /* Request a HELD lease's scheduled renewal now if it is due within TTL / 64, so that it can be
  * batched with others. Returns true if it was requested. */
 bool redlock__lease_join_renewal(struct redlock__lease *lease, int64_t now_ns);
 
-/* Perform the timed transition that is due, if any: time out the acquire, stop a detach's wait for
- * replies, expire the lease, request the release of a lost lease's keys, or request a renewal.
- * Expiry takes precedence over renewal. */
+/* Perform the timed transition that is due, if any. Expiry takes precedence over renewal. */
 void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 
 /* Store the vote, latency and a copy of `text` as the result of `nodes`, for diagnostics. This does

@@ -8,9 +8,8 @@
 
 #include "util/arith.h"
 
-/* Decide a vote in which a quorum succeeded, allowing for recently started nodes that may have lost
- * another owner's key. Returns WON if the older nodes alone grant a quorum or too few of them can
- * reply, BUSY if a quorum of them replied but too few can grant the lock, and otherwise OPEN. */
+/* Return the verdict of a round in which a quorum succeeded. Young nodes may have lost another
+ * owner's key, so the older nodes decide if a quorum of them replies. */
 static enum redlock__verdict check_majority(const struct redlock__round *round)
 {
     uint32_t older = round->counted & ~round->young;
@@ -35,9 +34,7 @@ static bool can_replace_jumped_nodes(const struct redlock__round *round)
            redlock__count_nodes((round->ours | round->pending) & steady) >= round->quorum;
 }
 
-/* Return the outcome of the votes so far: WON if a quorum of eligible nodes succeeded, else BUSY if
- * a quorum replied without error, else NO_QUORUM. Returns OPEN if pending replies could change it.
- * A quorum that needs recently started nodes can be BUSY if older nodes report another owner. */
+/* Return the verdict of the votes so far, or OPEN if pending replies could change it. */
 static enum redlock__verdict compute_verdict(const struct redlock__round *round)
 {
     uint32_t replies;
@@ -54,8 +51,7 @@ static enum redlock__verdict compute_verdict(const struct redlock__round *round)
     return REDLOCK__ROUND_OPEN;
 }
 
-/* Store the final outcome of a vote among the nodes if their replies now decide it. Returns true
- * only if this call decided it. */
+/* Store the verdict if the votes now decide it. Return true only if this call decided it. */
 static bool seal_verdict(struct redlock__round *round)
 {
     assert((round->pending & (round->ours | round->free | round->other_owner)) == 0);

@@ -120,8 +120,7 @@ static bool read_hex(const char **text, size_t min, size_t max, uint64_t *number
     return true;
 }
 
-/* Read a hexadecimal number and the dash that ends it, and advance `*text`. Returns false if it is
- * malformed or above `max`. */
+/* Read a hexadecimal number and its dash. Return false if it is malformed or above `max`. */
 static bool read_field(const char **text, int64_t max, int64_t *field)
 {
     uint64_t number;
@@ -133,8 +132,7 @@ static bool read_field(const char **text, int64_t max, int64_t *field)
     return true;
 }
 
-/* Decode up to `max` bytes from pairs of hexadecimal digits, and advance `*text`. Returns the
- * number of bytes. */
+/* Read up to `max` bytes from pairs of hexadecimal digits, and return their number. */
 static size_t read_bytes(const char **text, uint8_t *bytes, size_t max)
 {
     size_t count = 0;
@@ -145,7 +143,7 @@ static size_t read_bytes(const char **text, uint8_t *bytes, size_t max)
     return count;
 }
 
-/* Read a label and the dash that ends it, and advance `*text`. Returns false if it is malformed. */
+/* Read a label and its dash. Return false if it is malformed. */
 static bool read_label(const char **text, char label[REDLOCK_MAX_LABEL_LEN + 1])
 {
     size_t len = read_bytes(text, (uint8_t *)label, REDLOCK_MAX_LABEL_LEN);
@@ -154,8 +152,7 @@ static bool read_label(const char **text, char label[REDLOCK_MAX_LABEL_LEN + 1])
     return strlen(label) == len && redlock__is_printable(label, len) && *(*text)++ == '-';
 }
 
-/* Parse the last field of a detached lock into `ticket`: the flags and run ID digest of each node,
- * in address order. Returns false unless it has exactly one valid entry for each node. */
+/* Parse the last field into `ticket`. Return false unless it has one valid entry for each node. */
 static bool read_nodes(const char *text, const struct redlock__ticket_list *list,
                        struct redlock__ticket *ticket)
 {

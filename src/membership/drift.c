@@ -14,8 +14,7 @@ void redlock__drift_reset(struct redlock__drift *clock)
     *clock = (struct redlock__drift){0};
 }
 
-/* Return the largest change of a node's clock offset that slewing could cause between two TIME
- * samples. */
+/* Return the largest change of the clock offset that slewing could cause between two samples. */
 static int64_t max_slew_ns(const struct redlock__offset *from, const struct redlock__offset *to)
 {
     return (to->read_ns - from->sent_ns) / (1000000 / REDLOCK__DRIFT_MAX_SLEW_PPM);
@@ -57,9 +56,7 @@ static void restart_windows(struct redlock__drift *clock, const struct redlock__
     clock->has_rate = false;
 }
 
-/* Extend the two overlapping drift measurement windows to the clock sample `offset`. Update the
- * estimate if the older one spans REDLOCK__DRIFT_WINDOW_MS. Once the newer one does, it replaces
- * the older one and a new window starts. */
+/* Extend both measurement windows to the clock sample `offset`, and update the estimate. */
 static void advance_windows(struct redlock__drift *clock, const struct redlock__offset *offset)
 {
     if (offset->sent_ns - clock->older.read_ns >= window_ns)

@@ -306,8 +306,7 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
         "may have lost a lock in a restart, failover or flush; can vote in %" PRId64 " s", seconds);
 }
 
-/* Return the eligibility of a node whose server info `kind` could not be read. It can vote only in
- * standard mode (no maximum TTL is set). `permission` is the ACL rule to suggest. */
+/* Return the verdict on a node whose server info `kind` is unreadable without `permission`. */
 static struct redlock__eligibility check_unreadable(const struct redlock__member *member,
                                                     const struct redlock__membership *membership,
                                                     enum redlock__info_kind kind,
@@ -323,8 +322,7 @@ static struct redlock__eligibility check_unreadable(const struct redlock__member
                             "standard mode needs no server info: %s", error);
 }
 
-/* Return a "cannot vote" verdict for a node whose clock jumped, with the size of the jump and the
- * time at which it can vote again. */
+/* Return the verdict on a node that cannot vote until end_ns because its clock jumped. */
 static struct redlock__eligibility describe_clock_jump(const struct redlock__member *member,
                                                        int64_t end_ns, int64_t now_ns)
 {
@@ -337,8 +335,7 @@ static struct redlock__eligibility describe_clock_jump(const struct redlock__mem
         middle_ms, ceil_seconds(now_ns - member->clock_jump_ns), ceil_seconds(end_ns - now_ns));
 }
 
-/* Fill *eligibility and return true if the server's role, settings or permissions decide whether
- * the node can vote. */
+/* Fill *eligibility and return true if the server's role, settings or permissions decide it. */
 static bool check_configuration(const struct redlock__member *member,
                                 const struct redlock__membership *membership, int64_t now_ns,
                                 struct redlock__eligibility *eligibility)

@@ -46,9 +46,8 @@ void redlock__monitor_destroy(struct redlock__monitor *monitor)
     free(monitor->eligibility);
 }
 
-/* Queue a monitoring request with the per-node timeout and count it as pending. Return false if the
- * node is a proxy that lacks the command, or is not connected afterwards: a full queue or a lack of
- * memory fails the connection. */
+/* Queue a monitoring request. Return false if the node is a proxy that lacks the command, or is not
+ * connected afterwards. */
 static bool send_request(struct redlock__monitor *monitor, uint32_t node,
                          enum redlock__command command, const struct redlock__args *args,
                          int64_t now_ns)
@@ -99,8 +98,7 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
         (void)send_request(monitor, node, REDLOCK__CMD_INFO_SERVER, NULL, now_ns);
 }
 
-/* Queue clock and server info queries on every connected node that has no monitoring request
- * pending or is in the mask `forced`. */
+/* Sample every connected node that has no monitoring request pending or is in `forced`. */
 static void sample_nodes(struct redlock__monitor *monitor, uint32_t forced, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
@@ -219,9 +217,8 @@ static void shorten_votes(struct redlock__monitor *monitor, uint32_t node, int64
     }
 }
 
-/* Set the node's drift allowance to the larger of the configured and the measured drift, capped at
- * REDLOCK_MAX_DRIFT_PPM. If the drift exceeds the previous allowance, move the node's expiry time
- * earlier in every lease, which may end leases. */
+/* Set the node's drift allowance to the larger of the configured and the measured drift. An
+ * increase also applies to the existing leases, and may end them. */
 static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     uint32_t ppm = redlock__drift_proven_ppm(&monitor->members[node].clock);
@@ -241,9 +238,8 @@ static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t no
     }
 }
 
-/* Restore the votes that nodes lost through recent clock jumps if all connected nodes have replied
- * to TIME and appear to have jumped equally, which means that the local clock stalled. Leases stay
- * shortened. */
+/* Restore the votes that nodes lost through recent clock jumps if it was the local clock that
+ * stalled. Leases stay shortened. */
 static void handle_local_clock_stall(struct redlock__monitor *monitor, int64_t now_ns)
 {
     int64_t recent_ns = redlock__ms_to_ns(STALL_WINDOW_MS);
@@ -302,8 +298,7 @@ static bool needs_samples(const struct redlock__monitor *monitor)
     return (ready & ~monitor->eligible) != 0;
 }
 
-/* Store the verdict on whether the node can vote. Log the reason if its kind has changed and the
- * node is connected (`ready`). */
+/* Store the verdict on whether the node can vote, and log a change if it is connected. */
 static void set_eligibility(struct redlock__monitor *monitor, uint32_t node,
                             const struct redlock__eligibility *current, bool ready)
 {
@@ -316,8 +311,7 @@ static void set_eligibility(struct redlock__monitor *monitor, uint32_t node,
                            monitor->members[node].address, current->text);
 }
 
-/* Remove `nodes` from every lease that counts them or awaits their grants. A lease that is left
- * without a quorum is lost. */
+/* Remove `nodes` from every lease that relies on them, which may end the lease. */
 static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int64_t now_ns)
 {
     struct redlock__lease *lease;
