@@ -111,23 +111,12 @@ void redlock__claim_handle_set_reply(struct redlock__claim *claim, uint32_t node
 void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote)
 {
-    switch (vote) {
-    case REDLOCK_VOTE_OURS:
+    if (vote == REDLOCK_VOTE_OURS) {
         claim->confirmed |= nodes;
         claim->written |= nodes;
         claim->set_pending &= ~nodes;
-        break;
-    case REDLOCK_VOTE_FREE:
-    case REDLOCK_VOTE_OTHER_OWNER:
+    } else if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER) {
         claim->confirmed &= ~nodes;
-        break;
-    case REDLOCK_VOTE_NONE:
-    case REDLOCK_VOTE_ERROR:
-    case REDLOCK_VOTE_TIMEOUT:
-    case REDLOCK_VOTE_DOWN:
-    case REDLOCK_VOTE_INELIGIBLE:
-    case REDLOCK_VOTE_SKIPPED:
-        break;
     }
 }
 
@@ -205,14 +194,13 @@ void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms)
         lifetime_ms = redlock__add_saturating(lifetime_ms, orphan_ms);
     claim->abandoned = true;
     claim->unreleased = claim->written;
-    claim->expired_ns =
-        redlock__add_saturating(claim->last_write_ns, redlock__ms_to_ns(lifetime_ms));
+    claim->expired_ns = redlock__after_ms(claim->last_write_ns, lifetime_ms);
 }
 
 void redlock__claim_start_hold(struct redlock__claim *claim, int64_t hold_ms, int64_t now_ns)
 {
     if (hold_ms > 0)
-        claim->hold_until_ns = redlock__add_saturating(now_ns, redlock__ms_to_ns(hold_ms));
+        claim->hold_until_ns = redlock__after_ms(now_ns, hold_ms);
 }
 
 int64_t redlock__claim_remaining_hold_ms(const struct redlock__claim *claim, int64_t now_ns)

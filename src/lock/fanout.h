@@ -20,9 +20,8 @@ uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__c
                               struct redlock__tag tag, struct redlock__args args, uint32_t nodes,
                               int64_t deadline_ns, int64_t now_ns);
 
-/* Queue "SET key value NX PX ttl_ms" on `nodes`, with one node timeout for the reply. Each request
- * holds a reference to `claim`, which supplies the key and value. round_no identifies the attempt,
- * or is 0 for a background SET. Returns the nodes that accepted the request. */
+/* Queue "SET key value NX PX ttl_ms" like redlock__fanout_send(), with one node timeout for the
+ * reply. round_no identifies the attempt, or is 0 for a background SET. */
 uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__claim *claim,
                              uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns);
 

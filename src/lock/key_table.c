@@ -174,8 +174,7 @@ static void start_fairness_delay(struct redlock__key *key, const struct redlock_
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
 
     if (contention != NULL)
-        contention->not_before_ns =
-            redlock__add_saturating(now_ns, redlock__ms_to_ns(lease->backoff.base_ms));
+        contention->not_before_ns = redlock__after_ms(now_ns, lease->backoff.base_ms);
 }
 
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)

@@ -60,15 +60,13 @@ void redlock__key_unref(struct redlock__key_table *keys, struct redlock__key *ke
 /* Free the buckets and all keys, regardless of their reference counts. */
 void redlock__key_table_destroy(struct redlock__key_table *keys);
 
-/* Return the key's state about competing clients (delays, wake-ups and the highest fencing token),
- * allocating it zeroed if necessary. The key owns it. Returns NULL if out of memory. */
+/* Return the key's contention state, allocating it if necessary. Returns NULL if out of memory. */
 struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *key);
 
 /* The all-zero state of a key without contention. */
 extern const struct redlock__contention redlock__no_contention;
 
-/* Return the key's state about competing clients for reading, or a shared all-zero state if it has
- * none. */
+/* Return the key's contention state for reading. */
 static inline const struct redlock__contention *
 redlock__key_contention(const struct redlock__key *key)
 {
@@ -84,13 +82,11 @@ static inline struct redlock__lease *redlock__queue_head(const struct redlock__k
 /* Remove a lease from its key's queue. Does nothing if it is not queued. */
 void redlock__queue_leave(struct redlock__lease *lease);
 
-/* Remove a lease from its key's wait queue and make it the only local lease that may acquire or
- * hold the key. The key must have no local owner. */
+/* Remove a lease from its key's queue and make it the owner. The key must have none. */
 void redlock__queue_take_ownership(struct redlock__lease *lease);
 
-/* Give up local ownership of the key, if the lease has it. Delay the next local attempt by
- * retry_base_ms after REDLOCK__MAX_HANDOVERS consecutive local handovers, or if only other clients
- * are waiting. */
+/* Give up ownership of the key, if the lease has it. The fairness delay starts after too many
+ * handovers, or if only other clients are waiting. */
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
 
 /* Return true if another local lease has taken over the key from `lease`, or will do so without
@@ -98,17 +94,15 @@ void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
 bool redlock__queue_has_successor(const struct redlock__key *key,
                                   const struct redlock__lease *lease, int64_t now_ns);
 
-/* Add a lease to the head or tail of its key's wait queue, unless it is already queued. If it was
- * the local lease allowed to acquire or hold the key, it gives up that role. */
+/* Add a lease to its key's queue, unless it is already queued. An owner gives up that role. */
 void redlock__queue_join(struct redlock__lease *lease, bool at_head);
 
 /* If `lease` is behind another local acquire whose last attempt found no quorum, report that outage
  * as its own and return true. An outage must not look like a busy lock. */
 bool redlock__queue_inherit_outage(struct redlock__lease *lease);
 
-/* Return when the first lease waiting for the key may start an attempt: after its backoff and any
- * delay in favour of other clients. Returns REDLOCK__NEVER if none waits, or if a local lease is
- * acquiring or holding the key. */
+/* Return when the head of the key's queue may start an attempt. Returns REDLOCK__NEVER if the queue
+ * is empty or the key has an owner. */
 int64_t redlock__queue_next_attempt(const struct redlock__key *key);
 
 #endif

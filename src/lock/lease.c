@@ -34,6 +34,11 @@ static uint32_t all_nodes(const struct redlock__lease *lease)
     return (UINT32_C(1) << lease->node_count) - 1;
 }
 
+static bool has_quorum(const struct redlock__lease *lease, uint32_t nodes)
+{
+    return redlock__count_nodes(nodes) >= lease->quorum;
+}
+
 /* Return a fraction of the time for which a lock with ttl_ms is held. */
 static int64_t ttl_fraction_ns(const struct redlock__lease *lease, int64_t ttl_ms, int64_t divisor)
 {
@@ -224,7 +229,7 @@ static int64_t quorum_expiry(const struct redlock__lease *lease)
 {
     int64_t best_ns = INT64_MIN;
 
-    if (redlock__count_nodes(protecting_nodes(lease)) < lease->quorum)
+    if (!has_quorum(lease, protecting_nodes(lease)))
         return 0;
     for (uint32_t rest = protecting_nodes(lease); rest != 0; rest &= rest - 1) {
         int64_t expiry_ns = lease->nodes[redlock__first_node(rest)].expiry_ns;
@@ -248,14 +253,6 @@ static void update_deadline(struct redlock__lease *lease)
 {
     move_deadline(lease, redlock__min(quorum_expiry(lease), lease->hold_limit_ns));
     lease->promised_ns = redlock__max(lease->promised_ns, lease->deadline_ns);
-}
-
-/* Limit the lease's deadline and every node's expiry time to deadline_ns. */
-static void lower_deadline(struct redlock__lease *lease, int64_t deadline_ns)
-{
-    for (uint32_t i = 0; i < lease->node_count; i++)
-        lease->nodes[i].expiry_ns = redlock__min(lease->nodes[i].expiry_ns, deadline_ns);
-    move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
 }
 
 /* Shorten or lose a held lock after a node lost the key or its clock jumped. */
@@ -283,16 +280,16 @@ static void recheck_validity(struct redlock__lease *lease, enum redlock__loss ca
 static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes,
                                     enum redlock__loss cause, int64_t now_ns)
 {
-    bool could_extend = redlock__count_nodes(lease->counted) >= lease->quorum;
+    bool could_extend = has_quorum(lease, lease->counted);
 
     lease->counted &= ~nodes;
     lease->awaited &= ~nodes;
     if (!redlock__lease_has_counted_set(lease))
         return;
     lease->renewal.may_join &= ~nodes;
-    if (could_extend && redlock__count_nodes(lease->counted) < lease->quorum)
+    if (could_extend && !has_quorum(lease, lease->counted))
         lease->setback = cause;
-    if (redlock__count_nodes(protecting_nodes(lease)) < lease->quorum)
+    if (!has_quorum(lease, protecting_nodes(lease)))
         lose_lease(lease, missing_key_reason(lease, lease->saw_other_owner), cause);
     else
         recheck_validity(lease, cause, now_ns);
@@ -308,7 +305,7 @@ void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t nod
         redlock__add_saturating(lease->nodes[node].clock_jump_ns, jump_ns);
     /* A held lock must not wait for better votes, because its deadline is approaching. */
     if (!redlock__lease_has_deadline(lease))
-        lease->round.jumped |= UINT32_C(1) << node;
+        lease->round.jumped |= redlock__node_bit(node);
     else
         recheck_validity(lease, REDLOCK__LOSS_CLOCK_JUMP, now_ns);
 }
@@ -558,15 +555,14 @@ static bool choose_fence(struct redlock__lease *lease)
     lease->fencing.token = redlock__fence_choose(proposals, lease->round.ours, &committed);
     lease->fencing.uncommitted = all_nodes(lease) & ~committed;
     lease->wants |= REDLOCK__WANT_COMMIT;
-    return redlock__count_nodes(committed) >= lease->quorum;
+    return has_quorum(lease, committed);
 }
 
 /* Start the maximum hold time, if any, at start_ns. */
 static void set_hold_limit(struct redlock__lease *lease, int64_t start_ns)
 {
     if (lease->max_hold_ms > 0 && !lease->provisional)
-        lease->hold_limit_ns =
-            redlock__add_saturating(start_ns, redlock__ms_to_ns(lease->max_hold_ms));
+        lease->hold_limit_ns = redlock__after_ms(start_ns, lease->max_hold_ms);
 }
 
 /* Conclude an acquire attempt that the votes have decided (Redlock steps 3 and 4). */
@@ -594,13 +590,13 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
     update_deadline(lease);
 
     /* Step 3, second condition: the attempt did not use up the validity. */
-    if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
+    if (!redlock__lease_is_held(lease, now_ns)) {
         lease->deadline_ns = lease->promised_ns = 0;
         lease->hold_limit_ns = REDLOCK__NEVER;
         fail_attempt(lease, REDLOCK_EXPIRED, random, now_ns);
         return;
     }
-    assert(redlock__count_nodes(lease->counted) >= lease->quorum);
+    assert(has_quorum(lease, lease->counted));
     lease->was_held = true;
     redlock__claim_mark_held(lease->claim);
     if (!lease->provisional)
@@ -663,8 +659,11 @@ void redlock__lease_apply_shorter_ttl(struct redlock__lease *lease, uint32_t dri
                                       int64_t now_ns)
 {
     int64_t ttl_ms = lease->op == REDLOCK__OP_EXTEND ? lease->renewal.wanted_ttl_ms : lease->ttl_ms;
+    int64_t deadline_ns = redlock__deadline(now_ns, ttl_ms, drift_ppm);
 
-    lower_deadline(lease, redlock__deadline(now_ns, ttl_ms, drift_ppm));
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        lease->nodes[i].expiry_ns = redlock__min(lease->nodes[i].expiry_ns, deadline_ns);
+    move_deadline(lease, redlock__min(lease->deadline_ns, deadline_ns));
 }
 
 void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, int64_t now_ns)
@@ -731,11 +730,11 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
     apply_extend_replies(lease, all_nodes(lease));
     schedule_renewal(lease, lease->round.start_ns,
                      ttl_fraction_ns(lease, lease->ttl_ms, RENEW_DIVISOR));
-    if (!redlock__is_held(lease->deadline_ns, now_ns, lease->min_validity_ms)) {
+    if (!redlock__lease_is_held(lease, now_ns)) {
         lose_lease(lease, REDLOCK_EXPIRED, expiry_cause(lease, now_ns));
         return;
     }
-    assert(redlock__count_nodes(lease->counted) >= lease->quorum);
+    assert(has_quorum(lease, lease->counted));
     lease->state = REDLOCK__LEASE_HELD;
     lease->renewal.failing = false;
     if (!clock_jumped_in_round(lease))
@@ -758,7 +757,7 @@ static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock
         lease->shielded &= ~nodes;
     }
     if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER ||
-        redlock__count_nodes(protecting_nodes(lease)) < lease->quorum)
+        !has_quorum(lease, protecting_nodes(lease)))
         remove_from_counted_set(lease, nodes,
                                 missing_key_cause(lease, nodes, vote == REDLOCK_VOTE_OTHER_OWNER),
                                 now_ns);
@@ -820,23 +819,12 @@ static void finish_release(struct redlock__lease *lease)
 /* Conclude the round in progress, if any, which the votes have decided. */
 static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
-    switch (lease->state) {
-    case REDLOCK__LEASE_ACQUIRING:
+    if (lease->state == REDLOCK__LEASE_ACQUIRING)
         finish_attempt(lease, random, now_ns);
-        break;
-    case REDLOCK__LEASE_RENEWING:
+    else if (lease->state == REDLOCK__LEASE_RENEWING)
         finish_extend(lease, now_ns);
-        break;
-    case REDLOCK__LEASE_RELEASING:
+    else if (lease->state == REDLOCK__LEASE_RELEASING)
         finish_release(lease);
-        break;
-    case REDLOCK__LEASE_WAITING:
-    case REDLOCK__LEASE_HELD:
-    case REDLOCK__LEASE_IMPORTED:
-    case REDLOCK__LEASE_LOST:
-    case REDLOCK__LEASE_ENDED:
-        break;
-    }
 }
 
 /* Record the fencing token that a node proposed with its grant, or that it stores the chosen
@@ -850,9 +838,8 @@ static void record_fencing_reply(struct redlock__lease *lease,
         lease->fencing.uncommitted &= ~vote->nodes;
         return;
     }
-    if (vote->round_no == lease->round_no) {
+    if (vote->round_no == lease->round_no)
         lease->nodes[redlock__first_node(vote->nodes)].fence = vote->fence;
-    }
     if (!redlock__lease_has_counted_set(lease) || lease->fencing.token == 0)
         return;
     /* A counter at or above the fencing token needs no commit. */
@@ -974,8 +961,7 @@ void redlock__lease_stop(struct redlock__lease *lease, int reason)
         lease->wants &= ~(uint32_t)REDLOCK__WANT_EXTEND;
         /* Renew now. A due renewal may have merged with the cancelled extend, or the extend may
          * have shortened the deadline. */
-        if (lease->renewal.enabled && lease->state == REDLOCK__LEASE_HELD &&
-            lease->deadline_ns < lease->hold_limit_ns)
+        if (lease->state == REDLOCK__LEASE_HELD && will_renew(lease))
             lease->wants |= REDLOCK__WANT_EXTEND;
         lease->renewal.automatic = true;
         finish_operation(lease, reason);

@@ -89,8 +89,7 @@ void redlock__lease_table_schedule_waiting(struct redlock__lease_table *leases)
 
 void redlock__lease_table_recheck_at(struct redlock__lease_table *leases, int64_t time_ns)
 {
-    if (time_ns < leases->recheck_ns)
-        leases->recheck_ns = time_ns;
+    leases->recheck_ns = redlock__min(leases->recheck_ns, time_ns);
 }
 
 void redlock__lease_table_post_events(struct redlock__lease_table *leases,
@@ -145,8 +144,8 @@ static void trace_round(struct redlock__log *log, const struct redlock__lease *l
     redlock__log_write(log, REDLOCK_LOG_DEBUG, key, text);
 }
 
-/* Update the statistics and the counts of open rounds after a lease's state change. */
-static void count_state_change(struct redlock__lease_table *leases, struct redlock__lease *lease)
+void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
+                                          struct redlock__lease *lease)
 {
     enum redlock__lease_state old_state = lease->last_state, new_state = lease->state;
     static const char *const rounds[REDLOCK__LEASE_ENDED + 1] = {
@@ -154,6 +153,8 @@ static void count_state_change(struct redlock__lease_table *leases, struct redlo
         [REDLOCK__LEASE_RENEWING] = "extend",
         [REDLOCK__LEASE_RELEASING] = "release"};
 
+    if (old_state == new_state)
+        return;
     if (leases->log != NULL && redlock__log_wants(leases->log, REDLOCK_LOG_DEBUG) &&
         rounds[old_state] != NULL)
         trace_round(leases->log, lease, rounds[old_state]);
@@ -166,11 +167,10 @@ static void count_state_change(struct redlock__lease_table *leases, struct redlo
     } else if (old_state == REDLOCK__LEASE_RENEWING) {
         assert(leases->renewing > 0);
         leases->renewing--;
-        if (lease->round.verdict == REDLOCK__ROUND_WON && new_state == REDLOCK__LEASE_HELD) {
+        if (lease->round.verdict == REDLOCK__ROUND_WON && new_state == REDLOCK__LEASE_HELD)
             leases->stats.extended++;
-        } else {
+        else
             leases->stats.extend_failed++;
-        }
     }
     if (new_state == REDLOCK__LEASE_RENEWING)
         leases->renewing++;
@@ -178,13 +178,6 @@ static void count_state_change(struct redlock__lease_table *leases, struct redlo
         leases->stats.lost++;
     else if (new_state == REDLOCK__LEASE_RELEASING)
         leases->stats.released++;
-}
-
-void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
-                                          struct redlock__lease *lease)
-{
-    if (lease->last_state != lease->state)
-        count_state_change(leases, lease);
 }
 
 void redlock__lease_table_update_times(struct redlock__lease_table *leases,

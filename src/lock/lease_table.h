@@ -57,8 +57,7 @@ void redlock__lease_table_set_timer(struct redlock__lease_table *leases,
 void redlock__lease_table_schedule(struct redlock__lease_table *leases,
                                    struct redlock__lease *lease);
 
-/* Remove and return the first lease that is queued for the scheduler to run, or NULL if there is
- * none. */
+/* Remove and return the first lease of the work list, or NULL if it is empty. */
 struct redlock__lease *redlock__lease_table_next_runnable(struct redlock__lease_table *leases);
 
 /* Schedule every lease that waits to start an attempt or has a pending action. */
@@ -76,8 +75,7 @@ void redlock__lease_table_post_events(struct redlock__lease_table *leases,
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
                                               struct redlock__lease **source);
 
-/* If the lease changed state since the last call, update the statistics and the counts of open
- * rounds. */
+/* Update the statistics and the counts of open rounds if the lease has changed state. */
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
 

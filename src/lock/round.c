@@ -75,24 +75,12 @@ bool redlock__round_vote(struct redlock__round *round, uint32_t nodes, redlock_v
     round->ours &= ~nodes;
     round->free &= ~nodes;
     round->other_owner &= ~nodes;
-    switch (vote) {
-    case REDLOCK_VOTE_OURS:
+    if (vote == REDLOCK_VOTE_OURS)
         round->ours |= nodes;
-        break;
-    case REDLOCK_VOTE_FREE:
+    else if (vote == REDLOCK_VOTE_FREE)
         round->free |= nodes;
-        break;
-    case REDLOCK_VOTE_OTHER_OWNER:
+    else if (vote == REDLOCK_VOTE_OTHER_OWNER)
         round->other_owner |= nodes;
-        break;
-    case REDLOCK_VOTE_NONE:
-    case REDLOCK_VOTE_ERROR:
-    case REDLOCK_VOTE_TIMEOUT:
-    case REDLOCK_VOTE_DOWN:
-    case REDLOCK_VOTE_INELIGIBLE:
-    case REDLOCK_VOTE_SKIPPED:
-        break;
-    }
     return seal_verdict(round);
 }
 

@@ -11,6 +11,7 @@
 #include "proto/fence.h"
 #include "proto/marker.h"
 #include "proto/value.h"
+#include "util/arith.h"
 #include "util/hash.h"
 
 enum {
@@ -95,8 +96,8 @@ void redlock__ticket_format(const struct redlock__ticket *ticket,
     text[used++] = '-';
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
-        uint32_t flags = (ticket->counted >> i & 1) * FLAG_COUNTED |
-                         (ticket->distrusted >> i & 1) * FLAG_DISTRUSTED;
+        uint32_t flags = (redlock__has_node(ticket->counted, i) ? FLAG_COUNTED : 0U) |
+                         (redlock__has_node(ticket->distrusted, i) ? FLAG_DISTRUSTED : 0U);
 
         used += snprintf(text + used, REDLOCK_TICKET_LEN - (size_t)used, "%" PRIx32 "%08" PRIx32,
                          flags, ticket->runs[i]);
@@ -158,7 +159,7 @@ static bool read_nodes(const char *text, const struct redlock__ticket_list *list
 {
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
-        uint32_t bit = UINT32_C(1) << i;
+        uint32_t bit = redlock__node_bit(i);
         uint64_t flags, run;
 
         if (!read_hex(&text, 1, 1, &flags) || flags > ALL_FLAGS || !read_hex(&text, 8, 8, &run))

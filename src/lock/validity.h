@@ -43,7 +43,7 @@ static inline int64_t redlock__usable_ms(int64_t ttl_ms, uint32_t ppm)
 static inline int64_t redlock__deadline(int64_t start_ns, int64_t ttl_ms, uint32_t ppm)
 {
     int64_t usable = redlock__usable_ms(ttl_ms, ppm);
-    return usable <= 0 ? start_ns : redlock__add_saturating(start_ns, redlock__ms_to_ns(usable));
+    return usable <= 0 ? start_ns : redlock__after_ms(start_ns, usable);
 }
 
 /* Return true if more than min_validity_ms whole milliseconds remain until deadline_ns. */

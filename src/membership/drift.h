@@ -39,9 +39,8 @@ struct redlock__drift {
 /* Discard all offset, drift and jump measurements of a node's clock. */
 void redlock__drift_reset(struct redlock__drift *clock);
 
-/* Update the node's clock offset and drift estimate with a TIME reply. Return true, and record the
- * jump, if the offset has changed in either direction by more than latency and slewing explain. A
- * jump discards the drift estimate. */
+/* Update the measurements with a TIME reply. Return true if the clock has jumped in either
+ * direction, which discards the drift estimate. */
 bool redlock__drift_add_sample(struct redlock__drift *clock,
                                const struct redlock__clock_sample *sample);
 

@@ -465,7 +465,7 @@ static void find_duplicates(const struct redlock__membership *membership,
 
         members[i].duplicate_of = NULL;
         for (uint32_t j = 0; j < i && members[i].duplicate_of == NULL; j++)
-            if ((ready >> i & ready >> j & 1) != 0 && run_id[0] != '\0' &&
+            if (redlock__has_node(ready, i) && redlock__has_node(ready, j) && run_id[0] != '\0' &&
                 strcmp(run_id, members[j].info.run_id) == 0)
                 members[i].duplicate_of = &members[j];
     }
@@ -543,7 +543,7 @@ bool redlock__membership_local_clock_stalled(const struct redlock__membership *m
     for (uint32_t i = 0; i < membership->node_count; i++) {
         const struct redlock__drift *clock = &members[i].clock;
 
-        if ((ready >> i & 1) == 0 || clock->samples < 2)
+        if (!redlock__has_node(ready, i) || clock->samples < 2)
             continue;
         if (clock->jump_detected_ns == 0 || now_ns - clock->jump_detected_ns > recent_ns)
             return false;

@@ -104,8 +104,8 @@ static void sample_nodes(struct redlock__monitor *monitor, uint32_t forced, int6
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if ((ready & redlock__node_bit(i)) != 0 &&
-            (monitor->pending_requests[i] == 0 || (forced & redlock__node_bit(i)) != 0))
+        if (redlock__has_node(ready, i) &&
+            (monitor->pending_requests[i] == 0 || redlock__has_node(forced, i)))
             sample_node(monitor, i, now_ns);
 }
 
@@ -162,8 +162,7 @@ void redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t nod
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns)
 {
     if (monitor->next_sample_ns == REDLOCK__NEVER)
-        monitor->next_sample_ns =
-            redlock__add_saturating(now_ns, REDLOCK__SAMPLE_PERIOD_MS * REDLOCK__MS);
+        monitor->next_sample_ns = redlock__after_ms(now_ns, REDLOCK__SAMPLE_PERIOD_MS);
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
 }
 
@@ -317,10 +316,10 @@ static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int
     struct redlock__lease *lease;
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        for (uint32_t k = 0; (nodes & redlock__node_bit(i)) != 0 &&
+        for (uint32_t k = 0; redlock__has_node(nodes, i) &&
                              (lease = redlock__lease_table_at(monitor->leases, k)) != NULL;
              k++)
-            if (((lease->counted | lease->awaited | lease->shielded) & redlock__node_bit(i)) != 0) {
+            if (redlock__has_node(lease->counted | lease->awaited | lease->shielded, i)) {
                 redlock__lease_handle_data_loss(lease, i, &monitor->leases->random, now_ns);
                 redlock__lease_table_schedule(monitor->leases, lease);
             }
@@ -347,7 +346,7 @@ static void warn_about_eviction(struct redlock__monitor *monitor, uint32_t node)
     char text[REDLOCK__LOG_LEN];
 
     if (member->info.eviction_policy[0] == '\0' || !monitor->eligibility[node].can_vote ||
-        (monitor->eviction_warned & redlock__node_bit(node)) != 0)
+        redlock__has_node(monitor->eviction_warned, node))
         return;
     monitor->eviction_warned |= redlock__node_bit(node);
     (void)snprintf(text, sizeof text,
@@ -567,8 +566,7 @@ uint32_t redlock__monitor_pending_nodes(const struct redlock__monitor *monitor)
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,
                                            int64_t now_ns)
 {
-    if (redlock__count_nodes(redlock__conn_set_ready(monitor->conns) & nodes) <
-        monitor->membership.quorum)
+    if (!redlock__monitor_has_quorum(monitor, redlock__conn_set_ready(monitor->conns) & nodes))
         redlock__conn_set_reconnect_now(monitor->conns, now_ns);
 }
 

@@ -18,7 +18,6 @@
 #include "redlock_monitor.h"
 
 #define REDLOCK__HIGH_WATER_KEY "libredlock:epoch"
-#define REDLOCK__COUNTER_MEMBER "n"
 
 /* The largest token. Lua numbers and scores represent it exactly. The Unix time in microseconds
  * reaches it in the year 2112. */

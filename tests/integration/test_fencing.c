@@ -74,7 +74,7 @@ static void set_counter(int i, int64_t number)
     char text[24];
 
     (void)snprintf(text, sizeof text, "%lld", (long long)number);
-    (void)servers_command(i, "ZADD", FENCED_COUNTER, text, REDLOCK__COUNTER_MEMBER, NULL);
+    (void)servers_command(i, "ZADD", FENCED_COUNTER, text, COUNTER_MEMBER, NULL);
 }
 
 /* Return how often server `i` ran the grant or commit script. Unlike the marker script, which
@@ -413,7 +413,7 @@ static void set_fencing_state(const char *counter, const char *high_water, const
 {
     (void)servers_command(0, "FLUSHALL", NULL);
     if (counter != NULL)
-        (void)servers_command(0, "ZADD", FENCED_COUNTER, counter, REDLOCK__COUNTER_MEMBER, NULL);
+        (void)servers_command(0, "ZADD", FENCED_COUNTER, counter, COUNTER_MEMBER, NULL);
     if (high_water != NULL)
         (void)servers_command(0, "ZADD", REDLOCK__HIGH_WATER_KEY, high_water, epoch, NULL);
 }

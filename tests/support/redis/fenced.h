@@ -16,6 +16,7 @@ enum {
 };
 
 #define FENCED_COUNTER "libredlock:fence:{job}"
+#define COUNTER_MEMBER "n"
 
 /* Initialize the first `n` servers immediately, and reset the last token to their epoch. */
 void fenced_initialize_nodes(size_t n);
