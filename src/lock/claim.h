@@ -141,8 +141,7 @@ bool redlock__claim_allows_ttl(const struct redlock__claim *claim, int64_t ttl_m
 void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 
-/* Record that a SET succeeded on `node` after the claim was abandoned, so another release is
- * due. */
+/* Record that an abandoned claim's SET succeeded on `node`, so that another release is due. */
 void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node);
 
 /* Record that `node` restarted, was flushed or was replaced, so its key is no longer confirmed. If
@@ -184,8 +183,7 @@ int64_t redlock__claim_next_deadline(const struct redlock__claim *claim);
 /* Make the due retries ready to send, and stop releasing once the keys must have expired. */
 void redlock__claim_handle_deadline(struct redlock__claim *claim, int64_t now_ns);
 
-/* Return true if the claim can be freed: it has no lease, pending request or outstanding
- * release. */
+/* Return true if no lease, pending request or outstanding release keeps the claim alive. */
 bool redlock__claim_is_done(const struct redlock__claim *claim);
 
 #endif

@@ -723,7 +723,7 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
         fail_extend(lease, now_ns);
         return;
     }
-    if (!lease->was_held)
+    if (!lease->was_held) /* This is the first extend of an imported lock. */
         set_hold_limit(lease, lease->round.start_ns);
     lease->was_held = true;
     lease->ttl_ms = lease->renewal.round_ttl_ms;
@@ -827,8 +827,7 @@ static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t
         finish_release(lease);
 }
 
-/* Record the fencing token that a node proposed with its grant, or that it stores the chosen
- * one. */
+/* Record the fencing token that a node proposed with its grant, or has committed. */
 static void record_fencing_reply(struct redlock__lease *lease,
                                  const struct redlock__lease_vote *vote)
 {

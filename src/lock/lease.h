@@ -275,8 +275,7 @@ bool redlock__lease_start_imported(struct redlock__lease *lease, struct redlock_
 void redlock__lease_start_extend(struct redlock__lease *lease, int64_t ttl_ms);
 
 /* End validity and renewal immediately, and request that the scheduler send the release. A LOST
- * lease instead ends at once with the reason for the loss, and releases its keys in the
- * background. */
+ * lease ends at once with the reason for the loss, and releases its keys in the background. */
 void redlock__lease_start_release(struct redlock__lease *lease);
 
 /* Abort the operation in progress, if any, with `reason` as its result. Aborting an acquire or
@@ -384,8 +383,7 @@ int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
  * imported, and no release has started. */
 bool redlock__lease_has_counted_set(const struct redlock__lease *lease);
 
-/* Return true if the lease also has a deadline. An imported one has none before its first
- * extend. */
+/* Return true if the lease also has a deadline. An imported one needs an extend first. */
 bool redlock__lease_has_deadline(const struct redlock__lease *lease);
 
 /* Return true if more than min_validity_ms of validity remains at now_ns. */
