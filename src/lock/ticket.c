@@ -11,6 +11,7 @@
 #include "proto/fence.h"
 #include "proto/marker.h"
 #include "proto/value.h"
+#include "util/arith.h"
 #include "util/hash.h"
 
 enum {
@@ -95,8 +96,8 @@ void redlock__ticket_format(const struct redlock__ticket *ticket,
     text[used++] = '-';
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
-        uint32_t flags = (ticket->counted >> i & 1) * FLAG_COUNTED |
-                         (ticket->distrusted >> i & 1) * FLAG_DISTRUSTED;
+        uint32_t flags = (redlock__has_node(ticket->counted, i) ? FLAG_COUNTED : 0U) |
+                         (redlock__has_node(ticket->distrusted, i) ? FLAG_DISTRUSTED : 0U);
 
         used += snprintf(text + used, REDLOCK_TICKET_LEN - (size_t)used, "%" PRIx32 "%08" PRIx32,
                          flags, ticket->runs[i]);
@@ -120,8 +121,7 @@ static bool read_hex(const char **text, size_t min, size_t max, uint64_t *number
     return true;
 }
 
-/* Read a hexadecimal number and the dash that ends it, and advance `*text`. Returns false if it is
- * malformed or above `max`. */
+/* Read a hexadecimal number and its dash. Return false if it is malformed or above `max`. */
 static bool read_field(const char **text, int64_t max, int64_t *field)
 {
     uint64_t number;
@@ -133,8 +133,7 @@ static bool read_field(const char **text, int64_t max, int64_t *field)
     return true;
 }
 
-/* Decode up to `max` bytes from pairs of hexadecimal digits, and advance `*text`. Returns the
- * number of bytes. */
+/* Read up to `max` bytes from pairs of hexadecimal digits, and return their number. */
 static size_t read_bytes(const char **text, uint8_t *bytes, size_t max)
 {
     size_t count = 0;
@@ -145,7 +144,7 @@ static size_t read_bytes(const char **text, uint8_t *bytes, size_t max)
     return count;
 }
 
-/* Read a label and the dash that ends it, and advance `*text`. Returns false if it is malformed. */
+/* Read a label and its dash. Return false if it is malformed. */
 static bool read_label(const char **text, char label[REDLOCK_MAX_LABEL_LEN + 1])
 {
     size_t len = read_bytes(text, (uint8_t *)label, REDLOCK_MAX_LABEL_LEN);
@@ -154,14 +153,13 @@ static bool read_label(const char **text, char label[REDLOCK_MAX_LABEL_LEN + 1])
     return strlen(label) == len && redlock__is_printable(label, len) && *(*text)++ == '-';
 }
 
-/* Parse the last field of a detached lock into `ticket`: the flags and run ID digest of each node,
- * in address order. Returns false unless it has exactly one valid entry for each node. */
+/* Parse the last field into `ticket`. Return false unless it has one valid entry for each node. */
 static bool read_nodes(const char *text, const struct redlock__ticket_list *list,
                        struct redlock__ticket *ticket)
 {
     for (uint32_t rank = 0; rank < list->count; rank++) {
         uint32_t i = list->order[rank];
-        uint32_t bit = UINT32_C(1) << i;
+        uint32_t bit = redlock__node_bit(i);
         uint64_t flags, run;
 
         if (!read_hex(&text, 1, 1, &flags) || flags > ALL_FLAGS || !read_hex(&text, 8, 8, &run))

@@ -306,8 +306,7 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
         "may have lost a lock in a restart, failover or flush; can vote in %" PRId64 " s", seconds);
 }
 
-/* Return the eligibility of a node whose server info `kind` could not be read. It can vote only in
- * standard mode (no maximum TTL is set). `permission` is the ACL rule to suggest. */
+/* Return the verdict on a node whose server info `kind` is unreadable without `permission`. */
 static struct redlock__eligibility check_unreadable(const struct redlock__member *member,
                                                     const struct redlock__membership *membership,
                                                     enum redlock__info_kind kind,
@@ -323,8 +322,7 @@ static struct redlock__eligibility check_unreadable(const struct redlock__member
                             "standard mode needs no server info: %s", error);
 }
 
-/* Return a "cannot vote" verdict for a node whose clock jumped, with the size of the jump and the
- * time at which it can vote again. */
+/* Return the verdict on a node that cannot vote until end_ns because its clock jumped. */
 static struct redlock__eligibility describe_clock_jump(const struct redlock__member *member,
                                                        int64_t end_ns, int64_t now_ns)
 {
@@ -337,8 +335,7 @@ static struct redlock__eligibility describe_clock_jump(const struct redlock__mem
         middle_ms, ceil_seconds(now_ns - member->clock_jump_ns), ceil_seconds(end_ns - now_ns));
 }
 
-/* Fill *eligibility and return true if the server's role, settings or permissions decide whether
- * the node can vote. */
+/* Fill *eligibility and return true if the server's role, settings or permissions decide it. */
 static bool check_configuration(const struct redlock__member *member,
                                 const struct redlock__membership *membership, int64_t now_ns,
                                 struct redlock__eligibility *eligibility)
@@ -468,7 +465,7 @@ static void find_duplicates(const struct redlock__membership *membership,
 
         members[i].duplicate_of = NULL;
         for (uint32_t j = 0; j < i && members[i].duplicate_of == NULL; j++)
-            if ((ready >> i & ready >> j & 1) != 0 && run_id[0] != '\0' &&
+            if (redlock__has_node(ready, i) && redlock__has_node(ready, j) && run_id[0] != '\0' &&
                 strcmp(run_id, members[j].info.run_id) == 0)
                 members[i].duplicate_of = &members[j];
     }
@@ -546,7 +543,7 @@ bool redlock__membership_local_clock_stalled(const struct redlock__membership *m
     for (uint32_t i = 0; i < membership->node_count; i++) {
         const struct redlock__drift *clock = &members[i].clock;
 
-        if ((ready >> i & 1) == 0 || clock->samples < 2)
+        if (!redlock__has_node(ready, i) || clock->samples < 2)
             continue;
         if (clock->jump_detected_ns == 0 || now_ns - clock->jump_detected_ns > recent_ns)
             return false;

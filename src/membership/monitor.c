@@ -46,9 +46,8 @@ void redlock__monitor_destroy(struct redlock__monitor *monitor)
     free(monitor->eligibility);
 }
 
-/* Queue a monitoring request with the per-node timeout and count it as pending. Return false if the
- * node is a proxy that lacks the command, or is not connected afterwards: a full queue or a lack of
- * memory fails the connection. */
+/* Queue a monitoring request. Return false if the node is a proxy that lacks the command, or is not
+ * connected afterwards. */
 static bool send_request(struct redlock__monitor *monitor, uint32_t node,
                          enum redlock__command command, const struct redlock__args *args,
                          int64_t now_ns)
@@ -99,15 +98,14 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
         (void)send_request(monitor, node, REDLOCK__CMD_INFO_SERVER, NULL, now_ns);
 }
 
-/* Queue clock and server info queries on every connected node that has no monitoring request
- * pending or is in the mask `forced`. */
+/* Sample every connected node that has no monitoring request pending or is in `forced`. */
 static void sample_nodes(struct redlock__monitor *monitor, uint32_t forced, int64_t now_ns)
 {
     uint32_t ready = redlock__conn_set_ready(monitor->conns);
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if ((ready & redlock__node_bit(i)) != 0 &&
-            (monitor->pending_requests[i] == 0 || (forced & redlock__node_bit(i)) != 0))
+        if (redlock__has_node(ready, i) &&
+            (monitor->pending_requests[i] == 0 || redlock__has_node(forced, i)))
             sample_node(monitor, i, now_ns);
 }
 
@@ -164,8 +162,7 @@ void redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t nod
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns)
 {
     if (monitor->next_sample_ns == REDLOCK__NEVER)
-        monitor->next_sample_ns =
-            redlock__add_saturating(now_ns, REDLOCK__SAMPLE_PERIOD_MS * REDLOCK__MS);
+        monitor->next_sample_ns = redlock__after_ms(now_ns, REDLOCK__SAMPLE_PERIOD_MS);
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
 }
 
@@ -219,9 +216,8 @@ static void shorten_votes(struct redlock__monitor *monitor, uint32_t node, int64
     }
 }
 
-/* Set the node's drift allowance to the larger of the configured and the measured drift, capped at
- * REDLOCK_MAX_DRIFT_PPM. If the drift exceeds the previous allowance, move the node's expiry time
- * earlier in every lease, which may end leases. */
+/* Set the node's drift allowance to the larger of the configured and the measured drift. An
+ * increase also applies to the existing leases, and may end them. */
 static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     uint32_t ppm = redlock__drift_proven_ppm(&monitor->members[node].clock);
@@ -241,9 +237,8 @@ static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t no
     }
 }
 
-/* Restore the votes that nodes lost through recent clock jumps if all connected nodes have replied
- * to TIME and appear to have jumped equally, which means that the local clock stalled. Leases stay
- * shortened. */
+/* Restore the votes that nodes lost through recent clock jumps if it was the local clock that
+ * stalled. Leases stay shortened. */
 static void handle_local_clock_stall(struct redlock__monitor *monitor, int64_t now_ns)
 {
     int64_t recent_ns = redlock__ms_to_ns(STALL_WINDOW_MS);
@@ -302,8 +297,7 @@ static bool needs_samples(const struct redlock__monitor *monitor)
     return (ready & ~monitor->eligible) != 0;
 }
 
-/* Store the verdict on whether the node can vote. Log the reason if its kind has changed and the
- * node is connected (`ready`). */
+/* Store the verdict on whether the node can vote, and log a change if it is connected. */
 static void set_eligibility(struct redlock__monitor *monitor, uint32_t node,
                             const struct redlock__eligibility *current, bool ready)
 {
@@ -316,17 +310,16 @@ static void set_eligibility(struct redlock__monitor *monitor, uint32_t node,
                            monitor->members[node].address, current->text);
 }
 
-/* Remove `nodes` from every lease that counts them or awaits their grants. A lease that is left
- * without a quorum is lost. */
+/* Remove `nodes` from every lease that relies on them, which may end the lease. */
 static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int64_t now_ns)
 {
     struct redlock__lease *lease;
 
     for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        for (uint32_t k = 0; (nodes & redlock__node_bit(i)) != 0 &&
+        for (uint32_t k = 0; redlock__has_node(nodes, i) &&
                              (lease = redlock__lease_table_at(monitor->leases, k)) != NULL;
              k++)
-            if (((lease->counted | lease->awaited | lease->shielded) & redlock__node_bit(i)) != 0) {
+            if (redlock__has_node(lease->counted | lease->awaited | lease->shielded, i)) {
                 redlock__lease_handle_data_loss(lease, i, &monitor->leases->random, now_ns);
                 redlock__lease_table_schedule(monitor->leases, lease);
             }
@@ -353,7 +346,7 @@ static void warn_about_eviction(struct redlock__monitor *monitor, uint32_t node)
     char text[REDLOCK__LOG_LEN];
 
     if (member->info.eviction_policy[0] == '\0' || !monitor->eligibility[node].can_vote ||
-        (monitor->eviction_warned & redlock__node_bit(node)) != 0)
+        redlock__has_node(monitor->eviction_warned, node))
         return;
     monitor->eviction_warned |= redlock__node_bit(node);
     (void)snprintf(text, sizeof text,
@@ -573,8 +566,7 @@ uint32_t redlock__monitor_pending_nodes(const struct redlock__monitor *monitor)
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,
                                            int64_t now_ns)
 {
-    if (redlock__count_nodes(redlock__conn_set_ready(monitor->conns) & nodes) <
-        monitor->membership.quorum)
+    if (!redlock__monitor_has_quorum(monitor, redlock__conn_set_ready(monitor->conns) & nodes))
         redlock__conn_set_reconnect_now(monitor->conns, now_ns);
 }
 
