@@ -12,6 +12,7 @@
 
 enum {
     CLUSTER_DIRECTORIES = 3, /* the configured server and two others */
+    MOVES_PER_SECOND = 10,   /* further MOVED replies count as errors */
     ASK_AGAIN_MS = 1000,
     ASK_AGAIN_SOON_MS = 100 /* while the node has no usable primary */
 };
@@ -43,6 +44,8 @@ struct redlock__location {
     struct redlock__conn *conn;                 /* the node's main connection */
     const struct redlock__sentinels *sentinels; /* NULL for a cluster */
     int64_t epoch;                              /* of the answer that was last followed */
+    uint32_t moves;                             /* MOVED replies in the current second */
+    int64_t moves_end_ns;                       /* the end of that second */
     struct directory directories[REDLOCK__MAX_SENTINELS];
     uint32_t next_peer;                 /* rotates the replacements for failed directories */
     struct redlock__aux_conn *importer; /* to the server that the latest ASK named, or NULL */
@@ -336,6 +339,13 @@ bool redlock__locator_intercept(struct redlock__locator *locator, uint32_t node,
     /* Following another slot would abandon the locks in this one. */
     if (redirect != REDLOCK__REDIRECT_MOVED ||
         (slot != locator->slot && redlock__has_node(locator->sharded, node)))
+        return false;
+    /* Two servers can name each other at the end of a migration. */
+    if (now_ns >= location->moves_end_ns) {
+        location->moves_end_ns = redlock__after_ms(now_ns, 1000);
+        location->moves = 0;
+    }
+    if (++location->moves > MOVES_PER_SECOND)
         return false;
     redlock__conn_redirect(location->conn, &host, now_ns);
     report_change(locator, node);

@@ -291,6 +291,21 @@ START_TEST(test_single_attempt_follows_a_moved_slot)
 }
 END_TEST
 
+/* A migration that ends on the source first leaves two servers that name each other. */
+START_TEST(test_redirect_loop_does_not_flood_the_servers)
+{
+    const char *stats;
+
+    REQUIRE_TIER(TEST_TIER_FULL);
+    start_cluster(3, 0);
+    set_slot(HOME, "NODE", AWAY);
+    EXPECT_OK(HOME, "CONFIG", "RESETSTAT");
+    ck_assert_int_ne(RUN(&owner, "acquire", "--wait", "2s", "sync"), 0);
+    stats = strstr(servers_command(HOME, "INFO", "stats", NULL), "total_connections_received:");
+    ck_assert_int_lt(atoi(strchr(stats, ':') + 1), 50);
+}
+END_TEST
+
 /* redsync sends this SET to the key's shard. */
 START_TEST(test_cluster_lock_excludes_other_libraries)
 {
@@ -342,6 +357,7 @@ static Suite *topologies_suite(void)
     tcase_add_test(cluster, test_job_survives_a_crash_of_its_seed_and_primary);
     tcase_add_test(cluster, test_job_survives_a_migration_of_its_slot);
     tcase_add_test(cluster, test_single_attempt_follows_a_moved_slot);
+    tcase_add_test(cluster, test_redirect_loop_does_not_flood_the_servers);
     tcase_add_test(cluster, test_cluster_lock_excludes_other_libraries);
     tcase_add_test(cluster, test_release_wakes_a_waiter_on_a_cluster);
     suite_add_tcase(suite, cluster);
