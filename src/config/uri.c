@@ -321,6 +321,8 @@ static const char *parse_sentinel(const char *text, struct redlock__endpoint *en
     used = strlen(endpoint->address);
     if (len == 0)
         return "the URI names no service; use the form redis+sentinel://host:port/SERVICE";
+    if (strcspn(text, "=") < len) /* The name appears in messages, so it must hide no password. */
+        return "the service name contains \"=\"; parameters must start with \"?\"";
     if (len > REDLOCK__MAX_SERVICE_LEN || used + len > REDLOCK__MAX_HOST_LEN)
         return "the service name is too long";
     memcpy(sentinels->service, text, len);

@@ -157,6 +157,7 @@ static unsigned long count_slots(const char *field, uint32_t slot)
 bool redlock__parse_cluster_nodes(const char *text, const struct redlock__host *source,
                                   uint32_t slot, struct redlock__cluster_view *view)
 {
+    const char *own_address = NULL; /* set if `source` has the slot */
     bool found = false;
 
     view->peer_count = 0;
@@ -176,10 +177,14 @@ bool redlock__parse_cluster_nodes(const char *text, const struct redlock__host *
         if (slots == 0)
             continue;
         found = true;
+        own_address = has_flag(flags, "myself") ? skip_fields(line, FIELD_ADDRESS) : NULL;
         view->primary = host;
         view->epoch = strtoll(skip_fields(line, FIELD_EPOCH), NULL, 10);
         view->serves_all = slots == REDLOCK__HASH_SLOTS;
     }
+    /* The configured name may cover several members, so a new connection could reach another. */
+    if (own_address != NULL && source->name[0] == '\0' && view->peer_count > 0)
+        (void)parse_node_address(own_address, &view->primary);
     return found;
 }
 

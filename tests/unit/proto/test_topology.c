@@ -87,11 +87,13 @@ START_TEST(test_cluster_nodes)
                                 "c 10.0.0.3:5@6 slave,fail a 0 0 4 disconnected\n"
                                 "d :0@0 master,noaddr - 0 0 6 disconnected 400\n"
                                 "e";
-    struct redlock__host seed = {"seed", 9};
+    struct redlock__host seed = {"seed", 9}, configured = {0};
     struct redlock__cluster_view view;
 
     ck_assert(redlock__parse_cluster_nodes(nodes, &seed, 99, &view));
     assert_host(&view.primary, "seed", 9);
+    ck_assert(redlock__parse_cluster_nodes(nodes, &configured, 99, &view));
+    assert_host(&view.primary, "10.0.0.1", 1);
     ck_assert(redlock__parse_cluster_nodes(nodes, &seed, 100, &view));
     assert_host(&view.primary, "b.example", 3);
     ck_assert(view.epoch == 5 && !view.serves_all && view.peer_count == 1);
@@ -138,6 +140,7 @@ START_TEST(test_malformed_sentinel_uris)
 {
     static const char *const cases[][2] = {
         {"redis+sentinel://a", "no service"},
+        {"redis+sentinel://a/s&sentinel_password=p", "must start with"},
         {"redis+sentinel://a/?addr=b", "no service"},
         {"redis+sentinel:///s", "no host"},
         {"redis+sentinel://:p/q@a/s", "contains a slash"},
