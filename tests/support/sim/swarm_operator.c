@@ -233,7 +233,7 @@ void swarm_check_rolling_restart(struct swarm *swarm)
     config.renew = true;
     lock = sim_acquire(sim, 1, "r", &config, NULL);
     (void)sim_wait(sim, lock);
-    sim_run(sim, swarm_between(swarm, 10, 1000) * SIM_MS);
+    wait_ready(swarm); /* A node may still be quarantined after the faults. */
     for (uint32_t i = 0; i < sim->config.n; i++) {
         sim_trace(sim, "operator: restart node %u", i);
         swarm_stop_node(swarm, i, swarm_chance(swarm, keep_percent));
