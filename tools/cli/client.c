@@ -78,7 +78,7 @@ static int start_password_reload(struct client *client)
 
 static int open_client(struct client *client, const struct cli_args *args, bool read_only)
 {
-    const char *reason = client->error.message;
+    const char *reason;
     int rc, status;
 
     memset(client, 0, sizeof *client);
@@ -93,6 +93,7 @@ static int open_client(struct client *client, const struct cli_args *args, bool 
     if (rc == REDLOCK_OK)
         return start_password_reload(client);
     status = client_exit_status(client, rc);
+    reason = client->error.message;
     if (status == CLI_USAGE || !args->quiet)
         message_print_always("%s", reason[0] ? reason : redlock_strerror(rc));
     return status;
