@@ -107,7 +107,7 @@ static const struct remedy remedies[] = {
     {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
      CONFIG("min-replicas-to-write 0") DOCTOR},
     {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
-    {CONFIG("appendfsync no") INIT DOCTOR, "DEL libredlock:marker",
+    {CONFIG("appendfsync no") INIT DOCTOR, "ends all locks, and 'redlock init --recover-fencing'",
      CONFIG("appendfsync always") "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1ms; "
                                   "redlock init --recover-fencing; " DOCTOR},
     {"redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; until redis-cli -u $A INFO | grep -q "
@@ -194,6 +194,14 @@ START_TEST(test_remedy_removes_the_error)
 }
 END_TEST
 
+START_TEST(test_several_nodes_are_made_durable_with_wait_ready)
+{
+    servers_start(3);
+    export_uris(3);
+    expect_advice(THREE_NODES INIT DOCTOR, "DEL libredlock:marker' and 'redlock wait-ready'");
+}
+END_TEST
+
 /* One wrong server clock is blamed on that node, and three on the local machine. */
 START_TEST(test_synchronizing_clocks_removes_the_finding)
 {
@@ -277,6 +285,7 @@ static Suite *remedies_suite(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
                         sizeof remedies / sizeof remedies[0]);
+    tcase_add_test(tcase, test_several_nodes_are_made_durable_with_wait_ready);
     tcase_add_loop_test(tcase, test_synchronizing_clocks_removes_the_finding, 0, 2);
     tcase_add_test(tcase, test_raising_maxclients_removes_the_finding);
     tcase_add_test(tcase, test_waiting_for_a_loading_node_removes_the_finding);

@@ -17,6 +17,12 @@
 
 #define MAX_CLOCK_OFFSET_US 1000000 /* synchronized clocks differ by much less */
 #define DURABLE_SETTINGS "set appendonly yes, appendfsync always and no-appendfsync-on-rewrite no"
+#define DURABLE_NODES                                                                              \
+    DURABLE_SETTINGS "; then, one node at a time, run 'redis-cli DEL libredlock:marker' and "      \
+                     "'redlock wait-ready'"
+#define DURABLE_ONLY_NODE                                                                          \
+    DURABLE_SETTINGS "; then run 'redis-cli DEL libredlock:marker', which ends all locks, and "    \
+                     "'redlock init --recover-fencing'"
 #define ALL_NODES REDLOCK_MAX_NODES
 
 static void add_finding(struct findings *findings, enum finding_level level, const char *id,
@@ -152,10 +158,9 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
                     "INFO replication is unavailable or incomplete, so %s", effect);
     else if (node->durable == 0 && node->replicas == 0)
         add_finding(findings, FINDING_WARNING, "not_durable", i,
-                    is_strict ? DURABLE_SETTINGS
-                        "; then, one node at a time, run 'redis-cli DEL libredlock:marker' and "
-                        "'redlock init'"
-                              : DURABLE_SETTINGS,
+                    !is_strict               ? DURABLE_SETTINGS
+                    : data->health.count > 1 ? DURABLE_NODES
+                                             : DURABLE_ONLY_NODE,
                     "writes are not known to be durable, so %s", effect);
     if (node->replicas > 0 && data->health.count > 1)
         add_finding(findings, FINDING_WARNING, "replicas", i,
