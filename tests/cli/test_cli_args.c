@@ -96,6 +96,10 @@ static const struct usage_case usage_cases[] = {
     {{"extend", "k", "not-a-ticket"}, "ticket"},
     {{"acquire", "k", "--node", "http://127.0.0.1"}, "node 1"},
     {{"acquire", "k", "--node", DOWN_NODE, "--node", "nonsense"}, "node 2"},
+    {{"show", "--node", "127.0.0.1:1 127.0.0.1:2"}, "with commas"},
+    {{"show", "--node", "redis://:a@127.0.0.1:1/0 redis://:b@127.0.0.1:2"}, "with commas"},
+    {{"show", "--node", "127.0.0.1:1 "}, "node 1 contains a space"},
+    {{"show", "--node", "127.0.0.1:1, redis://127.0.0.1:2"}, "node 2 contains a space"},
     {{"acquire", "k", "--node", DOWN_NODE, "--nodes-file", "x"}, "not both"},
     {{"acquire", "k", "--nodes-file", "/does/not/exist"}, "No such file"},
     {{"acquire", "k", "--password-file", "/does/not/exist"}, "No such file"},
@@ -334,7 +338,8 @@ START_TEST(test_separator_in_a_password)
     expect(USAGE, "a comma as %2C and a space as %20", ARGS("show", "k"));
     setenv("REDLOCK_NODES", "redis://user:a%2Cb%20c@127.0.0.1:1", 1);
     expect(NO_QUORUM, "", ARGS("show", "k"));
-    expect(NO_QUORUM, "", ARGS("show", "k", "--node", "redis://user:a,b@127.0.0.1:1"));
+    expect(NO_QUORUM, "", ARGS("show", "k", "--node", "redis://user:a,b c@127.0.0.1:1"));
+    expect(NO_QUORUM, "", ARGS("show", "k", "--node", "unix:///no such/socket"));
     expect(
         NO_QUORUM, "",
         ARGS("show", "--node", "redis://127.0.0.1:1,redis://:a,b@127.0.0.1:2,redis://127.0.0.1:3"));

@@ -93,6 +93,19 @@ static void hide_credentials(char *uri, size_t length)
     memset(user, '*', (size_t)(at - user));
 }
 
+/* Return true if a URI has a blank outside its credentials and socket path. Those may contain
+ * blanks, so a blank cannot separate the URIs of an argument. */
+static bool has_stray_blank(const char *uri)
+{
+    const char *scheme_end = strstr(uri, "://");
+    const char *host = scheme_end ? scheme_end + 3 : uri;
+    const char *at = memrchr(host, '@', strcspn(host, "/"));
+
+    if (at)
+        host = at + 1;
+    return strspn(uri, blanks) > 0 || (*host != '/' && strpbrk(host, blanks));
+}
+
 int nodes_add_argument(struct nodes *nodes, char *argument, char problem[NODES_PROBLEM_LEN])
 {
     for (;;) {
@@ -100,6 +113,11 @@ int nodes_add_argument(struct nodes *nodes, char *argument, char problem[NODES_P
         int rc = add_uri(nodes, argument, length, problem);
 
         hide_credentials(argument, length);
+        if (rc == 0 && has_stray_blank(nodes->uris[nodes->count - 1])) {
+            snprintf(problem, NODES_PROBLEM_LEN,
+                     "node %zu contains a space; separate nodes with commas only", nodes->count);
+            return -1;
+        }
         if (rc != 0 || argument[length] == '\0')
             return rc;
         argument += length + 1;
