@@ -126,6 +126,14 @@ static bool have_same_reason(const redlock_node_result *a, const redlock_node_re
     return a->vote == b->vote && strcmp(a->text, b->text) == 0;
 }
 
+static const char *describe_vote(const redlock_node_result *node)
+{
+    if (node->text[0] != '\0')
+        return node->text;
+    return node->vote == REDLOCK_VOTE_FREE ? "the key does not exist"
+                                           : redlock_vote_name(node->vote);
+}
+
 /* Append the address and reason of each node that failed or refused to the error message. Adjacent
  * nodes with the same reason share one entry. */
 static void append_nodes(const struct redlock__outcome *outcome, redlock_error *error)
@@ -143,8 +151,8 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
         if (i + 1 < outcome->node_count && have_same_reason(node, node + 1))
             continue;
         redlock__error_append(error, " (%s%s)",
-                              i > 0 && have_same_reason(node, node - 1) ? "each: " : "",
-                              node->text[0] != '\0' ? node->text : redlock_vote_name(node->vote));
+                              i > 0 && have_same_reason(node, node - 1) ? "on each: " : "",
+                              describe_vote(node));
         separator = "; ";
     }
 }

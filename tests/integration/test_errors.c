@@ -102,6 +102,21 @@ START_TEST(test_missing_or_wrong_password)
 }
 END_TEST
 
+START_TEST(test_missing_key_is_explained)
+{
+    redlock_lock *lock;
+
+    connect_client();
+    AWAIT(is_idle_with_nodes(client, NODES));
+    ck_assert_int_eq(redlock_acquire(client, "job", TTL_MS, NULL, &lock, &error), 0);
+    AWAIT(servers_with_key("job") == NODES);
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "DEL", "job", NULL);
+    ck_assert_int_eq(redlock_release(lock, &error), REDLOCK_LOST);
+    ASSERT_MESSAGE("the key does not exist)");
+}
+END_TEST
+
 START_TEST(test_outage_is_not_blamed_on_one_password)
 {
     (void)servers_command(0, "CONFIG", "SET", "requirepass", "secret", NULL);
@@ -113,7 +128,7 @@ START_TEST(test_outage_is_not_blamed_on_one_password)
     ASSERT_MESSAGE(servers_address(1));
     ASSERT_MESSAGE(servers_address(2));
     ASSERT_MESSAGE("refused");
-    ASSERT_MESSAGE("(each: ");
+    ASSERT_MESSAGE("(on each: ");
 }
 END_TEST
 
@@ -492,6 +507,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_uri_list_is_validated);
     tcase_add_loop_test(tcase, test_missing_or_wrong_password, 0, 2);
+    tcase_add_test(tcase, test_missing_key_is_explained);
     tcase_add_test(tcase, test_outage_is_not_blamed_on_one_password);
     tcase_add_test(tcase, test_quarantine_ends_by_waiting);
     tcase_add_test(tcase, test_wait_ready_mentions_no_lock_or_lock_option);
