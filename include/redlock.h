@@ -489,6 +489,9 @@ static inline void redlock_options_init(redlock_options *options)
  * connections too. In strict mode it also waits out the quarantine of restarted nodes. It takes no
  * lock, so it does not test write permissions or fencing.
  *
+ * It waits only for a quorum, so success does not mean that another node may be restarted. Between
+ * restarts, run `redlock wait-ready`.
+ *
  * Thread-safe. Blocks for at most `timeout_ms`.
  *
  * @param client      A client.

@@ -334,6 +334,7 @@ field clock. A key that is not UTF-8 is also given as key_hex. The owner is abbr
 	key and event, which is quarantined, waiting, failed, acquired, started, no_exec, renewed,
 	shortened, renewal_failing, margin, lost, stopped, lingering, terminating, killed, exited, released or
 	orphaned. If standard error is full, lines are discarded and counted in the field dropped.
+	The event acquired has the votes of the extend that precedes the command; see *SUPERVISION*.
 	The event lost has the cause in text.
 	The events acquired, failed and released have wait_ms, the time spent waiting for the lock.
 	The event released also has hold_ms, the time from the acquire to the release.
