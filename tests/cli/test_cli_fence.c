@@ -196,13 +196,17 @@ START_TEST(test_documented_permissions_are_sufficient)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
                                          "~libredlock:wake:app:*", "~libredlock:waiting:app:*",
                                          "~libredlock:fence:{app:*", "~libredlock:marker",
-                                         "~libredlock:epoch", PERMISSIONS, NULL),
+                                         "~libredlock:epoch", "~libredlock:unused", PERMISSIONS,
+                                         NULL),
                          "OK");
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:secret@127.0.0.1:%d",
                        servers_port(i));
         list[i] = uris[i];
     }
     driver_set_nodes(list, N);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "standard"), 0);
+    for (int i = 0; i < N; i++)
+        ck_assert_str_eq(servers_command(i, "ACL", "LOG", NULL), "");
     driver_init_nodes("1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "--fence", "k"), 0);
     ck_assert_int_eq(take_fence(ticket), epoch() + 1);
@@ -297,21 +301,23 @@ END_TEST
 
 START_TEST(test_replacing_the_only_node)
 {
-    int64_t lock_start_ms;
+    int64_t init_start_ms;
     long long before;
 
     driver_set_nodes(servers_uris(), 1);
-    driver_init_nodes("2s");
-    lock_start_ms = servers_now_ms();
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
+    driver_init_nodes("1m");
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--fence", "k"), 0);
     before = take_fence(NULL);
     servers_kill(0);
-    ck_assert_int_eq(RUN(&driver, "init", "--node", servers_uri(1), "--max-ttl", "2s"), 0);
-    /* The old lock has expired. Load cannot break this lower bound. */
-    ck_assert_int_ge(servers_now_ms() - lock_start_ms, 2000);
-
     driver_set_nodes(servers_uris() + 1, 1);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "2s", "--fence", "k"), 0);
+
+    /* init waits for its maximum TTL. Load cannot break this lower bound. */
+    init_start_ms = servers_now_ms();
+    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "2s"), 0);
+    ck_assert_int_ge(servers_now_ms() - init_start_ms, 2000);
+
+    servers_clock_step(1, 70000); /* ends the quarantine for a maximum TTL of 1m */
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(NULL), before);
 }
 END_TEST
