@@ -5,11 +5,13 @@
 #include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "driver.h"
 #include "servers.h"
 #include "support.h"
+#include "virtual_time.h"
 #include "worker.h"
 
 enum {
@@ -94,22 +96,28 @@ START_TEST(test_release_after_a_loss_deletes_the_key)
 {
     servers_start(2);
     driver_set_nodes(servers_uris(), 2);
-    START(&driver, "run", "--ttl", "1h", "k", "-c", "trap '' TERM; echo started; exec sleep 100");
+    START(&driver, "run", "-v", "--ttl", "1h", "k", "-c",
+          "trap '' TERM; echo started; exec sleep 100");
     driver_expect(&driver, "started");
     ck_assert_int_eq(servers_with_key("k"), 2);
     servers_kill(0);
     servers_restart(0);
     ck_assert_int_eq(driver_wait(&driver), 73);
+    driver_assert_output(&driver, "the release of 'k' failed: ");
     ck_assert_int_eq(servers_with_key("k"), 0);
 }
 END_TEST
 
 /* ---- without scripts ----------------------------------------------------- */
 
-static void start_without_scripts(void)
+static void start_three(void)
 {
     servers_start(3);
     driver_set_nodes(servers_uris(), 3);
+}
+
+static void deny_scripts(void)
+{
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-@scripting", NULL);
 }
@@ -118,14 +126,27 @@ START_TEST(test_run_renews_natively_without_scripts)
 {
     if (!servers_require(_i == 0 ? "redis-8.6" : "valkey-9.1"))
         return;
-    start_without_scripts();
-    START(&driver, "run", "--json", "--ttl", "3s", "k", "sleep", "100");
-    driver_expect_times(&driver, "\"event\":\"renewed\"", 10); /* three times per TTL */
+    start_three();
+    virtual_time_set_up();
+    unsetenv("REDLOCK_MAX_TTL");
+    deny_scripts();
+    virtual_time_acquire(&driver, ARGS("run", "--json", "--ttl", VIRTUAL_TTL, "k", "sleep", "100"),
+                         3);
+    driver_expect(&driver, "\"event\":\"started\"");
+    for (int renewals = 1; renewals <= 3; renewals++) { /* together longer than the TTL */
+        for (int i = 0; i < 3; i++)
+            ck_assert_str_eq(servers_command(i, "EXPIRE", "k", "300", NULL), "1");
+        virtual_time_renew();
+        driver_expect_times(&driver, "\"event\":\"renewed\"", renewals);
+        for (int i = 0; i < 3; i++)
+            WAIT_UNTIL(strtol(servers_command(i, "TTL", "k", NULL), NULL, 10) > 300);
+    }
     ck_assert_int_eq(RUN(&other, "acquire", "k"), BUSY);
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
     driver_assert_output(&driver, "\"event\":\"released\",\"key\":\"k\",\"result\":\"ok\"");
     ck_assert_int_eq(servers_with_key("k"), 0);
+    virtual_time_tear_down();
 
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
     driver_assert_output(&driver, "'redlock run' works, but 'redlock extend'");
@@ -140,7 +161,8 @@ END_TEST
 
 START_TEST(test_run_refuses_a_lock_that_it_cannot_renew)
 {
-    start_without_scripts();
+    start_three();
+    deny_scripts();
     if (servers_command(0, "SET", "k", "a", "IFEQ", "b", NULL) == NULL)
         SKIP("this server does not need scripts");
     ck_assert_int_eq(RUN(&driver, "run", "--ttl", "1h", "k", "echo", "ran"), NO_QUORUM);

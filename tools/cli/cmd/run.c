@@ -222,7 +222,11 @@ static void report_release(struct supervisor *supervisor, size_t i, int rc)
     } else if (client_lacks_quorum(rc) && !supervisor->lock_ended) {
         report_not_released(supervisor, key);
     }
-    message_verbose(supervisor->args, "%s released: %s", key, redlock_strerror(rc));
+    if (rc == REDLOCK_OK)
+        message_verbose(supervisor->args, "%s released", key);
+    else
+        message_verbose(supervisor->args, "the release of %s failed: %s", key,
+                        redlock_strerror(rc));
     message_votes(supervisor->client);
 }
 
