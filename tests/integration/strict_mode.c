@@ -186,6 +186,11 @@ int64_t library_clock_ms(void)
     return __wrap_redlock__clock_ns() / CLOCK_NS_PER_MS;
 }
 
+void skip_client_time(int64_t ms)
+{
+    skipped_ns += ms * CLOCK_NS_PER_MS;
+}
+
 void skip_time(int64_t ms)
 {
     /* A sample that saw only one side's clock move would look like a clock jump. */
@@ -194,7 +199,7 @@ void skip_time(int64_t ms)
             servers_suspend(i);
         servers_clock_step(i, ms);
     }
-    skipped_ns += ms * CLOCK_NS_PER_MS;
+    skip_client_time(ms);
     for (int i = 0; i < servers_total(); i++)
         if (servers_is_running(i))
             servers_resume(i);
@@ -202,7 +207,7 @@ void skip_time(int64_t ms)
 
 void skip_to_renewal(void)
 {
-    skipped_ns += LONG_TTL_MS / 3 * CLOCK_NS_PER_MS;
+    skip_client_time(LONG_TTL_MS / 3);
 }
 
 void await_renewal(const redlock_lock *lock)

@@ -81,6 +81,8 @@ void crash_and_restart(int i);
 int64_t library_clock_ms(void);
 /* Advance the clocks of all clients and servers, as if the machine were suspended. */
 void skip_time(int64_t ms);
+/* Advance only the clock of this process's clients. */
+void skip_client_time(int64_t ms);
 /* Advance only the clients' clock until the lock's renewal is due, and wait for that renewal. The
  * lock's TTL must be LONG_TTL_MS, and its client's timeouts must be as long. */
 void await_renewal(const redlock_lock *lock);

@@ -718,17 +718,20 @@ END_TEST
  * has expired. Returns 0, or the number of the first failed check. */
 static int run_paused_holder(int from_test, int to_test)
 {
-    redlock_client *client = client_of(servers_uris(), N, 2000);
-    struct lock_request request = lock_request(2000, 0);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    redlock_client *client = new_client(servers_uris(), N, &options);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
     redlock_lock *lock = NULL;
     char byte = 'x';
 
+    AWAIT(is_idle_with_nodes(client, N));
     if (redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()) !=
             0 ||
         redlock_is_held(lock) != 1)
         return 1;
     if (write(to_test, &byte, 1) != 1 || read(from_test, &byte, 1) != 1)
         return 2;
+    skip_client_time(LONG_TTL_MS); /* the time that the test skipped during the pause */
     if (redlock_is_held(lock) != 0 || redlock_remaining_ms(lock) != 0)
         return 3;
     if (redlock_extend(lock, 0, test_error()) != REDLOCK_EXPIRED)
@@ -740,7 +743,7 @@ static int run_paused_holder(int from_test, int to_test)
     return 0;
 }
 
-/* A owner is stopped until another client has acquired the lock. When it resumes, it reports the
+/* An owner is stopped until another client has acquired the lock. When it resumes, it reports the
  * lock as expired and leaves the keys of the next owner alone. */
 START_TEST(test_paused_holder_sees_expiry)
 {
@@ -755,10 +758,12 @@ START_TEST(test_paused_holder_sees_expiry)
     if (holder == 0)
         _exit(run_paused_holder(to_holder[0], to_test[1]));
     ck_assert_int_eq(read(to_test[0], &byte, 1), 1);
+    AWAIT(servers_with_key("job") == N);
     ck_assert_int_eq(kill(holder, SIGSTOP), 0);
     ck_assert_int_eq(waitpid(holder, &status, WUNTRACED), holder);
     ck_assert_int_eq(write(to_holder[1], &byte, 1), 1); /* lets the owner continue on SIGCONT */
-    client = client_of(servers_uris(), N, 2000);
+    skip_time(LONG_TTL_MS);
+    client = new_connected_client();
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
     for (int i = 0; i < N; i++)

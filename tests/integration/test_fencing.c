@@ -14,6 +14,7 @@
 #include "proto/fence.h"
 #include "proxy.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -25,7 +26,7 @@ static struct proxy *proxies[THREE];
 
 static void start_nodes_and_clients(int n)
 {
-    servers_start(n);
+    servers_start_with_clocks(n);
     fenced_initialize_nodes((size_t)n);
     client = fenced_client(servers_uris(), (size_t)n);
     other = fenced_client(servers_uris(), (size_t)n);
@@ -281,18 +282,16 @@ END_TEST
 
 START_TEST(test_expired_holder_keeps_its_lower_token)
 {
-    struct lock_request request = fenced_options(5000);
-    redlock_lock *stale, *next;
-    int64_t old;
+    redlock_lock *stale = fenced_acquire(client), *next;
+    int64_t old = redlock_fencing_token(stale);
 
-    request.ttl_ms = 900;
-    stale = acquire(client, &request);
-    old = redlock_fencing_token(stale);
-    next = fenced_acquire(other); /* waits for the first lock to expire */
+    AWAIT(is_idle_with_nodes(client, N));
+    skip_time(FENCED_TTL_MS);
+    next = fenced_acquire(other);
     ck_assert_int_gt(redlock_fencing_token(next), old);
     ck_assert_int_eq(redlock_fencing_token(stale), old);
     ck_assert_int_eq(redlock_release(next, test_error()), 0);
-    ck_assert_int_ne(redlock_release(stale, test_error()), 0);
+    ck_assert_int_eq(redlock_release(stale, test_error()), REDLOCK_EXPIRED);
 }
 END_TEST
 

@@ -150,25 +150,29 @@ static void set_wall_clock(int step_s)
  * mutual exclusion are unaffected. */
 START_TEST(test_setting_the_wall_clock_changes_nothing)
 {
-    redlock_client *client = connected_client(), *other = connected_client();
-    struct lock_request renewing = lock_request(6000, 0), request = lock_request(3000, 0);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    redlock_client *client = new_client(servers_uris(), N, &options);
+    redlock_client *other = new_client(servers_uris(), N, &options);
+    struct lock_request renewing = lock_request(LONG_TTL_MS, 0);
+    struct lock_request request = lock_request(LONG_TTL_MS * 2 / 3, 0);
     redlock_lock *renewed, *lock = NULL;
     int64_t deadline_ns;
-    uint64_t extended;
 
+    AWAIT(is_idle_with_nodes(client, N) && is_idle_with_nodes(other, N));
     renewing.options.renew = 1;
     renewed = acquire(client, &renewing);
     lock = acquire_key(client, "short", &request);
     deadline_ns = redlock_deadline_ns(lock);
-    extended = stats_of(client).extended;
     set_wall_clock(_i == 0 ? HOUR_S : -HOUR_S);
     ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
-    ck_assert_int_le(redlock_remaining_ms(lock), 3000);
+    ck_assert_int_le(redlock_remaining_ms(lock), request.ttl_ms);
+    ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_eq(redlock_is_held(renewed), 1);
-    AWAIT(!redlock_is_held(lock)); /* expires even if the clock went back */
+    await_renewal(renewed);
+    await_renewal(renewed);
+    ck_assert_int_eq(redlock_is_held(lock), 0); /* expires even if the clock went back */
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
     assert_rc(try_lock(other, &request), REDLOCK_BUSY);
-    AWAIT(stats_of(client).extended >= extended + 2);
     ck_assert_int_eq(redlock_is_held(renewed), 1);
     ck_assert_uint_eq(stats_of(client).lost, 1); /* the lock that was not renewed */
     assert_rc(redlock_release(renewed, test_error()), REDLOCK_OK);
