@@ -235,8 +235,15 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
     redlock__claim_table_free_if_done(replicas->claims, claim);
 }
 
-/* Check that the main connection and a WAIT connection reach the same server process. If both are
- * connected and the run IDs differ, fail the one with the older server info. */
+/* Return true unless the server has restarted or been promoted between two readings. */
+static bool is_same_data(const struct redlock__server_info *a, const struct redlock__server_info *b)
+{
+    return strcmp(a->run_id, b->run_id) == 0 &&
+           (!a->known[REDLOCK__INFO_REPLICATION] || !b->known[REDLOCK__INFO_REPLICATION] ||
+            strcmp(a->promotion, b->promotion) == 0);
+}
+
+/* If the main connection and a WAIT connection have seen different data, fail the older one. */
 static void drop_stale_connection(struct redlock__replica_wait *replicas,
                                   const struct redlock__replica_slot *slot, int64_t now_ns)
 {
@@ -246,7 +253,7 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
     bool aux_is_newer = main_info->uptime_read_ns < aux_info->uptime_read_ns;
 
     if (redlock__conn_set_ready(replicas->conns) == 0 || !slot_is_connected(slot) ||
-        strcmp(main_info->run_id, aux_info->run_id) == 0)
+        is_same_data(main_info, aux_info))
         return;
     /* A failed INFO is no evidence of a restart. The main connection repeats it with each sample.
      * A WAIT connection has to reconnect, but may finish its write first. */

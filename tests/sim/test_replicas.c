@@ -135,6 +135,22 @@ START_TEST(test_late_run_id_is_not_taken_for_a_restart)
 }
 END_TEST
 
+/* Only the handshake of the new WAIT connection shows the failback. */
+START_TEST(test_wait_connection_reveals_a_promotion)
+{
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(103));
+    struct sim *sim;
+
+    config.replicas = 1;
+    sim = scenario_initialized(config, 10000, false);
+    sim->servers[0].replicas = 1;
+    sim_server_promote(&sim->servers[0]);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 10000), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(scenario_health(sim, 0, 0).can_vote, 0);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_refused_wait_connection_is_reported)
 {
     struct sim *sim = create_replicated_node(1, 0, 102);
@@ -184,6 +200,7 @@ int main(void)
     tcase_add_test(t, test_grant_of_a_node_that_cannot_vote_is_not_counted);
     tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
     tcase_add_test(t, test_batched_renewal_waits_for_a_connection);
+    tcase_add_test(t, test_wait_connection_reveals_a_promotion);
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
     tcase_add_test(t, test_refused_wait_connection_is_reported);
     tcase_add_test(t, test_next_user_of_a_wait_connection_is_found_without_a_search);
