@@ -198,12 +198,14 @@ void swarm_start_replacement(struct swarm *swarm, uint32_t node)
 
 /* ---- rolling restart ---------------------------------------------------- */
 
+/* The guide tells the operator to wait after a clock jump, which only the owner has seen. */
 static bool can_all_vote(struct sim *sim, void *context)
 {
     const struct swarm *swarm = context;
 
     for (uint32_t i = 0; i < sim->config.n; i++)
-        if (!scenario_health(sim, swarm->clients, i).can_vote)
+        if (!scenario_health(sim, swarm->clients, i).can_vote ||
+            scenario_health(sim, 1, i).eligibility == REDLOCK_ELIGIBILITY_CLOCK_JUMP)
             return false;
     return true;
 }
