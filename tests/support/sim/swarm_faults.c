@@ -144,7 +144,8 @@ static void require_detection(struct sim *sim, void *context)
                       other->disturbs_until_ns < fault->begin_ns - SWARM_RECONNECT_MS * SIM_MS ||
                       !affects_link(other, value->client, fault->node);
         }
-        if (sampled)
+        /* A replacement stops the server without an injection of its own. */
+        if (sampled && !sim_server_of(sim, value->client, fault->node)->down)
             value->exposure.lost_nodes &= ~(UINT32_C(1) << fault->node);
     }
 }
