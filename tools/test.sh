@@ -9,18 +9,19 @@ Installs missing dependencies, builds the project and runs the tests.
   (default)    unit, simulation, integration and CLI tests, and one short harness run
   --ci         adds sanitizers, linters, a clang build, the examples, and Docker and browser tests
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
-               searches, Valgrind, packages and other platforms
+               searches, fuzzing, mutants, Valgrind, packages and other platforms
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
-               fuzz, mutation or coverage
+               scenarios, fuzz, mutation or coverage
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
 }
 
 ci_steps="dev asan tsan clang format shellcheck cppcheck"
-all_steps="$ci_steps fuzz mutation coverage"
+all_steps="$ci_steps scenarios fuzz mutation coverage"
 tier=default
 steps=''
+background_steps=()
 while [ $# -gt 0 ]; do
     case $1 in
     -h | --help) usage; exit 0 ;;
@@ -38,7 +39,7 @@ if [ -z "$steps" ]; then
     case $tier in
     default) steps=dev ;;
     ci) steps=$ci_steps ;;
-    full) steps=$all_steps ;;
+    full) steps=$ci_steps background_steps=(fuzz mutation) ;;
     esac
 fi
 
@@ -51,7 +52,7 @@ install_dependencies() {
     if [ "$tier" = full ]; then
         tools/scripts/install-deps.sh --for full
         timeout 300 tools/scripts/fetch-servers.sh get || echo "test.sh: tests of missing server versions will be skipped" >&2
-    elif [[ $steps =~ fuzz|mutation|coverage ]]; then
+    elif [[ $steps =~ scenarios|fuzz|mutation|coverage ]]; then
         tools/scripts/install-deps.sh --for full
     elif [[ $steps =~ clang|format|shellcheck|cppcheck ]]; then
         tools/scripts/install-deps.sh --for ci
@@ -64,37 +65,70 @@ record() { # record passed|failed|skipped [REASON]
     printf '%s\t1\t%s\t%s\n' "$1" "$step" "${2-}" >>"$results"
 }
 
-build() { # build [CMAKE-OPTION...]
+build() { # build PRESET [CMAKE-OPTION...]
     local log=build/log/$step-build.log
 
-    echo "Building in build/$step"
-    { cmake --preset "$step" -DREDLOCK_WERROR=ON "$@" && cmake --build --preset "$step"; } >"$log" 2>&1 && return
+    echo "Building in build/$1"
+    { cmake --preset "$1" -DREDLOCK_WERROR=ON "${@:2}" && cmake --build --preset "$1"; } >"$log" 2>&1 && return
     cat "$log"
     return 1
 }
 
-build_and_test() { # build_and_test TIER
-    local status=0 log=build/log/$step-ctest.log output=build/log/$step-output.log
+# Reduces CTest's output to the failures and one line of progress for each tenth of the tests.
+show_progress() {
+    local line tenths shown=0 verdict='^ *([0-9]+)/([0-9]+) Test +#[0-9]+: '
 
-    build || return
-    rm -f "build/$step/Testing/Temporary/LastTest.log" # an interrupted run does not replace it
-    REDLOCK_TEST_TIER=$1 ctest --preset "$step" 2>&1 | tee "$log" || status=1
-    cp "build/$step/Testing/Temporary/LastTest.log" "$output" || return
-    awk -v step="$step" -f tests/support/results.awk "$output" "$log" >>"$results" || return
+    while IFS= read -r line; do
+        if [[ $line =~ $verdict ]]; then
+            tenths=$((10 * BASH_REMATCH[1] / BASH_REMATCH[2]))
+            [ "$tenths" -eq "$shown" ] || echo "Finished ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} test programs"
+            shown=$tenths
+            [[ $line == *" Passed "* || $line == *"*Skipped "* ]] || echo "$line"
+        elif [[ $line =~ ^[0-9]+%\ tests\ passed ]]; then
+            cat >/dev/null # the summary replaces CTest's own lists
+        elif ! [[ $line =~ ^(\ +Start\ +[0-9]+:|Test\ project\ |skipped:\ .*runs\ with\ |$) ]]; then
+            echo "$line"
+        fi
+    done
+}
+
+run_tests() { # run_tests PRESET TIER [CTEST-OPTION...]
+    local status=0 preset=$1 log=build/log/$step-ctest.log output=build/log/$step-output.log
+
+    rm -f "build/$preset/Testing/Temporary/LastTest.log" # an interrupted run does not replace it
+    REDLOCK_TEST_TIER=$2 ctest --preset "$preset" "${@:3}" 2>&1 | tee "$log" | show_progress || status=1
+    cp "build/$preset/Testing/Temporary/LastTest.log" "$output" || return
+    awk -v step="$step" -v preset="$preset" -f tests/support/results.awk "$output" "$log" >>"$results" || return
     return "$status"
 }
 
-step_dev() { build_and_test "$tier"; }
+# Prints a pattern for the names of the tests that need the machine to themselves.
+serial_tests() {
+    ctest --preset dev --show-only=json-v1 | python3 -c 'import json, sys
+print("^(%s)$" % "|".join(test["name"] for test in json.load(sys.stdin)["tests"]
+                          if {"name": "RUN_SERIAL", "value": True} in test["properties"]))'
+}
+
+step_dev() {
+    build dev || return
+    if [ "$tier" = full ]; then
+        run_tests dev full -E "$(serial_tests)"
+    else
+        run_tests dev "$tier"
+    fi
+}
+
+step_scenarios() { build dev && run_tests dev full -R "$(serial_tests)"; }
 
 # The higher tiers add Docker and longer runs of the same code, which sanitizers need not repeat.
-step_asan() { build_and_test default; }
-step_tsan() { build_and_test default; }
+step_asan() { build asan && run_tests asan default; }
+step_tsan() { build tsan && run_tests tsan default; }
 
 step_clang() {
     local build_tests=OFF
 
     [ "$tier" != full ] || build_tests=ON
-    build -DREDLOCK_BUILD_TESTS="$build_tests" && record passed
+    build clang -DREDLOCK_BUILD_TESTS="$build_tests" && record passed
 }
 
 step_format() {
@@ -122,7 +156,7 @@ step_cppcheck() {
         -I include -I src -I tools src tools && record passed
 }
 
-step_fuzz() { tests/fuzz/run.sh 600 && record passed; }
+step_fuzz() { tests/fuzz/run.sh 1200 && record passed; }
 
 step_mutation() { tests/mutation/run.py && record passed; }
 
@@ -131,11 +165,44 @@ step_coverage() {
     local status=0
 
     [ ! -d build/coverage ] || find build/coverage -name '*.gcda' -delete
-    build_and_test default || status=1
+    build coverage || return
+    run_tests coverage default || status=1
     mkdir -p build/coverage/html
     gcovr --filter src/ --exclude-branches-by-pattern '\s*assert\(.*' --print-summary \
         --html-details build/coverage/html/index.html build/coverage/CMakeFiles/redlock_objects.dir || return
     return "$status"
+}
+
+run_steps() { # run_steps STEP...
+    local step start
+
+    for step; do
+        printf '\n==== %s\n' "$step"
+        start=$SECONDS
+        if ! "step_$step" && ! grep -q $'^failed\t[0-9]*\t'"$step" "$results"; then
+            record failed "see the output above, or run tools/test.sh --step $step"
+        fi
+        printf '%-10s %4d s\n' "$step" $((SECONDS - start)) >>build/log/durations.txt
+    done
+}
+
+# The scenarios mostly wait, but must get a core as soon as they need one. Steps that only compute
+# therefore run beside them in the idle scheduling class. Their output is printed afterwards.
+run_beside_scenarios() { # run_beside_scenarios STEPS...: each argument is a sequence of steps
+    local sequence
+
+    for sequence; do
+        set -m # a process group of its own, which the trap can end
+        # shellcheck disable=SC2086 # a list of words
+        (chrt --idle --pid 0 $BASHPID || :; run_steps $sequence) >"build/log/beside-${sequence%% *}.log" 2>&1 &
+        set +m
+        groups+=("-$!")
+    done
+    trap 'kill -- "${groups[@]}" 2>/dev/null' EXIT
+    run_steps scenarios
+    wait
+    trap - EXIT
+    cat build/log/beside-*.log
 }
 
 install_dependencies
@@ -143,15 +210,9 @@ rm -rf build/log
 mkdir -p build/log
 : >"$results"
 
-durations=''
-for step in $steps; do
-    printf '\n==== %s\n' "$step"
-    start=$SECONDS
-    if ! "step_$step" && ! grep -q $'^failed\t[0-9]*\t'"$step" "$results"; then
-        record failed "see the output above, or run tools/test.sh --step $step"
-    fi
-    durations+=$(printf '%-10s %4d s' "$step" $((SECONDS - start)))$'\n'
-done
+# shellcheck disable=SC2086 # a list of words
+run_steps $steps
+[ ${#background_steps[@]} -eq 0 ] || run_beside_scenarios "${background_steps[@]}"
 
-printf '\n==== summary of the %s tier\n%s\n' "$tier" "$durations"
+printf '\n==== summary of the %s tier, after %d s\n%s\n\n' "$tier" "$SECONDS" "$(<build/log/durations.txt)"
 awk -f tests/support/summary.awk "$results"

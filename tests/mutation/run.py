@@ -87,11 +87,12 @@ def hash_text(text):
 
 
 def read_list(file_name, mutants):
-    """Return the IDs of the mutants in a list. Report those whose code has changed."""
-    ids = set()
-    for name in re.findall(r"^\w.*", (ROOT / "tests/mutation" / file_name).read_text(), flags=re.M):
+    """Map the IDs of the mutants in a list to the test that is named for them, if any."""
+    ids = {}
+    text = (ROOT / "tests/mutation" / file_name).read_text()
+    for name, test in re.findall(r"^(\w.*?)(?: \((test_\w+)\))?$", text, flags=re.M):
         if hash_text(name) in mutants:
-            ids.add(hash_text(name))
+            ids[hash_text(name)] = test
         else:
             print(f"The code has changed. Update or remove this entry of {file_name}: {name}")
     return ids
@@ -144,6 +145,7 @@ def list_tests(mutant):
 
 
 def limit_resources(cpu_limit_s):
+    os.setpgid(0, 0)  # a new session would escape the caller's low priority
     resource.setrlimit(resource.RLIMIT_CPU, (cpu_limit_s, cpu_limit_s + 1))
     resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_LIMIT_BYTES, MEMORY_LIMIT_BYTES))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
@@ -159,8 +161,7 @@ def run_test(test, cpu_limit_s=WALL_LIMIT_S):
                        CK_FORK="yes" if uses_servers(test) else "no")
     with LOG.open("w") as log:
         process = subprocess.Popen([BUILD / "tests" / test], cwd=BUILD, env=environment, stdout=log,
-                                   stderr=log, preexec_fn=lambda: limit_resources(cpu_limit_s),
-                                   start_new_session=True)
+                                   stderr=log, preexec_fn=lambda: limit_resources(cpu_limit_s))
     try:
         status = process.wait(WALL_LIMIT_S)
         if -status in (signal.SIGKILL, signal.SIGTERM):
@@ -231,7 +232,8 @@ def main():
     paths = [path.relative_to(ROOT) for pattern in SOURCES for path in sorted(ROOT.glob(pattern))]
     mutants = {mutant.id: mutant for path in paths for mutant in generate_mutants(path)}
     equivalent = read_list("equivalent.txt", mutants)
-    sample = select_mutants(args, mutants, read_list("killed.txt", mutants) | equivalent)
+    killers = read_list("killed.txt", mutants)
+    sample = select_mutants(args, mutants, killers.keys() | equivalent.keys())
     print(f"Selected {len(sample)} of {len(mutants)} mutants", flush=True)
     if args.list:
         for mutant in sample:
@@ -251,7 +253,7 @@ def main():
     for mutant in sample:
         def estimate_cost(test):
             relevance = kills[mutant.path, test] + (mutant.path.stem in test)
-            return (0.1 + seconds[test]) / (0.1 + relevance)
+            return 0 if test == killers.get(mutant.id) else (0.1 + seconds[test]) / (0.1 + relevance)
 
         verdict, killer = test_mutant(mutant, sorted(list_tests(mutant), key=estimate_cost), seconds)
         if verdict == "survived" and mutant.id in equivalent:

@@ -13,7 +13,9 @@ cat >sample.c <<'SAMPLE'
 
 START_TEST(sample)
 {
-    if (_i == 2)
+    if (_i == 0)
+        SKIP("needs a tool");
+    if (_i == 2 || _i == 4)
         REQUIRE_TIER(TEST_TIER_CI);
     ck_assert_int_ne(_i, 3);
 }
@@ -25,7 +27,7 @@ int main(void)
     TCase *tcase = tcase_create("sample");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_loop_test(tcase, sample, 0, 4);
+    tcase_add_loop_test(tcase, sample, 0, 5);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
@@ -49,13 +51,14 @@ fail() {
 
 check_totals() { # check_totals TIER TOTALS
     REDLOCK_TEST_TIER=$1 ctest >ctest.log 2>&1 || :
-    awk -v step=dev -f "$support/results.awk" Testing/Temporary/LastTest.log ctest.log >results
+    awk -v step=dev -v preset=dev -f "$support/results.awk" Testing/Temporary/LastTest.log ctest.log >results
     ! awk -f "$support/summary.awk" results >summary || fail "exit status 0 despite failures"
     [ "$(tail -n 1 summary)" = "$2" ] || fail "expected '$2' in the $1 tier"
 }
 
-check_totals full "5 passed, 3 failed, 0 skipped"
-check_totals ci "4 passed, 3 failed, 1 skipped"
-check_totals default "3 passed, 3 failed, 2 skipped"
-grep -qx 'skipped: dev program: sample: runs with tools/test.sh --ci' summary || fail "no reason for the case"
-grep -qx 'skipped: dev script: runs with tools/test.sh --full' summary || fail "no reason for the script"
+check_totals full "5 passed, 3 failed, 1 skipped"
+check_totals ci "4 passed, 3 failed, 2 skipped"
+check_totals default "2 passed, 3 failed, 4 skipped"
+[ "$(grep '^skipped' summary)" = "skipped: 2 in the ci tier, which tools/test.sh --ci runs
+skipped: 1 in the full tier, which tools/test.sh --full runs
+skipped: dev program: sample: needs a tool" ] || fail "expected one line for each tier and one for the real skip"

@@ -1,4 +1,4 @@
-# usage: awk -v step=NAME -f results.awk LastTest.log CTEST-OUTPUT
+# usage: awk -v step=NAME -v preset=NAME -f results.awk LastTest.log CTEST-OUTPUT
 #
 # Converts one CTest run to tab-separated records: passed|failed|skipped, count, test, reason.
 # A Check program counts once per case, using the totals printed by test_run_suite(). Any other
@@ -17,7 +17,9 @@ FILENAME == ARGV[1] {
         failed[test] = $3
     } else if (sub(/^skipped: /, "")) {
         has_skips[test] = 1
-        record("skipped", 1, $0)
+        # The other presets repeat only the default tier, so the higher tiers are not their skips.
+        if (preset == "dev" || !/runs with tools\/test.sh --/)
+            record("skipped", 1, $0)
     }
     next
 }
@@ -32,6 +34,6 @@ sub(/^ *[0-9]+\/[0-9]+ Test +#[0-9]+: /, "") {
     } else {
         record("passed", passed[test])
         record("failed", failed[test] > 0 ? failed[test] : 1,
-               "rerun with ctest --preset " step " -R '^" test "$'")
+               "rerun with ctest --preset " preset " -R '^" test "$'")
     }
 }

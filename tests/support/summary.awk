@@ -1,4 +1,5 @@
-# Lists the skipped and failed records of results.awk and prints the totals.
+# Lists the skipped and failed records of results.awk and prints the totals. The tests of a
+# higher tier share one line.
 # Exits with status 1 if a test failed.
 
 function list(status,    i, line) {
@@ -8,17 +9,30 @@ function list(status,    i, line) {
     }
 }
 
+function list_tier(tier) {
+    if (tier in in_tier)
+        printf "skipped: %d in the %s tier, which tools/test.sh --%s runs\n", in_tier[tier], tier, tier
+}
+
 BEGIN { FS = "\t" }
+
+{ total[$1] += $2 }
+
+$1 == "skipped" && sub(/.*runs with tools\/test.sh --/, "", $4) {
+    in_tier[$4] += $2
+    next
+}
 
 {
     line = $1 ": " $3 ": " $4
     if (!(line in cases))
         lines[$1, ++line_count[$1]] = line
     cases[line] += $2
-    total[$1] += $2
 }
 
 END {
+    list_tier("ci")
+    list_tier("full")
     list("skipped")
     list("failed")
     printf "%d passed, %d failed, %d skipped\n", total["passed"], total["failed"], total["skipped"]
