@@ -144,7 +144,7 @@ exits 0 harness --version
 printed "^redlock-chaos [0-9]"
 exits 0 harness --help
 grep -oE -- '--[a-z-]+' out | while read -r option; do
-    exits 0 grep -qF -- "*$option*" "$root/docs/man/redlock-chaos.1.scd"
+    exits 0 grep -qF -- "*$option*" "$root/docs/man/redlock-chaos.1.md"
 done
 write_scripted unknown '{"do": "nosuch"}'
 rejects "expected one of: none .* await-intercept$" run unknown.json

@@ -6,7 +6,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=tests/support/support.sh
 . "$root/tests/support/support.sh"
 require_tier full
-for tool in doxygen scdoc groff; do
+for tool in doxygen lowdown groff; do
     command -v "$tool" >/dev/null || skip "needs $tool; run tools/scripts/install-deps.sh --for full"
 done
 
@@ -34,13 +34,16 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 
-build_manuals -DREDLOCK_DOXYGEN=OFF -DREDLOCK_SCDOC=OFF >log
+build_manuals -DREDLOCK_DOXYGEN=OFF -DREDLOCK_LOWDOWN=OFF >log
 [ "$(grep -c 'manual pages are left out' log)" -eq 2 ] || fail "CMake did not report the missing tools"
-build_manuals -UREDLOCK_DOXYGEN -UREDLOCK_SCDOC >log
+build_manuals -UREDLOCK_DOXYGEN -UREDLOCK_LOWDOWN >log
 ! grep -i warning log || fail "Doxygen reported a problem"
 
-for source in "$root"/docs/man/*.1.scd; do
-    [ -s "man/man1/$(basename "$source" .scd)" ] || fail "$source was not built"
+for source in "$root"/docs/man/*.1.md; do
+    page=man/man1/$(basename "$source" .md)
+    diff <(sed -E '1,2d; s/\]\([^()]+\)//g' "$source" | words | xargs -n 1) \
+        <(groff -man -Tascii -P-cbou -rHY=0 -rLL=999n "$page" | sed '1d; $d' | words | xargs -n 1) ||
+        fail "$page does not have the words of $source"
 done
 grep -ohE '\bredlock_[a-z0-9_]+\(' "$root"/include/*.h | tr -d '(' | sort -u >functions
 while read -r name; do

@@ -2,24 +2,29 @@
 set(man_dir ${PROJECT_BINARY_DIR}/man)
 set(man_outputs)
 
-find_program(REDLOCK_SCDOC scdoc)
-if(REDLOCK_SCDOC)
+find_program(REDLOCK_LOWDOWN lowdown)
+if(REDLOCK_LOWDOWN)
     file(MAKE_DIRECTORY ${man_dir}/man1)
+    set(filter ${PROJECT_SOURCE_DIR}/docs/man/to_lowdown.sed)
     foreach(target redlock_cli redlock_chaos redlock_bench)
         if(NOT TARGET ${target})
             continue()
         endif()
         get_target_property(program ${target} OUTPUT_NAME)
-        set(source ${PROJECT_SOURCE_DIR}/docs/man/${program}.1.scd)
+        set(source ${PROJECT_SOURCE_DIR}/docs/man/${program}.1.md)
         set(page ${man_dir}/man1/${program}.1)
-        add_custom_command(OUTPUT ${page} COMMAND ${REDLOCK_SCDOC} < ${source} > ${page} DEPENDS ${source} VERBATIM)
+        add_custom_command(OUTPUT ${page}
+            COMMAND sed -E -f ${filter} ${source}
+                | ${REDLOCK_LOWDOWN} -s -Tman -o ${page} -M title=${program} -M section=1 -M source=libredlock
+                    --out-no-smarty --parse-no-autolink --parse-no-metadata
+            DEPENDS ${source} ${filter} VERBATIM)
         list(APPEND man_outputs ${page})
         if(REDLOCK_INSTALL)
             install(FILES ${page} DESTINATION ${CMAKE_INSTALL_MANDIR}/man1 COMPONENT tools)
         endif()
     endforeach()
 elseif(REDLOCK_BUILD_TOOLS)
-    message(STATUS "The section 1 manual pages are left out. To build them, install scdoc.")
+    message(STATUS "The section 1 manual pages are left out. To build them, install lowdown.")
 endif()
 
 find_program(REDLOCK_DOXYGEN doxygen)

@@ -99,7 +99,7 @@ case $purpose in ci | full)
 esac
 case $purpose in package | full)
     want doxygen command -v doxygen
-    want scdoc command -v scdoc
+    want lowdown command -v lowdown
     want python3 command -v python3
     want dpkg-dev command -v dpkg-shlibdeps
     want file command -v file
