@@ -33,6 +33,7 @@ add_library(chaos STATIC
     nemesis/network.c
     nemesis/random.c
     nemesis/server.c
+    report/comparison.c
     report/document.c
     report/report.c
     report/run_json.c
@@ -78,7 +79,8 @@ set(embed_page ${PROJECT_SOURCE_DIR}/tools/cmake/EmbedReportPage.cmake)
 add_custom_command(OUTPUT report_page.c VERBATIM
     COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${CMAKE_CURRENT_SOURCE_DIR}/report -DD3=${d3}
         -DOUTPUT=${CMAKE_CURRENT_BINARY_DIR}/report_page.c -P ${embed_page}
-    DEPENDS report/template.html report/report.css report/report.js ${d3} ${embed_page})
+    DEPENDS report/template.html report/report.css report/report.js ${d3} ${embed_page}
+        report/comparison.html report/comparison.css report/comparison.js)
 target_sources(chaos PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/report_page.c)
 
 file(GLOB scenarios CONFIGURE_DEPENDS scenarios/*/*.json)
