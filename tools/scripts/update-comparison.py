@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generate the comparison tables in README.md and docs/choosing.md from docs/comparison.json."""
+"""Generate the comparison tables in docs/choosing.md from docs/comparison.json."""
 import argparse
 import json
 import re
@@ -11,7 +11,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 DATA = ROOT / "docs/comparison.json"
 PICTURE = ROOT / "docs/comparison.png"
-DOCUMENTS = [ROOT / "README.md", ROOT / "docs/choosing.md"]
+DOCUMENTS = [ROOT / "docs/choosing.md"]
 
 # A generated block is "<!-- comparison: KIND [NAME...] -->", its text, and "<!-- end -->".
 # The names select faults and deployments, as they do for `redlock-chaos compare`.
