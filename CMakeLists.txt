@@ -8,32 +8,19 @@ else()
 endif()
 find_package(PkgConfig QUIET)
 
-# The harness, the benchmark and the tests rely on 64-bit Linux and glibc. mallinfo2() is the newest
-# function that they use.
-include(CheckSymbolExists)
-if(CMAKE_SYSTEM_NAME STREQUAL Linux AND CMAKE_SIZEOF_VOID_P EQUAL 8)
-    check_symbol_exists(mallinfo2 malloc.h REDLOCK_TESTKIT_SUPPORTED)
-endif()
-
-set(tools_by_default OFF)
-set(tests_by_default OFF)
+set(cli_by_default OFF)
 if(top_level)
     option(BUILD_SHARED_LIBS "Build the shared library as well as the static one" ON)
     pkg_check_modules(jansson QUIET jansson>=2.13)
     if(jansson_FOUND)
-        set(tools_by_default ON)
-    elseif(NOT DEFINED REDLOCK_BUILD_TOOLS)
-        message(STATUS "Tools are disabled. To build them, install Jansson and pass -DREDLOCK_BUILD_TOOLS=ON.")
-    endif()
-    pkg_check_modules(check QUIET check)
-    if(REDLOCK_TESTKIT_SUPPORTED AND check_FOUND)
-        set(tests_by_default ON)
-    elseif(REDLOCK_TESTKIT_SUPPORTED AND NOT DEFINED REDLOCK_BUILD_TESTS)
-        message(STATUS "Tests are disabled. To build them, install Check and pass -DREDLOCK_BUILD_TESTS=ON.")
+        set(cli_by_default ON)
+    elseif(NOT DEFINED REDLOCK_BUILD_CLI)
+        message(STATUS "The redlock command is left out. To build it, install Jansson and pass -DREDLOCK_BUILD_CLI=ON.")
     endif()
 endif()
-option(REDLOCK_BUILD_TOOLS "Build the command line tools (needs Jansson)" ${tools_by_default})
-option(REDLOCK_BUILD_TESTS "Build the tests (needs Check)" ${tests_by_default})
+option(REDLOCK_BUILD_CLI "Build the redlock command (needs Jansson)" ${cli_by_default})
+option(REDLOCK_BUILD_TESTS "Build the tests (needs Check)" OFF)
+option(REDLOCK_BUILD_HARNESS "Build redlock-chaos and redlock-bench (needs Jansson)" ${REDLOCK_BUILD_TESTS})
 option(REDLOCK_BUILD_MANUALS "Build the manual pages if lowdown and Doxygen are found" ${top_level})
 option(REDLOCK_INSTALL "Generate install rules" ${top_level})
 find_package(OpenSSL 1.1.1 QUIET)
@@ -220,7 +207,7 @@ endif()
 
 # ---- tools and tests ------------------------------------------------------
 
-if(REDLOCK_BUILD_TOOLS OR REDLOCK_BUILD_TESTS) # the tests use tools/testkit
+if(REDLOCK_BUILD_CLI OR REDLOCK_BUILD_HARNESS OR REDLOCK_BUILD_TESTS) # the tests use tools/testkit
     add_subdirectory(tools)
 endif()
 if(REDLOCK_BUILD_TESTS)

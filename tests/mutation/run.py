@@ -241,7 +241,7 @@ def main():
         return 0
 
     update_copy()
-    subprocess.run(["cmake", "--preset", "dev", "-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_TOOLS=OFF",
+    subprocess.run(["cmake", "--preset", "dev", "-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_CLI=OFF", "-DREDLOCK_BUILD_HARNESS=OFF",
                     "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s"], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
     tests = sorted({test for mutant in sample for test in list_tests(mutant)})
     build(*tests)

@@ -16,7 +16,7 @@ fail() {
 }
 
 build_manuals() {
-    cmake -S "$root" -B . -G Ninja -DREDLOCK_BUILD_TESTS=OFF "$@"
+    cmake -S "$root" -B . -G Ninja -DREDLOCK_BUILD_HARNESS=ON "$@"
     cmake --build . --target redlock_manuals
 }
 

@@ -30,18 +30,12 @@ sysroot=$("$root/tools/scripts/fetch-sysroot.sh" "$sysroot_name")
 libraries=$sysroot/usr/lib/$multiarch
 
 build_for_target() {
-    local log
-    log=$(PKG_CONFIG_PATH='' PKG_CONFIG_LIBDIR=$libraries/pkgconfig PKG_CONFIG_SYSROOT_DIR=$sysroot \
+    PKG_CONFIG_PATH='' PKG_CONFIG_LIBDIR=$libraries/pkgconfig PKG_CONFIG_SYSROOT_DIR=$sysroot \
         cmake -S "$root" -B "$build" -G Ninja -DCMAKE_SYSTEM_NAME=Linux -DCMAKE_C_COMPILER="$cc" \
         -DCMAKE_FIND_ROOT_PATH="$sysroot" -DCMAKE_FIND_ROOT_PATH_MODE_LIBRARY=ONLY -DCMAKE_BUILD_TYPE=None \
         -DCMAKE_C_FLAGS="-O0 -isystem $sysroot/usr/include -isystem $sysroot/usr/include/$multiarch" \
-        -DREDLOCK_WERROR=ON -DREDLOCK_TLS="$tls" -DREDLOCK_BUILD_MANUALS=OFF)
-    if [ "$platform" != aarch64 ]; then
-        [[ $log == *"need 64-bit Linux with glibc"* ]] || fail "CMake did not report the omitted tools: $log"
-        cmake --build "$build" -- -k 0
-    else
-        cmake --build "$build" --target redlock redlock_cli -- -k 0
-    fi
+        -DREDLOCK_WERROR=ON -DREDLOCK_TLS="$tls" -DREDLOCK_BUILD_MANUALS=OFF
+    cmake --build "$build" -- -k 0
     "$cc" -I"$root/include" "$root/tests/packaging/app/lock.c" -o "$build/lock" \
         -L"$build" -lredlock -Wl,-rpath,"$build" -Wl,-rpath-link,"$libraries"
     [[ $(readelf -l "$build/tools/redlock") == *"$loader"* ]] || fail "the CLI does not use $loader"

@@ -30,15 +30,19 @@ dpkg --install /packages/libredlock0_*.deb >/dev/null
 [[ $(ldconfig -p) == *libredlock.so.0* ]] || fail "the installation did not run ldconfig"
 apt_get purge --autoremove libredlock0
 
-apt_get install /packages/redlock-tools_*.deb
-for program in redlock redlock-chaos redlock-bench; do
-    "$program" --help >/dev/null
-done
+apt_get install /packages/redlock-harness_*.deb
+redlock-chaos --help >/dev/null
+redlock-bench --help >/dev/null
+apt_get purge --autoremove redlock-harness
+
+apt_get install /packages/redlock-cli_*.deb
+redlock --help >/dev/null
+! dpkg -L redlock-cli | grep -v /share/doc/ | grep -E 'chaos|bench|preload' || fail "redlock-cli contains the harness"
 bash -c '. /usr/share/bash-completion/completions/redlock && complete -p redlock'
 test -s /usr/share/zsh/vendor-completions/_redlock
 
-apt_get install /packages/libredlock*.deb g++ cmake make man-db redis-server
-for package in libredlock0 libredlock-dev redlock-tools; do
+apt_get install /packages/*.deb g++ cmake make man-db redis-server
+for package in libredlock0 libredlock-dev redlock-cli redlock-harness; do
     grep -q 'MIT License' "/usr/share/doc/$package/copyright"
 done
 [[ $(man 3 redlock_acquire) == *"RETURN VALUE"*REDLOCK_BUSY*retry_cap_ms* ]] || fail "redlock_acquire(3) is incomplete"
@@ -67,7 +71,7 @@ test -s /tmp/report/report.html
 [[ $(redlock-chaos compare no-such-fault 2>&1 || :) == *partition* ]] || fail "compare did not find its data"
 test -x /usr/share/redlock/adapters/redis_py.py
 
-apt_get purge libredlock0 libredlock-dev redlock-tools
+apt_get purge libredlock0 libredlock-dev redlock-cli redlock-harness
 leftovers=$(find /usr /etc -name '*redlock*')
 [ -z "$leftovers" ] || fail "the packages left files behind: $leftovers"
 echo "use_packages: passed"

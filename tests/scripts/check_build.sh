@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks the CMake project on a machine without Check, and as a subproject of an application.
+# Checks the CMake project with its defaults, on a machine without Check, and as a subproject of an application.
 set -eu
 
 root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
@@ -39,6 +39,10 @@ if configure_with_only_hiredis -DREDLOCK_BUILD_TESTS=ON; then
     fail "tests were requested and silently left out"
 fi
 
+run cmake -S "$root" -B plain || fail "cannot configure the default build"
+programs=$(ninja -C plain -t targets all | sed -nE 's/: C_(EXECUTABLE|MODULE_LIBRARY)_LINKER.*//p' | grep -v /static/)
+[ "$programs" = tools/redlock ] || fail "the default build has these programs: $programs"
+
 if configure_parent -DHIREDIS_LAST=ON || ! grep -q 'Add hiredis before libredlock' log; then
     fail "two copies of hiredis were not reported"
 fi
@@ -50,7 +54,7 @@ nm parent/redlock/libredlock.a | grep -q vendoredReaderFree || fail "the system'
 run cmake --install parent --prefix prefix || fail "cannot install the parent"
 [ "$(find prefix ! -type d)" = prefix/bin/app ] || fail "libredlock installed files into the parent"
 
-configure_parent -DBUILD_SHARED_LIBS=ON -DREDLOCK_BUILD_TOOLS=ON || fail "cannot configure a shared build"
+configure_parent -DBUILD_SHARED_LIBS=ON -DREDLOCK_BUILD_CLI=ON -DREDLOCK_BUILD_HARNESS=ON || fail "cannot configure a shared build"
 run cmake --build parent --target app || fail "cannot link with the parent's shared hiredis"
 [ "$(cat parent/library_type)" = SHARED_LIBRARY ] || fail "BUILD_SHARED_LIBS was ignored"
 run cmake --install parent --prefix prefix || fail "cannot install the parent with tools enabled"

@@ -37,7 +37,7 @@ while read -r name; do
 done <"$work/structs"
 
 cmake -S "$work" -B "$work/build" -DCMAKE_BUILD_TYPE=Debug -DREDLOCK_SANITIZE=address \
-    -DREDLOCK_TLS=OFF -DREDLOCK_BUILD_TOOLS=OFF -DREDLOCK_BUILD_MANUALS=OFF -DREDLOCK_BUILD_TESTS=OFF >/dev/null
+    -DREDLOCK_TLS=OFF -DREDLOCK_BUILD_CLI=OFF -DREDLOCK_BUILD_MANUALS=OFF >/dev/null
 cmake --build "$work/build" --target redlock --parallel 2 >/dev/null
 "${CC:-cc}" -std=c11 -g -fsanitize=address -I"$root/include" "$program" \
     -L"$work/build" -lredlock -o "$work/program"

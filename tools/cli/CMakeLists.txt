@@ -34,6 +34,7 @@ set_target_properties(redlock_cli PROPERTIES OUTPUT_NAME redlock)
 target_link_libraries(redlock_cli PRIVATE tools_common redlock_static PkgConfig::jansson)
 
 if(REDLOCK_INSTALL)
+    set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME cli)
     install(TARGETS redlock_cli)
     install(FILES completion/redlock.bash RENAME redlock
         DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)

@@ -1,5 +1,6 @@
 # Describes the Debian packages. tools/scripts/build-packages.sh builds them.
-foreach(requirement BUILD_SHARED_LIBS REDLOCK_TLS REDLOCK_BUILD_TOOLS REDLOCK_D3 REDLOCK_SCDOC REDLOCK_DOXYGEN REDLOCK_PYTHON)
+foreach(requirement BUILD_SHARED_LIBS REDLOCK_TLS REDLOCK_BUILD_CLI REDLOCK_BUILD_HARNESS
+                    REDLOCK_D3 REDLOCK_SCDOC REDLOCK_DOXYGEN REDLOCK_PYTHON)
     if(NOT ${requirement})
         message(FATAL_ERROR "The packages would be incomplete without ${requirement}. Run tools/scripts/build-packages.sh.")
     endif()
@@ -29,18 +30,22 @@ set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_DEPENDS
     "${CPACK_DEBIAN_RUNTIME_PACKAGE_NAME} (= ${PROJECT_VERSION}), libhiredis-dev, libssl-dev, pkgconf | pkg-config")
 set(CPACK_DEBIAN_DEVELOPMENT_DESCRIPTION "This package contains the headers, the static library and the API manual.")
 
-# The tools link libredlock statically. Only the harness and the benchmark start local servers.
-set(CPACK_DEBIAN_TOOLS_PACKAGE_NAME redlock-tools)
-set(CPACK_DEBIAN_TOOLS_PACKAGE_SECTION utils)
-set(CPACK_DEBIAN_TOOLS_PACKAGE_RECOMMENDS ca-certificates)
-set(CPACK_DEBIAN_TOOLS_PACKAGE_SUGGESTS "redis-server, docker.io, openssl, python3, python3-redis")
-set(CPACK_DEBIAN_TOOLS_DESCRIPTION "This package contains redlock, redlock-chaos and redlock-bench.")
+# The programs link libredlock statically.
+set(CPACK_DEBIAN_CLI_PACKAGE_NAME redlock-cli)
+set(CPACK_DEBIAN_CLI_PACKAGE_SECTION utils)
+set(CPACK_DEBIAN_CLI_PACKAGE_RECOMMENDS ca-certificates)
+set(CPACK_DEBIAN_CLI_DESCRIPTION "This package contains the redlock command.")
 
-foreach(component runtime development tools)
+set(CPACK_DEBIAN_HARNESS_PACKAGE_NAME redlock-harness)
+set(CPACK_DEBIAN_HARNESS_PACKAGE_SECTION devel)
+set(CPACK_DEBIAN_HARNESS_PACKAGE_SUGGESTS "redis-server, docker.io, openssl, python3, python3-redis")
+set(CPACK_DEBIAN_HARNESS_DESCRIPTION "This package contains redlock-chaos and redlock-bench.")
+
+foreach(component runtime development cli harness)
     string(TOUPPER ${component} upper)
     set(doc_dir ${CMAKE_INSTALL_DATADIR}/doc/${CPACK_DEBIAN_${upper}_PACKAGE_NAME})
     file(READ LICENSE copyright)
-    if(component STREQUAL tools)
+    if(component STREQUAL harness)
         file(READ /usr/share/doc/libjs-d3/copyright d3_copyright)
         string(APPEND copyright "\nredlock-chaos contains a copy of D3, under the following terms.\n\n${d3_copyright}")
     endif()

@@ -6,8 +6,8 @@ case ${1-} in
 -h | --help)
     cat <<'USAGE'
 usage: tools/scripts/build-packages.sh [DIRECTORY] [CMAKE-OPTION...]
-Install missing dependencies, and build the libredlock0, libredlock-dev and redlock-tools packages
-in DIRECTORY (default: build/package).
+Install missing dependencies, and build the packages libredlock0, libredlock-dev, redlock-cli and
+redlock-harness in DIRECTORY (default: build/package).
 USAGE
     exit 0
     ;;
@@ -23,6 +23,6 @@ umask 022
 CFLAGS=$(cd "$root" && echo "$(dpkg-buildflags --get CPPFLAGS) $(dpkg-buildflags --get CFLAGS)")
 LDFLAGS=$(dpkg-buildflags --get LDFLAGS)
 export CFLAGS LDFLAGS
-cmake -S "$root" -B "$build" -G Ninja -DCPACK_GENERATOR=DEB -DCMAKE_INSTALL_PREFIX=/usr -DREDLOCK_BUILD_TESTS=OFF "$@"
+cmake -S "$root" -B "$build" -G Ninja -DCPACK_GENERATOR=DEB -DCMAKE_INSTALL_PREFIX=/usr -DREDLOCK_BUILD_HARNESS=ON "$@"
 rm -f "$build"/*.deb
 cmake --build "$build" --target package

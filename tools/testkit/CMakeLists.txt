@@ -44,7 +44,7 @@ set_property(SOURCE paths.c PROPERTY COMPILE_DEFINITIONS RELATIVE_LIBEXEC_DIR="$
     RELATIVE_LIBRARY_DIR="${relative_library_dir}" RELATIVE_DATA_DIR="${relative_data_dir}")
 redlock_data(../scripts/choose-image.sh)
 
-if(REDLOCK_INSTALL AND REDLOCK_BUILD_TOOLS)
+if(REDLOCK_INSTALL AND REDLOCK_BUILD_HARNESS)
     install(TARGETS redlock_clock_preload DESTINATION ${library_dir})
     install(FILES ${PROJECT_SOURCE_DIR}/docker-compose.yml DESTINATION ${data_dir})
 endif()
