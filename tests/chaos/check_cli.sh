@@ -348,8 +348,7 @@ printed "before any fault: .*NOPERM"
 
 begin_step "a client that cannot start"
 for client in /bin/false /nosuch/client; do
-    exits 2 run_locally --out "${client##*/}" --client "$client" short.json
-    printed "$client"
+    rejects "client $client" run --client "$client" short.json
 done
 nothing_left
 

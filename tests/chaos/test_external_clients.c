@@ -7,7 +7,8 @@
 #include "support.h"
 #include "worker_fixture.h"
 
-#define HANDSHAKE "read nodes; echo ok 0; "
+#define HANDSHAKE_WITH(traits) "read c; echo ok 0 sh 1 " traits "; read nodes; echo ok 0; "
+#define HANDSHAKE HANDSHAKE_WITH("")
 #define EXTEND "{'op': 'extend', 'lock': 1, 'ttl_ms': 70000}"
 
 static void set_up(void)
@@ -65,6 +66,33 @@ START_TEST(renewer_extends_the_locks_of_an_external_client)
     (void)fixture_start(create_spec("{'role': 'renewer', 'ttl_ms': 150, 'hold_ms': [60000, 60000]}",
                                     HANDSHAKE "while read op id rest; do echo ok $id 60000; done"));
     AWAIT(fixture_count("{'op': 'extend', 'try': 1, 'rc': 'ok'}") >= 3);
+}
+END_TEST
+
+START_TEST(lock_without_a_validity_lasts_one_ttl_from_its_successful_attempt)
+{
+    struct worker *worker = fixture_start(create_spec(
+        "{}", HANDSHAKE_WITH("no-validity") "read c; echo busy 1; read c; echo ok 1 - ${c##* }; "
+                                            "read c; echo unknown 1; cat"));
+    const json_t *reply = fixture_call(worker, "{'op': 'acquire', 'key': 'k', 'wait_ms': 60000}",
+                                       "{'rc': 'ok', 'owner': '0'}"); /* the adapter's WAIT_MS */
+
+    ck_assert_int_gt(get_integer(reply, "validity_ms"), 0);
+    ck_assert_int_lt(get_integer(reply, "validity_ms"), 30000);
+    fixture_call(worker, "{'op': 'release', 'lock': 1}", "{'rc': 'unknown'}");
+}
+END_TEST
+
+START_TEST(client_that_renews_is_asked_and_never_extended)
+{
+    (void)fixture_start(create_spec(
+        "{'role': 'renewer', 'ttl_ms': 15, 'hold_ms': [60000, 60000]}",
+        HANDSHAKE_WITH("renews no-validity") "for n in 1 2 3 4 5 6 7 8 9; do read c; echo ok 1 -; "
+                                             "done; while read op id c; do echo lost $id; done"));
+    AWAIT(fixture_count("{'op': 'release', 'try': 1}") > 0);
+    ck_assert_int_eq(fixture_count("{'event': 'renewed'}"), 8);
+    ck_assert_int_eq(fixture_count("{'type': 'check', 'held': false}"), 1);
+    ck_assert_int_eq(fixture_count("{'op': 'extend'}"), 0);
 }
 END_TEST
 
@@ -138,6 +166,8 @@ static const struct {
     {HANDSHAKE "read c; echo ok", "invalid reply"},
     {HANDSHAKE "read c; echo ok 2 100", "invalid reply"},
     {HANDSHAKE "read c; echo fine 1", "invalid reply"},
+    {HANDSHAKE "read c; echo unknown 1", "invalid reply"},
+    {HANDSHAKE "read c; echo ok 1 -", "invalid validity"},
     {HANDSHAKE "read c; echo ok 1 1.5", "invalid validity"},
     {HANDSHAKE "read c; echo ok 1 9223372036854775807", "invalid validity"},
     {HANDSHAKE "read c; echo ok 1 100 value -1", "invalid fencing token"},
@@ -153,7 +183,9 @@ START_TEST(startup_errors_name_the_cause)
 {
     fixture_expect_start_error(fixture_spec("a", "{'client': ['/no/such/program']}"),
                                "client /no/such/program cannot be started: No such file");
-    fixture_expect_start_error(create_spec("{}", "read nodes; echo error 0 too many"),
+    fixture_expect_start_error(create_spec("{}", "read c; echo ok 0"), "NAME VERSION");
+    fixture_expect_start_error(create_spec("{}", HANDSHAKE_WITH("fast")), "unknown trait");
+    fixture_expect_start_error(create_spec("{}", "echo ok 0 sh 1; echo error 0 too many; cat"),
                                "rejected the nodes: too many");
 }
 END_TEST
@@ -168,6 +200,8 @@ static Suite *create_suite(void)
     tcase_add_test(tcase, commands_follow_the_protocol);
     tcase_add_test(tcase, replies_determine_the_lease);
     tcase_add_test(tcase, renewer_extends_the_locks_of_an_external_client);
+    tcase_add_test(tcase, lock_without_a_validity_lasts_one_ttl_from_its_successful_attempt);
+    tcase_add_test(tcase, client_that_renews_is_asked_and_never_extended);
     tcase_add_test(tcase, probe_fails_if_its_lock_has_no_validity);
     tcase_add_test(tcase, usage_includes_the_children_of_the_adapter);
     tcase_add_test(tcase, signals_reach_the_children_of_the_adapter);

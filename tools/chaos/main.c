@@ -10,8 +10,25 @@
 #include "chaos/suite.h"
 #include "chaos/workload/worker.h"
 
-static int run_command(const struct args *args)
+/* Adapt the scenarios to the client that --client names. Returns false after printing an error. */
+static bool apply_client_traits(struct args *args)
 {
+    struct scenario_overrides *overrides = &args->overrides;
+    char error[CLIENT_ERROR_SIZE];
+
+    if (!external_client_describe(args->client.we_wordv, &overrides->client, error)) {
+        warnx("%s", error);
+        return false;
+    }
+    if (overrides->client.one_node && overrides->nodes == 0)
+        overrides->nodes = 1;
+    return true;
+}
+
+static int run_command(struct args *args)
+{
+    if (args->overrides.external_client && !apply_client_traits(args))
+        return EX_USAGE;
     switch (args->command) {
     case COMMAND_RUN:
         return suite_run(args);

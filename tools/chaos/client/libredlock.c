@@ -233,7 +233,7 @@ static struct call_result release_lock(struct client_lock *base)
     return result;
 }
 
-static struct lock_status get_status(const struct client_lock *base)
+static struct lock_status get_status(struct client_lock *base)
 {
     const struct library_lock *lock = (const struct library_lock *)base;
     struct lock_status status;
@@ -284,7 +284,6 @@ static void free_client(struct client *base)
 }
 
 static const struct client_ops library_ops = {
-    .can_renew = true,
     .acquire = acquire_lock,
     .extend = extend_lock,
     .release = release_lock,
@@ -316,6 +315,7 @@ struct client *libredlock_client_new(const struct worker_spec *spec, client_even
         return NULL;
     }
     client->base = (struct client){.ops = &library_ops, .pid = getpid()};
+    client->base.can_renew = client->base.can_extend = true;
     client->node_count = spec->nodes.count;
     client->clock =
         mutant_find(spec->mutant) == MUTANT_IGNORE_SUSPEND ? CLOCK_MONOTONIC : CLOCK_BOOTTIME;

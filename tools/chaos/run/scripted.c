@@ -58,7 +58,8 @@ static void check_result(struct run *run, const struct step *step, json_t *reply
     bool matches = find_word(step->result, actual) >= 0 ||
                    (find_word(step->result, "fail") >= 0 && strcmp(actual, "ok") != 0);
 
-    if (find_word(step->result, "any") < 0)
+    /* A client whose release returns nothing is judged only by the effects. */
+    if (find_word(step->result, "any") < 0 && strcmp(actual, "unknown") != 0)
         run_check(run, step, matches, "%s of %s by %s must return \"%s\" and returned \"%s\"",
                   actions[step->action].name, step->key, find_client(run, step)->name, step->result,
                   actual);

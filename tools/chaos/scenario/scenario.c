@@ -623,8 +623,12 @@ static void check_step(struct parser *parser, const struct section *section,
              "%s (%s) acts on the servers, and --node allows only network and client faults",
              step->path, actions[action].name);
     if (parser->overrides.external_client &&
-        (step->renew || action == ACTION_AWAIT_VOTES || action == ACTION_SUSPEND_CLIENT))
+        (action == ACTION_AWAIT_VOTES || action == ACTION_SUSPEND_CLIENT))
         skip(parser, "%s (%s) needs libredlock", step->path, actions[action].name);
+    if (parser->overrides.external_client && step->renew && !parser->overrides.client.renews)
+        skip(parser, "the client does not renew locks by itself");
+    if (action == ACTION_EXTEND && parser->overrides.client.no_extend)
+        skip(parser, "the client has no call that extends a lock");
 }
 
 static void add_step(struct parser *parser, const struct section *section, enum action action)

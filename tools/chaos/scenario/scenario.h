@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "chaos/client/client.h"
 #include "chaos/scenario/actions.h"
 #include "chaos/scenario/values.h"
 #include "testkit/db/db.h"
@@ -39,6 +40,7 @@ struct scenario_overrides {
     enum lock_mode mode;
     int64_t ttl_ms, max_ttl_ms, node_timeout_ms, duration_ms;
     bool quick, external_client, external_servers;
+    struct client_info client; /* Zeroed for libredlock. */
 };
 
 /* Processes that share one set of proxy links: a scripted client or a part of the workload. */

@@ -38,7 +38,7 @@ static void record_return(const struct lock_handle *handle, const char *op,
 {
     json_t *fields = json_pack("{s:I, s:s, s:s, s:I}", "t", (json_int_t)history_now(), "op", op,
                                "rc", result->rc, "attempts", (json_int_t)result->attempts);
-    const struct client_lock *lock = handle->lock;
+    struct client_lock *lock = handle->lock;
 
     if (lock != NULL) {
         struct lock_status status = lock->client->ops->get_status(lock);

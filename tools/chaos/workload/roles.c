@@ -53,7 +53,7 @@ static bool contend_once(struct worker_state *self)
         .key = spec->keys.items[rng_below(&self->rng, spec->keys.count)],
         .ttl_ms = spec->ttl_ms,
         .wait_ms = spec->wait_ms,
-        .renew = is_renewer && self->client->ops->can_renew,
+        .renew = is_renewer && self->client->can_renew,
         .fence = spec->fence,
     };
     struct lock_handle handle;
@@ -63,9 +63,11 @@ static bool contend_once(struct worker_state *self)
     if (op_check(&handle, false).held) {
         int64_t extend_ns = deadline_after(extend_early ? 0 : spec->ttl_ms / RENEWALS_PER_TTL);
 
+        if (request.renew || !self->client->can_extend)
+            extend_ns = CLOCK_NEVER;
         op_enter(&handle, NULL);
         write_registers(&handle);
-        keep_lock(&handle, deadline_after(hold_ms), request.renew ? CLOCK_NEVER : extend_ns);
+        keep_lock(&handle, deadline_after(hold_ms), extend_ns);
         write_registers(&handle);
     }
     op_release(&handle, NULL);

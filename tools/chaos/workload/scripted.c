@@ -35,8 +35,8 @@ static json_t *execute_acquire(struct worker_state *self, struct lock_handle han
 
     if (request.key == NULL || interval_ms <= 0)
         return create_error("the command needs a key and a positive interval");
-    if (request.renew && !self->client->ops->can_renew)
-        return create_error("only libredlock renews locks automatically");
+    if (request.renew && !self->client->can_renew)
+        return create_error("the client does not renew locks automatically");
     while (i < MAX_LOCKS && handles[i].lock != NULL)
         i++;
     if (i == MAX_LOCKS)

@@ -126,7 +126,7 @@ static const char *set_up(struct worker_state *self, json_t *json, char error[CL
     if (self->spec.max_fds > 0 && setrlimit(RLIMIT_NOFILE, &limit) != 0)
         return "max_fds exceeds the hard limit (ulimit -Hn)";
     if (self->spec.client.count > 0)
-        self->client = external_client_new(&self->spec, error);
+        self->client = external_client_new(&self->spec, record_lock_event, self, error);
     else
         self->client = libredlock_client_new(&self->spec, record_lock_event, self, error);
     return self->client == NULL ? error : NULL;

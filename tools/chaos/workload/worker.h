@@ -15,7 +15,7 @@
  *   {op: health}                                {nodes: [{ready, can_vote, text, clock_jump_ms}]}
  *
  * "unchecked" writes to the resource even if the client no longer holds the lock. Only libredlock
- * supports "renew" and "health". A reply may arrive before its records reach the history.
+ * supports "health". A reply may arrive before its records reach the history.
  *
  * Call these functions from the main thread. Workers die with the thread that started them.
  */

@@ -109,6 +109,8 @@ func main() {
 	a := adapter{locks: map[string]*redsync.Mutex{}}
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
 		switch f := strings.Split(input.Text(), " "); f[0] {
+		case "hello":
+			fmt.Println("ok 0 redsync 4.11.0")
 		case "nodes":
 			fmt.Println(a.connect(f[1:]))
 		case "acquire":
