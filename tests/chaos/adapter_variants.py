@@ -1,68 +1,206 @@
 #!/usr/bin/python3
-"""Variants of the redis-py adapter for check_clients.py. The argument names the class to run."""
+"""Broken and correct variants of the textbook client.
+
+Usage: adapter_variants.py NAME, where plain-del selects the class PlainDel.
+"""
 
 import os
 import random
 import sys
+import threading
+import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools/chaos/adapters"))
-from redis_py import Adapter, serve
+from textbook import Adapter, Lock, Redlock, now_ms, serve
+
+# ---- Clients that break one rule ----
 
 
-class PrefixedKeys(Adapter):
-    def acquire(self, lock_id, key, *times):
-        return super().acquire(lock_id, "app:locks:" + key, *times)
+class HalfQuorum(Redlock):
+    def __init__(self, uris):
+        super().__init__(uris)
+        self.quorum = len(uris) // 2
 
 
-class OverstatedValidity(Adapter):
-    def acquire(self, *arguments):
-        reply = super().acquire(*arguments)
-        if reply[0] == "ok":
-            reply[1] *= 10
-        return reply
+class PlainDel(Redlock):
+    def release(self, lock):
+        return self.count_votes(lambda node: node.call("DEL", lock.key)) >= self.quorum
 
 
-class ShortenedTtl(PrefixedKeys):
+class GetThenDel(Redlock):
+    def delete_key(self, node, lock):
+        return node.call("GET", lock.key) == lock.value and node.call("DEL", lock.key) == 1
+
+
+class NoCleanup(Redlock):
+    def undo(self, lock):
+        pass
+
+
+class IgnoreElapsed(Redlock):
+    def get_deadline(self, start_ms, ttl_ms):
+        return super().get_deadline(now_ms(), ttl_ms)
+
+
+class NoDrift(Redlock):
+    def get_deadline(self, start_ms, ttl_ms):
+        return start_ms + ttl_ms
+
+
+class ExtendAnyOwner(Redlock):
+    def extend_key(self, node, lock, ttl_ms):
+        return node.call("PEXPIRE", lock.key, ttl_ms) == 1
+
+
+class ExtendMinority(Redlock):
+    def extend(self, lock, ttl_ms):
+        lock.deadline_ms = self.get_deadline(now_ms(), ttl_ms)
+        return self.count_votes(self.extend_key, lock, ttl_ms) > 0 and now_ms() < lock.deadline_ms
+
+
+class SetnxThenExpire(Redlock):
+    def set_key(self, node, lock, ttl_ms):
+        return node.call("SETNX", lock.key, lock.value) and node.call("PEXPIRE", lock.key, ttl_ms)
+
+
+class ConstantValue(Redlock):
+    def new_value(self):
+        return "locked"
+
+
+class TtlUnit(Redlock):
+    def set_key(self, node, lock, ttl_ms):
+        return node.call("SET", lock.key, lock.value, "NX", "EX", ttl_ms) == "OK"
+
+
+class ShortenedTtl(Redlock):
     """Claims a plausible validity, which only the keys on the nodes can disprove."""
 
-    def acquire(self, lock_id, key, ttl_ms, wait_ms):
-        half_ms = int(ttl_ms) // 2
-        reply = super().acquire(lock_id, key, half_ms, wait_ms)
-        if reply[0] == "ok":
-            reply[1] += half_ms
-        return reply
+    def set_key(self, node, lock, ttl_ms):
+        return super().set_key(node, lock, ttl_ms // 2)
+
+    def acquire(self, key, ttl_ms):
+        return super().acquire("app:locks:" + key, ttl_ms)
 
 
-class WrongValue(ShortenedTtl):
-    """Hides its keys from the validity checker."""
-
-    def acquire(self, *arguments):
-        reply = super().acquire(*arguments)
-        if reply[0] == "ok":
-            reply[2] = "wrong"
-        return reply
+class OverstatedValidity(Redlock):
+    def get_deadline(self, start_ms, ttl_ms):
+        return start_ms + 10 * ttl_ms
 
 
-class LeakedDescriptors(Adapter):
-    def acquire(self, *arguments):
+class Sequential(Redlock):
+    """Asks one node after the other, without a timeout."""
+
+    def __init__(self, uris):
+        super().__init__(uris)
+        self.threads.map = map
+        for node in self.nodes:
+            node.timeout_s = None
+
+
+class LeakedDescriptors(Redlock):
+    def acquire(self, key, ttl_ms):
         os.pipe()
-        return super().acquire(*arguments)
+        return super().acquire(key, ttl_ms)
 
 
 class RandomTokens(Adapter):
     def acquire(self, *arguments):
         reply = super().acquire(*arguments)
+        return reply + [random.randrange(1, 2**63)] if reply[0] == "ok" else reply
+
+
+class WrongValue(Adapter):
+    """Hides its keys from the validity checker."""
+
+    def acquire(self, *arguments):
+        reply = super().acquire(*arguments)
+        return reply[:2] + ["wrong"] if reply[0] == "ok" else reply
+
+
+# ---- Correct clients ----
+
+
+class PrefixedKeys(Redlock):
+    def acquire(self, key, ttl_ms):
+        return super().acquire("app:locks:" + key, ttl_ms)
+
+
+class WatchMulti(Redlock):
+    def change_if_owner(self, node, lock, *command):
+        node.call("WATCH", lock.key)
+        if node.call("GET", lock.key) != lock.value:
+            node.call("UNWATCH")
+            return False
+        node.call("MULTI")
+        node.call(*command)
+        return node.call("EXEC") == [1]
+
+    def extend_key(self, node, lock, ttl_ms):
+        return self.change_if_owner(node, lock, "PEXPIRE", lock.key, ttl_ms)
+
+    def delete_key(self, node, lock):
+        return self.change_if_owner(node, lock, "DEL", lock.key)
+
+
+class SilentUnlock(Adapter):
+    def release(self, lock_id):
+        super().release(lock_id)
+        return ["unknown"]
+
+
+class OneNode(Adapter):
+    def hello(self):
+        return super().hello() + ["one-node"]
+
+    def nodes(self, *uris):
+        return super().nodes(uris[0])
+
+
+class NoValidity(Adapter):
+    def hello(self):
+        return super().hello() + ["no-validity"]
+
+    def acquire(self, *arguments):
+        reply = super().acquire(*arguments)
+        return ["ok", "-", reply[2]] if reply[0] == "ok" else reply
+
+    def extend(self, *arguments):
+        return [super().extend(*arguments)[0], "-"]
+
+
+class SelfRenewing(Adapter):
+    def hello(self):
+        return super().hello() + ["renews"]
+
+    def nodes(self, *uris):
+        self.uris = uris
+        return super().nodes(*uris)
+
+    def acquire(self, lock_id, key, ttl_ms, wait_ms):
+        reply = super().acquire(lock_id, key, ttl_ms, wait_ms)
         if reply[0] == "ok":
-            reply.append(random.randrange(1, 2**63))
+            threading.Thread(target=self.renew, args=(lock_id, int(ttl_ms)), daemon=True).start()
         return reply
 
+    def renew(self, lock_id, ttl_ms):
+        client = Redlock(self.uris)  # with its own connections
+        time.sleep(ttl_ms / 3000)
+        while lock := self.locks.get(lock_id):
+            renewed = Lock(lock.key, lock.value)
+            if client.extend(renewed, ttl_ms) and now_ms() < lock.deadline_ms:
+                lock.deadline_ms = renewed.deadline_ms
+                time.sleep(ttl_ms / 3000)
+            else:
+                lock.deadline_ms = 0
+                return
 
-class UnconditionalRelease(Adapter):
-    def release(self, lock_id):
-        self.client.delete(self.locks.pop(lock_id).name)
-        return ["ok"]
+    def check(self, lock_id):
+        validity_ms = int(self.locks[lock_id].deadline_ms - now_ms())
+        return ["ok", validity_ms] if validity_ms > 0 else ["lost"]
 
 
-serve(globals()[sys.argv[1]])
+variant = globals()[sys.argv[1].title().replace("-", "")]
+serve(variant() if issubclass(variant, Adapter) else Adapter(variant))
