@@ -64,15 +64,17 @@ Case = namedtuple("Case", "name client nodes scenario verdict checker")
 CASES = [
     Case("redis-py", "redis-py", 3, CONTENTION, "pass", "mutex"),
     Case("redis-py-late-release", "redis-py", 1, LATE_RELEASE, "pass", "mutex"),
-    Case("prefixed-keys", "PrefixedKeys", 1, NO_FAULTS, "pass", "validity"),
-    Case("overstated-validity", "OverstatedValidity", 1, REPEATED_LOCKS, "unsafe", "validity"),
-    Case("shortened-ttl", "ShortenedTtl", 3, NO_FAULTS, "unsafe", "validity"),
-    Case("wrong-value", "WrongValue", 1, NO_FAULTS, "inconclusive", None),
+    Case("self-renewing", "self-renewing", 3, CONTENTION, "pass", "validity"),
+    Case("prefixed-keys", "prefixed-keys", 1, NO_FAULTS, "pass", "validity"),
+    Case("overstated-validity", "overstated-validity", 1, REPEATED_LOCKS, "unsafe", "validity"),
+    Case("shortened-ttl", "shortened-ttl", 3, NO_FAULTS, "unsafe", "validity"),
+    Case("wrong-value", "wrong-value", 1, NO_FAULTS, "inconclusive", None),
     Case("unavailable", "redis-py", 3, FIRST_NODE_DOWN, "fail", None),
-    Case("leaked-descriptors", "LeakedDescriptors", 1, REPEATED_LOCKS, "fail", "leaks"),
-    Case("random-tokens", "RandomTokens", 1, REPEATED_LOCKS, "unsafe", "fencing_order"),
-    Case("unconditional-release", "UnconditionalRelease", 1, LATE_RELEASE, "unsafe", "mutex"),
+    Case("leaked-descriptors", "leaked-descriptors", 1, REPEATED_LOCKS, "fail", "leaks"),
+    Case("random-tokens", "random-tokens", 1, REPEATED_LOCKS, "unsafe", "fencing_order"),
+    Case("plain-del", "plain-del", 1, LATE_RELEASE, "unsafe", "mutex"),
     Case("redsync", "redsync", 5, CONTENTION, "pass", "validity"),
+    Case("rueidislock", "rueidislock", 1, CONTENTION, "pass", "mutex"),
     Case("redsync-empty-restart", "redsync", 5, EMPTY_RESTART, "unsafe", "mutex"),
 ]
 
@@ -81,23 +83,23 @@ class Skipped(Exception):
     pass
 
 
-def build_redsync(directory):
-    program = directory / "redsync-adapter"
-    options = {"cwd": ADAPTERS / "redsync", "env": {**os.environ, "CGO_ENABLED": "0"}}
+def build_go_adapter(name, directory):
+    program = directory / f"{name}-adapter"
+    options = {"cwd": ADAPTERS, "env": {**os.environ, "CGO_ENABLED": "0"}}
     if shutil.which("go") is None:
         raise Skipped("Go is not installed")
     if subprocess.run(["go", "mod", "download"], **options).returncode != 0:
-        raise Skipped("the Go modules cannot be downloaded")
-    subprocess.run(["go", "build", "-buildvcs=false", "-o", program], check=True, **options)
+        raise Skipped("Go is too old, or its modules cannot be downloaded")
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", program, f"./{name}"], check=True, **options)
     return program
 
 
 def get_command(client, directory):
-    if client == "redsync":
-        return [build_redsync(directory)]
-    if importlib.util.find_spec("redis") is None:
-        raise Skipped("python3-redis is not installed")
+    if client in ("redsync", "rueidislock"):
+        return [build_go_adapter(client, directory)]
     if client == "redis-py":
+        if importlib.util.find_spec("redis") is None:
+            raise Skipped("python3-redis is not installed")
         return [ADAPTERS / "redis_py.py"]
     return [HERE / "adapter_variants.py", client]
 

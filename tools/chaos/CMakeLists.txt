@@ -108,13 +108,6 @@ foreach(function
 endforeach()
 add_dependencies(redlock_chaos redlock_chaos_mutant)
 
-# This target is never built by default, because Go downloads the adapter's dependencies.
-add_custom_target(redsync-adapter
-    COMMAND ${CMAKE_COMMAND} -E env CGO_ENABLED=0
-        go build -buildvcs=false -o ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/redsync-adapter
-    WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/adapters/redsync
-    VERBATIM)
-
 if(REDLOCK_INSTALL)
     install(TARGETS redlock_chaos)
     install(TARGETS redlock_chaos_mutant DESTINATION ${CMAKE_INSTALL_LIBEXECDIR}/redlock)
