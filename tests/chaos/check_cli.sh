@@ -302,6 +302,16 @@ sed -i 's/"nodes": 1}/"nodes": 1, "replicas": 1}/' cuts.json
 exits 0 run_locally --out nested rates.json cuts.json
 [ "$(grep -o 'rate_ppb":[0-9]*' nested/01-rates.jsonl | cut -d: -f2 | xargs)" = "0 1000 2000 1000 0" ]
 
+begin_step "a fault acts on all of its nodes at once, and starts before the first"
+write_scripted together '{"do": "restart", "nodes": "all"}'
+exits 0 run_locally --nodes 3 --out together together.json
+python3 - together/01-together.jsonl <<'PYTHON'
+import json, sys
+records = sorted(map(json.loads, open(sys.argv[1])), key=lambda record: record["t"])
+states = [record["state"] for record in records if record["type"] in ("fault", "node")]
+assert states[3:] == ["start"] + 3 * ["down"] + 3 * ["up"] + ["stop"], states
+PYTHON
+
 begin_step "the examples in the guide"
 awk '/^```/ { file = "" } file { print >file } /^```json/ { file = "guide-" ++n ".json" }' "$root/docs/harness.md"
 exits 0 run_locally --node-timeout 10s --out guide-2 guide-2.json

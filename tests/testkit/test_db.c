@@ -156,7 +156,7 @@ static void check_reset(void)
         ck_assert_int_eq(query_integer(i, "DBSIZE"), 0);
         assert_clock_offset(i, 0);
     }
-    query_run_id(2, after); /* even if the container was reused */
+    query_run_id(2, after);
     ck_assert_str_ne(before, after);
     assert_text(2, "INFO memory", "maxmemory_policy:noeviction");
     assert_contains(db_version(db), ".");
@@ -235,6 +235,24 @@ static void check_pause(void)
     OK(db_restart(db, 1, RESTART_WITH_DATA));
 }
 
+/* A docker command can take longer than a lock's TTL, so a fault must not need one. */
+static void check_faults_of_sets_run_no_program(void)
+{
+    uint32_t set = db_node_bit(1) | db_node_bit(3);
+    char *path = strdup(getenv("PATH"));
+
+    OK(db_reset(db, PERSIST_NONE));
+    ck_assert_int_eq(setenv("PATH", tmp, 1), 0);
+    OK(db_set_paused(db, set, true));
+    ck_assert(db_state(db, 1) == NODE_PAUSED && db_state(db, 3) == NODE_PAUSED);
+    OK(db_kill_set(db, set));
+    ck_assert(!is_responding(1) && is_responding(2) && !is_responding(3));
+    OK(db_restart_set(db, set, RESTART_EMPTY));
+    OK(db_replicate(db, 3, 1));
+    ck_assert_int_eq(setenv("PATH", path, 1), 0);
+    free(path);
+}
+
 static void check_clock_step(void)
 {
     OK(db_reset(db, PERSIST_NONE));
@@ -308,14 +326,18 @@ static void check_cleanup(void)
     ck_assert_int_ne(access(directory, F_OK), 0);
 }
 
-static const struct {
-    void (*run)(void);
-    bool in_containers; /* false if other checks cover the Docker-specific code */
-} checks[] = {
-    {check_reset, true},       {check_debug_commands, false},       {check_kill, false},
-    {check_restart, false},    {check_restart_from_snapshot, true}, {check_pause, true},
-    {check_clock_step, false}, /* the first db_reset() verifies this */
-    {check_replication, true}, {check_packet_drop, false},          {check_cleanup, true},
+static void (*const checks[])(void) = {
+    check_reset,
+    check_debug_commands,
+    check_kill,
+    check_restart,
+    check_restart_from_snapshot,
+    check_pause,
+    check_faults_of_sets_run_no_program,
+    check_clock_step,
+    check_replication,
+    check_packet_drop,
+    check_cleanup,
 };
 enum {
     CHECK_COUNT = sizeof checks / sizeof checks[0]
@@ -324,9 +346,9 @@ enum {
 START_TEST(test_local_backend)
 {
     /* Without fork, later tests would inherit the namespace. */
-    own_network = checks[_i].run == check_packet_drop && getenv("CK_FORK") == NULL;
+    own_network = checks[_i] == check_packet_drop && getenv("CK_FORK") == NULL;
     db = create_db(DB_PROCESS, NODES);
-    checks[_i].run();
+    checks[_i]();
 }
 END_TEST
 
@@ -345,8 +367,7 @@ START_TEST(test_docker_backend)
         SKIP("Docker is not running");
     db = create_db(DB_DOCKER, NODES);
     for (int i = 0; i < CHECK_COUNT; i++)
-        if (checks[i].in_containers)
-            checks[i].run();
+        checks[i]();
 }
 END_TEST
 

@@ -1,6 +1,6 @@
 /*
- * The interface between nemesis.c, which keeps track of faults, and the modules that apply them to
- * one target each. Servers are numbered like nodes, and are followed by replicas and Sentinels.
+ * The interface between nemesis.c, which keeps track of faults, and the modules that apply them.
+ * Servers are numbered like nodes, and are followed by replicas and Sentinels.
  */
 #ifndef CHAOS_NEMESIS_INTERNAL_H
 #define CHAOS_NEMESIS_INTERNAL_H
@@ -36,10 +36,10 @@ struct nemesis {
 /* Pause, suspend, kill or stop one process. Returns the same as nemesis_inject(). */
 int nemesis_inject_process(struct run *run, const struct step *step, struct process *process);
 
-void server_inject(struct run *run, const struct step *step, unsigned server);
-void server_undo(struct run *run, const struct step *step, unsigned server);
+void server_inject(struct run *run, const struct step *step, uint32_t servers);
+void server_undo(struct run *run, const struct step *step, uint32_t servers);
 void server_fail_over(struct run *run, const struct step *step);
-void server_record_state(struct run *run, unsigned server, const char *state, bool kept_data);
+void server_record_state(struct run *run, uint32_t servers, const char *state, bool kept_data);
 
 /* Return the node that clients know the server as, or 0 for a replica or Sentinel. */
 unsigned server_to_node(const struct run *run, unsigned server);

@@ -38,7 +38,7 @@ static json_t *describe_fault(const struct run *run, const struct active_fault *
 }
 
 static void record_fault(struct run *run, const struct active_fault *fault, const char *state,
-                         bool verified)
+                         int64_t t, bool verified)
 {
     uint32_t affected = fault->step.nodes & FIRST_NODES(run->scenario->nodes);
     json_t *nodes = json_array();
@@ -47,10 +47,11 @@ static void record_fault(struct run *run, const struct active_fault *fault, cons
     {
         (void)json_array_append_new(nodes, json_integer(node));
     }
-    run_record(run, "fault", "{s:i, s:s, s:s, s:o, s:{s:s*}, s:b, s:o}", "fault", fault->number,
-               "action", actions[fault->step.action].name, "state", state, "nodes", nodes, "params",
-               "worker", fault->process != NULL ? fault->process->name : NULL, "verified", verified,
-               "text", describe_fault(run, fault));
+    run_record(run, "fault", "{s:I, s:i, s:s, s:s, s:o, s:{s:s*}, s:b, s:o}", "t", (json_int_t)t,
+               "fault", fault->number, "action", actions[fault->step.action].name, "state", state,
+               "nodes", nodes, "params", "worker",
+               fault->process != NULL ? fault->process->name : NULL, "verified", verified, "text",
+               describe_fault(run, fault));
 }
 
 static bool fault_lasts(const struct step *step)
@@ -73,15 +74,16 @@ static bool fault_lasts(const struct step *step)
     }
 }
 
-/* Record a fault that has been applied. Returns its number if it lasts, or 0. */
-static int add_fault(struct run *run, struct active_fault *fault)
+/* Record a fault that has been applied, starting at `begin_ns` with its first target. Returns its
+ * number if it lasts, or 0. */
+static int add_fault(struct run *run, struct active_fault *fault, int64_t begin_ns)
 {
     struct nemesis *nemesis = run->nemesis;
 
     fault->number = ++nemesis->last_number;
-    record_fault(run, fault, "start", true);
+    record_fault(run, fault, "start", begin_ns, true);
     if (!fault_lasts(&fault->step)) {
-        record_fault(run, fault, "stop", true);
+        record_fault(run, fault, "stop", history_now(), true);
         return 0;
     }
     if (nemesis->fault_count == MAX_ACTIVE_FAULTS) {
@@ -120,7 +122,7 @@ static void remove_ended_faults(struct run *run)
         if (active)
             nemesis->faults[kept++] = *fault;
         else
-            record_fault(run, fault, "stop", fault_took_effect(run, fault));
+            record_fault(run, fault, "stop", history_now(), fault_took_effect(run, fault));
     }
     nemesis->fault_count = kept;
 }
@@ -151,16 +153,21 @@ static const struct step *find_same_fault(const struct run *run, const struct ac
     return NULL;
 }
 
-static void undo_on_server(struct run *run, const struct active_fault *fault, unsigned server)
+/* Undo a fault on the servers where no other fault of its kind remains. */
+static void undo_on_servers(struct run *run, const struct active_fault *fault, uint32_t servers)
 {
-    const struct step *step = &fault->step, *same = find_same_fault(run, fault, server);
+    FOR_EACH_NODE(server, servers)
+    {
+        const struct step *same = find_same_fault(run, fault, server);
 
-    if (step->action == ACTION_CLOCK_RATE && same != NULL)
-        clock_inject(run, same, server);
-    else if (actions[step->action].kind == KIND_CLOCK)
-        clock_undo(run, step, server);
-    else if (same == NULL || step->action == ACTION_COMMAND) /* Each command has its own undo. */
-        server_undo(run, step, server);
+        if (same == NULL || same->action == ACTION_COMMAND) /* Each command has its own undo. */
+            continue;
+        if (same->action == ACTION_CLOCK_RATE)
+            clock_inject(run, same, server);
+        servers &= ~NODE(server);
+    }
+    if (servers != 0)
+        server_undo(run, &fault->step, servers);
 }
 
 /* Undo a fault on those of its targets that belong to the given nodes and groups. */
@@ -168,10 +175,7 @@ static void undo_fault(struct run *run, struct active_fault *fault, uint32_t nod
 {
     if (!run_is_active(run))
         return;
-    FOR_EACH_NODE(server, fault->servers & nodes)
-    {
-        undo_on_server(run, fault, server);
-    }
+    undo_on_servers(run, fault, fault->servers & nodes);
     fault->servers &= ~nodes;
     for (unsigned g = 0; g < SCENARIO_MAX_GROUPS; g++) {
         uint32_t healed = (groups >> g & 1) != 0 ? fault->links[g] & nodes : 0;
@@ -241,16 +245,10 @@ static int inject_server_fault(struct run *run, const struct step *step)
     }
     if (fault.servers == 0)
         return 0;
-    FOR_EACH_NODE(server, fault.servers)
-    {
-        if (actions[step->action].kind == KIND_CLOCK)
-            clock_inject(run, step, server);
-        else
-            server_inject(run, step, server);
-    }
+    server_inject(run, step, fault.servers);
     if (step->action == ACTION_KILL || step->action == ACTION_RESTART)
         forget_server_faults(run, step->nodes);
-    return add_fault(run, &fault);
+    return add_fault(run, &fault, run->last_fault_ns);
 }
 
 static int inject_failover(struct run *run, const struct step *step)
@@ -261,7 +259,7 @@ static int inject_failover(struct run *run, const struct step *step)
     if (run->primary == old_primary)
         return 0;
     forget_server_faults(run, NODE(old_primary) | NODE(run->primary));
-    return add_fault(run, &(struct active_fault){.step = *step});
+    return add_fault(run, &(struct active_fault){.step = *step}, run->last_fault_ns);
 }
 
 static int inject_network_fault(struct run *run, const struct step *step)
@@ -278,7 +276,7 @@ static int inject_network_fault(struct run *run, const struct step *step)
             network_inject(run, step, run->links[g][node - 1]);
         }
     }
-    return add_fault(run, &fault);
+    return add_fault(run, &fault, run->last_fault_ns);
 }
 
 int nemesis_inject_process(struct run *run, const struct step *step, struct process *process)
@@ -290,7 +288,7 @@ int nemesis_inject_process(struct run *run, const struct step *step, struct proc
     client_inject(run, step, process);
     fault.step.nodes = 0;
     fault.begin_ns = history_now();
-    return add_fault(run, &fault);
+    return add_fault(run, &fault, fault.begin_ns);
 }
 
 /* Inject one fault for each process in the step's group. Return the first fault's number. */
@@ -339,7 +337,7 @@ bool nemesis_start(struct run *run)
     run->nemesis->rng = rng_from_name(run->options->seed, scenario->name);
     for (unsigned node = 1; node <= scenario->nodes; node++) {
         clock_record(run, node);
-        server_record_state(run, node, "up", true);
+        server_record_state(run, NODE(node), "up", true);
     }
     for (unsigned g = 0; g < scenario->group_count; g++) {
         struct step step = {.action = ACTION_REFUSE,
@@ -347,7 +345,7 @@ bool nemesis_start(struct run *run)
                             .groups = 1U << g,
                             .names_client = true};
 
-        (void)inject_network_fault(run, &step);
+        (void)nemesis_inject(run, &step);
     }
     return true;
 }

@@ -15,21 +15,24 @@ unsigned server_to_node(const struct run *run, unsigned server)
     return server == run->primary ? 1 : 0;
 }
 
-void server_record_state(struct run *run, unsigned server, const char *state, bool kept_data)
+void server_record_state(struct run *run, uint32_t servers, const char *state, bool kept_data)
 {
-    unsigned node = server_to_node(run, server);
+    FOR_EACH_NODE(server, servers)
+    {
+        unsigned node = server_to_node(run, server);
 
-    if (node != 0)
-        run_record(run, "node", "{s:i, s:s, s:b}", "node", (int)node, "state", state, "kept",
-                   kept_data);
+        if (node != 0)
+            run_record(run, "node", "{s:i, s:s, s:b}", "node", (int)node, "state", state, "kept",
+                       kept_data);
+    }
 }
 
 /* Return true if `rc` from a db call is 0. Otherwise, fail the run. */
-static bool check_db(struct run *run, const struct step *step, unsigned server, int rc)
+static bool check_db(struct run *run, const struct step *step, int rc)
 {
     if (rc != 0)
-        run_fail(run, "%s: %s failed on server %u: %s", step->path, actions[step->action].name,
-                 server, db_error(run->db));
+        run_fail(run, "%s: %s failed: %s", step->path, actions[step->action].name,
+                 db_error(run->db));
     return rc == 0;
 }
 
@@ -73,28 +76,27 @@ static void execute_command(struct run *run, const struct step *step, unsigned s
     freeReplyObject(reply);
 }
 
-static void kill_server(struct run *run, const struct step *step, unsigned server)
+static void kill_servers(struct run *run, const struct step *step, uint32_t servers)
 {
-    disconnect(&run->connections[server - 1]);
-    if (db_state(run->db, server) != NODE_DOWN &&
-        check_db(run, step, server, db_kill(run->db, server)))
-        server_record_state(run, server, "down", false);
+    FOR_EACH_NODE(server, servers)
+    {
+        disconnect(&run->connections[server - 1]);
+        if (db_state(run->db, server) == NODE_DOWN)
+            servers &= ~NODE(server);
+    }
+    if (check_db(run, step, db_kill_set(run->db, servers)))
+        server_record_state(run, servers, "down", false);
 }
 
-/* Make a running server replicate the primary, if it is a replica and the primary is up. */
-static void attach_replica(struct run *run, const struct step *step, unsigned server)
+/* Make the running replicas among `servers` replicate the primary, if that is up. */
+static void attach_replicas(struct run *run, const struct step *step, uint32_t servers)
 {
-    if (server_to_node(run, server) == 0 && server < run_first_sentinel(run) &&
-        db_state(run->db, server) == NODE_UP && db_state(run->db, run->primary) == NODE_UP)
-        (void)check_db(run, step, server, db_replicate(run->db, server, run->primary));
-}
-
-/* Attach every replica that is not in the mask `excluded`. */
-static void attach_replicas(struct run *run, const struct step *step, uint32_t excluded)
-{
-    for (unsigned server = 1; server <= 1 + run->scenario->replicas; server++)
-        if ((excluded & NODE(server)) == 0)
-            attach_replica(run, step, server);
+    FOR_EACH_NODE(server, servers & FIRST_NODES(1 + run->scenario->replicas))
+    {
+        if (server_to_node(run, server) == 0 && db_state(run->db, server) == NODE_UP &&
+            db_state(run->db, run->primary) == NODE_UP)
+            (void)check_db(run, step, db_replicate(run->db, server, run->primary));
+    }
 }
 
 /* Return the mask of the replicas that a cut-replica fault still affects. */
@@ -108,78 +110,85 @@ static uint32_t find_cut_replicas(const struct nemesis *nemesis)
     return servers;
 }
 
-static void restart_server(struct run *run, const struct step *step, unsigned server)
+static void restart_servers(struct run *run, const struct step *step, uint32_t servers)
 {
-    enum restart_data data = step->data;
-
     /* Replication leaves an RDB file behind even without persistence. */
-    if (run->scenario->persistence == PERSIST_NONE)
-        data = RESTART_EMPTY;
-    kill_server(run, step, server);
-    if (!check_db(run, step, server, db_restart(run->db, server, data)))
+    enum restart_data data =
+        run->scenario->persistence == PERSIST_NONE ? RESTART_EMPTY : step->data;
+
+    kill_servers(run, step, servers);
+    if (!check_db(run, step, db_restart_set(run->db, servers, data)))
         return;
-    server_record_state(run, server, "up", data == RESTART_WITH_DATA);
-    if (server == run->primary)
-        attach_replicas(run, step, find_cut_replicas(run->nemesis));
-    else
-        attach_replica(run, step, server);
+    server_record_state(run, servers, "up", data == RESTART_WITH_DATA);
+    if ((servers & NODE(run->primary)) != 0)
+        servers |= ~find_cut_replicas(run->nemesis);
+    attach_replicas(run, step, servers);
 }
 
-void server_inject(struct run *run, const struct step *step, unsigned server)
+static void set_paused(struct run *run, const struct step *step, uint32_t servers, bool paused)
+{
+    if (check_db(run, step, db_set_paused(run->db, servers, paused)))
+        server_record_state(run, servers, paused ? "paused" : "resumed", true);
+}
+
+/* Apply a fault that takes only one request. */
+static void inject_by_request(struct run *run, const struct step *step, unsigned server)
 {
     switch (step->action) {
-    case ACTION_KILL:
-        kill_server(run, step, server);
-        break;
-    case ACTION_RESTART:
-        restart_server(run, step, server);
-        break;
     case ACTION_SNAPSHOT:
-        (void)check_db(run, step, server, db_snapshot(run->db, server));
-        break;
-    case ACTION_PAUSE:
-        if (check_db(run, step, server, db_pause(run->db, server)))
-            server_record_state(run, server, "paused", true);
+        (void)check_db(run, step, db_snapshot(run->db, server));
         break;
     case ACTION_FLUSH:
-        if (check_db(run, step, server, db_execute(run->db, server, "FLUSHALL")))
-            server_record_state(run, server, "up", false);
+        if (check_db(run, step, db_execute(run->db, server, "FLUSHALL")))
+            server_record_state(run, NODE(server), "up", false);
         break;
     case ACTION_COMMAND:
         execute_command(run, step, server, step->command);
         break;
     case ACTION_DROP_PACKETS:
-        (void)check_db(run, step, server, db_drop(run->db, server, true));
+        (void)check_db(run, step, db_drop(run->db, server, true));
         break;
     case ACTION_CUT_REPLICA:
-        (void)check_db(run, step, server, db_cut_replica(run->db, server));
+        (void)check_db(run, step, db_cut_replica(run->db, server));
         break;
     default:
+        clock_inject(run, step, server);
         break;
     }
 }
 
-void server_undo(struct run *run, const struct step *step, unsigned server)
+void server_inject(struct run *run, const struct step *step, uint32_t servers)
 {
-    switch (step->action) {
-    case ACTION_KILL:
-        restart_server(run, step, server);
-        break;
-    case ACTION_PAUSE:
-        if (check_db(run, step, server, db_resume(run->db, server)))
-            server_record_state(run, server, "resumed", true);
-        break;
-    case ACTION_COMMAND:
-        execute_command(run, step, server, step->undo);
-        break;
-    case ACTION_DROP_PACKETS:
-        (void)check_db(run, step, server, db_drop(run->db, server, false));
-        break;
-    case ACTION_CUT_REPLICA:
-        attach_replica(run, step, server);
-        break;
-    default:
-        break;
+    if (step->action == ACTION_KILL) {
+        kill_servers(run, step, servers);
+    } else if (step->action == ACTION_RESTART) {
+        restart_servers(run, step, servers);
+    } else if (step->action == ACTION_PAUSE) {
+        set_paused(run, step, servers, true);
+    } else {
+        FOR_EACH_NODE(server, servers)
+        {
+            inject_by_request(run, step, server);
+        }
+    }
+}
+
+void server_undo(struct run *run, const struct step *step, uint32_t servers)
+{
+    if (step->action == ACTION_KILL)
+        restart_servers(run, step, servers);
+    else if (step->action == ACTION_PAUSE)
+        set_paused(run, step, servers, false);
+    else if (step->action == ACTION_CUT_REPLICA)
+        attach_replicas(run, step, servers);
+    FOR_EACH_NODE(server, servers)
+    {
+        if (step->action == ACTION_COMMAND)
+            execute_command(run, step, server, step->undo);
+        else if (step->action == ACTION_DROP_PACKETS)
+            (void)check_db(run, step, db_drop(run->db, server, false));
+        else if (actions[step->action].kind == KIND_CLOCK)
+            clock_undo(run, step, server);
     }
 }
 
@@ -212,7 +221,7 @@ static void follow_primary(struct run *run, unsigned server)
 {
     run->primary = server;
     clock_record(run, server);
-    server_record_state(run, server, "up", true);
+    server_record_state(run, NODE(server), "up", true);
     observer_follow(run->observer, 1, server);
 }
 
@@ -243,12 +252,12 @@ static void promote_replica(struct run *run, const struct step *step)
         run_fail(run, "%s: there is no running replica to promote", step->path);
         return;
     }
-    if (!check_db(run, step, server, db_promote(run->db, server)))
+    if (!check_db(run, step, db_promote(run->db, server)))
         return;
     follow_primary(run, server);
     for (unsigned g = 0; g < run->scenario->group_count; g++)
         link_target(run->links[g][0], db_port(run->db, server));
-    attach_replicas(run, step, 0);
+    attach_replicas(run, step, UINT32_MAX);
 }
 
 void server_fail_over(struct run *run, const struct step *step)

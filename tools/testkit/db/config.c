@@ -78,8 +78,7 @@ static void write_settings(FILE *file, const struct db *db, unsigned node)
 
     write_arguments(file, SUBPROCESS_ARGS("--dir", container ? "/data" : server->data_directory));
     (void)fprintf(file, "port %d\n", db_port(db, node));
-    (void)fputs(container && !server->host_network ? "protected-mode no\n" : "bind 127.0.0.1\n",
-                file);
+    (void)fputs(container ? "protected-mode no\n" : "bind 127.0.0.1\n", file);
     (void)fprintf(file, "appendonly %s\n", db->persistence == PERSIST_NONE ? "no" : "yes");
     (void)fprintf(file, "appendfsync %s\n",
                   db->persistence == PERSIST_ALWAYS ? "always" : "everysec");

@@ -14,8 +14,7 @@
 
 enum {
     PING_TIMEOUT_MS = 2000,
-    PING_INTERVAL_MS = 2,
-    STATE_INTERVAL_MS = 250 /* querying Docker is much more expensive than PING */
+    PING_INTERVAL_MS = 2
 };
 
 int db_set_uri(struct db *db, unsigned node, const char *uri)
@@ -227,29 +226,15 @@ enum ping_result db_ping(const struct db *db, unsigned node)
     return result;
 }
 
-static int fail_with_log(struct db *db, unsigned node, const char *problem)
-{
-    char log[400] = "";
-
-    if (db->backend != NULL)
-        db->backend->read_log_tail(db, node, log, sizeof log);
-    return db_fail(db, "node %u at %s %s%s%s", node, db_address(db, node), problem,
-                   log[0] == '\0' ? "" : "; its log ends with: ", log);
-}
-
 int db_await_ping(struct db *db, unsigned node, int timeout_ms)
 {
     int64_t deadline_ms = clock_now_ms() + timeout_ms;
-    int64_t state_check_ms = clock_now_ms() + STATE_INTERVAL_MS;
 
     while (db_ping(db, node) == PING_NOT_READY) {
         if (clock_now_ms() >= deadline_ms)
-            return fail_with_log(db, node, "is not responding");
-        if (clock_now_ms() >= state_check_ms) {
-            if (db_state(db, node) == NODE_DOWN)
-                return fail_with_log(db, node, "has exited");
-            state_check_ms = clock_now_ms() + STATE_INTERVAL_MS;
-        }
+            return db_fail_with_log(db, node, "is not responding");
+        if (db_state(db, node) == NODE_DOWN)
+            return db_fail_with_log(db, node, "has exited");
         if (!subprocess_pause(PING_INTERVAL_MS))
             return db_fail(db, "interrupted");
     }

@@ -9,6 +9,7 @@
 #include "testkit/loopback.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,6 +40,30 @@ const char *db_node_path(const struct db *db, unsigned node, const char *name,
 {
     (void)snprintf(path, DB_PATH_SIZE, "%s/n%u/%s", db->directory, node, name);
     return path;
+}
+
+int db_open_log(struct db *db, unsigned node)
+{
+    char path[DB_PATH_SIZE];
+    int fd =
+        open(db_node_path(db, node, "log", path), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+
+    return fd >= 0 ? fd : db_fail(db, "cannot create %s: %s", path, strerror(errno));
+}
+
+int db_fail_with_log(struct db *db, unsigned node, const char *problem)
+{
+    char path[DB_PATH_SIZE], log[400] = "";
+    FILE *file = db->kind == DB_EXTERNAL ? NULL : fopen(db_node_path(db, node, "log", path), "re");
+
+    if (file != NULL) {
+        if (fseek(file, -(long)(sizeof log - 1), SEEK_END) != 0)
+            (void)fseek(file, 0, SEEK_SET);
+        log[fread(log, 1, sizeof log - 1, file)] = '\0';
+        (void)fclose(file);
+    }
+    return db_fail(db, "node %u at %s %s%s%s", node, db_address(db, node), problem,
+                   log[0] == '\0' ? "" : "; its log ends with: ", log);
 }
 
 int db_parse_version(struct db *db, const char *output)

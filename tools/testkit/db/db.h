@@ -121,17 +121,26 @@ int db_execute(struct db *db, unsigned node, const char *format, ...);
 
 /* ---- faults; each has taken effect when the function returns ---- */
 
-/* Send SIGKILL to the node, unless it is already down. */
+/* A set of nodes is a mask of these bits. A fault reaches all of its nodes at once. */
+static inline uint32_t db_node_bit(unsigned node)
+{
+    return UINT32_C(1) << (node - 1);
+}
+
+/* Send SIGKILL to the nodes that are not down yet. */
+int db_kill_set(struct db *db, uint32_t set);
 int db_kill(struct db *db, unsigned node);
-/* Start a node that is down and wait until it has loaded its data. */
+/* Start nodes that are down and wait until they have loaded their data. */
+int db_restart_set(struct db *db, uint32_t set, enum restart_data data);
 int db_restart(struct db *db, unsigned node, enum restart_data data);
-/* Save a copy of the node's files, to simulate a backup or the loss of later writes. */
-int db_snapshot(struct db *db, unsigned node);
+/* Stop running nodes, or continue stopped ones. */
+int db_set_paused(struct db *db, uint32_t set, bool paused);
 int db_pause(struct db *db, unsigned node);
 int db_resume(struct db *db, unsigned node);
+/* Save a copy of the node's files, to simulate a backup or the loss of later writes. */
+int db_snapshot(struct db *db, unsigned node);
 
-/* Make `node` a replica of `primary` and wait for the initial sync. A container is restarted on
- * the host's network the first time. */
+/* Make `node` a replica of `primary` and wait for the initial sync. */
 int db_replicate(struct db *db, unsigned node, unsigned primary);
 /* Disconnect a replica from its primary. It keeps its role and its data. */
 int db_cut_replica(struct db *db, unsigned node);

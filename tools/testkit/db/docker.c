@@ -1,9 +1,10 @@
 /*
  * Servers in containers, controlled through the docker command.
  *
- * The containers share a private network and publish their ports on 127.0.0.1. Each mounts its
- * node's directory, so a stopped container can be restarted with other data or settings. Every
- * resource has a label with the project name, by which a later run can find it.
+ * A docker command can take longer than a lock's TTL, so faults do not use one. Each container runs
+ * a shell that reads commands from us, and starts and signals the server. The containers share the
+ * network namespace of the first, which publishes their ports on 127.0.0.1. Every resource has a
+ * label with the project name, by which a later run can find it.
  */
 #include "testkit/db/internal.h"
 
@@ -15,8 +16,11 @@
 #include "testkit/paths.h"
 
 #include <errno.h>
+#include <poll.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define LABEL "redlock.chaos"
 #define DOCKER(...) SUBPROCESS_ARGS("docker", __VA_ARGS__)
@@ -111,136 +115,132 @@ static int docker_prepare(struct db *db, const struct db_options *options)
     return inspect_image(db);
 }
 
-/* Begin to create and start the node's container. */
-static void create_container(struct db *db, unsigned node, struct subprocess *docker)
+/* Begin to create the node's container. Its errors and the server's output go to the node's log. */
+static int spawn_container(struct db *db, unsigned node)
 {
     struct db_node *server = &db->nodes[node];
-    char name[NAME_SIZE], label[NAME_SIZE], user[NAME_SIZE], port[NAME_SIZE];
+    char name[NAME_SIZE], first[NAME_SIZE], label[NAME_SIZE], user[NAME_SIZE];
+    char network[2 * NAME_SIZE], ports[DB_NODES_MAX + 1][NAME_SIZE];
     char path[DB_PATH_SIZE], files[DB_PATH_SIZE + 32], data[DB_PATH_SIZE + 32];
-    const char *preload =
-        server->clock == NULL ? "--env=LD_PRELOAD=" : "--env=LD_PRELOAD=/redlock/preload.so";
-    const char *plan = "--env=" CLOCK_PLAN_VARIABLE "=/redlock/clock";
+    const char *argv[DB_NODES_MAX + 16] = {
+        "docker", "run", "--interactive", "--entrypoint=sh", "--name", name, label, user, network,
+        files,    data};
+    unsigned count = 0;
+    int ends[2], log = db_open_log(db, node);
 
-    /* The caller must be able to delete the data. Root always can, so its servers run unprivileged.
-     */
+    if (log < 0)
+        return -1;
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
+        (void)close(log);
+        return db_fail(db, "cannot start node %u: %s", node, strerror(errno));
+    }
+    format_container_name(db, node, name);
+    format_label_option(db, label);
+    /* The caller must be able to delete the data. Root always can, so it uses the user nobody. */
     if (geteuid() == 0)
         (void)snprintf(user, sizeof user, "--user=65534:65534");
     else
         (void)snprintf(user, sizeof user, "--user=%u:%u", geteuid(), getegid());
-    /* Docker ignores published ports on the host's network. */
-    (void)snprintf(port, sizeof port, "--publish=127.0.0.1:%d:%d", db_port(db, node),
-                   db_port(db, node));
+    (void)snprintf(network, sizeof network, "--network=%s%s", node == 1 ? "" : "container:",
+                   node == 1 ? db->project : format_container_name(db, 1, first));
     (void)snprintf(files, sizeof files, "--volume=%s:/redlock:ro",
                    db_node_path(db, node, "", path));
     (void)snprintf(data, sizeof data, "--volume=%s:/data", server->data_directory);
-    subprocess_start(docker,
-                     DOCKER("run", "--detach", "--name", format_container_name(db, node, name),
-                            format_label_option(db, label), "--network",
-                            server->host_network ? "host" : db->project, port, user, files, data,
-                            preload, plan, "--entrypoint", db->server, db->image,
-                            "/redlock/redis.conf"));
-    server->has_container = true;
+    while (argv[count] != NULL)
+        count++;
+    for (unsigned other = 1; node == 1 && other <= db->node_count; other++) {
+        (void)snprintf(ports[other], NAME_SIZE, "--publish=127.0.0.1:%d:%d", db_port(db, other),
+                       db_port(db, other));
+        argv[count++] = ports[other];
+    }
+    argv[count] = db->image;
+    server->shell_pid = subprocess_spawn(&(struct subprocess_options){
+        .argv = argv, .stdin_fd = ends[1], .stdout_fd = ends[1], .stderr_fd = log});
+    server->shell_fd = ends[0];
+    if (server->shell_pid < 0) {
+        (void)db_fail(db, "cannot execute docker: %s", strerror(errno));
+        (void)close(ends[0]);
+        server->shell_pid = 0;
+    }
+    (void)close(ends[1]);
+    (void)close(log);
+    return server->shell_pid != 0 ? 0 : -1;
 }
 
-/* Run `docker VERB CONTAINER` for a set of nodes in parallel. "start" creates missing containers.
- */
-static int run_for_nodes(struct db *db, uint32_t set, const char *verb)
+/* Run a command in the shells of a set of nodes at once. It must print exactly one byte. Return the
+ * byte from the last node, or -1. An interrupt does not end the wait, because the daemon would
+ * still complete the creation of a container, possibly after the cleanup. */
+static int run_in_shells(struct db *db, uint32_t set, const char *command)
 {
-    struct subprocess *commands = calloc(db->node_count + 1, sizeof *commands);
-    char name[NAME_SIZE];
-    int rc = 0;
+    unsigned char reply = 0;
 
-    if (commands == NULL)
-        return db_fail(db, "out of memory");
-    for (unsigned node = 1; node <= db->node_count; node++) {
-        if (!(set & db_node_bit(node)))
-            continue;
-        if (!db->nodes[node].has_container && strcmp(verb, "start") == 0)
-            create_container(db, node, &commands[node]);
-        else
-            subprocess_start(&commands[node], DOCKER(verb, format_container_name(db, node, name)));
+    DB_FOR_EACH (db, node, set)
+        (void)send(db->nodes[node].shell_fd, command, strlen(command), MSG_NOSIGNAL);
+    DB_FOR_EACH (db, node, set) {
+        struct pollfd shell = {.fd = db->nodes[node].shell_fd, .events = POLLIN};
+        int ready;
+
+        do
+            ready = poll(&shell, 1, DB_TIMEOUT_MS);
+        while (ready < 0 && errno == EINTR);
+        if (ready <= 0 || read(shell.fd, &reply, 1) != 1)
+            return db_fail_with_log(db, node, "has no running container");
     }
-    /* The daemon would complete an interrupted request, possibly after the cleanup. */
-    for (unsigned node = 1; node <= db->node_count; node++)
-        if ((set & db_node_bit(node)) &&
-            subprocess_finish(&commands[node], DB_TIMEOUT_MS, true) != 0)
-            rc = db_fail(db, "docker %s failed for node %u: %.400s", verb, node,
-                         commands[node].errors);
-    free(commands);
-    return rc;
+    return reply;
+}
+
+/* Create those containers of a set that do not exist yet, and wait until they run. */
+static int create_containers(struct db *db, uint32_t set)
+{
+    DB_FOR_EACH (db, node, set) {
+        if (db->nodes[node].shell_pid != 0)
+            set &= ~db_node_bit(node);
+        else if (spawn_container(db, node) != 0)
+            return -1;
+    }
+    return run_in_shells(db, set, "echo\n") < 0 ? -1 : 0;
 }
 
 static int docker_start(struct db *db, uint32_t set)
 {
-    char label[NAME_SIZE];
+    char label[NAME_SIZE], command[PATH_MAX + 2 * NAME_SIZE];
     struct subprocess docker;
 
-    if (!db->has_network &&
+    if (db->nodes[1].shell_pid == 0 &&
         run_docker(db, &docker,
                    DOCKER("network", "create", format_label_option(db, label), db->project)) != 0)
         return -1;
-    db->has_network = true;
-    return run_for_nodes(db, set, "start");
+    if (create_containers(db, db_node_bit(1)) != 0 || create_containers(db, set) != 0)
+        return -1;
+    (void)snprintf(command, sizeof command,
+                   "LD_PRELOAD=%s " CLOCK_PLAN_VARIABLE "=/redlock/clock "
+                   "'%s' /redlock/redis.conf </dev/null >&2 & echo\n",
+                   db_clock(db, 1) != NULL ? "/redlock/preload.so" : "", db->server);
+    return run_in_shells(db, set, command) < 0 ? -1 : 0;
+}
+
+/* In a container's own PID namespace, -1 stands for the server and its forks. */
+static int docker_signal(struct db *db, uint32_t set, int number)
+{
+    char command[NAME_SIZE];
+
+    DB_FOR_EACH (db, node, set)
+        if (db->nodes[node].shell_pid == 0)
+            set &= ~db_node_bit(node);
+    (void)snprintf(command, sizeof command, "{ kill -%d -1; %s } 2>/dev/null; echo\n", number,
+                   number == SIGKILL ? "wait;" : "");
+    return run_in_shells(db, set, command) < 0 ? -1 : 0;
 }
 
 static enum node_state docker_get_state(struct db *db, unsigned node)
 {
-    char name[NAME_SIZE];
-    struct subprocess docker;
+    int state = run_in_shells(
+        db, db_node_bit(node),
+        "read -r _ _ state _ 2>/dev/null </proc/$!/stat || state=Z; printf \"$state\"\n");
 
-    subprocess_start(&docker, DOCKER("inspect", "--format={{.State.Status}}",
-                                     format_container_name(db, node, name)));
-    if (subprocess_finish(&docker, DB_TIMEOUT_MS, true) != 0)
+    if (state < 0 || state == 'Z')
         return NODE_DOWN;
-    if (strcmp(docker.output, "running\n") == 0)
-        return NODE_UP;
-    return strcmp(docker.output, "paused\n") == 0 ? NODE_PAUSED : NODE_DOWN;
-}
-
-static int docker_kill(struct db *db, uint32_t set)
-{
-    if (run_for_nodes(db, set, "kill") == 0)
-        return 0;
-    /* The command also fails for a container that has already exited. */
-    for (unsigned node = 1; node <= db->node_count; node++)
-        if ((set & db_node_bit(node)) && docker_get_state(db, node) != NODE_DOWN)
-            return -1;
-    return 0;
-}
-
-static int docker_set_paused(struct db *db, unsigned node, bool paused)
-{
-    const char *verb = paused ? "pause" : "unpause";
-
-    if (run_for_nodes(db, db_node_bit(node), verb) != 0)
-        return -1;
-    if (docker_get_state(db, node) != (paused ? NODE_PAUSED : NODE_UP))
-        return db_fail(db, "docker %s had no effect on node %u", verb, node);
-    return 0;
-}
-
-static void docker_read_log_tail(struct db *db, unsigned node, char *text, size_t size)
-{
-    char name[NAME_SIZE];
-    struct subprocess docker;
-
-    (void)subprocess_run(&docker, DB_TIMEOUT_MS,
-                         DOCKER("logs", "--tail=5", format_container_name(db, node, name)));
-    (void)snprintf(text, size, "%s%s", docker.output, docker.errors);
-}
-
-int docker_remove_container(struct db *db, unsigned node)
-{
-    char name[NAME_SIZE];
-    struct subprocess docker;
-
-    if (db->nodes[node].has_container &&
-        run_docker(db, &docker,
-                   DOCKER("rm", "--force", "--volumes", format_container_name(db, node, name))) !=
-            0)
-        return -1;
-    db->nodes[node].has_container = false;
-    return 0;
+    return state == 'T' ? NODE_PAUSED : NODE_UP;
 }
 
 /* Try to remove the project's resources of one `kind`, "container" or "network". Return how many
@@ -301,18 +301,22 @@ static unsigned docker_clean_up(struct db *db)
 {
     unsigned removed = 0;
 
-    db->has_network = false;
-    for (unsigned node = 1; node <= db->node_count; node++)
-        db->nodes[node].has_container = false;
+    for (unsigned node = 1; node <= db->node_count; node++) {
+        struct db_node *server = &db->nodes[node];
+
+        if (server->shell_pid == 0)
+            continue;
+        subprocess_kill(server->shell_pid);
+        (void)close(server->shell_fd);
+        server->shell_pid = 0;
+    }
     return db->project[0] == '\0' ? 0 : docker_remove_project(db->project, NULL, &removed);
 }
 
 const struct db_backend db_docker_backend = {
     .prepare = docker_prepare,
     .start = docker_start,
-    .kill = docker_kill,
-    .set_paused = docker_set_paused,
+    .signal = docker_signal,
     .get_state = docker_get_state,
-    .read_log_tail = docker_read_log_tail,
     .clean_up = docker_clean_up,
 };

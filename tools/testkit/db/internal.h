@@ -36,20 +36,19 @@ struct db_node {
     bool started;             /* and not killed since; the server may have exited by itself */
     bool dropping;
     pid_t pid;
-    bool has_container, host_network;
+    pid_t shell_pid; /* the docker command that is attached to the container's shell, or 0 */
+    int shell_fd;
 };
 
-/* A `set` is a mask of db_node_bit(). The int results are 0 or db_fail(). */
+/* The int results are 0 or db_fail(). */
 struct db_backend {
     /* Check the prerequisites and determine the server version. */
     int (*prepare)(struct db *db, const struct db_options *options);
     /* Start configured nodes without waiting for them to reply. */
     int (*start)(struct db *db, uint32_t set);
-    /* Kill nodes in any state and wait for them to exit. */
-    int (*kill)(struct db *db, uint32_t set);
-    int (*set_paused)(struct db *db, unsigned node, bool paused);
+    /* Signal all nodes at once, except those that are down. After SIGKILL, wait for their exit. */
+    int (*signal)(struct db *db, uint32_t set, int number);
     enum node_state (*get_state)(struct db *db, unsigned node);
-    void (*read_log_tail)(struct db *db, unsigned node, char *text, size_t size);
     /* Remove everything, even after an interrupt. Return the number of leftovers. */
     unsigned (*clean_up)(struct db *db);
 };
@@ -67,7 +66,7 @@ struct db {
     enum persistence persistence;
     const char *const *arguments;
     bool owns_directory, clocks_verified, can_drop;
-    bool debug, has_network;
+    bool debug;
     char directory[DB_DIRECTORY_SIZE];
     char certificate[DB_PATH_SIZE], private_key[DB_PATH_SIZE];
     char server[PATH_MAX], preload[PATH_MAX];
@@ -77,15 +76,18 @@ struct db {
     char error[DB_ERROR_SIZE];
 };
 
-static inline uint32_t db_node_bit(unsigned node)
-{
-    return UINT32_C(1) << node;
-}
+#define DB_FOR_EACH(db, node, set)                                                                 \
+    for (unsigned node = 1; node <= (db)->node_count; node++)                                      \
+        if (((set)&db_node_bit(node)) != 0)
 
 /* db.c */
 
 /* Set db_error(), which may itself be an argument. Return -1. */
 __attribute__((format(printf, 2, 3))) int db_fail(struct db *db, const char *format, ...);
+/* Fail with a message that names the node and the problem, and quotes the end of its log. */
+int db_fail_with_log(struct db *db, unsigned node, const char *problem);
+/* Return a descriptor that appends to the node's log, or db_fail(). */
+int db_open_log(struct db *db, unsigned node);
 /* Fail if the servers are external. */
 int db_require_managed(struct db *db);
 /* Store and return the path of a file in the node's directory. */
@@ -130,8 +132,6 @@ int db_prepare_external(struct db *db, const struct db_options *options);
 
 /* docker.c */
 
-/* Remove the node's container, so that its next start can use another network. */
-int docker_remove_container(struct db *db, unsigned node);
 /* Remove a project's containers and network, even after an interrupt. Add each removal to
  * `*removed` and to `log`, which may be NULL. Return the number of leftovers. */
 unsigned docker_remove_project(const char *project, FILE *log, unsigned *removed);

@@ -1,11 +1,13 @@
 /* Starting, killing, pausing and resetting nodes, independently of the backend. */
 #include "testkit/db/internal.h"
 
+#include "common/clock.h"
 #include "common/fs.h"
 #include "common/subprocess.h"
 #include "testkit/faketime/clock_plan.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -20,39 +22,29 @@ enum node_state db_state(struct db *db, unsigned node)
     return db->nodes[node].started ? db->backend->get_state(db, node) : NODE_DOWN;
 }
 
-static int require_state(struct db *db, unsigned node, enum node_state required, const char *action)
+static int require_state(struct db *db, uint32_t set, enum node_state required, const char *action)
 {
     static const char *const names[] = {
         [NODE_DOWN] = "down", [NODE_UP] = "running", [NODE_PAUSED] = "paused"};
-    enum node_state state = db_state(db, node);
 
     if (db_require_managed(db) != 0)
         return -1;
-    if (state != required)
-        return db_fail(db, "cannot %s node %u because it is %s", action, node, names[state]);
+    DB_FOR_EACH (db, node, set) {
+        enum node_state state = db_state(db, node);
+
+        if (state != required)
+            return db_fail(db, "cannot %s node %u because it is %s", action, node, names[state]);
+    }
     return 0;
 }
 
-static int start_nodes(struct db *db, uint32_t set)
-{
-    for (unsigned node = 1; node <= db->node_count; node++)
-        if (set & db_node_bit(node))
-            db->nodes[node].started = true;
-    return db->backend->start(db, set);
-}
-
-static int kill_nodes(struct db *db, uint32_t set)
+int db_kill_set(struct db *db, uint32_t set)
 {
     if (subprocess_interrupted())
         return db_fail(db, "interrupted");
-    for (unsigned node = 1; node <= db->node_count; node++)
-        if (!db->nodes[node].started)
-            set &= ~db_node_bit(node);
-    if (db->backend->kill(db, set) != 0)
+    if (db_require_managed(db) != 0 || db->backend->signal(db, set, SIGKILL) != 0)
         return -1;
-    for (unsigned node = 1; node <= db->node_count; node++) {
-        if (!(set & db_node_bit(node)))
-            continue;
+    DB_FOR_EACH (db, node, set) {
         db->nodes[node].started = false;
         db_close_connection(db, node);
         if (db->nodes[node].dropping && db_drop(db, node, false) != 0)
@@ -63,23 +55,45 @@ static int kill_nodes(struct db *db, uint32_t set)
 
 int db_kill(struct db *db, unsigned node)
 {
-    if (db_require_managed(db) != 0)
+    return db_kill_set(db, db_node_bit(node));
+}
+
+/* A thread that waits for the disk stops only after its write. */
+static int await_state(struct db *db, unsigned node, enum node_state wanted)
+{
+    int64_t deadline_ms = clock_now_ms() + DB_TIMEOUT_MS;
+    enum node_state state;
+
+    while ((state = db_state(db, node)) != wanted) {
+        if (state == NODE_DOWN)
+            return db_fail_with_log(db, node, "has exited");
+        if (clock_now_ms() >= deadline_ms)
+            return db_fail(db, "node %u ignored a signal for %d s", node, DB_TIMEOUT_MS / 1000);
+        if (!subprocess_pause(1))
+            return db_fail(db, "interrupted");
+    }
+    return 0;
+}
+
+int db_set_paused(struct db *db, uint32_t set, bool paused)
+{
+    if (require_state(db, set, paused ? NODE_UP : NODE_PAUSED, paused ? "pause" : "resume") != 0 ||
+        db->backend->signal(db, set, paused ? SIGSTOP : SIGCONT) != 0)
         return -1;
-    return kill_nodes(db, db_node_bit(node));
+    DB_FOR_EACH (db, node, set)
+        if (await_state(db, node, paused ? NODE_PAUSED : NODE_UP) != 0)
+            return -1;
+    return 0;
 }
 
 int db_pause(struct db *db, unsigned node)
 {
-    if (require_state(db, node, NODE_UP, "pause") != 0)
-        return -1;
-    return db->backend->set_paused(db, node, true);
+    return db_set_paused(db, db_node_bit(node), true);
 }
 
 int db_resume(struct db *db, unsigned node)
 {
-    if (require_state(db, node, NODE_PAUSED, "resume") != 0)
-        return -1;
-    return db->backend->set_paused(db, node, false);
+    return db_set_paused(db, db_node_bit(node), false);
 }
 
 int db_snapshot(struct db *db, unsigned node)
@@ -110,82 +124,53 @@ static int prepare_data(struct db *db, unsigned node, enum restart_data data)
     return 0;
 }
 
-int db_restart(struct db *db, unsigned node, enum restart_data data)
-{
-    /* db_kill() cleans up after a server that exited by itself. */
-    if (require_state(db, node, NODE_DOWN, "restart") != 0 || db_kill(db, node) != 0 ||
-        prepare_data(db, node, data) != 0 || db_write_config(db, node) != 0 ||
-        start_nodes(db, db_node_bit(node)) != 0)
-        return -1;
-    return db_await_ping(db, node, DB_TIMEOUT_MS);
-}
-
-/* Restore the node's initial network, clock, data and configuration for its next start. */
-static int restore_defaults(struct db *db, unsigned node)
-{
-    struct db_node *server = &db->nodes[node];
-    char snapshot[DB_PATH_SIZE];
-
-    if (server->host_network && docker_remove_container(db, node) != 0)
-        return -1;
-    server->host_network = server->sentinel = server->cluster = false;
-    if (server->clock != NULL)
-        clock_plan_reset(server->clock);
-    if (fs_remove(db_node_path(db, node, "snapshot", snapshot)) != 0)
-        return db_fail(db, "cannot remove %s: %s", snapshot, strerror(errno));
-    if (prepare_data(db, node, RESTART_EMPTY) != 0)
-        return -1;
-    return db_write_config(db, node);
-}
-
-/* Make a containerized server execute itself again, which is much faster than restarting the
- * container. Return false if the node needs an ordinary restart. */
-static bool reset_in_place(struct db *db, unsigned node)
-{
-    const struct db_node *server = &db->nodes[node];
-    redisContext *connection;
-    redisReply *reply;
-    bool closed;
-
-    if (db->kind != DB_DOCKER || !server->started || server->host_network ||
-        db_ping(db, node) != PING_OK || restore_defaults(db, node) != 0)
-        return false;
-    db_close_connection(db, node);
-    connection = db_connect(db, node, DB_COMMAND_TIMEOUT_MS);
-    if (connection == NULL)
-        return false;
-    reply = redisCommand(connection, "DEBUG CRASH-AND-RECOVER 0");
-    closed = reply == NULL && connection->err == REDIS_ERR_EOF;
-    freeReplyObject(reply);
-    redisFree(connection);
-    return closed;
-}
-
-static int await_nodes(struct db *db, unsigned count)
+static int await_nodes(struct db *db, uint32_t set)
 {
     int timeout_ms = db->kind == DB_EXTERNAL ? DB_COMMAND_TIMEOUT_MS : DB_TIMEOUT_MS;
 
-    for (unsigned node = 1; node <= count; node++)
+    DB_FOR_EACH (db, node, set)
         if (db_await_ping(db, node, timeout_ms) != 0)
             return -1;
     return 0;
 }
 
-static int reset_nodes(struct db *db, unsigned count)
+int db_restart_set(struct db *db, uint32_t set, enum restart_data data)
 {
-    uint32_t set = 0;
-
-    for (unsigned node = 1; node <= count; node++)
-        if (!reset_in_place(db, node))
-            set |= db_node_bit(node);
-    if (kill_nodes(db, set) != 0)
+    /* Killing cleans up after a server that exited by itself. */
+    if (require_state(db, set, NODE_DOWN, "restart") != 0 || db_kill_set(db, set) != 0)
         return -1;
-    for (unsigned node = 1; node <= count; node++)
-        if ((set & db_node_bit(node)) && restore_defaults(db, node) != 0)
+    DB_FOR_EACH (db, node, set)
+        if (prepare_data(db, node, data) != 0 || db_write_config(db, node) != 0)
             return -1;
-    if (start_nodes(db, set) != 0)
+    if (db->backend->start(db, set) != 0)
         return -1;
-    return await_nodes(db, count);
+    DB_FOR_EACH (db, node, set)
+        db->nodes[node].started = true;
+    return await_nodes(db, set);
+}
+
+int db_restart(struct db *db, unsigned node, enum restart_data data)
+{
+    return db_restart_set(db, db_node_bit(node), data);
+}
+
+/* Restart nodes with their initial role, clock and data. */
+static int reset_nodes(struct db *db, uint32_t set)
+{
+    char snapshot[DB_PATH_SIZE];
+
+    if (db_kill_set(db, set) != 0)
+        return -1;
+    DB_FOR_EACH (db, node, set) {
+        struct db_node *server = &db->nodes[node];
+
+        server->sentinel = server->cluster = false;
+        if (server->clock != NULL)
+            clock_plan_reset(server->clock);
+        if (fs_remove(db_node_path(db, node, "snapshot", snapshot)) != 0)
+            return db_fail(db, "cannot remove %s: %s", snapshot, strerror(errno));
+    }
+    return db_restart_set(db, set, RESTART_EMPTY);
 }
 
 /* Check that clock faults take effect, using node 1, and then reset that node. */
@@ -211,21 +196,20 @@ static int verify_clocks(struct db *db)
             db, "cannot control the clock of %s; select a dynamically linked server with --server",
             db->server);
     db->clocks_verified = true;
-    return reset_nodes(db, 1);
+    return reset_nodes(db, db_node_bit(1));
 }
 
 int db_reset_first(struct db *db, unsigned count, enum persistence persistence)
 {
-    uint32_t unused = 0;
+    uint32_t set;
 
     if (count < 1 || count > db->node_count)
         return db_fail(db, "cannot use %u of %u nodes", count, db->node_count);
+    set = db_node_bit(count + 1) - 1;
     if (db->kind == DB_EXTERNAL)
-        return await_nodes(db, count);
-    for (unsigned node = count + 1; node <= db->node_count; node++)
-        unused |= db_node_bit(node);
+        return await_nodes(db, set);
     db->persistence = persistence;
-    if (kill_nodes(db, unused) != 0 || reset_nodes(db, count) != 0)
+    if (db_kill_set(db, ~set) != 0 || reset_nodes(db, set) != 0)
         return -1;
     return db->clocks_verified || db_clock(db, 1) == NULL ? 0 : verify_clocks(db);
 }

@@ -1,14 +1,12 @@
 /* Servers as child processes. Each leads a process group, so signals also reach its forks. */
 #include "testkit/db/internal.h"
 
-#include "common/clock.h"
 #include "common/proc.h"
 #include "common/subprocess.h"
 #include "testkit/db/rundir.h"
 #include "testkit/faketime/clock_plan.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <net/if.h>
 #include <sched.h>
 #include <signal.h>
@@ -96,12 +94,11 @@ static int start_server(struct db *db, unsigned node)
     /* The server must not inherit a preloaded library, such as a sanitizer's runtime. */
     char preload[PATH_MAX + 16] = "LD_PRELOAD", plan[DB_PATH_SIZE + 32] = CLOCK_PLAN_VARIABLE;
     char path[DB_PATH_SIZE];
-    int log =
-        open(db_node_path(db, node, "log", path), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    int log = db_open_log(db, node);
     pid_t pid;
 
     if (log < 0)
-        return db_fail(db, "cannot create %s: %s", path, strerror(errno));
+        return -1;
     if (db_clock(db, node) != NULL) {
         (void)snprintf(preload, sizeof preload, "LD_PRELOAD=%s", db->preload);
         (void)snprintf(plan, sizeof plan, CLOCK_PLAN_VARIABLE "=%s",
@@ -125,23 +122,22 @@ static int start_server(struct db *db, unsigned node)
 
 static int local_start(struct db *db, uint32_t set)
 {
-    for (unsigned node = 1; node <= db->node_count; node++)
-        if ((set & db_node_bit(node)) && start_server(db, node) != 0)
+    DB_FOR_EACH (db, node, set)
+        if (start_server(db, node) != 0)
             return -1;
     return 0;
 }
 
-static int local_kill(struct db *db, uint32_t set)
+static int local_signal(struct db *db, uint32_t set, int number)
 {
-    /* Signal all servers before waiting, so that they exit in parallel. */
-    for (unsigned node = 1; node <= db->node_count; node++)
-        if ((set & db_node_bit(node)) && db_pid(db, node) != 0)
-            (void)kill(db_pid(db, node), SIGKILL);
-    for (unsigned node = 1; node <= db->node_count; node++) {
-        if (set & db_node_bit(node)) {
-            subprocess_kill(db_pid(db, node));
-            db->nodes[node].pid = 0;
-        }
+    DB_FOR_EACH (db, node, set)
+        if (db_pid(db, node) != 0)
+            (void)kill(-db_pid(db, node), number);
+    if (number != SIGKILL)
+        return 0;
+    DB_FOR_EACH (db, node, set) {
+        subprocess_kill(db_pid(db, node));
+        db->nodes[node].pid = 0;
     }
     return 0;
 }
@@ -159,50 +155,16 @@ static enum node_state local_get_state(struct db *db, unsigned node)
     return proc_is_stopped(server->pid) ? NODE_PAUSED : NODE_UP;
 }
 
-static int local_set_paused(struct db *db, unsigned node, bool paused)
-{
-    int64_t deadline_ms = clock_now_ms() + DB_TIMEOUT_MS;
-    enum node_state state;
-
-    (void)kill(-db_pid(db, node), paused ? SIGSTOP : SIGCONT);
-    /* A thread that waits for the disk stops only after its write. */
-    while ((state = local_get_state(db, node)) != (paused ? NODE_PAUSED : NODE_UP)) {
-        if (state == NODE_DOWN)
-            return db_fail(db, "node %u has exited", node);
-        if (clock_now_ms() >= deadline_ms)
-            return db_fail(db, "node %u did not %s within %d s", node, paused ? "pause" : "resume",
-                           DB_TIMEOUT_MS / 1000);
-        if (!subprocess_pause(1))
-            return db_fail(db, "interrupted");
-    }
-    return 0;
-}
-
-static void local_read_log_tail(struct db *db, unsigned node, char *text, size_t size)
-{
-    char path[DB_PATH_SIZE];
-    FILE *file = fopen(db_node_path(db, node, "log", path), "re");
-
-    if (file == NULL)
-        return;
-    if (fseek(file, -(long)(size - 1), SEEK_END) != 0)
-        (void)fseek(file, 0, SEEK_SET);
-    text[fread(text, 1, size - 1, file)] = '\0';
-    (void)fclose(file);
-}
-
 static unsigned local_clean_up(struct db *db)
 {
-    (void)local_kill(db, UINT32_MAX);
+    (void)local_signal(db, UINT32_MAX, SIGKILL);
     return rundir_count_servers(db->directory);
 }
 
 const struct db_backend db_local_backend = {
     .prepare = local_prepare,
     .start = local_start,
-    .kill = local_kill,
-    .set_paused = local_set_paused,
+    .signal = local_signal,
     .get_state = local_get_state,
-    .read_log_tail = local_read_log_tail,
     .clean_up = local_clean_up,
 };

@@ -46,23 +46,10 @@ static int await_sync(struct db *db, unsigned node, unsigned primary)
                    SYNC_TIMEOUT_MS / 1000);
 }
 
-/* Restart a container on the host's network, where it can reach the ports of the other nodes. */
-static int join_host_network(struct db *db, unsigned node)
-{
-    if (db->kind != DB_DOCKER || db->nodes[node].host_network)
-        return 0;
-    if (db_kill(db, node) != 0 || docker_remove_container(db, node) != 0)
-        return -1;
-    db->nodes[node].host_network = true;
-    return db_restart(db, node, RESTART_WITH_DATA);
-}
-
 int db_replicate(struct db *db, unsigned node, unsigned primary)
 {
     if (node == primary)
         return db_fail(db, "node %u cannot be a replica of itself", node);
-    if (join_host_network(db, node) != 0)
-        return -1;
     /* Do not store an RDB file, which the node would load at its next start. Redis 5 lacks this
      * setting. */
     (void)db_execute(db, node, "CONFIG SET repl-diskless-load swapdb");
