@@ -29,6 +29,7 @@ add_library(testkit STATIC
     proxy/link.c
     proxy/loop.c
     proxy/resp_scanner.c
+    proxy/state.c
     proxy/stream.c
     proxy/trigger.c
     uris.c)

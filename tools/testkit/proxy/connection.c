@@ -20,34 +20,6 @@ enum {
     BANDWIDTH_PIECES = 100, /* writes per second under a bandwidth limit */
 };
 
-static void mark_closed(struct connection *conn, const char *event)
-{
-    if (conn->dead)
-        return;
-    conn->dead = true;
-    conn->next_at = CLOCK_NEVER;
-    conn->link->count.open--;
-    for (enum direction direction = REQUESTS; direction <= REPLIES; direction++)
-        (void)byte_queue_truncate(&conn->streams[direction].queue,
-                                  conn->streams[direction].queue.out);
-    proxy_report_locked(conn->link, event, conn->number);
-}
-
-static void reset_both_sides(struct connection *conn, const char *event)
-{
-    for (enum direction from = REQUESTS; from <= REPLIES; from++)
-        poll_close_locked(conn->link->proxy, &conn->sides[from].entry, true);
-    mark_closed(conn, event);
-}
-
-void conn_reset_locked(struct connection *conn)
-{
-    if (conn->dead)
-        return;
-    conn->link->count.resets++;
-    reset_both_sides(conn, "reset");
-}
-
 /* Close one side without a reset, and discard the data queued for it. */
 void conn_close_side_locked(struct connection *conn, enum direction from)
 {
@@ -178,7 +150,7 @@ static void send_ending(struct connection *conn, enum direction direction, int64
         (void)shutdown(to->entry.fd, SHUT_WR);
         to->write_ended = stream->ending_sent = true;
     } else if (poll_drained(conn, direction, now)) {
-        reset_both_sides(conn, "closed");
+        conn_abort_locked(conn, "closed");
     }
 }
 
@@ -215,7 +187,7 @@ static void close_finished_sides(struct connection *conn)
             open = true;
     }
     if (!open)
-        mark_closed(conn, "closed");
+        conn_mark_closed_locked(conn, "closed");
 }
 
 static uint32_t get_poll_events(const struct connection *conn, enum direction from)
@@ -255,7 +227,8 @@ static bool read_block(struct connection *conn, enum direction from)
     ssize_t n = recv(conn->sides[from].entry.fd, block, sizeof block, MSG_DONTWAIT);
 
     if (n > 0) {
-        stream_receive_locked(conn, from, block, (size_t)n);
+        if (stream_receive_locked(conn, from, block, (size_t)n))
+            trigger_scan_locked(conn, from, block, (size_t)n);
         return !conn->dead;
     }
     if (n < 0 && errno == EINTR)

@@ -145,7 +145,32 @@ struct link {
     size_t names_count;
 };
 
-/* loop.c */
+struct notification {
+    const struct link *link;
+    const char *event;
+    uint64_t n;
+};
+
+struct notifications {
+    struct notification *items;
+    size_t count, size;
+};
+
+struct proxy {
+    uint64_t seed;
+    proxy_listener *listener;
+    void *context;
+    int epoll;
+    struct poll_entry timer;
+    pthread_t thread;
+    pthread_mutex_t mutex; /* protects the fields below and the links */
+    bool stopping;
+    struct link *links;
+    unsigned connections; /* including closed ones that are not yet freed */
+    struct notifications notifications;
+};
+
+/* state.c */
 
 int64_t proxy_now(void);
 void proxy_lock(struct proxy *proxy);
@@ -157,6 +182,12 @@ void proxy_report_locked(struct link *link, const char *event, uint64_t n);
 void poll_register_locked(struct proxy *proxy, struct poll_entry *entry, uint32_t events);
 void poll_unregister_locked(struct proxy *proxy, struct poll_entry *entry);
 void poll_close_locked(struct proxy *proxy, struct poll_entry *entry, bool reset);
+/* Set the timer to an absolute time. 0 fires immediately and CLOCK_NEVER disarms it. */
+void proxy_set_timer_locked(struct proxy *proxy, int64_t at);
+/* Report the end of a connection and discard its data. An abort first resets both sides. */
+void conn_mark_closed_locked(struct connection *conn, const char *event);
+void conn_abort_locked(struct connection *conn, const char *event);
+void conn_reset_locked(struct connection *conn); /* an abort that counts as a fault */
 
 /* link.c */
 
@@ -172,14 +203,13 @@ void conn_open_locked(struct link *link, int client);
 void conn_handle_event_locked(struct connection *conn, enum direction from, uint32_t events);
 /* Send the data that is due and schedule the remainder. */
 void conn_flush_locked(struct connection *conn);
-void conn_reset_locked(struct connection *conn); /* resets both sides immediately */
 void conn_close_side_locked(struct connection *conn, enum direction from);
 bool conn_is_broken_locked(const struct connection *conn);
 
 /* stream.c */
 
-/* Handle received data, or the end of the stream. */
-void stream_receive_locked(struct connection *conn, enum direction direction, const char *data,
+/* Queue or drop received data. Return false if the connection has no use for it. */
+bool stream_receive_locked(struct connection *conn, enum direction direction, const char *data,
                            size_t n);
 void stream_end_locked(struct connection *conn, enum direction direction, enum ending ending);
 /* Return the position at which sending must stop, regardless of delays. */
@@ -190,9 +220,9 @@ void stream_drop_locked(struct connection *conn, enum direction direction, uint6
 
 /* trigger.c */
 
-void trigger_command_locked(struct connection *conn); /* its name and key are known */
-void trigger_reply_locked(struct connection *conn);   /* its first byte has arrived */
-void trigger_reply_end_locked(struct connection *conn);
+/* Find the commands or replies in received data, and apply the faults that wait for them. */
+void trigger_scan_locked(struct connection *conn, enum direction direction, const char *data,
+                         size_t n);
 void trigger_done_locked(struct connection *conn, uint64_t serial);
 
 #endif

@@ -20,125 +20,6 @@ enum {
     EVENTS = 64
 };
 
-struct notification {
-    const struct link *link;
-    const char *event;
-    uint64_t n;
-};
-
-struct notifications {
-    struct notification *items;
-    size_t count, size;
-};
-
-struct proxy {
-    uint64_t seed;
-    proxy_listener *listener;
-    void *context;
-    int epoll;
-    struct poll_entry timer;
-    pthread_t thread;
-    pthread_mutex_t mutex; /* protects the fields below and the links */
-    bool stopping;
-    struct link *links;
-    unsigned connections; /* including closed ones that are not yet freed */
-    struct notifications notifications;
-};
-
-int64_t proxy_now(void)
-{
-    return clock_read_ns(CLOCK_MONOTONIC); /* the clock of the timer */
-}
-
-void poll_register_locked(struct proxy *proxy, struct poll_entry *entry, uint32_t events)
-{
-    struct epoll_event event = {.events = events, .data.ptr = entry};
-    int operation = entry->registered ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
-
-    if (entry->registered && entry->events == events)
-        return;
-    entry->registered = epoll_ctl(proxy->epoll, operation, entry->fd, &event) == 0;
-    entry->events = events;
-}
-
-void poll_unregister_locked(struct proxy *proxy, struct poll_entry *entry)
-{
-    struct epoll_event unused = {0};
-
-    if (entry->registered)
-        (void)epoll_ctl(proxy->epoll, EPOLL_CTL_DEL, entry->fd, &unused);
-    entry->registered = false;
-}
-
-/* Unregister and disconnect explicitly, because a forked child may have a copy of the descriptor.
- */
-void poll_close_locked(struct proxy *proxy, struct poll_entry *entry, bool reset)
-{
-    struct linger linger = {.l_onoff = 1, .l_linger = 0};
-    struct sockaddr unspecified = {.sa_family = AF_UNSPEC};
-
-    if (entry->fd < 0)
-        return;
-    poll_unregister_locked(proxy, entry);
-    if (reset) {
-        (void)setsockopt(entry->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
-        (void)connect(entry->fd, &unspecified, sizeof unspecified);
-    }
-    (void)close(entry->fd);
-    entry->fd = -1;
-}
-
-/* Set the timer to an absolute time. 0 fires immediately and CLOCK_NEVER disarms it. */
-static void set_timer(struct proxy *proxy, int64_t at)
-{
-    struct itimerspec when = {0};
-
-    if (at != CLOCK_NEVER) {
-        at = at > 0 ? at : 1; /* zero would disarm it */
-        when.it_value =
-            (struct timespec){.tv_sec = at / CLOCK_NS_PER_S, .tv_nsec = at % CLOCK_NS_PER_S};
-    }
-    (void)timerfd_settime(proxy->timer.fd, TFD_TIMER_ABSTIME, &when, NULL);
-}
-
-void proxy_lock(struct proxy *proxy)
-{
-    (void)pthread_mutex_lock(&proxy->mutex);
-}
-
-void proxy_unlock(struct proxy *proxy)
-{
-    set_timer(proxy, 0);
-    (void)pthread_mutex_unlock(&proxy->mutex);
-}
-
-bool proxy_admit_locked(struct proxy *proxy)
-{
-    if (proxy->connections == PROXY_CONNECTIONS_MAX)
-        return false;
-    proxy->connections++;
-    return true;
-}
-
-/* Events are informational, so one is dropped if memory runs out. */
-void proxy_report_locked(struct link *link, const char *event, uint64_t n)
-{
-    struct notifications *notifications = &link->proxy->notifications;
-
-    if (link->proxy->listener == NULL)
-        return;
-    if (notifications->count == notifications->size) {
-        size_t size = notifications->size == 0 ? 64 : 2 * notifications->size;
-        struct notification *items = realloc(notifications->items, size * sizeof *items);
-        if (items == NULL)
-            return;
-        notifications->items = items;
-        notifications->size = size;
-    }
-    notifications->items[notifications->count++] =
-        (struct notification){.link = link, .event = event, .n = n};
-}
-
 /* Deliver and free the events. The mutex must be unlocked, so that the listener can call the proxy.
  */
 static void notify_listener(const struct proxy *proxy, struct notifications *notifications)
@@ -193,7 +74,7 @@ static void serve_links(struct proxy *proxy)
         int64_t at = serve_link(proxy, link);
         next = at < next ? at : next;
     }
-    set_timer(proxy, next);
+    proxy_set_timer_locked(proxy, next);
 }
 
 static void dispatch_event(const struct epoll_event *event)

@@ -59,34 +59,6 @@ static bool update_lost(struct connection *conn, enum direction direction)
     return stream->lost;
 }
 
-static void scan_requests(struct connection *conn, const char *data, size_t n)
-{
-    enum resp_event event;
-
-    while (n > 0 && !conn->dead) {
-        size_t used = resp_commands(&conn->commands, data, n, &event);
-        if (event == RESP_COMMAND)
-            trigger_command_locked(conn);
-        data += used;
-        n -= used;
-    }
-}
-
-static void scan_replies(struct connection *conn, const char *data, size_t n)
-{
-    enum resp_event event;
-
-    while (n > 0 && !conn->dead) {
-        size_t used = resp_replies(&conn->replies, data, n, &event);
-        if (event == RESP_REPLY)
-            trigger_reply_locked(conn);
-        else if (event == RESP_REPLY_END)
-            trigger_reply_end_locked(conn);
-        data += used;
-        n -= used;
-    }
-}
-
 static int64_t sample_due_time(struct connection *conn, enum direction direction, size_t n)
 {
     struct link *link = conn->link;
@@ -97,7 +69,7 @@ static int64_t sample_due_time(struct connection *conn, enum direction direction
     return proxy_now() + delay_ns;
 }
 
-void stream_receive_locked(struct connection *conn, enum direction direction, const char *data,
+bool stream_receive_locked(struct connection *conn, enum direction direction, const char *data,
                            size_t n)
 {
     struct link *link = conn->link;
@@ -106,22 +78,17 @@ void stream_receive_locked(struct connection *conn, enum direction direction, co
     link->count.bytes[direction] += n;
     if (conn->mode != CONN_NORMAL) {
         link->count.dropped[direction] += n;
-        return;
+        return false;
     }
     if (conn->sides[1 - direction].entry.fd < 0)
-        return; /* the destination is closed */
+        return false; /* the destination is closed */
     if (update_lost(conn, direction)) {
         link->count.dropped[direction] += n;
     } else if (!byte_queue_put(&stream->queue, data, n, sample_due_time(conn, direction, n))) {
         conn_reset_locked(conn);
-        return;
+        return false;
     }
-    if (direction == REQUESTS)
-        scan_requests(conn, data, n);
-    else
-        scan_replies(conn, data, n);
-    if (!conn->dead && stream_is_held_locked(conn, direction))
-        stream_count_held_locked(conn, direction);
+    return true;
 }
 
 /* A client's reset discards its held requests. Held bytes model data that awaits retransmission,

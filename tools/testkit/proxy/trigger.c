@@ -107,7 +107,7 @@ static void inject_random_reset(struct connection *conn, uint64_t index)
         wait_for_reply(conn, (struct effect){.index = index, .action = TRIGGER_CUT_REPLY});
 }
 
-void trigger_command_locked(struct connection *conn)
+static void handle_command(struct connection *conn)
 {
     struct link *link = conn->link;
     struct armed_trigger *trigger = &link->trigger;
@@ -166,7 +166,7 @@ static void apply_effect(struct connection *conn, const struct effect *effect)
     trigger_done_locked(conn, effect->serial);
 }
 
-void trigger_reply_locked(struct connection *conn)
+static void handle_reply_start(struct connection *conn)
 {
     uint64_t index = conn->replies_begun++;
     struct effect effect;
@@ -176,11 +176,50 @@ void trigger_reply_locked(struct connection *conn)
 }
 
 /* Limit the reset position to the end of its reply, because no further data may arrive. */
-void trigger_reply_end_locked(struct connection *conn)
+static void handle_reply_end(struct connection *conn)
 {
     struct stream *stream = &conn->streams[REPLIES];
 
     if (stream->reset_position != NO_POSITION && stream->reset_position > conn->replies.resp.at &&
         conn->reset_effect.index + 1 == conn->replies_begun)
         stream->reset_position = conn->replies.resp.at;
+}
+
+static void scan_requests(struct connection *conn, const char *data, size_t n)
+{
+    enum resp_event event;
+
+    while (n > 0 && !conn->dead) {
+        size_t used = resp_commands(&conn->commands, data, n, &event);
+        if (event == RESP_COMMAND)
+            handle_command(conn);
+        data += used;
+        n -= used;
+    }
+}
+
+static void scan_replies(struct connection *conn, const char *data, size_t n)
+{
+    enum resp_event event;
+
+    while (n > 0 && !conn->dead) {
+        size_t used = resp_replies(&conn->replies, data, n, &event);
+        if (event == RESP_REPLY)
+            handle_reply_start(conn);
+        else if (event == RESP_REPLY_END)
+            handle_reply_end(conn);
+        data += used;
+        n -= used;
+    }
+}
+
+void trigger_scan_locked(struct connection *conn, enum direction direction, const char *data,
+                         size_t n)
+{
+    if (direction == REQUESTS)
+        scan_requests(conn, data, n);
+    else
+        scan_replies(conn, data, n);
+    if (!conn->dead && stream_is_held_locked(conn, direction))
+        stream_count_held_locked(conn, direction);
 }
