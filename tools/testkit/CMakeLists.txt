@@ -18,6 +18,7 @@ add_library(testkit STATIC
     db/local.c
     db/replication.c
     db/rundir.c
+    db/state.c
     db/topology.c
     db/tunnel.c
     faketime/clock_plan.c

@@ -80,7 +80,7 @@ struct db {
     for (unsigned node = 1; node <= (db)->node_count; node++)                                      \
         if (((set)&db_node_bit(node)) != 0)
 
-/* db.c */
+/* state.c */
 
 /* Set db_error(), which may itself be an argument. Return -1. */
 __attribute__((format(printf, 2, 3))) int db_fail(struct db *db, const char *format, ...);

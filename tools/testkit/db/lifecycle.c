@@ -15,13 +15,6 @@ enum {
     CLOCK_TEST_STEP_S = 3600
 };
 
-enum node_state db_state(struct db *db, unsigned node)
-{
-    if (db->kind == DB_EXTERNAL)
-        return NODE_UP;
-    return db->nodes[node].started ? db->backend->get_state(db, node) : NODE_DOWN;
-}
-
 static int require_state(struct db *db, uint32_t set, enum node_state required, const char *action)
 {
     static const char *const names[] = {
