@@ -7,6 +7,7 @@ add_library(chaos STATIC
     checker/errors.c
     checker/fenced_writes.c
     checker/fencing_order.c
+    checker/findings.c
     checker/leaks.c
     checker/mutex.c
     checker/orphans.c

@@ -5,6 +5,16 @@
 
 const char *const call_op_names[] = {"acquire", "extend", "release", NULL};
 
+const char *checker_name(enum checker_id checker)
+{
+    /* In the order of enum checker_id. */
+    static const char *const names[CHECKER_COUNT] = {
+        "mutex",   "critical_section", "validity", "fencing_order", "fenced_writes",
+        "orphans", "deadline",         "recovery", "errors",        "leaks"};
+
+    return names[checker];
+}
+
 const char *model_intern(struct model *model, const char *text)
 {
     if (model->strings == NULL)
