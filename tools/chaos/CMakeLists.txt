@@ -50,6 +50,7 @@ add_library(chaos STATIC
     scenario/section.c
     scenario/values.c
     suite.c
+    workload/channel.c
     workload/lines.c
     workload/ops.c
     workload/pool.c

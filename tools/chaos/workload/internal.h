@@ -33,6 +33,9 @@ void worker_record(const struct worker_state *self, json_t *record);
 /* Record the descriptors, threads and memory of the client. `when` is "begin" or "end". */
 void worker_record_usage(const struct worker_state *self, const char *when);
 
+/* Return true if the harness requests a stop before the deadline. */
+bool worker_wait_for_stop(int64_t deadline_ns);
+
 /* Sleep until history_now() reaches the deadline. Returns false as soon as the worker must stop. */
 bool worker_sleep_until(const struct worker_state *self, int64_t deadline_ns);
 

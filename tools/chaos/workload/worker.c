@@ -1,9 +1,7 @@
 /* The main program of a worker process. pool.c is the harness's side. */
 #include "chaos/workload/worker.h"
 
-#include <errno.h>
 #include <limits.h>
-#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -16,7 +14,6 @@
 
 #include "chaos/history/history.h"
 #include "chaos/workload/internal.h"
-#include "chaos/workload/usage.h"
 #include "common/clock.h"
 
 enum {
@@ -25,81 +22,17 @@ enum {
 
 static pthread_barrier_t usage_recorded;
 
-/* Halve the length of the per-node messages in a record. Returns false if none was shortened. */
-static bool shorten_node_messages(json_t *record)
-{
-    json_t *nodes = json_object_get(record, "node");
-    bool shortened = false;
-
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        json_t *text = json_object_get(json_array_get(nodes, i), "text");
-        size_t length = json_string_length(text);
-
-        if (length > 0 && json_string_setn(text, json_string_value(text), length / 2) == 0)
-            shortened = true;
-    }
-    return shortened;
-}
-
-void worker_record(const struct worker_state *self, json_t *record)
-{
-    char line[PIPE_BUF]; /* All workers share the pipe, so each write must be atomic. */
-    size_t length;
-
-    (void)json_object_set_new(record, "worker", json_string(self->spec.worker));
-    if (json_object_get(record, "t") == NULL)
-        (void)json_object_set_new(record, "t", json_integer(history_now()));
-    do
-        length = json_dumpb(record, line, sizeof line, JSON_COMPACT);
-    while (length >= sizeof line && shorten_node_messages(record));
-    json_decref(record);
-    if (length == 0 || length >= sizeof line)
-        length = (size_t)snprintf(line, sizeof line,
-                                  "{\"type\":\"error\",\"text\":\"cannot encode a record\"}");
-    line[length++] = '\n';
-    while (write(STDOUT_FILENO, line, length) < 0 && errno == EINTR)
-        continue;
-}
-
-void worker_record_usage(const struct worker_state *self, const char *when)
-{
-    struct process_usage usage = usage_measure(self->client->pid);
-
-    if (usage.fds == 0)
-        return; /* The client has exited, or no descriptor is left for reading /proc. */
-    worker_record(self, json_pack("{s:s, s:s, s:I, s:I, s:I}", "type", "usage", "when", when, "fds",
-                                  (json_int_t)usage.fds, "threads", (json_int_t)usage.threads,
-                                  "rss_kb", (json_int_t)usage.rss_kb));
-}
-
 static void record_lock_event(void *context, int64_t id, const char *event, int64_t deadline_ns)
 {
     worker_record(context, json_pack("{s:s, s:I, s:s, s:I}", "type", "event", "try", (json_int_t)id,
                                      "event", event, "deadline_ns", (json_int_t)deadline_ns));
 }
 
-/* Return true if the harness requests a stop before the deadline. */
-static bool wait_for_stop(int64_t deadline_ns)
-{
-    struct pollfd control = {.fd = STDIN_FILENO, .events = POLLRDHUP};
-    int rc;
-
-    do
-        rc = poll(&control, 1, clock_poll_timeout(deadline_ns, history_now()));
-    while (rc < 0 && errno == EINTR);
-    return rc != 0;
-}
-
-bool worker_sleep_until(const struct worker_state *self, int64_t deadline_ns)
-{
-    return self->client->failure[0] == '\0' && !wait_for_stop(deadline_ns);
-}
-
 static void *cancel_on_stop(void *context)
 {
     struct client *client = context;
 
-    if (client->ops->cancel != NULL && wait_for_stop(CLOCK_NEVER))
+    if (client->ops->cancel != NULL && worker_wait_for_stop(CLOCK_NEVER))
         client->ops->cancel(client);
     /* Outlive the final usage sample, in which a missing thread would hide a leaked one. */
     (void)pthread_barrier_wait(&usage_recorded);
