@@ -43,7 +43,9 @@ add_library(chaos STATIC
     run/processes.c
     run/run.c
     run/scripted.c
+    run/state.c
     run/steps.c
+    run/wait.c
     scenario/actions.c
     scenario/catalog.c
     scenario/scenario.c

@@ -54,7 +54,7 @@ void clock_undo(struct run *run, const struct step *step, unsigned server)
     clock_record(run, server);
 }
 
-void clock_strobe(struct run *run, struct active_fault *fault)
+static void clock_strobe(struct run *run, struct active_fault *fault)
 {
     int64_t forward_ns = fault->step.by_ms * CLOCK_NS_PER_MS;
 
@@ -66,4 +66,11 @@ void clock_strobe(struct run *run, struct active_fault *fault)
         clock_record(run, server);
     }
     fault->behind = !fault->behind;
+}
+
+void nemesis_tick(struct run *run)
+{
+    for (unsigned i = 0; i < run->nemesis->fault_count; i++)
+        if (run->nemesis->faults[i].step.action == ACTION_CLOCK_STROBE)
+            clock_strobe(run, &run->nemesis->faults[i]);
 }

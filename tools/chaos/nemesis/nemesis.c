@@ -320,13 +320,6 @@ int nemesis_inject(struct run *run, const struct step *step)
     return inject_server_fault(run, step);
 }
 
-void nemesis_tick(struct run *run)
-{
-    for (unsigned i = 0; i < run->nemesis->fault_count; i++)
-        if (run->nemesis->faults[i].step.action == ACTION_CLOCK_STROBE)
-            clock_strobe(run, &run->nemesis->faults[i]);
-}
-
 bool nemesis_start(struct run *run)
 {
     const struct scenario *scenario = run->scenario;

@@ -8,13 +8,6 @@ enum {
     SENTINEL_TIMEOUT_MS = 60000 /* allows for elections with a split vote */
 };
 
-unsigned server_to_node(const struct run *run, unsigned server)
-{
-    if (run->scenario->replicas == 0)
-        return server;
-    return server == run->primary ? 1 : 0;
-}
-
 void server_record_state(struct run *run, uint32_t servers, const char *state, bool kept_data)
 {
     FOR_EACH_NODE(server, servers)

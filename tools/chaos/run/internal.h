@@ -56,7 +56,7 @@ struct run {
     unsigned handovers; /* Since phase_begin_ns. */
 };
 
-/* ---- run.c ---- */
+/* ---- state.c ---- */
 
 /* Return false after a failure of the harness or an interruption. */
 bool run_is_active(struct run *run);
@@ -67,6 +67,24 @@ void run_fail(struct run *run, const char *format, ...) __attribute__((format(pr
 /* Append a record to the history. The arguments after `type` are those of json_pack(). */
 void run_record(struct run *run, const char *type, const char *format, ...);
 
+/* Return the server number of the Sentinel that the clients ask, if there are Sentinels. */
+unsigned run_first_sentinel(const struct run *run);
+
+/* Return the node that clients know the server as, or 0 for a replica or Sentinel. */
+unsigned server_to_node(const struct run *run, unsigned server);
+
+int64_t elapsed_ms(int64_t begin_ns);
+
+/* Record that a metric must reach `value` in the phase, or in the whole run if `phase` is "". */
+void expect_at_least(struct run *run, const char *metric, const char *phase, double value,
+                     bool precondition, const char *text);
+
+/* Record whether a step had the outcome that the message describes. */
+void run_check(struct run *run, const struct step *step, bool passed, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+
+/* ---- wait.c ---- */
+
 /* Sleep for `ms`, or until the run becomes inactive. */
 void run_sleep(struct run *run, int64_t ms);
 
@@ -74,19 +92,10 @@ void run_sleep(struct run *run, int64_t ms);
  * `timeout_ms` has passed since `begin_ns`. */
 bool run_keep_waiting(struct run *run, int64_t begin_ns, int64_t timeout_ms);
 
-/* Return the server number of the Sentinel that the clients ask, if there are Sentinels. */
-unsigned run_first_sentinel(const struct run *run);
-
-int64_t elapsed_ms(int64_t begin_ns);
-
 /* ---- steps.c ---- */
 
 /* Start the workers, and run the warm-up, the steps and the recovery. */
 void run_steps(struct run *run);
-
-/* Record whether a step had the outcome that the message describes. */
-void run_check(struct run *run, const struct step *step, bool passed, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
 
 /* ---- processes.c ---- */
 

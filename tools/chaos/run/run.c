@@ -4,8 +4,6 @@
 #include <err.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <poll.h>
-#include <stdarg.h>
 #include <string.h>
 #include <sysexits.h>
 #include <unistd.h>
@@ -28,66 +26,6 @@ const char *runtime_name(enum db_kind kind)
     if (kind == DB_EXTERNAL)
         return "external";
     return kind == DB_DOCKER ? "docker" : "process";
-}
-
-bool run_is_active(struct run *run)
-{
-    return !run->failed && !*run->options->interrupted && history_error(run->history) == 0;
-}
-
-void run_record(struct run *run, const char *type, const char *format, ...)
-{
-    json_t *record = json_pack("{s:s}", "type", type);
-    va_list arguments;
-
-    va_start(arguments, format);
-    (void)json_object_update_new(record, json_vpack_ex(NULL, 0, format, arguments));
-    va_end(arguments);
-    history_append(run->history, record);
-}
-
-void run_fail(struct run *run, const char *format, ...)
-{
-    va_list arguments;
-    json_t *text;
-
-    if (run->failed)
-        return;
-    run->failed = true;
-    va_start(arguments, format);
-    text = json_vsprintf(format, arguments);
-    va_end(arguments);
-    run_record(run, "error", "{s:o}", "text",
-               text != NULL ? text : json_string("the error message is not valid UTF-8"));
-}
-
-unsigned run_first_sentinel(const struct run *run)
-{
-    return run->scenario->nodes + run->scenario->replicas + 1;
-}
-
-int64_t elapsed_ms(int64_t begin_ns)
-{
-    return (history_now() - begin_ns) / CLOCK_NS_PER_MS;
-}
-
-bool run_keep_waiting(struct run *run, int64_t begin_ns, int64_t timeout_ms)
-{
-    int64_t remaining_ms = timeout_ms - elapsed_ms(begin_ns);
-
-    if (remaining_ms <= 0 || !run_is_active(run))
-        return false;
-    (void)poll(NULL, 0, remaining_ms < RUN_POLL_MS ? (int)remaining_ms : RUN_POLL_MS);
-    nemesis_tick(run);
-    return true;
-}
-
-void run_sleep(struct run *run, int64_t ms)
-{
-    int64_t begin_ns = history_now();
-
-    while (run_keep_waiting(run, begin_ns, ms))
-        continue;
 }
 
 /* Create a client that bypasses the proxy. Returns the result of redlock_client_new(). */

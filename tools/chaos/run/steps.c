@@ -34,29 +34,6 @@ static void end_expired_phase(struct run *run)
     run->phase_expired = false;
 }
 
-static void expect_at_least(struct run *run, const char *metric, const char *phase, double value,
-                            bool precondition, const char *text)
-{
-    run_record(run, "expect", "{s:s, s:s, s:s, s:f, s:b, s:s}", "metric", metric, "phase", phase,
-               "op", "ge", "value", value, "precondition", precondition, "text", text);
-}
-
-void run_check(struct run *run, const struct step *step, bool passed, const char *format, ...)
-{
-    char text[512];
-    va_list arguments;
-
-    if (!run_is_active(run))
-        return;
-    va_start(arguments, format);
-    (void)vsnprintf(text, sizeof text, format, arguments);
-    va_end(arguments);
-    run_record(run, "measure", "{s:s, s:i}", "name", step->path, "value", passed);
-    expect_at_least(run, step->path, "", 1, step->precondition, text);
-    if (!passed)
-        run->step_failed = true;
-}
-
 /* Declare the violations and metrics that the checkers must find in `phase`, or in the whole run
  * if it is "". */
 static void declare_expectations(struct run *run, const struct expect *expect, const char *phase)
