@@ -11,6 +11,7 @@ add_executable(redlock_cli
     cmd/run.c
     cmd/show.c
     cmd/wait_ready.c
+    exit_codes.c
     format.c
     help.c
     main.c

@@ -693,3 +693,10 @@ void args_clear(struct cli_args *args)
 {
     nodes_clear(&args->nodes);
 }
+
+int64_t args_reply_timeout_ms(const struct cli_args *args)
+{
+    const int64_t least_ms = 600; /* slightly more than the largest default node timeout */
+
+    return args->node_timeout_ms > least_ms ? args->node_timeout_ms : least_ms;
+}

@@ -59,4 +59,7 @@ struct cli_args {
 int args_parse(int argc, char **argv, struct cli_args *args);
 void args_clear(struct cli_args *args);
 
+/* Return the time within which a connected node replies or times out, whatever the TTL. */
+int64_t args_reply_timeout_ms(const struct cli_args *args);
+
 #endif

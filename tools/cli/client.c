@@ -1,4 +1,4 @@
-/* Create the library's client from the command-line options, and map results to exit statuses. */
+/* Create the library's client from the command-line options. */
 #include "cli/client.h"
 
 #include <errno.h>
@@ -13,8 +13,6 @@
 #include "cli/supervisor/signals.h"
 #include "common/clock.h"
 #include "common/redact.h"
-
-#define REPLY_TIMEOUT_MS 600 /* slightly more than the largest default node timeout */
 
 static void log_line(void *context, int level, const char *line)
 {
@@ -92,7 +90,7 @@ static int open_client(struct client *client, const struct cli_args *args, bool 
         rc = create_handle(client, read_only);
     if (rc == REDLOCK_OK)
         return start_password_reload(client);
-    status = client_exit_status(client, rc);
+    status = exit_status_for(client->args, rc);
     reason = client->error.message;
     if (status == CLI_USAGE || !args->quiet)
         message_print_always("%s", reason[0] ? reason : redlock_strerror(rc));
@@ -149,39 +147,6 @@ void client_lock_options(struct client *client, redlock_lock_options *options)
     options->min_hold_ms = client->args->min_hold_ms;
     options->cancel = client->cancel;
     options->fence = client->args->fence > 0;
-}
-
-int client_exit_status(const struct client *client, int rc)
-{
-    switch (rc) {
-    case REDLOCK_OK:
-        return CLI_OK;
-    case REDLOCK_BUSY:
-        return (int)client->args->busy_status;
-    case REDLOCK_NO_QUORUM:
-    case REDLOCK_QUARANTINED:
-    case REDLOCK_TIMED_OUT:
-        return CLI_NO_QUORUM;
-    case REDLOCK_EXPIRED:
-    case REDLOCK_LOST:
-        return CLI_LOST;
-    case REDLOCK_ERR_AUTH:
-    case REDLOCK_ERR_MISCONFIGURED:
-        return CLI_MISCONFIGURED;
-    case REDLOCK_ERR_ARGUMENT:
-    case REDLOCK_ERR_UNSUPPORTED:
-    case REDLOCK_ERR_LIMIT: /* an option value is too long */
-        return CLI_USAGE;
-    default:
-        return CLI_INTERNAL;
-    }
-}
-
-int64_t client_reply_timeout_ms(const struct client *client)
-{
-    int64_t timeout_ms = client->args->node_timeout_ms;
-
-    return timeout_ms > REPLY_TIMEOUT_MS ? timeout_ms : REPLY_TIMEOUT_MS;
 }
 
 void client_await_replies(const struct client *client, const redlock_lock *lock,

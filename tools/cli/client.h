@@ -40,9 +40,6 @@ int client_run(const struct cli_args *args,
 /* Initialize lock options from the command line. */
 void client_lock_options(struct client *client, redlock_lock_options *options);
 
-/* Return the time within which a connected node replies or times out, whatever the TTL. */
-int64_t client_reply_timeout_ms(const struct client *client);
-
 /* Wait up to timeout_ms for the replies that follow the quorum, and store all node results. */
 void client_await_replies(const struct client *client, const redlock_lock *lock,
                           redlock_node_result results[REDLOCK_MAX_NODES], int64_t timeout_ms);
@@ -63,9 +60,6 @@ int client_sleep(const struct self_pipe *events, int64_t until_ns);
 
 /* Return 1 if the result means that too few nodes could vote, for any reason. */
 int client_lacks_quorum(int rc);
-
-/* Return the exit status for a result of the library. */
-int client_exit_status(const struct client *client, int rc);
 
 /* Return the exit status for a missing quorum: CLI_MISCONFIGURED if rejected credentials are the
  * cause, otherwise CLI_NO_QUORUM. */

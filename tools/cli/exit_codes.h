@@ -20,4 +20,9 @@ enum {
 /* Returned in place of an exit status when the command should proceed. */
 #define CLI_CONTINUE (-1)
 
+struct cli_args;
+
+/* Return the exit status for a result of the library. */
+int exit_status_for(const struct cli_args *args, int rc);
+
 #endif

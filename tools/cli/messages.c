@@ -377,7 +377,7 @@ static void report_library_error(const struct client *client, const char *key, i
     const char *reason = client->error.code == rc ? client->error.message : redlock_strerror(rc);
     char text[FORMAT_QUOTED_LEN];
 
-    if (!client->args->quiet || client_exit_status(client, rc) == CLI_USAGE)
+    if (!client->args->quiet || exit_status_for(client->args, rc) == CLI_USAGE)
         message_print_always("%s: %s", key, format_escape(reason, strlen(reason), text));
 }
 

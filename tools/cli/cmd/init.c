@@ -137,7 +137,7 @@ static int run_init(struct client *client, const struct self_pipe *events)
     int signal_number = 0;
     int rc = initialize_nodes(client, events, &signal_number);
     int status =
-        signal_number != 0 ? CLI_SIGNAL_BASE + signal_number : client_exit_status(client, rc);
+        signal_number != 0 ? CLI_SIGNAL_BASE + signal_number : exit_status_for(client->args, rc);
 
     if (client->args->json)
         return print_json(client, rc, status);

@@ -48,7 +48,7 @@ static int list_as_json(struct client *client)
     struct listing listing = {.locks = json_array()};
     int rc = redlock_list(client->handle, client->args->pattern, add_json_entry, &listing,
                           &client->error);
-    int status = client_exit_status(client, rc);
+    int status = exit_status_for(client->args, rc);
     json_t *json = json_object();
 
     format_set_text(&json, "command", client->args->name);
@@ -70,7 +70,7 @@ static int list_as_table(struct client *client)
         message_print_always("cannot list locks: %s", client->error.message);
     else if (failures[0])
         message_print(client->args, "warning: some nodes were not scanned: %s", failures);
-    return client_exit_status(client, rc);
+    return exit_status_for(client->args, rc);
 }
 
 int command_list(const struct cli_args *args)

@@ -66,7 +66,7 @@ static int print_grant(const struct client *client, const struct grant *grant)
 
 int command_fail(const struct client *client, int rc)
 {
-    int status = client_exit_status(client, rc);
+    int status = exit_status_for(client->args, rc);
 
     if (client->args->json)
         return message_print_json(client->args, new_result(client, rc, status, NULL), status);
@@ -316,7 +316,7 @@ static int force_release(struct client *client, const char *value)
             args, "%s was not released, because it has another value; %s", key,
             value ? "pass the output of 'redis-cli GET KEY', or no VALUE for a libredlock lock"
                   : "see 'redlock show -v KEY'");
-    return client_exit_status(client, rc);
+    return exit_status_for(client->args, rc);
 }
 
 /* Extend or release every key, even after a failure. Return the status of the first failure. */

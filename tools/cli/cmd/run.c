@@ -92,7 +92,7 @@ static void report_acquired(struct supervisor *supervisor, size_t i)
 static int report_failure(struct supervisor *supervisor, int rc)
 {
     struct client *client = supervisor->client;
-    int status = client_exit_status(client, rc);
+    int status = exit_status_for(client->args, rc);
     json_t *json;
 
     if (!supervisor->args->json) {

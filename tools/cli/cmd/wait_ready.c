@@ -127,7 +127,7 @@ static int check_grants(struct readiness *readiness)
     snprintf(key, sizeof key, PROBE_KEY "-%ld-%" PRId64, (long)getpid(), clock_now_ns());
     rc = redlock_acquire(client->handle, key, ttl_ms, NULL, &lock, &client->error);
     if (rc == REDLOCK_OK) {
-        client_await_replies(client, lock, client->results, client_reply_timeout_ms(client));
+        client_await_replies(client, lock, client->results, args_reply_timeout_ms(client->args));
         redlock_release(lock, NULL);
     }
     for (size_t i = 0; i < client->node_count; i++) {
@@ -258,7 +258,7 @@ static int run_wait_ready(struct client *client, const struct self_pipe *events)
     int signal_number = 0;
     int rc = await_readiness(&readiness, events, &signal_number);
     int status =
-        signal_number != 0 ? CLI_SIGNAL_BASE + signal_number : client_exit_status(client, rc);
+        signal_number != 0 ? CLI_SIGNAL_BASE + signal_number : exit_status_for(client->args, rc);
 
     if (client->args->json)
         return print_json(&readiness, rc, status);
