@@ -5,7 +5,7 @@
 
 #include "common/fs.h"
 #include "common/subprocess.h"
-#include "testkit/db/rundir.h"
+#include "testkit/db/owner.h"
 #include "testkit/faketime/clock_plan.h"
 
 #include <check.h>
@@ -464,9 +464,9 @@ static void create_dead_run(enum db_kind kind, char left[PATH_SIZE])
 /* Wait until `wanted` servers of the run remain. */
 static void await_alive(const char *left, unsigned wanted)
 {
-    for (int i = 0; i < 500 && rundir_count_servers(left) != wanted; i++)
+    for (int i = 0; i < 500 && owner_count_servers(left) != wanted; i++)
         ck_assert(subprocess_pause(10));
-    ck_assert_uint_eq(rundir_count_servers(left), wanted);
+    ck_assert_uint_eq(owner_count_servers(left), wanted);
 }
 
 static unsigned run_cleanup(char *log, size_t size)
@@ -494,7 +494,7 @@ START_TEST(test_cleanup_removes_dead_runs)
 
     create_dead_run(DB_PROCESS, left);
     ck_assert_int_eq(access(left, F_OK), 0);
-    ck_assert_int_eq(rundir_record_server(left, sleeper), 0); /* simulates a surviving server */
+    ck_assert_int_eq(owner_record_server(left, sleeper), 0); /* simulates a surviving server */
     await_alive(left, 1);
     ck_assert_uint_eq(run_cleanup(log, sizeof log), 2);
     assert_contains(log, "removed the server process");

@@ -16,6 +16,7 @@ add_library(testkit STATIC
     db/external.c
     db/lifecycle.c
     db/local.c
+    db/owner.c
     db/replication.c
     db/rundir.c
     db/state.c

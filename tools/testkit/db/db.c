@@ -3,7 +3,7 @@
 
 #include "common/fs.h"
 #include "common/subprocess.h"
-#include "testkit/db/rundir.h"
+#include "testkit/db/owner.h"
 #include "testkit/db/tunnel.h"
 #include "testkit/faketime/clock_plan.h"
 
@@ -43,7 +43,7 @@ static int prepare_directory(struct db *db, const char *directory)
         db->owns_directory = true;
         return 0;
     }
-    if (realpath(directory, path) == NULL || rundir_claim(path) != 0)
+    if (realpath(directory, path) == NULL || owner_claim(path) != 0)
         return db_fail(db, "cannot use the directory %s: %s", directory, strerror(errno));
     if (snprintf(db->directory, sizeof db->directory, "%s", path) >= DB_DIRECTORY_SIZE)
         return db_fail(db, "the directory name is longer than %d bytes; set a shorter TMPDIR",

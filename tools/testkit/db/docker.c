@@ -11,7 +11,7 @@
 #include "common/clock.h"
 #include "common/proc.h"
 #include "common/subprocess.h"
-#include "testkit/db/rundir.h"
+#include "testkit/db/owner.h"
 #include "testkit/faketime/clock_plan.h"
 #include "testkit/paths.h"
 
@@ -59,7 +59,7 @@ static int name_project(struct db *db)
     (void)proc_read_stat(getpid(), &self);
     (void)snprintf(db->project, sizeof db->project, "redlock-chaos-%d-%llu-%u", (int)getpid(),
                    (unsigned long long)self.start_ticks, counter++);
-    if (rundir_record_project(db->directory, db->project) != 0)
+    if (owner_record_project(db->directory, db->project) != 0)
         return db_fail(db, "cannot write to %s: %s", db->directory, strerror(errno));
     return 0;
 }

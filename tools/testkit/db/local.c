@@ -3,7 +3,7 @@
 
 #include "common/proc.h"
 #include "common/subprocess.h"
-#include "testkit/db/rundir.h"
+#include "testkit/db/owner.h"
 #include "testkit/faketime/clock_plan.h"
 
 #include <errno.h>
@@ -115,7 +115,7 @@ static int start_server(struct db *db, unsigned node)
     if (pid < 0)
         return db_fail(db, "cannot start node %u: %s", node, strerror(errno));
     db->nodes[node].pid = pid;
-    if (rundir_record_server(db->directory, pid) != 0)
+    if (owner_record_server(db->directory, pid) != 0)
         return db_fail(db, "cannot write to %s: %s", db->directory, strerror(errno));
     return 0;
 }
@@ -158,7 +158,7 @@ static enum node_state local_get_state(struct db *db, unsigned node)
 static unsigned local_clean_up(struct db *db)
 {
     (void)local_signal(db, UINT32_MAX, SIGKILL);
-    return rundir_count_servers(db->directory);
+    return owner_count_servers(db->directory);
 }
 
 const struct db_backend db_local_backend = {

@@ -5,20 +5,18 @@
  * A PID and a start time identify a process only within one boot and PID namespace. Cleanup
  * therefore skips the runs of other namespaces.
  */
-#include "testkit/db/rundir.h"
-
 #include "common/clock.h"
 #include "common/fs.h"
 #include "common/proc.h"
 #include "common/subprocess.h"
 #include "testkit/db/internal.h"
+#include "testkit/db/owner.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,142 +25,13 @@
 #include <unistd.h>
 
 enum {
-    LINE_SIZE = 512,
     LOCK_TIMEOUT_MS = 60000,
     LOCK_POLL_MS = 20,
     EXIT_TIMEOUT_MS = 5000,
     EXIT_POLL_MS = 5
 };
 
-static const char owner_name[] = "owner", run_prefix[] = "run-";
-
-static void get_owner_path(char *path, const char *directory)
-{
-    (void)snprintf(path, PATH_MAX, "%s/%s", directory, owner_name);
-}
-
-/* Append a line to the owner file with a single write, so that readers see whole lines. */
-__attribute__((format(printf, 2, 3))) static int append_record(const char *directory,
-                                                               const char *format, ...)
-{
-    char path[PATH_MAX], line[LINE_SIZE];
-    va_list values;
-    ssize_t n;
-    int fd, len;
-
-    va_start(values, format);
-    len = vsnprintf(line, sizeof line, format, values);
-    va_end(values);
-    get_owner_path(path, directory);
-    fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -1;
-    n = write(fd, line, (size_t)len);
-    (void)close(fd);
-    return n == len ? 0 : -1;
-}
-
-static int record_process(const char *directory, const char *role, pid_t pid)
-{
-    struct proc_stat status;
-
-    if (proc_read_stat(pid, &status) != 0) {
-        errno = ESRCH;
-        return -1;
-    }
-    return append_record(directory, "%s %ld %llu\n", role, (long)pid,
-                         (unsigned long long)status.start_ticks);
-}
-
-int rundir_record_server(const char *directory, pid_t pid)
-{
-    return record_process(directory, "server", pid);
-}
-
-int rundir_record_project(const char *directory, const char *project)
-{
-    return append_record(directory, "project %s\n", project);
-}
-
-/* Store "BOOT-ID PID-NAMESPACE", the scope in which process identities are valid. */
-static void read_pid_scope(char *text, size_t size)
-{
-    char boot[64] = "?", space[64] = "?";
-    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
-    ssize_t n = readlink("/proc/self/ns/pid", space, sizeof space - 1);
-
-    if (file != NULL && fgets(boot, sizeof boot, file) != NULL)
-        boot[strcspn(boot, "\n")] = '\0';
-    if (file != NULL)
-        (void)fclose(file);
-    if (n > 0)
-        space[n] = '\0';
-    (void)snprintf(text, size, "%s %s", boot, space);
-}
-
-int rundir_claim(const char *directory)
-{
-    char path[PATH_MAX], scope[LINE_SIZE / 2];
-
-    get_owner_path(path, directory);
-    if (access(path, F_OK) == 0)
-        return 0;
-    read_pid_scope(scope, sizeof scope);
-    if (append_record(directory, "scope %s\n", scope) != 0)
-        return -1;
-    return record_process(directory, "harness", getpid());
-}
-
-/* Receives the first word and the remainder of each line. */
-typedef void owner_reader(void *context, const char *word, const char *rest);
-
-static int read_owner(const char *directory, owner_reader *reader, void *context)
-{
-    char path[PATH_MAX], line[LINE_SIZE], *rest;
-    FILE *file;
-
-    get_owner_path(path, directory);
-    file = fopen(path, "re");
-    if (file == NULL)
-        return -1;
-    while (fgets(line, sizeof line, file) != NULL) {
-        line[strcspn(line, "\n")] = '\0';
-        rest = strchr(line, ' ');
-        if (rest == NULL)
-            continue;
-        *rest++ = '\0';
-        reader(context, line, rest);
-    }
-    (void)fclose(file);
-    return 0;
-}
-
-static bool parse_process(const char *rest, pid_t *pid, uint64_t *start)
-{
-    char *end = NULL;
-
-    *pid = (pid_t)strtol(rest, &end, 10);
-    *start = strtoull(end, NULL, 10);
-    return *pid > 1;
-}
-
-static void count_alive(void *context, const char *word, const char *rest)
-{
-    unsigned *alive = context;
-    uint64_t start;
-    pid_t pid;
-
-    if (strcmp(word, "server") == 0 && parse_process(rest, &pid, &start))
-        *alive += proc_is_alive(pid, start);
-}
-
-unsigned rundir_count_servers(const char *directory)
-{
-    unsigned alive = 0;
-
-    (void)read_owner(directory, count_alive, &alive);
-    return alive;
-}
+static const char run_prefix[] = "run-";
 
 static void get_base_path(char *path)
 {
@@ -206,7 +75,7 @@ static int make_directory(const char *base, char *path, size_t size, char *error
         (void)snprintf(error, error_size, "the name of %s is too long; set a shorter TMPDIR", base);
         return -1;
     }
-    if (mkdtemp(path) != NULL && rundir_claim(path) == 0)
+    if (mkdtemp(path) != NULL && owner_claim(path) == 0)
         return 0;
     (void)snprintf(error, error_size, "cannot create a directory in %s: %s", base, strerror(errno));
     return -1;
@@ -261,16 +130,16 @@ struct cleanup {
 static void check_owner(void *context, const char *word, const char *rest)
 {
     struct cleanup *cleanup = context;
-    char scope[LINE_SIZE / 2];
+    char scope[OWNER_LINE_SIZE / 2];
     uint64_t start;
     pid_t pid;
 
     if (strcmp(word, "scope") == 0) {
-        read_pid_scope(scope, sizeof scope);
+        owner_read_pid_scope(scope, sizeof scope);
         /* Processes of an earlier boot are dead. Those of another namespace may be running. */
         if (strcmp(scope, rest) != 0)
             cleanup->other_namespace = strncmp(scope, rest, strcspn(rest, " ")) == 0;
-    } else if (strcmp(word, "harness") == 0 && parse_process(rest, &pid, &start)) {
+    } else if (strcmp(word, "harness") == 0 && owner_parse_process(rest, &pid, &start)) {
         cleanup->alive = proc_is_alive(pid, start);
     }
 }
@@ -303,7 +172,7 @@ static void remove_recorded(void *context, const char *word, const char *rest)
     uint64_t start;
     pid_t pid;
 
-    if (strcmp(word, "server") == 0 && parse_process(rest, &pid, &start))
+    if (strcmp(word, "server") == 0 && owner_parse_process(rest, &pid, &start))
         kill_server(cleanup, pid, start);
     else if (strcmp(word, "project") == 0 &&
              docker_remove_project(rest, cleanup->log, &cleanup->removed) != 0)
@@ -315,10 +184,10 @@ static unsigned clean_up_run(const char *directory, FILE *log)
 {
     struct cleanup cleanup = {.directory = directory, .log = log};
 
-    (void)read_owner(directory, check_owner, &cleanup);
+    (void)owner_read(directory, check_owner, &cleanup);
     if (cleanup.alive || cleanup.other_namespace)
         return 0;
-    (void)read_owner(directory, remove_recorded, &cleanup);
+    (void)owner_read(directory, remove_recorded, &cleanup);
     if (cleanup.failed)
         return cleanup.removed;
     if (fs_remove(directory) != 0) {
