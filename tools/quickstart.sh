@@ -138,7 +138,7 @@ print_step "Run four fault-injection scenarios on temporary servers. The last tw
 they disable a protection, and pass only if the harness detects the resulting damage."
 rm -rf "$report"
 set -- "$chaos" run --quick --runtime "$kind" --out "$report" \
-    no-faults kill-minority empty-restart-standard pause-owner-unchecked
+    split-brain empty-restart empty-restart-standard pause-owner-unchecked
 printf '  $ %s\n' "$(format_command "$@")"
 status=0
 "$@" 2>&1 </dev/null | sed -u -e '/^\[/d' -e '/^Report: /d' -e 's/^./    &/' || status=$?

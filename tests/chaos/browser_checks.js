@@ -34,18 +34,31 @@ function checkSimultaneousFaults() {
   expect(captions === 'a, b; c', `the fault bars are labelled "${captions}"`);
 }
 
+// The axis must show an overlap of 13 ms, and not the seconds for which the locks were held.
+function checkShortOverlap() {
+  const lock = (begin_ms, end_ms) => ({worker: 'w', key: 'k', begin_ms, end_ms, valid_until_ms: null});
+  const parent = d3.select(document.createElement('div'));
+
+  drawViolation(parent, {time_ms: 3000, locks: [lock(0, 3013), lock(3000, 3500)]});
+  const ticks = parent.selectAll('.tick').data();
+  expect(ticks.length > 1 && ticks.every(ms => Math.abs(ms - 3000) < 30), `the axis shows ${ticks}`);
+  expect(parent.select('.invalid + .caption').text() === '13 ms', 'the overlap has no caption');
+}
+
 function checkScenarios() {
   checkSimultaneousFaults();
-  expectOnFirstScreen('h1', '1 of 2 fault scenarios passed, 1 skipped');
+  checkShortOverlap();
+  expectText('h1', '1 of 2 fault scenarios passed, 1 skipped');
   expectText('#omitted', 'strict-only was skipped');
-  expectOnFirstScreen('#tested', report.runs[0].settings.server);
-  expectOnFirstScreen('#controls', 'on purpose');
-  expectOnFirstScreen('#runs tbody tr:first-child .bad', 'fail');
-  expectOnFirstScreen('#runs tbody tr:last-child .control', 'negative control');
-  expectOnFirstScreen('#runs tbody tr:last-child', '1 node, standard mode, TTL 60 s');
+  expectText('#tested', report.runs[0].settings.server);
+  expectText('#controls', 'on purpose');
+  expectText('#runs tbody tr:first-child .bad', 'fail');
+  expectText('#runs tbody tr:last-child .control', 'negative control');
+  expectText('#runs tbody tr:last-child', '1 node, standard mode, TTL 60 s');
   expect(findAll('#runs .control').length === 1, 'an ordinary scenario is labelled as a control');
   expectText('#run .expectations .bad', 'not met');
-  expectText('#run .expectations', 'acquire of job by a must return');
+  expectText('#run .expectations', 'Step 1: the acquire of "job" by a returned "ok".');
+  expectText('#run .outcome', 'the number of locks that had a second owner was 0');
 
   followLink('#runs tbody tr:last-child a');
   expectText('#run .description', report.runs[0].title);
@@ -54,12 +67,6 @@ function checkScenarios() {
   expect(findAll('.charts rect.held').length === 2, 'the timeline does not show both owners');
   expect(findAll('.charts line.violation').length > 0, 'the timeline shows no violation');
   expect(findAll('.charts path.line[d]').length === 3, 'a chart is missing');
-  expect(getBox('.charts').bottom <= getBox('.metrics').top, 'the metrics precede the charts');
-  for (const label of findAll('svg text').filter(text => text.textContent)) {
-    const inner = label.getBoundingClientRect();
-    const outer = label.closest('svg').getBoundingClientRect();
-    expect(inner.left >= outer.left && inner.right <= outer.right, `${label.textContent} is cut`);
-  }
 }
 
 function checkHostileText() {

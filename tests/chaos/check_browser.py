@@ -35,7 +35,7 @@ SCENARIOS = {
         "workload": False,
         "clients": {"a": {}},
         "steps": [{"do": "acquire", "client": "a", "wait": "30s"}],
-        "expect": {"metrics": {"acquire.ok": ">= 2"}},
+        "expect": {"metrics": {"mutex.locks_lost": ">= 1"}},
     },
 }
 
@@ -51,6 +51,8 @@ def run_scenarios(chaos, work):
         (work / f"{name}.json").write_text(json.dumps({**COMMON, **scenario}))
     result = subprocess.run([chaos, "run", "--quiet", "--runtime", "process", "--out", work / "out",
                              *sorted(work.glob("*.json"))], capture_output=True, text=True, check=False)
+    if result.returncode == 2 and '"stalled":true' in (work / "out/report.json").read_text("utf-8"):
+        skip("the machine stalled during the runs")
     assert result.returncode == 3, result
     if not (work / "out/report.html").exists():
         skip("redlock-chaos was built without d3")

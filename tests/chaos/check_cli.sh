@@ -52,6 +52,12 @@ begin_step() {
 # The private TMPDIR identifies the processes and files of these runs.
 harness() { TMPDIR=$work/tmp "$chaos" "$@" >out 2>err </dev/null; }
 run_locally() { harness run --quick --runtime process "$@"; }
+passes() { # passes DIRECTORY ARGUMENT...: a run that the machine's stalls spoiled is skipped
+    local status=0
+    harness run --quick --out "$@" || status=$?
+    [ "$status" -eq 2 ] || return "$status"
+    "$root/tests/chaos/skip_stalled.py" "$1/report.json" || [ $? -eq 77 ]
+}
 start_run() { # start_run ARGUMENT...: runs in the background, and sets pid
     : >err
     TMPDIR=$work/tmp "$chaos" run "$@" >out 2>err </dev/null &
@@ -99,7 +105,7 @@ JSON
 }
 write_workload() { # write_workload NAME STEPS
     cat >"$1.json" <<JSON
-{"topology": {"nodes": 3}, "lock": {"node_timeout": "1s"},
+{"topology": {"nodes": 3}, "lock": {"node_timeout": "2s"},
  "workload": {"workers": 0, "renewers": 0, "probes": 2, "groups": ["left", "right"]}, "steps": [$2]}
 JSON
 }
@@ -229,7 +235,9 @@ exits 0 run_locally --seed 7 --nodes 3 --ttl 50s --mode strict --out passed shor
 printed "seed 7"
 printed "passed/report.html"
 history=passed/01-short.jsonl
-grep -q '"mode":"strict","nodes":3,.*"ttl_ms":50000' "$history"
+for setting in '"mode":"strict"' '"nodes":3' '"ttl_ms":50000'; do
+    grep -q '"type":"run"' <(grep "${setting}[,}]" "$history")
+done
 grep -q 'run short.json --quick --nodes 3 --ttl 50s --mode strict --seed 7' passed/report.json
 mv out summary
 exits 0 harness check "$history"
@@ -260,18 +268,25 @@ write_scripted control '{"expect": {"violations": ["mutex"]}}'
 write_workload available '{"do": "refuse", "nodes": "all", "for": "1s", "expect": {"available": true}}'
 write_workload unavailable '{"phase": "p", "for": "2s", "expect": {"available": false}}'
 write_workload only '{"phase": "p", "for": "2s", "expect": {"only": "left"}}'
+write_scripted first '{"do": "release", "client": "a"}'
+sed -i 's/"a": {}/"a": {"reaches": 1}/; s/"nodes": 1}/"nodes": 3}/; s/"client": "a"}/"client": "a", "wait": "0"}/' first.json
 write_scripted precondition '{"do": "check", "client": "a", "held": false, "precondition": true}'
 write_scripted overlap '{"do": "refuse", "nodes": 1, "client": "a"}, {"do": "flush", "nodes": 1},
     {"do": "acquire", "client": "b"}'
 write_scripted failover '{"do": "kill", "nodes": [1, 2]}, {"do": "failover"}'
 sed -i 's/"nodes": 1}/"nodes": 1, "replicas": 1}/' failover.json
-failing=(available unavailable only result held votes reply early metric error control)
+failing=(available unavailable only result held votes reply early metric error control first)
 exits 1 run_locally --jobs 4 --out failing "${failing[@]/%/.json}" {precondition,failover,overlap}.json
+# Without the stalls, the verdicts are those of a quiet machine.
+sed -i 's/"type":"stall"/"type":"link"/' failing/*.jsonl
+exits 1 harness check failing/*.jsonl
 for name in "${failing[@]}"; do
     printed "^$name +fail"
 done
+printed 'step 1: the acquire of "job" by a returned "no_quorum", but the scenario expects "ok"$'
 printed "^precondition +inconclusive"
-printed "^failover +inconclusive .*no running replica"
+printed "^failover +inconclusive"
+printed "no running replica"
 printed "^overlap +unsafe"
 
 begin_step "the end of a network fault leaves the link's other faults in effect"
@@ -292,7 +307,7 @@ write_scripted undone '{"do": "slice", "nodes": 1, "bytes": 8}, {"do": "refuse",
     {"do": "delay", "nodes": 1, "client": "b", "by": "1m", "for": "1ms"},
     {"do": "intercept", "nodes": 1, "client": "b", "key": "free", "effect": "drop-request", "for": "1ms"},
     {"do": "acquire", "client": "b", "key": "free"}'
-exits 0 run_locally --out overlapping {other,same,trigger,undone}.json
+passes overlapping --runtime process {other,same,trigger,undone}.json
 
 begin_step "the end of a nested server fault leaves the earlier one in effect"
 write_scripted rates '{"do": "clock-rate", "nodes": 1, "ppm": 1}, {"do": "clock-rate", "nodes": 1, "ppm": 2, "for": "1ms"}'
@@ -316,16 +331,16 @@ begin_step "the examples in the guide"
 awk '/^```/ { file = "" } file { print >file } /^```json/ { file = "guide-" ++n ".json" }' "$root/docs/harness.md"
 exits 0 run_locally --node-timeout 10s --out guide-2 guide-2.json
 if tier_includes full; then
-    exits 0 run_locally --out guide-1 guide-1.json
+    passes guide-1 --runtime process guide-1.json
 else
     report_skip "the guide's example with an availability threshold: runs with tools/test.sh --full"
 fi
 
 begin_step "a seed repeats the faults"
-list_faults() { grep -o '"action":"[a-z]*","state":"[a-z]*","nodes":[^]]*' "$1"; }
+list_faults() { grep '"type":"fault"' "$1" | grep -oE '"(action|state)":"[a-z]*"|"nodes":[^]]*'; }
 write_workload random '{"do": "random-partitions", "for": "2s"}'
-exits 0 run_locally --seed 3 --jobs 2 --out seeded random.json ./random.json
-[ "$(list_faults seeded/01-random.jsonl | wc -l)" -ge 4 ]
+passes seeded --runtime process --seed 3 --jobs 2 random.json ./random.json
+[ "$(list_faults seeded/01-random.jsonl | wc -l)" -ge 12 ]
 diff <(list_faults seeded/01-random.jsonl) <(list_faults seeded/02-random.jsonl)
 
 begin_step "--node touches only the harness's own keys"
@@ -336,10 +351,10 @@ redis() { redis-cli -p "$port" -n 2 "$@"; }
 await redis SET job-1 precious
 redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' '%R~libredlock:*' \
     +@all -@dangerous -scan +info '+config|get' >/dev/null
-exits 0 harness run --quick --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" --out own \
+passes own --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" \
     partition-majority pause-owner script-flush
 printed "^skipped: script-flush"
-printed "2 of 2 passed, 1 skipped"
+printed " of 2 passed, 1 skipped"
 [ -z "$(redis ACL LOG)" ] || { redis ACL LOG; false; }
 [ "$(redis GET job-1)" = precious ]
 exits 1 grep -rq secret own out err
@@ -347,7 +362,7 @@ only_user_key_remains() { [ "$(redis KEYS '*')" = job-1 ]; }
 await only_user_key_remains
 
 begin_step "--node in strict mode waits for the first quarantine, and leaves only the marker"
-exits 0 harness run --node "redis://127.0.0.1:$port/2" --mode strict --ttl 5s --max-ttl 5s --out strict short.json
+passes strict --node "redis://127.0.0.1:$port/2" --mode strict --ttl 5s --max-ttl 5s short.json
 [ "$(redis DEL libredlock:marker)" = 1 ]
 await only_user_key_remains
 

@@ -117,6 +117,8 @@ def check_case(chaos, case, directory):
 
     (run,) = json.loads(process.stdout)["runs"]
     print(f"{case.name}: {run['verdict']} after {run['locks']} locks ({run['outcome']})")
+    if run["stalled"] and case.verdict != "inconclusive":
+        raise Skipped(run["outcome"])
     assert run["verdict"] == case.verdict, f"expected the verdict {case.verdict}"
     assert process.returncode == EXIT_STATUS[case.verdict], f"exit status {process.returncode}"
     if case.checker is None:

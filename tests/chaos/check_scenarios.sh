@@ -9,8 +9,8 @@ usage() {
 usage: check_scenarios.sh REDLOCK_CHAOS DIRECTORY default|ci|full process|docker ARGUMENT...
 Runs `redlock-chaos run --quick ARGUMENT...`. After a failure, the log, the report and the histories
 stay in a new subdirectory of DIRECTORY. Later runs do not remove them.
-Exits with the status of redlock-chaos, or with 77 if a lower tier is being run or if Docker is
-needed and is not running.
+A scenario that is inconclusive only because the machine stalled is reported as skipped.
+Exits with the status of redlock-chaos, or with 77 if nothing could be tested.
 USAGE
 }
 
@@ -30,6 +30,11 @@ status=0
 "$chaos" run --quick --runtime "$runtime" --out "$directory/report" "$@" \
     </dev/null 2>"$directory/log" || status=$?
 sed -n '/^skipped: /p' "$directory/log"
+if [ "$status" -eq 2 ]; then
+    status=0
+    "$(dirname "$0")/skip_stalled.py" "$directory/report/report.json" || status=$?
+    [ "$status" -ne 77 ] || exit 77
+fi
 if [ "$status" -ne 0 ]; then
     tail -n 5 "$directory/log" >&2
     echo "redlock-chaos exited with status $status. The log and the report are in $directory" >&2

@@ -14,6 +14,7 @@
 #include <sys/mman.h>
 
 #include "chaos/checker/analysis.h"
+#include "chaos/checker/metrics.h"
 #include "support.h"
 
 #define AT(ms) (INT64_C(5000000000000) + (int64_t)((ms)*1e6))
@@ -105,8 +106,8 @@ static inline void finish(void)
     for (size_t i = 0; i < analysis->metric_count; i++) {
         const char *name = analysis->metrics[i].name;
 
-        if (!metric_exists(name) && strcmp(name, "custom") != 0)
-            ck_abort_msg("metric_exists() does not know %s", name);
+        if (metric_find(name) == NULL)
+            ck_abort_msg("metric_find() does not know %s", name);
     }
 }
 

@@ -199,8 +199,9 @@ static json_t *create_records(void)
     fail_acquire(60, 4, "ineligible", "restarted");
     kill_worker("w1", 90);
     record("expect_error", 1, "'node':4,'text':'restarted'");
-    record("measure", 1, "'name':'custom','value':0");
-    record("expect", 1, "'metric':'custom','op':'eq','value':0");
+    record("step", 1, "'met':true,'text':'step 1'");
+    record("measure", 1, "'name':'proxy.connects_per_s','value':0");
+    record("expect", 1, "'metric':'proxy.connects_per_s','op':'eq','value':0");
     record("violations", 1, "'checker':'mutex','policy':'expected'");
     end_run(5000);
     rewind(history_file);

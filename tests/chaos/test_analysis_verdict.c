@@ -82,16 +82,82 @@ START_TEST(control_that_does_not_fire_fails)
 {
     begin_held();
     declare("mutex", "expected", "");
-    finish_with(VERDICT_FAIL, "mutex.violations is 0, expected at least 1");
+    finish_with(VERDICT_FAIL, "the mutex checker did not find the expected violation");
 }
 END_TEST
 
-START_TEST(failure_on_an_overloaded_machine_mentions_the_stalls)
+/* The node timeout of these runs is 100 ms. Stalls of 8 ms are too short to cause a timeout. */
+static void add_short_stalls(int count)
+{
+    for (int i = 0; i < count; i++)
+        stall(20 * i, 20 * i + 8);
+}
+
+static const struct {
+    const char *type, *fields;
+    enum verdict quiet;
+    bool stalled_if_busy, stalled_after_long_stall;
+} failures[] = {
+    {"expect", "'metric':'probe.high','op':'ge','value':0.98", VERDICT_FAIL, true, true},
+    {"expect", "'metric':'acquire.p50_ms','op':'le','value':1", VERDICT_FAIL, true, true},
+    {"expect", "'metric':'mutex.locks_lost','op':'ge','value':1", VERDICT_FAIL, false, true},
+    {"violations", "'checker':'validity','policy':'expected'", VERDICT_FAIL, false, true},
+    {"step", "'met':false,'text':''", VERDICT_FAIL, false, true},
+    {"step", "'met':false,'text':'','any_speed':true", VERDICT_FAIL, false, false},
+    {"step", "'met':false,'text':'','precondition':true", VERDICT_INCONCLUSIVE, false, true},
+    {"error", "'text':'w1 crashed'", VERDICT_INCONCLUSIVE, false, false},
+};
+
+static void finish_failure(int index, bool stalled)
+{
+    record(failures[index].type, 1, "%s", failures[index].fields);
+    finish_with(stalled ? VERDICT_INCONCLUSIVE : failures[index].quiet,
+                stalled ? "the machine stalled for" : "");
+    ck_assert(analysis->stalled == stalled);
+}
+
+START_TEST(stalls_excuse_only_what_they_can_cause)
 {
     begin_held();
-    expect("acquire.ok", "ge", 5);
-    stall(1000, 6000);
-    finish_with(VERDICT_FAIL, "stalled for 25% of the run");
+    add_short_stalls(100); /* 4% of the run */
+    finish_failure(_i, false);
+
+    begin_held();
+    add_short_stalls(150);
+    finish_failure(_i, failures[_i].stalled_if_busy);
+
+    begin_held();
+    stall(1000, 1100);
+    finish_failure(_i, failures[_i].stalled_after_long_stall);
+
+    begin_overlap();
+    stall(0, 20000);
+    record(failures[_i].type, 1, "%s", failures[_i].fields);
+    finish_with(VERDICT_UNSAFE, "mutex");
+    ck_assert(!analysis->stalled);
+}
+END_TEST
+
+START_TEST(excused_failure_does_not_hide_another)
+{
+    begin_held();
+    add_short_stalls(150);
+    expect("probe.high", "ge", 1);
+    expect("mutex.locks_lost", "ge", 1);
+    finish_with(VERDICT_FAIL, "the number of locks that had a second owner was 0, but must be at "
+                              "least 1");
+}
+END_TEST
+
+START_TEST(failed_step_is_the_reason_although_it_cuts_the_run_short)
+{
+    begin();
+    record("expect", 0, "'metric':'validity.locks','op':'ge','value':1,'precondition':true");
+    record("fault", 1, "'fault':1,'action':'delay','state':'start'");
+    record("step", 2, "'met':false,'text':'step 2: refused'");
+    record("fault", 3, "'fault':1,'action':'delay','state':'stop','verified':false");
+    finish_with(VERDICT_FAIL, "");
+    ck_assert_str_eq(analysis->reason, "step 2: refused");
 }
 END_TEST
 
@@ -99,17 +165,8 @@ START_TEST(absent_metric_fails_its_expectation)
 {
     begin_held();
     record("expect", 0, "'metric':'acquire.ok','phase':'missing','op':'eq','value':0");
-    finish_with(VERDICT_FAIL, "acquire.ok was not measured in phase missing");
-}
-END_TEST
-
-START_TEST(repeated_measurement_must_always_hold)
-{
-    begin_held();
-    record("measure", 1, "'name':'custom','value':%d", _i);
-    record("measure", 2, "'name':'custom','value':1");
-    expect("custom", "eq", 1);
-    finish_with(_i == 0 ? VERDICT_FAIL : VERDICT_PASS, "");
+    finish_with(VERDICT_FAIL,
+                "in phase \"missing\", the number of locks acquired was not measured");
 }
 END_TEST
 
@@ -290,8 +347,8 @@ END_TEST
 
 START_TEST(misspelled_names_are_unknown)
 {
-    ck_assert(!metric_exists("mutex.violation"));
-    ck_assert(!metric_exists("probe.violations"));
+    ck_assert_ptr_null(metric_find("mutex.violation"));
+    ck_assert_ptr_null(metric_find("probe.violations"));
     ck_assert_int_eq(checker_find("mutx"), -1);
 }
 END_TEST
@@ -337,9 +394,11 @@ int main(void)
     tcase_add_loop_test(tests, phase_covers_the_overlap_or_the_acquisition, 0, 2);
     tcase_add_test(tests, allowed_violation_need_not_occur);
     tcase_add_test(tests, control_that_does_not_fire_fails);
-    tcase_add_test(tests, failure_on_an_overloaded_machine_mentions_the_stalls);
+    tcase_add_loop_test(tests, stalls_excuse_only_what_they_can_cause, 0,
+                        sizeof failures / sizeof failures[0]);
+    tcase_add_test(tests, excused_failure_does_not_hide_another);
+    tcase_add_test(tests, failed_step_is_the_reason_although_it_cuts_the_run_short);
     tcase_add_test(tests, absent_metric_fails_its_expectation);
-    tcase_add_loop_test(tests, repeated_measurement_must_always_hold, 0, 2);
     tcase_add_test(tests, inconclusive_ranks_between_fail_and_unsafe);
     tcase_add_test(tests, checkers_without_input_explain_why_they_did_not_run);
     tcase_add_test(tests, locks_without_validity_prove_nothing);

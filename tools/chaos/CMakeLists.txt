@@ -9,6 +9,7 @@ add_library(chaos STATIC
     checker/fencing_order.c
     checker/findings.c
     checker/leaks.c
+    checker/metrics.c
     checker/mutex.c
     checker/orphans.c
     checker/perf.c

@@ -1,6 +1,4 @@
 /* Runs the checkers over a history. */
-#include <fnmatch.h>
-
 #include "chaos/checker/checker.h"
 
 static const struct {
@@ -31,77 +29,6 @@ static const struct {
     [CHECKER_LEAKS] = {check_leaks, false, "Descriptors, threads and memory do not leak",
                        "no process was measured twice"},
 };
-
-/* Patterns for all metrics except <checker>.violations. */
-static const char *const metric_patterns[] = {"acquire.attempts",
-                                              "acquire.handovers",
-                                              "acquire.jain",
-                                              "acquire.max_ms",
-                                              "acquire.ok",
-                                              "acquire.p50_ms",
-                                              "acquire.p90_ms",
-                                              "acquire.p999_ms",
-                                              "acquire.p99_ms",
-                                              "acquire.per_s",
-                                              "acquire.returned",
-                                              "acquire.split",
-                                              "critical_section.after_expiry",
-                                              "critical_section.lost_updates",
-                                              "critical_section.overlaps",
-                                              "deadline.worst_ms",
-                                              "extend.failed",
-                                              "extend.ok",
-                                              "fault.unverified",
-                                              "fencing_order.tokens",
-                                              "leaks.fds",
-                                              "leaks.rss_kb",
-                                              "leaks.threads",
-                                              "lost.false",
-                                              "lost.true",
-                                              "machine.stalled_ms",
-                                              "mutex.locks_lost",
-                                              "mutex.longest_ms",
-                                              "mutex.overlap_ms",
-                                              "orphans.excused",
-                                              "orphans.late_sets",
-                                              "orphans.lingering",
-                                              "orphans.lingering_p99_ms",
-                                              "probe.availability",
-                                              "probe.count",
-                                              "probe.high",
-                                              "probe.low",
-                                              "probe.outage_ms",
-                                              "probe.p50_ms",
-                                              "probe.p99_ms",
-                                              "recovery.worst_ms",
-                                              "validity.claimed_min_ms",
-                                              "validity.claimed_p50_ms",
-                                              "validity.locks",
-                                              "validity.margin_min_ms",
-                                              "validity.margin_p1_ms",
-                                              "validity.margin_p50_ms",
-                                              "validity.unmeasured",
-                                              "writes.fenced",
-                                              "writes.plain",
-                                              "writes.stale_accepted",
-                                              "writes.stale_rejected",
-                                              "rc.?*",
-                                              "vote.[1-9]*.?*"};
-
-bool metric_exists(const char *name)
-{
-    for (size_t i = 0; i < sizeof metric_patterns / sizeof metric_patterns[0]; i++)
-        if (fnmatch(metric_patterns[i], name, 0) == 0)
-            return true;
-    for (enum checker_id id = 0; id < CHECKER_COUNT; id++) {
-        size_t length = strlen(checker_name(id));
-
-        if (strncmp(name, checker_name(id), length) == 0 &&
-            strcmp(name + length, ".violations") == 0)
-            return true;
-    }
-    return false;
-}
 
 int checker_find(const char *name)
 {

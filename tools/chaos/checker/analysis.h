@@ -1,40 +1,6 @@
 /*
- * Offline analysis of a history (history.h): checkers, metrics and the verdict. The analysis reads
- * only the file, so it gives the same result during a run and afterwards.
- *
- * A metric has a name, a phase ("" for the whole run) and a value. A metric that could not be
- * measured is absent, and an expectation about an absent metric is not met.
- *
- * Metrics for the whole run and for each phase:
- *   <checker>.violations      counted in the phase in which they occurred
- *   mutex.locks_lost          distinct locks during which another client acquired the same key
- *   mutex.overlap_ms          total time for which a key had two or more owners
- *   mutex.longest_ms          longest such period
- *   validity.locks            locks whose actual validity was measured on the nodes
- *   validity.margin_{min,p1,p50}_ms    actual end of a lock minus its claimed deadline
- *   validity.claimed_{min,p50}_ms      validity that the client reported
- *   probe.count               scheduled probes, including those that a blocked client missed
- *   probe.availability        0 to 1, with a 95% Wilson interval in probe.low and probe.high
- *   probe.outage_ms           longest run of failed probes of one prober
- *   probe.{p50,p99}_ms        uncontended acquire latency
- *   acquire.returned          completed calls; acquire.split counts failures despite a grant
- *   acquire.{ok,per_s,jain,attempts}   successes, rate, fairness and mean attempts, without probes
- *   acquire.handovers         acquisitions of a key whose previous owner was another worker
- *   acquire.{p50,p90,p99,p999,max}_ms  latency, excluding the wait for earlier owners
- *   extend.{ok,failed}        extensions and renewals
- *   rc.<result>, vote.<node>.<vote>    results of acquire calls
- *
- * Metrics for the whole run:
- *   critical_section.{overlaps,lost_updates,after_expiry}
- *   validity.unmeasured
- *   fencing_order.tokens
- *   writes.{plain,fenced,stale_accepted,stale_rejected}
- *   orphans.{excused,lingering,lingering_p99_ms,late_sets}
- *   deadline.worst_ms, recovery.worst_ms
- *   leaks.{fds,threads,rss_kb}
- *   lost.{true,false}         loss notifications; false if the lock still had a quorum and time
- *   fault.unverified, machine.stalled_ms
- *   every "measure" record
+ * Offline analysis of a history (history.h): checkers, metrics (metrics.h) and the verdict. It
+ * reads only the file, so it gives the same result during a run and afterwards.
  */
 #ifndef CHAOS_CHECKER_ANALYSIS_H
 #define CHAOS_CHECKER_ANALYSIS_H
@@ -58,11 +24,11 @@ enum checker_id {
     CHECKER_COUNT
 };
 
-/* The values are exit codes. The order of precedence is unsafe, inconclusive, fail, pass. */
+/* The values are exit codes. */
 enum verdict {
     VERDICT_PASS = 0,
     VERDICT_UNSAFE = 1,       /* A safety checker found an undeclared violation. */
-    VERDICT_INCONCLUSIVE = 2, /* The run is incomplete, or a fault or precondition failed. */
+    VERDICT_INCONCLUSIVE = 2, /* A fault, a precondition, the harness or the machine failed. */
     VERDICT_FAIL = 3          /* Any other undeclared violation, or an unmet expectation. */
 };
 
@@ -123,13 +89,16 @@ struct metric {
     double value;
 };
 
-/* An "expect" record, or an expected violation in the form `<checker>.violations ge 1`. */
+/* An "expect" or "step" record, or an expected violation. */
 struct expectation {
-    const char *metric, *phase, *op, *text;
+    const char *metric; /* "" unless a metric is compared with `value`. */
+    const char *phase, *op;
     double value;
+    const char *text;  /* A sentence that says what happened. */
+    int64_t t;         /* When a step ended, or 0. */
     bool precondition; /* If it is not met, the run is inconclusive. */
-    bool known, met;
-    double actual;
+    bool any_speed;    /* No stall of the machine can explain a failure. */
+    bool met;
 };
 
 struct checker {
@@ -173,6 +142,7 @@ struct analysis {
 
     enum verdict verdict;
     const char *reason; /* One line that explains the verdict, or "" for a pass. */
+    bool stalled;       /* The run is inconclusive only because the machine stalled. */
 };
 
 /* Analyze the history at `path`. The caller frees the result with analysis_free(). Returns NULL and
@@ -182,9 +152,6 @@ void analysis_free(struct analysis *analysis);
 
 /* Return a metric, or NULL if it is absent. Results and votes that never occurred are 0. */
 const double *analysis_metric(const struct analysis *analysis, const char *name, const char *phase);
-
-/* Return true if the analysis can produce a metric with this name, apart from "measure" records. */
-bool metric_exists(const char *name);
 
 /* Return "pass", "unsafe", "inconclusive" or "fail". */
 const char *verdict_name(enum verdict verdict);

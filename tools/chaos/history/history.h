@@ -18,10 +18,12 @@
  *                "pause-client" and "suspend-client" apply to params.worker.
  *   link         A proxy event, for debugging.
  *   measure      name value phase?. A metric that the scenario measured.
- *   violations   checker policy(expected|allowed) phase? text?. An expected violation must occur
+ *   violations   checker policy(expected|allowed) phase?. An expected violation must occur
  *                and an allowed one may occur. Any other violation fails the run. A phase covers
  *                the violations that occur in it and those of locks acquired in it.
- *   expect       metric op(eq|ne|ge|le|gt|lt) value phase? precondition? text?
+ *   expect       metric op(eq|ne|ge|le|gt|lt) value phase? precondition?
+ *   step         met text precondition? any_speed?. The outcome of a step, as a sentence. A step
+ *                that is not met ends the scenario.
  *   expect_error node text phase?. A call must report an error from the node that contains text.
  *   error        text. The harness or a client failed, so the run is inconclusive.
  *   end          The last record. A history without it is inconclusive.
@@ -46,7 +48,8 @@
  *   sample       node since_ns keys[]. The lock keys that existed on the node, read between
  *                since_ns and t. Each is [name, owner, remaining TTL in ms or -1 for none].
  *   unobserved   node text. The reason why the node's keys cannot be observed.
- *   stall        since_ns. The machine did not schedule a runnable thread from since_ns to t.
+ *   stall        since_ns. From since_ns to t, the machine did not schedule a runnable thread,
+ *                or was overdue in starting a server.
  */
 #ifndef CHAOS_HISTORY_HISTORY_H
 #define CHAOS_HISTORY_HISTORY_H

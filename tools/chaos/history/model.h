@@ -144,7 +144,7 @@ struct expected_error {
 struct declaration {
     enum checker_id checker;
     bool expected;
-    const char *phase, *text;
+    const char *phase;
     size_t matches; /* Counted by the checkers. */
 };
 

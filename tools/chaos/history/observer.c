@@ -18,7 +18,7 @@
 
 enum {
     INTERVAL_NS = 20 * 1000 * 1000,
-    MIN_STALL_NS = 20 * 1000 * 1000,
+    MIN_STALL_NS = 5 * 1000 * 1000,
     TIMEOUT_MS = 1000,
     OWNER_LENGTH = 16,
     MAX_SCANNED_KEYS = 256

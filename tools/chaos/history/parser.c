@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdarg.h>
 
+#include "chaos/checker/metrics.h"
 #include "chaos/history/model.h"
 
 #define MAX_TIME_NS INT64_C(4000000000000000000)
@@ -279,7 +280,6 @@ static void parse_violations(struct parser *parser)
         .checker = (enum checker_id)get_choice(parser, "checker", checkers),
         .expected = get_choice(parser, "policy", policies) == 0,
         .phase = get_optional_string(parser, "phase"),
-        .text = get_optional_string(parser, "text"),
     };
 }
 
@@ -291,9 +291,23 @@ static void parse_expect(struct parser *parser)
         .metric = get_string(parser, "metric"),
         .phase = get_optional_string(parser, "phase"),
         .op = ops[get_choice(parser, "op", ops)],
-        .text = get_optional_string(parser, "text"),
         .value = get_real(parser, "value"),
         .precondition = get_optional_bool(parser, "precondition"),
+    };
+    if (metric_find(get_string(parser, "metric")) == NULL)
+        reject(parser, "metric", "unknown metric");
+}
+
+static void parse_step(struct parser *parser)
+{
+    *TABLE_ADD(parser->model->expectations) = (struct expectation){
+        .metric = "",
+        .phase = "",
+        .text = model_format(parser->model, "%s", get_string(parser, "text")),
+        .t = parser->t,
+        .met = get_bool(parser, "met"),
+        .precondition = get_optional_bool(parser, "precondition"),
+        .any_speed = get_optional_bool(parser, "any_speed"),
     };
 }
 
@@ -541,6 +555,7 @@ static const struct {
     {"measure", parse_measure},
     {"violations", parse_violations},
     {"expect", parse_expect},
+    {"step", parse_step},
     {"expect_error", parse_expect_error},
     {"error", parse_error},
     {"end", parse_end},

@@ -5,6 +5,7 @@
 
 enum {
     COMMAND_TIMEOUT_MS = 10000,
+    START_TIME_MS = 1000,       /* A server starts in about 10 ms, unless the machine stalls. */
     SENTINEL_TIMEOUT_MS = 60000 /* allows for elections with a split vote */
 };
 
@@ -108,10 +109,13 @@ static void restart_servers(struct run *run, const struct step *step, uint32_t s
     /* Replication leaves an RDB file behind even without persistence. */
     enum restart_data data =
         run->scenario->persistence == PERSIST_NONE ? RESTART_EMPTY : step->data;
+    json_int_t due_ns = history_now() + START_TIME_MS * CLOCK_NS_PER_MS;
 
     kill_servers(run, step, servers);
     if (!check_db(run, step, db_restart_set(run->db, servers, data)))
         return;
+    if (history_now() > due_ns) /* The observer does not notice a slow disk. */
+        run_record(run, "stall", "{s:I}", "since_ns", due_ns);
     server_record_state(run, servers, "up", data == RESTART_WITH_DATA);
     if ((servers & NODE(run->primary)) != 0)
         servers |= ~find_cut_replicas(run->nemesis);

@@ -7,7 +7,6 @@ const report = JSON.parse(document.getElementById('data').textContent);
 // ---- Formatting ----
 
 const MISSING = '–';
-const OPERATORS = {eq: '=', ne: '≠', ge: '≥', le: '≤', gt: '>', lt: '<'};
 const VERDICT_CLASSES = {unsafe: 'bad', fail: 'bad', inconclusive: 'warning', pass: 'good'};
 
 function formatNumber(value) {
@@ -27,6 +26,10 @@ function formatPercent(fraction) {
 
 function formatCount(count, noun) {
   return `${formatNumber(count)} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+function formatSentence(text) {
+  return `${text.replace(/^(the|in|step|no|every|fault) /, word => word[0].toUpperCase() + word.slice(1))}.`;
 }
 
 function unique(values) {
@@ -66,12 +69,16 @@ function appendVerdict(parent, run) {
 
 // ---- Charts ----
 
-const CHART = {width: 1200, left: 170, right: 30, top: 8, bottom: 22, lane: 20, character: 7.5};
+// A chart is as wide as the page, so that its text keeps its size on a narrow screen.
+const CHART = {right: 30, top: 8, bottom: 22, lane: 20, character: 7.5, tick: 100};
+CHART.width = Math.max(document.querySelector('header').clientWidth, 300);
+CHART.left = Math.min(170, CHART.width * 0.28);
 
 // Appends a chart with a time axis. Returns its plot area and the scale from ms to pixels.
 function appendChart(parent, title, domain, height) {
   const x = d3.scale.linear().domain(domain).range([CHART.left, CHART.width - CHART.right]);
   const axis = d3.svg.axis().scale(x).tickSize(-height).tickPadding(6)
+      .ticks((CHART.width - CHART.left) / CHART.tick)
       .tickFormat(ms => `${+(ms / 1000).toFixed(6)} s`);
   const plot = parent.append('svg')
       .attr({role: 'img', 'aria-label': title})
@@ -191,21 +198,39 @@ function drawSeries(parent, run, title, values, format) {
   }
 }
 
-// Draws a close-up of the locks that a violation involves.
+// Returns the period in which a violation's locks overlap, or in which its lock has no quorum.
+function findViolationPeriod({locks}) {
+  const [{begin_ms, end_ms, valid_until_ms, deadline_ms}, other] = locks;
+
+  if (other && other.begin_ms < end_ms) {
+    return {begin_ms: other.begin_ms, end_ms: Math.min(end_ms, other.end_ms), label: 'two owners'};
+  }
+  if (valid_until_ms !== null && valid_until_ms < deadline_ms) {
+    return {begin_ms: Math.max(valid_until_ms, begin_ms), end_ms: deadline_ms, label: 'overstated'};
+  }
+  return null;
+}
+
+// Draws a close-up in which the period of the violation takes up half of the axis.
 function drawViolation(parent, violation) {
+  const period = findViolationPeriod(violation);
   const times = violation.locks.flatMap(lock => [lock.begin_ms, lock.end_ms]);
-  const [begin, end] = d3.extent([violation.time_ms, ...times]);
-  const margin = (end - begin) / 20 + 0.01;
+  const [begin, end] = period ? [period.begin_ms, period.end_ms] : d3.extent([violation.time_ms, ...times]);
+  const margin = (end - begin) / 2 + 0.01;
+  const toLane = (label, bar) => ({label, bars: [bar]});
   const lanes = violation.locks.map(lock => {
-    const bars = [{...lock, kind: 'held', caption: `holds ${lock.key}`}];
-    if (lock.valid_until_ms !== null && lock.valid_until_ms < lock.end_ms) {
-      bars[0].end_ms = Math.max(lock.valid_until_ms, lock.begin_ms);
-      bars.push({...lock, begin_ms: bars[0].end_ms, kind: 'invalid', caption: 'without a quorum'});
-    }
-    return {label: lock.worker, bars};
+    if (period?.label !== 'overstated') return toLane(lock.worker, {...lock, kind: 'held', caption: `holds ${lock.key}`});
+    return toLane(lock.worker, {...lock, end_ms: lock.deadline_ms, kind: 'held', caption: `claims ${lock.key}`});
   });
 
-  drawLanes(parent, 'Locks of a violation', [begin - margin, end + margin], lanes, [violation]);
+  if (period?.label === 'overstated') {
+    const [lock] = violation.locks;
+    lanes.push(toLane('quorum', {...lock, end_ms: period.begin_ms, kind: 'state', caption: 'has the key'}));
+  }
+  if (period) {
+    lanes.push(toLane(period.label, {...period, kind: 'invalid', caption: formatDuration(end - begin)}));
+  }
+  drawLanes(parent, 'Locks of a violation', [begin - margin, end + margin], lanes, period ? [] : [violation]);
 }
 
 // ---- One run ----
@@ -258,10 +283,7 @@ function renderRunTables(section, run) {
     {title: 'Note', text: checker => checker.note},
   ]);
   renderTable(section.select('.expectations table'), run.expectations, [
-    {title: 'Condition', text: ({metric, op, value}) => `${metric} ${OPERATORS[op]} ${value}`},
-    {title: 'Meaning', text: ({text}) => text},
-    {title: 'Phase', text: ({phase}) => phase || 'whole run'},
-    {title: 'Measured', number: ({actual}) => formatNumber(actual)},
+    {title: 'What happened', text: ({text}) => formatSentence(text)},
     {
       title: 'Result',
       render: (cell, {met}) => appendBadge(cell, met ? 'good' : 'bad', met ? 'met' : 'not met'),

@@ -62,6 +62,7 @@ static void add_verdict(json_t *run, const struct analysis *analysis)
     }
 
     set_text(run, "verdict", verdict_name(analysis->verdict));
+    doc_set(run, "stalled", json_boolean(analysis->stalled));
     doc_set(run, "negative_control", json_boolean(control));
     if (analysis->verdict != VERDICT_PASS)
         set_text(run, "outcome", analysis->reason);
@@ -104,13 +105,7 @@ static void add_expectations(json_t *run, const struct analysis *analysis)
         const struct expectation *expectation = &analysis->expectations[i];
         json_t *object = doc_append(array, json_object());
 
-        set_text(object, "metric", expectation->metric);
-        set_text(object, "phase", expectation->phase);
         set_text(object, "text", expectation->text);
-        set_text(object, "op", expectation->op);
-        doc_set(object, "value", json_real(expectation->value));
-        doc_set(object, "actual",
-                expectation->known ? doc_round(expectation->actual) : json_null());
         doc_set(object, "met", json_boolean(expectation->met));
     }
 }
@@ -122,6 +117,7 @@ static void append_lease(json_t *array, const struct analysis *analysis, const s
 
     set_text(object, "worker", analysis->workers[lease->worker]);
     set_text(object, "key", lease->key);
+    doc_set(object, "deadline_ms", build_time(analysis, lease->deadline_ns));
     doc_set(object, "valid_until_ms",
             measured ? build_time(analysis, lease->actual_end_ns) : json_null());
 }

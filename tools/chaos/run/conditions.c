@@ -88,28 +88,33 @@ static bool condition_holds(struct run *run, const struct step *step, int64_t be
     }
 }
 
-static void describe_condition(const struct run *run, const struct step *step, char *text,
-                               size_t size)
+/* Store a clause that says whether the condition held. */
+static void describe_condition(const struct run *run, const struct step *step, bool holds,
+                               char *text, size_t size)
 {
     const char *client = run->scenario->groups[__builtin_ctz(step->groups)].name;
 
     switch (step->action) {
     case ACTION_CHECK:
-        (void)snprintf(text, size, "%s must %s %s", client,
-                       step->held ? "hold" : "know that it has lost", step->key);
+        (void)snprintf(text, size, "%s %s \"%s\"%s", client,
+                       step->held == holds ? "believed that it held" : "knew that it had lost",
+                       step->key, holds ? "" : ", which was not expected");
         break;
     case ACTION_AWAIT_VOTES:
-        (void)snprintf(text, size, "%s must %s the votes of the nodes", client,
-                       step->can_vote ? "count" : "ignore");
+        (void)snprintf(text, size, "%s %s %s the votes of the nodes", client,
+                       holds ? "began to" : "did not", step->can_vote ? "count" : "ignore");
         break;
     case ACTION_AWAIT_REPLY:
-        (void)snprintf(text, size, "the nodes must give the expected reply");
+        (void)snprintf(text, size, "%s answered %s with \"%s\"",
+                       holds ? "the nodes" : "not every node",
+                       json_string_value(json_array_get(step->command, 0)), step->reply);
         break;
     case ACTION_AWAIT_INTERCEPT:
-        (void)snprintf(text, size, "the proxy must intercept a request from %s", client);
+        (void)snprintf(text, size, "the proxy intercepted %s request from %s", holds ? "a" : "no",
+                       client);
         break;
     default:
-        (void)snprintf(text, size, "every probe must succeed again");
+        (void)snprintf(text, size, "locking %s", holds ? "recovered" : "did not recover");
         break;
     }
 }
@@ -117,20 +122,20 @@ static void describe_condition(const struct run *run, const struct step *step, c
 void condition_await(struct run *run, const struct step *step)
 {
     int64_t begin_ns = history_now();
-    char text[160], duration[DURATION_TEXT_LEN];
-    bool holds;
+    char text[256], limit[DURATION_TEXT_LEN], actual[DURATION_TEXT_LEN];
+    enum step_outcome outcome;
 
     do
-        holds = condition_holds(run, step, begin_ns);
-    while (!holds && run_keep_waiting(run, begin_ns, step->within_ms));
+        outcome = condition_holds(run, step, begin_ns) ? STEP_MET : STEP_UNMET;
+    while (outcome != STEP_MET && run_keep_waiting(run, begin_ns, step->within_ms));
 
-    describe_condition(run, step, text, sizeof text);
-    if (holds && step->not_before_ms > 0)
-        run_check(run, step, elapsed_ms(run->last_fault_ns) >= step->not_before_ms,
-                  "%s, but not until %s after the fault", text,
-                  duration_text(step->not_before_ms, duration));
+    describe_condition(run, step, outcome == STEP_MET, text, sizeof text);
+    if (outcome == STEP_MET && elapsed_ms(run->last_fault_ns) < step->not_before_ms)
+        run_check(run, step, STEP_UNMET_AT_ANY_SPEED, "%s %s after the fault, but must wait for %s",
+                  text, duration_text(elapsed_ms(run->last_fault_ns), actual),
+                  duration_text(step->not_before_ms, limit));
     else if (step->within_ms > 0)
-        run_check(run, step, holds, "%s within %s", text, duration_text(step->within_ms, duration));
+        run_check(run, step, outcome, "within %s, %s", duration_text(step->within_ms, limit), text);
     else
-        run_check(run, step, holds, "%s", text);
+        run_check(run, step, outcome, "%s", text);
 }

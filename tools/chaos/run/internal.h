@@ -75,13 +75,15 @@ unsigned server_to_node(const struct run *run, unsigned server);
 
 int64_t elapsed_ms(int64_t begin_ns);
 
-/* Record that a metric must reach `value` in the phase, or in the whole run if `phase` is "". */
-void expect_at_least(struct run *run, const char *metric, const char *phase, double value,
-                     bool precondition, const char *text);
+enum step_outcome {
+    STEP_MET,
+    STEP_UNMET,
+    STEP_UNMET_AT_ANY_SPEED /* A slow machine cannot be the cause. */
+};
 
-/* Record whether a step had the outcome that the message describes. */
-void run_check(struct run *run, const struct step *step, bool passed, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
+/* Record a step's outcome, with a clause that says what happened. */
+void run_check(struct run *run, const struct step *step, enum step_outcome outcome,
+               const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 /* ---- wait.c ---- */
 

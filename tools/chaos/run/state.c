@@ -51,14 +51,8 @@ unsigned server_to_node(const struct run *run, unsigned server)
     return server == run->primary ? 1 : 0;
 }
 
-void expect_at_least(struct run *run, const char *metric, const char *phase, double value,
-                     bool precondition, const char *text)
-{
-    run_record(run, "expect", "{s:s, s:s, s:s, s:f, s:b, s:s}", "metric", metric, "phase", phase,
-               "op", "ge", "value", value, "precondition", precondition, "text", text);
-}
-
-void run_check(struct run *run, const struct step *step, bool passed, const char *format, ...)
+void run_check(struct run *run, const struct step *step, enum step_outcome outcome,
+               const char *format, ...)
 {
     char text[512];
     va_list arguments;
@@ -68,8 +62,9 @@ void run_check(struct run *run, const struct step *step, bool passed, const char
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    run_record(run, "measure", "{s:s, s:i}", "name", step->path, "value", passed);
-    expect_at_least(run, step->path, "", 1, step->precondition, text);
-    if (!passed)
+    run_record(run, "step", "{s:b, s:s++, s:b, s:b}", "met", outcome == STEP_MET, "text",
+               step->path, ": ", text, "precondition", step->precondition, "any_speed",
+               outcome == STEP_UNMET_AT_ANY_SPEED);
+    if (outcome != STEP_MET)
         run->step_failed = true;
 }

@@ -34,6 +34,13 @@ static void end_expired_phase(struct run *run)
     run->phase_expired = false;
 }
 
+static void expect_at_least(struct run *run, const char *metric, const char *phase, double value,
+                            bool precondition)
+{
+    run_record(run, "expect", "{s:s, s:s, s:s, s:f, s:b}", "metric", metric, "phase", phase, "op",
+               "ge", "value", value, "precondition", precondition);
+}
+
 /* Declare the violations and metrics that the checkers must find in `phase`, or in the whole run
  * if it is "". */
 static void declare_expectations(struct run *run, const struct expect *expect, const char *phase)
@@ -83,6 +90,17 @@ static bool needs_overtime(struct run *run, const struct step *step, int64_t exp
     return processes_handovers(run) < MIN_HANDOVERS + HANDOVER_MARGIN;
 }
 
+static void check_groups(struct run *run, const struct step *step, uint32_t groups, bool connected)
+{
+    bool acquired = processes_acquired(run, groups, run->phase_begin_ns);
+    enum step_outcome failure = connected ? STEP_UNMET : STEP_UNMET_AT_ANY_SPEED;
+
+    run_check(run, step, acquired == connected ? STEP_MET : failure,
+              "in phase \"%s\", the workers that %s acquired %s", run->phase,
+              connected ? "must be able to lock" : "must be unable to lock",
+              acquired ? "locks" : "no lock");
+}
+
 /* Extend the phase until it has enough evidence, and then check which groups acquired locks. */
 static void check_availability(struct run *run, const struct step *step)
 {
@@ -93,18 +111,13 @@ static void check_availability(struct run *run, const struct step *step)
         continue;
 
     if (expect->availability > 0)
-        expect_at_least(run, "probe.high", run->phase, expect->availability, false,
-                        "the lock must be available");
+        expect_at_least(run, "probe.high", run->phase, expect->availability, false);
     else if (expect->active_groups != 0)
-        run_check(run, step, processes_acquired(run, expect->active_groups, run->phase_begin_ns),
-                  "the connected group must acquire locks in phase %s", run->phase);
+        check_groups(run, step, expect->active_groups, true);
     if (expect->blocked_groups != 0)
-        run_check(run, step, !processes_acquired(run, expect->blocked_groups, run->phase_begin_ns),
-                  "no %sworker may acquire a lock in phase %s",
-                  expect->active_groups != 0 ? "other " : "", run->phase);
+        check_groups(run, step, expect->blocked_groups, false);
     if (needs_handovers(run->scenario, step))
-        expect_at_least(run, "acquire.handovers", run->phase, MIN_HANDOVERS, false,
-                        "the lock must change hands");
+        expect_at_least(run, "acquire.handovers", run->phase, MIN_HANDOVERS, false);
 }
 
 /* Return the mean number of connections that each process has made to each node. */
@@ -186,10 +199,9 @@ static void await_probes(struct run *run)
 static void require_evidence(struct run *run)
 {
     if (db_kind(run->db) != DB_EXTERNAL && run->scenario->workers > 0)
-        expect_at_least(run, "validity.locks", "", 1, true,
-                        "locks must be seen on the nodes, with a TTL and the reported value");
+        expect_at_least(run, "validity.locks", "", 1, true);
     if (run->scenario->fencing && run->scenario->workers > 0)
-        expect_at_least(run, "fencing_order.tokens", "", 1, true, "fencing tokens must be issued");
+        expect_at_least(run, "fencing_order.tokens", "", 1, true);
 }
 
 void run_steps(struct run *run)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "chaos/checker/analysis.h"
+#include "chaos/checker/metrics.h"
 #include "chaos/client/mutants.h"
 #include "chaos/scenario/section.h"
 
@@ -388,7 +389,7 @@ static void read_expect(const struct section *section, struct expect *expect)
     {
         double value;
 
-        if (!metric_exists(name) && strcmp(name, "proxy.connects_per_s") != 0)
+        if (metric_find(name) == NULL)
             section_fail(&metrics, name, "unknown metric; see docs/scenarios.md");
         if (!json_is_string(comparison) ||
             parse_comparison(json_string_value(comparison), &value) == NULL)
@@ -638,7 +639,7 @@ static void add_step(struct parser *parser, const struct section *section, enum 
     enum action_kind kind = actions[action].kind;
     struct step *steps;
 
-    (void)snprintf(step.path, sizeof step.path, "%.47s", section->path);
+    (void)snprintf(step.path, sizeof step.path, "step %zu", scenario->step_count + 1);
     step.nodes = read_nodes(
         parser, section, "nodes",
         kind == KIND_SERVER || kind == KIND_CLOCK ? scenario->replicas + scenario->sentinels : 0);

@@ -72,7 +72,7 @@ enum step_direction {
 };
 
 struct step {
-    char path[48]; /* The position in the file, such as "steps[3]". */
+    char path[48]; /* Such as "step 4". Only the steps that run are counted. */
     enum action action;
     const char *phase;
     int64_t for_ms, sleep_ms;
