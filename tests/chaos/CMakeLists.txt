@@ -26,11 +26,12 @@ if(NOT REDLOCK_SANITIZE)
     add_test(NAME chaos.ci_scenarios COMMAND ${run_scenarios} ci process --jobs 4 ci)
     set_tests_properties(chaos.ci_scenarios PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
     # Many of the others do have such thresholds, and need the machine to themselves.
-    foreach(runtime process docker)
-        add_test(NAME chaos.all_${runtime} COMMAND ${run_scenarios} full ${runtime} --jobs 2 all)
-        set_tests_properties(chaos.all_${runtime} PROPERTIES LABELS chaos TIMEOUT 3600
-            SKIP_RETURN_CODE 77 RUN_SERIAL ON)
-    endforeach()
+    # The runtime matters only for faults of servers and clocks.
+    add_test(NAME chaos.all_process COMMAND ${run_scenarios} full process --jobs 2 all)
+    add_test(NAME chaos.all_docker COMMAND ${run_scenarios} full docker --jobs 2 crash clock server
+        clock-jump-bare-majority empty-restart-standard failover-wait power-cut-standard)
+    set_tests_properties(chaos.all_process chaos.all_docker PROPERTIES LABELS chaos TIMEOUT 1800
+        SKIP_RETURN_CODE 77 RUN_SERIAL ON)
     add_test(NAME chaos.compare COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_compare.py
         ${chaos} ${failures})
     add_test(NAME chaos.cli COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_cli.sh)

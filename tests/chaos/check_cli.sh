@@ -305,7 +305,7 @@ write_scripted undone '{"do": "slice", "nodes": 1, "bytes": 8}, {"do": "refuse",
     {"do": "partition", "nodes": 1, "for": "1ms"}, {"do": "discard", "nodes": 1, "for": "1ms"},
     {"do": "reset", "nodes": 1, "probability": 1, "for": "1ms"}, {"do": "await-votes", "client": "b"},
     {"do": "delay", "nodes": 1, "client": "b", "by": "1m", "for": "1ms"},
-    {"do": "intercept", "nodes": 1, "client": "b", "key": "free", "effect": "drop-request", "for": "1ms"},
+    {"do": "intercept", "nodes": 1, "client": "b", "key": "free", "effect": "drop-reply", "for": "1ms"},
     {"do": "acquire", "client": "b", "key": "free"}'
 passes overlapping --runtime process {other,same,trigger,undone}.json
 

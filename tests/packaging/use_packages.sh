@@ -65,7 +65,7 @@ for program in ./lock_{c,cpp} cmake/lock_{c,cpp,static}; do
 done
 
 # These scenarios need the clock library and the mutant worker.
-runuser -u nobody -- redlock-chaos run --quick --runtime process --out /tmp/report clock-jump-majority minority-quorum
+runuser -u nobody -- redlock-chaos run --quick --runtime process --out /tmp/report clock-jump-bare-majority minority-quorum
 test -s /tmp/report/report.html
 # The names that compare accepts come from its data file.
 [[ $(redlock-chaos compare no-such-fault 2>&1 || :) == *partition* ]] || fail "compare did not find its data"

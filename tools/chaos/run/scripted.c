@@ -73,7 +73,7 @@ static void begin_acquire(struct run *run, const struct step *step)
 {
     json_t *command =
         json_pack("{s:s, s:s, s:b, s:b}", "op", step->poll_ms > 0 ? "poll" : "acquire", "key",
-                  step->key, "renew", step->renew, "fence", step->fencing);
+                  step->key, "renew", step->renew, "fence", run->scenario->fencing);
 
     if (step->poll_ms > 0)
         (void)json_object_set_new(command, "interval_ms", json_integer(step->poll_ms));

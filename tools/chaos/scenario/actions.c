@@ -24,7 +24,7 @@ const struct action_info actions[ACTION_COUNT] = {
     [ACTION_REFUSE] = {"refuse", KIND_NETWORK, "nodes", "client"},
     [ACTION_BLACKHOLE] = {"blackhole", KIND_NETWORK, "nodes", "client"},
     [ACTION_HALF_OPEN] = {"half-open", KIND_NETWORK, "nodes", "client"},
-    [ACTION_DELAY] = {"delay", KIND_NETWORK, "nodes by", "client direction jitter distribution"},
+    [ACTION_DELAY] = {"delay", KIND_NETWORK, "nodes by", "client direction jitter"},
     [ACTION_RESET] = {"reset", KIND_NETWORK, "nodes", "client probability"},
     [ACTION_SLICE] = {"slice", KIND_NETWORK, "nodes bytes", "client direction"},
     [ACTION_THROTTLE] = {"throttle", KIND_NETWORK, "nodes bytes", "client direction"},
@@ -41,8 +41,7 @@ const struct action_info actions[ACTION_COUNT] = {
     [ACTION_RANDOM_PARTITIONS] = {"random-partitions", KIND_RANDOM, "for", ""},
     [ACTION_RANDOM_FAULTS] = {"random-faults", KIND_RANDOM, "for", ""},
 
-    [ACTION_ACQUIRE] = {"acquire", KIND_SCRIPT, "client",
-                        "key wait poll renew fencing async result"},
+    [ACTION_ACQUIRE] = {"acquire", KIND_SCRIPT, "client", "key wait poll renew async result"},
     [ACTION_AWAIT_ACQUIRE] = {"await-acquire", KIND_SCRIPT, "client", "key result"},
     [ACTION_EXTEND] = {"extend", KIND_SCRIPT, "client", "key result"},
     [ACTION_RELEASE] = {"release", KIND_SCRIPT, "client", "key result"},

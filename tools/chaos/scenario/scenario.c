@@ -277,8 +277,7 @@ static struct group *add_group(struct parser *parser, const struct section *sect
     *group = (struct group){.name = name,
                             .reaches = FIRST_NODES(scenario->nodes),
                             .node_count = scenario->nodes,
-                            .ttl_ms = scenario->ttl_ms,
-                            .wait_replicas = scenario->wait_replicas};
+                            .ttl_ms = scenario->ttl_ms};
     for (unsigned i = 0; i < scenario->nodes; i++)
         group->node_list[i] = i + 1;
     return group;
@@ -319,7 +318,7 @@ static void read_client(struct parser *parser, const struct section *clients, co
 
     if (group == NULL)
         return;
-    section_allow(&section, "reaches ttl wait_replicas node_list max_fds direct");
+    section_allow(&section, "reaches ttl node_list max_fds direct");
     group->scripted = true;
     group->reaches = read_nodes(parser, &section, "reaches", 0);
     group->ttl_ms = read_duration(parser, &section, "ttl", SCENARIO_MIN_TTL_MS, group->ttl_ms);
@@ -330,8 +329,6 @@ static void read_client(struct parser *parser, const struct section *clients, co
     else if (exceeds_max_ttl)
         section_fail(&section, "ttl", "it exceeds the maximum TTL of %lldms; raise lock.max_ttl",
                      (long long)scenario->max_ttl_ms);
-    group->wait_replicas =
-        section_count(&section, "wait_replicas", 0, scenario->replicas, group->wait_replicas);
     group->max_fds = section_count(&section, "max_fds", 8, 65536, 0);
     group->direct = section_bool(&section, "direct", false);
     if (group->direct && group->reaches != FIRST_NODES(scenario->nodes))
@@ -466,11 +463,8 @@ static void read_timing(struct parser *parser, const struct section *section, st
 static void read_fault_fields(struct parser *parser, const struct section *section,
                               struct step *step)
 {
-    static const enum distribution distributions[] = {DELAY_UNIFORM, DELAY_EXPONENTIAL,
-                                                      DELAY_PARETO};
     static const enum trigger_action effects[] = {TRIGGER_HOLD_REQUEST, TRIGGER_HOLD_REPLY,
-                                                  TRIGGER_DROP_REQUEST, TRIGGER_DROP_REPLY,
-                                                  TRIGGER_CUT_REPLY};
+                                                  TRIGGER_DROP_REPLY, TRIGGER_CUT_REPLY};
     int64_t min_by_ms = step->action == ACTION_CLOCK_JUMP ? -SCENARIO_MAX_DURATION_MS : 0;
     unsigned replicas = parser->scenario->replicas;
 
@@ -485,10 +479,9 @@ static void read_fault_fields(struct parser *parser, const struct section *secti
     step->bytes =
         section_count(section, "bytes", step->action == ACTION_INTERCEPT ? 0 : 1, 1000000000, 0);
     step->direction = section_choice(section, "direction", "both requests replies");
-    step->distribution =
-        distributions[section_choice(section, "distribution", "uniform exponential pareto")];
-    step->effect = effects[section_choice(
-        section, "effect", "hold-request hold-reply drop-request drop-reply truncate-reply")];
+    step->distribution = DELAY_UNIFORM;
+    step->effect = effects[section_choice(section, "effect",
+                                          "hold-request hold-reply drop-reply truncate-reply")];
     step->request = section_name(section, "request", NULL);
     step->nth = section_count(section, "nth", 1, 1000000, 1);
 }
@@ -520,7 +513,6 @@ static void read_script_fields(struct parser *parser, const struct section *sect
                       strcmp(step->result, "ok") == 0 && !step->async ? patience_ms : 0);
     step->poll_ms = read_duration(parser, section, "poll", 1, 0);
     step->renew = section_bool(section, "renew", false);
-    step->fencing = section_bool(section, "fencing", true) && scenario->fencing;
     step->unchecked = section_bool(section, "unchecked", false);
 
     step->within_ms =

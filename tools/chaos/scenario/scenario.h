@@ -53,7 +53,7 @@ struct group {
     unsigned node_list[SCENARIO_MAX_NODES];
     unsigned node_count;
     int64_t ttl_ms;
-    unsigned wait_replicas, max_fds;
+    unsigned max_fds;
 };
 
 struct expect {
@@ -91,7 +91,7 @@ struct step {
     enum trigger_action effect;
     unsigned replica, bytes, nth;
     double ppm, probability;
-    bool renew, fencing, async, unchecked, held, can_vote, new_connection, precondition;
+    bool renew, async, unchecked, held, can_vote, new_connection, precondition;
 };
 
 struct scenario {
