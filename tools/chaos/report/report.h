@@ -1,5 +1,5 @@
 /*
- * The results of a command, as the JSON document that docs/harness-report.md describes. The
+ * The results of a command, as the JSON document that docs/harness.md describes. The
  * terminal summary and the HTML page are both rendered from that document.
  *
  * These functions abort if memory runs out.
