@@ -140,6 +140,8 @@ struct link {
     bool refuse, blackhole;
 
     struct armed_trigger trigger;
+    link_tap_fn *tap;
+    void *tap_context;
     struct link_count count;
     struct name_count *names;
     size_t names_count;

@@ -416,6 +416,14 @@ void link_release(struct link *link)
     proxy_unlock(link->proxy);
 }
 
+void link_tap(struct link *link, link_tap_fn *tap, void *context)
+{
+    proxy_lock(link->proxy);
+    link->tap = tap;
+    link->tap_context = context;
+    proxy_unlock(link->proxy);
+}
+
 struct link_count link_count(struct link *link)
 {
     struct link_count count;

@@ -128,6 +128,22 @@ bool link_trigger_fired(struct link *link);
 /* Deliver the data held by link_trigger() or link_disconnect_clients(). */
 void link_release(struct link *link);
 
+/* ---- observation ---- */
+
+/* A complete command or reply that has reached the proxy. A reply has the connection and the index
+ * of its command. The strings are valid only during the call of the tap. */
+struct link_message {
+    enum direction direction;
+    uint64_t connection, index;
+    const char *key;  /* of a command, as in struct trigger, or NULL */
+    const char *text; /* abbreviated, in printable ASCII */
+};
+
+typedef void link_tap_fn(void *context, const struct link_message *message);
+
+/* Pass every message to `tap`, which may run on any thread and must not call the proxy. */
+void link_tap(struct link *link, link_tap_fn *tap, void *context);
+
 /* ---- statistics ---- */
 
 /* The arrays count bytes by direction. */

@@ -15,8 +15,41 @@ enum {
     AT_DATA_END
 };
 
+static void append_char(struct resp *resp, char c)
+{
+    if (resp->text_len < RESP_TEXT_MAX)
+        resp->text[resp->text_len++] = c;
+    resp->text[resp->text_len] = '\0';
+}
+
+/* Add a fragment of the current argument or value to the text. */
+static void append_text(struct resp *resp, const char *data, size_t n)
+{
+    if (resp->word_len == 0 && resp->text_len > 0)
+        append_char(resp, ' ');
+    for (size_t i = 0; i < n && resp->word_len < RESP_WORD_MAX + strlen("..."); i++) {
+        if (resp->word_len++ >= RESP_WORD_MAX)
+            append_char(resp, '.');
+        else
+            append_char(resp, isprint((unsigned char)data[i]) ? data[i] : '?');
+    }
+}
+
+static void begin_message(struct resp *resp)
+{
+    resp->start = resp->at;
+    resp->text_len = 0;
+    resp->text[0] = '\0';
+}
+
+bool resp_complete(const struct resp *resp)
+{
+    return resp->left == 0 && resp->state == AT_TYPE;
+}
+
 static void begin_line(struct resp *resp, char type)
 {
+    resp->word_len = 0;
     resp->type = type;
     resp->number = 0;
     resp->negative = false;
@@ -62,10 +95,11 @@ static void begin_data(struct resp *resp)
 }
 
 /* Consume up to `n` bytes of bulk data and return their number. */
-static size_t scan_data(struct resp *resp, size_t n)
+static size_t scan_data(struct resp *resp, const char *data, size_t n)
 {
     if ((uint64_t)resp->data < n)
         n = (size_t)resp->data;
+    append_text(resp, data, n);
     resp->data -= (int64_t)n;
     resp->at += n;
     if (resp->data == 0)
@@ -78,7 +112,7 @@ static void begin_command(struct resp_commands *commands)
     struct resp resp = commands->resp;
 
     *commands = (struct resp_commands){.resp = resp, .key_index = 1};
-    commands->resp.start = resp.at;
+    begin_message(&commands->resp);
     begin_line(&commands->resp, '*');
 }
 
@@ -177,7 +211,7 @@ bool resp_undecided(const struct resp_commands *commands)
 {
     const struct resp *resp = &commands->resp;
 
-    return !resp->opaque && !commands->decided && (resp->left > 0 || resp->state != AT_TYPE);
+    return !resp->opaque && !commands->decided && !resp_complete(resp);
 }
 
 size_t resp_commands(struct resp_commands *commands, const char *data, size_t n,
@@ -191,7 +225,7 @@ size_t resp_commands(struct resp_commands *commands, const char *data, size_t n,
         bool decided = false;
 
         if (resp->state == IN_DATA) {
-            size_t part = scan_data(resp, n - used);
+            size_t part = scan_data(resp, data + used, n - used);
             take_argument(commands, data + used, part);
             used += part;
         } else {
@@ -200,8 +234,8 @@ size_t resp_commands(struct resp_commands *commands, const char *data, size_t n,
         }
         if (resp_undecided(commands) && resp->at - resp->start > RESP_UNDECIDED_MAX)
             decided = mark_decided(commands);
-        if (decided) {
-            *event = RESP_COMMAND;
+        if (decided || (commands->decided && resp_complete(resp))) {
+            *event = decided ? RESP_COMMAND : RESP_COMMAND_END;
             return used;
         }
     }
@@ -225,6 +259,8 @@ static void end_number(struct resp *resp)
 {
     int64_t n = resp->number > 0 ? resp->number : 0;
 
+    if (resp->number < 0)
+        append_text(resp, "(nil)", strlen("(nil)"));
     if (!is_aggregate(resp->type) && resp->number >= 0)
         begin_data(resp);
     else if (resp->type == '|')
@@ -243,7 +279,7 @@ static bool begin_value(struct resp_replies *replies, char type)
     if (resp->left > 0 || resp->opaque)
         return false;
     resp->left = 1;
-    resp->start = resp->at;
+    begin_message(resp);
     replies->push = type == '>';
     return !replies->push;
 }
@@ -263,6 +299,10 @@ static void scan_reply_byte(struct resp *resp, char byte)
             end_number(resp);
     } else if (byte == '\n') {
         end_value(resp, 0);
+    } else if (resp->type == '_') {
+        append_text(resp, "(nil)", strlen("(nil)"));
+    } else if (byte != '\r') {
+        append_text(resp, &byte, 1);
     }
 }
 
@@ -275,7 +315,7 @@ size_t resp_replies(struct resp_replies *replies, const char *data, size_t n,
     *event = RESP_MORE;
     while (used < n && !resp->opaque && *event == RESP_MORE) {
         if (resp->state == IN_DATA) {
-            used += scan_data(resp, n - used);
+            used += scan_data(resp, data + used, n - used);
             continue;
         }
         if (resp->state == AT_TYPE) {

@@ -9,15 +9,18 @@
 
 enum {
     RESP_NAME_MAX = 31,                 /* longer names are truncated */
+    RESP_TEXT_MAX = 160,                /* of a message's text */
+    RESP_WORD_MAX = 32,                 /* of each argument or value in that text */
     RESP_KEY_MAX = 1024,                /* longer keys are ignored */
     RESP_UNDECIDED_MAX = 1024 * 1024,   /* keys after this offset are ignored */
     RESP_LENGTH_MAX = 512 * 1024 * 1024 /* of a bulk string or an array */
 };
 
 enum resp_event {
-    RESP_MORE,    /* all bytes were used */
-    RESP_COMMAND, /* the name and key are known; more arguments may follow */
-    RESP_REPLY,   /* the last consumed byte begins a reply */
+    RESP_MORE,        /* all bytes were used */
+    RESP_COMMAND,     /* the name and key are known; more arguments may follow */
+    RESP_COMMAND_END, /* unless RESP_COMMAND is reported for the same byte */
+    RESP_REPLY,       /* the last consumed byte begins a reply */
     RESP_REPLY_END
 };
 
@@ -33,6 +36,9 @@ struct resp {
     int64_t number; /* of the line that is being read */
     int64_t data;   /* bytes of the argument or string still to come */
     int64_t left;   /* arguments or values still to come */
+
+    char text[RESP_TEXT_MAX + 1]; /* the message so far, abbreviated and in printable ASCII */
+    size_t text_len, word_len;
 };
 
 struct resp_commands {
@@ -51,6 +57,8 @@ size_t resp_commands(struct resp_commands *commands, const char *data, size_t n,
                      enum resp_event *event);
 /* Return true if a command has begun at resp.start but has not been reported yet. */
 bool resp_undecided(const struct resp_commands *commands);
+/* Return true if no part of a message is outstanding. */
+bool resp_complete(const struct resp *resp);
 
 struct resp_replies {
     struct resp resp;

@@ -185,6 +185,22 @@ static void handle_reply_end(struct connection *conn)
         stream->reset_position = conn->replies.resp.at;
 }
 
+static void tap_message(const struct connection *conn, enum direction direction)
+{
+    struct link_message message = {.direction = direction, .connection = conn->number};
+
+    if (direction == REQUESTS) {
+        message.index = conn->commands_begun;
+        message.key = conn->commands.has_key ? conn->commands.key : NULL;
+        message.text = conn->commands.resp.text;
+    } else {
+        message.index = conn->replies_begun;
+        message.text = conn->replies.resp.text;
+    }
+    if (conn->link->tap != NULL)
+        conn->link->tap(conn->link->tap_context, &message);
+}
+
 static void scan_requests(struct connection *conn, const char *data, size_t n)
 {
     enum resp_event event;
@@ -193,6 +209,8 @@ static void scan_requests(struct connection *conn, const char *data, size_t n)
         size_t used = resp_commands(&conn->commands, data, n, &event);
         if (event == RESP_COMMAND)
             handle_command(conn);
+        if (event != RESP_MORE && resp_complete(&conn->commands.resp))
+            tap_message(conn, REQUESTS);
         data += used;
         n -= used;
     }
@@ -204,10 +222,12 @@ static void scan_replies(struct connection *conn, const char *data, size_t n)
 
     while (n > 0 && !conn->dead) {
         size_t used = resp_replies(&conn->replies, data, n, &event);
-        if (event == RESP_REPLY)
+        if (event == RESP_REPLY) {
             handle_reply_start(conn);
-        else if (event == RESP_REPLY_END)
+        } else if (event == RESP_REPLY_END) {
             handle_reply_end(conn);
+            tap_message(conn, REPLIES);
+        }
         data += used;
         n -= used;
     }
