@@ -23,6 +23,11 @@ add_library(chaos STATIC
     compare/cost.c
     compare/matrix.c
     compare/plan.c
+    grade/checks.c
+    grade/grade.c
+    grade/steps.c
+    grade/transcript.c
+    grade/trial.c
     history/history.c
     history/intervals.c
     history/leases.c
@@ -37,6 +42,7 @@ add_library(chaos STATIC
     nemesis/server.c
     report/comparison.c
     report/document.c
+    report/grade.c
     report/report.c
     report/run_json.c
     report/terminal.c
@@ -65,7 +71,7 @@ add_library(chaos STATIC
     workload/worker.c)
 target_compile_definitions(chaos PUBLIC CHAOS_VERSION="${PROJECT_VERSION}")
 target_link_libraries(chaos PUBLIC testkit redlock_static)
-redlock_data(compare/comparison.json)
+redlock_data(compare/comparison.json grade/rules.json)
 
 # The HTML report includes a copy of the system's d3, so that it works offline.
 find_file(REDLOCK_D3 d3.min.js PATH_SUFFIXES share/javascript/d3 DOC "d3.min.js, version 3.5")
@@ -85,7 +91,8 @@ add_custom_command(OUTPUT report_page.c VERBATIM
     COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${CMAKE_CURRENT_SOURCE_DIR}/report -DD3=${d3}
         -DOUTPUT=${CMAKE_CURRENT_BINARY_DIR}/report_page.c -P ${embed_page}
     DEPENDS report/template.html report/report.css report/report.js ${d3} ${embed_page}
-        report/comparison.html report/comparison.css report/comparison.js)
+        report/comparison.html report/comparison.css report/comparison.js
+        report/grade.css report/grade.js)
 target_sources(chaos PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/report_page.c)
 
 file(GLOB scenarios CONFIGURE_DEPENDS scenarios/*/*.json)

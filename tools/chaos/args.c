@@ -23,6 +23,7 @@ static const char help[] =
     "  show NAME         print a built-in scenario as a starting point for your own\n"
     "  compare [NAME...] compare one node, replicas and Redlock under the same faults;\n"
     "                    names select faults and deployments: compare restart-1 1 5\n"
+    "  grade [RULE...]   test the --client, or libredlock, against each rule of Redlock\n"
     "  check HISTORY...  analyze the .jsonl files of an earlier run\n"
     "  clean             remove the containers and files of runs that were killed\n"
     "\n"
@@ -49,12 +50,13 @@ static const char help[] =
     "  --seed N             seed for faults and workload (default: random)\n"
     "  --jobs N             run N scenarios at once (default: 1, or 6 for compare)\n"
     "  --out DIR            new or empty directory (default: redlock-chaos-DATE-TIME)\n"
-    "  --json               print JSON from run, compare, check or list\n"
+    "  --json               print JSON from run, compare, grade, check or list\n"
     "  --quiet              do not show progress\n"
     "  --help, --version\n"
     "\n"
     "Exit status: 0 pass, 1 unsafe, 2 inconclusive, 3 fail, 64 invalid usage or file,\n"
-    "69 servers unavailable or all scenarios skipped, 70 I/O error, 130 interrupted.\n";
+    "69 servers unavailable or all scenarios skipped, 70 I/O error, 130 interrupted.\n"
+    "grade exits with 1 if a required rule fails, and with 2 if one is inconclusive.\n";
 
 enum option_id {
     /* The replay command repeats these options. */
@@ -339,9 +341,21 @@ static bool check_compare_options(struct args *args)
     return true;
 }
 
+static bool check_grade_options(const struct args *args)
+{
+    const struct scenario_overrides *overrides = &args->overrides;
+
+    if (overrides->nodes != 0 || overrides->mode != MODE_DEFAULT || overrides->workers != 0 ||
+        overrides->ttl_ms != 0 || overrides->max_ttl_ms != 0 || overrides->node_timeout_ms != 0 ||
+        overrides->duration_ms != 0 || overrides->quick || args->uri_count > 0 || args->jobs != 0)
+        return reject("each rule of grade has its own settings; use only --client, --runtime, "
+                      "--image, --server, --out, --json and --quiet");
+    return true;
+}
+
 static bool parse_command(struct args *args, int count, char **words)
 {
-    static const char commands[] = "run check list show clean compare";
+    static const char commands[] = "run check list show clean compare grade";
 
     if (count == 0) {
         args_print_help(stderr);
@@ -367,6 +381,8 @@ static bool parse_command(struct args *args, int count, char **words)
         return count == 2 || reject("show needs one name from `redlock-chaos list`");
     case COMMAND_COMPARE:
         return check_compare_options(args);
+    case COMMAND_GRADE:
+        return check_grade_options(args);
     default:
         return count == 1 || reject("list and clean take no arguments");
     }
@@ -409,9 +425,10 @@ static bool parse_arguments(struct args *args, int argc, char **argv, FILE *repl
         return false;
     if (args->jobs == 0)
         args->jobs = 1;
-    if (args->command == COMMAND_RUN || args->command == COMMAND_COMPARE || run_option == NULL)
+    if (args->command == COMMAND_RUN || args->command == COMMAND_COMPARE ||
+        args->command == COMMAND_GRADE || run_option == NULL)
         return true;
-    warnx("--%s applies only to run and compare", run_option);
+    warnx("--%s applies only to run, compare and grade", run_option);
     return false;
 }
 

@@ -6,6 +6,7 @@
 
 #include "chaos/args.h"
 #include "chaos/compare/compare.h"
+#include "chaos/grade/grade.h"
 #include "chaos/scenario/catalog.h"
 #include "chaos/suite.h"
 #include "chaos/workload/worker.h"
@@ -34,6 +35,8 @@ static int run_command(struct args *args)
         return suite_run(args);
     case COMMAND_COMPARE:
         return compare_run(args);
+    case COMMAND_GRADE:
+        return grade_run(args);
     case COMMAND_CHECK:
         return suite_check(args);
     case COMMAND_LIST:

@@ -363,13 +363,9 @@ static int finish_report(struct suite *suite)
 
     if (suite->reported > 0)
         status = report_finish(suite->report, suite->out, suite->args->json);
-    if (interrupted) {
-        warnx("interrupted; the servers and workers have been stopped");
-        return EXIT_SIGNAL_BASE + interrupted;
-    }
     if (suite->error != 0 && status != VERDICT_UNSAFE)
         return suite->error;
-    if (suite->reported == 0)
+    if (suite->reported == 0 && !interrupted)
         warnx("every selected scenario was skipped");
     return status < 0 ? EX_SOFTWARE : status;
 }
@@ -388,26 +384,44 @@ static bool is_empty_directory(const char *path)
     return empty;
 }
 
-static int run_queue(struct suite *suite)
+int suite_begin(const struct args *args, struct output *output)
 {
-    bool created = mkdir(suite->out, 0777) == 0;
+    time_t now = time(NULL);
+    struct tm local;
 
-    if (!created && errno != EEXIST) {
-        warnx("%s: %s; choose another --out", suite->out, strerror(errno));
+    (void)strftime(output->default_path, sizeof output->default_path, "redlock-chaos-%Y%m%d-%H%M%S",
+                   localtime_r(&now, &local));
+    output->path = args->out != NULL ? args->out : output->default_path;
+    output->created = mkdir(output->path, 0777) == 0;
+    if (!output->created && errno != EEXIST) {
+        warnx("%s: %s; choose another --out", output->path, strerror(errno));
         return EX_SOFTWARE;
     }
-    if (!created && !is_empty_directory(suite->out)) {
-        warnx("%s is not an empty directory; choose another --out", suite->out);
+    if (!output->created && !is_empty_directory(output->path)) {
+        warnx("%s is not an empty directory; choose another --out", output->path);
         return EX_USAGE;
     }
     install_signal_handlers();
     raise_descriptor_limit();
+    return 0;
+}
+
+int suite_end(const struct output *output, int status)
+{
+    if (output->created)
+        (void)rmdir(output->path);
+    if (!interrupted)
+        return status;
+    warnx("interrupted; the servers and workers have been stopped");
+    return EXIT_SIGNAL_BASE + interrupted;
+}
+
+static int run_queue(struct suite *suite)
+{
     if (suite->queue->count > 0) {
         (void)db_clean_up_dead_runs(stderr);
         supervise_runners(suite);
     }
-    if (created && suite->reported == 0)
-        (void)rmdir(suite->out);
     if (suite->epilogue != NULL && suite->reported > 0)
         suite->epilogue->run(suite->epilogue->context, suite->report, suite->out);
     return finish_report(suite);
@@ -431,19 +445,17 @@ int suite_run_catalog(const struct args *args, const struct catalog *catalog,
                       const struct suite_epilogue *epilogue)
 {
     size_t size = sizeof(struct queue) + catalog->count * sizeof(struct job);
-    char default_out[64];
-    struct suite suite = {
-        .args = args, .epilogue = epilogue, .out = args->out != NULL ? args->out : default_out};
-    time_t now = time(NULL);
-    struct tm local;
-    int status;
+    struct suite suite = {.args = args, .epilogue = epilogue};
+    struct output output;
+    int status = suite_begin(args, &output);
 
-    (void)strftime(default_out, sizeof default_out, "redlock-chaos-%Y%m%d-%H%M%S",
-                   localtime_r(&now, &local));
+    if (status != 0)
+        return status;
+    suite.out = output.path;
     suite.queue = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (suite.queue == MAP_FAILED) {
         warn("cannot allocate the job queue");
-        return EX_SOFTWARE;
+        return suite_end(&output, EX_SOFTWARE);
     }
     suite.report = report_new(args->argc, args->argv);
     for (size_t i = 0; i < catalog->count; i++) {
@@ -457,7 +469,7 @@ int suite_run_catalog(const struct args *args, const struct catalog *catalog,
     status = run_queue(&suite);
     json_decref(suite.report);
     (void)munmap(suite.queue, size);
-    return status;
+    return suite_end(&output, status);
 }
 
 int suite_run(const struct args *args)

@@ -12,6 +12,20 @@ struct suite_epilogue {
     int64_t estimate_ms;
 };
 
+/* The directory for a command's report. */
+struct output {
+    const char *path;
+    char default_path[64];
+    bool created;
+};
+
+/* Create the directory and handle signals. Returns 0, or the exit status after printing an error.
+ */
+int suite_begin(const struct args *args, struct output *output);
+
+/* Remove the directory if it is new and still empty. Returns `status`, or that of a signal. */
+int suite_end(const struct output *output, int status);
+
 /* Run the selected scenarios and write a report. After a signal, report the finished runs. */
 int suite_run(const struct args *args);
 

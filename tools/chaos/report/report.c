@@ -18,9 +18,6 @@
 /* template.html with its style sheet and scripts inlined, or "" in a build without d3. */
 extern const unsigned char report_page[];
 
-/* Writes one representation of a report. Returns false and sets errno on failure. */
-typedef bool write_fn(const json_t *report, FILE *stream);
-
 /* Store the command line, without any arguments that could be URIs with credentials. */
 static void add_command(json_t *report, int argc, char **argv)
 {
@@ -117,7 +114,7 @@ static bool write_html(const json_t *report, FILE *stream)
 }
 
 /* Write to `temporary` and rename it to `path`. Returns 0 or an errno value. */
-static int write_atomically(const json_t *report, write_fn *writer, const char *temporary,
+static int write_atomically(const json_t *report, report_writer *writer, const char *temporary,
                             const char *path)
 {
     FILE *stream = fopen(temporary, "wxe");
@@ -135,7 +132,8 @@ static int write_atomically(const json_t *report, write_fn *writer, const char *
     return error;
 }
 
-static bool save(const json_t *report, write_fn *writer, const char *directory, const char *name)
+bool report_save(const json_t *report, report_writer *writer, const char *directory,
+                 const char *name)
 {
     char path[PATH_MAX], temporary[PATH_MAX];
     int error = ENAMETOOLONG;
@@ -149,20 +147,17 @@ static bool save(const json_t *report, write_fn *writer, const char *directory, 
     return error == 0;
 }
 
-int report_finish(json_t *report, const char *directory, bool json)
+bool report_publish(const json_t *report, const char *directory, bool json, report_printer *print)
 {
-    enum verdict verdict = find_worst_verdict(report);
     bool has_page = report_page[0] != '\0';
-
-    doc_set(report, "verdict", json_string(verdict_name(verdict)));
-    bool saved = directory != NULL && save(report, write_json, directory, "report.json") &&
-                 (!has_page || save(report, write_html, directory, "report.html"));
+    bool saved = directory != NULL && report_save(report, write_json, directory, "report.json") &&
+                 (!has_page || report_save(report, write_html, directory, "report.html"));
 
     /* main() reports errors on stdout. */
     if (json)
         (void)write_json(report, stdout);
     else
-        report_print(report, stdout);
+        print(report, stdout);
     (void)fflush(stdout);
 
     if (saved)
@@ -170,5 +165,13 @@ int report_finish(json_t *report, const char *directory, bool json)
     if (saved && !has_page)
         (void)fputs("For an HTML report, install d3 (libjs-d3), run CMake again and rebuild.\n",
                     stderr);
-    return saved || directory == NULL ? (int)verdict : -1;
+    return saved || directory == NULL;
+}
+
+int report_finish(json_t *report, const char *directory, bool json)
+{
+    enum verdict verdict = find_worst_verdict(report);
+
+    doc_set(report, "verdict", json_string(verdict_name(verdict)));
+    return report_publish(report, directory, json, report_print) ? (int)verdict : -1;
 }

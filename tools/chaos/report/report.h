@@ -33,9 +33,19 @@ void report_print_run(const json_t *run, FILE *stream);
 /* Print the summary of a report. */
 void report_print(const json_t *report, FILE *stream);
 
-/* Write report.json and report.html to `directory` unless it is NULL. Then print the summary or the
- * JSON document to stdout. Returns the worst verdict, or -1 after printing
- * why a file could not be written. No partial file is left behind. */
+/* A writer returns false and sets errno on failure. */
+typedef bool report_writer(const json_t *report, FILE *stream);
+typedef void report_printer(const json_t *report, FILE *stream);
+
+/* Write one file. Returns false after printing an error, and leaves no partial file behind. */
+bool report_save(const json_t *report, report_writer *writer, const char *directory,
+                 const char *name);
+
+/* Save report.json and report.html in `directory` unless it is NULL. Then print the summary or the
+ * JSON document to stdout. Returns false if a file could not be saved. */
+bool report_publish(const json_t *report, const char *directory, bool json, report_printer *print);
+
+/* Store the worst verdict of the runs and publish the report. Returns that verdict, or -1. */
 int report_finish(json_t *report, const char *directory, bool json);
 
 #endif

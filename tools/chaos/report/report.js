@@ -367,7 +367,8 @@ function renderSummary() {
 function renderHeaderAndFooter() {
   const RUNTIMES = {docker: 'Docker containers', process: 'local processes', external: 'existing servers'};
   const {version, kernel, machine, cpus} = report.environment;
-  const list = describe => unique(report.runs.map(run => describe(run.settings))).join(', ');
+  const subjects = report.grade ? [report.grade] : report.runs.map(run => run.settings);
+  const list = describe => unique(subjects.map(describe)).join(', ');
   const clients = list(({client}) => client || 'libredlock');
   const servers = list(({server, runtime}) => `${server} (${RUNTIMES[runtime] ?? runtime})`);
 
@@ -387,6 +388,8 @@ function showSelectedRun() {
 renderHeaderAndFooter();
 if (report.comparison) {
   renderComparison(report.comparison);
+} else if (report.grade) {
+  renderGrade(report.grade);
 } else {
   renderSummary();
 }

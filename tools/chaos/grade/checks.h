@@ -1,0 +1,21 @@
+/* The steps that look at the nodes or at the client's claim. docs/grading.md describes them. */
+#ifndef CHAOS_GRADE_CHECKS_H
+#define CHAOS_GRADE_CHECKS_H
+
+#include "chaos/grade/trial.h"
+
+/* Play another owner, who acquires the lock on `nodes` after any earlier key has expired. */
+void place_rival(struct trial *trial, uint32_t nodes);
+
+void check_rival(struct trial *trial, uint32_t nodes);
+void check_released(struct trial *trial, uint32_t nodes);
+void check_expires(struct trial *trial, uint32_t nodes);
+void check_ttl(struct trial *trial, uint32_t nodes);
+void check_new_value(struct trial *trial, uint32_t nodes);
+
+/* These need a lock. */
+void check_lock_validity(struct trial *trial, uint32_t nodes);
+void check_lost(struct trial *trial, uint32_t nodes);
+void check_fence(struct trial *trial, uint32_t nodes);
+
+#endif

@@ -1,0 +1,427 @@
+#include "chaos/grade/steps.h"
+
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "chaos/grade/checks.h"
+#include "chaos/history/history.h"
+#include "chaos/report/document.h"
+#include "chaos/scenario/values.h"
+#include "common/duration.h"
+#include "testkit/faketime/clock_plan.h"
+
+enum {
+    DEFAULT_TTL_MS = 60000,
+    SETTLE_MS = 1000,    /* for commands that a call sends after it has returned */
+    SLOW_CALL_MS = 2500, /* A longer call may have met one of the client's timeouts. */
+    MAX_POSITION = 8
+};
+
+typedef void step_fn(struct trial *trial, uint32_t nodes);
+
+static step_fn *find_step(const char *name);
+
+/* ---- Calls ---- */
+
+/* A call runs on its own thread, so that the harness can act between its commands. */
+struct call {
+    const char *name;
+    struct client *client;
+    struct client_lock *lock;
+    struct lock_request request;
+    struct call_result result;
+    int64_t end_ns;
+    atomic_bool done;
+};
+
+static void *perform_call(void *context)
+{
+    struct call *call = context;
+    const struct client_ops *ops = call->client->ops;
+
+    if (strcmp(call->name, "acquire") == 0) {
+        call->result = ops->acquire(call->client, &call->request, &call->lock);
+    } else if (strcmp(call->name, "extend") == 0) {
+        call->result = ops->extend(call->lock, call->request.ttl_ms);
+    } else {
+        call->result = ops->release(call->lock);
+        call->lock = NULL;
+    }
+    json_decref(call->result.nodes);
+    call->end_ns = history_now();
+    call->done = true;
+    return NULL;
+}
+
+/* Return true if every node within reach has received commands and has answered them. */
+static bool is_settled(struct trial *trial, uint32_t nodes)
+{
+    FOR_EACH_NODE(node, nodes & ~trial->unreachable)
+    {
+        struct traffic traffic = transcript_traffic(trial->transcript, node);
+
+        if (traffic.sent == 0 || traffic.answered < traffic.sent)
+            return false;
+    }
+    return true;
+}
+
+/* Perform the step's "between" on each of `nodes` that has executed the call's earlier commands and
+ * whose next command is being held. Returns the other nodes. */
+static uint32_t act_between_commands(struct trial *trial, uint32_t nodes)
+{
+    uint32_t remaining = nodes;
+
+    FOR_EACH_NODE(node, nodes)
+    {
+        if (!link_trigger_fired(trial->links[node - 1]) ||
+            transcript_traffic(trial->transcript, node).answered + 1 < trial->position)
+            continue;
+        find_step(doc_get_text(trial->step, "between"))(trial, NODE(node));
+        link_release(trial->links[node - 1]);
+        trial->intercepted = true;
+        remaining &= ~NODE(node);
+    }
+    return remaining;
+}
+
+static void arm_triggers(struct trial *trial, uint32_t nodes, enum trigger_action action, long k)
+{
+    FOR_EACH_NODE(node, nodes)
+    {
+        link_trigger(trial->links[node - 1],
+                     &(struct trigger){.key = trial->keys[node - 1], .k = k, .action = action});
+    }
+}
+
+/* Run a call until it has returned and its commands have taken effect, or the trial ends. */
+static void await_call(struct trial *trial, struct call *call, uint32_t nodes)
+{
+    int64_t limit_ms = trial_get_ms(trial->step, "within", INT64_MAX), remaining_ms = limit_ms;
+    int64_t settle_ms = SETTLE_MS;
+    uint32_t armed = json_object_get(trial->step, "between") != NULL ? nodes : 0;
+    char duration[DURATION_TEXT_LEN];
+    pthread_t thread;
+
+    arm_triggers(trial, armed, TRIGGER_HOLD_REQUEST, trial->position);
+    if (pthread_create(&thread, NULL, perform_call, call) != 0)
+        abort();
+    while (!call->done && trial_keep_waiting(trial, &remaining_ms))
+        armed = act_between_commands(trial, armed);
+    if (!call->done) {
+        trial_fail(trial, OBSERVED_TIMEOUT, nodes, duration_text(limit_ms, duration));
+        trial_heal(trial);
+        if (trial->candidate->argv != NULL)
+            (void)kill(call->client->pid, SIGKILL);
+    }
+    (void)pthread_join(thread, NULL);
+    while (!is_settled(trial, nodes) && trial_keep_waiting(trial, &settle_ms))
+        armed = act_between_commands(trial, armed);
+    FOR_EACH_NODE(node, armed)
+    {
+        link_heal_trigger(trial->links[node - 1]);
+    }
+}
+
+/* Add a finished call to the transcript, and describe its result in `text`. */
+static void record_call(struct trial *trial, const struct call *call, char *text, size_t size)
+{
+    const struct client_info *info = &trial->candidate->info;
+    bool granted = call->lock != NULL && strcmp(call->result.rc, "ok") == 0;
+    char name[RESP_TEXT_MAX], duration[DURATION_TEXT_LEN];
+
+    if (granted && !info->no_validity && !info->renews)
+        (void)snprintf(text, size, "ok, valid for another %lld ms",
+                       (long long)call->client->ops->get_status(call->lock).remaining_ms);
+    else
+        (void)snprintf(text, size, "%s%s%s", call->result.rc,
+                       call->result.text[0] != '\0' ? ": " : "", call->result.text);
+    if (strcmp(call->name, "release") == 0)
+        (void)snprintf(name, sizeof name, "release");
+    else
+        (void)snprintf(name, sizeof name, "%s for %s", call->name,
+                       duration_argument(trial->ttl_ms, duration));
+    transcript_add(trial->transcript, 0, name, text);
+}
+
+/* A release is judged only by its effects, so its result does not matter. */
+static void call_client(struct trial *trial, uint32_t nodes)
+{
+    const char *expect = doc_get_text(trial->step, "expect");
+    struct call call = {
+        .name = doc_get_text(trial->step, "do"),
+        .client = trial->client,
+        .lock = trial->lock,
+        .request = {.id = ++trial->calls,
+                    .key = trial->lock_name,
+                    .ttl_ms = trial_get_ms(trial->step, "ttl",
+                                           trial_get_ms(trial->rule, "ttl", DEFAULT_TTL_MS)),
+                    .wait_ms = trial_get_ms(trial->step, "wait", 0),
+                    .renew = doc_get_flag(trial->step, "renew")},
+    };
+    char text[2 * CLIENT_ERROR_SIZE];
+
+    transcript_begin_call(trial->transcript);
+    trial->ttl_ms = call.request.ttl_ms;
+    trial->begin_ns = history_now();
+    await_call(trial, &call, nodes);
+    trial->lock = call.lock;
+    trial->end_ns = call.end_ns;
+    if (!trial->delayed &&
+        call.end_ns - trial->begin_ns > clock_ms_to_ns(call.request.wait_ms + SLOW_CALL_MS))
+        trial->stalled = true;
+    record_call(trial, &call, text, sizeof text);
+
+    bool succeeded = strcmp(call.result.rc, "ok") == 0;
+    if (trial->client->failure[0] != '\0')
+        trial_give_up(trial, "The %s", trial->client->failure);
+    else if (strcmp(call.name, "release") == 0 || strcmp(expect, "any") == 0)
+        return;
+    else if (succeeded == (strcmp(expect, "failure") == 0))
+        trial_fail(trial, succeeded ? OBSERVED_EVENT : OBSERVED_TIMEOUT, nodes, text);
+}
+
+/* ---- Faults ---- */
+
+static void refuse(struct trial *trial, uint32_t nodes)
+{
+    FOR_EACH_NODE(node, nodes)
+    {
+        link_refuse(trial->links[node - 1], true);
+        link_reset(trial->links[node - 1]);
+    }
+    trial->unreachable |= nodes;
+    transcript_add(trial->transcript, nodes, "refuses connections", "");
+}
+
+static void partition(struct trial *trial, uint32_t nodes)
+{
+    FOR_EACH_NODE(node, nodes)
+    {
+        link_flow(trial->links[node - 1], REQUESTS, FLOW_HOLD);
+    }
+    trial->unreachable |= nodes;
+    trial->delayed = true;
+    transcript_add(trial->transcript, nodes, "holds all requests", "");
+}
+
+static void delay(struct trial *trial, uint32_t nodes)
+{
+    struct delay delay = {.base_ns = clock_ms_to_ns(trial_get_ms(trial->step, "by", 0))};
+
+    FOR_EACH_NODE(node, nodes)
+    {
+        link_delay(trial->links[node - 1], REPLIES, delay);
+    }
+    trial->delayed = true;
+    transcript_add(trial->transcript, nodes, "delays the replies", doc_get_text(trial->step, "by"));
+}
+
+static void reset(struct trial *trial, uint32_t nodes)
+{
+    FOR_EACH_NODE(node, nodes)
+    {
+        link_reset(trial->links[node - 1]);
+    }
+    transcript_add(trial->transcript, nodes, "resets the connections", "");
+}
+
+static void lose_reply(struct trial *trial, uint32_t nodes)
+{
+    arm_triggers(trial, nodes, TRIGGER_CUT_REPLY, 1);
+    transcript_add(trial->transcript, nodes, "replaces the next reply with a reset", "");
+}
+
+static void heal(struct trial *trial, uint32_t nodes)
+{
+    trial_heal(trial);
+    transcript_add(trial->transcript, nodes, "ends the network faults", "");
+}
+
+static void execute(struct trial *trial, uint32_t nodes, const char *command)
+{
+    FOR_EACH_NODE(node, nodes)
+    {
+        if (db_execute(trial->candidate->db, node, command) != 0)
+            trial_give_up(trial, "%s", db_error(trial->candidate->db));
+    }
+}
+
+static void send_command(struct trial *trial, uint32_t nodes)
+{
+    execute(trial, nodes, doc_get_text(trial->step, "command"));
+    transcript_add(trial->transcript, nodes, doc_get_text(trial->step, "command"), "OK");
+}
+
+static void restart(struct trial *trial, uint32_t nodes)
+{
+    struct db *db = trial->candidate->db;
+
+    FOR_EACH_NODE(node, nodes)
+    {
+        if (db_kill(db, node) != 0 || db_restart(db, node, RESTART_EMPTY) != 0)
+            trial_give_up(trial, "%s", db_error(db));
+    }
+    transcript_add(trial->transcript, nodes, "restarts the node without its data", "");
+}
+
+static void jump_clock(struct trial *trial, uint32_t nodes)
+{
+    FOR_EACH_NODE(node, nodes)
+    {
+        clock_plan_step(db_clock(trial->candidate->db, node),
+                        clock_ms_to_ns(trial_get_ms(trial->step, "by", 0)));
+    }
+    transcript_add(trial->transcript, nodes, "sets the clock forward",
+                   doc_get_text(trial->step, "by"));
+}
+
+static void restart_client(struct trial *trial, uint32_t nodes)
+{
+    (void)nodes;
+    trial_restart_client(trial);
+    transcript_add(trial->transcript, 0, "start a new client", "");
+}
+
+/* ---- The sequence ---- */
+
+static step_fn *find_step(const char *name)
+{
+    static const struct {
+        const char *name;
+        step_fn *perform;
+    } steps[] = {
+        {"acquire", call_client},
+        {"extend", call_client},
+        {"release", call_client},
+        {"rival", place_rival},
+        {"refuse", refuse},
+        {"partition", partition},
+        {"delay", delay},
+        {"reset", reset},
+        {"lose-reply", lose_reply},
+        {"heal", heal},
+        {"command", send_command},
+        {"restart", restart},
+        {"clock-jump", jump_clock},
+        {"restart-client", restart_client},
+        {"check-rival", check_rival},
+        {"check-released", check_released},
+        {"check-expires", check_expires},
+        {"check-ttl", check_ttl},
+        {"check-new-value", check_new_value},
+        {"check-validity", check_lock_validity},
+        {"check-lost", check_lost},
+        {"check-fence", check_fence},
+    };
+
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++)
+        if (strcmp(steps[i].name, name) == 0)
+            return steps[i].perform;
+    abort(); /* The rules are part of the program. */
+}
+
+static uint32_t get_nodes(const struct trial *trial, const json_t *step)
+{
+    const json_t *list = json_object_get(step, "nodes");
+    uint32_t nodes = list == NULL ? FIRST_NODES(trial->node_count) : 0;
+
+    for (size_t i = 0; i < json_array_size(list); i++)
+        nodes |= NODE(json_integer_value(json_array_get(list, i)));
+    if (json_is_string(list) &&
+        !parse_node_selector(json_string_value(list), trial->node_count, &nodes))
+        abort();
+    return nodes;
+}
+
+static void run_sequence(struct trial *trial, const json_t *steps)
+{
+    size_t count = 0;
+
+    while (count < json_array_size(steps) && trial_is_active(trial)) {
+        trial->step = json_array_get(steps, count++);
+        find_step(doc_get_text(trial->step, "do"))(trial, get_nodes(trial, trial->step));
+    }
+    while (count-- > 0) {
+        const json_t *step = json_array_get(steps, count);
+
+        if (json_object_get(step, "undo") != NULL)
+            execute(trial, get_nodes(trial, step), doc_get_text(step, "undo"));
+    }
+}
+
+/* Derive the keys of the lock `name` from those of the acquire that has just ended. A client that
+ * stops at a majority is assumed to use the same key on the other nodes. */
+static void learn_keys(struct trial *trial, const char *name)
+{
+    uint32_t all = FIRST_NODES(trial->node_count), known = 0;
+    const char *common = NULL;
+    bool differ = false;
+
+    FOR_EACH_NODE(node, all)
+    {
+        struct traffic traffic = transcript_traffic(trial->transcript, node);
+        const char *at = strstr(traffic.key, trial->lock_name);
+        char *key = trial->keys[node - 1];
+
+        if (at == NULL)
+            continue;
+        (void)snprintf(key, sizeof trial->keys[0], "%.*s%s%s", (int)(at - traffic.key), traffic.key,
+                       name, at + strlen(trial->lock_name));
+        differ = differ || (common != NULL && strcmp(common, key) != 0);
+        common = key;
+        known |= NODE(node);
+    }
+    if (common == NULL || (differ && known != all)) {
+        trial_give_up(trial, "The rule was not tested, because the lock's key is unknown. The key "
+                             "must contain the lock's name, and be a command's first key.");
+        return;
+    }
+    FOR_EACH_NODE(node, all & ~known)
+    {
+        memcpy(trial->keys[node - 1], common, sizeof trial->keys[0]);
+    }
+}
+
+/* Lock and unlock once. That opens the connections, and shows what the client adds to the name of
+ * a lock on each node. Then choose a lock that no earlier step has used. */
+static void warm_up(struct trial *trial)
+{
+    json_t *acquire = json_pack("[{s:s, s:s}]", "do", "acquire", "ttl", "1m");
+    json_t *release = json_pack("[{s:s}]", "do", "release");
+    char name[TRIAL_NAME_SIZE];
+
+    (void)snprintf(name, sizeof name, "job-%u", ++trial->candidate->locks);
+    (void)snprintf(trial->lock_name, sizeof trial->lock_name, "warm-up-%u",
+                   trial->candidate->locks);
+    transcript_follow(trial->transcript, trial->lock_name);
+    run_sequence(trial, acquire);
+    learn_keys(trial, name);
+    run_sequence(trial, release);
+    memcpy(trial->lock_name, name, sizeof name);
+    transcript_follow(trial->transcript, name);
+    json_decref(acquire);
+    json_decref(release);
+}
+
+void steps_run(struct candidate *candidate, const json_t *rule, json_t *result)
+{
+    struct trial trial;
+
+    trial_start(&trial, candidate, rule, result);
+    /* A rule with "between" is repeated for each gap between two commands of its call. */
+    for (trial.position = 2; trial.position <= MAX_POSITION && trial_is_active(&trial);
+         trial.position++) {
+        trial.intercepted = false;
+        trial.rivals = 0;
+        warm_up(&trial);
+        run_sequence(&trial, json_object_get(rule, "steps"));
+        if (!trial.intercepted)
+            break;
+        trial_release(&trial);
+    }
+    trial_finish(&trial);
+}

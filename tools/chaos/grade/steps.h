@@ -1,0 +1,11 @@
+/* Runs the steps of a rule: the client's calls, the faults and the checks. */
+#ifndef CHAOS_GRADE_STEPS_H
+#define CHAOS_GRADE_STEPS_H
+
+#include "chaos/grade/trial.h"
+
+/* Test a client against one rule, on the main thread. Adds "verdict" to `result` unless the program
+ * is interrupted, and the finding and its evidence unless the client passes. */
+void steps_run(struct candidate *candidate, const json_t *rule, json_t *result);
+
+#endif
