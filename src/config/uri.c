@@ -9,7 +9,8 @@
  * "valkey[s]://" means "redis[s]://", and the scheme may be omitted from host ":" port.
  *
  * The credentials end at the last "@" before the first "/", so a password may contain an unescaped
- * "@". Error messages never quote the input, because any part of a malformed URI may be a password.
+ * "@". In a Sentinel URI they also end before the first "?", since a parameter may be a password.
+ * Error messages never quote the input, because any part of a malformed URI may be a password.
  *
  * Each endpoint gets a canonical address: the lower-case host, the port, and the database unless
  * it is 0. The scheme is left out, so that enabling TLS does not change a node's identity.
@@ -310,11 +311,13 @@ static const char *parse_sentinel(const char *text, struct redlock__endpoint *en
 {
     struct redlock__sentinels *sentinels = endpoint->sentinels;
     size_t len = strcspn(text, "/?"), used;
-    const char *reason = strcspn(text, "@") < strcspn(text, "?")
-                             ? unescaped_slash
-                             : add_sentinel(text, len, endpoint, sentinels);
+    const char *reason;
 
-    if (reason != NULL)
+    if (strcspn(text, "@") < strcspn(text, "?"))
+        return unescaped_slash;
+    if (text[len] == '?' && strcspn(text, "@") < strcspn(text, "="))
+        return "the user name or password contains a question mark; write it as %3F";
+    if ((reason = add_sentinel(text, len, endpoint, sentinels)) != NULL)
         return reason;
     text += len + (text[len] == '/');
     len = strcspn(text, "/?");
@@ -396,9 +399,8 @@ static const char *parse_rest(const char *text, bool local, struct redlock__endp
                               bool *out_of_memory)
 {
     size_t len = strlen(text);
-    size_t authority = strcspn(text, "/");
+    size_t user_end = strcspn(text, endpoint->sentinels != NULL ? "/?" : "/");
     const char *reason = NULL;
-    size_t user_end = authority;
 
     endpoint->proxy = strip_suffix(text, &len, "?proxy=1");
     while (user_end > 0 && text[user_end - 1] != '@')

@@ -141,6 +141,8 @@ START_TEST(test_malformed_sentinel_uris)
     static const char *const cases[][2] = {
         {"redis+sentinel://a", "no service"},
         {"redis+sentinel://a/s&sentinel_password=p", "must start with"},
+        {"redis+sentinel://a:1?sentinel_password=se@cret/s", "no service"},
+        {"redis+sentinel://u:p?q@a/s", "question mark"},
         {"redis+sentinel://a/?addr=b", "no service"},
         {"redis+sentinel:///s", "no host"},
         {"redis+sentinel://:p/q@a/s", "contains a slash"},
