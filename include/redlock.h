@@ -174,9 +174,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
  * @retval REDLOCK_ERR_ARGUMENT         The key is invalid, the TTL leaves no validity, or the TTL
  *                                      or `min_hold_ms` exceeds the maximum TTL.
- * @retval REDLOCK_ERR_MISCONFIGURED    A server is listed twice, unsuitable servers such as
- *                                      replicas rule out a quorum, or `fence` is set and the nodes
- *                                      are not initialized.
+ * @retval REDLOCK_ERR_MISCONFIGURED    A server is listed twice, replicas or missing databases
+ *                                      or Sentinel services rule out a quorum, or `fence` is set
+ *                                      and the nodes are not initialized.
  * @return Otherwise REDLOCK_ERR_STATE, REDLOCK_ERR_UNSUPPORTED, REDLOCK_ERR_LIMIT,
  *         REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM.
  */

@@ -395,6 +395,8 @@ static void fail_with_server_error(struct redlock__conn *conn, struct redlock__r
     fail_connection(conn, now_ns, "%s", decoded->text);
     if (auth)
         conn->last_failure = REDLOCK__FAILURE_AUTH;
+    else if (redlock__error_rejects_database(decoded->text))
+        conn->last_failure = REDLOCK__FAILURE_URI;
     conn->login_refused = auth && in_handshake;
 }
 

@@ -70,6 +70,7 @@ enum redlock__conn_phase {
 enum redlock__conn_failure {
     REDLOCK__FAILURE_NONE,
     REDLOCK__FAILURE_AUTH,  /* the server rejected the credentials */
+    REDLOCK__FAILURE_URI,   /* the database or Sentinel service in the URI does not exist */
     REDLOCK__FAILURE_MOVED, /* the node is at another address */
     REDLOCK__FAILURE_OTHER
 };

@@ -104,7 +104,7 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
         engine->conns.slow_nodes &= ~redlock__node_bit(i);
         redlock__waiter_handle_handshake(&engine->waiter, i);
         redlock__monitor_handle_handshake(&engine->monitor, i, now_ns);
-    } else if (old_phase == REDLOCK__CONN_READY) {
+    } else {
         redlock__monitor_update(&engine->monitor, now_ns);
     }
     if (new_phase == REDLOCK__CONN_READY) {
@@ -185,8 +185,10 @@ static void dispatch_locator_events(struct redlock__engine *engine, int64_t now_
         while (redlock__locator_pull(&engine->locator, redlock__first_node(rest), now_ns, &event))
             route_event(engine, redlock__first_node(rest), &event, now_ns);
     redlock__locator_advance(&engine->locator, now_ns);
-    if (engine->conns.locating != locating)
+    if (engine->conns.locating != locating) {
+        redlock__monitor_update(&engine->monitor, now_ns);
         resume_calls(engine, now_ns);
+    }
 }
 
 uint32_t redlock__engine_conn_count(const struct redlock__engine *engine)

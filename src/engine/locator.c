@@ -27,6 +27,7 @@ const char redlock__misplaced_text[] =
 struct directory {
     struct redlock__aux_conn *aux; /* NULL if unused */
     int64_t asked_ns;              /* time of the latest query */
+    bool lacks_service;            /* a Sentinel that does not monitor the service */
     bool has_answer;               /* `primary` and `epoch` are from the current connection */
     struct redlock__host primary;
     int64_t epoch, next_epoch;    /* a Sentinel reports the epoch ahead of the address */
@@ -128,6 +129,7 @@ static void report_failure(struct redlock__locator *locator, struct redlock__loc
                            int64_t now_ns)
 {
     enum redlock__conn_failure failure = REDLOCK__FAILURE_OTHER;
+    bool all_lack_service = true;
     const char *reason = NULL;
     char text[REDLOCK_TEXT_LEN];
 
@@ -135,6 +137,7 @@ static void report_failure(struct redlock__locator *locator, struct redlock__loc
         const struct directory *directory = &location->directories[i];
         const struct redlock__conn *conn = directory->aux->conn;
 
+        all_lack_service &= directory->lacks_service;
         if (directory->error[0] != '\0') {
             reason = directory->error;
         } else if (redlock__conn_phase(conn) == REDLOCK__CONN_READY ||
@@ -147,7 +150,8 @@ static void report_failure(struct redlock__locator *locator, struct redlock__loc
     }
     (void)snprintf(text, sizeof text, "%s: %.240s",
                    location->sentinels != NULL ? "Sentinel" : "cluster", reason);
-    redlock__conn_suspend(location->conn, failure, text, now_ns);
+    redlock__conn_suspend(location->conn, all_lack_service ? REDLOCK__FAILURE_URI : failure, text,
+                          now_ns);
     locator->conns->locating &= ~redlock__node_bit(location->node);
 }
 
@@ -259,7 +263,8 @@ static void handle_reply(struct redlock__locator *locator, struct redlock__locat
         directory->epoch = directory->next_epoch;
         directory->has_answer =
             redlock__host_parse(reply->text, strlen(reply->text), &directory->primary);
-        if (!directory->has_answer)
+        directory->lacks_service = !directory->has_answer;
+        if (directory->lacks_service)
             send_query(locator, location, directory, REDLOCK__CMD_SENTINEL_SERVICES, now_ns);
     }
 }

@@ -220,6 +220,8 @@ bool redlock__error_is_transient(const char *text);
 
 /* Return true if the server rejected the credentials, or requires some. */
 bool redlock__error_is_auth(const char *text);
+/* Return true if the server has no database with the selected number. */
+bool redlock__error_rejects_database(const char *text);
 /* Return true if the key holds something other than a string. */
 bool redlock__error_is_wrong_type(const char *text);
 

@@ -88,6 +88,12 @@ bool redlock__error_is_auth(const char *text)
            starts_with(text, "ERR Client sent AUTH");
 }
 
+bool redlock__error_rejects_database(const char *text)
+{
+    return starts_with(text, "ERR DB index is out of range") ||
+           starts_with(text, "ERR SELECT is not allowed");
+}
+
 bool redlock__error_is_wrong_type(const char *text)
 {
     /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */

@@ -139,7 +139,7 @@ START_TEST(test_unknown_service_lists_the_known_ones)
     EXPECT_OK(1, "SENTINEL", "MONITOR", "cache", "127.0.0.1", "1", "1");
     (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/lock", servers_address(1));
     use_uri(uri);
-    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    EXPECT_EXIT(MISCONFIGURED, "run", "sync", "--", "true");
     driver_assert_output(&driver, "no service is named \"lock\"; the known ones are: ");
     driver_assert_output(&driver, "locks");
     driver_assert_output(&driver, "cache");
@@ -188,6 +188,22 @@ static void set_slot(int i, const char *action, int other)
     (void)snprintf(id, sizeof id, "%s", servers_command(other, "CLUSTER", "MYID", NULL));
     EXPECT_OK(i, "CLUSTER", "SETSLOT", slot, action, id);
 }
+
+/* A cluster has only database 0. */
+START_TEST(test_missing_database_ends_the_wait)
+{
+    char uri[256];
+
+    if (_i == 0)
+        servers_start(1);
+    else
+        start_cluster(1, 0);
+    (void)snprintf(uri, sizeof uri, "redis://%s/99", servers_address(0));
+    use_uri(uri);
+    EXPECT_EXIT(MISCONFIGURED, "run", "sync", "--", "true");
+    driver_assert_output(&driver, _i == 0 ? "DB index is out of range" : "not allowed in cluster");
+}
+END_TEST
 
 START_TEST(test_one_shard_takes_any_keys)
 {
@@ -351,6 +367,7 @@ static Suite *topologies_suite(void)
     suite_add_tcase(suite, sentinel);
     tcase_add_checked_fixture(cluster, NULL, servers_stop);
     tcase_set_timeout(cluster, 120);
+    tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
     tcase_add_test(cluster, test_one_shard_takes_any_keys);
     tcase_add_test(cluster, test_keys_on_several_shards_must_share_a_slot);
     tcase_add_test(cluster, test_job_runs_from_any_seed_and_survives_cluster_failover);
