@@ -400,7 +400,9 @@ START_TEST(test_help_of_every_command)
         snprintf(usage, sizeof usage, "Usage: redlock %s ", names[i]);
         ck_assert_int_eq(RUN(&driver, names[i], "--help"), 0);
         ck_assert_ptr_nonnull(strstr(driver.out.bytes, usage));
-        ck_assert_ptr_nonnull(strstr(driver.out.bytes, "--node URI"));
+        const char *common = strstr(driver.out.bytes, "--node URI");
+        ck_assert_ptr_nonnull(common);
+        ck_assert_ptr_nonnull(strstr(common, "--drift-ppm N")); /* rare options come last */
         ck_assert_int_eq(RUN(&driver, names[i], "-h"), 0);
         ck_assert_int_eq(RUN(&driver, "help", names[i]), 0);
         ck_assert_ptr_nonnull(strstr(driver.out.bytes, usage));

@@ -30,39 +30,46 @@ static const char general_page[] =
 static const char run_page[] =
     "Usage: redlock run [OPTION...] KEY [--] CMD [ARG...]\n"
     "Acquire the lock KEY, renew it while CMD runs, and release it when CMD and its\n"
-    "background processes have exited.\n"
-    "If renewal fails, send SIGTERM to CMD and its descendants while the lock is\n"
-    "still exclusive, and SIGKILL just before it expires. An overloaded machine can\n"
-    "do that late, so set --grace to the shutdown time of CMD plus the longest stall\n"
-    "you expect. If the nodes lose the key, another owner may start at once, so CMD\n"
-    "gets SIGKILL without a grace period; see --kill-after.\n"
+    "background processes have exited. If the lock cannot be kept, terminate them.\n"
     "\n"
     "  redlock run nightly-report -- ./report.sh\n"
     "  redlock run -n -E 0 --min-hold 30s cleanup -- ./cleanup.sh   # cron job\n"
     "  redlock run --ttl 30s --max-hold 1h import -- ./import --all\n"
     "\n"
     "  -w, --wait DUR           maximum time to wait for the lock (default: forever)\n"
-    "      --timeout DUR        same as --wait; both also accept plain seconds\n"
-    "  -x, --exclusive          ignored, because every lock is exclusive\n"
     "  -n, --nonblock           fail if the lock is busy; in strict mode, still wait\n"
     "                           for one quarantine\n"
     "  -E, --conflict-exit-code N\n"
     "                           exit status if the lock is busy (default: 75)\n"
     "      --ttl DUR            lifetime of the lock without renewal (default: 10s,\n"
     "                           or --max-ttl if that is shorter)\n"
-    "  -c, --command SCRIPT     run SCRIPT with $SHELL -c instead of CMD\n"
+    "      --min-hold DUR       keep the key at least this long after the acquire,\n"
+    "                           even if the lock is released earlier\n";
+
+static const char run_details_page[] =
+    "\n"
+    "Terminating CMD:\n"
     "      --grace DUR          send SIGTERM this long before the lock expires\n"
     "                           (default: TTL / 5)\n"
     "      --kill-after DUR     if the key is lost, send SIGTERM and delay SIGKILL;\n"
     "                           CMD may then overlap the next owner (default: 0)\n"
     "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
+    "\n"
+    "If renewal fails, CMD and its descendants get SIGTERM while the lock is still\n"
+    "exclusive, and SIGKILL just before it expires. An overloaded machine can do that\n"
+    "late, so set --grace to the shutdown time of CMD plus the longest stall you\n"
+    "expect. If the nodes lose the key, another owner may start at once, so CMD gets\n"
+    "SIGKILL without a grace period.\n"
+    "\n"
+    "Other options of run:\n"
     "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
     "      --limit N            let up to N commands with this KEY run at once\n"
     "      --label TEXT         name of this owner (default: HOST:PID)\n"
-    "      --min-hold DUR       keep the key at least this long after the acquire,\n"
-    "                           even if the lock is released earlier\n"
     "      --fence              pass a fencing token to CMD in REDLOCK_FENCE;\n"
-    "                           requires --max-ttl and 'redlock init'\n";
+    "                           requires --max-ttl and 'redlock init'\n"
+    "  -c, --command SCRIPT     run SCRIPT with $SHELL -c instead of CMD\n"
+    "      --timeout DUR        same as --wait; both also accept plain seconds\n"
+    "  -x, --exclusive          ignored, because every lock is exclusive\n";
 
 static const char acquire_page[] =
     "Usage: redlock acquire [OPTION...] KEY\n"
@@ -212,52 +219,40 @@ static const char common_page[] =
     "  -V, --version            show the version\n"
     "\n"
     "URI is redis://[user[:password]@]host[:port][/db] or unix:///path[?db=N].\n"
+    "Use rediss:// for TLS, and brackets around IPv6 addresses.\n"
     "Behind Sentinel, use redis+sentinel://host[:port]/SERVICE[?addr=host:port&...].\n"
     "For Redis Cluster, list one member; several shards need a {tag} in --prefix.\n"
-    "Use rediss:// for TLS, and brackets around IPv6 addresses.\n"
     "DUR is a number with the unit ms, s, m or h, such as 500ms, 1.5s or 1m30s.\n";
+
+static const struct {
+    enum cli_command command;
+    const char *text;
+} pages[] = {
+    {COMMAND_RUN, run_page},
+    {COMMAND_ACQUIRE, acquire_page},
+    {COMMAND_EXTEND, extend_page},
+    {COMMAND_RELEASE, release_page},
+    {COMMAND_SHOW, show_page},
+    {COMMAND_LIST, list_page},
+    {COMMAND_INIT, init_page},
+    {COMMAND_DOCTOR, doctor_page},
+    {COMMAND_WAIT_READY, wait_ready_page},
+};
 
 void help_print(FILE *stream, enum cli_command command)
 {
     const char *page = general_page;
 
-    switch (command) {
-    case COMMAND_RUN:
-        page = run_page;
-        break;
-    case COMMAND_ACQUIRE:
-        page = acquire_page;
-        break;
-    case COMMAND_EXTEND:
-        page = extend_page;
-        break;
-    case COMMAND_RELEASE:
-        page = release_page;
-        break;
-    case COMMAND_SHOW:
-        page = show_page;
-        break;
-    case COMMAND_LIST:
-        page = list_page;
-        break;
-    case COMMAND_INIT:
-        page = init_page;
-        break;
-    case COMMAND_DOCTOR:
-        page = doctor_page;
-        break;
-    case COMMAND_WAIT_READY:
-        page = wait_ready_page;
-        break;
-    case COMMAND_NONE:
-    case COMMAND_ALL:
-        break;
-    }
+    for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++)
+        if (pages[i].command == command)
+            page = pages[i].text;
     fputs(page, stream);
     if (page == general_page)
         return;
+    fputs(common_page, stream);
+    if (command == COMMAND_RUN)
+        fputs(run_details_page, stream);
     fputs(client_page, stream);
     if (command != COMMAND_INIT)
         fputs(replicas_page, stream);
-    fputs(common_page, stream);
 }
