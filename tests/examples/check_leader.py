@@ -2,7 +2,7 @@
 
 import os
 
-from fixture import Control, check_example, expect, run, skip
+from fixture import Control, check_example, expect, run_documented, skip
 
 
 def read_event(process):
@@ -20,8 +20,7 @@ def read_term(line):
 
 def test(sandbox):
     nodes = sandbox.start_nodes(3)
-    run(os.environ["REDLOCK_CLI"], "init", "-q", "--max-ttl", "1m", "--assume-no-locks",
-        "--node-timeout", "30s", "--connect-timeout", "30s")
+    run_documented("redlock init")
     first = sandbox.start("./leader", "a")
     first_term = read_term(read_event(first))
     expect("has a term", first_term > 0, True)

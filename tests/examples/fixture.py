@@ -1,18 +1,30 @@
-"""Build an example from docs/examples, and run its test and negative controls."""
+"""Build an example from docs/examples or from a guide, and run its test and negative controls."""
 
 import collections
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
 
-EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "docs" / "examples"
+TESTS = pathlib.Path(__file__).resolve().parent
+DOCS = TESTS.parents[1] / "docs"
+EXAMPLES = DOCS / "examples"
+GUIDES = "".join((DOCS / name).read_text() for name in ["tutorial.md", "integration.md", "examples/README.md"])
+# A code block of a guide is a file if its first line is a comment with the name.
+NAMED_BLOCK = re.compile(r"^```\w+\n((?:/\*|#) (\w+\.\w+)(?: \*/)?\n.*?)^```", re.M | re.S)
 WARNINGS = "-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror"
 TIMEOUT_S = 60
+
+# The working directory of CTest has redlock.pc and a redlock command with long timeouts.
+for variable in "PATH", "PKG_CONFIG_PATH":
+    os.environ[variable] = f"{os.getcwd()}:{os.environ.get(variable, '')}"
+for variable in "REDLOCK_PASSWORD", "REDLOCK_MAX_TTL":
+    os.environ.pop(variable, None)
 
 # Replacing `old` with `new` in `file` must make the test fail at the check named `check`.
 Control = collections.namedtuple("Control", "file old new check")
@@ -57,6 +69,20 @@ def run(*command, **options):
     return subprocess.check_output(command, text=True, **options).strip()
 
 
+def shell(command):
+    """Run a shell command without input. Return its exit status and output."""
+    return subprocess.getstatusoutput(f"exec </dev/null; {command}")
+
+
+def find_command(start):
+    """Return the first line of the guides that begins with `start`."""
+    return next(line for line in GUIDES.splitlines() if line.startswith(start))
+
+
+def run_documented(start, arguments=""):
+    run("sh", "-c", f"{find_command(start)} {arguments}")
+
+
 class Process(subprocess.Popen):
     """A child that exchanges lines with the test, and is killed if the test dies."""
 
@@ -98,6 +124,16 @@ class Node:
     def ttl_ms(self, key):
         return int(self.command("PTTL", key))
 
+    def is_renewed(self, key):
+        """Wait until the key is renewed or expires, and return True in the first case."""
+        expiry = self.command("PEXPIRETIME", key)
+        wait_until(lambda: self.command("PEXPIRETIME", key) != expiry)
+        return self.ttl_ms(key) > 0
+
+    def stop(self):
+        self.process.kill()
+        self.process.wait()
+
 
 class Sandbox:
     """A temporary working directory with a copy of the examples, and the processes of one test."""
@@ -107,6 +143,8 @@ class Sandbox:
         self.processes = []
         for file in [*EXAMPLES.glob("*.c"), *EXAMPLES.glob("*.sql")]:
             shutil.copyfile(file, self.path / file.name)
+        for text, name in NAMED_BLOCK.findall(GUIDES):
+            (self.path / name).write_text(text)
         os.chdir(self.path)
         return self
 
@@ -116,6 +154,11 @@ class Sandbox:
             process.wait()
         os.chdir("/")
         shutil.rmtree(self.path)
+
+    def edit(self, name, old, new):
+        source = (self.path / name).read_text()
+        expect(f"occurrences of {old!r}", source.count(old), 1)
+        (self.path / name).write_text(source.replace(old, new))
 
     def start(self, *command):
         self.processes.append(Process(*command))
@@ -128,17 +171,13 @@ class Sandbox:
 
 
 def build(name, flags=""):
-    """Compile an example in the working directory with the command from its README."""
-    command = re.search(rf"^cc {name}\.c .*", (EXAMPLES / "README.md").read_text(), re.M)[0]
-    run("sh", "-c", f'export PKG_CONFIG_PATH="$REDLOCK_PC_DIR:$PKG_CONFIG_PATH"; {command} {flags}')
+    """Compile an example in the working directory with the command from its guide."""
+    run_documented(f"cc {name}.c", f"{flags} {shlex.quote(str(TESTS))}/long_timeouts.c -Wl,--wrap=redlock_client_new")
 
 
 def run_control(name, test, control):
     with Sandbox() as sandbox:
-        file = sandbox.path / control.file
-        source = file.read_text()
-        expect(f"occurrences of {control.old!r}", source.count(control.old), 1)
-        file.write_text(source.replace(control.old, control.new))
+        sandbox.edit(control.file, control.old, control.new)
         build(name)
         try:
             test(sandbox)
@@ -152,7 +191,6 @@ def run_control(name, test, control):
 
 def check_example(name, test, *controls):
     """Require that test(sandbox) passes for the example and fails for each negative control."""
-    os.environ.pop("REDLOCK_PASSWORD", None)
     with Sandbox() as sandbox:
         build(name, WARNINGS)
         test(sandbox)
