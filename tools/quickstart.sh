@@ -157,4 +157,4 @@ page=$report/report.html
 print_step "All four scenarios passed. The quick start took $((SECONDS - start_time)) s. Next steps:
   Open the report       $PWD/$page
   Five nodes or one?    $chaos compare --quick
-  Use the library       see the C example in README.md"
+  Use the library       see README.md and docs/tutorial.md"

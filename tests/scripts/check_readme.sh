@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Compile or run the code blocks of README.md in a copy of the sources, with a temporary HOME.
+# Compile or run the code blocks of README.md in a copy of the sources. The server's port is replaced,
+# and /usr/local is redirected to a temporary folder.
 #
 # The default tier installs the existing build instead of compiling the library again. The ci tier
 # runs the installation block and Docker Compose. With --quickstart, the full tier also runs
@@ -18,12 +19,15 @@ work=$(mktemp -d)
 compose=()
 clean_up() {
     [ ${#compose[@]} -eq 0 ] || "${compose[@]}" down -v -t 0 || :
-    "$root/tools/scripts/dev-nodes.sh" stop || :
+    [ "$mode" != --quickstart ] || "$root/tools/scripts/dev-nodes.sh" stop || :
+    # shellcheck disable=SC2046 # process IDs
+    kill $(jobs -p) 2>/dev/null || :
+    wait
     rm -rf "$work"
 }
 export XDG_RUNTIME_DIR=$work # holds the state of tools/scripts/dev-nodes.sh
 trap clean_up EXIT
-unset REDLOCK_MAX_TTL REDLOCK_PASSWORD
+unset REDLOCK_MAX_TTL REDLOCK_NODES REDLOCK_PASSWORD LD_LIBRARY_PATH
 
 fail() {
     echo "check_readme: $*" >&2
@@ -43,15 +47,6 @@ choose_ports() {
     done
 }
 
-# start_nodes COUNT: replace the running nodes with new ones.
-start_nodes() {
-    tools/scripts/dev-nodes.sh stop
-    choose_ports
-    tools/scripts/dev-nodes.sh start --runtime process --port "$port" --count "$1"
-    REDLOCK_NODES=$(tools/scripts/dev-nodes.sh nodes)
-    export REDLOCK_NODES
-}
-
 # run_block N: run the Nth code block in this shell, so that its exports persist.
 run_block() {
     echo "check_readme: block $1"
@@ -59,10 +54,17 @@ run_block() {
     . "$work/block$1"
 }
 
-expect_first_attempt_succeeds() {
-    local output
-    output=$(./example) || fail "the example failed on $REDLOCK_NODES"
-    [ "$output" = "lock acquired" ] || fail "the example printed: $output"
+# These functions stand in for the commands that would change the system.
+prefix=$work/usr/local
+sudo() { DESTDIR=$work "$@"; }
+ldconfig() { export LD_LIBRARY_PATH=$prefix/lib:$prefix/lib64; }
+export PATH=$prefix/bin:$PATH PKG_CONFIG_PATH=$prefix/lib/pkgconfig:$prefix/lib64/pkgconfig
+
+# These allow for an overloaded machine, on which doctor would rightly report slow nodes.
+redlock() { command redlock --node-timeout 1m --connect-timeout 1m "$@"; }
+cc() {
+    command "${CC:-cc}" -std=c11 -Wall -Wextra -Werror -pedantic "$root/tests/examples/long_timeouts.c" \
+        -Wl,--wrap=redlock_client_new "$@"
 }
 
 check_compose() {
@@ -91,7 +93,7 @@ check_compose() {
     until [ "$("${compose[@]}" logs | grep -c 'Ready to accept connections')" -eq 5 ]; do
         [ "$SECONDS" -lt "$deadline" ] || fail "the containers did not start"
     done
-    expect_first_attempt_succeeds
+    redlock run -n report -- true || fail "the first attempt failed on the containers"
 }
 
 mkdir "$work/source"
@@ -100,57 +102,48 @@ for entry in "$root"/*; do
 done
 cd "$work/source"
 
-blocks=$(awk -v prefix="$work/block" '
+choose_ports
+blocks=$(sed "s/:6379/:$port/" README.md | awk -v prefix="$work/block" '
     /^```/ { inside = !inside; count += inside; next }
     inside { print > (prefix count) }
-    END { print count }' README.md)
-[ "$blocks" -eq 6 ] || fail "README.md has $blocks code blocks, but this test covers 6"
-cp "$work/block2" example.c
-
-# The blocks reuse these nodes, which keeps the test away from the default ports.
-start_nodes 5
+    END { print count }')
+[ "$blocks" -eq 5 ] || fail "README.md has $blocks code blocks, but this test covers 5"
+cp "$work/block3" example.c
 
 # tools/test.sh runs this test, so it can only be asked for its usage.
 while read -r script _; do
     if [ "$script" != tools/test.sh ] && [ "$mode" = --quickstart ]; then
+        # The script reuses these nodes, which keeps it away from the default ports.
+        (choose_ports && tools/scripts/dev-nodes.sh start --runtime process --port "$port")
         "$script" </dev/null
     else
         "$script" --help >/dev/null
     fi
 done <"$work/block1"
 
-real_home=$HOME
-export HOME=$work
 if tier_includes ci; then
-    run_block 3
+    run_block 2
 else
-    cmake --install "$build" --prefix "$HOME/.local" >/dev/null
-    [ -d "$HOME/.local/lib" ] || ln -s lib64 "$HOME/.local/lib"
+    cmake --install "$build" --prefix "$prefix" >/dev/null
+    ldconfig
     report_skip "the installation block and Compose run with tools/test.sh --ci"
 fi
-run_block 4
-HOME=$real_home
-"${CC:-cc}" -std=c11 -Wall -Wextra -Werror -pedantic -fsyntax-only -I"$work/.local/include" example.c
 
-# Allow for an overloaded machine, on which doctor would rightly report slow nodes.
-redlock() {
-    command redlock --node-timeout 1m --connect-timeout 1m "$@"
-}
+redis-server --port "$port" --bind 127.0.0.1 --save "" --logfile "$work/redis.log" &
+run_block 4 >output
+grep -qx "step 15" output || fail "the example did not work beyond its TTL: $(cat output)"
 run_block 5
-run_block 6
-unset REDLOCK_MAX_TTL
 
-for count in 1 3 5; do
-    start_nodes "$count"
-    expect_first_attempt_succeeds
+./example >output 2>error &
+example=$!
+until redlock show -q report; do
+    kill -0 "$example" || fail "the example ended without the lock: $(cat error)"
+    sleep 0.1
 done
-
-redlock acquire --ttl 1h report >/dev/null
-for nodes in "$REDLOCK_NODES" ""; do
-    status=0
-    message=$(REDLOCK_NODES=$nodes ./example 2>&1) || status=$?
-    [[ $status -eq 1 && -n $message ]] || fail "the example did not report an error: $status"
-done
+redlock release --force report
+! wait "$example" || fail "the example did not report the loss"
+! grep -x "step 15" output || fail "the example kept working without the lock"
+grep report error || fail "the example printed: $(cat error)"
 
 if tier_includes ci; then
     check_compose
