@@ -13,7 +13,7 @@
  * @par Guarantee
  * While redlock_is_held() returns 1, no other client can acquire the lock, provided that no node
  * loses the key early, no node's clock jumps, and clock rates stay within the drift allowance.
- * docs/safety.md has the full argument.
+ * docs/safety.md lists all assumptions.
  *
  * @par Limits
  * - A lock expires even if its owner is paused, for example by SIGSTOP, swapping or a VM

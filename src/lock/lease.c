@@ -2,7 +2,7 @@
  * The lease state machine. lease.h has the overview and the state diagram.
  *
  * Acquire and release follow "Distributed Locks with Redis". That description leaves the details of
- * extends open. The counted set fills this gap, and docs/safety.md explains why it is safe.
+ * extends open. The counted set fills this gap, and docs/protocol.md explains why it is safe.
  *
  * Every round ends in finish_attempt(), finish_extend() or finish_release(). Every loss goes
  * through lose_lease().

@@ -33,7 +33,7 @@
  * a quorum of this set. A node leaves the set when it reports a missing key or another owner. It
  * joins after a successful extend, provided that it was known to have the key before that extend
  * began. Without this rule, a holder could continue after another client had acquired and released
- * the lock (docs/safety.md).
+ * the lock (docs/protocol.md).
  *
  * A restart does not remove a node from the set of a renewing lease, because the next extend shows
  * whether the key survived. In strict mode the restarted node is also "shielded": its quarantine

@@ -4,7 +4,7 @@
  * Votes are masks over the nodes. The verdict is WON if a quorum of counted nodes succeeds. If that
  * is impossible, it is BUSY if a quorum reports the state of the key, and NO_QUORUM otherwise.
  * A majority that depends on young nodes is BUSY if a quorum of older nodes answers and one of them
- * reports another owner (docs/safety.md, "Standard and strict mode").
+ * reports another owner (docs/protocol.md, "Young nodes").
  * A majority that depends on a node whose clock jumped waits while the other nodes can form one.
  *
  * The verdict is sealed as soon as no outstanding reply can change it, so it does not depend on the

@@ -2,7 +2,7 @@
  * Tracks the evidence about one node and decides whether the node can vote.
  *
  * The quarantine is the delayed restart of "Distributed Locks with Redis" (redis.io), enforced by
- * the client. See "Quarantine" in docs/safety.md.
+ * the client. See "Quarantine" in docs/protocol.md.
  */
 #include "membership/member.h"
 

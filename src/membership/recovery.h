@@ -1,5 +1,5 @@
 /*
- * Restores the fencing state of nodes that have lost it. See "Fencing" in docs/safety.md.
+ * Restores the fencing state of nodes that have lost it. See "Fencing" in docs/protocol.md.
  *
  * Every token was committed on a quorum, so any majority of the nodes knows a number that is at
  * least as high. These sources must be read after the node's quarantine, which outlasts every

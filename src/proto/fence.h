@@ -1,5 +1,5 @@
 /*
- * Parses fencing state and chooses fencing tokens. See "Fencing" in docs/safety.md.
+ * Parses fencing state and chooses fencing tokens. See "Fencing" in docs/protocol.md.
  *
  * A node stores two kinds of sorted set, each with one member:
  *

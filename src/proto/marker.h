@@ -1,6 +1,6 @@
 /*
  * The marker, a key that says "this node has lost no data since time T". Strict mode stores one on
- * every node. See "Quarantine" in docs/safety.md.
+ * every node. See "Quarantine" in docs/protocol.md.
  *
  * Snapshots and replication copy the marker, so it names the incarnation of the data for which it
  * holds: the server process, and that server's latest promotion from replica to primary.

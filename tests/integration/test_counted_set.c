@@ -1,6 +1,6 @@
 /*
  * The counted set of a lock, on real servers. Covers two scenarios in which a naive extend
- * would succeed after another client has held the lock (see docs/safety.md), and renewal while
+ * would succeed after another client has held the lock (see docs/protocol.md), and renewal while
  * nodes fail and return.
  *
  * A key "vanishes" when the test deletes it. Per-client proxies and long node timeouts let the

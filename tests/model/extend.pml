@@ -1,5 +1,5 @@
 /*
- * The counted set ("Extension and the counted set" in docs/safety.md, whose rules are cited here).
+ * The counted set. The rules are those of "Extension and the counted set" in docs/protocol.md.
  *
  * Property: an extend fails if another client held the lock before the extend began.
  *

@@ -1,5 +1,5 @@
 /*
- * Fencing tokens ("Fencing" in docs/safety.md).
+ * Fencing tokens ("Fencing" in docs/protocol.md).
  *
  * Property: tokens are distinct, and exceed every token that was returned before the acquire began.
  *

@@ -1,5 +1,5 @@
 /*
- * Mutual exclusion under clock drift ("Validity" in docs/safety.md).
+ * Mutual exclusion under clock drift ("Validity" in docs/protocol.md).
  *
  * Property: two clients never consider the lock valid at the same time.
  *

@@ -1,5 +1,5 @@
 /*
- * The pin ("Native extends" in docs/safety.md).
+ * The pin ("Native extends" in docs/protocol.md).
  *
  * Property: while the lock is valid, a quorum keeps its key until the deadline.
  *

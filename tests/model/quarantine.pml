@@ -1,5 +1,5 @@
 /*
- * The marker and the quarantine of strict mode ("Quarantine" in docs/safety.md).
+ * The marker and the quarantine of strict mode ("Quarantine" in docs/protocol.md).
  *
  * Property: two clients never consider the lock valid at the same time, although node 0 loses its
  * keys twice. Each loss is a flush, an empty restart, a restart from a snapshot or a failback. The

@@ -1,5 +1,5 @@
 /*
- * Recovery of the fencing state ("Fencing" in docs/safety.md).
+ * Recovery of the fencing state ("Fencing" in docs/protocol.md).
  *
  * Property: each token exceeds the previous one, although node 0 loses its data twice, by a flush
  * or a restart from a snapshot, and misconfigured clients try to restore it.

@@ -1,5 +1,5 @@
 /*
- * The replacement procedure ("Replacing a node" in docs/safety.md).
+ * The replacement procedure ("Replacing a node" in docs/protocol.md).
  *
  * Property: a client with the old list and a client with the new list never hold the lock together.
  *

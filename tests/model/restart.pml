@@ -1,5 +1,5 @@
 /*
- * Keeping a lock through a restart or failover ("Restarts while a lock is held" in docs/safety.md).
+ * Surviving a restart or failover ("Restarts while a lock is held" in docs/protocol.md).
  *
  * Properties: a rival never has a quorum while the owner considers the lock valid, and the owner's
  * extend never succeeds after the rival has held the lock. Standard mode promises the first only

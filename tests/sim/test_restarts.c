@@ -1,6 +1,6 @@
 /*
  * Keeping a lock through restarts and failovers ("Restarts while a lock is held" in
- * docs/safety.md).
+ * docs/protocol.md).
  */
 #include "lock/validity.h"
 #include "scenario.h"

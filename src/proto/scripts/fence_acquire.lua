@@ -1,4 +1,4 @@
--- Acquires a fenced lock and proposes a fencing token. See "Fencing" in docs/safety.md.
+-- Acquires a fenced lock and proposes a fencing token. See "Fencing" in docs/protocol.md.
 --
 -- KEYS[1]  lock key
 -- KEYS[2]  counter of the lock key

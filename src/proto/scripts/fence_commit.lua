@@ -1,5 +1,5 @@
 -- Raises a key's counter to the chosen fencing token while the caller owns the lock.
--- See "Fencing" in docs/safety.md.
+-- See "Fencing" in docs/protocol.md.
 --
 -- KEYS[1]  lock key
 -- KEYS[2]  counter of the lock key

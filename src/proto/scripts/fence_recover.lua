@@ -1,5 +1,5 @@
 -- Replaces the epoch record and raises the high-water mark to the new epoch, unless the epoch
--- record or the marker has changed since the client read it. See "Fencing" in docs/safety.md.
+-- record or the marker has changed since the client read it. See "Fencing" in docs/protocol.md.
 --
 -- KEYS[1]  epoch record and high-water mark
 -- KEYS[2]  marker

@@ -1,4 +1,4 @@
--- Reads the node's marker, or replaces it by compare-and-set. See "Quarantine" in docs/safety.md.
+-- Reads the node's marker, or replaces it by compare-and-set. See "Quarantine" in docs/protocol.md.
 --
 -- KEYS[1]  marker
 -- ARGV[1]  optional: the expected marker, or '' for none. Without it, the script only reads.
