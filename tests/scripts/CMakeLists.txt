@@ -1,5 +1,5 @@
 # Each script is one test.
-file(GLOB scripts CONFIGURE_DEPENDS *.sh)
+file(GLOB scripts CONFIGURE_DEPENDS *.py *.sh)
 foreach(script IN LISTS scripts)
     get_filename_component(name ${script} NAME_WE)
     add_test(NAME scripts.${name} COMMAND ${script})
