@@ -27,6 +27,7 @@ enum {
     EXIT_TIMEOUT_MS = 1000,
     POLL_SLICE_MS = 100,
     RETRY_INTERVAL_MS = 15,
+    MAX_RENEWALS_PER_TTL = 20, /* that are recorded */
     MAX_VALIDITY_MS = INT32_MAX
 };
 
@@ -231,12 +232,19 @@ static struct call_result release_lock(struct client_lock *lock)
 /* Ask a client that renews by itself whether it holds the lock, and record its new claim. */
 static bool check_renewal(struct external_client *client, struct external_lock *lock)
 {
-    int64_t sent_ns = history_now();
+    int64_t sent_ns = history_now(), previous_ns = lock->deadline_ns;
 
     (void)dprintf(client->input_fd, "check %" PRId64 "\n", lock->base.id);
     if (strcmp(read_update(lock, "check", sent_ns).rc, "ok") != 0)
         return false;
-    client->on_event(client->context, lock->base.id, "renewed", lock->deadline_ns);
+    /* Rounding and the reply's delay move the deadline a little. That is not a new claim, and the
+     * validity checker can use only the samples that follow the last one. */
+    if (!client->info.no_validity &&
+        previous_ns <= lock->deadline_ns + (history_now() - sent_ns) + CLOCK_NS_PER_MS &&
+        lock->deadline_ns < previous_ns + clock_ms_to_ns(lock->ttl_ms) / MAX_RENEWALS_PER_TTL)
+        lock->deadline_ns = previous_ns;
+    else
+        client->on_event(client->context, lock->base.id, "renewed", lock->deadline_ns);
     return true;
 }
 

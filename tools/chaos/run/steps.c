@@ -198,7 +198,9 @@ static void await_probes(struct run *run)
 /* Make the run inconclusive if a checker that applies to it has nothing to check. */
 static void require_evidence(struct run *run)
 {
-    if (db_kind(run->db) != DB_EXTERNAL && run->scenario->workers > 0)
+    bool has_deadlines = !run->scenario->client.renews || !run->scenario->client.no_validity;
+
+    if (db_kind(run->db) != DB_EXTERNAL && run->scenario->workers > 0 && has_deadlines)
         expect_at_least(run, "validity.locks", "", 1, true);
     if (run->scenario->fencing && run->scenario->workers > 0)
         expect_at_least(run, "fencing_order.tokens", "", 1, true);

@@ -616,10 +616,8 @@ static void check_step(struct parser *parser, const struct section *section,
              "%s (%s) acts on the servers, and --node allows only network and client faults",
              step->path, actions[action].name);
     if (parser->overrides.external_client &&
-        (action == ACTION_AWAIT_VOTES || action == ACTION_SUSPEND_CLIENT))
+        (step->renew || action == ACTION_AWAIT_VOTES || action == ACTION_SUSPEND_CLIENT))
         skip(parser, "%s (%s) needs libredlock", step->path, actions[action].name);
-    if (parser->overrides.external_client && step->renew && !parser->overrides.client.renews)
-        skip(parser, "the client does not renew locks by itself");
     if (action == ACTION_EXTEND && parser->overrides.client.no_extend)
         skip(parser, "the client has no call that extends a lock");
 }
@@ -721,6 +719,7 @@ static void read_scenario(struct parser *parser, const struct section *root, con
     scenario->name = section_string(root, "name", "scenario");
     scenario->description = section_string(root, "description", "");
     scenario->tags = section_strings(root, "tags", MAX_TAGS);
+    scenario->client = parser->overrides.client;
     scenario->control = section_bool(root, "control", false);
     if (scenario->control && parser->overrides.external_client)
         skip(parser, "a negative control tests the harness, not the client");

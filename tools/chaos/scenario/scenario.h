@@ -109,6 +109,7 @@ struct scenario {
     int64_t ttl_ms, max_ttl_ms, quarantine_ms, node_timeout_ms;
     unsigned wait_replicas, drift_ppm;
     const char *mutant;
+    struct client_info client; /* From the overrides. */
 
     unsigned workers, renewers, probes, keys;
     int64_t hold_ms, probe_interval_ms;
