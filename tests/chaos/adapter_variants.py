@@ -202,5 +202,12 @@ class SelfRenewing(Adapter):
         return ["ok", validity_ms] if validity_ms > 0 else ["lost"]
 
 
+class LateLoss(SelfRenewing):
+    """A broken variant, which learns of a loss only when a renewal fails."""
+
+    def check(self, lock_id):
+        return ["ok", 1000] if self.locks[lock_id].deadline_ms > 0 else ["lost"]
+
+
 variant = globals()[sys.argv[1].title().replace("-", "")]
 serve(variant() if issubclass(variant, Adapter) else Adapter(variant))

@@ -15,6 +15,7 @@
 enum {
     RIVAL_TTL_MS = 600000, /* far longer than the client's, so that a change is evident */
     PATIENCE_MS = 2000,    /* for work that a client does in the background */
+    LOSS_NOTICE_MS = 1000, /* for a client to tell the application that its keys have expired */
     PTTL_NO_KEY = -2,
     PTTL_NO_EXPIRY = -1,
     TEXT_SIZE = RESP_TEXT_MAX + 1
@@ -233,12 +234,18 @@ void check_lock_validity(struct trial *trial, uint32_t nodes)
 
 void check_lost(struct trial *trial, uint32_t nodes)
 {
-    int64_t remaining_ms = trial->ttl_ms + PATIENCE_MS;
-    bool held;
+    /* The keys expire in real time, however slowly the harness runs. */
+    int64_t end_ms = clock_now_ms() + trial->ttl_ms + LOSS_NOTICE_MS, remaining_ms = INT64_MAX;
+    bool held, overdue;
 
-    do
+    do {
+        overdue = clock_now_ms() >= end_ms;
         held = trial->client->ops->get_status(trial->lock).held;
-    while (held && trial_keep_waiting(trial, &remaining_ms));
+    } while (held && !overdue && trial_keep_waiting(trial, &remaining_ms));
+    FOR_EACH_NODE(node, held ? nodes : 0)
+    {
+        record_pttl(trial, node, read_pttl(trial, node));
+    }
     transcript_add(trial->transcript, 0, "check", held ? "held" : "lost");
     if (held)
         trial_fail(trial, OBSERVED_TIMEOUT, nodes, "the client still claimed the lock");
