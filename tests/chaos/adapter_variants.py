@@ -8,7 +8,6 @@ import os
 import random
 import sys
 import threading
-import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
@@ -176,26 +175,29 @@ class SelfRenewing(Adapter):
         return super().hello() + ["renews"]
 
     def nodes(self, *uris):
-        self.uris = uris
+        self.renewer = Redlock(uris)  # has its own connections
+        self.renewing = threading.Lock()
+        self.released = {}
         return super().nodes(*uris)
 
     def acquire(self, lock_id, key, ttl_ms, wait_ms):
         reply = super().acquire(lock_id, key, ttl_ms, wait_ms)
         if reply[0] == "ok":
-            threading.Thread(target=self.renew, args=(lock_id, int(ttl_ms)), daemon=True).start()
+            self.released[lock_id] = threading.Event()
+            arguments = self.locks[lock_id], int(ttl_ms), self.released[lock_id]
+            threading.Thread(target=self.renew, args=arguments, daemon=True).start()
         return reply
 
-    def renew(self, lock_id, ttl_ms):
-        client = Redlock(self.uris)  # with its own connections
-        time.sleep(ttl_ms / 3000)
-        while lock := self.locks.get(lock_id):
+    def renew(self, lock, ttl_ms, released):
+        while lock.deadline_ms > 0 and not released.wait(ttl_ms / 3000):
             renewed = Lock(lock.key, lock.value)
-            if client.extend(renewed, ttl_ms) and now_ms() < lock.deadline_ms:
-                lock.deadline_ms = renewed.deadline_ms
-                time.sleep(ttl_ms / 3000)
-            else:
-                lock.deadline_ms = 0
-                return
+            with self.renewing:
+                extended = self.renewer.extend(renewed, ttl_ms) and now_ms() < lock.deadline_ms
+            lock.deadline_ms = renewed.deadline_ms if extended else 0
+
+    def release(self, lock_id):
+        self.released.pop(lock_id).set()
+        return super().release(lock_id)
 
     def check(self, lock_id):
         validity_ms = int(self.locks[lock_id].deadline_ms - now_ms())
