@@ -59,6 +59,20 @@ static bool add_file(struct catalog *catalog, const char *path,
     return true;
 }
 
+/* The metrics and the availability that a built-in scenario expects are promises of libredlock, not
+ * of Redlock. What remains is safety, recovery, and that nobody locks without a majority. */
+static void keep_only_redlock_expectations(struct scenario *scenario)
+{
+    scenario->expect.metrics = NULL;
+    for (size_t i = 0; i < scenario->step_count; i++) {
+        struct expect *expect = &scenario->steps[i].expect;
+
+        expect->metrics = NULL;
+        expect->availability = 0;
+        expect->active_groups = 0;
+    }
+}
+
 static struct scenario *parse_builtin(const struct builtin_scenario *builtin,
                                       const struct scenario_overrides *overrides)
 {
@@ -68,6 +82,8 @@ static struct scenario *parse_builtin(const struct builtin_scenario *builtin,
 
     if (scenario == NULL)
         warnx("%s: %s", builtin->name, error);
+    else if (overrides != NULL && overrides->external_client)
+        keep_only_redlock_expectations(scenario);
     return scenario;
 }
 
