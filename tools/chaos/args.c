@@ -341,16 +341,16 @@ static bool check_compare_options(struct args *args)
     return true;
 }
 
-static bool check_grade_options(const struct args *args)
+static bool check_grade_options(struct args *args)
 {
     const struct scenario_overrides *overrides = &args->overrides;
 
-    if (overrides->nodes != 0 || overrides->mode != MODE_DEFAULT || overrides->workers != 0 ||
-        overrides->ttl_ms != 0 || overrides->max_ttl_ms != 0 || overrides->node_timeout_ms != 0 ||
+    if (overrides->nodes != 0 || overrides->workers != 0 || overrides->ttl_ms != 0 ||
+        overrides->max_ttl_ms != 0 || overrides->node_timeout_ms != 0 ||
         overrides->duration_ms != 0 || overrides->quick || args->uri_count > 0 || args->jobs != 0)
-        return reject("each rule of grade has its own settings; use only --client, --runtime, "
-                      "--image, --server, --out, --json and --quiet");
-    return true;
+        return reject("each rule of grade has its own settings; use only --client, --mode, "
+                      "--runtime, --image, --server, --out, --json and --quiet");
+    return check_run_options(args);
 }
 
 static bool parse_command(struct args *args, int count, char **words)

@@ -173,15 +173,18 @@ static int conclude(json_t *report, const json_t *results)
 static int grade_client(const struct args *args, struct db *db, const json_t *groups,
                         const char *out)
 {
-    struct candidate candidate = {
-        .db = db, .argv = args->client.we_wordv, .info = args->overrides.client};
+    struct candidate candidate = {.db = db,
+                                  .argv = args->client.we_wordv,
+                                  .info = args->overrides.client,
+                                  .strict = args->overrides.mode == MODE_STRICT};
     bool external = candidate.argv != NULL;
+    const char *library = candidate.strict ? "libredlock (strict)" : "libredlock";
     json_t *report = report_new(args->argc, args->argv);
     json_t *grade = doc_set(report, "grade", json_object()), *results;
     FILE *progress = args->quiet ? NULL : args->json ? stderr : stdout;
     int status;
 
-    doc_set(grade, "client", doc_format("%s", external ? candidate.info.name : "libredlock"));
+    doc_set(grade, "client", doc_format("%s", external ? candidate.info.name : library));
     doc_set(grade, "version", doc_format("%s", external ? candidate.info.version : CHAOS_VERSION));
     doc_set(grade, "server", doc_format("%s", db_version(db)));
     doc_set(grade, "runtime", json_string(runtime_name(db_kind(db))));

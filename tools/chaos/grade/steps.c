@@ -160,6 +160,7 @@ static void call_client(struct trial *trial, uint32_t nodes)
                     .ttl_ms = trial_get_ms(trial->step, "ttl",
                                            trial_get_ms(trial->rule, "ttl", DEFAULT_TTL_MS)),
                     .wait_ms = trial_get_ms(trial->step, "wait", 0),
+                    .fence = trial->candidate->strict,
                     .renew = doc_get_flag(trial->step, "renew")},
     };
     char text[2 * CLIENT_ERROR_SIZE];

@@ -6,15 +6,18 @@
 #include <string.h>
 
 #include "chaos/report/document.h"
+#include "chaos/run/run.h"
 #include "chaos/scenario/values.h"
 #include "common/clock.h"
 #include "common/duration.h"
 #include "common/subprocess.h"
+#include "testkit/faketime/clock_plan.h"
 
 enum {
     POLL_MS = 5,
     STALL_MS = 500,
     NODE_TIMEOUT_MS = 5000,
+    MAX_TTL_MS = 3600000, /* the longest TTL in the rules */
     DRIFT_PPM = 10000
 };
 
@@ -152,6 +155,17 @@ static bool open_links(struct trial *trial, unsigned count)
     return true;
 }
 
+/* Undo what earlier trials did to the nodes, and end any quarantine. */
+static bool reset_nodes(struct candidate *candidate)
+{
+    for (unsigned node = 1; node <= TRIAL_NODES; node++) {
+        clock_plan_reset(db_clock(candidate->db, node));
+        if (db_execute(candidate->db, node, "FLUSHALL") != 0)
+            return false;
+    }
+    return !candidate->strict || run_initialize_nodes(candidate->db, TRIAL_NODES, MAX_TTL_MS);
+}
+
 void trial_start(struct trial *trial, struct candidate *candidate, const json_t *rule,
                  json_t *result)
 {
@@ -164,12 +178,15 @@ void trial_start(struct trial *trial, struct candidate *candidate, const json_t 
         .values = json_array(),
         .spec = {.worker = "grade",
                  .node_timeout_ms = trial_get_ms(rule, "node_timeout", NODE_TIMEOUT_MS),
+                 .max_ttl_ms = candidate->strict ? MAX_TTL_MS : 0,
                  .drift_ppm = DRIFT_PPM},
     };
     for (char *const *word = candidate->argv;
          word != NULL && *word != NULL && command->count < SPEC_MAX_LIST; word++)
         command->items[command->count++] = *word;
-    if (open_links(trial, candidate->info.one_node ? 1 : TRIAL_NODES))
+    if (!reset_nodes(candidate))
+        trial_give_up(trial, "The nodes could not be reset. %s", db_error(candidate->db));
+    else if (open_links(trial, candidate->info.one_node ? 1 : TRIAL_NODES))
         trial_restart_client(trial);
     else
         trial_give_up(trial, "The proxy did not start: %s", strerror(errno));

@@ -22,6 +22,7 @@ struct candidate {
     struct db *db;
     char *const *argv; /* of an adapter, or NULL for libredlock */
     struct client_info info;
+    bool strict;    /* libredlock with a quarantine and fencing */
     unsigned locks; /* the number of lock names used so far */
 };
 

@@ -29,31 +29,31 @@ const char *runtime_name(enum db_kind kind)
 }
 
 /* Create a client that bypasses the proxy. Returns the result of redlock_client_new(). */
-static int connect_client(const struct run *run, redlock_client **client, redlock_error *error)
+static int connect_client(const struct db *db, unsigned nodes, int64_t max_ttl_ms,
+                          redlock_client **client, redlock_error *error)
 {
     const char *uris[SCENARIO_MAX_NODES];
     redlock_options options;
 
-    for (unsigned i = 0; i < run->scenario->nodes; i++)
-        uris[i] = db_uri(run->db, i + 1);
+    for (unsigned i = 0; i < nodes; i++)
+        uris[i] = db_uri(db, i + 1);
     redlock_options_init(&options);
-    options.max_ttl_ms = run->scenario->max_ttl_ms;
+    options.max_ttl_ms = max_ttl_ms;
     options.connect_timeout_ms = options.node_timeout_ms = SETUP_TIMEOUT_MS;
-    return uris_new_client(uris, run->scenario->nodes, &options, client, error);
+    return uris_new_client(uris, nodes, &options, client, error);
 }
 
-/* Do the equivalent of `redlock init` on fresh nodes. Returns false after printing an error. */
-static bool initialize_nodes(const struct run *run)
+bool run_initialize_nodes(const struct db *db, unsigned nodes, int64_t max_ttl_ms)
 {
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_client *client = NULL;
-    int rc = connect_client(run, &client, &error);
+    int rc = connect_client(db, nodes, max_ttl_ms, &client, &error);
 
     if (rc == REDLOCK_OK)
         rc = redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error);
     redlock_client_free(client);
     if (rc != REDLOCK_OK)
-        warnx("%s: cannot initialize the nodes: %s", run->scenario->name, error.message);
+        warnx("cannot initialize the nodes: %s", error.message);
     return rc == REDLOCK_OK;
 }
 
@@ -76,7 +76,8 @@ static bool check_external_nodes(const struct run *run)
     redlock_error error = REDLOCK_ERROR_INIT;
     redlock_client *client = NULL;
     redlock_lock *lock;
-    int rc = connect_client(run, &client, &error);
+    int rc =
+        connect_client(run->db, run->scenario->nodes, run->scenario->max_ttl_ms, &client, &error);
 
     if (rc == REDLOCK_OK)
         rc = await_quorum(run, client, &error);
@@ -120,7 +121,8 @@ static bool prepare_servers(struct run *run)
         return false;
     }
     if (db_kind(run->db) != DB_EXTERNAL)
-        return !scenario->strict || initialize_nodes(run);
+        return !scenario->strict ||
+               run_initialize_nodes(run->db, scenario->nodes, scenario->max_ttl_ms);
     choose_key_prefix(run);
     return run->options->client != NULL || check_external_nodes(run);
 }
