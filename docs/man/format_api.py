@@ -48,7 +48,8 @@ def format_markup(element):
     if element.tag in ("parameterlist", "programlisting") or kind == "return":
         return ""  # These have their own sections.
     if element.tag in ("ref", "computeroutput"):
-        return bold(text(element).replace("::", "."))  # Doxygen links to a field as type::field.
+        # Doxygen links to a field as type::field. A long URI may break before an optional part.
+        return bold(text(element).replace("::", ".")).replace("[/", r"\:[/")
     if element.tag == "ulink":
         return format_content(element).replace("/", r"/\:")  # Allow line breaks in a long URL.
     if element.tag == "title":
