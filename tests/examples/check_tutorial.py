@@ -45,9 +45,10 @@ def test_worker(sandbox):
     standby = sandbox.start("./worker")
     run_documented("redlock release --force worker")
     expect("takes over", standby.read_line(), "lock acquired")
-    expect("notices the loss while idle", worker.read_line().startswith("lock lost: "), True)
+    expect("notices the loss while idle", worker.read_line(), "lock lost")
     worker.send("second")
-    expect("stops", worker.finish(), (1, ["stopping"]))
+    status, (line,) = worker.finish()
+    expect("stops", (status, line.startswith("stopping: the lock 'worker'")), (1, True))
     expect("leaves the new lock", node.ttl_ms("worker") > 0, True)
     expect("releases", (standby.finish(), node.ttl_ms("worker")), ((0, []), -2))
 
