@@ -283,7 +283,7 @@ exits 1 harness check failing/*.jsonl
 for name in "${failing[@]}"; do
     printed "^$name +fail"
 done
-printed 'step 1: the acquire of "job" by a returned "no_quorum", but the scenario expects "ok"$'
+printed 'step 1: the acquire of "job" by client a returned "no_quorum", but the scenario expects "ok"$'
 printed "^precondition +inconclusive"
 printed "^failover +inconclusive"
 printed "no running replica"

@@ -28,8 +28,9 @@ function formatCount(count, noun) {
   return `${formatNumber(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 
+// Capitalizes a clause, unless it starts with the name of a checker.
 function formatSentence(text) {
-  return `${text.replace(/^(the|in|step|no|every|fault) /, word => word[0].toUpperCase() + word.slice(1))}.`;
+  return `${text.replace(/^[a-z]+ /, word => word[0].toUpperCase() + word.slice(1))}.`;
 }
 
 function unique(values) {
@@ -65,6 +66,7 @@ function appendBadge(parent, className, text) {
 function appendVerdict(parent, run) {
   appendBadge(parent, VERDICT_CLASSES[run.verdict], run.verdict);
   if (run.negative_control) appendBadge(parent, 'control', 'negative control');
+  parent.append('span').text(` ${formatSentence(run.outcome)}`);
 }
 
 // ---- Charts ----
@@ -214,23 +216,20 @@ function findViolationPeriod({locks}) {
 // Draws a close-up in which the period of the violation takes up half of the axis.
 function drawViolation(parent, violation) {
   const period = findViolationPeriod(violation);
-  const times = violation.locks.flatMap(lock => [lock.begin_ms, lock.end_ms]);
-  const [begin, end] = period ? [period.begin_ms, period.end_ms] : d3.extent([violation.time_ms, ...times]);
+  const [lock] = violation.locks;
+  const [begin, end] = period ? [period.begin_ms, period.end_ms] :
+      d3.extent([violation.time_ms, lock.begin_ms, lock.end_ms]);
   const margin = (end - begin) / 2 + 0.01;
-  const toLane = (label, bar) => ({label, bars: [bar]});
-  const lanes = violation.locks.map(lock => {
-    if (period?.label !== 'overstated') return toLane(lock.worker, {...lock, kind: 'held', caption: `holds ${lock.key}`});
-    return toLane(lock.worker, {...lock, end_ms: lock.deadline_ms, kind: 'held', caption: `claims ${lock.key}`});
-  });
+  let bars = violation.locks.map(
+      held => ({...held, label: held.worker, kind: 'held', caption: `holds ${held.key}`}));
 
   if (period?.label === 'overstated') {
-    const [lock] = violation.locks;
-    lanes.push(toLane('quorum', {...lock, end_ms: period.begin_ms, kind: 'state', caption: 'has the key'}));
+    bars = [{...bars[0], end_ms: end, caption: `claims ${lock.key}`},
+            {...lock, end_ms: begin, label: 'quorum', kind: 'state', caption: 'has the key'}];
   }
-  if (period) {
-    lanes.push(toLane(period.label, {...period, kind: 'invalid', caption: formatDuration(end - begin)}));
-  }
-  drawLanes(parent, 'Locks of a violation', [begin - margin, end + margin], lanes, period ? [] : [violation]);
+  if (period) bars.push({...period, kind: 'invalid', caption: formatDuration(end - begin)});
+  drawLanes(parent, 'Locks of a violation', [begin - margin, end + margin],
+            groupIntoLanes(bars, bar => bar.label), period ? [] : [violation]);
 }
 
 // ---- One run ----
@@ -255,7 +254,8 @@ function renderViolations(section, run) {
     if (examples.length < checker.violations) {
       heading.append('span').text(` (${examples.length} shown)`);
     }
-    if (examples[0]?.locks.length > 0) drawViolation(section, examples[0]);
+    const drawn = examples.find(({locks}) => locks.length > 1) ?? examples[0];
+    if (drawn?.locks.length > 0) drawViolation(section, drawn);
     appendEach(section.append('ul'), 'li',
                examples.map(({time_ms, text}) => `At ${(time_ms / 1000).toFixed(3)} s: ${text}`));
   }
@@ -276,11 +276,15 @@ function appendCheckerResult(parent, {ran, violations, unexpected, expected}) {
 
 function renderRunTables(section, run) {
   renderTable(section.select('.checkers'), run.checkers, [
-    {title: 'Checker', text: checker => checker.name},
-    {title: 'Property', text: checker => checker.title},
+    {
+      title: 'Checker',
+      render: (cell, {name, title, note}) => {
+        cell.append('span').text(`${title} `);
+        cell.append('span').attr('class', 'note').text(note ? `(${name}: ${note})` : `(${name})`);
+      },
+    },
     {title: 'Checked', number: checker => formatNumber(checker.checked)},
     {title: 'Result', render: appendCheckerResult},
-    {title: 'Note', text: checker => checker.note},
   ]);
   renderTable(section.select('.expectations table'), run.expectations, [
     {title: 'What happened', text: ({text}) => formatSentence(text)},
@@ -312,7 +316,7 @@ function renderRun(run) {
   section.select('h2').text(run.scenario);
   section.select('.description').text(run.title);
   section.select('.settings').text(describeSettings(run.settings));
-  section.select('.outcome').call(appendVerdict, run).append('span').text(run.outcome);
+  section.select('.outcome').call(appendVerdict, run);
   section.select('.history').text(run.history);
   section.select('.replay').property('hidden', !run.replay).select('code').text(run.replay);
   for (const list of ['violations', 'expectations', 'faults']) {
@@ -324,7 +328,7 @@ function renderRun(run) {
   drawTimeline(charts, run);
   drawSeries(charts, run, 'Availability of a free lock', availability, formatPercent);
   drawSeries(charts, run, 'Mean time to acquire a free lock', latency_ms, formatDuration);
-  drawSeries(charts, run, 'Locks acquired per second', locks_per_s, formatNumber);
+  if (run.locks >= 20) drawSeries(charts, run, 'Locks acquired per second', locks_per_s, formatNumber);
   renderViolations(section.select('.violations'), run);
   renderRunTables(section, run);
 }
@@ -354,7 +358,6 @@ function renderSummary() {
   renderTable(d3.select('#runs'), runs, [
     {title: 'Scenario', render: renderName},
     {title: 'Verdict', render: appendVerdict},
-    {title: 'Outcome', text: run => run.outcome},
     {title: 'Locks', number: run => formatNumber(run.locks)},
     {title: 'Availability', number: run => formatPercent(run.metrics['probe.availability'])},
     {title: 'Longest outage', number: run => formatDuration(run.metrics['probe.outage_ms'])},

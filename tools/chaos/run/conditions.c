@@ -96,12 +96,13 @@ static void describe_condition(const struct run *run, const struct step *step, b
 
     switch (step->action) {
     case ACTION_CHECK:
-        (void)snprintf(text, size, "%s %s \"%s\"%s", client,
-                       step->held == holds ? "believed that it held" : "knew that it had lost",
+        (void)snprintf(text, size, "client %s %s \"%s\"%s", client,
+                       step->held == holds ? "reported that it held"
+                                           : "reported that it did not hold",
                        step->key, holds ? "" : ", which was not expected");
         break;
     case ACTION_AWAIT_VOTES:
-        (void)snprintf(text, size, "%s %s %s the votes of the nodes", client,
+        (void)snprintf(text, size, "client %s %s %s the votes of the nodes", client,
                        holds ? "began to" : "did not", step->can_vote ? "count" : "ignore");
         break;
     case ACTION_AWAIT_REPLY:
@@ -110,8 +111,8 @@ static void describe_condition(const struct run *run, const struct step *step, b
                        json_string_value(json_array_get(step->command, 0)), step->reply);
         break;
     case ACTION_AWAIT_INTERCEPT:
-        (void)snprintf(text, size, "the proxy intercepted %s request from %s", holds ? "a" : "no",
-                       client);
+        (void)snprintf(text, size, "the proxy intercepted %s request from client %s",
+                       holds ? "a" : "no", client);
         break;
     default:
         (void)snprintf(text, size, "locking %s", holds ? "recovered" : "did not recover");

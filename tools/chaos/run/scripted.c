@@ -61,7 +61,7 @@ static void check_result(struct run *run, const struct step *step, json_t *reply
     /* A client whose release returns nothing is judged only by the effects. */
     if (find_word(step->result, "any") < 0 && strcmp(actual, "unknown") != 0)
         run_check(run, step, matches ? STEP_MET : STEP_UNMET,
-                  "the %s of \"%s\" by %s returned \"%s\"%s%s%s",
+                  "the %s of \"%s\" by client %s returned \"%s\"%s%s%s",
                   step->action == ACTION_AWAIT_ACQUIRE ? "acquire" : actions[step->action].name,
                   step->key, find_client(run, step)->name, actual,
                   matches ? "" : ", but the scenario expects \"", matches ? "" : step->result,
