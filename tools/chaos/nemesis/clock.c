@@ -33,25 +33,30 @@ static bool server_follows_clock(struct run *run, unsigned server)
     return actual_s >= earliest_s - 1 && actual_s <= clock_plan_now(plan) / CLOCK_NS_PER_S;
 }
 
-void clock_inject(struct run *run, const struct step *step, unsigned server)
+void clock_inject(struct run *run, const struct step *step, uint32_t servers)
 {
-    struct clock_plan *plan = db_clock(run->db, server);
-
-    if (step->action == ACTION_CLOCK_RATE)
-        clock_plan_rate(plan, (int64_t)step->ppm);
-    else
-        clock_plan_step(plan, step->by_ms * CLOCK_NS_PER_MS);
-    clock_record(run, server);
-    if (!server_follows_clock(run, server) && db_state(run->db, server) == NODE_UP)
-        run_fail(run, "%s: server %u does not report the injected time", step->path, server);
+    FOR_EACH_NODE(server, servers)
+    {
+        if (step->action == ACTION_CLOCK_RATE)
+            clock_plan_rate(db_clock(run->db, server), (int64_t)step->ppm);
+        else
+            clock_plan_step(db_clock(run->db, server), step->by_ms * CLOCK_NS_PER_MS);
+        clock_record(run, server);
+    }
+    FOR_EACH_NODE(server, servers)
+    {
+        if (db_state(run->db, server) == NODE_UP && !server_follows_clock(run, server))
+            run_fail(run, "%s: server %u does not report the injected time", step->path, server);
+    }
 }
 
-void clock_undo(struct run *run, const struct step *step, unsigned server)
+void clock_restore_rate(struct run *run, uint32_t servers)
 {
-    if (step->action != ACTION_CLOCK_RATE)
-        return;
-    clock_plan_rate(db_clock(run->db, server), 0);
-    clock_record(run, server);
+    FOR_EACH_NODE(server, servers)
+    {
+        clock_plan_rate(db_clock(run->db, server), 0);
+        clock_record(run, server);
+    }
 }
 
 static void clock_strobe(struct run *run, struct active_fault *fault)

@@ -41,8 +41,8 @@ void server_undo(struct run *run, const struct step *step, uint32_t servers);
 void server_fail_over(struct run *run, const struct step *step);
 void server_record_state(struct run *run, uint32_t servers, const char *state, bool kept_data);
 
-void clock_inject(struct run *run, const struct step *step, unsigned server);
-void clock_undo(struct run *run, const struct step *step, unsigned server);
+void clock_inject(struct run *run, const struct step *step, uint32_t servers);
+void clock_restore_rate(struct run *run, uint32_t servers);
 void clock_record(struct run *run, unsigned server);
 
 void network_inject(const struct run *run, const struct step *step, struct link *link);

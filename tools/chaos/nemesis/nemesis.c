@@ -163,7 +163,7 @@ static void undo_on_servers(struct run *run, const struct active_fault *fault, u
         if (same == NULL || same->action == ACTION_COMMAND) /* Each command has its own undo. */
             continue;
         if (same->action == ACTION_CLOCK_RATE)
-            clock_inject(run, same, server);
+            clock_inject(run, same, NODE(server));
         servers &= ~NODE(server);
     }
     if (servers != 0)

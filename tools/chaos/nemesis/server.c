@@ -36,38 +36,61 @@ static void disconnect(redisContext **connection)
     *connection = NULL;
 }
 
+/* Send a command without waiting for its reply, and connect first if necessary. */
+static void send_command(struct run *run, unsigned server, const json_t *words,
+                         redisContext **connection)
+{
+    const char *argv[SCENARIO_MAX_WORDS];
+
+    for (size_t i = 0; i < json_array_size(words); i++)
+        argv[i] = json_string_value(json_array_get(words, i));
+    if (*connection == NULL)
+        *connection = db_connect(run->db, server, COMMAND_TIMEOUT_MS);
+    if (*connection != NULL &&
+        redisAppendCommandArgv(*connection, (int)json_array_size(words), argv, NULL) == REDIS_OK)
+        (void)redisBufferWrite(*connection, NULL);
+}
+
+/* Return the reply to send_command(), or NULL. */
+static redisReply *receive_reply(const struct run *run, redisContext **connection, bool temporary)
+{
+    void *reply = NULL;
+
+    /* Sentinels close the connections of a server when they change its role. */
+    if (*connection == NULL || redisGetReply(*connection, &reply) != REDIS_OK || temporary ||
+        run->scenario->sentinels > 0)
+        disconnect(connection);
+    return reply;
+}
+
 redisReply *server_command(struct run *run, unsigned server, const json_t *words,
                            bool new_connection)
 {
     /* The connection is kept so that it can undo a command that locks out new clients. */
     redisContext *temporary = NULL;
     redisContext **connection = new_connection ? &temporary : &run->connections[server - 1];
-    const char *argv[SCENARIO_MAX_WORDS];
-    redisReply *reply;
 
-    for (size_t i = 0; i < json_array_size(words); i++)
-        argv[i] = json_string_value(json_array_get(words, i));
-    if (*connection == NULL)
-        *connection = db_connect(run->db, server, COMMAND_TIMEOUT_MS);
-    if (*connection == NULL)
-        return NULL;
-    reply = redisCommandArgv(*connection, (int)json_array_size(words), argv, NULL);
-    if (reply == NULL || new_connection)
-        disconnect(connection);
-    return reply;
+    send_command(run, server, words, connection);
+    return receive_reply(run, connection, new_connection);
 }
 
-static void execute_command(struct run *run, const struct step *step, unsigned server,
+static void execute_command(struct run *run, const struct step *step, uint32_t servers,
                             const json_t *words)
 {
-    /* Sentinels close the connections of a server when they change its role. */
-    redisReply *reply = server_command(run, server, words, run->scenario->sentinels > 0);
+    FOR_EACH_NODE(server, servers)
+    {
+        send_command(run, server, words, &run->connections[server - 1]);
+    }
+    FOR_EACH_NODE(server, servers)
+    {
+        redisReply *reply = receive_reply(run, &run->connections[server - 1], false);
 
-    if (reply == NULL || reply->type == REDIS_REPLY_ERROR)
-        run_fail(run, "%s: %s failed on server %u: %s", step->path,
-                 json_string_value(json_array_get(words, 0)), server,
-                 reply != NULL ? reply->str : "no reply");
-    freeReplyObject(reply);
+        if (reply == NULL || reply->type == REDIS_REPLY_ERROR)
+            run_fail(run, "%s: %s failed on server %u: %s", step->path,
+                     json_string_value(json_array_get(words, 0)), server,
+                     reply != NULL ? reply->str : "no reply");
+        freeReplyObject(reply);
+    }
 }
 
 static void kill_servers(struct run *run, const struct step *step, uint32_t servers)
@@ -128,64 +151,83 @@ static void set_paused(struct run *run, const struct step *step, uint32_t server
         server_record_state(run, servers, paused ? "paused" : "resumed", true);
 }
 
-/* Apply a fault that takes only one request. */
-static void inject_by_request(struct run *run, const struct step *step, unsigned server)
+static void flush_servers(struct run *run, const struct step *step, uint32_t servers)
 {
-    switch (step->action) {
-    case ACTION_SNAPSHOT:
-        (void)check_db(run, step, db_snapshot(run->db, server));
-        break;
-    case ACTION_FLUSH:
-        if (check_db(run, step, db_execute(run->db, server, "FLUSHALL")))
-            server_record_state(run, NODE(server), "up", false);
-        break;
-    case ACTION_COMMAND:
-        execute_command(run, step, server, step->command);
-        break;
-    case ACTION_DROP_PACKETS:
-        (void)check_db(run, step, db_drop(run->db, server, true));
-        break;
-    case ACTION_CUT_REPLICA:
-        (void)check_db(run, step, db_cut_replica(run->db, server));
-        break;
-    default:
-        clock_inject(run, step, server);
-        break;
-    }
+    json_t *words = json_pack("[s]", "FLUSHALL");
+
+    execute_command(run, step, servers, words);
+    server_record_state(run, servers, "up", false);
+    json_decref(words);
 }
 
 void server_inject(struct run *run, const struct step *step, uint32_t servers)
 {
-    if (step->action == ACTION_KILL) {
+    switch (step->action) {
+    case ACTION_KILL:
         kill_servers(run, step, servers);
-    } else if (step->action == ACTION_RESTART) {
+        break;
+    case ACTION_RESTART:
         restart_servers(run, step, servers);
-    } else if (step->action == ACTION_PAUSE) {
+        break;
+    case ACTION_PAUSE:
         set_paused(run, step, servers, true);
-    } else {
+        break;
+    case ACTION_FLUSH:
+        flush_servers(run, step, servers);
+        break;
+    case ACTION_COMMAND:
+        execute_command(run, step, servers, step->command);
+        break;
+    case ACTION_SNAPSHOT:
         FOR_EACH_NODE(server, servers)
         {
-            inject_by_request(run, step, server);
+            (void)check_db(run, step, db_snapshot(run->db, server));
         }
+        break;
+    case ACTION_DROP_PACKETS:
+        FOR_EACH_NODE(server, servers)
+        {
+            (void)check_db(run, step, db_drop(run->db, server, true));
+        }
+        break;
+    case ACTION_CUT_REPLICA:
+        FOR_EACH_NODE(server, servers)
+        {
+            (void)check_db(run, step, db_cut_replica(run->db, server));
+        }
+        break;
+    default:
+        clock_inject(run, step, servers);
+        break;
     }
 }
 
 void server_undo(struct run *run, const struct step *step, uint32_t servers)
 {
-    if (step->action == ACTION_KILL)
+    switch (step->action) {
+    case ACTION_KILL:
         restart_servers(run, step, servers);
-    else if (step->action == ACTION_PAUSE)
+        break;
+    case ACTION_PAUSE:
         set_paused(run, step, servers, false);
-    else if (step->action == ACTION_CUT_REPLICA)
-        attach_replicas(run, step, servers);
-    FOR_EACH_NODE(server, servers)
-    {
-        if (step->action == ACTION_COMMAND)
-            execute_command(run, step, server, step->undo);
-        else if (step->action == ACTION_DROP_PACKETS)
+        break;
+    case ACTION_COMMAND:
+        execute_command(run, step, servers, step->undo);
+        break;
+    case ACTION_DROP_PACKETS:
+        FOR_EACH_NODE(server, servers)
+        {
             (void)check_db(run, step, db_drop(run->db, server, false));
-        else if (actions[step->action].kind == KIND_CLOCK)
-            clock_undo(run, step, server);
+        }
+        break;
+    case ACTION_CUT_REPLICA:
+        attach_replicas(run, step, servers);
+        break;
+    case ACTION_CLOCK_RATE:
+        clock_restore_rate(run, servers);
+        break;
+    default:
+        break;
     }
 }
 
