@@ -306,11 +306,10 @@ START_TEST(handover_needs_a_different_worker)
     assert_phase_metric("acquire.handovers", "fault", 1);
     assert_phase_metric("acquire.per_s", "before", 0.5);
     assert_metric("acquire.jain", 0.6);
-    assert_metric("acquire.attempts", 1);
 }
 END_TEST
 
-START_TEST(results_and_votes_are_counted)
+START_TEST(results_are_counted)
 {
     begin_held();
     phase("fault", 50);
@@ -320,12 +319,8 @@ START_TEST(results_and_votes_are_counted)
     fail_acquire(200, 3, "ours", "");
     finish();
     assert_metric("acquire.returned", 2);
-    assert_metric("acquire.split", 1);
-    assert_metric("validity.claimed_min_ms", 1970);
     assert_metric("extend.ok", 1);
     assert_metric("extend.failed", 2);
-    assert_metric("vote.3.ours", 1);
-    assert_metric("vote.3.error", 0);
     assert_metric("rc.ok", 1);
     assert_phase_metric("rc.ok", "fault", 0);
     assert_phase_metric("rc.no_quorum", "fault", 1);
@@ -410,7 +405,7 @@ int main(void)
     tcase_add_test(tests, probes_missed_during_a_stall_are_not_counted);
     tcase_add_test(tests, latency_excludes_waiting_for_the_owner);
     tcase_add_test(tests, handover_needs_a_different_worker);
-    tcase_add_test(tests, results_and_votes_are_counted);
+    tcase_add_test(tests, results_are_counted);
     tcase_add_loop_test(tests, loss_is_false_only_with_keys_and_time_left, 0, 3);
     tcase_add_test(tests, misspelled_names_are_unknown);
     tcase_add_test(tests, percentiles_are_exact);

@@ -150,7 +150,7 @@ struct analysis {
 struct analysis *analyze_history(const char *path, char *error, size_t error_size);
 void analysis_free(struct analysis *analysis);
 
-/* Return a metric, or NULL if it is absent. Results and votes that never occurred are 0. */
+/* Return a metric, or NULL if it is absent. Results that never occurred are 0. */
 const double *analysis_metric(const struct analysis *analysis, const char *name, const char *phase);
 
 /* Return "pass", "unsafe", "inconclusive" or "fail". */

@@ -124,7 +124,7 @@ const double *analysis_metric(const struct analysis *analysis, const char *name,
 {
     static const double zero = 0;
     const double *value = find_metric(analysis, name, phase);
-    bool is_counter = strncmp(name, "rc.", 3) == 0 || strncmp(name, "vote.", 5) == 0;
+    bool is_counter = strncmp(name, "rc.", 3) == 0;
 
     if (value == NULL && is_counter && find_metric(analysis, "acquire.returned", phase) != NULL)
         return &zero;

@@ -47,18 +47,15 @@ static void count_probes(const struct model *model, const char *phase, unsigned 
 static void measure_availability(struct analyzer *analyzer, const char *phase)
 {
     struct probe_stats stats = {0};
-    struct interval interval;
 
     for (unsigned worker = 0; worker < analyzer->model.workers.count; worker++)
         count_probes(&analyzer->model, phase, worker, &stats);
     if (stats.scheduled == 0)
         return;
-    interval = stats_wilson(stats.succeeded, stats.scheduled);
     add_metric(analyzer, "probe.count", phase, (double)stats.scheduled);
     add_metric(analyzer, "probe.availability", phase,
                (double)stats.succeeded / (double)stats.scheduled);
-    add_metric(analyzer, "probe.low", phase, interval.low);
-    add_metric(analyzer, "probe.high", phase, interval.high);
+    add_metric(analyzer, "probe.high", phase, stats_wilson(stats.succeeded, stats.scheduled).high);
     add_metric(analyzer, "probe.outage_ms", phase, to_ms(stats.longest_outage_ns));
 }
 
@@ -88,9 +85,7 @@ static void measure_latency(struct analyzer *analyzer, const char *phase)
     add_percentile(analyzer, "probe.p50_ms", phase, &probes, 0.5);
     add_percentile(analyzer, "probe.p99_ms", phase, &probes, 0.99);
     add_percentile(analyzer, "acquire.p50_ms", phase, &others, 0.5);
-    add_percentile(analyzer, "acquire.p90_ms", phase, &others, 0.9);
     add_percentile(analyzer, "acquire.p99_ms", phase, &others, 0.99);
-    add_percentile(analyzer, "acquire.p999_ms", phase, &others, 0.999);
     add_percentile(analyzer, "acquire.max_ms", phase, &others, 1);
     free(probes.rows);
     free(others.rows);
@@ -112,7 +107,7 @@ static void measure_throughput(struct analyzer *analyzer, const char *phase)
     const struct model *model = &analyzer->model;
     size_t *shares = allocate_array(model->workers.count, sizeof *shares);
     size_t contenders = 0;
-    double acquired = 0, handovers = 0, attempts = 0, seconds = phase_seconds(model, phase);
+    double acquired = 0, handovers = 0, seconds = phase_seconds(model, phase);
 
     TABLE_FOREACH (hold, model->holds) {
         unsigned worker = hold->lease.worker;
@@ -122,7 +117,6 @@ static void measure_throughput(struct analyzer *analyzer, const char *phase)
             continue;
         acquired++;
         handovers += hold->previous != NULL && hold->previous->lease.worker != worker;
-        attempts += (double)MAX(hold->acquire->result.attempts, 1);
         shares[worker]++;
     }
     for (unsigned worker = 0; worker < model->workers.count; worker++)
@@ -132,54 +126,37 @@ static void measure_throughput(struct analyzer *analyzer, const char *phase)
     add_metric(analyzer, "acquire.handovers", phase, handovers);
     if (seconds > 0)
         add_metric(analyzer, "acquire.per_s", phase, acquired / seconds);
-    if (acquired > 0)
-        add_metric(analyzer, "acquire.attempts", phase, attempts / acquired);
     if (acquired > 0 && contenders > 0)
         add_metric(analyzer, "acquire.jain", phase, stats_jain(shares, contenders));
     free(shares);
 }
 
-/* Add to a counter of the current phase, whose metrics are at the end of the table. */
-static void add_to_counter(struct analyzer *analyzer, const char *name, const char *phase,
-                           double amount)
+/* Add one to a counter of the current phase, whose metrics are at the end of the table. */
+static void add_to_counter(struct analyzer *analyzer, const char *name, const char *phase)
 {
     struct metric *metrics = analyzer->metrics.rows;
 
     for (size_t i = analyzer->metrics.count; i > 0 && metrics[i - 1].phase == phase; i--) {
         if (strcmp(metrics[i - 1].name, name) == 0) {
-            metrics[i - 1].value += amount;
+            metrics[i - 1].value++;
             return;
         }
     }
-    add_metric(analyzer, name, phase, amount);
-}
-
-static void count_acquire_result(struct analyzer *analyzer, const char *phase,
-                                 const struct call_result *result)
-{
-    struct model *model = &analyzer->model;
-
-    add_to_counter(analyzer, "acquire.returned", phase, 1);
-    add_to_counter(analyzer, "acquire.split", phase, !result->ok && result->grants > 0);
-    add_to_counter(analyzer, model_format(model, "rc.%s", result->rc), phase, 1);
-    for (size_t i = 0; i < result->vote_count; i++) {
-        const struct vote *vote = &model->votes.rows[result->first_vote + i];
-
-        add_to_counter(analyzer, model_format(model, "vote.%u.%s", vote->node, vote->name), phase,
-                       1);
-    }
+    add_metric(analyzer, name, phase, 1);
 }
 
 static void count_results(struct analyzer *analyzer, const char *phase)
 {
-    const struct model *model = &analyzer->model;
+    struct model *model = &analyzer->model;
     double extended = 0, failed = 0;
 
     TABLE_FOREACH (call, model->calls) {
         if (call->result.at.t == NEVER || !model_in_phase(model, phase, call->at.t))
             continue;
-        if (call->op == CALL_ACQUIRE)
-            count_acquire_result(analyzer, phase, &call->result);
+        if (call->op == CALL_ACQUIRE) {
+            add_to_counter(analyzer, "acquire.returned", phase);
+            add_to_counter(analyzer, model_format(model, "rc.%s", call->result.rc), phase);
+        }
         extended += call->op == CALL_EXTEND && call->result.ok;
         failed += call->op == CALL_EXTEND && !call->result.ok;
     }

@@ -143,23 +143,18 @@ static void check_lease(struct analyzer *analyzer, const struct hold *hold)
 
 static void measure_margins(struct analyzer *analyzer, const char *phase)
 {
-    duration_table margins = {0}, claims = {0};
+    duration_table margins = {0};
 
     TABLE_FOREACH (hold, analyzer->model.holds) {
         if (!model_in_phase(&analyzer->model, phase, hold->lease.acquired_ns))
             continue;
-        *TABLE_ADD(claims) = hold->acquire->result.validity_ms * MS;
         if (hold->lease.actual_end_ns != INT64_MIN)
             *TABLE_ADD(margins) = hold->lease.actual_end_ns - hold->lease.deadline_ns;
     }
     add_metric(analyzer, "validity.locks", phase, (double)margins.count);
     add_percentile(analyzer, "validity.margin_min_ms", phase, &margins, 0);
-    add_percentile(analyzer, "validity.margin_p1_ms", phase, &margins, 0.01);
     add_percentile(analyzer, "validity.margin_p50_ms", phase, &margins, 0.5);
-    add_percentile(analyzer, "validity.claimed_min_ms", phase, &claims, 0);
-    add_percentile(analyzer, "validity.claimed_p50_ms", phase, &claims, 0.5);
     free(margins.rows);
-    free(claims.rows);
 }
 
 void check_validity(struct analyzer *analyzer)

@@ -110,7 +110,7 @@ static void evaluate_metric(struct analyzer *analyzer, struct expectation *expec
     struct model *model = &analyzer->model;
     const struct comparison *comparison = find_comparison(expectation->op);
     const struct metric_info *info = metric_find(expectation->metric);
-    const char *wildcard = strpbrk(info->pattern, "[*");
+    const char *wildcard = strchr(info->pattern, '*');
     const double *actual =
         analysis_metric(&analyzer->analysis, expectation->metric, expectation->phase);
 

@@ -48,7 +48,7 @@ struct call_result {
     enum call_op op;
     bool ok;
     const char *rc, *owner;
-    int64_t fence, validity_ms, deadline_ns, attempts;
+    int64_t fence, deadline_ns;
     size_t first_vote, vote_count; /* A range of model.votes. */
     unsigned grants;
 };

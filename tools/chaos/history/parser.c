@@ -400,8 +400,6 @@ static void parse_return(struct parser *parser)
         .rc = get_string(parser, "rc"),
         .owner = model_format(parser->model, "%.16s", get_optional_string(parser, "owner")),
         .fence = get_optional_integer(parser, "fence", INT64_MAX),
-        .validity_ms = get_optional_integer(parser, "validity_ms", MAX_TIME_NS / MS),
-        .attempts = get_optional_integer(parser, "attempts", UINT32_MAX),
     };
 
     result.ok = strcmp(result.rc, "ok") == 0;

@@ -25,7 +25,6 @@ void nemesis_run_random(struct run *run, const struct step *step);
 
 /* Send a JSON array of words to a server, bypassing the proxy. Returns the reply for the caller to
  * free, or NULL if there is none. */
-redisReply *server_command(struct run *run, unsigned server, const json_t *words,
-                           bool new_connection);
+redisReply *server_command(struct run *run, unsigned server, const json_t *words);
 
 #endif

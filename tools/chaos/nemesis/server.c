@@ -36,10 +36,11 @@ static void disconnect(redisContext **connection)
     *connection = NULL;
 }
 
-/* Send a command without waiting for its reply, and connect first if necessary. */
-static void send_command(struct run *run, unsigned server, const json_t *words,
-                         redisContext **connection)
+/* Send a command without waiting for its reply. The connection is kept, so that it can undo a
+ * command that locks out new clients. */
+static void send_command(struct run *run, unsigned server, const json_t *words)
 {
+    redisContext **connection = &run->connections[server - 1];
     const char *argv[SCENARIO_MAX_WORDS];
 
     for (size_t i = 0; i < json_array_size(words); i++)
@@ -52,26 +53,22 @@ static void send_command(struct run *run, unsigned server, const json_t *words,
 }
 
 /* Return the reply to send_command(), or NULL. */
-static redisReply *receive_reply(const struct run *run, redisContext **connection, bool temporary)
+static redisReply *receive_reply(struct run *run, unsigned server)
 {
+    redisContext **connection = &run->connections[server - 1];
     void *reply = NULL;
 
     /* Sentinels close the connections of a server when they change its role. */
-    if (*connection == NULL || redisGetReply(*connection, &reply) != REDIS_OK || temporary ||
+    if (*connection == NULL || redisGetReply(*connection, &reply) != REDIS_OK ||
         run->scenario->sentinels > 0)
         disconnect(connection);
     return reply;
 }
 
-redisReply *server_command(struct run *run, unsigned server, const json_t *words,
-                           bool new_connection)
+redisReply *server_command(struct run *run, unsigned server, const json_t *words)
 {
-    /* The connection is kept so that it can undo a command that locks out new clients. */
-    redisContext *temporary = NULL;
-    redisContext **connection = new_connection ? &temporary : &run->connections[server - 1];
-
-    send_command(run, server, words, connection);
-    return receive_reply(run, connection, new_connection);
+    send_command(run, server, words);
+    return receive_reply(run, server);
 }
 
 static void execute_command(struct run *run, const struct step *step, uint32_t servers,
@@ -79,11 +76,11 @@ static void execute_command(struct run *run, const struct step *step, uint32_t s
 {
     FOR_EACH_NODE(server, servers)
     {
-        send_command(run, server, words, &run->connections[server - 1]);
+        send_command(run, server, words);
     }
     FOR_EACH_NODE(server, servers)
     {
-        redisReply *reply = receive_reply(run, &run->connections[server - 1], false);
+        redisReply *reply = receive_reply(run, server);
 
         if (reply == NULL || reply->type == REDIS_REPLY_ERROR)
             run_fail(run, "%s: %s failed on server %u: %s", step->path,

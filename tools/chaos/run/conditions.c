@@ -49,8 +49,7 @@ static bool replies_match(struct run *run, const struct step *step)
 {
     FOR_EACH_NODE(node, step->nodes)
     {
-        redisReply *reply = server_command(run, node == 1 ? run->primary : node, step->command,
-                                           step->new_connection);
+        redisReply *reply = server_command(run, node == 1 ? run->primary : node, step->command);
         bool match = reply != NULL && reply_matches(reply, step->reply);
 
         freeReplyObject(reply);

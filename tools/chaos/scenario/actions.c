@@ -53,7 +53,7 @@ const struct action_info actions[ACTION_COUNT] = {
     [ACTION_AWAIT_RECOVERY] = {"await-recovery", KIND_CONDITION, "",
                                "within not_before precondition"},
     [ACTION_AWAIT_REPLY] = {"await-reply", KIND_CONDITION, "command reply",
-                            "nodes new_connection within not_before precondition"},
+                            "nodes within not_before precondition"},
     [ACTION_AWAIT_INTERCEPT] = {"await-intercept", KIND_CONDITION, "nodes client",
                                 "within not_before precondition"},
 };

@@ -523,7 +523,6 @@ static void read_script_fields(struct parser *parser, const struct section *sect
     step->can_vote = section_bool(section, "can_vote", true);
     step->clock_jump_ms = read_duration(parser, section, "clock_jump", 1, 0);
     step->reply = section_string(section, "reply", NULL);
-    step->new_connection = section_bool(section, "new_connection", false);
 }
 
 /* Check that the scripted client can perform the step at this point, and track its state. */

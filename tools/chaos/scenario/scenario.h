@@ -91,7 +91,7 @@ struct step {
     enum trigger_action effect;
     unsigned replica, bytes, nth;
     double ppm, probability;
-    bool renew, async, unchecked, held, can_vote, new_connection, precondition;
+    bool renew, async, unchecked, held, can_vote, precondition;
 };
 
 struct scenario {
