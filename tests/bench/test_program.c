@@ -101,6 +101,47 @@ START_TEST(test_rtt_delays_the_library_and_the_baseline)
 }
 END_TEST
 
+/* Compiling redsync and its driver takes too long for the lower tiers. */
+START_TEST(test_redsync_runs_the_same_workloads)
+{
+    double redsync_us;
+
+    REQUIRE_TIER(TEST_TIER_FULL);
+    if (subprocess_run(&bench, 60000,
+                       SUBPROCESS_ARGS("go", "-C", REDSYNC_SOURCE, "mod", "download")) != 0)
+        SKIP("needs Go 1.26 and the modules of redsync");
+    subprocess_start(&bench, SUBPROCESS_ARGS("go", "-C", REDSYNC_SOURCE, "build", "-buildvcs=false",
+                                             "-o", REDSYNC_PATH));
+    finish_with(0);
+    servers_start(1);
+    START("--node", uri_with_password("secret"), "--redsync", REDSYNC_PATH, "--ttl=1m", "--json",
+          "--rtt=20ms", "--workers=2", "redsync-cycle", "redsync-threads", "redsync-one-key",
+          "redsync-eager", "redsync-handover");
+    finish_with(0);
+
+    json_t *document = json_loads(bench.output, 0, NULL);
+
+    ck_assert_int_eq(json_unpack(document, "{s[{sf}]}", "metrics", "baseline", &redsync_us), 0);
+    ck_assert(redsync_us >= 40000);
+    json_decref(document);
+    assert_contains(bench.output, "from redsync");
+    assert_contains(servers_command(0, "INFO", "commandstats", NULL), "cmdstat_evalsha:");
+}
+END_TEST
+
+START_TEST(test_unusable_redsync_program_is_reported)
+{
+    servers_start(1);
+    START("--node", servers_uri(0), "--redsync=/nonexistent", "redsync-cycle");
+    finish_with(69);
+    assert_contains(bench.errors, "cannot start /nonexistent");
+    START("--node", servers_uri(0), "--redsync=true", "redsync-handover");
+    finish_with(69);
+    assert_contains(bench.errors, "true ended without a reply");
+    ck_assert_str_eq(bench.output, "");
+}
+END_TEST
+
 START_TEST(test_own_servers_keep_their_data)
 {
     servers_start(3);
@@ -215,6 +256,7 @@ static const char *const usage_errors[][2] = {
     {"--workers=129", "from 1 to 128"},
     {"--duration=5", "such as 5s"},
     {"--ttl", "--ttl needs a value"},
+    {"redsync-cycle", "need --redsync"},
 };
 
 START_TEST(test_usage_error_names_its_cause)
@@ -242,6 +284,8 @@ int main(void)
     tcase_set_timeout(tcase, 180);
     tcase_add_test(tcase, test_all_workloads_run_on_temporary_servers);
     tcase_add_test(tcase, test_rtt_delays_the_library_and_the_baseline);
+    tcase_add_test(tcase, test_redsync_runs_the_same_workloads);
+    tcase_add_test(tcase, test_unusable_redsync_program_is_reported);
     tcase_add_test(tcase, test_own_servers_keep_their_data);
     tcase_add_test(tcase, test_initialized_servers_serve_plain_and_fenced_workloads);
     tcase_add_test(tcase, test_baseline_prefers_a_native_release);

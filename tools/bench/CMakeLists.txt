@@ -3,9 +3,11 @@ add_executable(redlock_bench
     baseline.c
     bench.c
     event_loop.c
+    handover.c
     main.c
     measure.c
     options.c
+    redsync.c
     results.c
     workloads.c)
 set_target_properties(redlock_bench PROPERTIES OUTPUT_NAME redlock-bench)

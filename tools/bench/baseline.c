@@ -24,6 +24,7 @@ struct batch {
 
 struct baseline {
     struct bench *bench;
+    const struct db *db;
     unsigned nodes, key_count;
     redisContext *connections[REDLOCK_MAX_NODES];
     struct pollfd fds[REDLOCK_MAX_NODES];
@@ -92,13 +93,13 @@ static bool prepare_commands(struct baseline *baseline, unsigned first_key)
 static bool fail_node(const struct baseline *baseline, unsigned i, const char *reason)
 {
     return bench_fail(baseline->bench, "the baseline failed on %s: %.*s",
-                      db_address(baseline->bench->db, i + 1), (int)strcspn(reason, "\r\n"), reason);
+                      db_address(baseline->db, i + 1), (int)strcspn(reason, "\r\n"), reason);
 }
 
 static bool connect_nodes(struct baseline *baseline, unsigned nodes)
 {
     for (unsigned i = 0; i < nodes; i++) {
-        baseline->connections[i] = db_connect(baseline->bench->db, i + 1, TIMEOUT_MS);
+        baseline->connections[i] = db_connect(baseline->db, i + 1, TIMEOUT_MS);
         if (baseline->connections[i] == NULL)
             return fail_node(baseline, i,
                              "cannot connect; try fewer --workers or a higher ulimit -n");
@@ -166,8 +167,8 @@ bool baseline_release(struct baseline *baseline)
     return run_batch(baseline, &baseline->release);
 }
 
-struct baseline *baseline_new(struct bench *bench, unsigned nodes, unsigned first_key,
-                              unsigned key_count)
+struct baseline *baseline_new(struct bench *bench, const struct db *db, unsigned nodes,
+                              unsigned first_key, unsigned key_count)
 {
     struct baseline *baseline = calloc(1, sizeof *baseline);
 
@@ -176,6 +177,7 @@ struct baseline *baseline_new(struct bench *bench, unsigned nodes, unsigned firs
         return NULL;
     }
     baseline->bench = bench;
+    baseline->db = db;
     baseline->key_count = key_count;
     if (connect_nodes(baseline, nodes) && prepare_commands(baseline, first_key))
         return baseline;

@@ -10,10 +10,10 @@
 
 struct baseline;
 
-/* Connect to the first `nodes` servers, and prepare the commands for `key_count` keys from number
+/* Connect to the first `nodes` of `db`, and prepare the commands for `key_count` keys from number
  * `first_key` on. The caller frees the result. Return NULL after bench_fail(). */
-struct baseline *baseline_new(struct bench *bench, unsigned nodes, unsigned first_key,
-                              unsigned key_count);
+struct baseline *baseline_new(struct bench *bench, const struct db *db, unsigned nodes,
+                              unsigned first_key, unsigned key_count);
 
 /* Wait for the outstanding replies and disconnect. Accepts NULL. */
 void baseline_free(struct baseline *baseline);

@@ -4,6 +4,7 @@
 #ifndef BENCH_BENCH_H
 #define BENCH_BENCH_H
 
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -12,19 +13,21 @@
 #include "redlock.h"
 #include "testkit/proxy/proxy.h"
 
+#define BENCH_KEY_PREFIX "redlock-bench:%016" PRIx64 ":" /* takes bench->id */
+
 enum {
     BENCH_KEY_SIZE = 64,
-    BENCH_URI_SIZE = 4096
+    BENCH_WAIT_MS = 30000 /* for a contended lock */
 };
 
 struct bench {
     struct options options;
-    struct db *db; /* the nodes as the workloads reach them, which includes --rtt */
-    const char *uris[REDLOCK_MAX_NODES]; /* owned by db */
-    json_t *results;                     /* see results.h */
-    const char *workload;                /* the name of the running workload */
-    unsigned round;                      /* counted from 0 */
-    uint64_t id;                         /* a random number that makes this run's keys unique */
+    struct db *db;        /* the nodes as the workloads reach them, which includes --rtt */
+    struct proxy *proxy;  /* adds the delay of --rtt, or NULL */
+    json_t *results;      /* see results.h */
+    const char *workload; /* the name of the running workload */
+    unsigned round;       /* counted from 0 */
+    uint64_t id;          /* a random number that makes this run's keys unique */
     atomic_bool failed;
 };
 
@@ -38,16 +41,19 @@ bool bench_is_stopping(const struct bench *bench);
 /* Write the name of this run's key number `index`. */
 void bench_format_key(const struct bench *bench, unsigned index, char key[BENCH_KEY_SIZE]);
 
-/* Add a link from `proxy` to node `i` of `db`, counted from 0, and write its URI. `proxy` may be
- * the NULL of a failed proxy_start(). Return the link, or NULL after bench_fail(). */
-struct link *bench_link(struct bench *bench, const struct db *db, unsigned i, struct proxy *proxy,
-                        char uri[BENCH_URI_SIZE]);
+/* Put `proxy` in front of `servers`, and store one link per node. `proxy` may be the NULL of a
+ * failed proxy_start(). Return its ports as servers for db_free(), or NULL after bench_fail(). */
+struct db *bench_link(struct bench *bench, const struct db *servers, struct proxy *proxy,
+                      struct link **links);
+
+/* Return the CPU time of this process, without that of the proxy for --rtt. */
+int64_t bench_cpu_ns(const struct bench *bench);
 
 /* Return the options that all clients of the benchmark share. */
 redlock_options bench_client_options(void);
 
-/* Create a client with one URI per node. The caller frees it. Return NULL after bench_fail(). */
-redlock_client *bench_new_client(struct bench *bench, const char *const *uris,
+/* Create a client for `db`. The caller frees it. Return NULL after bench_fail(). */
+redlock_client *bench_new_client(struct bench *bench, const struct db *db,
                                  const redlock_options *options);
 
 #endif

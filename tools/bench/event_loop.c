@@ -85,7 +85,7 @@ double measure_event_loop(struct bench *bench)
     double cycles_per_s;
 
     options.external_loop = 1;
-    loop.client = bench_new_client(bench, bench->uris, &options);
+    loop.client = bench_new_client(bench, bench->db, &options);
     if (loop.client == NULL)
         return 0;
     for (unsigned i = 0; i < MAX_WORKERS; i++) {

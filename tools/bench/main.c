@@ -66,12 +66,8 @@ static void run_rounds(struct bench *bench, const struct workload *workload)
 /* Run a workload on bench->db, or add it to `skipped`. */
 static void run_workload(struct bench *bench, const struct workload *workload, json_t *skipped)
 {
-    const char *skip_reason = NULL;
+    const char *skip_reason = workload->prepare != NULL ? workload->prepare(bench) : NULL;
 
-    for (unsigned i = 0; i < bench->options.nodes; i++)
-        bench->uris[i] = db_uri(bench->db, i + 1);
-    if (workload->prepare != NULL)
-        skip_reason = workload->prepare(bench);
     if (bench_is_stopping(bench))
         return;
     if (skip_reason != NULL) {
@@ -84,31 +80,6 @@ static void run_workload(struct bench *bench, const struct workload *workload, j
         results_print(bench->results, workload->name, workload->description);
 }
 
-/* Put `proxy` with the delay of --rtt in front of `servers`. Return its ports as external servers
- * for db_free(), or NULL after bench_fail(). */
-static struct db *delay_servers(struct bench *bench, const struct db *servers, struct proxy *proxy)
-{
-    struct delay one_way = {.base_ns = clock_ms_to_ns(bench->options.rtt_ms) / 2};
-    char texts[REDLOCK_MAX_NODES][BENCH_URI_SIZE], message[REDLOCK_MESSAGE_LEN];
-    const char *uris[REDLOCK_MAX_NODES];
-    struct db_options options = {.kind = DB_EXTERNAL, .uris = uris, .nodes = bench->options.nodes};
-    struct db *delayed;
-
-    for (unsigned i = 0; i < options.nodes; i++) {
-        struct link *link = bench_link(bench, servers, i, proxy, texts[i]);
-
-        if (link == NULL)
-            return NULL;
-        link_delay(link, REQUESTS, one_way);
-        link_delay(link, REPLIES, one_way);
-        uris[i] = texts[i];
-    }
-    delayed = db_new(&options, message, sizeof message);
-    if (delayed == NULL)
-        (void)bench_fail(bench, "%s", message);
-    return delayed;
-}
-
 /* Empty the servers if they are temporary, and run a workload on them with the delay of --rtt. */
 static void run_on_servers(struct bench *bench, struct db *servers, const struct workload *workload,
                            json_t *skipped)
@@ -119,13 +90,19 @@ static void run_on_servers(struct bench *bench, struct db *servers, const struct
         bench->db = servers;
         run_workload(bench, workload, skipped);
     } else {
-        struct proxy *proxy = proxy_start(bench->id, NULL, NULL);
+        struct delay one_way = {.base_ns = clock_ms_to_ns(bench->options.rtt_ms) / 2};
+        struct link *links[REDLOCK_MAX_NODES];
 
-        bench->db = delay_servers(bench, servers, proxy);
+        bench->proxy = proxy_start(bench->id, NULL, NULL);
+        bench->db = bench_link(bench, servers, bench->proxy, links);
+        for (unsigned i = 0; bench->db != NULL && i < bench->options.nodes; i++) {
+            link_delay(links[i], REQUESTS, one_way);
+            link_delay(links[i], REPLIES, one_way);
+        }
         if (bench->db != NULL)
             run_workload(bench, workload, skipped);
         db_free(bench->db);
-        proxy_stop(proxy);
+        proxy_stop(bench->proxy);
     }
 }
 

@@ -3,9 +3,9 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "bench/baseline.h"
+#include "bench/redsync.h"
 #include "common/clock.h"
 #include "common/stats.h"
 #include "testkit/db/db.h"
@@ -14,8 +14,7 @@ enum {
     MAX_SAMPLES = 1 << 22, /* later cycles count for the throughput, but not for percentiles */
     WARM_UP_CYCLES = 3,
     INFO_TIMEOUT_MS = 5000,
-    SLOW_REPLY_MS = 100,
-    CONTENDED_WAIT_MS = 30000
+    SLOW_REPLY_MS = 100
 };
 
 struct worker {
@@ -30,28 +29,30 @@ struct worker {
 struct trial {
     struct bench *bench;
     const struct subject *subject;
-    const char *uris[REDLOCK_MAX_NODES];
+    struct db *db; /* owned if there is a proxy */
     redlock_options client_options;
     redlock_lock_options lock_options;
     struct proxy *proxy;
-    char proxy_uris[REDLOCK_MAX_NODES][BENCH_URI_SIZE];
     unsigned worker_count;
     struct worker workers[MAX_WORKERS];
     int64_t end_ns;
-    atomic_size_t cycles;
+    atomic_size_t cycles, late_cycles; /* all cycles, and those that ended after end_ns */
+    atomic_uint next_key;
     int64_t samples_ns[MAX_SAMPLES];
 };
 
-static bool run_cycle(const struct worker *worker)
+static bool run_cycle(struct worker *worker)
 {
     /* The message buffer is large, so it is not initialized for every cycle. */
     static _Thread_local redlock_error error = REDLOCK_ERROR_INIT;
-    const struct trial *trial = worker->trial;
+    struct trial *trial = worker->trial;
     struct bench *bench = trial->bench;
     redlock_lock *lock;
 
     if (worker->baseline != NULL)
         return baseline_acquire(worker->baseline) && baseline_release(worker->baseline);
+    if (trial->subject->new_keys)
+        bench_format_key(bench, trial->next_key++, worker->key);
     if (redlock_acquire(worker->client, worker->key, bench->options.ttl_ms, &trial->lock_options,
                         &lock, &error) != REDLOCK_OK)
         return bench_fail(bench, "cannot acquire a lock: %s", error.message);
@@ -62,6 +63,18 @@ static bool run_cycle(const struct worker *worker)
     return true;
 }
 
+static void record_cycle(struct worker *worker, int64_t start_ns, int64_t end_ns)
+{
+    struct trial *trial = worker->trial;
+    size_t index = trial->cycles++;
+
+    if (index < MAX_SAMPLES)
+        trial->samples_ns[index] = end_ns - start_ns;
+    if (end_ns > trial->end_ns)
+        trial->late_cycles++;
+    worker->cycles++;
+}
+
 static void *run_worker(void *context)
 {
     struct worker *worker = context;
@@ -70,11 +83,8 @@ static void *run_worker(void *context)
 
     while (!bench_is_stopping(trial->bench) && run_cycle(worker)) {
         int64_t now_ns = clock_now_ns();
-        size_t index = trial->cycles++;
 
-        if (index < MAX_SAMPLES)
-            trial->samples_ns[index] = now_ns - start_ns;
-        worker->cycles++;
+        record_cycle(worker, start_ns, now_ns);
         if (now_ns >= trial->end_ns)
             break;
         start_ns = now_ns;
@@ -83,24 +93,20 @@ static void *run_worker(void *context)
 }
 
 /* Route every node through the proxy, and apply the subject's fault to a minority. */
-static bool start_proxy(struct trial *trial)
+static void start_proxy(struct trial *trial)
 {
     struct bench *bench = trial->bench;
-    unsigned minority = (bench->options.nodes - 1) / 2;
+    struct delay slow = {.base_ns = SLOW_REPLY_MS * CLOCK_NS_PER_MS};
+    struct link *links[REDLOCK_MAX_NODES];
 
     trial->proxy = proxy_start(bench->id, NULL, NULL);
-    for (unsigned i = 0; i < bench->options.nodes; i++) {
-        struct link *link = bench_link(bench, bench->db, i, trial->proxy, trial->proxy_uris[i]);
-
-        if (link == NULL)
-            return false;
-        trial->uris[i] = trial->proxy_uris[i];
-        if (i < minority && trial->subject->fault == FAULT_UNREACHABLE)
-            link_refuse(link, true);
-        if (i < minority && trial->subject->fault == FAULT_SLOW)
-            link_delay(link, REPLIES, (struct delay){.base_ns = SLOW_REPLY_MS * CLOCK_NS_PER_MS});
+    trial->db = bench_link(bench, bench->db, trial->proxy, links);
+    for (unsigned i = 0; trial->db != NULL && i < (bench->options.nodes - 1) / 2; i++) {
+        if (trial->subject->fault == FAULT_UNREACHABLE)
+            link_refuse(links[i], true);
+        if (trial->subject->fault == FAULT_SLOW)
+            link_delay(links[i], REPLIES, slow);
     }
-    return true;
 }
 
 static unsigned keys_per_worker(const struct trial *trial)
@@ -123,10 +129,11 @@ static void prepare_worker(struct trial *trial, unsigned i)
     worker->trial = trial;
     bench_format_key(bench, subject->contended ? 0 : i, worker->key);
     if (subject->raw_sockets)
-        worker->baseline = baseline_new(bench, subject->one_node ? 1 : bench->options.nodes, i,
-                                        keys_per_worker(trial));
+        worker->baseline =
+            baseline_new(bench, trial->db, subject->one_node ? 1 : bench->options.nodes, i,
+                         keys_per_worker(trial));
     else if (owns_client(trial, i))
-        worker->client = bench_new_client(bench, trial->uris, &trial->client_options);
+        worker->client = bench_new_client(bench, trial->db, &trial->client_options);
     else
         worker->client = trial->workers[0].client;
     for (int cycle = 0; cycle < WARM_UP_CYCLES && !bench_is_stopping(bench); cycle++)
@@ -137,23 +144,24 @@ static void prepare_trial(struct trial *trial)
 {
     const struct subject *subject = trial->subject;
 
-    trial->worker_count = subject->threads != 0 ? subject->threads : 1;
-    memcpy(trial->uris, trial->bench->uris, sizeof trial->uris);
     trial->client_options = bench_client_options();
     trial->client_options.max_ttl_ms = subject->strict ? trial->bench->options.max_ttl_ms : 0;
     redlock_lock_options_init(&trial->lock_options);
     trial->lock_options.fence = subject->fenced;
-    trial->lock_options.wait_ms = subject->contended ? CONTENDED_WAIT_MS : 0;
-    if (subject->fault != FAULT_NONE && !start_proxy(trial))
-        return;
+    trial->lock_options.wait_ms = subject->contended ? BENCH_WAIT_MS : 0;
+    if (subject->fault != FAULT_NONE)
+        start_proxy(trial);
     for (unsigned i = 0; i < trial->worker_count && !bench_is_stopping(trial->bench); i++)
         prepare_worker(trial, i);
 }
 
-static void run_workers(struct trial *trial)
+/* Run the workers for the configured duration. Return the CPU time that this took. */
+static int64_t run_workers(struct trial *trial)
 {
+    int64_t start_cpu_ns = bench_cpu_ns(trial->bench);
     unsigned started = 0;
 
+    trial->end_ns = clock_now_ns() + clock_ms_to_ns(trial->bench->options.duration_ms);
     while (started < trial->worker_count && !bench_is_stopping(trial->bench)) {
         struct worker *worker = &trial->workers[started];
 
@@ -165,6 +173,34 @@ static void run_workers(struct trial *trial)
     }
     for (unsigned i = 0; i < started; i++)
         (void)pthread_join(trial->workers[i].thread, NULL);
+    return bench_cpu_ns(trial->bench) - start_cpu_ns;
+}
+
+/* Let redsync do what run_workers() does, and record its cycles. */
+static int64_t run_redsync(struct trial *trial)
+{
+    const struct subject *subject = trial->subject;
+    const char *contended = subject->eager ? "eager" : "contended";
+    struct redsync redsync = redsync_start(trial->bench);
+    int64_t cpu_ns;
+
+    trial->end_ns = clock_ms_to_ns(trial->bench->options.duration_ms);
+    redsync_send(&redsync, "measure %s %u %" PRId64 "\n", subject->contended ? contended : "free",
+                 trial->worker_count, trial->end_ns);
+    cpu_ns = redsync_read(&redsync);
+    for (unsigned i = 0; i < trial->worker_count; i++) {
+        int64_t start_ns = 0;
+
+        trial->workers[i].trial = trial;
+        for (int64_t left = redsync_read(&redsync); left > 0; left--) {
+            int64_t end_ns = redsync_read(&redsync);
+
+            record_cycle(&trial->workers[i], start_ns, end_ns);
+            start_ns = end_ns;
+        }
+    }
+    redsync_stop(&redsync);
+    return cpu_ns;
 }
 
 /* Return the number of commands that all nodes have run, including those inside scripts. */
@@ -188,20 +224,23 @@ static double count_server_commands(struct bench *bench)
     return total;
 }
 
-static struct measurement summarize_trial(struct trial *trial, int64_t elapsed_ns, int64_t cpu_ns)
+static struct measurement summarize_trial(struct trial *trial, int64_t cpu_ns)
 {
     size_t samples = trial->cycles < MAX_SAMPLES ? trial->cycles : MAX_SAMPLES;
     double cycles = (double)trial->cycles * keys_per_worker(trial);
+    /* Waiters can take long to finish their last cycle, so that time does not count. */
+    double timely = (double)(trial->cycles - trial->late_cycles) * keys_per_worker(trial);
     size_t shares[MAX_WORKERS];
 
     for (unsigned i = 0; i < MAX_WORKERS; i++)
         shares[i] = trial->workers[i].cycles;
     stats_sort(trial->samples_ns, samples);
     return (struct measurement){
-        .cycles_per_s = cycles * 1e9 / (double)elapsed_ns,
+        .cycles_per_s = timely * 1e3 / (double)trial->bench->options.duration_ms,
         .cpu_us = (double)cpu_ns / 1e3 / cycles,
         .p50_us = (double)stats_percentile(trial->samples_ns, samples, 0.5) / 1e3,
         .p99_us = (double)stats_percentile(trial->samples_ns, samples, 0.99) / 1e3,
+        .max_us = (double)stats_percentile(trial->samples_ns, samples, 1) / 1e3,
         .fairness = stats_jain(shares, trial->worker_count)};
 }
 
@@ -212,8 +251,9 @@ static void free_trial(struct trial *trial)
         if (owns_client(trial, i))
             redlock_client_free(trial->workers[i].client);
     }
-    if (trial->proxy != NULL)
-        proxy_stop(trial->proxy);
+    if (trial->db != trial->bench->db)
+        db_free(trial->db);
+    proxy_stop(trial->proxy);
     free(trial);
 }
 
@@ -232,16 +272,17 @@ struct measurement measure_subject(struct bench *bench, const struct subject *su
     }
     trial->bench = bench;
     trial->subject = subject;
-    prepare_trial(trial);
+    trial->db = bench->db;
+    trial->worker_count = subject->threads != 0 ? subject->threads : 1;
+    bench->id++; /* The previous trial may have left keys on a minority of the nodes. */
+    if (!subject->redsync)
+        prepare_trial(trial);
 
     double commands = subject->count_commands ? count_server_commands(bench) : 0;
-    int64_t start_ns = clock_now_ns(), start_cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
+    int64_t cpu_ns = subject->redsync ? run_redsync(trial) : run_workers(trial);
 
-    trial->end_ns = start_ns + clock_ms_to_ns(bench->options.duration_ms);
-    run_workers(trial);
     if (!bench_is_stopping(bench))
-        measurement = summarize_trial(trial, clock_now_ns() - start_ns,
-                                      clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) - start_cpu_ns);
+        measurement = summarize_trial(trial, cpu_ns);
     if (subject->count_commands)
         measurement.commands = (count_server_commands(bench) - commands) / (double)trial->cycles;
     free_trial(trial);

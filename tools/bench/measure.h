@@ -17,10 +17,13 @@ enum fault {
 struct subject {
     unsigned threads;      /* at most MAX_WORKERS; 0 means 1 */
     bool raw_sockets;      /* use baseline.h instead of the library */
+    bool redsync;          /* use redsync.h instead of the library */
+    bool eager;            /* with redsync: retry after 1 to 10 ms, instead of 50 to 250 ms */
     bool one_node;         /* with raw_sockets: use only the first node */
     bool pipelined;        /* keep --workers operations in flight on one thread */
     bool separate_clients; /* give each thread its own client, as separate processes have */
     bool contended;        /* use one key for all threads, and hold it for 1 ms */
+    bool new_keys;         /* use another key for each cycle, as uncontended redsync does */
     bool count_commands;   /* needs INFO on the nodes */
     bool strict;
     bool fenced; /* needs strict */
@@ -30,10 +33,10 @@ struct subject {
 /* Only cycles_per_s is meaningful for a pipelined subject. */
 struct measurement {
     double cycles_per_s;
-    double cpu_us;         /* CPU time of this process per cycle */
-    double p50_us, p99_us; /* duration of a cycle, including any wait for the lock */
-    double commands;       /* run by all nodes per cycle, if the subject counts them */
-    double fairness;       /* Jain's index of the threads' cycle counts: 1 if all are equal */
+    double cpu_us;                 /* CPU time of the client per cycle */
+    double p50_us, p99_us, max_us; /* duration of a cycle, including any wait for the lock */
+    double commands;               /* run by all nodes per cycle, if the subject counts them */
+    double fairness; /* Jain's index of the threads' cycle counts: 1 if all are equal */
 };
 
 /* Take one measurement. The result is invalid if bench_is_stopping() afterwards. */
@@ -41,5 +44,8 @@ struct measurement measure_subject(struct bench *bench, const struct subject *su
 
 /* Return the cycles per second of the library in an external event loop. */
 double measure_event_loop(struct bench *bench);
+
+/* Return the mean milliseconds from a release until a waiter has the lock. */
+double measure_handover(struct bench *bench, bool redsync_owner, bool redsync_waiter);
 
 #endif

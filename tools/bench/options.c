@@ -16,21 +16,14 @@ enum {
 };
 
 static const struct option long_options[] = {
-    {"node", required_argument, NULL, 'u'},
-    {"nodes", required_argument, NULL, 'n'},
-    {"workers", required_argument, NULL, 'w'},
-    {"locks", required_argument, NULL, 'l'},
-    {"rounds", required_argument, NULL, 'r'},
-    {"duration", required_argument, NULL, 'd'},
-    {"ttl", required_argument, NULL, 't'},
-    {"max-ttl", required_argument, NULL, 'm'},
-    {"json", no_argument, NULL, 'j'},
-    {"check", no_argument, NULL, 'c'},
-    {"quiet", no_argument, NULL, 'q'},
-    {"version", no_argument, NULL, 'V'},
-    {"help", no_argument, NULL, 'h'},
-    {"rtt", required_argument, NULL, 'R'},
-    {0},
+    {"node", required_argument, NULL, 'u'},    {"nodes", required_argument, NULL, 'n'},
+    {"workers", required_argument, NULL, 'w'}, {"locks", required_argument, NULL, 'l'},
+    {"rounds", required_argument, NULL, 'r'},  {"duration", required_argument, NULL, 'd'},
+    {"ttl", required_argument, NULL, 't'},     {"max-ttl", required_argument, NULL, 'm'},
+    {"json", no_argument, NULL, 'j'},          {"check", no_argument, NULL, 'c'},
+    {"quiet", no_argument, NULL, 'q'},         {"version", no_argument, NULL, 'V'},
+    {"help", no_argument, NULL, 'h'},          {"rtt", required_argument, NULL, 'R'},
+    {"redsync", required_argument, NULL, 'g'}, {0},
 };
 
 static void print_help(void)
@@ -39,12 +32,13 @@ static void print_help(void)
                "Measure libredlock against a baseline in alternating rounds.\n\n"
                "Workloads (default: all, which takes about two minutes):");
     for (const struct workload *workload = workloads; workload->name != NULL; workload++)
-        (void)printf("  %-17s%s\n", workload->name, workload->description);
+        (void)printf("  %-19s%s\n", workload->name, workload->description);
     (void)puts(
         "\nOptions:\n"
         "  --nodes N        number of temporary servers to start (default: 5)\n"
         "  --node URI       use your own server instead; repeat it for each node\n"
         "  --rtt TIME       add this much to each node's round trip, through a proxy\n"
+        "  --redsync FILE   also compare with redsync, using this redsync-bench program\n"
         "  --workers N      threads, or operations in flight (default: 16)\n"
         "  --locks N        locks held by the renewal workload (default: 10000)\n"
         "  --ttl TIME       TTL of every lock (default: 10s)\n"
@@ -119,6 +113,15 @@ static int select_workload(struct options *options, const char *name)
     return usage_error("unknown workload '%s'", name);
 }
 
+static unsigned redsync_workloads(void)
+{
+    unsigned mask = 0;
+
+    for (unsigned i = 0; workloads[i].name != NULL; i++)
+        mask |= (unsigned)workloads[i].needs_redsync << i;
+    return mask;
+}
+
 /* Apply a result of getopt_long() for the command-line word `word`. */
 static int apply_option(struct options *options, int option, const char *word)
 {
@@ -143,6 +146,9 @@ static int apply_option(struct options *options, int option, const char *word)
         return parse_time("--rtt", 1, &options->rtt_ms);
     case 'm':
         return parse_time("--max-ttl", REDLOCK_MAX_TTL_MS / 60000, &options->max_ttl_ms);
+    case 'g':
+        options->redsync = optarg;
+        return OPTIONS_CONTINUE;
     case 'j':
         options->json = true;
         return OPTIONS_CONTINUE;
@@ -192,7 +198,10 @@ int options_parse(int argc, char **argv, struct options *options)
     if (options->max_ttl_ms == 0 && options->uri_count == 0)
         options->max_ttl_ms = options->ttl_ms;
     if (options->selected == 0)
-        options->selected = ~0u;
+        options->selected = options->redsync != NULL ? ~0u : ~redsync_workloads();
+    if (status == OPTIONS_CONTINUE && options->redsync == NULL &&
+        (options->selected & redsync_workloads()) != 0)
+        return usage_error("the redsync workloads need --redsync; see redlock-bench(1)");
     return status;
 }
 

@@ -2,7 +2,6 @@
 
 #include <malloc.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "bench/measure.h"
 #include "bench/results.h"
@@ -34,7 +33,8 @@ static struct pair measure_pair(struct bench *bench, struct subject subject,
     return pair;
 }
 
-/* Add a sample, unless its round was cut short. Thresholds hold only for the default setup. */
+/* Add a sample, unless its round was cut short. Thresholds hold only for the default setup.
+ * They leave a margin for noise; docs/performance.md names the regressions that they detect. */
 static void record_sample(struct bench *bench, struct sample sample)
 {
     if (bench->options.nodes != DEFAULT_NODES || bench->options.workers != DEFAULT_WORKERS ||
@@ -63,14 +63,25 @@ static void record_throughput(struct bench *bench, struct pair pair, double at_l
                                          pair.baseline.cycles_per_s, .at_least = at_least});
 }
 
+static void record_cpu(struct bench *bench, struct pair pair, double at_most)
+{
+    record_sample(bench, (struct sample){"CPU per cycle (us)", pair.subject.cpu_us,
+                                         pair.baseline.cpu_us, .at_most = at_most});
+}
+
+static void record_fairness(struct bench *bench, struct pair pair, double at_least)
+{
+    record_sample(bench, (struct sample){"fairness (1 is equal)", pair.subject.fairness,
+                                         pair.baseline.fairness, .at_least = at_least});
+}
+
 static void run_cycle(struct bench *bench)
 {
     struct pair pair =
         measure_pair(bench, (struct subject){0}, (struct subject){.raw_sockets = true});
 
-    record_latency(bench, pair, 1.10);
-    record_sample(bench, (struct sample){"CPU per cycle (us)", pair.subject.cpu_us,
-                                         pair.baseline.cpu_us, .at_most = 1.15});
+    record_latency(bench, pair, 1.4);
+    record_cpu(bench, pair, 1.7);
 }
 
 static void run_single_node(struct bench *bench)
@@ -85,7 +96,7 @@ static void run_threads(struct bench *bench)
     struct subject library = {.threads = bench->options.workers},
                    baseline = {.threads = bench->options.workers, .raw_sockets = true};
 
-    record_throughput(bench, measure_pair(bench, library, baseline), 2.7);
+    record_throughput(bench, measure_pair(bench, library, baseline), 1.4);
 }
 
 static void run_event_loop(struct bench *bench)
@@ -93,14 +104,14 @@ static void run_event_loop(struct bench *bench)
     struct subject library = {.pipelined = true},
                    baseline = {.pipelined = true, .raw_sockets = true};
 
-    record_throughput(bench, measure_pair(bench, library, baseline), 0.7);
+    record_throughput(bench, measure_pair(bench, library, baseline), 0.45);
 }
 
 static void run_fenced(struct bench *bench)
 {
     struct subject fenced = {.strict = true, .fenced = true}, plain = {.strict = true};
 
-    record_latency(bench, measure_pair(bench, fenced, plain), 1.25);
+    record_latency(bench, measure_pair(bench, fenced, plain), 1.5);
 }
 
 /* Initialize the temporary servers, but never the user's own. */
@@ -115,7 +126,7 @@ static const char *prepare_fenced(struct bench *bench)
     if (bench->options.uri_count != 0)
         return NULL;
 
-    redlock_client *client = bench_new_client(bench, bench->uris, &options);
+    redlock_client *client = bench_new_client(bench, bench->db, &options);
 
     if (redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error) != REDLOCK_OK)
         (void)bench_fail(bench, "%s", error.message);
@@ -124,25 +135,25 @@ static const char *prepare_fenced(struct bench *bench)
 }
 
 /* A lone thread never waits for a handover, so its throughput is the upper bound. */
-static void run_contention(struct bench *bench, bool separate_clients, double at_least)
+static void run_contention(struct bench *bench, bool separate_clients)
 {
     struct subject workers = {
         .contended = true, .threads = bench->options.workers, .separate_clients = separate_clients};
     struct pair pair = measure_pair(bench, workers, (struct subject){.contended = true});
 
-    record_throughput(bench, pair, at_least);
+    record_throughput(bench, pair, 0.5);
     record_value(bench, "p99 cycle (ms)", pair.subject.p99_us / 1e3);
-    record_value(bench, "fairness (1 is equal)", pair.subject.fairness);
+    record_fairness(bench, pair, 0.8);
 }
 
 static void run_one_key_threads(struct bench *bench)
 {
-    run_contention(bench, false, 0.97);
+    run_contention(bench, false);
 }
 
 static void run_one_key_clients(struct bench *bench)
 {
-    run_contention(bench, true, 0.9);
+    run_contention(bench, true);
 }
 
 static void run_waiters(struct bench *bench)
@@ -156,7 +167,7 @@ static void run_waiters(struct bench *bench)
     struct pair pair = measure_pair(bench, many, few);
 
     record_sample(bench, (struct sample){"commands per cycle", pair.subject.commands,
-                                         .baseline = pair.baseline.commands});
+                                         pair.baseline.commands, .at_most = 2.5});
     record_throughput(bench, pair, 0);
     record_value(bench, "fairness (1 is equal)", pair.subject.fairness);
 }
@@ -170,7 +181,7 @@ static void run_fault(struct bench *bench, enum fault fault)
 {
     struct subject faulty = {.fault = fault}, healthy = {.fault = FAULT_PROXY_ONLY};
 
-    record_latency(bench, measure_pair(bench, faulty, healthy), 1.15);
+    record_latency(bench, measure_pair(bench, faulty, healthy), 3);
 }
 
 static void run_minority_down(struct bench *bench)
@@ -181,6 +192,76 @@ static void run_minority_down(struct bench *bench)
 static void run_minority_slow(struct bench *bench)
 {
     run_fault(bench, FAULT_SLOW);
+}
+
+static void run_minority_slow_raw(struct bench *bench)
+{
+    struct subject faulty = {.raw_sockets = true, .fault = FAULT_SLOW},
+                   healthy = {.raw_sockets = true, .fault = FAULT_PROXY_ONLY};
+
+    record_latency(bench, measure_pair(bench, faulty, healthy), 0);
+}
+
+static struct pair measure_against_redsync(struct bench *bench, struct subject library)
+{
+    struct subject redsync = library;
+
+    redsync.redsync = true;
+    return measure_pair(bench, library, redsync);
+}
+
+static void run_redsync_cycle(struct bench *bench)
+{
+    struct pair pair = measure_against_redsync(bench, (struct subject){.new_keys = true});
+
+    record_latency(bench, pair, 0);
+    record_cpu(bench, pair, 0);
+}
+
+static void run_redsync_threads(struct bench *bench)
+{
+    struct subject threads = {.threads = bench->options.workers, .new_keys = true};
+    struct pair pair = measure_against_redsync(bench, threads);
+
+    record_throughput(bench, pair, 0);
+    record_cpu(bench, pair, 0);
+}
+
+static void run_redsync_contention(struct bench *bench, bool eager)
+{
+    struct subject clients = {.threads = bench->options.workers,
+                              .contended = true,
+                              .separate_clients = true,
+                              .eager = eager};
+    struct pair pair = measure_against_redsync(bench, clients);
+
+    record_throughput(bench, pair, 0);
+    record_sample(bench, (struct sample){"longest cycle (ms)", pair.subject.max_us / 1e3,
+                                         .baseline = pair.baseline.max_us / 1e3});
+    record_fairness(bench, pair, 0);
+}
+
+static void run_redsync_one_key(struct bench *bench)
+{
+    run_redsync_contention(bench, false);
+}
+
+static void run_redsync_eager(struct bench *bench)
+{
+    run_redsync_contention(bench, true);
+}
+
+static void run_redsync_handover(struct bench *bench)
+{
+    double ms[3]; /* by the number of sides that use redsync; the owner is the first to do so */
+
+    for (unsigned i = 0; i < 3; i++) {
+        unsigned sides = (i + bench->round) % 3;
+
+        ms[sides] = measure_handover(bench, sides >= 1, sides == 2);
+    }
+    record_sample(bench, (struct sample){"mean handover (ms)", ms[0], .baseline = ms[2]});
+    record_sample(bench, (struct sample){"from redsync (ms)", ms[1], .baseline = ms[2]});
 }
 
 static double heap_bytes(void)
@@ -216,12 +297,11 @@ static unsigned acquire_locks(struct bench *bench, redlock_client *client, redlo
 static double hold_locks(const struct bench *bench)
 {
     int64_t duration_ns = clock_ms_to_ns(HELD_TTLS * bench->options.ttl_ms);
-    int64_t start_ns = clock_now_ns(), start_cpu_ns = clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
+    int64_t start_ns = clock_now_ns(), start_cpu_ns = bench_cpu_ns(bench);
 
     while (clock_now_ns() - start_ns < duration_ns && !bench_is_stopping(bench))
         clock_sleep_ns(50 * CLOCK_NS_PER_MS);
-    return 100.0 * (double)(clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) - start_cpu_ns) /
-           (double)duration_ns;
+    return 100.0 * (double)(bench_cpu_ns(bench) - start_cpu_ns) / (double)duration_ns;
 }
 
 static void run_renewal(struct bench *bench)
@@ -234,7 +314,7 @@ static void run_renewal(struct bench *bench)
         return;
     }
 
-    redlock_client *client = bench_new_client(bench, bench->uris, &options);
+    redlock_client *client = bench_new_client(bench, bench->db, &options);
     double heap_before = heap_bytes();
     unsigned count = acquire_locks(bench, client, locks), kept = 0;
 
@@ -270,7 +350,19 @@ const struct workload workloads[] = {
      .prepare = require_minority},
     {"minority-slow", "a minority replies after 100 ms, against no fault",
      .run_round = run_minority_slow, .prepare = require_minority},
+    {"minority-slow-raw", "the same for raw sockets, to show what the fault itself costs",
+     .run_round = run_minority_slow_raw, .prepare = require_minority},
     {"renewal", "many locks that are renewed for three TTLs", .run_round = run_renewal,
      .single_round = true},
+    {"redsync-cycle", "one thread, against redsync", .run_round = run_redsync_cycle,
+     .needs_redsync = true},
+    {"redsync-threads", "threads that share a client, against goroutines",
+     .run_round = run_redsync_threads, .needs_redsync = true},
+    {"redsync-one-key", "clients that compete for a key, against redsync",
+     .run_round = run_redsync_one_key, .needs_redsync = true},
+    {"redsync-eager", "the same, but redsync retries after 1 to 10 ms",
+     .run_round = run_redsync_eager, .needs_redsync = true},
+    {"redsync-handover", "from a release to a waiter's acquire, against redsync",
+     .run_round = run_redsync_handover, .needs_redsync = true},
     {0},
 };

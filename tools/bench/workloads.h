@@ -13,7 +13,7 @@ struct workload {
     void (*run_round)(struct bench *bench);
     /* Optional. Prepare the servers. Return NULL, or the reason for skipping the workload. */
     const char *(*prepare)(struct bench *bench);
-    bool single_round;
+    bool single_round, needs_redsync;
 };
 
 /* The table ends with an entry whose name is NULL. */
