@@ -244,6 +244,16 @@ static void add_probes(const char *results)
                                    : "missed");
 }
 
+START_TEST(few_stalls_explain_only_a_small_loss_of_availability)
+{
+    begin_held();
+    add_probes(_i == 0 ? "+++++++++++++++-----" : "--------------------");
+    add_short_stalls(150); /* 6% of the run */
+    expect("probe.high", "ge", 1);
+    finish_with(_i == 0 ? VERDICT_INCONCLUSIVE : VERDICT_FAIL, "the availability");
+}
+END_TEST
+
 START_TEST(hanging_scores_no_better_than_failing)
 {
     begin();
@@ -400,6 +410,7 @@ int main(void)
     tcase_add_test(tests, many_allowed_violations_do_not_hide_another);
 
     tests = add_case(suite, "metrics");
+    tcase_add_loop_test(tests, few_stalls_explain_only_a_small_loss_of_availability, 0, 2);
     tcase_add_loop_test(tests, hanging_scores_no_better_than_failing, 0, 2);
     tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
     tcase_add_test(tests, probes_missed_during_a_stall_are_not_counted);

@@ -41,7 +41,6 @@ struct findings {
     const char *reason;     /* The first with that severity. */
     size_t count;
 
-    double stalled_fraction;
     int64_t longest_stall_ns;
     bool long_stall; /* It was long enough to make a request time out or a lock expire. */
 };
@@ -58,12 +57,15 @@ const char *verdict_name(enum verdict verdict)
     return names[verdict];
 }
 
+static double measure_fraction(const struct model *model, int64_t begin_ns, int64_t end_ns)
+{
+    return to_ms(model_stalled_ns(model, "", begin_ns, end_ns)) / to_ms(end_ns - begin_ns + 1);
+}
+
 static void measure_stalls(const struct model *model, struct findings *findings)
 {
-    int64_t stalled_ns = model_stalled_ns(model, "", model->begin_ns, model->end_ns);
     int64_t time_limit_ns = MIN(model->node_timeout_ms, model->ttl_ms) * MS;
 
-    findings->stalled_fraction = to_ms(stalled_ns) / to_ms(model->end_ns - model->begin_ns + 1);
     TABLE_FOREACH (stall, model->stalls)
         if (stall->worker[0] == '\0')
             findings->longest_stall_ns =
@@ -176,18 +178,38 @@ static const char *find_run_problem(struct model *model, const struct expectatio
                                    : "every lock had expired when its acquire returned";
 }
 
-static void add_unmet(struct findings *findings, const struct expectation *expectation)
+/* Return the highest share of stalls in the run or in one of the phases with this name. */
+static double find_stalled_fraction(const struct model *model, const char *name)
 {
-    const struct metric_info *info = metric_find(expectation->metric);
-    bool distorted =
-        info != NULL && info->needs_speed && findings->stalled_fraction > OVERLOAD_FRACTION;
+    double fraction = measure_fraction(model, model->begin_ns, model->end_ns);
 
-    add_finding(findings, expectation->precondition ? INVALID_RUN : FAILURE,
-                !expectation->any_speed && (findings->long_stall || distorted), expectation->text);
+    TABLE_FOREACH (phase, model->phases)
+        if (phase->name == name)
+            fraction = fmax(fraction, measure_fraction(model, phase->begin_ns, phase->end_ns));
+    return fraction;
 }
 
-static void add_expectation_findings(struct model *model, struct findings *findings)
+static bool stalls_explain(const struct analyzer *analyzer, const struct findings *findings,
+                           const struct expectation *expectation)
 {
+    const struct metric_info *info = metric_find(expectation->metric);
+    const double *actual =
+        analysis_metric(&analyzer->analysis, expectation->metric, expectation->phase);
+    double fraction = find_stalled_fraction(&analyzer->model, expectation->phase);
+
+    if (info == NULL || !info->needs_speed)
+        return findings->long_stall && !expectation->any_speed;
+    /* Unless it makes requests time out, a stall costs only the probes around it. */
+    if (info->unit[0] == '%' && actual != NULL &&
+        findings->longest_stall_ns < analyzer->model.node_timeout_ms * MS &&
+        expectation->value - *actual > HOPS_PER_REQUEST * fraction)
+        return false;
+    return findings->long_stall || fraction > OVERLOAD_FRACTION;
+}
+
+static void add_expectation_findings(struct analyzer *analyzer, struct findings *findings)
+{
+    struct model *model = &analyzer->model;
     const struct expectation *failed_step = NULL;
     const char *problem;
 
@@ -199,7 +221,8 @@ static void add_expectation_findings(struct model *model, struct findings *findi
         add_finding(findings, INVALID_RUN, findings->long_stall, problem);
     TABLE_FOREACH (expectation, model->expectations)
         if (!expectation->met && (failed_step == NULL || expectation->t != 0))
-            add_unmet(findings, expectation);
+            add_finding(findings, expectation->precondition ? INVALID_RUN : FAILURE,
+                        stalls_explain(analyzer, findings, expectation), expectation->text);
 }
 
 /* Add one finding for each checker with undeclared violations. */
@@ -249,7 +272,7 @@ void decide_verdict(struct analyzer *analyzer)
     if (problem != NULL)
         add_finding(&findings, INVALID_RUN, false, problem);
     else
-        add_expectation_findings(model, &findings);
+        add_expectation_findings(analyzer, &findings);
     add_violation_findings(analyzer, &findings);
 
     analysis->verdict = verdicts[findings.severity];
@@ -263,5 +286,6 @@ void decide_verdict(struct analyzer *analyzer)
             model,
             "the machine stalled for %.0f%% of the run and up to %.0f ms at a time, which can "
             "explain this: %s. Repeat the run with less load",
-            100 * findings.stalled_fraction, to_ms(findings.longest_stall_ns), analysis->reason);
+            100 * find_stalled_fraction(model, ""), to_ms(findings.longest_stall_ns),
+            analysis->reason);
 }
