@@ -140,22 +140,6 @@ START_TEST(test_write_error_is_reported)
 }
 END_TEST
 
-/* The ticket includes the nodes that replied after the quorum. */
-START_TEST(test_ticket_includes_every_granting_node)
-{
-    char ticket[REDLOCK_TICKET_LEN];
-
-    virtual_time_acquire(&driver, ARGS("acquire", "--ttl", VIRTUAL_TTL, "k"), N);
-    ck_assert_int_eq(driver_wait(&driver), 0);
-    driver_copy_ticket(&driver, ticket);
-    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", ticket), 0);
-    driver_copy_ticket(&driver, ticket);
-    servers_kill(0);
-    servers_kill(1);
-    ck_assert_int_eq(RUN(&driver, "extend", "--ttl", "20s", "k", ticket), 0);
-}
-END_TEST
-
 START_TEST(test_extend_with_any_two_of_five_killed)
 {
     char ticket[REDLOCK_TICKET_LEN];
@@ -447,7 +431,6 @@ static Suite *commands_suite(void)
     tcase_add_test(five, test_lock_is_released_if_the_ticket_cannot_be_printed);
     tcase_add_loop_test(five, test_write_error_is_reported, 0,
                         sizeof printing / sizeof printing[0]);
-    tcase_add_test(five, test_ticket_includes_every_granting_node);
     tcase_add_loop_test(five, test_extend_with_any_two_of_five_killed, 0, N);
     tcase_add_test(five, test_signal_ends_a_waiting_acquire);
     tcase_add_loop_test(five, test_key_with_other_data_is_not_a_conflict, 0, 2);

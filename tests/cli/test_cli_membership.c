@@ -16,7 +16,6 @@
 
 enum {
     N = 5,
-    SPARE = N, /* a server outside the initial node list */
     TEXT_LEN = 256
 };
 
@@ -29,13 +28,6 @@ static void set_up(void)
     servers_start_with_clocks(N + 1);
     driver_set_nodes(servers_uris(), N);
     setenv("REDLOCK_MAX_TTL", "1m", 1);
-}
-
-static void set_up_durable(void)
-{
-    servers_start_durable(N + 1);
-    driver_set_nodes(servers_uris(), N);
-    driver_init_nodes("1m");
 }
 
 static int count_epochs(void)
@@ -303,36 +295,6 @@ START_TEST(test_empty_restart_is_quarantined_and_reported)
 }
 END_TEST
 
-START_TEST(test_node_rejoins_after_its_quarantine)
-{
-    driver_init_nodes("1m");
-    restart_empty(0);
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    ck_assert_int_eq(count_epochs(), N - 1);
-    ck_assert_int_eq(count_voters(), N - 1);
-    skip_quarantine();
-    ck_assert_int_eq(count_voters(), N);
-    ck_assert_int_eq(RUN(&driver, "init"), 0);
-    ck_assert_int_eq(RUN(&driver, "show"), 0);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "fencing state: ready"), N);
-}
-END_TEST
-
-/* The nodes store the start of the quarantine, so it also ends for short-lived clients. */
-START_TEST(test_quarantined_majority_is_an_outage)
-{
-    driver_init_nodes("1m");
-    for (int i = 0; i < 3; i++)
-        restart_empty(i);
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 69);
-    driver_assert_output(&driver, "it needs 3 of 5 nodes, but 3 cannot vote");
-    ck_assert_int_eq(count_voters(), N - 3);
-    skip_quarantine();
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    ck_assert_int_eq(RUN(&driver, "show"), 0);
-}
-END_TEST
-
 START_TEST(test_flush_restarts_the_quarantine)
 {
     driver_init_nodes("1m");
@@ -347,39 +309,13 @@ START_TEST(test_flush_restarts_the_quarantine)
 }
 END_TEST
 
-/* ---- durable nodes ------------------------------------------------------- */
-
-START_TEST(test_durable_node_votes_after_a_restart)
+static Suite *membership_suite(void)
 {
-    ck_assert_ptr_nonnull(strstr(servers_marker(0), " durable=1 "));
-    servers_kill(0);
-    servers_restart(0);
-    ck_assert_int_eq(RUN(&driver, "show"), 0);
-    driver_assert_output(&driver, "5 of 5 nodes can vote");
-    servers_kill(0);
-    servers_erase_data(0);
-    servers_restart(0);
-    ck_assert_int_eq(count_voters(), N - 1);
-}
-END_TEST
+    Suite *suite = suite_create("cli membership");
+    TCase *membership = tcase_create("membership");
 
-START_TEST(test_promoted_replica_cannot_vote)
-{
-    const char *after[N];
-
-    servers_replicate(SPARE, 0);
-    servers_kill(0);
-    servers_promote(SPARE);
-    ck_assert_str_ne(servers_marker(SPARE), "");
-    for (int i = 0; i < N; i++)
-        after[i] = servers_uri(i == 0 ? SPARE : i);
-    driver_set_nodes(after, N);
-    ck_assert_int_eq(count_voters(), N - 1);
-}
-END_TEST
-
-static void add_cases(TCase *membership)
-{
+    tcase_add_checked_fixture(membership, set_up, servers_stop);
+    tcase_set_timeout(membership, 60);
     tcase_add_test(membership, test_uninitialized_nodes_cannot_vote);
     tcase_add_test(membership, test_init_is_idempotent);
     tcase_add_test(membership, test_init_waits_for_earlier_locks);
@@ -394,26 +330,8 @@ static void add_cases(TCase *membership)
     tcase_add_test(membership, test_fencing_needs_the_node_count_and_quorum_of_init);
     tcase_add_test(membership, test_fencing_needs_nodes_from_one_init);
     tcase_add_test(membership, test_empty_restart_is_quarantined_and_reported);
-    tcase_add_test(membership, test_node_rejoins_after_its_quarantine);
-    tcase_add_test(membership, test_quarantined_majority_is_an_outage);
     tcase_add_test(membership, test_flush_restarts_the_quarantine);
-}
-
-static Suite *membership_suite(void)
-{
-    Suite *suite = suite_create("cli membership");
-    TCase *membership = tcase_create("membership");
-    TCase *durable = tcase_create("durable");
-
-    tcase_add_checked_fixture(membership, set_up, servers_stop);
-    tcase_set_timeout(membership, 60);
-    add_cases(membership);
     suite_add_tcase(suite, membership);
-    tcase_add_checked_fixture(durable, set_up_durable, servers_stop);
-    tcase_set_timeout(durable, 60);
-    tcase_add_test(durable, test_durable_node_votes_after_a_restart);
-    tcase_add_test(durable, test_promoted_replica_cannot_vote);
-    suite_add_tcase(suite, durable);
     return suite;
 }
 

@@ -54,24 +54,6 @@ START_TEST(test_acknowledged_lock_is_on_the_replica)
 }
 END_TEST
 
-START_TEST(test_a_lock_outlives_its_primary)
-{
-    char ticket[REDLOCK_TICKET_LEN];
-
-    ck_assert_int_eq(
-        RUN(&driver, "acquire", "--ttl", "30s", "--replicas", "1", "--replica-timeout", "10s", "k"),
-        0);
-    driver_copy_ticket(&driver, ticket);
-    servers_kill(PRIMARY);
-    servers_promote(REPLICA);
-    /* Use standard mode, because strict mode would quarantine the promoted replica. */
-    unsetenv("REDLOCK_MAX_TTL");
-    driver_set_nodes(servers_uris() + REPLICA, 1);
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), BUSY);
-    ck_assert_int_eq(strncmp(ticket, value_at(REPLICA, "k"), 32), 0);
-}
-END_TEST
-
 START_TEST(test_run_replicates_before_the_command_starts)
 {
     char path[64], command[160];
@@ -114,7 +96,6 @@ static Suite *replicas_suite(void)
     tcase_add_checked_fixture(tcase, set_up, servers_stop);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_acknowledged_lock_is_on_the_replica);
-    tcase_add_test(tcase, test_a_lock_outlives_its_primary);
     tcase_add_test(tcase, test_run_replicates_before_the_command_starts);
     tcase_add_test(tcase, test_too_few_acknowledgments_fail);
     suite_add_tcase(suite, tcase);

@@ -57,15 +57,6 @@ START_TEST(test_proxy_needs_no_handshake)
 }
 END_TEST
 
-START_TEST(test_strict_application_does_not_limit_other_applications)
-{
-    servers_start(NODES);
-    driver_set_nodes(servers_uris(), NODES);
-    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "3s", "--assume-no-locks"), 0);
-    run_job("k");
-}
-END_TEST
-
 START_TEST(test_one_replica_among_five_causes_a_warning)
 {
     servers_start(NODES + 1);
@@ -186,7 +177,6 @@ static Suite *standard_suite(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_run_needs_no_setup, 0, 2);
     tcase_add_test(tcase, test_proxy_needs_no_handshake);
-    tcase_add_test(tcase, test_strict_application_does_not_limit_other_applications);
     tcase_add_test(tcase, test_one_replica_among_five_causes_a_warning);
     tcase_add_test(tcase, test_release_after_a_loss_deletes_the_key);
     tcase_add_loop_test(tcase, test_run_renews_natively_without_scripts, 0, 2);

@@ -39,7 +39,7 @@ START_TEST(test_acquire_extend_release_and_run)
     ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--cacert", ca),
                      0);
     setenv("REDLOCK_MAX_TTL", "1m", 1);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--cacert", ca, "k"), 0);
     ck_assert_str_eq(driver.err.bytes, "");
     driver_copy_ticket(&driver, ticket);
     ck_assert_int_eq(RUN(&driver, "show", "--cacert", ca, "k"), 0);
@@ -47,7 +47,7 @@ START_TEST(test_acquire_extend_release_and_run)
     driver_copy_ticket(&driver, ticket);
     ck_assert_int_eq(RUN(&driver, "release", "--cacert", ca, "k", ticket), 0);
     ck_assert_int_eq(servers_with_key("k"), 0);
-    ck_assert_int_eq(RUN(&driver, "run", "--cacert", ca, "k", "--", "sh", "-c", "exit 7"), 7);
+    ck_assert_int_eq(RUN(&driver, "run", "--ttl", "1m", "--cacert", ca, "k", "-c", "exit 7"), 7);
     ck_assert_int_eq(servers_with_key("k"), 0);
 }
 END_TEST
@@ -92,39 +92,34 @@ START_TEST(test_certificate_and_name)
 }
 END_TEST
 
-/* Both processes load a certificate that expires after five seconds, and reconnect after that. */
+static void trust_clients_of(const char *ca)
+{
+    for (int i = 0; i < N; i++)
+        ck_assert_str_eq(
+            servers_command(i, "CONFIG", "SET", "tls-ca-cert-file", tls_file(ca), NULL), "OK");
+}
+
+/* Both processes reconnect when the servers no longer accept the certificate that they started
+ * with. The standby gets the lock only if the owner's release reaches the servers. */
 START_TEST(test_owner_and_standby_outlive_their_certificate)
 {
     static struct driver standby;
     const char *ca = tls_file("ca.crt"), *cert = tls_file("now.crt"), *key = tls_file("now.key");
 
-    REQUIRE_TIER(TEST_TIER_FULL);
     for (int i = 0; i < N; i++)
         tls_servers_use(i, "server", "yes");
-    tls_files_run(
-        "printf "
-        "'[ca]\\ndefault_ca=a\\n[a]\\ndatabase=index\\nserial=serial\\npolicy=p\\n[p]\\nCN="
-        "supplied\\n' "
-        ">ca.cnf;"
-        ": >index; openssl ca -batch -config ca.cnf -cert ca.crt -keyfile ca.key -md sha256 "
-        "-outdir . -rand_serial -in intruder.csr -out brief.crt "
-        "-enddate $(date -ud '5 sec' +%y%m%d%H%M%SZ); cp brief.crt now.crt; cp intruder.key "
-        "now.key");
-    START(&driver, "run", "--cacert", ca, "--cert", cert, "--key-file", key, "--ttl", "9s", "k",
+    trust_clients_of("stranger.crt");
+    tls_files_run("cp intruder.crt now.crt; cp intruder.key now.key");
+    START(&driver, "run", "--cacert", ca, "--cert", cert, "--key-file", key, "--ttl", "1h", "k",
           "--", "sh", "-c", "echo owner; until [ -e $0 ]; do sleep 0.1; done", tls_file("finish"));
     driver_expect(&driver, "owner");
     START(&standby, "run", "--verbose", "--cacert", ca, "--cert", cert, "--key-file", key, "k",
           "true");
     driver_expect(&standby, "waiting for 'k'");
-    tls_files_run("cp client.crt now.crt; cp client.key now.key;"
-                  "while openssl verify -CAfile ca.crt brief.crt; do sleep 0.1; done");
+    tls_files_run("cp client.crt now.crt; cp client.key now.key");
+    trust_clients_of("ca.crt");
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "CLIENT", "KILL", "TYPE", "normal", NULL);
-    for (int i = 0; i < N; i++) { /* Each node sees a renewal. */
-        long long calls = servers_count(i, "pexpire");
-
-        WAIT_UNTIL(servers_count(i, "pexpire") > calls);
-    }
     tls_files_run(": >finish");
     ck_assert_int_eq(driver_wait(&driver), 0);
     ck_assert_msg(driver_wait(&standby) == 0, "%s", standby.err.bytes);

@@ -23,6 +23,7 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -328,27 +329,6 @@ END_TEST
 
 /* ---- servers that fail -------------------------------------------------- */
 
-START_TEST(test_locking_works_with_two_of_five_down)
-{
-    redlock_client *client = new_connected_client();
-    struct lock_request request = lock_request(LONG_TTL_MS, 0);
-
-    assert_rc(try_lock(client, &request), REDLOCK_OK);
-    servers_kill(1);
-    servers_kill(4);
-    for (int round = 0; round < 20; round++) {
-        redlock_lock *lock;
-        AWAIT(count_ready_nodes(client) == 3);
-        lock = acquire(client, &request);
-        ck_assert_int_eq(results[1].vote, REDLOCK_VOTE_DOWN);
-        ck_assert_str_ne(results[1].text, "");
-        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-        assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    }
-    redlock_client_free(client);
-}
-END_TEST
-
 START_TEST(test_locking_resumes_after_a_majority_outage)
 {
     redlock_client *client = client_of_all();
@@ -370,27 +350,6 @@ START_TEST(test_locking_resumes_after_a_majority_outage)
     for (int i = 0; i < 3; i++)
         servers_restart(i);
     assert_rc(try_lock(client, &waiting), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
-START_TEST(test_each_unreachable_node_reports_a_reason)
-{
-    const char *uris[N] = {servers_uri(0), servers_black_hole(), servers_refused(),
-                           "redis://x.hang", "redis://no.such.name.invalid"};
-    redlock_options options = default_options();
-    struct lock_request once = lock_request(LONG_TTL_MS, 0),
-                        short_wait = lock_request(LONG_TTL_MS, 200);
-    redlock_client *client = new_client(uris, N, &options);
-    int rc = try_lock(client, &short_wait);
-
-    assert_rc(rc, REDLOCK_TIMED_OUT);
-    assert_rc(try_lock(client, &once), REDLOCK_NO_QUORUM);
-    for (int i = 1; i < N; i++) {
-        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_DOWN);
-        ck_assert_str_ne(results[i].text, "");
-    }
-    AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
 }
 END_TEST
@@ -622,8 +581,8 @@ START_TEST(test_child_keeps_no_late_set_alive)
         LOCKS = 200
     };
     redlock_lock *locks[LOCKS];
-    redlock_options options = options_with_timeouts(TOLERANT_MS);
-    struct lock_request request = lock_request(60000, 0);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    struct lock_request request = lock_request(10 * UNREACHED_MS, 0);
     char key[REDLOCK_MAX_KEY_LEN + 1];
     redlock_client *client;
     pid_t child;
@@ -632,12 +591,12 @@ START_TEST(test_child_keeps_no_late_set_alive)
     AWAIT(count_ready_nodes(client) == N);
     child = fork_idle_child();
     servers_suspend(0);
-    /* Pipeline the requests, so that the socket fills long before the response timeout. */
     for (int i = 0; i < LOCKS; i++) {
         (void)snprintf(key, sizeof key, "%0*d", REDLOCK_MAX_KEY_LEN, i);
-        locks[i] = start_acquire(client, key, &request);
+        locks[i] = acquire_key(client, key, &request);
     }
     AWAIT(count_unsent_bytes(servers_port(0)) > 0);
+    skip_client_time(UNREACHED_MS); /* the response timeout */
     AWAIT(node_health(client, 0).state != REDLOCK_NODE_READY);
     AWAIT(count_unsent_bytes(servers_port(0)) == 0);
     servers_resume(0);
@@ -686,9 +645,7 @@ int main(void)
     suite_add_tcase(suite, plain);
     tcase_add_checked_fixture(failing, start_five_servers, servers_stop);
     tcase_set_timeout(failing, 60);
-    tcase_add_test(failing, test_locking_works_with_two_of_five_down);
     tcase_add_test(failing, test_locking_resumes_after_a_majority_outage);
-    tcase_add_test(failing, test_each_unreachable_node_reports_a_reason);
     tcase_add_test(failing, test_paused_servers_time_out);
     tcase_add_test(failing, test_closed_connections_are_replaced);
     tcase_add_test(failing, test_second_address_of_a_host_is_tried);

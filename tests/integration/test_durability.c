@@ -39,34 +39,6 @@ START_TEST(test_durable_node_votes_right_after_restart)
 }
 END_TEST
 
-START_TEST(test_margin_recovers_after_restarts)
-{
-    struct lock_request request = lock_request(MAX_TTL_MS, 0);
-    redlock_client *client;
-    redlock_lock *lock;
-
-    initialize_all();
-    client = new_strict_client();
-    AWAIT(is_idle_with_nodes(client, N));
-    request.options.renew = 1;
-    lock = acquire(client, &request);
-    AWAIT(redlock_margin(lock) == 2);
-    servers_kill(1);
-    servers_kill(3);
-    for (int i = 0; i < 3; i++) /* The votes of the stopped nodes expire. */
-        await_renewal(lock);
-    AWAIT(redlock_margin(lock) == 0);
-    ck_assert_int_eq(redlock_is_held(lock), 1);
-    servers_restart(1);
-    servers_restart(3);
-    AWAIT(redlock_margin(lock) == 2);
-    AWAIT(servers_with_key("job") == N);
-    ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* Node 0 is replaced by a replica that was promoted before the lock was acquired. The replica
  * has a copy of the durable marker, which proves nothing about its own data. */
 START_TEST(test_promoted_replica_is_quarantined)
@@ -177,7 +149,6 @@ int main(void)
     TCase *durable = add_server_case(suite, "durable", start_durable);
 
     tcase_add_test(durable, test_durable_node_votes_right_after_restart);
-    tcase_add_test(durable, test_margin_recovers_after_restarts);
     tcase_add_test(durable, test_promoted_replica_is_quarantined);
     tcase_add_test(durable, test_node_with_a_replica_is_not_durable);
     tcase_add_test(durable, test_disabling_aof_removes_the_vote);

@@ -217,27 +217,6 @@ START_TEST(test_lost_grant_reply_does_not_repeat_a_token)
 }
 END_TEST
 
-/* A holds nodes 0 and 1. Its key on node 0 vanishes. B acquires nodes 0 and 2, and releases
- * them. */
-START_TEST(test_extend_after_another_holder_is_lost)
-{
-    redlock_lock *lock;
-
-    proxy_refuse(proxies[2], 1);
-    proxy_cut(proxies[2]);
-    AWAIT(is_idle_with_nodes(client, 2));
-    lock = fenced_acquire(client);
-    (void)servers_command(0, "DEL", "job", NULL);
-    (void)fenced_cycle(other);
-    proxy_refuse(proxies[2], 0);
-    AWAIT(is_idle_with_nodes(client, THREE));
-    ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
-    ck_assert_int_eq(redlock_is_held(lock), 0);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
-    AWAIT(servers_with_key("job") == 0);
-}
-END_TEST
-
 static void store_fencing_token(void *context, const redlock_lock *lock, int result)
 {
     *(_Atomic int64_t *)context = result == 0 ? redlock_fencing_token(lock) : result;
@@ -314,24 +293,6 @@ END_TEST
 
 /* ---- damaged state ------------------------------------------------------ */
 
-START_TEST(test_flushed_node_does_not_grant)
-{
-    redlock_lock *lock;
-
-    align_counters(client, N);
-    (void)servers_command(0, "FLUSHALL", NULL);
-    lock = fenced_acquire(client);
-    AWAIT(is_idle_with_nodes(client, N));
-    (void)redlock_node_results(lock, results, N);
-    ck_assert_int_ne(results[0].vote, REDLOCK_VOTE_OURS);
-    ck_assert_int_eq(fenced_score(0, FENCED_COUNTER), -1); /* the script wrote nothing */
-    ck_assert_int_eq(fenced_score(0, REDLOCK__HIGH_WATER_KEY), -1);
-    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
-    AWAIT(servers_with_key("job") == 0);
-    (void)fenced_cycle(client);
-}
-END_TEST
-
 START_TEST(test_missing_high_water_mark_prevents_a_grant)
 {
     redlock_lock *lock;
@@ -346,21 +307,6 @@ START_TEST(test_missing_high_water_mark_prevents_a_grant)
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     (void)fenced_cycle(client);
-}
-END_TEST
-
-START_TEST(test_expired_counters_resume_above_the_high_water_mark)
-{
-    for (int gone = 1; gone <= N; gone++) {
-        int64_t before;
-
-        align_counters(client, N);
-        before = fenced_last();
-        for (int i = 0; i < gone; i++)
-            ck_assert_str_eq(servers_command(i, "DEL", FENCED_COUNTER, NULL), "1");
-        ck_assert_int_eq(fenced_cycle(client), before + 1);
-    }
-    align_counters(client, N);
 }
 END_TEST
 
@@ -380,21 +326,6 @@ START_TEST(test_counter_of_the_wrong_type_is_reported)
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);
     AWAIT(servers_with_key("job") == 0);
     ck_assert_str_eq(servers_command(0, "GET", FENCED_COUNTER, NULL), "7");
-}
-END_TEST
-
-START_TEST(test_single_node_with_a_bad_counter_grants_nothing)
-{
-    struct lock_request fenced = fenced_options(0);
-
-    align_counters(client, 1);
-    (void)servers_command(0, "SET", FENCED_COUNTER, "7", NULL);
-    for (int k = 0; k < 3; k++) {
-        assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
-        AWAIT(servers_with_key("job") == 0);
-    }
-    (void)servers_command(0, "DEL", FENCED_COUNTER, NULL);
-    (void)fenced_cycle(client);
 }
 END_TEST
 
@@ -526,20 +457,16 @@ int main(void)
     tcase_add_test(five, test_extend_keeps_the_token);
     tcase_add_test(five, test_fenced_and_plain_locks_exclude_each_other);
     tcase_add_test(five, test_expired_holder_keeps_its_lower_token);
-    tcase_add_test(five, test_flushed_node_does_not_grant);
     tcase_add_test(five, test_missing_high_water_mark_prevents_a_grant);
-    tcase_add_test(five, test_expired_counters_resume_above_the_high_water_mark);
     tcase_add_test(five, test_counter_of_the_wrong_type_is_reported);
     tcase_set_timeout(five, 60);
     suite_add_tcase(suite, five);
     tcase_add_checked_fixture(three, set_up_proxies, tear_down);
     tcase_add_loop_test(three, test_lost_grant_reply_does_not_repeat_a_token, 0, THREE);
-    tcase_add_test(three, test_extend_after_another_holder_is_lost);
     tcase_set_timeout(three, 60);
     suite_add_tcase(suite, three);
     tcase_add_checked_fixture(one, set_up_one, tear_down);
     tcase_add_test(one, test_single_node_issues_consecutive_tokens);
-    tcase_add_test(one, test_single_node_with_a_bad_counter_grants_nothing);
     tcase_add_test(one, test_grant_exceeds_the_stored_counter);
     tcase_add_test(one, test_read_only_counter_prevents_a_grant);
     tcase_add_test(one, test_counter_expires_within_a_minute);

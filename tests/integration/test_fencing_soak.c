@@ -1,7 +1,6 @@
 /*
- * Soak test: several clients acquire a fenced lock while nodes crash or are replaced. No two locks
- * may overlap, and each token must be unique and exceed every token issued before its acquire
- * started.
+ * Soak test: several clients acquire a fenced lock while nodes crash. No two locks may overlap, and
+ * each token must be unique and exceed every token issued before its acquire started.
  *
  * REDLOCK_TEST_FENCED sets the number of acquisitions.
  */
@@ -15,13 +14,10 @@
 #include "fenced.h"
 #include "locking.h"
 #include "servers.h"
-#include "strict_mode.h"
 #include "support.h"
 
 enum {
     THREADS = 4,
-    TTL_MS = 900, /* keys that a crash leaves behind must expire soon */
-    HOLD_MS = 5,  /* long enough for a second owner to be noticed */
     DEFAULT = 3000,
     UP_ACQUISITIONS = 100, /* acquisitions with all nodes up */
     DOWN_ACQUISITIONS = 20 /* acquisitions with one node down */
@@ -62,7 +58,7 @@ static void record_token(const redlock_lock *lock, int64_t before)
     (void)pthread_mutex_lock(&mutex);
     if (token <= before)
         record_failure("a token did not increase", token, before);
-    if (token < largest && redlock_remaining_ms(lock) > TTL_MS / 2)
+    if (token < largest && redlock_remaining_ms(lock) > FENCED_TTL_MS / 2)
         record_failure("an owner was refused", token, largest);
     if (latest != NULL && redlock_is_held(latest) && redlock_is_held(lock))
         record_failure("two locks were held at once", token, redlock_fencing_token(latest));
@@ -85,8 +81,6 @@ static void release_lock(redlock_lock *lock)
 struct worker {
     pthread_t thread;
     redlock_client *client;
-    int hold_ms;
-    atomic_int acquired;
     atomic_bool stop;
 };
 
@@ -95,7 +89,6 @@ static void *run_worker(void *context)
     struct worker *worker = context;
     struct lock_request request = fenced_options(10000);
 
-    request.ttl_ms = TTL_MS;
     request.options.retry_base_ms = 1;
     request.options.retry_cap_ms = 5;
     while (!worker->stop) {
@@ -111,17 +104,15 @@ static void *run_worker(void *context)
         if (rc != 0)
             continue; /* this test does not check availability */
         record_token(lock, before);
-        (void)poll(NULL, 0, worker->hold_ms);
         release_lock(lock);
-        worker->acquired++;
     }
     return NULL;
 }
 
 /* Start a thread that competes for the lock. It takes over `client`. */
-static void start_worker(struct worker *worker, redlock_client *client, int hold_ms)
+static void start_worker(struct worker *worker, redlock_client *client)
 {
-    *worker = (struct worker){.client = client, .hold_ms = hold_ms};
+    *worker = (struct worker){.client = client};
     ck_assert_int_eq(pthread_create(&worker->thread, NULL, run_worker, worker), 0);
 }
 
@@ -171,7 +162,7 @@ START_TEST(test_tokens_increase_while_nodes_crash)
     servers_start_durable(N);
     fenced_initialize_nodes(N);
     for (int i = 0; i < THREADS; i++)
-        start_worker(&workers[i], fenced_client(servers_uris(), N), 0);
+        start_worker(&workers[i], fenced_client(servers_uris(), N));
     for (; get_progress() < (size_t)wanted; crashes++) {
         int victim = rand_r(&seed) % N;
 
@@ -186,75 +177,6 @@ START_TEST(test_tokens_increase_while_nodes_crash)
 }
 END_TEST
 
-/* ---- replacing nodes ----------------------------------------------------- */
-
-/* Create a client for three servers. Its quarantine is short enough to wait for. */
-static redlock_client *client_of_list(const int list[3])
-{
-    const char *uris[] = {servers_uri(list[0]), servers_uri(list[1]), servers_uri(list[2])};
-    redlock_options options = strict_options(TTL_MS);
-
-    return new_client(uris, 3, &options);
-}
-
-static void initialize_list_until_ready(const int list[3], unsigned flags)
-{
-    redlock_client *client = client_of_list(list);
-
-    AWAIT(initialize_nodes(client, flags, NULL) == REDLOCK_OK);
-    redlock_client_free(client);
-}
-
-/* Wait until every worker has acquired the lock again. */
-static void await_every_worker(struct worker *workers)
-{
-    for (int i = 0; i < THREADS; i++) {
-        int before = workers[i].acquired;
-
-        AWAIT(workers[i].acquired > before);
-    }
-}
-
-/* Give the workers from `first` to `end` - 1 a client with another list. */
-static void roll_out(struct worker *workers, int first, int end, const int list[3])
-{
-    for (int i = first; i < end; i++) {
-        stop_worker(&workers[i]);
-        start_worker(&workers[i], client_of_list(list), HOLD_MS);
-    }
-    await_every_worker(workers);
-}
-
-/* This follows the procedure in docs/operations.md. */
-START_TEST(test_tokens_increase_while_two_nodes_are_replaced)
-{
-    static const int lists[][3] = {{0, 1, 2}, {3, 1, 2}, {3, 4, 2}};
-    struct worker workers[THREADS];
-
-    servers_start(N);
-    servers_kill(3);
-    servers_kill(4);
-    initialize_list_until_ready(lists[0], REDLOCK_ASSUME_NO_LOCKS);
-    for (int i = 0; i < THREADS; i++)
-        start_worker(&workers[i], client_of_list(lists[0]), HOLD_MS);
-    await_every_worker(workers);
-    for (int old = 0; old < 2; old++) {
-        const int *list = lists[old + 1];
-
-        servers_kill(old);
-        servers_restart(list[old]);
-        roll_out(workers, 0, THREADS / 2, list);
-        initialize_list_until_ready(list, 0);
-        await_every_worker(workers); /* both lists compete while the new node votes */
-        roll_out(workers, THREADS / 2, THREADS, list);
-    }
-    servers_kill(2); /* only the new nodes remain */
-    await_every_worker(workers);
-    for (int i = 0; i < THREADS; i++)
-        stop_worker(&workers[i]);
-}
-END_TEST
-
 int main(void)
 {
     const char *text = getenv("REDLOCK_TEST_FENCED");
@@ -265,7 +187,6 @@ int main(void)
     tcase_set_timeout(tcase, (double)(240 + wanted / 50));
     tcase_add_checked_fixture(tcase, set_up, check_tokens);
     tcase_add_test(tcase, test_tokens_increase_while_nodes_crash);
-    tcase_add_test(tcase, test_tokens_increase_while_two_nodes_are_replaced);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

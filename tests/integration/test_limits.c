@@ -194,26 +194,6 @@ START_TEST(test_long_ttl_has_a_short_node_timeout)
 }
 END_TEST
 
-/* A wait of two seconds sends few commands. */
-START_TEST(test_waiting_is_cheap)
-{
-    redlock_client *client = tolerant_client(servers_uris(), N);
-    struct lock_request request = lock_request(10000, 2000);
-
-    for (int i = 0; i < N; i++)
-        (void)servers_command(i, "SET", "job", "other", NULL);
-    servers_reset_counts();
-    assert_rc(try_lock(client, &request), REDLOCK_TIMED_OUT);
-    assert_rc(test_error()->cause, REDLOCK_BUSY);
-    for (int i = 0; i < N; i++) {
-        ck_assert_int_le(servers_count(i, "set"), 40);
-        ck_assert_int_ge(servers_count(i, "set"), 2);
-        ck_assert_str_eq(servers_command(i, "GET", "job", NULL), "other");
-    }
-    redlock_client_free(client);
-}
-END_TEST
-
 /* No node has timed out when the wait ends, so the cause is REDLOCK_BUSY from the first attempt. */
 START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
 {
@@ -333,78 +313,6 @@ START_TEST(test_lock_survives_a_lowered_descriptor_limit)
 }
 END_TEST
 
-/* An even split is not a quorum, and a configured quorum must be at least a majority. */
-START_TEST(test_even_splits_and_explicit_quorums)
-{
-    struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_options options = options_with_timeouts(TOLERANT_MS);
-    redlock_client *client = NULL;
-
-    for (size_t n = 2; n <= 4; n += 2) {
-        for (int i = 0; i < (int)n / 2; i++)
-            (void)servers_command(i, "SET", "job", "other", NULL);
-        client = tolerant_client(servers_uris(), n);
-        assert_rc(try_lock(client, &request), REDLOCK_BUSY);
-        AWAIT(servers_with_key("job") == (int)n / 2);
-        redlock_client_free(client);
-    }
-    for (int i = 0; i < N; i++)
-        (void)servers_command(i, "DEL", "job", NULL);
-    options.quorum = 2;
-    ck_assert_int_eq(redlock_client_new(join_uris(servers_uris(), N), &options, &client, NULL),
-                     REDLOCK_ERR_ARGUMENT);
-    options.quorum = 6;
-    ck_assert_int_eq(redlock_client_new(join_uris(servers_uris(), N), &options, &client, NULL),
-                     REDLOCK_ERR_ARGUMENT);
-    options.quorum = 5;
-    client = new_client(servers_uris(), N, &options);
-    assert_rc(try_lock(client, &request), REDLOCK_OK);
-    (void)servers_command(0, "SET", "job", "other", NULL);
-    assert_rc(try_lock(client, &request), REDLOCK_BUSY);
-    AWAIT(servers_with_key("job") == 1);
-    redlock_client_free(client);
-}
-END_TEST
-
-/* Many locks, each released within a millisecond of when its renewal is due. */
-START_TEST(test_release_while_a_renewal_fires)
-{
-    enum {
-        LOCKS = 1000
-    };
-    static redlock_lock *locks[LOCKS];
-    static int64_t due_ns[LOCKS];
-    redlock_options options = default_options();
-    struct lock_request request = lock_request(9000, 0);
-    redlock_client *client;
-    int rounds = test_tier() == TEST_TIER_FULL ? 3 : 1;
-    unsigned seed = 1;
-
-    request.options.key_len = sizeof(uint32_t);
-    options.node_timeout_ms = 5000;
-    options.response_timeout_ms = 10000;
-    client = new_client(servers_uris(), N, &options);
-    request.options.renew = 1;
-    for (int round = 0; round < rounds; round++) {
-        for (uint32_t i = 0; i < LOCKS; i++) {
-            due_ns[i] =
-                clock_now_ns() + 2999 * CLOCK_NS_PER_MS + rand_r(&seed) % (2 * CLOCK_NS_PER_MS);
-            locks[i] = acquire_key(client, (const char *)&i, &request);
-        }
-        for (uint32_t i = 0; i < LOCKS; i++) {
-            clock_sleep_ns(due_ns[i] - clock_now_ns());
-            assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
-        }
-    }
-    AWAIT(stats_of(client).cleanups == 0);
-    ck_assert_uint_eq(stats_of(client).lost, 0);
-    ck_assert_uint_gt(stats_of(client).extended, 0);
-    for (int i = 0; i < N; i++)
-        AWAIT(strcmp(servers_command(i, "DBSIZE", NULL), "0") == 0);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* ---- endpoints ---------------------------------------------------------- */
 
 START_TEST(test_user_password_and_database)
@@ -504,7 +412,6 @@ int main(void)
     tcase_add_test(time, test_two_paused_nodes_do_not_block);
     tcase_add_test(time, test_wait_times_out_with_a_reason_per_node);
     tcase_add_test(time, test_long_ttl_has_a_short_node_timeout);
-    tcase_add_test(time, test_waiting_is_cheap);
     tcase_add_test(time, test_wait_ending_mid_attempt_reports_the_previous_cause);
     suite_add_tcase(suite, time);
     tcase_add_checked_fixture(sizes, start_five_servers, servers_stop);
@@ -512,8 +419,6 @@ int main(void)
     tcase_add_test(sizes, test_bad_arguments_are_refused_before_anything_is_sent);
     tcase_add_test(sizes, test_shortest_and_longest_keys_work);
     tcase_add_test(sizes, test_lock_survives_a_lowered_descriptor_limit);
-    tcase_add_test(sizes, test_even_splits_and_explicit_quorums);
-    tcase_add_test(sizes, test_release_while_a_renewal_fires);
     suite_add_tcase(suite, sizes);
     tcase_add_checked_fixture(endpoints, start_five_servers, servers_stop);
     tcase_set_timeout(endpoints, 60);

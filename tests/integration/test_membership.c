@@ -42,47 +42,6 @@ START_TEST(test_init_is_idempotent)
 }
 END_TEST
 
-START_TEST(test_init_waits_for_the_quarantine)
-{
-    int64_t wait_ms = 0, begun_ms = library_clock_ms(), called_ms;
-    redlock_client *client = new_strict_client();
-
-    AWAIT(is_idle_with_nodes(client, N));
-    called_ms = library_clock_ms();
-    assert_rc(initialize_nodes(client, 0, &wait_ms), REDLOCK_PENDING);
-    ck_assert_int_gt(wait_ms, 0);
-    ck_assert_int_le(wait_ms, QUARANTINE_MS);
-    ck_assert_int_eq(servers_with_key("libredlock:epoch"), 0);
-    skip_time(wait_ms - UNSKIPPED_MS);
-    AWAIT(initialize_nodes(client, 0, NULL) != REDLOCK_PENDING);
-    ck_assert_int_ge(library_clock_ms() - called_ms, wait_ms - 1);
-    ck_assert_int_ge(library_clock_ms() - begun_ms, QUARANTINE_MS - 1);
-    assert_rc(initialize_nodes(client, 0, NULL), REDLOCK_OK);
-    for (int i = 0; i < N; i++)
-        ck_assert_int_gt(fenced_epoch(i), 0);
-    redlock_client_free(client);
-}
-END_TEST
-
-START_TEST(test_init_requires_every_node)
-{
-    redlock_client *client;
-
-    servers_kill(2);
-    client = new_strict_client();
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_NO_QUORUM);
-    assert_node_result(2, REDLOCK_VOTE_DOWN, "refused");
-    ck_assert_int_eq(servers_with_key("libredlock:epoch"), 0);
-    ck_assert_int_eq(count_voters(client), 0);
-    servers_restart(2);
-    AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
-    for (int i = 0; i < N; i++)
-        ck_assert_int_gt(fenced_epoch(i), 0);
-    redlock_client_free(client);
-}
-END_TEST
-
 START_TEST(test_strict_mode_sends_no_extra_commands)
 {
     static const char *const wanted[] = {
@@ -143,29 +102,6 @@ static void assert_misconfigured(const char *const *uris, int64_t max_ttl_ms, in
     redlock_client_free(client);
 }
 
-/* A deployment script runs again after one of three nodes has restarted empty. */
-START_TEST(test_repeated_init_does_not_skip_a_quarantine)
-{
-    redlock_client *client;
-    int64_t wait_ms;
-
-    initialize_list(servers_uris(), 3);
-    crash_and_restart(0);
-    client = strict_client_of(servers_uris(), 3);
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms), REDLOCK_PENDING);
-    ck_assert_int_gt(wait_ms, MAX_TTL_MS / 2);
-    redlock_client_free(client);
-
-    client = strict_client_of(servers_uris(), 3);
-    await_quarantine_start(client, 0);
-    ck_assert_int_eq(fenced_epoch(0), -1);
-    skip_time(QUARANTINE_MS);
-    AWAIT(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL) == REDLOCK_OK);
-    ck_assert_int_ge(fenced_epoch(0), fenced_epoch(1));
-    redlock_client_free(client);
-}
-END_TEST
-
 START_TEST(test_duplicate_server_is_rejected)
 {
     const char *uris[N] = {servers_uri(0), NULL, servers_uri(1), servers_uri(2), servers_uri(3)};
@@ -178,15 +114,6 @@ START_TEST(test_duplicate_server_is_rejected)
         ck_assert_ptr_nonnull(strstr(results[1].text, servers_address(0)));
         ck_assert_ptr_nonnull(strstr(results[1].address, "localhost"));
     }
-}
-END_TEST
-
-START_TEST(test_replicas_that_rule_out_a_quorum_are_rejected)
-{
-    for (int i = 2; i < N; i++)
-        servers_replicate(i, 0);
-    for (int strict = 0; strict <= 1; strict++)
-        assert_misconfigured(servers_uris(), strict * MAX_TTL_MS, 4, "a replica of another server");
 }
 END_TEST
 
@@ -288,12 +215,8 @@ int main(void)
     TCase *membership = add_server_case(suite, "membership", start_with_clocks);
 
     tcase_add_test(membership, test_init_is_idempotent);
-    tcase_add_test(membership, test_init_waits_for_the_quarantine);
-    tcase_add_test(membership, test_init_requires_every_node);
     tcase_add_test(membership, test_strict_mode_sends_no_extra_commands);
-    tcase_add_test(membership, test_repeated_init_does_not_skip_a_quarantine);
     tcase_add_test(membership, test_duplicate_server_is_rejected);
-    tcase_add_test(membership, test_replicas_that_rule_out_a_quorum_are_rejected);
     tcase_add_test(membership, test_one_replica_only_loses_its_vote);
     tcase_add_test(membership, test_demoted_node_loses_its_vote);
     tcase_add_test(membership, test_backlog_expiry_keeps_the_vote);

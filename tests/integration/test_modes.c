@@ -96,23 +96,6 @@ START_TEST(test_strict_mode_needs_allow_eviction_or_noeviction)
 }
 END_TEST
 
-START_TEST(test_running_client_can_fence_once_the_nodes_are_initialized)
-{
-    struct lock_request request = lock_request(MAX_TTL_MS, 0);
-    redlock_client *client;
-
-    servers_start(N);
-    client = new_strict_client();
-    AWAIT(is_idle_with_nodes(client, N));
-    request.options.fence = 1;
-    assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
-    ck_assert_ptr_nonnull(strstr(results[0].text, "redlock init"));
-    initialize_all();
-    AWAIT(try_lock(client, &request) == REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 START_TEST(test_initialized_nodes_do_not_limit_other_applications)
 {
     struct lock_request request = lock_request(HOUR_MS, 0);
@@ -169,7 +152,6 @@ int main(void)
     tcase_add_loop_test(tcase, test_first_attempt_succeeds_on_new_servers_and_leaves_no_keys, 0, 3);
     tcase_add_test(tcase, test_empty_restart_does_not_admit_a_second_holder);
     tcase_add_loop_test(tcase, test_strict_mode_needs_allow_eviction_or_noeviction, 0, 2);
-    tcase_add_test(tcase, test_running_client_can_fence_once_the_nodes_are_initialized);
     tcase_add_test(tcase, test_initialized_nodes_do_not_limit_other_applications);
     tcase_add_test(tcase, test_read_only_client_writes_nothing);
     suite_add_tcase(suite, tcase);

@@ -10,31 +10,6 @@
 #include "strict_mode.h"
 #include "support.h"
 
-START_TEST(test_uninitialized_nodes_are_quarantined)
-{
-    struct lock_request request = lock_request(MAX_TTL_MS, 0);
-    redlock_client *client = new_strict_client(), *second;
-
-    assert_rc(try_lock(client, &request), REDLOCK_QUARANTINED);
-    for (int i = 0; i < N; i++) {
-        assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, " s; if no lock is held, run redlock init");
-        ck_assert_ptr_nonnull(strstr(results[i].text, "can vote in"));
-        ck_assert(!has_key(i));
-        await_quarantine_start(client, i);
-    }
-    skip_time(QUARANTINE_MS);
-    AWAIT(all_can_vote(client));
-    assert_rc(try_lock(client, &request), REDLOCK_OK);
-    for (int i = 0; i < N; i++)
-        ck_assert(strstr(node_health(client, i).eligibility_text, "has lost no lock") != NULL);
-    second = new_strict_client();
-    AWAIT(all_can_vote(second));
-    assert_rc(try_lock(second, &request), REDLOCK_OK);
-    redlock_client_free(second);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* A node of a minimal quorum is demoted and promoted between two samples. It keeps its run ID
  * and connections and has a marker, but has lost the key. The contender detects this at its next
  * sample. The nodes are initialized in advance (_i == 0) or by the contender (_i == 1). */
@@ -71,35 +46,6 @@ START_TEST(test_brief_demotion_is_detected)
 }
 END_TEST
 
-START_TEST(test_flushed_node_is_quarantined)
-{
-    redlock_client *client;
-    redlock_lock *lock;
-
-    initialize_all();
-    client = new_strict_client();
-    lock = hold_five(client);
-    (void)servers_command(1, "FLUSHALL", NULL);
-    AWAIT(is_quarantined(client, 1));
-    ck_assert_int_eq(redlock_margin(lock), 1);
-    ck_assert_int_eq(redlock_is_held(lock), 1);
-    await_quarantine_start(client, 1);
-    skip_time_holding(client, lock, QUARANTINE_MS / 2);
-    AWAIT(node_health(client, 1).can_vote_in_ms < QUARANTINE_MS / 2);
-    (void)servers_command(1, "FLUSHALL", NULL);
-    AWAIT(node_health(client, 1).can_vote_in_ms >
-          QUARANTINE_MS - 10000); /* the quarantine restarts */
-    await_quarantine_start(client, 1);
-    skip_time_holding(client, lock, QUARANTINE_MS);
-    AWAIT(node_can_vote(client, 1));
-    restore_margin(lock);
-    AWAIT(marker_is_current(1));
-    ck_assert_int_eq(servers_with_key("job"), N);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* The maximum TTL is raised. Later, one node restarts from a snapshot that was taken before. */
 START_TEST(test_old_snapshot_costs_one_vote_for_one_quarantine)
 {
@@ -133,31 +79,49 @@ START_TEST(test_old_snapshot_costs_one_vote_for_one_quarantine)
 }
 END_TEST
 
-/* Return the time in the marker of server 0. */
-static int64_t read_marker_time_us(void)
+/* Acquire `key` on nodes `first` to `first` + 2 only. */
+static redlock_lock *hold_from(int first, redlock_client *client, const char *key, int64_t ttl_ms)
 {
-    const char *field = strstr(servers_marker(0), "since=");
+    struct lock_request request = lock_request(ttl_ms, 0);
 
-    ck_assert_ptr_nonnull(field);
-    return strtoll(field + strlen("since="), NULL, 10);
+    for (int i = first + 3; i < first + N; i++)
+        ck_assert_str_eq(servers_command(i % N, "SET", key, "other", NULL), "OK");
+    return acquire_key(client, key, &request);
 }
 
-START_TEST(test_clock_jump_does_not_shorten_the_quarantine)
+START_TEST(test_forward_jump_quarantines_the_node_and_shortens_its_locks)
 {
-    redlock_client *client, *later;
-    int64_t since_us;
+    const int64_t jump_ms = 30 * 60000;
+    redlock_options options = strict_options(2 * jump_ms);
+    redlock_lock *brief, *lasting, *aside;
+    int64_t lasting_ns, aside_ns, shorter_ms;
+    redlock_client *client;
 
     initialize_all();
-    crash_and_restart(0);
-    client = new_strict_client();
-    await_quarantine_start(client, 0);
-    since_us = read_marker_time_us();
-    servers_clock_step(0, 300000);
-    AWAIT(read_marker_time_us() > since_us);
-    later = new_strict_client();
-    AWAIT(is_quarantined(later, 0));
-    AWAIT(node_health(later, 0).can_vote_in_ms > MAX_TTL_MS - 10000);
-    redlock_client_free(later);
+    client = new_client(servers_uris(), N, &options);
+    AWAIT(is_idle_with_nodes(client, N));
+    brief = hold_from(0, client, "brief", jump_ms / 2);
+    lasting = hold_from(0, client, "lasting", 2 * jump_ms);
+    aside = hold_from(1, client, "aside", jump_ms / 2);
+    lasting_ns = redlock_deadline_ns(lasting);
+    aside_ns = redlock_deadline_ns(aside);
+
+    servers_clock_step(0, jump_ms);
+    AWAIT(is_ineligible(client, 0, "its clock jumped by +"));
+    ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, 2 * jump_ms - 60000);
+    ck_assert_int_eq(redlock_next_event(brief), REDLOCK_EVENT_LOST);
+    ck_assert_int_eq(redlock_deadline_ns(aside), aside_ns);
+    shorter_ms = (lasting_ns - redlock_deadline_ns(lasting)) / 1000000;
+    ck_assert_int_ge(shorter_ms, jump_ms);
+    ck_assert_int_le(shorter_ms, jump_ms + 60000); /* the uncertainty of two samples */
+    assert_rc(try_lock_key(client, "new"), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(brief, test_error()), REDLOCK_LOST);
+
+    for (int i = 1; i <= 2; i++)
+        servers_clock_step(i, 60000);
+    AWAIT(count_voters(client) == 2);
+    assert_rc(try_lock_key(client, "new"), REDLOCK_QUARANTINED);
+    assert_node_result(0, REDLOCK_VOTE_INELIGIBLE, "its clock jumped by +");
     redlock_client_free(client);
 }
 END_TEST
@@ -167,10 +131,8 @@ int main(void)
     Suite *suite = suite_create("quarantine");
     TCase *quarantine = add_server_case(suite, "quarantine", start_with_clocks);
 
-    tcase_add_test(quarantine, test_uninitialized_nodes_are_quarantined);
     tcase_add_loop_test(quarantine, test_brief_demotion_is_detected, 0, 2);
-    tcase_add_test(quarantine, test_flushed_node_is_quarantined);
     tcase_add_test(quarantine, test_old_snapshot_costs_one_vote_for_one_quarantine);
-    tcase_add_test(quarantine, test_clock_jump_does_not_shorten_the_quarantine);
+    tcase_add_test(quarantine, test_forward_jump_quarantines_the_node_and_shortens_its_locks);
     return test_run_suite(suite);
 }

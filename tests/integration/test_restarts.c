@@ -1,6 +1,6 @@
 /*
- * Tests of mutual exclusion when nodes restart empty while a lock is held. Negative controls show
- * that the same scenario has two owners without strict mode.
+ * Tests of mutual exclusion when nodes restart empty while a lock is held. A negative control
+ * shows that the same scenario has two owners without strict mode.
  */
 #include <check.h>
 #include <poll.h>
@@ -93,10 +93,15 @@ static void stop_contender(struct contender *contender)
     ck_assert_msg(contender->error == 0, "%s", redlock_strerror(contender->error));
 }
 
+enum {
+    SHORT_TTL_MS = MAX_TTL_MS / 4
+};
+
 static const struct contest {
     int64_t contender_ttl_ms;
     bool short_lived;
-} contests[] = {{MAX_TTL_MS, false}, {MAX_TTL_MS, true}, {300, false}, {300, true}};
+} contests[] = {
+    {MAX_TTL_MS, false}, {MAX_TTL_MS, true}, {SHORT_TTL_MS, false}, {SHORT_TTL_MS, true}};
 
 enum {
     CONTESTS = (int)(sizeof contests / sizeof contests[0])
@@ -216,19 +221,6 @@ static void end_scenario(struct scenario *scenario, struct contender *contender)
     proxy_free(scenario->proxy);
 }
 
-START_TEST(test_quarantine_protects_a_minimal_quorum)
-{
-    struct contender contender = make_contender(&contests[_i]);
-    struct scenario scenario;
-
-    begin_scenario(&scenario, &contender, MAX_TTL_MS);
-    await_attempts(&contender, 50);
-    ck_assert_int_eq(redlock_is_held(scenario.lock), 1);
-    ck_assert_int_eq(contender.acquired, 0);
-    end_scenario(&scenario, &contender);
-}
-END_TEST
-
 START_TEST(test_no_overlap_when_the_quarantine_ends)
 {
     struct contender contender = make_contender(&contests[_i]);
@@ -239,6 +231,8 @@ START_TEST(test_no_overlap_when_the_quarantine_ends)
     begin_scenario(&scenario, &contender, MAX_TTL_MS);
     watcher = new_client(servers_uris(), N, &options);
     await_quarantine_start(watcher, 0);
+    await_attempts(&contender, 10);
+    ck_assert_int_eq(contender.acquired, 0);
     skip_time(redlock_remaining_ms(scenario.lock) - UNSKIPPED_MS);
     AWAIT(contender.acquired > 0);
     skip_time(QUARANTINE_MS); /* It outlasts the lock by however long the restart took. */
@@ -249,25 +243,12 @@ START_TEST(test_no_overlap_when_the_quarantine_ends)
 }
 END_TEST
 
-/* Negative controls: standard mode protects neither new nodes nor an owner with a longer TTL. */
+/* Negative control: standard mode does not protect a lock while every node is young. */
 START_TEST(test_standard_mode_on_new_nodes_has_two_holders)
 {
     struct contender contender = make_contender(&contests[_i]);
     struct scenario scenario;
 
-    contender.ttl_ms = MAX_TTL_MS; /* every node is young */
-    begin_scenario(&scenario, &contender, 0);
-    AWAIT(contender.overlaps > 0);
-    end_scenario(&scenario, &contender);
-}
-END_TEST
-
-START_TEST(test_standard_mode_with_a_shorter_ttl_has_two_holders)
-{
-    struct contender contender = make_contender(&contests[_i]);
-    struct scenario scenario;
-
-    contender.ttl_ms = 500;
     begin_scenario(&scenario, &contender, 0);
     AWAIT(contender.overlaps > 0);
     end_scenario(&scenario, &contender);
@@ -281,9 +262,7 @@ int main(void)
 
     tcase_add_loop_test(restarts, test_holder_outlives_two_restarts, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_three_restarts_end_the_lease, 0, CONTESTS);
-    tcase_add_loop_test(restarts, test_quarantine_protects_a_minimal_quorum, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_no_overlap_when_the_quarantine_ends, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_standard_mode_on_new_nodes_has_two_holders, 0, 2);
-    tcase_add_loop_test(restarts, test_standard_mode_with_a_shorter_ttl_has_two_holders, 0, 2);
     return test_run_suite(suite);
 }

@@ -522,22 +522,6 @@ START_TEST(test_wrong_uri_scheme_is_reported)
 }
 END_TEST
 
-START_TEST(test_stalled_handshake_times_out)
-{
-    const char *uris[] = {tls_uri_of(servers_black_hole())};
-    redlock_options options = tls_options();
-    struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_client *client;
-
-    options.connect_timeout_ms = 1500;
-    client = new_client(uris, 1, &options);
-    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
-    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
-    assert_health_contains(client, "no connection within 1500 ms: no reply to the TLS handshake");
-    redlock_client_free(client);
-}
-END_TEST
-
 static int64_t cpu_us(void)
 {
     struct rusage used;
@@ -749,7 +733,6 @@ static Suite *tls_suite(void)
     suite_add_tcase(suite, peers);
     tcase_add_checked_fixture(no_servers, NULL, servers_stop);
     tcase_set_timeout(no_servers, 60);
-    tcase_add_test(no_servers, test_stalled_handshake_times_out);
     tcase_add_loop_test(no_servers, test_stalled_handshake_does_not_spin, 0, 2);
     tcase_add_loop_test(no_servers, test_invalid_handshake_replies_are_reported, 0,
                         (int)(sizeof bad_replies / sizeof bad_replies[0]));

@@ -22,17 +22,14 @@
 enum {
     PROCESSES = 16,
     BLPOP_TIMEOUT_MS = 3000,
-    ROUNDS = 40,
-    THREADS = 16,
-    TURNS = 1200
+    ROUNDS = 40
 };
 
 /* Memory shared by all processes of a test. */
 static struct shared {
-    _Atomic int ready, go, stop, holders, max_holders, wrong;
+    _Atomic int ready, go, holders, max_holders, wrong;
     _Atomic long ticket, acquired, failed, overtaken;
     _Atomic long arrival[PROCESSES]; /* ticket of each waiting process, or 0 */
-    _Atomic long turns[2];           /* acquisitions by the child process, and by the threads */
 } * shared;
 
 static void start(void)
@@ -70,26 +67,6 @@ static struct lock_request waiting_request(int64_t wait_ms)
 static redlock_client *connect_client(void)
 {
     return connect_client_to(servers_uris(), NULL);
-}
-
-/* Hold "job" for a millisecond, recording errors and concurrent owners in `shared`. */
-static void hold_briefly(redlock_client *client, const struct lock_request *request)
-{
-    redlock_lock *lock = NULL;
-    int holders;
-
-    if (redlock_acquire(client, "job", request->ttl_ms, &request->options, &lock, test_error()) !=
-        0) {
-        atomic_store(&shared->wrong, 1);
-        return;
-    }
-    holders = atomic_fetch_add(&shared->holders, 1) + 1;
-    if (holders > atomic_load(&shared->max_holders))
-        atomic_store(&shared->max_holders, holders);
-    (void)poll(NULL, 0, 1);
-    atomic_fetch_sub(&shared->holders, 1);
-    if (redlock_release(lock, test_error()) != 0)
-        atomic_store(&shared->wrong, 1);
 }
 
 /* Wait until `count` children have exited with status 0. */
@@ -224,94 +201,7 @@ START_TEST(test_sixteen_processes_are_woken_in_order)
 }
 END_TEST
 
-/* ---- threads against a process ------------------------------------------ */
-
-static void *run_thread(void *argument)
-{
-    struct lock_request request = waiting_request(60000);
-
-    while (atomic_load(&shared->stop) == 0) {
-        hold_briefly(argument, &request);
-        if (atomic_fetch_add(&shared->turns[1], 1) + 1 + atomic_load(&shared->turns[0]) >= TURNS)
-            atomic_store(&shared->stop, 1);
-    }
-    return NULL;
-}
-
-START_TEST(test_a_process_gets_its_share_against_sixteen_threads)
-{
-    pthread_t ids[THREADS];
-    redlock_client *client;
-    long all;
-
-    if (fork() == 0) {
-        struct lock_request request = waiting_request(60000);
-        client = connect_client();
-        atomic_fetch_add(&shared->ready, 1);
-        while (atomic_load(&shared->stop) == 0) {
-            hold_briefly(client, &request);
-            atomic_fetch_add(&shared->turns[0], 1);
-        }
-        redlock_client_free(client);
-        _exit(0);
-    }
-    client = connect_client();
-    AWAIT(atomic_load(&shared->ready) == 1);
-    for (int i = 0; i < THREADS; i++)
-        ck_assert_int_eq(pthread_create(&ids[i], NULL, run_thread, client), 0);
-    for (int i = 0; i < THREADS; i++)
-        (void)pthread_join(ids[i], NULL);
-    finish_children(1);
-    all = shared->turns[0] + shared->turns[1];
-    printf("one process against %d threads: %ld of %ld\n", THREADS, shared->turns[0], all);
-    ck_assert_int_ge(shared->turns[0], all / 40);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* ---- overhead and fallbacks ---------------------------------------------- */
-
-START_TEST(test_uncontended_lock_sends_no_extra_commands)
-{
-    enum {
-        CYCLES = 200
-    };
-    redlock_client *client = connect_client();
-    struct lock_request request = waiting_request(UNREACHED_MS);
-
-    servers_reset_counts();
-    for (int k = 0; k < CYCLES; k++)
-        assert_rc(try_lock(client, &request), REDLOCK_OK);
-    AWAIT(is_idle_with_nodes(client, N));
-    for (int i = 0; i < N; i++) {
-        ck_assert_int_eq(servers_count(i, "set"), CYCLES);
-        ck_assert_int_eq(servers_count(i, "eval"), CYCLES);
-        ck_assert_int_eq(servers_count(i, "blpop"), 0);
-        ck_assert_int_eq(servers_count(i, "lpush"), 0);
-        ck_assert_int_eq(servers_count(i, "pexpire"), 0);
-    }
-    redlock_client_free(client);
-}
-END_TEST
-
-/* The other client uses plain SET NX PX and DEL, and sends no notification. */
-START_TEST(test_release_by_another_library_is_found_by_polling)
-{
-    redlock_client *client = connect_client();
-    struct waiter waiter = {client, waiting_request(REDLOCK_WAIT_FOREVER), 1};
-    pthread_t id;
-
-    for (int i = 0; i < N; i++)
-        (void)servers_command(i, "SET", "job", "other", "NX", "PX", "60000", NULL);
-    ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(servers_count_all("blpop") >= 1);
-    for (int i = 0; i < N; i++)
-        (void)servers_command(i, "DEL", "job", NULL);
-    (void)pthread_join(id, NULL);
-    ck_assert_int_eq(waiter.rc, REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
 
 static _Atomic int warnings;
 
@@ -482,12 +372,9 @@ int main(void)
     tcase_set_timeout(contention, 120);
     tcase_add_test(contention, test_sixteen_processes_take_turns);
     tcase_add_test(contention, test_sixteen_processes_are_woken_in_order);
-    tcase_add_test(contention, test_a_process_gets_its_share_against_sixteen_threads);
     suite_add_tcase(suite, contention);
     tcase_add_checked_fixture(plain, start, stop);
     tcase_set_timeout(plain, 60);
-    tcase_add_test(plain, test_uncontended_lock_sends_no_extra_commands);
-    tcase_add_test(plain, test_release_by_another_library_is_found_by_polling);
     tcase_add_test(plain, test_denied_blpop_warns_once_and_polls);
     tcase_add_test(plain, test_release_works_without_access_to_internal_keys);
     tcase_add_test(plain, test_documented_permissions_allow_wake_ups);

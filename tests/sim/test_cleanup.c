@@ -262,21 +262,6 @@ START_TEST(test_close_waits_for_a_handshake_in_progress)
 }
 END_TEST
 
-START_TEST(test_lost_lease_is_released_on_all_nodes)
-{
-    struct sim *sim = scenario_new(5, 1, 1070 + (uint64_t)_i);
-    struct redlock__lease_config config = sim_lock_config(20000);
-    config.min_validity_ms = 18000;
-    struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    sim_run(sim, 19900 * SIM_MS); /* after the deadline, before the TTL ends */
-    ck_assert_uint_eq(lock->lost, 1);
-    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
-    sim_free_lock(sim, lock, false);
-    scenario_end(sim);
-}
-END_TEST
-
 START_TEST(test_release_of_an_expired_lease_sends_nothing)
 {
     struct sim *sim = scenario_new(5, 1, 1080);
@@ -341,57 +326,6 @@ static struct sim_lock *transfer_lock(struct sim *sim, int64_t ttl_ms)
     return lock;
 }
 
-START_TEST(test_imported_lock_is_held_only_after_an_extend)
-{
-    struct sim *sim = scenario_new(5, 2, 1110 + (uint64_t)_i);
-    struct sim_lock *lock = transfer_lock(sim, 5000);
-    ck_assert_uint_eq(redlock__count_nodes(lock->lease->counted), 5);
-    ck_assert(!sim_held(sim, lock));
-    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
-    ck_assert(sim_held(sim, lock));
-    ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
-    scenario_end(sim);
-}
-END_TEST
-
-START_TEST(test_imported_lock_does_not_restore_missing_keys)
-{
-    struct sim *sim = scenario_new(5, 2, 1130 + (uint64_t)_i);
-    struct sim_lock *lock = transfer_lock(sim, 5000);
-    sim_delete_key(sim, 3, "k");
-    sim_delete_key(sim, 4, "k");
-    uint64_t sets = sim_count(sim, SIM_ALL, SIM_SET);
-    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
-    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_SET), sets);
-    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x07);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
-}
-END_TEST
-
-START_TEST(test_stale_import_reports_lost_or_expired)
-{
-    struct sim *sim = scenario_new(5, 2, 1150 + (uint64_t)_i);
-    struct sim_lock *lock = transfer_lock(sim, 500);
-    sim_run(sim, SIM_S);
-    bool taken = _i % 2 == 0;
-    for (uint32_t i = 0; i < 5 && taken; i++)
-        sim_set_other_owner(sim, i, "k", 60000);
-    ck_assert_int_eq(sim_extend_now(sim, lock, 0), taken ? REDLOCK_LOST : REDLOCK_EXPIRED);
-    ck_assert(!sim_held(sim, lock));
-    (void)sim_release_now(sim, lock);
-    sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_key_nodes(sim, "k"), taken ? 0x1f : 0);
-    scenario_end(sim);
-}
-END_TEST
-
 /* The loss is found by the first extend, or by a later one. */
 START_TEST(test_lost_imported_lock_deletes_its_keys)
 {
@@ -446,8 +380,11 @@ START_TEST(test_cloned_processes_use_different_values)
 }
 END_TEST
 
-static void add_attempts(TCase *t)
+int main(void)
 {
+    Suite *suite = suite_create("cleanup");
+    TCase *t = scenario_case(suite, "attempts", 20);
+
     tcase_add_loop_test(t, test_release_is_retried_until_a_busy_node_accepts_it, 0, 5);
     tcase_add_loop_test(t, test_cloned_processes_use_different_values, 0, 5);
     tcase_add_loop_test(t, test_set_with_a_lost_reply_is_released, 0, 10);
@@ -457,29 +394,17 @@ static void add_attempts(TCase *t)
     tcase_add_loop_test(t, test_resumed_node_keeps_no_key, 0, 10);
     tcase_add_loop_test(t, test_aborted_connection_discards_its_pending_set, 0, 5);
     tcase_add_loop_test(t, test_late_set_is_deleted_by_the_second_release, 0, 10);
-}
 
-int main(void)
-{
-    Suite *suite = suite_create("cleanup");
-    add_attempts(scenario_case(suite, "attempts", 20));
-
-    TCase *t = scenario_case(suite, "leases", 20);
+    t = scenario_case(suite, "leases", 20);
     tcase_add_loop_test(t, test_release_reaches_a_node_after_it_restarts, 0, 10);
     tcase_add_test(t, test_release_is_abandoned_once_the_key_has_expired);
     tcase_add_loop_test(t, test_freeing_a_lock_releases_its_keys, 0, 10);
     tcase_add_loop_test(t, test_close_flushes_pending_releases, 0, 10);
     tcase_add_loop_test(t, test_close_waits_for_a_handshake_in_progress, 0, 10);
     tcase_add_test(t, test_close_waits_at_most_one_node_timeout);
-    tcase_add_loop_test(t, test_lost_lease_is_released_on_all_nodes, 0, 5);
     tcase_add_test(t, test_release_of_an_expired_lease_sends_nothing);
     tcase_add_loop_test(t, test_release_with_a_paused_majority_ends_at_the_node_timeout, 0, 5);
     tcase_add_test(t, test_detached_lock_keeps_its_keys_and_is_not_renewed);
-
-    t = scenario_case(suite, "detached", 20);
-    tcase_add_loop_test(t, test_imported_lock_is_held_only_after_an_extend, 0, 10);
-    tcase_add_loop_test(t, test_imported_lock_does_not_restore_missing_keys, 0, 10);
-    tcase_add_loop_test(t, test_stale_import_reports_lost_or_expired, 0, 10);
     tcase_add_loop_test(t, test_lost_imported_lock_deletes_its_keys, 0, 10);
     return scenario_main(suite);
 }

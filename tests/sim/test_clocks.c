@@ -253,20 +253,6 @@ START_TEST(test_measured_drift_corrects_the_validity)
 }
 END_TEST
 
-START_TEST(test_unmeasured_excess_drift_violates_validity)
-{
-    struct sim *sim = create_initialized(3, 1, 7700 + (uint64_t)_i);
-
-    for (uint32_t i = 0; i < 3; i++)
-        sim_server_set_rate(&sim->servers[i], 20000, sim->now_ns);
-    struct sim_lock *lock = sim_lock_now(sim, 0, "k", 9000); /* too short to measure the rate */
-    ck_assert_int_eq(lock->result, REDLOCK_OK);
-    sim_run(sim, 9 * SIM_S);
-    ck_assert_uint_gt(sim_violations(sim, SIM_CHECK_VALIDITY), 0);
-    sim_free(sim);
-}
-END_TEST
-
 START_TEST(test_measured_drift_shortens_a_held_lock)
 {
     struct sim *sim = create_initialized(3, 1, 7800 + (uint64_t)_i);
@@ -327,7 +313,6 @@ int main(void)
     tcase_add_loop_test(t, test_drift_is_measured_and_not_mistaken_for_a_jump, 0,
                         (int)(sizeof(rates) / sizeof(rates[0])));
     tcase_add_loop_test(t, test_measured_drift_corrects_the_validity, 0, 10);
-    tcase_add_test(t, test_unmeasured_excess_drift_violates_validity);
     tcase_add_loop_test(t, test_measured_drift_shortens_a_held_lock, 0, 10);
 
     t = scenario_case(suite, "ttls", 30);

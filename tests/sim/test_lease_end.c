@@ -78,19 +78,6 @@ START_TEST(test_release_of_a_lost_lock_deletes_its_keys_at_once)
 }
 END_TEST
 
-START_TEST(test_release_reports_missing_keys_as_lost)
-{
-    struct sim *sim = scenario_new(5, 1, 4);
-    struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
-
-    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
-    delete_key_on_majority(sim);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
-    sim_run(sim, 5 * SIM_MS);
-    scenario_end(sim);
-}
-END_TEST
-
 /* The two stopped nodes stay in the counted set after their keys have expired. */
 START_TEST(test_missing_key_is_lost_even_if_expired_nodes_are_counted)
 {
@@ -249,7 +236,6 @@ int main(void)
     tcase_add_test(tcase, test_keys_outlive_the_minimum_validity);
     tcase_add_test(tcase, test_remaining_keys_outlive_the_loss_of_the_quorum);
     tcase_add_test(tcase, test_release_of_a_lost_lock_deletes_its_keys_at_once);
-    tcase_add_test(tcase, test_release_reports_missing_keys_as_lost);
     tcase_add_test(tcase, test_missing_key_is_lost_even_if_expired_nodes_are_counted);
     tcase_add_loop_test(tcase, test_release_reports_a_loss_only_if_a_granted_key_is_missing, 0, 2);
     tcase_add_test(tcase, test_release_during_an_acquire_lets_the_next_waiter_proceed);

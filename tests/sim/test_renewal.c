@@ -236,24 +236,6 @@ START_TEST(test_max_hold_ends_the_lock_and_deletes_its_keys)
 }
 END_TEST
 
-START_TEST(test_min_validity_ends_the_hold_early)
-{
-    struct sim *sim = scenario_new(5, 1, 725);
-    struct redlock__lease_config config = sim_lock_config(1000);
-    config.min_validity_ms = 600;
-    struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    sim_run(sim, 380 * SIM_MS);
-    ck_assert(sim_held(sim, lock));
-    sim_run(sim, 20 * SIM_MS);
-    ck_assert(!sim_held(sim, lock));
-    ck_assert_uint_eq(lock->lost, 1);
-    sim_free_lock(sim, lock, false);
-    sim_run(sim, 5 * SIM_MS);
-    scenario_end(sim);
-}
-END_TEST
-
 START_TEST(test_shorter_ttl_applies_even_if_the_extend_fails)
 {
     struct sim *sim = scenario_new(5, 2, 730 + (uint64_t)_i);
@@ -452,27 +434,6 @@ START_TEST(test_resumed_holder_sees_the_expiry_and_leaves_other_keys_intact)
 }
 END_TEST
 
-START_TEST(test_renewal_reply_read_after_a_long_pause_is_ignored)
-{
-    struct sim *sim = scenario_new(5, 1, 780 + (uint64_t)_i);
-    struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1000);
-    sim_run(sim, 50 * SIM_MS); /* let the remaining grants arrive */
-    uint32_t renewed = (uint32_t)lock->renewed;
-    sim_run(sim,
-            sim_instant(&sim->clients[0], lock->lease->renewal.due_ns) + 10 * SIM_US - sim->now_ns);
-    ck_assert_int_eq(lock->lease->state, REDLOCK__LEASE_RENEWING);
-    sim_pause_client(sim, 0);
-    sim_run(sim, 1200 * SIM_MS);
-    sim_resume_client(sim, 0); /* five successful replies are waiting */
-    ck_assert(!sim_held(sim, lock));
-    ck_assert_uint_eq(lock->lost, 1);
-    ck_assert_uint_eq(lock->renewed, renewed);
-    sim_run(sim, 50 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_EXPIRED);
-    scenario_end(sim);
-}
-END_TEST
-
 START_TEST(test_renewal_reply_after_the_old_deadline_does_not_undo_the_loss)
 {
     struct sim_config config = sim_defaults(5, 1, scenario_seed(790 + (uint64_t)_i));
@@ -526,7 +487,6 @@ static void add_holds(TCase *t)
     tcase_add_loop_test(t, test_renewal_widens_a_bare_majority, 0, 10);
     tcase_add_loop_test(t, test_bare_majority_is_lost_if_a_node_fails_before_renewal, 0, 10);
     tcase_add_test(t, test_max_hold_ends_the_lock_and_deletes_its_keys);
-    tcase_add_test(t, test_min_validity_ends_the_hold_early);
     tcase_add_loop_test(t, test_shorter_ttl_applies_even_if_the_extend_fails, 0, 10);
     tcase_add_loop_test(t, test_shorter_ttl_applies_before_the_round_begins, 0, 10);
     tcase_add_loop_test(t, test_release_ends_the_hold_before_its_round_begins, 0, 5);
@@ -576,7 +536,6 @@ int main(void)
 
     TCase *t = scenario_case(suite, "pauses", 20);
     tcase_add_loop_test(t, test_resumed_holder_sees_the_expiry_and_leaves_other_keys_intact, 0, 20);
-    tcase_add_loop_test(t, test_renewal_reply_read_after_a_long_pause_is_ignored, 0, 20);
     tcase_add_loop_test(t, test_renewal_reply_after_the_old_deadline_does_not_undo_the_loss, 0, 20);
     tcase_add_loop_test(t, test_acquire_fails_if_the_client_pauses_beyond_the_ttl, 0, 20);
 

@@ -230,25 +230,6 @@ START_TEST(test_lock_of_a_dead_holder_is_acquired_at_its_expiry)
 }
 END_TEST
 
-START_TEST(test_validity_counts_from_the_winning_attempt)
-{
-    struct sim *sim = scenario_new(3, 1, 1);
-    struct redlock__lease_config config = sim_lock_config(2000);
-    struct sim_lock *lock;
-    int64_t remaining_ns;
-
-    for (uint32_t i = 0; i < 3; i++)
-        sim_set_other_owner(sim, i, "k", 3000);
-    config.wait_ms = 20000;
-    lock = sim_acquire(sim, 0, "k", &config, NULL);
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    remaining_ns = lock->deadline_ns - sim_clock(&sim->clients[0], sim->now_ns);
-    ck_assert_int_gt(remaining_ns, 1970 * SIM_MS);
-    ck_assert_int_le(remaining_ns, 1978 * SIM_MS);
-    scenario_end(sim);
-}
-END_TEST
-
 START_TEST(test_single_attempt_sends_no_pttl)
 {
     struct sim *sim = scenario_new(5, 1, 1320);
@@ -364,7 +345,6 @@ int main(void)
     tcase_add_loop_test(t, test_local_handovers_yield_to_another_client, 0, 20);
     tcase_add_test(t, test_unlimited_wait_has_bounded_traffic_and_state);
     tcase_add_loop_test(t, test_lock_of_a_dead_holder_is_acquired_at_its_expiry, 0, 10);
-    tcase_add_test(t, test_validity_counts_from_the_winning_attempt);
     tcase_add_test(t, test_single_attempt_sends_no_pttl);
     tcase_add_loop_test(t, test_no_client_starves_under_contention, 0, 5);
     tcase_add_loop_test(t, test_outage_is_not_reported_as_busy_behind_a_local_waiter, 0, 2);

@@ -62,12 +62,6 @@ void proxy_cut(struct proxy *proxy)
     link_disconnect_clients(get_link(proxy));
 }
 
-void proxy_deliver(struct proxy *proxy)
-{
-    link_release(get_link(proxy));
-    AWAIT(link_count(get_link(proxy)).detached == 0);
-}
-
 void proxy_refuse(struct proxy *proxy, int refuse)
 {
     link_refuse(get_link(proxy), refuse != 0);

@@ -36,10 +36,8 @@ void proxy_set(struct proxy *proxy, enum proxy_way way, enum proxy_mode mode);
 void proxy_set_at(struct proxy *proxy, const char *command, long k, enum proxy_way way,
                   enum proxy_mode mode);
 
-/* Reset all client connections and restore PROXY_PASS. Keeps held requests for proxy_deliver(). */
+/* Reset all client connections and restore PROXY_PASS. */
 void proxy_cut(struct proxy *proxy);
-/* Deliver the held requests kept by proxy_cut(), and wait for the server to execute them. */
-void proxy_deliver(struct proxy *proxy);
 
 /* Refuse new connections if `refuse` is nonzero, otherwise accept them. */
 void proxy_refuse(struct proxy *proxy, int refuse);
