@@ -6,8 +6,10 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <jansson.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -305,6 +307,81 @@ int64_t driver_last_number(struct driver *driver, const char *name)
     for (; (at = strstr(at, field)); at++)
         last = at + strlen(field);
     return last ? strtoll(last, NULL, 10) : -1;
+}
+
+/* ---- JSON ------------------------------------------------------------------ */
+
+static int count_matches(json_t *value, json_t *pattern)
+{
+    const char *name;
+    json_t *member;
+    size_t i;
+    int count = 1;
+
+    json_object_foreach(pattern, name, member) count &=
+        json_equal(json_object_get(value, name), member);
+    json_object_foreach(value, name, member) count += count_matches(member, pattern);
+    json_array_foreach(value, i, member) count += count_matches(member, pattern);
+    return count;
+}
+
+static int count_in_lines(const char *text, json_t *pattern)
+{
+    int count = 0;
+
+    for (const char *end; (end = strchr(text, '\n')) != NULL; text = end + 1) {
+        json_t *value = json_loadb(text, (size_t)(end - text), 0, NULL);
+
+        count += count_matches(value, pattern);
+        json_decref(value);
+    }
+    return count;
+}
+
+__attribute__((format(printf, 2, 0))) static int count_json(const struct driver *driver,
+                                                            const char *format, va_list arguments)
+{
+    char text[512];
+    json_t *pattern;
+    int count;
+
+    vsnprintf(text, sizeof text, format, arguments);
+    for (char *quote = text; (quote = strchr(quote, '\'')) != NULL;)
+        *quote = '"';
+    pattern = json_loads(text, 0, NULL);
+    ck_assert_msg(json_object_size(pattern) > 0, "not a JSON object: %s", text);
+    count = count_in_lines(driver->out.bytes, pattern) + count_in_lines(driver->err.bytes, pattern);
+    json_decref(pattern);
+    return count;
+}
+
+int driver_count_json(const struct driver *driver, const char *pattern, ...)
+{
+    va_list arguments;
+    int count;
+
+    va_start(arguments, pattern);
+    count = count_json(driver, pattern, arguments);
+    va_end(arguments);
+    return count;
+}
+
+void driver_expect_json(struct driver *driver, const char *pattern, ...)
+{
+    int64_t end_ns = clock_now_ns() + DRIVER_TIMEOUT_MS * INT64_C(1000000);
+
+    for (;; wait_for_output(driver)) {
+        va_list arguments;
+        int count;
+
+        va_start(arguments, pattern);
+        count = count_json(driver, pattern, arguments);
+        va_end(arguments);
+        if (count > 0)
+            return;
+        if (driver->ended || clock_now_ns() > end_ns)
+            fail_test(driver, "no JSON object matches ", pattern);
+    }
 }
 
 /* ---- secrets --------------------------------------------------------------- */

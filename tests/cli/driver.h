@@ -66,6 +66,17 @@ void driver_expect_times(struct driver *driver, const char *text, int times);
 /* Assert that the output read so far contains `text`. */
 void driver_assert_output(const struct driver *driver, const char *text);
 
+/*
+ * Return the number of JSON objects in the output, at any depth, that have all the fields of a
+ * pattern. The pattern is a printf format for a JSON object in which ' stands for ".
+ */
+__attribute__((format(printf, 2, 3))) int driver_count_json(const struct driver *driver,
+                                                            const char *pattern, ...);
+
+/* Wait until driver_count_json() finds an object. */
+__attribute__((format(printf, 2, 3))) void driver_expect_json(struct driver *driver,
+                                                              const char *pattern, ...);
+
 /* Wait for the process to exit. Return its status, or the negated signal number. */
 int driver_wait(struct driver *driver);
 

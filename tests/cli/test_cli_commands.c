@@ -254,7 +254,7 @@ START_TEST(test_waiting_event_includes_node_errors)
     for (int i = 0; i < 3; i++)
         servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
     START(&driver, "run", "--json", "k", "--", "true");
-    driver_expect(&driver, "\"event\":\"waiting\",\"key\":\"k\",\"state\":\"unknown\"");
+    driver_expect_json(&driver, "{'event': 'waiting', 'key': 'k', 'state': 'unknown'}");
     driver_expect(&driver, "\"text\":\"NOREPLICAS");
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
@@ -306,7 +306,8 @@ START_TEST(test_show_prints_owner_and_time)
     ck_assert_int_eq(RUN(&driver, "show", "-q", "k"), 0);
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
-    expect_out("{\"command\":\"show\",\"key\":\"k\",\"state\":\"held\",\"status\":0,\"votes\":");
+    driver_expect_json(&driver, "{'command': 'show', 'key': 'k', 'state': 'held', 'status': 0}");
+    expect_out("\"votes\":");
     ck_assert_ptr_null(strstr(driver.out.bytes, ticket));
 }
 END_TEST
@@ -318,47 +319,49 @@ START_TEST(test_json_is_one_line_with_the_documented_fields)
 
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
-    expect_out("{\"command\":\"acquire\",\"key\":\"k\",\"result\":\"ok\",");
-    expect_out("\"ttl_ms\":10000,\"validity_ms\":");
-    expect_out("\"clock\":\"CLOCK_BOOTTIME\"");
-    expect_out("\"nodes\":[{\"address\":\"127.0.0.1:");
+    driver_expect_json(&driver, "{'command': 'acquire', 'key': 'k', 'result': 'ok'}");
+    driver_expect_json(&driver, "{'ttl_ms': 10000, 'clock': 'CLOCK_BOOTTIME'}");
+    driver_expect_json(&driver, "{'address': '%s'}", servers_address(0));
+    expect_out("\"validity_ms\":");
+    expect_out("\"nodes\":[");
     at = strstr(driver.out.bytes, "\"ticket\":\"") + strlen("\"ticket\":\"");
     snprintf(ticket, sizeof ticket, "%.*s", (int)strcspn(at, "\""), at);
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 75);
-    expect_out("\"result\":\"busy\",");
-    expect_out("\"status\":75,");
+    driver_expect_json(&driver, "{'result': 'busy', 'status': 75}");
     ck_assert_int_eq(RUN(&driver, "extend", "--json", "k", ticket), 0);
-    expect_out("{\"command\":\"extend\",\"key\":\"k\",\"result\":\"ok\",");
+    driver_expect_json(&driver, "{'command': 'extend', 'key': 'k', 'result': 'ok'}");
     ck_assert_int_eq(RUN(&driver, "release", "--json", "k", ticket), 0);
-    expect_out("{\"command\":\"release\",\"key\":\"k\",\"result\":\"ok\",");
+    driver_expect_json(&driver, "{'command': 'release', 'key': 'k', 'result': 'ok'}");
     ck_assert_int_eq(RUN(&driver, "release", "--json", "k", ticket), 73);
-    expect_out("\"result\":\"expired\",");
+    driver_expect_json(&driver, "{'result': 'expired'}");
 }
 END_TEST
 
-struct key_case {
-    const char *key, *json;
-};
-
-static const struct key_case keys[] = {
-    {"plain", "\"key\":\"plain\",\""},
-    {"a\"b\\c/d", "\"key\":\"a\\\"b\\\\c/d\",\""},
-    {"line\nbreak\ttab\x1b[31m\x7f", "\"key\":\"line\\nbreak\\ttab\\u001B[31m\x7f\",\""},
-    {"gr\xc3\xbc\xc3\x9f \xe2\x82\xac \xf0\x9f\x94\x92",
-     "\"key\":\"gr\\u00FC\\u00DF \\u20AC \\uD83D\\uDD12\",\""},
-    {"\xc2\x9bm", "\"key\":\"\\u009Bm\",\""},
-    {"\xff\xfe", "\"key\":\"\\uFFFD\\uFFFD\",\"key_hex\":\"fffe\""},
-    {"a\xc3", "\"key\":\"a\\uFFFD\",\"key_hex\":\"61c3\""},
-    {"\xc0\xaf", "\"key\":\"\\uFFFD\\uFFFD\",\"key_hex\":\"c0af\""},
-    {"\xed\xa0\x80", "\"key\":\"\\uFFFD\\uFFFD\\uFFFD\",\"key_hex\":\"eda080\""},
-    {"\xf4\x90\x80\x80", "\"key\":\"\\uFFFD\\uFFFD\\uFFFD\\uFFFD\",\"key_hex\":\"f4908080\""},
+/* `hex` is printed only if the key is not UTF-8. */
+static const struct {
+    const char *key, *json, *hex;
+} keys[] = {
+    {"plain", "plain", NULL},
+    {"a\"b\\c/d", "a\\\"b\\\\c/d", NULL},
+    {"line\nbreak\ttab\x1b[31m\x7f", "line\\nbreak\\ttab\\u001B[31m\x7f", NULL},
+    {"gr\xc3\xbc\xc3\x9f \xe2\x82\xac \xf0\x9f\x94\x92", "gr\\u00FC\\u00DF \\u20AC \\uD83D\\uDD12",
+     NULL},
+    {"\xc2\x9bm", "\\u009Bm", NULL},
+    {"\xff\xfe", "\\uFFFD\\uFFFD", "fffe"},
+    {"a\xc3", "a\\uFFFD", "61c3"},
+    {"\xc0\xaf", "\\uFFFD\\uFFFD", "c0af"},
+    {"\xed\xa0\x80", "\\uFFFD\\uFFFD\\uFFFD", "eda080"},
+    {"\xf4\x90\x80\x80", "\\uFFFD\\uFFFD\\uFFFD\\uFFFD", "f4908080"},
 };
 
 START_TEST(test_keys_of_any_bytes)
 {
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         ck_assert_int_eq(RUN(&driver, "acquire", "--json", keys[i].key), 0);
-        expect_out(keys[i].json);
+        driver_expect_json(&driver, "{'key': '%s'}", keys[i].json);
+        expect_out(keys[i].json); /* the output is ASCII */
+        if (keys[i].hex != NULL)
+            driver_expect_json(&driver, "{'key_hex': '%s'}", keys[i].hex);
         ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
         ck_assert_int_ge(servers_with_key(keys[i].key), 3);
         ck_assert_int_eq(RUN(&driver, "show", keys[i].key), 0);

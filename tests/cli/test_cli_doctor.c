@@ -41,24 +41,21 @@ static void set_up_clocks(void)
 /* Expect the JSON output to contain a finding about node i. */
 static void expect_finding(const char *level, const char *id, int i)
 {
-    char text[160];
-
-    snprintf(text, sizeof text, "{\"level\":\"%s\",\"id\":\"%s\",\"address\":\"%s\"", level, id,
-             servers_address(i));
-    driver_assert_output(&driver, text);
+    driver_expect_json(&driver, "{'level': '%s', 'id': '%s', 'address': '%s'}", level, id,
+                       servers_address(i));
 }
 
 static void expect_global_finding(const char *level, const char *id)
 {
-    char text[160];
-
-    snprintf(text, sizeof text, "{\"level\":\"%s\",\"id\":\"%s\",\"text\"", level, id);
-    driver_assert_output(&driver, text);
+    driver_expect_json(&driver, "{'level': '%s', 'id': '%s'}", level, id);
+    for (int i = 0; i < servers_total(); i++)
+        ck_assert_int_eq(
+            driver_count_json(&driver, "{'id': '%s', 'address': '%s'}", id, servers_address(i)), 0);
 }
 
 static int count_errors(void)
 {
-    return driver_count(driver.out.bytes, "{\"level\":\"error\"");
+    return driver_count_json(&driver, "{'level': 'error'}");
 }
 
 static void change_acl(int i, const char *rule)
@@ -317,10 +314,7 @@ END_TEST
 
 static int count_findings(const char *id)
 {
-    char text[64];
-
-    snprintf(text, sizeof text, "\"id\":\"%s\"", id);
-    return driver_count(driver.out.bytes, text);
+    return driver_count_json(&driver, "{'id': '%s'}", id);
 }
 
 static void expect_primary(const char *before, int i)
@@ -343,7 +337,7 @@ START_TEST(test_sentinel_failover_is_unsafe_unless_every_replica_is_required)
     servers_kill(3);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--replicas", "2", "--replica-timeout", "3s"),
                      0);
-    expect_primary("\"topology\":\"sentinel\",\"primary\":\"", 0);
+    driver_expect_json(&driver, "{'topology': 'sentinel', 'primary': '%s'}", servers_address(0));
     ck_assert_int_eq(count_findings("unsafe_failover"), 0);
     ck_assert_int_eq(count_findings("uncounted_replicas"), 1);
     ck_assert_int_eq(count_findings("sentinel_down"), 1);

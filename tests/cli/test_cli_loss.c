@@ -186,7 +186,7 @@ START_TEST(test_margin_change_is_reported)
     servers_kill(0);
     for (int i = 0; i < 3; i++) /* until the key on that node has expired */
         virtual_time_renew();
-    driver_expect(&driver, "{\"event\":\"margin\",\"key\":\"k\",\"margin\":0}");
+    driver_expect_json(&driver, "{'event': 'margin', 'key': 'k', 'margin': 0}");
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
 }

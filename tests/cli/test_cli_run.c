@@ -260,7 +260,7 @@ START_TEST(test_dropped_lines_are_counted)
     ck_assert_int_eq(driver_wait(&driver), 0);
     for (count = 0; (n = read(reader, text, sizeof text - 1)) > 0 && count == 0;) {
         text[n] = '\0';
-        count += strstr(text, "\"key\":\"k\",\"dropped\":") != NULL;
+        count += strstr(text, "\"dropped\":") != NULL;
     }
     ck_assert_uint_eq(count, 1);
     close(reader);
@@ -301,8 +301,7 @@ START_TEST(test_signals_reach_the_whole_group)
     worker_wait_dead(board);
     ck_assert_int_eq(board->workers[0].signal, number);
     ck_assert_int_eq(board->workers[1].signal, number);
-    ck_assert_ptr_nonnull(
-        strstr(driver.err.bytes, "\"event\":\"released\",\"key\":\"k\",\"result\":\"ok\""));
+    driver_expect_json(&driver, "{'event': 'released', 'key': 'k', 'result': 'ok'}");
     expect_free("k");
 }
 END_TEST
@@ -447,7 +446,7 @@ START_TEST(test_loss_found_at_release_is_73)
             servers_command(i, "SET", "k", "another owner", NULL);
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_assert_output(&driver, "\"event\":\"exited\",\"key\":\"k\",\"status\":0");
+    driver_expect_json(&driver, "{'event': 'exited', 'key': 'k', 'status': 0}");
 }
 END_TEST
 
@@ -496,8 +495,7 @@ START_TEST(test_conflict_exit_code)
     virtual_time_advance(MINUTE_NS);
     ck_assert_int_eq(driver_wait(&other), 9);
     ck_assert_int_eq(RUN(&other, "run", "--json", "-n", "k", "--", "true"), 75);
-    ck_assert_ptr_nonnull(
-        strstr(other.err.bytes, "\"event\":\"failed\",\"key\":\"k\",\"result\":\"busy\""));
+    driver_expect_json(&other, "{'event': 'failed', 'key': 'k', 'result': 'busy'}");
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
 }
@@ -552,12 +550,13 @@ START_TEST(test_events_are_printed_in_order)
     driver_expect(&driver, "\"renewed\"");
     board->stop = 1 + 7;
     ck_assert_int_eq(driver_wait(&driver), 7);
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "{\"event\":\"renewed\",\"key\":\"k\""));
+    driver_expect_json(&driver, "{'event': 'renewed', 'key': 'k'}");
     at = driver.err.bytes;
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
         char event[64];
 
-        snprintf(event, sizeof event, "{\"event\":\"%s\",\"key\":\"k\"", events[i]);
+        snprintf(event, sizeof event, "\"event\":\"%s\"", events[i]);
+        driver_expect_json(&driver, "{%s, 'key': 'k'}", event);
         at = strstr(at, event);
         ck_assert_msg(at != NULL, "%s is missing or out of order:\n%s", event, driver.err.bytes);
     }

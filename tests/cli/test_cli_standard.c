@@ -135,7 +135,7 @@ START_TEST(test_run_renews_natively_without_scripts)
     ck_assert_int_eq(RUN(&other, "acquire", "k"), BUSY);
     kill(driver.pid, SIGTERM);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
-    driver_assert_output(&driver, "\"event\":\"released\",\"key\":\"k\",\"result\":\"ok\"");
+    driver_expect_json(&driver, "{'event': 'released', 'key': 'k', 'result': 'ok'}");
     ck_assert_int_eq(servers_with_key("k"), 0);
     virtual_time_tear_down();
 

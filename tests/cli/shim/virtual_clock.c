@@ -80,12 +80,12 @@ EXPORTED int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
 /* On request, block `run --json` after it acquires, until the test lets it continue. */
 EXPORTED ssize_t write(int fd, const void *bytes, size_t length)
 {
-    static const char acquired[] = "{\"event\":\"acquired\"";
+    static const char acquired[] = "\"event\":\"acquired\"";
     ssize_t written = syscall(SYS_write, fd, bytes, length);
 
     if (!shared || !shared->hold_start)
         return written;
-    if (length >= strlen(acquired) && memcmp(bytes, acquired, strlen(acquired)) == 0)
+    if (memmem(bytes, length, acquired, strlen(acquired)) != NULL)
         while (shared->hold_start)
             poll(NULL, 0, 1);
     return written;
