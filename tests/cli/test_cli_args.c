@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "driver.h"
-#include "worker.h"
+#include "support.h"
 
 #define DOWN_NODE "redis://127.0.0.1:1"
 
@@ -429,13 +429,12 @@ END_TEST
 
 #define COUNT(table) (int)(sizeof(table) / sizeof((table)[0]))
 
-static Suite *args_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli arguments");
-    TCase *syntax = tcase_create("syntax");
-    TCase *values = tcase_create("values");
+    TCase *syntax = test_add_case(suite, "syntax", NULL, NULL);
+    TCase *values = test_add_case(suite, "values", NULL, NULL);
 
-    tcase_set_timeout(syntax, 60);
     tcase_add_loop_test(syntax, test_errors_name_their_cause, 0, COUNT(usage_cases));
     tcase_add_test(syntax, test_long_prefix_is_a_usage_error);
     tcase_add_test(syntax, test_missing_node_list_prints_an_example);
@@ -444,8 +443,6 @@ static Suite *args_suite(void)
     tcase_add_test(syntax, test_help_of_every_command);
     tcase_add_test(syntax, test_version);
     tcase_add_test(syntax, test_options_of_the_child_command_are_not_parsed);
-    suite_add_tcase(suite, syntax);
-    tcase_set_timeout(values, 60);
     tcase_add_loop_test(values, test_durations, 0, COUNT(ttls));
     tcase_add_test(values, test_waits);
     tcase_add_loop_test(values, test_numbers, 0, COUNT(numbers));
@@ -457,11 +454,6 @@ static Suite *args_suite(void)
     tcase_add_test(values, test_password_without_a_colon);
     tcase_add_test(values, test_duplicate_uri_is_misconfigured);
     tcase_add_test(values, test_more_nodes_than_allowed);
-    suite_add_tcase(suite, values);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, args_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

@@ -8,8 +8,8 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "virtual_time.h"
-#include "worker.h"
 
 enum {
     N = 5
@@ -20,14 +20,7 @@ static struct driver driver;
 static void set_up(void)
 {
     servers_start(N);
-    driver_set_nodes(servers_uris(), N);
     virtual_time_set_up();
-}
-
-static void tear_down(void)
-{
-    virtual_time_tear_down();
-    servers_stop();
 }
 
 static void expect_out(const char *text)
@@ -420,13 +413,11 @@ START_TEST(test_run_stops_waiting_for_a_key_that_never_expires)
 }
 END_TEST
 
-static Suite *commands_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli commands");
-    TCase *five = tcase_create("five nodes");
+    TCase *five = test_add_case(suite, "five nodes", set_up, virtual_time_tear_down);
 
-    tcase_add_checked_fixture(five, set_up, tear_down);
-    tcase_set_timeout(five, 60);
     tcase_add_test(five, test_ticket_of_acquire_extends_and_releases);
     tcase_add_test(five, test_stale_ticket_leaves_the_new_owner_alone);
     tcase_add_test(five, test_ticket_of_other_nodes_is_misconfigured);
@@ -450,11 +441,6 @@ static Suite *commands_suite(void)
     tcase_add_test(five, test_show_prints_owner_and_time);
     tcase_add_test(five, test_json_is_one_line_with_the_documented_fields);
     tcase_add_test(five, test_keys_of_any_bytes);
-    suite_add_tcase(suite, five);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, commands_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

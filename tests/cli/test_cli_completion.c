@@ -6,7 +6,6 @@
 #include "common/subprocess.h"
 #include "driver.h"
 #include "support.h"
-#include "worker.h"
 
 #define PROMPT "ready> "
 #define CTRL_A "\x01"
@@ -68,19 +67,13 @@ START_TEST(test_zsh)
 }
 END_TEST
 
-static Suite *completion_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli completion");
-    TCase *tests = tcase_create("completion");
+    TCase *tests = test_add_case(suite, "completion", NULL, NULL);
 
-    tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_bash);
     tcase_add_test(tests, test_zsh);
-    suite_add_tcase(suite, tests);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, completion_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

@@ -12,7 +12,6 @@
 #include "driver.h"
 #include "servers.h"
 #include "support.h"
-#include "worker.h"
 
 /* The last two servers are stopped, and their reserved ports go to the service under test. */
 enum {
@@ -325,13 +324,11 @@ START_TEST(test_disabled_eval_is_not_blamed_on_permissions)
 }
 END_TEST
 
-static Suite *deployments_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli deployments");
-    TCase *tcase = tcase_create("deployments");
+    TCase *tcase = test_add_case(suite, "deployments", set_up, tear_down);
 
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, test_twemproxy_error_names_the_option);
     tcase_add_test(tcase, test_twemproxy_supports_every_lock_operation);
     tcase_add_test(tcase, test_waiter_follows_failover_behind_haproxy);
@@ -341,11 +338,6 @@ static Suite *deployments_suite(void)
     tcase_add_test(tcase, test_unusable_cluster_is_explained);
     tcase_add_test(tcase, test_refused_select_does_not_fall_back_to_database_zero);
     tcase_add_test(tcase, test_disabled_eval_is_not_blamed_on_permissions);
-    suite_add_tcase(suite, tcase);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, deployments_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

@@ -9,7 +9,6 @@
 #include "proxy.h"
 #include "servers.h"
 #include "support.h"
-#include "worker.h"
 
 enum {
     N = 5,
@@ -386,53 +385,37 @@ START_TEST(test_cluster_is_checked_on_the_shard_of_the_prefix)
 }
 END_TEST
 
-static void add_case(Suite *suite, const char *name, void (*fixture)(void),
-                     const TTest *const *tests)
-{
-    TCase *tcase = tcase_create(name);
-
-    tcase_add_checked_fixture(tcase, fixture, servers_stop);
-    tcase_set_timeout(tcase, 60);
-    for (; *tests != NULL; tests++)
-        tcase_add_test(tcase, *tests);
-    suite_add_tcase(suite, tcase);
-}
-
-static Suite *doctor_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli doctor");
-    TCase *acl_case = tcase_create("permissions"), *count_case = tcase_create("number");
+    TCase *tcase = test_add_case(suite, "initialized", set_up, servers_stop);
 
-    add_case(suite, "initialized", set_up,
-             (const TTest *const[]){test_healthy_nodes_have_no_errors_or_leftover_keys,
-                                    test_unreachable_nodes, test_a_user_that_is_limited_to_a_prefix,
-                                    test_majority_refuses_set, test_wakeups_are_denied,
-                                    test_eviction_policy, test_replica_in_the_list,
-                                    test_node_is_not_durable, test_empty_restart, NULL});
-    add_case(suite, "uninitialized", set_up_uninitialized,
-             (const TTest *const[]){test_uninitialized_nodes,
-                                    test_denied_wakeups_are_found_despite_a_slow_handshake, NULL});
-    add_case(suite, "clocks", set_up_clocks,
-             (const TTest *const[]){test_clock_offset, test_a_clock_that_runs_too_fast,
-                                    test_signal_interrupts_sampling, NULL});
-    add_case(
-        suite, "topologies", NULL,
-        (const TTest *const[]){test_sentinel_failover_is_unsafe_unless_every_replica_is_required,
-                               test_single_sentinel_without_replicas,
-                               test_cluster_is_checked_on_the_shard_of_the_prefix, NULL});
-    tcase_add_checked_fixture(acl_case, set_up, servers_stop);
-    tcase_add_loop_test(acl_case, test_missing_permission, 0,
+    tcase_add_test(tcase, test_healthy_nodes_have_no_errors_or_leftover_keys);
+    tcase_add_test(tcase, test_unreachable_nodes);
+    tcase_add_test(tcase, test_a_user_that_is_limited_to_a_prefix);
+    tcase_add_test(tcase, test_majority_refuses_set);
+    tcase_add_test(tcase, test_wakeups_are_denied);
+    tcase_add_test(tcase, test_eviction_policy);
+    tcase_add_test(tcase, test_replica_in_the_list);
+    tcase_add_test(tcase, test_node_is_not_durable);
+    tcase_add_test(tcase, test_empty_restart);
+    tcase_add_loop_test(tcase, test_missing_permission, 0,
                         (int)(sizeof permissions / sizeof permissions[0]));
-    tcase_set_timeout(acl_case, 60);
-    suite_add_tcase(suite, acl_case);
-    tcase_add_checked_fixture(count_case, set_up_uninitialized, servers_stop);
-    tcase_add_loop_test(count_case, test_node_count_warnings, 1, 5);
-    tcase_set_timeout(count_case, 60);
-    suite_add_tcase(suite, count_case);
-    return suite;
-}
 
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, doctor_suite);
+    tcase = test_add_case(suite, "uninitialized", set_up_uninitialized, servers_stop);
+    tcase_add_test(tcase, test_uninitialized_nodes);
+    tcase_add_loop_test(tcase, test_node_count_warnings, 1, 5);
+    tcase_add_test(tcase, test_denied_wakeups_are_found_despite_a_slow_handshake);
+
+    tcase = test_add_case(suite, "clocks", set_up_clocks, servers_stop);
+    tcase_add_test(tcase, test_clock_offset);
+    tcase_add_test(tcase, test_a_clock_that_runs_too_fast);
+    tcase_add_test(tcase, test_signal_interrupts_sampling);
+
+    tcase = test_add_case(suite, "topologies", NULL, servers_stop);
+    tcase_add_test(tcase, test_sentinel_failover_is_unsafe_unless_every_replica_is_required);
+    tcase_add_test(tcase, test_single_sentinel_without_replicas);
+    tcase_add_test(tcase, test_cluster_is_checked_on_the_shard_of_the_prefix);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

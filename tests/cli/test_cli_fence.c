@@ -6,7 +6,7 @@
 
 #include "driver.h"
 #include "servers.h"
-#include "worker.h"
+#include "support.h"
 
 enum {
     N = 5
@@ -396,14 +396,13 @@ START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_ticket)
 }
 END_TEST
 
-static Suite *fence_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli fence");
-    TCase *initialized = tcase_create("initialized"),
-          *uninitialized = tcase_create("uninitialized");
+    TCase *initialized = test_add_case(suite, "initialized", set_up, servers_stop);
+    TCase *uninitialized =
+        test_add_case(suite, "uninitialized", set_up_uninitialized, servers_stop);
 
-    tcase_add_checked_fixture(initialized, set_up, servers_stop);
-    tcase_set_timeout(initialized, 60);
     tcase_add_test(initialized, test_acquire_prints_a_second_line);
     tcase_add_test(initialized, test_run_exports_the_fencing_token);
     tcase_add_test(initialized, test_inherited_fencing_token_is_unset);
@@ -411,9 +410,6 @@ static Suite *fence_suite(void)
     tcase_add_test(initialized, test_fencing_requires_initialized_nodes);
     tcase_add_test(initialized, test_missing_eval_permission_is_named);
     tcase_add_test(initialized, test_tokens_increase_after_total_data_loss);
-    suite_add_tcase(suite, initialized);
-    tcase_add_checked_fixture(uninitialized, set_up_uninitialized, servers_stop);
-    tcase_set_timeout(uninitialized, 60);
     tcase_add_test(uninitialized, test_extend_takes_ttl_and_fencing_token_from_the_ticket);
     tcase_add_test(uninitialized, test_documented_permissions_are_sufficient);
     tcase_add_test(uninitialized, test_majority_data_loss_needs_manual_recovery);
@@ -421,11 +417,6 @@ static Suite *fence_suite(void)
     tcase_add_test(uninitialized, test_replacing_the_only_node);
     tcase_add_test(uninitialized, test_tokens_increase_after_a_replacement);
     tcase_add_test(uninitialized, test_tokens_increase_after_the_node_count_changes);
-    suite_add_tcase(suite, uninitialized);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, fence_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

@@ -166,7 +166,7 @@ END_TEST
 static Suite *kill_timer_suite(void)
 {
     Suite *suite = suite_create("cli kill timer");
-    TCase *tests = tcase_create("kill timer");
+    TCase *tests = test_add_case(suite, "kill timer", NULL, NULL);
 
     tcase_add_test(tests, test_nothing_is_due_without_a_command);
     tcase_add_test(tests, test_term_then_kill_before_the_deadline);
@@ -181,7 +181,6 @@ static Suite *kill_timer_suite(void)
     tcase_add_test(tests, test_deadline_zero_is_long_past);
     tcase_add_test(tests, test_grace_shorter_than_the_margin);
     tcase_add_test(tests, test_margin_fits_into_small_ttls);
-    suite_add_tcase(suite, tests);
     return suite;
 }
 

@@ -5,7 +5,7 @@
 
 #include "driver.h"
 #include "servers.h"
-#include "worker.h"
+#include "support.h"
 
 #define JOB "echo \"has $REDLOCK_KEY as $REDLOCK_PERMIT\"; exec sleep 600"
 
@@ -66,21 +66,14 @@ START_TEST(test_a_limit_needs_one_key)
 }
 END_TEST
 
-static Suite *limit_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli limit");
-    TCase *tests = tcase_create("limit");
+    TCase *tests = test_add_case(suite, "limit", set_up, servers_stop);
 
-    tcase_add_checked_fixture(tests, set_up, servers_stop);
-    tcase_set_timeout(tests, 120);
     tcase_add_test(tests, test_a_third_command_waits_for_one_of_two_permits);
     tcase_add_test(tests, test_a_nested_run_fails_only_if_the_outer_runs_have_every_permit);
     tcase_add_test(tests, test_a_limit_needs_one_key);
-    suite_add_tcase(suite, tests);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, limit_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

@@ -14,6 +14,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "virtual_time.h"
 #include "worker.h"
 
@@ -31,7 +32,6 @@ static struct worker_board *board;
 static void set_up(void)
 {
     servers_start_with_clocks(N);
-    driver_set_nodes(servers_uris(), N);
     virtual_time_set_up();
     board = worker_board_new();
 }
@@ -40,7 +40,6 @@ static void tear_down(void)
 {
     worker_board_free(board);
     virtual_time_tear_down();
-    servers_stop();
 }
 
 static int64_t reported_deadline_ns(void)
@@ -607,11 +606,9 @@ END_TEST
 static Suite *loss_suite(void)
 {
     Suite *suite = suite_create("cli loss");
-    TCase *lost = tcase_create("lost");
-    TCase *dead = tcase_create("dead");
+    TCase *lost = test_add_case(suite, "lost", set_up, tear_down);
+    TCase *dead = test_add_case(suite, "dead", set_up, tear_down);
 
-    tcase_add_checked_fixture(lost, set_up, tear_down);
-    tcase_set_timeout(lost, 60);
     tcase_add_test(lost, test_majority_paused);
     tcase_add_test(lost, test_majority_killed);
     tcase_add_test(lost, test_lock_survives_a_minority_failure);
@@ -633,9 +630,6 @@ static Suite *loss_suite(void)
     tcase_add_test(lost, test_orphans_are_terminated);
     tcase_add_test(lost, test_child_of_a_terminated_parent_is_killed);
     tcase_add_test(lost, test_late_renewal_does_not_cancel_termination);
-    suite_add_tcase(suite, lost);
-    tcase_add_checked_fixture(dead, set_up, tear_down);
-    tcase_set_timeout(dead, 60);
     tcase_add_test(dead, test_supervisor_killed);
     tcase_add_test(dead, test_key_of_a_killed_supervisor_expires);
     tcase_add_test(dead, test_supervisor_death_kills_remaining_descendants);
@@ -647,7 +641,6 @@ static Suite *loss_suite(void)
     tcase_add_test(dead, test_watchdog_that_wakes_up_reads_before_it_kills);
     tcase_add_test(dead, test_watchdog_has_a_name_of_its_own);
     tcase_add_test(dead, test_watchdog_ignores_signals);
-    suite_add_tcase(suite, dead);
     return suite;
 }
 

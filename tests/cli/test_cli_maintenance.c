@@ -171,10 +171,9 @@ END_TEST
 static Suite *maintenance_suite(void)
 {
     Suite *suite = suite_create("cli maintenance");
-    TCase *tests = tcase_create("maintenance");
+    TCase *tests = test_add_case(suite, "maintenance", set_up, tear_down);
     const char *plan = getenv(PLAN_VARIABLE);
 
-    tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 500);
     if (plan) {
         tcase_add_loop_test(tests, test_selected_plan, atoi(plan), atoi(plan) + 1);
@@ -184,7 +183,6 @@ static Suite *maintenance_suite(void)
         tcase_add_test(tests, test_job_is_killed_if_the_only_node_lost_its_key);
         tcase_add_test(tests, test_job_survives_rolling_restarts);
     }
-    suite_add_tcase(suite, tests);
     return suite;
 }
 

@@ -12,7 +12,7 @@
 
 #include "driver.h"
 #include "servers.h"
-#include "worker.h"
+#include "support.h"
 
 enum {
     N = 5,
@@ -310,13 +310,11 @@ START_TEST(test_flush_restarts_the_quarantine)
 }
 END_TEST
 
-static Suite *membership_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli membership");
-    TCase *membership = tcase_create("membership");
+    TCase *membership = test_add_case(suite, "membership", set_up, servers_stop);
 
-    tcase_add_checked_fixture(membership, set_up, servers_stop);
-    tcase_set_timeout(membership, 60);
     tcase_add_test(membership, test_uninitialized_nodes_cannot_vote);
     tcase_add_test(membership, test_init_is_idempotent);
     tcase_add_test(membership, test_init_waits_for_earlier_locks);
@@ -332,11 +330,6 @@ static Suite *membership_suite(void)
     tcase_add_test(membership, test_fencing_needs_nodes_from_one_init);
     tcase_add_test(membership, test_empty_restart_is_quarantined_and_reported);
     tcase_add_test(membership, test_flush_restarts_the_quarantine);
-    suite_add_tcase(suite, membership);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, membership_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

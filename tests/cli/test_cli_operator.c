@@ -10,8 +10,8 @@
 #include "driver.h"
 #include "proxy.h"
 #include "servers.h"
+#include "support.h"
 #include "virtual_time.h"
-#include "worker.h"
 
 #define LOCK_VALUE "0123456789abcdef0123456789abcdef:redlock:"
 
@@ -24,14 +24,7 @@ static struct driver driver, owner;
 static void set_up(void)
 {
     servers_start(N);
-    driver_set_nodes(servers_uris(), N);
     virtual_time_set_up();
-}
-
-static void tear_down(void)
-{
-    virtual_time_tear_down();
-    servers_stop();
 }
 
 static void set_on_all_nodes(const char *key, const char *value)
@@ -332,13 +325,11 @@ START_TEST(test_earliest_deadline_applies)
 }
 END_TEST
 
-static Suite *operator_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli operator");
-    TCase *tests = tcase_create("operator");
+    TCase *tests = test_add_case(suite, "operator", set_up, virtual_time_tear_down);
 
-    tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_default_label_is_host_and_pid);
     tcase_add_test(tests, test_label_option_survives_an_extend);
     tcase_add_test(tests, test_hostile_labels_and_keys_are_escaped);
@@ -356,11 +347,6 @@ static Suite *operator_suite(void)
     tcase_add_test(tests, test_refused_key_is_named);
     tcase_add_test(tests, test_losing_one_key_kills_the_command);
     tcase_add_test(tests, test_earliest_deadline_applies);
-    suite_add_tcase(suite, tests);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, operator_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

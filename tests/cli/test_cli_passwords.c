@@ -8,6 +8,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "worker.h"
 
 #define PASSWORD DRIVER_PASSWORD
@@ -271,10 +272,8 @@ END_TEST
 static Suite *passwords_suite(void)
 {
     Suite *suite = suite_create("cli passwords");
-    TCase *secret = tcase_create("password");
+    TCase *secret = test_add_case(suite, "password", set_up, tear_down);
 
-    tcase_add_checked_fixture(secret, set_up, tear_down);
-    tcase_set_timeout(secret, 60);
     tcase_add_test(secret, test_password_from_the_environment);
     tcase_add_test(secret, test_password_file_is_read_again);
     tcase_add_test(secret, test_password_from_a_file);
@@ -285,7 +284,6 @@ static Suite *passwords_suite(void)
     tcase_add_test(secret, test_key_without_credentials_is_printed_unchanged);
     tcase_add_test(secret, test_usage_errors_do_not_print_the_password);
     tcase_add_test(secret, test_wrong_password_exits_78);
-    suite_add_tcase(suite, secret);
     return suite;
 }
 

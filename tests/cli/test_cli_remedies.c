@@ -13,7 +13,7 @@
 
 #include "driver.h"
 #include "servers.h"
-#include "worker.h"
+#include "support.h"
 
 /* The scripts run in a shell. $A, $B and $C are the URIs of new servers, the node list is $A, and
  * `redis` sends a command to $A. */
@@ -276,13 +276,11 @@ START_TEST(test_waiting_on_uninitialized_nodes_suggests_init)
 }
 END_TEST
 
-static Suite *remedies_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli remedies");
-    TCase *tcase = tcase_create("remedies");
+    TCase *tcase = test_add_case(suite, "remedies", set_up, tear_down);
 
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
                         sizeof remedies / sizeof remedies[0]);
     tcase_add_test(tcase, test_several_nodes_are_made_durable_with_wait_ready);
@@ -291,11 +289,6 @@ static Suite *remedies_suite(void)
     tcase_add_test(tcase, test_waiting_for_a_loading_node_removes_the_finding);
     tcase_add_test(tcase, test_raising_the_node_timeout_removes_the_finding);
     tcase_add_test(tcase, test_waiting_on_uninitialized_nodes_suggests_init);
-    suite_add_tcase(suite, tcase);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, remedies_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

@@ -7,7 +7,7 @@
 
 #include "driver.h"
 #include "servers.h"
-#include "worker.h"
+#include "support.h"
 
 enum {
     PRIMARY = 0,
@@ -88,21 +88,14 @@ START_TEST(test_too_few_acknowledgments_fail)
 }
 END_TEST
 
-static Suite *replicas_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli replicas");
-    TCase *tcase = tcase_create("replicas");
+    TCase *tcase = test_add_case(suite, "replicas", set_up, servers_stop);
 
-    tcase_add_checked_fixture(tcase, set_up, servers_stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_acknowledged_lock_is_on_the_replica);
     tcase_add_test(tcase, test_run_replicates_before_the_command_starts);
     tcase_add_test(tcase, test_too_few_acknowledgments_fail);
-    suite_add_tcase(suite, tcase);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, replicas_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

@@ -10,6 +10,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "virtual_time.h"
 #include "worker.h"
 
@@ -23,7 +24,6 @@ static struct worker_board *board;
 static void set_up(void)
 {
     servers_start(N);
-    driver_set_nodes(servers_uris(), N);
     virtual_time_set_up();
     board = worker_board_new();
 }
@@ -32,7 +32,6 @@ static void tear_down(void)
 {
     worker_board_free(board);
     virtual_time_tear_down();
-    servers_stop();
 }
 
 static void start_worker(const char *flags, const char *more)
@@ -590,10 +589,8 @@ END_TEST
 static Suite *run_suite(void)
 {
     Suite *suite = suite_create("cli run");
-    TCase *tests = tcase_create("run");
+    TCase *tests = test_add_case(suite, "run", set_up, tear_down);
 
-    tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_status_of_the_command_passes);
     tcase_add_test(tests, test_signal_of_the_command_is_128_and_its_number);
     tcase_add_test(tests, test_missing_command_exits_127);
@@ -629,7 +626,6 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_events_are_printed_in_order);
     tcase_add_test(tests, test_verbose_prints_each_vote);
     tcase_add_test(tests, test_flock_options);
-    suite_add_tcase(suite, tests);
     return suite;
 }
 

@@ -12,7 +12,6 @@
 #include "servers.h"
 #include "support.h"
 #include "virtual_time.h"
-#include "worker.h"
 
 enum {
     NODES = 5
@@ -137,7 +136,7 @@ START_TEST(test_run_renews_natively_without_scripts)
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
     driver_expect_json(&driver, "{'event': 'released', 'key': 'k', 'result': 'ok'}");
     ck_assert_int_eq(servers_with_key("k"), 0);
-    virtual_time_tear_down();
+    unsetenv("LD_PRELOAD");
 
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
     driver_assert_output(&driver, "'redlock run' works, but 'redlock extend'");
@@ -147,6 +146,7 @@ START_TEST(test_run_renews_natively_without_scripts)
     }
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "no_scripts"));
+    virtual_time_tear_down();
 }
 END_TEST
 
@@ -168,24 +168,17 @@ START_TEST(test_run_refuses_a_lock_that_it_cannot_renew)
 }
 END_TEST
 
-static Suite *standard_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli standard mode");
-    TCase *tcase = tcase_create("standard");
+    TCase *tcase = test_add_case(suite, "standard", NULL, servers_stop);
 
-    tcase_add_checked_fixture(tcase, NULL, servers_stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_run_needs_no_setup, 0, 2);
     tcase_add_test(tcase, test_proxy_needs_no_handshake);
     tcase_add_test(tcase, test_one_replica_among_five_causes_a_warning);
     tcase_add_test(tcase, test_release_after_a_loss_deletes_the_key);
     tcase_add_loop_test(tcase, test_run_renews_natively_without_scripts, 0, 2);
     tcase_add_test(tcase, test_run_refuses_a_lock_that_it_cannot_renew);
-    suite_add_tcase(suite, tcase);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, standard_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

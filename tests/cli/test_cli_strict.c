@@ -6,7 +6,7 @@
 
 #include "driver.h"
 #include "servers.h"
-#include "worker.h"
+#include "support.h"
 
 enum {
     N = 3
@@ -175,13 +175,11 @@ START_TEST(test_doctor_warns_if_fencing_cannot_recover_automatically)
 }
 END_TEST
 
-static Suite *strict_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli strict");
-    TCase *tests = tcase_create("strict");
+    TCase *tests = test_add_case(suite, "strict", set_up, servers_stop);
 
-    tcase_add_checked_fixture(tests, set_up, servers_stop);
-    tcase_set_timeout(tests, 120);
     tcase_add_test(tests, test_init_needs_a_maximum_and_prints_the_client_setting);
     tcase_add_test(tests, test_an_invalid_environment_setting_is_refused);
     tcase_add_test(tests, test_raising_the_maximum_allows_a_longer_ttl);
@@ -191,11 +189,6 @@ static Suite *strict_suite(void)
     tcase_add_test(tests, test_only_nonblocking_run_waits_for_a_quarantine);
     tcase_add_loop_test(tests, test_nonblocking_run_tries_once_after_the_quarantine, 0, 2);
     tcase_add_test(tests, test_doctor_warns_if_fencing_cannot_recover_automatically);
-    suite_add_tcase(suite, tests);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, strict_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

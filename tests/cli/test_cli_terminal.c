@@ -13,6 +13,7 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "virtual_time.h"
 #include "worker.h"
 
@@ -32,7 +33,6 @@ static int status_queries, prompts;
 static void set_up(void)
 {
     servers_start(N);
-    driver_set_nodes(servers_uris(), N);
     virtual_time_set_up();
     board = worker_board_new();
     setenv("TERM", "dumb", 1);
@@ -46,7 +46,6 @@ static void tear_down(void)
 {
     worker_board_free(board);
     virtual_time_tear_down();
-    servers_stop();
 }
 
 static void start_shell(void)
@@ -382,10 +381,8 @@ END_TEST
 static Suite *terminal_suite(void)
 {
     Suite *suite = suite_create("cli terminal");
-    TCase *tests = tcase_create("terminal");
+    TCase *tests = test_add_case(suite, "terminal", set_up, tear_down);
 
-    tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_shell_owns_the_terminal);
     tcase_add_test(tests, test_ctrl_c_reaches_the_job_and_not_the_shell);
     tcase_add_test(tests, test_ctrl_z_and_fg_inside_the_shell);
@@ -401,7 +398,6 @@ static Suite *terminal_suite(void)
     tcase_add_test(tests, test_wait_is_reported_and_ctrl_c_ends_it);
     tcase_add_test(tests, test_waiting_can_be_stopped_and_continued);
     tcase_add_test(tests, test_stopping_a_waiter_spares_its_group);
-    suite_add_tcase(suite, tests);
     return suite;
 }
 

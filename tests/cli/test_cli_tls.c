@@ -178,17 +178,14 @@ END_TEST
 static Suite *tls_suite(void)
 {
     Suite *suite = suite_create("cli_tls");
-    TCase *tests = tcase_create("tests");
+    TCase *tests = test_add_case(suite, "tests", set_up, servers_stop);
 
-    tcase_add_checked_fixture(tests, set_up, servers_stop);
-    tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_acquire_extend_release_and_run);
     tcase_add_test(tests, test_sentinel_and_its_primary_are_both_verified);
     tcase_add_test(tests, test_certificate_and_name);
     tcase_add_test(tests, test_errors_name_their_cause);
     tcase_add_test(tests, test_system_directory_and_bundle_both_apply);
     tcase_add_test(tests, test_owner_and_standby_outlive_their_certificate);
-    suite_add_tcase(suite, tests);
     return suite;
 }
 

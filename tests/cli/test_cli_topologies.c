@@ -10,7 +10,6 @@
 #include "driver.h"
 #include "servers.h"
 #include "support.h"
-#include "worker.h"
 
 /* The servers of servers_start_sentinel(1, 3). */
 enum {
@@ -351,22 +350,18 @@ START_TEST(test_release_wakes_a_waiter_on_a_cluster)
 }
 END_TEST
 
-static Suite *topologies_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli topologies");
-    TCase *sentinel = tcase_create("sentinel"), *cluster = tcase_create("cluster");
+    TCase *sentinel = test_add_case(suite, "sentinel", NULL, servers_stop);
+    TCase *cluster = test_add_case(suite, "cluster", NULL, servers_stop);
 
-    tcase_add_checked_fixture(sentinel, NULL, servers_stop);
-    tcase_set_timeout(sentinel, 120);
     tcase_add_test(sentinel, test_job_survives_sentinel_failover_with_a_dead_sentinel);
     tcase_add_test(sentinel, test_job_survives_a_crash_if_its_key_was_replicated);
     tcase_add_test(sentinel, test_job_is_stopped_if_the_new_primary_lacks_its_key);
     tcase_add_test(sentinel, test_dead_and_silent_sentinels_do_not_delay_a_call);
     tcase_add_test(sentinel, test_unknown_service_lists_the_known_ones);
     tcase_add_test(sentinel, test_sentinels_have_their_own_credentials);
-    suite_add_tcase(suite, sentinel);
-    tcase_add_checked_fixture(cluster, NULL, servers_stop);
-    tcase_set_timeout(cluster, 120);
     tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
     tcase_add_test(cluster, test_one_shard_takes_any_keys);
     tcase_add_test(cluster, test_keys_on_several_shards_must_share_a_slot);
@@ -377,11 +372,6 @@ static Suite *topologies_suite(void)
     tcase_add_test(cluster, test_redirect_loop_does_not_flood_the_servers);
     tcase_add_test(cluster, test_cluster_lock_excludes_other_libraries);
     tcase_add_test(cluster, test_release_wakes_a_waiter_on_a_cluster);
-    suite_add_tcase(suite, cluster);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, topologies_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

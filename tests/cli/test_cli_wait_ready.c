@@ -6,8 +6,8 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "support.h"
 #include "virtual_time.h"
-#include "worker.h"
 
 enum {
     N = 3
@@ -20,14 +20,7 @@ static struct driver driver;
 static void set_up(void)
 {
     servers_start(N);
-    driver_set_nodes(servers_uris(), N);
     virtual_time_set_up();
-}
-
-static void tear_down(void)
-{
-    virtual_time_tear_down();
-    servers_stop();
 }
 
 /* Move the clock in steps that are shorter than the timeouts, and expect the command to keep
@@ -125,24 +118,17 @@ START_TEST(test_a_wrong_password_ends_the_wait)
 }
 END_TEST
 
-static Suite *wait_ready_suite(void)
+int main(void)
 {
     Suite *suite = suite_create("cli wait-ready");
-    TCase *tests = tcase_create("wait-ready");
+    TCase *tests = test_add_case(suite, "wait-ready", set_up, virtual_time_tear_down);
 
-    tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_set_timeout(tests, 120);
     tcase_add_test(tests, test_a_restart_starts_the_wait_for_owners_again);
     tcase_add_test(tests, test_quarantine_is_started_and_fencing_state_is_awaited);
     tcase_add_test(tests, test_timeout_names_the_nodes_that_are_not_ready);
     tcase_add_test(tests, test_a_node_that_refuses_writes_is_not_ready);
     tcase_add_test(tests, test_lost_fencing_state_of_a_majority_has_a_remedy);
     tcase_add_test(tests, test_a_wrong_password_ends_the_wait);
-    suite_add_tcase(suite, tests);
-    return suite;
-}
-
-int main(int argc, char **argv)
-{
-    return worker_main(argc, argv, REDLOCK_CLI_PATH, wait_ready_suite);
+    driver_use(REDLOCK_CLI_PATH);
+    return test_run_suite(suite);
 }

@@ -33,6 +33,7 @@ void virtual_time_set_up(void)
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     ck_assert_ptr_ne(shared, MAP_FAILED);
     close(fd);
+    driver_set_nodes(servers_uris(), (size_t)servers_total());
     driver_init_nodes(VIRTUAL_TTL);
     allow_preloading();
     setenv(VIRTUAL_CLOCK_VARIABLE, path, 1);
@@ -44,6 +45,7 @@ void virtual_time_tear_down(void)
     unsetenv("LD_PRELOAD");
     unlink(path);
     munmap(shared, sizeof *shared);
+    servers_stop();
 }
 
 void virtual_time_advance(int64_t ns)

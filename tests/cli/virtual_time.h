@@ -17,8 +17,11 @@
 /* Renewal is due after 200 seconds, and the default grace period is 2 minutes. */
 #define VIRTUAL_TTL "10m"
 
-/* Initialize the nodes for VIRTUAL_TTL, and put every process started later on virtual time. */
+/* Make the running servers the CLI's nodes, initialize them for VIRTUAL_TTL, and put every process
+ * started later on virtual time. */
 void virtual_time_set_up(void);
+
+/* Return to real time and stop the servers. */
 void virtual_time_tear_down(void);
 
 /* Move the clock forward and let it run on from there. */

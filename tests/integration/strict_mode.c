@@ -22,16 +22,6 @@ void start_durable(void)
     servers_start_durable(N + 1);
 }
 
-TCase *add_server_case(Suite *suite, const char *name, void start(void))
-{
-    TCase *tcase = tcase_create(name);
-
-    tcase_add_checked_fixture(tcase, start, servers_stop);
-    tcase_set_timeout(tcase, 60);
-    suite_add_tcase(suite, tcase);
-    return tcase;
-}
-
 redlock_options strict_options(int64_t max_ttl_ms)
 {
     redlock_options options = options_with_timeouts(UNREACHED_MS);

@@ -23,9 +23,6 @@ void start_with_clocks(void);
 /* Start N durable servers, and a spare one to use as a replica. */
 void start_durable(void);
 
-/* Add a test case to `suite` that calls `start` before each test and stops the servers after it. */
-TCase *add_server_case(Suite *suite, const char *name, void start(void));
-
 /* Return options with long timeouts. A `max_ttl_ms` of 0 selects standard mode. */
 redlock_options strict_options(int64_t max_ttl_ms);
 

@@ -632,10 +632,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("callbacks");
-    TCase *tcase = tcase_create("callbacks");
+    TCase *tcase = test_add_case(suite, "callbacks", start, stop);
 
-    tcase_add_checked_fixture(tcase, start, stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_callbacks_wait_until_the_caller_has_the_lock);
     tcase_add_loop_test(tcase, test_release_and_detach_do_not_wait_for_a_callback, 0, 2);
     tcase_add_loop_test(tcase, test_client_free_finishes_an_asynchronous_release, 0, 4);
@@ -650,6 +648,5 @@ int main(void)
     tcase_add_test(tcase, test_detach_in_an_external_loop_does_not_wait_for_a_renewal);
     tcase_add_test(tcase, test_process_returns_although_callbacks_keep_raising_events);
     tcase_add_test(tcase, test_process_is_rejected_in_a_log_callback);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

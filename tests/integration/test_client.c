@@ -626,11 +626,10 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("client");
-    TCase *plain = tcase_create("plain"), *failing = tcase_create("failing");
-    TCase *child = tcase_create("child");
+    TCase *plain = test_add_case(suite, "plain", start_five_servers, servers_stop);
+    TCase *failing = test_add_case(suite, "failing", start_five_servers, servers_stop);
+    TCase *child = test_add_case(suite, "child", start_five_servers, servers_stop);
 
-    tcase_add_checked_fixture(plain, start_five_servers, servers_stop);
-    tcase_set_timeout(plain, 60);
     tcase_add_test(plain, test_acquire_extend_release);
     tcase_add_test(plain, test_client_free_closes_the_remaining_handles);
     tcase_add_test(plain, test_late_replies_are_read);
@@ -642,21 +641,14 @@ int main(void)
     tcase_add_test(plain, test_inspect_a_long_value);
     tcase_add_test(plain, test_lock_is_not_held_during_its_release);
     tcase_add_test(plain, test_detached_lock_can_be_imported);
-    suite_add_tcase(suite, plain);
-    tcase_add_checked_fixture(failing, start_five_servers, servers_stop);
-    tcase_set_timeout(failing, 60);
     tcase_add_test(failing, test_locking_resumes_after_a_majority_outage);
     tcase_add_test(failing, test_paused_servers_time_out);
     tcase_add_test(failing, test_closed_connections_are_replaced);
     tcase_add_test(failing, test_second_address_of_a_host_is_tried);
     tcase_add_test(failing, test_unix_socket_password_and_database);
     tcase_add_test(failing, test_idle_client_with_unreachable_nodes_does_not_spin);
-    suite_add_tcase(suite, failing);
-    tcase_add_checked_fixture(child, start_five_servers, servers_stop);
-    tcase_set_timeout(child, 60);
     tcase_add_test(child, test_calls_in_a_child_fail_without_affecting_the_parent);
     tcase_add_test(child, test_child_keeps_no_connection_open);
     tcase_add_test(child, test_child_keeps_no_late_set_alive);
-    suite_add_tcase(suite, child);
     return test_run_suite(suite);
 }

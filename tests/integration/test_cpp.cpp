@@ -166,15 +166,13 @@ END_TEST
 int main()
 {
     Suite *suite = suite_create("C++");
-    TCase *tcase = tcase_create("C++");
+    TCase *tcase = test_add_case(suite, "C++", set_up, servers_stop);
 
-    tcase_add_checked_fixture(tcase, set_up, servers_stop);
     tcase_add_test(tcase, test_lock_outlives_its_client_and_is_released_once);
     tcase_add_test(tcase, test_only_contention_does_not_throw);
     tcase_add_test(tcase, test_one_of_several_locks_can_be_handed_over);
     tcase_add_test(tcase, test_mutex_works_with_the_standard_guards);
     tcase_add_test(tcase, test_mutex_reports_a_loss_and_a_cancellation);
     tcase_add_test(tcase, test_permits_are_locks);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -121,14 +121,11 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("credentials");
-    TCase *tests = tcase_create("credentials");
+    TCase *tests = test_add_case(suite, "credentials", set_up, tear_down);
 
-    tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_set_timeout(tests, 60);
     tcase_add_test(tests, test_lock_survives_rotation);
     tcase_add_test(tests, test_each_node_has_its_own_credentials);
     tcase_add_test(tests, test_waiting_connections_use_the_new_credentials);
     tcase_add_test(tests, test_invalid_arguments);
-    suite_add_tcase(suite, tests);
     return test_run_suite(suite);
 }

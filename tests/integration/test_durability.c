@@ -146,7 +146,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("durability");
-    TCase *durable = add_server_case(suite, "durable", start_durable);
+    TCase *durable = test_add_case(suite, "durable", start_durable, servers_stop);
 
     tcase_add_test(durable, test_durable_node_votes_right_after_restart);
     tcase_add_test(durable, test_promoted_replica_is_quarantined);

@@ -501,10 +501,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("errors");
-    TCase *tcase = tcase_create("errors");
+    TCase *tcase = test_add_case(suite, "errors", start, stop);
 
-    tcase_add_checked_fixture(tcase, start, stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_uri_list_is_validated);
     tcase_add_loop_test(tcase, test_missing_or_wrong_password, 0, 2);
     tcase_add_test(tcase, test_missing_key_is_explained);
@@ -526,6 +524,5 @@ int main(void)
     tcase_add_test(tcase, test_wait_succeeds_with_corrected_credentials);
     tcase_add_loop_test(tcase, test_internal_key_of_the_wrong_type_has_a_remedy, 0, 2);
     tcase_add_test(tcase, test_misuse_is_explained);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

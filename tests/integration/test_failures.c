@@ -369,20 +369,15 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("failures");
-    TCase *errors = tcase_create("errors");
-    TCase *reconnects = tcase_create("reconnects");
+    TCase *errors = test_add_case(suite, "errors", NULL, NULL);
+    TCase *reconnects = test_add_case(suite, "reconnects", start_five_servers, servers_stop);
 
-    tcase_set_timeout(errors, 60);
     tcase_add_loop_test(errors, test_server_errors_are_reported_per_node, 0,
                         (int)(sizeof refusals / sizeof refusals[0]));
-    suite_add_tcase(suite, errors);
-    tcase_add_checked_fixture(reconnects, start_five_servers, servers_stop);
-    tcase_set_timeout(reconnects, 60);
     tcase_add_test(reconnects, test_sets_queued_at_a_paused_server_are_released);
     tcase_add_test(reconnects, test_key_of_the_wrong_type_is_reported_and_kept);
     tcase_add_test(reconnects, test_script_flush_and_minority_restart_are_tolerated);
     tcase_add_loop_test(reconnects, test_extend_and_release_wait_for_reconnects, 0, 2);
     tcase_add_test(reconnects, test_dead_peers_raise_no_signal);
-    suite_add_tcase(suite, reconnects);
     return test_run_suite(suite);
 }

@@ -448,9 +448,10 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("fencing");
-    TCase *five = tcase_create("five"), *three = tcase_create("three"), *one = tcase_create("one");
+    TCase *five = test_add_case(suite, "five", set_up_five, tear_down);
+    TCase *three = test_add_case(suite, "three", set_up_proxies, tear_down);
+    TCase *one = test_add_case(suite, "one", set_up_one, tear_down);
 
-    tcase_add_checked_fixture(five, set_up_five, tear_down);
     tcase_add_test(five, test_equal_counters_need_one_round_trip);
     tcase_add_test(five, test_alternating_clients_keep_counters_equal);
     tcase_add_loop_test(five, test_skewed_counters_need_at_most_one_commit, 1, 4);
@@ -459,18 +460,10 @@ int main(void)
     tcase_add_test(five, test_expired_holder_keeps_its_lower_token);
     tcase_add_test(five, test_missing_high_water_mark_prevents_a_grant);
     tcase_add_test(five, test_counter_of_the_wrong_type_is_reported);
-    tcase_set_timeout(five, 60);
-    suite_add_tcase(suite, five);
-    tcase_add_checked_fixture(three, set_up_proxies, tear_down);
     tcase_add_loop_test(three, test_lost_grant_reply_does_not_repeat_a_token, 0, THREE);
-    tcase_set_timeout(three, 60);
-    suite_add_tcase(suite, three);
-    tcase_add_checked_fixture(one, set_up_one, tear_down);
     tcase_add_test(one, test_single_node_issues_consecutive_tokens);
     tcase_add_test(one, test_grant_exceeds_the_stored_counter);
     tcase_add_test(one, test_read_only_counter_prevents_a_grant);
     tcase_add_test(one, test_counter_expires_within_a_minute);
-    tcase_set_timeout(one, 60);
-    suite_add_tcase(suite, one);
     return test_run_suite(suite);
 }

@@ -231,19 +231,14 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("fencing_recovery");
-    TCase *plain = tcase_create("plain"), *files = tcase_create("files");
+    TCase *plain = test_add_case(suite, "plain", set_up, tear_down);
+    TCase *files = test_add_case(suite, "files", set_up_with_files, tear_down);
 
-    tcase_add_checked_fixture(plain, set_up, tear_down);
-    tcase_set_timeout(plain, 60);
     tcase_add_test(plain, test_empty_node_recovers_from_the_others);
     tcase_add_test(plain, test_next_grant_detects_a_flush);
     tcase_add_test(plain, test_flush_detected_by_a_sample_starts_recovery);
     tcase_add_test(plain, test_epoch_written_by_another_client_is_used);
     tcase_add_test(plain, test_paused_nodes_catch_up);
-    suite_add_tcase(suite, plain);
-    tcase_add_checked_fixture(files, set_up_with_files, tear_down);
-    tcase_set_timeout(files, 60);
     tcase_add_test(files, test_node_with_stale_data_recovers_from_the_others);
-    suite_add_tcase(suite, files);
     return test_run_suite(suite);
 }

@@ -181,12 +181,10 @@ int main(void)
 {
     const char *text = getenv("REDLOCK_TEST_FENCED");
     Suite *suite = suite_create("fencing_soak");
-    TCase *tcase = tcase_create("long");
+    TCase *tcase = test_add_case(suite, "long", set_up, check_tokens);
 
     wanted = text != NULL ? strtoll(text, NULL, 10) : DEFAULT;
     tcase_set_timeout(tcase, (double)(240 + wanted / 50));
-    tcase_add_checked_fixture(tcase, set_up, check_tokens);
     tcase_add_test(tcase, test_tokens_increase_while_nodes_crash);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

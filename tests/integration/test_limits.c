@@ -403,28 +403,20 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("limits");
-    TCase *time = tcase_create("time"), *sizes = tcase_create("sizes");
-    TCase *endpoints = tcase_create("endpoints");
+    TCase *time = test_add_case(suite, "time", start_five_servers, servers_stop);
+    TCase *sizes = test_add_case(suite, "sizes", start_five_servers, servers_stop);
+    TCase *endpoints = test_add_case(suite, "endpoints", start_five_servers, servers_stop);
 
-    tcase_add_checked_fixture(time, start_five_servers, servers_stop);
-    tcase_set_timeout(time, 60);
     tcase_add_test(time, test_two_unreachable_nodes_do_not_block);
     tcase_add_test(time, test_two_paused_nodes_do_not_block);
     tcase_add_test(time, test_wait_times_out_with_a_reason_per_node);
     tcase_add_test(time, test_long_ttl_has_a_short_node_timeout);
     tcase_add_test(time, test_wait_ending_mid_attempt_reports_the_previous_cause);
-    suite_add_tcase(suite, time);
-    tcase_add_checked_fixture(sizes, start_five_servers, servers_stop);
-    tcase_set_timeout(sizes, 120);
     tcase_add_test(sizes, test_bad_arguments_are_refused_before_anything_is_sent);
     tcase_add_test(sizes, test_shortest_and_longest_keys_work);
     tcase_add_test(sizes, test_lock_survives_a_lowered_descriptor_limit);
-    suite_add_tcase(suite, sizes);
-    tcase_add_checked_fixture(endpoints, start_five_servers, servers_stop);
-    tcase_set_timeout(endpoints, 60);
     tcase_add_test(endpoints, test_user_password_and_database);
     tcase_add_test(endpoints, test_ipv6_and_unix_socket);
     tcase_add_test(endpoints, test_names_are_resolved_again);
-    suite_add_tcase(suite, endpoints);
     return test_run_suite(suite);
 }

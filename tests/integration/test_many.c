@@ -116,12 +116,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("many");
-    TCase *tcase = tcase_create("many");
+    TCase *tcase = test_add_case(suite, "many", start_five_servers, servers_stop);
 
-    tcase_add_checked_fixture(tcase, start_five_servers, servers_stop);
-    tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, test_many_leases_are_renewed);
     tcase_add_test(tcase, test_a_thousand_threads_share_a_client);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

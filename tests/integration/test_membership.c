@@ -212,7 +212,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("membership");
-    TCase *membership = add_server_case(suite, "membership", start_with_clocks);
+    TCase *membership = test_add_case(suite, "membership", start_with_clocks, servers_stop);
 
     tcase_add_test(membership, test_init_is_idempotent);
     tcase_add_test(membership, test_strict_mode_sends_no_extra_commands);

@@ -118,15 +118,13 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("minimum hold");
-    TCase *tcase = tcase_create("minimum hold");
+    TCase *tcase = test_add_case(suite, "minimum hold", set_up, tear_down);
 
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 300);
     tcase_add_loop_test(tcase, test_early_release_keeps_the_key_without_an_owner, 0,
                         sizeof servers / sizeof servers[0]);
     tcase_add_test(tcase, test_acquirer_keeps_the_key);
     tcase_add_test(tcase, test_time_since_the_detach_counts);
     tcase_add_test(tcase, test_strict_mode_refuses_a_minimum_above_the_maximum_ttl);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

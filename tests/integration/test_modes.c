@@ -145,15 +145,12 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("modes");
-    TCase *tcase = tcase_create("modes");
+    TCase *tcase = test_add_case(suite, "modes", NULL, servers_stop);
 
-    tcase_add_checked_fixture(tcase, NULL, servers_stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_first_attempt_succeeds_on_new_servers_and_leaves_no_keys, 0, 3);
     tcase_add_test(tcase, test_empty_restart_does_not_admit_a_second_holder);
     tcase_add_loop_test(tcase, test_strict_mode_needs_allow_eviction_or_noeviction, 0, 2);
     tcase_add_test(tcase, test_initialized_nodes_do_not_limit_other_applications);
     tcase_add_test(tcase, test_read_only_client_writes_nothing);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

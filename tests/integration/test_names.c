@@ -159,15 +159,12 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("names");
-    TCase *tcase = tcase_create("names");
+    TCase *tcase = test_add_case(suite, "names", set_up, servers_stop);
 
-    tcase_add_checked_fixture(tcase, set_up, servers_stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_readonly_error_triggers_a_new_lookup);
     tcase_add_test(tcase, test_replica_role_triggers_lookups_until_the_name_moves);
     tcase_add_loop_test(tcase, test_lease_survives_a_resolver_outage, DNS_FAILS, DNS_HANGS + 1);
     tcase_add_test(tcase, test_slow_lookup_replaces_an_outdated_address);
     tcase_add_test(tcase, test_lookup_wakes_an_external_loop);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

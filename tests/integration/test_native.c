@@ -387,20 +387,16 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("native");
-    TCase *states = tcase_create("states"), *cases = tcase_create("cases");
+    TCase *states = test_add_case(suite, "states", NULL, stop);
+    TCase *cases = test_add_case(suite, "cases", NULL, stop);
 
-    tcase_add_checked_fixture(states, NULL, stop);
     tcase_set_timeout(states, 240);
     tcase_add_loop_test(states, test_every_state_has_its_result, 0, FLAVOURS);
-    suite_add_tcase(suite, states);
 
-    tcase_add_checked_fixture(cases, NULL, stop);
-    tcase_set_timeout(cases, 60);
     tcase_add_loop_test(cases, test_extend_uses_a_script_and_release_a_native_command, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_extend_never_shortens_the_key_ttl, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_denied_scripting_leaves_only_native_commands, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_native_extend_pins_the_ttl, FIRST_WITH_IFEQ, FLAVOURS);
     tcase_add_loop_test(cases, test_denied_native_command_falls_back_to_a_script, 0, FLAVOURS);
-    suite_add_tcase(suite, cases);
     return test_run_suite(suite);
 }

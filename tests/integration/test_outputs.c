@@ -242,10 +242,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("outputs");
-    TCase *tcase = tcase_create("outputs");
+    TCase *tcase = test_add_case(suite, "outputs", start, stop);
 
-    tcase_add_checked_fixture(tcase, start, stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_health_before_and_after_connecting, 0, 2);
     tcase_add_test(tcase, test_outputs_of_a_held_lock);
     tcase_add_test(tcase, test_cancelled_calls_do_not_report_earlier_votes);
@@ -254,6 +252,5 @@ int main(void)
     tcase_add_test(tcase, test_init_and_client_queries);
     tcase_add_test(tcase, test_invalid_administration_calls);
     tcase_add_test(tcase, test_options_and_error_text);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

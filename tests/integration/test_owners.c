@@ -340,9 +340,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("owners");
-    TCase *tcase = tcase_create("owners");
+    TCase *tcase = test_add_case(suite, "owners", set_up, tear_down);
 
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 300);
     tcase_add_loop_test(tcase, test_default_label_names_the_process, 0, 2);
     tcase_add_loop_test(tcase, test_values_that_look_alike_are_different_owners, 0, 3);
@@ -358,6 +357,5 @@ int main(void)
     tcase_add_test(tcase, test_list_and_forced_release_work_over_tls);
     tcase_add_test(tcase, test_forced_release_wakes_a_waiter_with_a_larger_fencing_token);
     tcase_add_test(tcase, test_new_client_waits_for_a_quorum_beyond_the_node_timeout);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

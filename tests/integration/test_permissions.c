@@ -200,8 +200,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("permissions");
-    TCase *durable = add_server_case(suite, "durable", start_durable);
-    TCase *permissions = add_server_case(suite, "permissions", start_with_clocks);
+    TCase *durable = test_add_case(suite, "durable", start_durable, servers_stop);
+    TCase *permissions = test_add_case(suite, "permissions", start_with_clocks, servers_stop);
 
     tcase_add_test(durable, test_denied_config_is_not_durable);
     tcase_add_test(durable, test_denied_config_leaves_a_durable_marker_alone);

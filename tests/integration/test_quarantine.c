@@ -129,7 +129,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("quarantine");
-    TCase *quarantine = add_server_case(suite, "quarantine", start_with_clocks);
+    TCase *quarantine = test_add_case(suite, "quarantine", start_with_clocks, servers_stop);
 
     tcase_add_loop_test(quarantine, test_brief_demotion_is_detected, 0, 2);
     tcase_add_test(quarantine, test_old_snapshot_costs_one_vote_for_one_quarantine);

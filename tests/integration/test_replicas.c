@@ -486,10 +486,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("replicas");
-    TCase *tcase = tcase_create("replicas");
+    TCase *tcase = test_add_case(suite, "replicas", start, servers_stop);
 
-    tcase_add_checked_fixture(tcase, start, servers_stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_an_acknowledged_lock_survives);
     tcase_add_test(tcase, test_without_wait_there_are_two_holders);
     tcase_add_test(tcase, test_unreplicated_acquire_fails);
@@ -506,6 +504,5 @@ int main(void)
     tcase_add_test(tcase, test_wait_does_not_block_release_or_inspect);
     tcase_add_test(tcase, test_callers_share_eight_auxiliary_connections);
     tcase_add_test(tcase, test_cancelled_while_waiting_for_a_replica);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -347,11 +347,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("cases");
-    TCase *five = tcase_create("five");
-    TCase *recovery = tcase_create("recovery");
+    TCase *five = test_add_case(suite, "five", start_five, servers_stop);
+    TCase *recovery = test_add_case(suite, "recovery", start_five, servers_stop);
 
-    tcase_add_checked_fixture(five, start_five, servers_stop);
-    tcase_set_timeout(five, 60);
     tcase_add_test(five, test_unresolvable_and_refusing_nodes_are_tolerated);
     tcase_add_loop_test(five, test_release_returns_when_all_nodes_are_unreachable, 0, 2);
     tcase_add_loop_test(five, test_setting_the_wall_clock_changes_nothing, 0, 2);
@@ -359,11 +357,7 @@ int main(void)
     tcase_add_test(five, test_renewal_creates_no_threads);
     tcase_add_test(five, test_node_that_may_evict_locks_is_rejected);
     tcase_add_test(five, test_inspect_reports_each_node_and_the_majority);
-    suite_add_tcase(suite, five);
 
-    tcase_add_checked_fixture(recovery, start_five, servers_stop);
-    tcase_set_timeout(recovery, 60);
     tcase_add_test(recovery, test_node_votes_after_a_busy_handshake);
-    suite_add_tcase(suite, recovery);
     return test_run_suite(suite);
 }

@@ -258,7 +258,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("restarts");
-    TCase *restarts = add_server_case(suite, "restarts", start_with_clocks);
+    TCase *restarts = test_add_case(suite, "restarts", start_with_clocks, servers_stop);
 
     tcase_add_loop_test(restarts, test_holder_outlives_two_restarts, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_three_restarts_end_the_lease, 0, CONTESTS);

@@ -368,10 +368,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("scripts");
-    TCase *tcase = tcase_create("scripts");
+    TCase *tcase = test_add_case(suite, "scripts", start_server, servers_stop);
 
-    tcase_add_checked_fixture(tcase, start_server, servers_stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_only_the_owner_can_extend_or_release);
     tcase_add_test(tcase, test_extend_never_shortens_the_ttl);
     tcase_add_test(tcase, test_release_reports_a_waiter);
@@ -385,6 +383,5 @@ int main(void)
     tcase_add_test(tcase, test_recovery_requires_unchanged_records);
     tcase_add_test(tcase, test_marker_is_replaced_only_if_it_matches);
     tcase_add_test(tcase, test_marker_takes_its_time_from_the_server);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

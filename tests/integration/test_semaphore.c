@@ -359,9 +359,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("semaphore");
-    TCase *tcase = tcase_create("semaphore"), *wakeups = tcase_create("wake-ups");
+    TCase *tcase = test_add_case(suite, "semaphore", set_up, tear_down);
+    TCase *wakeups = test_add_case(suite, "wake-ups", set_up_one_node, tear_down);
 
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 300);
     tcase_add_test(tcase, test_invalid_semaphores_send_nothing);
     tcase_add_loop_test(tcase, test_a_free_permit_takes_one_attempt_and_is_an_ordinary_lock, 0, 2);
@@ -370,13 +370,10 @@ int main(void)
     tcase_add_test(tcase, test_a_counter_per_node_admits_three_owners_but_permits_admit_two);
     tcase_add_test(tcase, test_permits_share_a_hash_slot);
     tcase_add_test(tcase, test_twelve_processes_share_three_permits_under_minority_faults);
-    suite_add_tcase(suite, tcase);
 
-    tcase_add_checked_fixture(wakeups, set_up_one_node, tear_down);
     tcase_set_timeout(wakeups, 300);
     tcase_add_test(wakeups, test_a_wait_can_be_cancelled);
     tcase_add_test(wakeups, test_waiters_take_freed_permits_in_order_without_polling);
     tcase_add_test(wakeups, test_a_waiter_keeps_one_permit_and_passes_on_the_others);
-    suite_add_tcase(suite, wakeups);
     return test_run_suite(suite);
 }

@@ -152,13 +152,10 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("server_versions");
-    TCase *cases = tcase_create("cases");
+    TCase *cases = test_add_case(suite, "cases", NULL, stop);
 
-    tcase_add_checked_fixture(cases, NULL, stop);
-    tcase_set_timeout(cases, 60);
     tcase_add_loop_test(cases, test_version_and_commands_match, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_acquire_extend_release, 0, FLAVOURS);
     tcase_add_test(cases, test_unknown_version_keeps_the_system_server);
-    suite_add_tcase(suite, cases);
     return test_run_suite(suite);
 }

@@ -261,9 +261,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("several keys");
-    TCase *tcase = tcase_create("several keys");
+    TCase *tcase = test_add_case(suite, "several keys", set_up, tear_down);
 
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 300);
     tcase_add_test(tcase, test_invalid_sets_send_nothing);
     tcase_add_test(tcase, test_set_is_as_valid_as_its_weakest_key);
@@ -273,6 +272,5 @@ int main(void)
     tcase_add_test(tcase, test_many_free_keys_take_four_round_trips_and_their_release_one);
     tcase_add_test(tcase, test_only_the_keys_before_a_busy_one_are_kept_during_the_wait);
     tcase_add_test(tcase, test_opposite_orders_neither_deadlock_nor_overlap);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

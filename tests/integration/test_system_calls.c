@@ -46,11 +46,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("system_calls");
-    TCase *tcase = tcase_create("system_calls");
+    TCase *tcase = test_add_case(suite, "system_calls", NULL, servers_stop);
 
-    tcase_add_checked_fixture(tcase, NULL, servers_stop);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_each_request_is_one_send_per_node);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

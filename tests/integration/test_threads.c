@@ -944,19 +944,16 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("threads");
-    TCase *contention = tcase_create("contention"), *cancels = tcase_create("cancels");
-    TCase *events = tcase_create("events"), *loops = tcase_create("loops");
+    TCase *contention = test_add_case(suite, "contention", start_five_servers, servers_stop);
+    TCase *cancels = test_add_case(suite, "cancels", start_five_servers, servers_stop);
+    TCase *events = test_add_case(suite, "events", start_five_servers, servers_stop);
+    TCase *loops = test_add_case(suite, "loops", start_five_servers, servers_stop);
 
-    tcase_add_checked_fixture(contention, start_five_servers, servers_stop);
-    tcase_set_timeout(contention, 120);
     tcase_add_loop_test(contention, test_threads_contend_for_one_key, 0, 5);
     tcase_add_loop_test(contention, test_threads_contend_for_many_keys, 0, 5);
     tcase_add_loop_test(contention, test_batched_requests_are_always_sent, 0, 5);
     tcase_add_test(contention, test_long_waiter_does_not_cause_batching);
     tcase_add_test(contention, test_calls_return_while_servers_fail);
-    suite_add_tcase(suite, contention);
-    tcase_add_checked_fixture(cancels, start_five_servers, servers_stop);
-    tcase_set_timeout(cancels, 60);
     tcase_add_test(cancels, test_cancel_wakes_waiters);
     tcase_add_test(cancels, test_cancel_wakes_the_polling_thread);
     tcase_add_loop_test(cancels, test_release_after_a_cancellation_has_its_real_result, 0, 2);
@@ -965,17 +962,11 @@ int main(void)
     tcase_add_test(cancels, test_inspect_works_while_another_thread_polls);
     tcase_add_test(cancels, test_cancel_leaves_no_key);
     tcase_add_test(cancels, test_pthread_cancel_is_deferred);
-    suite_add_tcase(suite, cancels);
-    tcase_add_checked_fixture(events, start_five_servers, servers_stop);
-    tcase_set_timeout(events, 60);
     tcase_add_test(events, test_renewal_outlives_the_ttl);
     tcase_add_test(events, test_loss_is_reported_by_callback_and_descriptor);
     tcase_add_test(events, test_a_background_thread_that_was_late_sleeps_again);
     tcase_add_test(events, test_release_inside_its_own_callback);
     tcase_add_test(events, test_release_during_a_renewal);
-    suite_add_tcase(suite, events);
-    tcase_add_checked_fixture(loops, start_five_servers, servers_stop);
-    tcase_set_timeout(loops, 60);
     tcase_add_test(loops, test_async_operations_with_a_background_thread);
     tcase_add_test(loops, test_cancelled_async_acquire_is_reported_immediately);
     tcase_add_test(loops, test_external_loop);
@@ -983,6 +974,5 @@ int main(void)
     tcase_add_test(loops, test_replies_received_during_a_stall_are_counted);
     tcase_add_test(loops, test_cancel_wakes_an_external_loop);
     tcase_add_test(loops, test_threads_have_names);
-    suite_add_tcase(suite, loops);
     return test_run_suite(suite);
 }

@@ -159,15 +159,12 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("tickets");
-    TCase *tcase = tcase_create("tickets");
+    TCase *tcase = test_add_case(suite, "tickets", set_up, tear_down);
 
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_import_keeps_the_ttl_and_ignores_the_node_order);
     tcase_add_test(tcase, test_verify_notices_missing_keys_and_changes_nothing);
     tcase_add_test(tcase, test_verify_ignores_late_and_restored_keys);
     tcase_add_test(tcase, test_wait_ready_needs_a_quorum);
     tcase_add_test(tcase, test_release_of_a_lost_import_deletes_its_keys);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

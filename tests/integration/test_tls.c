@@ -700,45 +700,32 @@ END_TEST
 static Suite *tls_suite(void)
 {
     Suite *suite = suite_create("tls");
-    TCase *plain = tcase_create("plain"), *concurrency = tcase_create("concurrency");
-    TCase *refusals = tcase_create("refusals"), *peers = tcase_create("peers");
-    TCase *no_servers = tcase_create("no servers");
+    TCase *plain = test_add_case(suite, "plain", start_five, servers_stop);
+    TCase *concurrency = test_add_case(suite, "concurrency", start_five, servers_stop);
+    TCase *refusals = test_add_case(suite, "refusals", start_five, servers_stop);
+    TCase *peers = test_add_case(suite, "peers", start_five, servers_stop);
+    TCase *no_servers = test_add_case(suite, "no servers", NULL, servers_stop);
 
-    tcase_add_checked_fixture(plain, start_five, servers_stop);
-    tcase_set_timeout(plain, 60);
     tcase_add_test(plain, test_acquire_extend_release);
     tcase_add_test(plain, test_renewal);
     tcase_add_test(plain, test_names_and_mixed_lists);
     tcase_add_test(plain, test_client_reconnects_after_a_restart);
     tcase_add_test(plain, test_external_loop);
     tcase_add_test(plain, test_child_sends_no_close_notify);
-    suite_add_tcase(suite, plain);
-    tcase_add_checked_fixture(concurrency, start_five, servers_stop);
-    tcase_set_timeout(concurrency, 120);
     tcase_add_test(concurrency, test_threads_share_tls_connections);
     tcase_add_test(concurrency, test_partial_writes_are_resumed);
-    suite_add_tcase(suite, concurrency);
-    tcase_add_checked_fixture(refusals, start_five, servers_stop);
-    tcase_set_timeout(refusals, 60);
     tcase_add_test(refusals, test_untrusted_and_expired_certificates_are_rejected);
     tcase_add_test(refusals, test_pinned_certificate);
     tcase_add_test(refusals, test_server_name_is_verified);
     tcase_add_loop_test(refusals, test_client_certificates, 0, 2);
     tcase_add_test(refusals, test_new_connections_use_the_current_files);
-    suite_add_tcase(suite, refusals);
-    tcase_add_checked_fixture(peers, start_five, servers_stop);
-    tcase_set_timeout(peers, 60);
     tcase_add_test(peers, test_wrong_uri_scheme_is_reported);
     tcase_add_test(peers, test_two_failed_handshakes_are_tolerated);
-    suite_add_tcase(suite, peers);
-    tcase_add_checked_fixture(no_servers, NULL, servers_stop);
-    tcase_set_timeout(no_servers, 60);
     tcase_add_loop_test(no_servers, test_stalled_handshake_does_not_spin, 0, 2);
     tcase_add_loop_test(no_servers, test_invalid_handshake_replies_are_reported, 0,
                         (int)(sizeof bad_replies / sizeof bad_replies[0]));
     tcase_add_test(no_servers, test_unusable_files_are_reported);
     tcase_add_test(no_servers, test_tls_works_while_the_process_exits);
-    suite_add_tcase(suite, no_servers);
     return suite;
 }
 

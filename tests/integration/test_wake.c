@@ -366,20 +366,15 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("wake");
-    TCase *contention = tcase_create("contention"), *plain = tcase_create("plain");
+    TCase *contention = test_add_case(suite, "contention", start, stop);
+    TCase *plain = test_add_case(suite, "plain", start, stop);
 
-    tcase_add_checked_fixture(contention, start, stop);
-    tcase_set_timeout(contention, 120);
     tcase_add_test(contention, test_sixteen_processes_take_turns);
     tcase_add_test(contention, test_sixteen_processes_are_woken_in_order);
-    suite_add_tcase(suite, contention);
-    tcase_add_checked_fixture(plain, start, stop);
-    tcase_set_timeout(plain, 60);
     tcase_add_test(plain, test_denied_blpop_warns_once_and_polls);
     tcase_add_test(plain, test_release_works_without_access_to_internal_keys);
     tcase_add_test(plain, test_documented_permissions_allow_wake_ups);
     tcase_add_test(plain, test_waiting_costs_little);
     tcase_add_test(plain, test_async_release_wakes_a_waiter);
-    suite_add_tcase(suite, plain);
     return test_run_suite(suite);
 }

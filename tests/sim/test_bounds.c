@@ -4,6 +4,7 @@
  */
 #include "redlock_admin.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     N = 5,
@@ -262,7 +263,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("bounds");
-    TCase *t = scenario_case(suite, "bounds", 60);
+    TCase *t = test_add_case(suite, "bounds", NULL, NULL);
 
     tcase_add_loop_test(t, test_acquire_is_bounded_with_and_without_a_wait, 0, FAULTS);
     tcase_add_test(t, test_single_attempt_is_bounded_during_a_fairness_delay);
@@ -274,5 +275,5 @@ int main(void)
     tcase_add_test(t, test_inspect_is_bounded_while_nodes_reconnect);
     tcase_add_loop_test(t, test_init_is_bounded_with_slow_nodes, 0, FAULTS);
     tcase_add_test(t, test_inspect_completes_if_pttl_cannot_be_queued);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -6,6 +6,7 @@
 
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 static void do_nothing(struct sim *sim, void *context)
 {
@@ -265,7 +266,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("checkers");
-    TCase *t = scenario_case(suite, "violations", 20);
+    TCase *t = test_add_case(suite, "violations", NULL, NULL);
 
     tcase_add_test(t, test_detects_two_holders_with_a_minority_quorum);
     tcase_add_test(t, test_detects_two_holders_after_data_loss);
@@ -284,8 +285,8 @@ int main(void)
     tcase_add_loop_test(t, test_detects_unsafe_commands, 0, 4);
     tcase_add_test(t, test_detects_a_busy_loop);
 
-    TCase *quiet = scenario_case(suite, "no false alarms", 60);
+    TCase *quiet = test_add_case(suite, "no false alarms", NULL, NULL);
     tcase_add_loop_test(quiet, test_accepts_drift_within_the_allowance, 0, 20);
     tcase_add_test(quiet, test_disabled_checker_reports_nothing);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -4,6 +4,7 @@
  */
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 START_TEST(test_set_with_a_lost_reply_is_released)
 {
@@ -374,16 +375,14 @@ START_TEST(test_cloned_processes_use_different_values)
     ck_assert_int_eq(sim_try(sim, 1, "k", 10000), REDLOCK_BUSY);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(sim_try(sim, 2, "k", 10000), REDLOCK_BUSY);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
 int main(void)
 {
     Suite *suite = suite_create("cleanup");
-    TCase *t = scenario_case(suite, "attempts", 20);
+    TCase *t = test_add_case(suite, "attempts", NULL, NULL);
 
     tcase_add_loop_test(t, test_release_is_retried_until_a_busy_node_accepts_it, 0, 5);
     tcase_add_loop_test(t, test_cloned_processes_use_different_values, 0, 5);
@@ -395,7 +394,7 @@ int main(void)
     tcase_add_loop_test(t, test_aborted_connection_discards_its_pending_set, 0, 5);
     tcase_add_loop_test(t, test_late_set_is_deleted_by_the_second_release, 0, 10);
 
-    t = scenario_case(suite, "leases", 20);
+    t = test_add_case(suite, "leases", NULL, NULL);
     tcase_add_loop_test(t, test_release_reaches_a_node_after_it_restarts, 0, 10);
     tcase_add_test(t, test_release_is_abandoned_once_the_key_has_expired);
     tcase_add_loop_test(t, test_freeing_a_lock_releases_its_keys, 0, 10);
@@ -406,5 +405,5 @@ int main(void)
     tcase_add_loop_test(t, test_release_with_a_paused_majority_ends_at_the_node_timeout, 0, 5);
     tcase_add_test(t, test_detached_lock_keeps_its_keys_and_is_not_renewed);
     tcase_add_loop_test(t, test_lost_imported_lock_deletes_its_keys, 0, 10);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

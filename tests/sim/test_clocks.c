@@ -4,6 +4,7 @@
  */
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     MAX_TTL_MS = 30000
@@ -89,9 +90,7 @@ START_TEST(test_backward_jump_costs_no_vote)
     redlock_node_health report = scenario_health(sim, 0, 0);
     ck_assert_int_lt(report.clock_jump_us, -29000000);
     ck_assert_int_gt(report.clock_jump_us, -31000000);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -143,9 +142,7 @@ START_TEST(test_local_clock_stall_shortens_validity_and_keeps_votes)
     ck_assert_int_gt(lock->lease->deadline_ns, deadline_ns - 3 * SIM_S - 400 * SIM_MS);
     ck_assert_uint_eq(count_voters(sim, 0), 5);
     ck_assert_int_eq(spare_votes(sim, lock), 2);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -219,9 +216,7 @@ START_TEST(test_drift_is_measured_and_not_mistaken_for_a_jump)
     ck_assert_int_ge(report.rate_ppm + report.rate_bound_ppm, rates[_i]);
     ck_assert_uint_eq(count_voters(sim, 0), 3);
     ck_assert(sim_held(sim, lock));
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -299,7 +294,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("clocks");
-    TCase *t = scenario_case(suite, "jumps", 30);
+    TCase *t = test_add_case(suite, "jumps", NULL, NULL);
     tcase_add_loop_test(t, test_forward_jump_costs_one_vote, 0, 20);
     tcase_add_loop_test(t, test_jump_on_one_node_does_not_affect_an_acquire, 0, 2);
     tcase_add_loop_test(t, test_backward_jump_costs_no_vote, 0, 20);
@@ -309,13 +304,13 @@ int main(void)
     tcase_add_test(t, test_local_clock_stall_is_recognized_after_a_dropped_sample);
     tcase_add_test(t, test_jump_of_the_fastest_majority_is_not_a_local_stall);
 
-    t = scenario_case(suite, "rates", 30);
+    t = test_add_case(suite, "rates", NULL, NULL);
     tcase_add_loop_test(t, test_drift_is_measured_and_not_mistaken_for_a_jump, 0,
                         (int)(sizeof(rates) / sizeof(rates[0])));
     tcase_add_loop_test(t, test_measured_drift_corrects_the_validity, 0, 10);
     tcase_add_loop_test(t, test_measured_drift_shortens_a_held_lock, 0, 10);
 
-    t = scenario_case(suite, "ttls", 30);
+    t = test_add_case(suite, "ttls", NULL, NULL);
     tcase_add_loop_test(t, test_key_above_the_maximum_ttl_is_logged_once, 0, 2);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -2,6 +2,7 @@
  * Many clients take turns with one key, on five nodes that are 1 ms away.
  */
 #include "scenario.h"
+#include "support.h"
 
 enum {
     NODES = 5,
@@ -125,10 +126,10 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("crowd");
-    TCase *tcase = scenario_case(suite, "one key", 60);
+    TCase *tcase = test_add_case(suite, "one key", NULL, NULL);
 
     tcase_add_loop_test(
         tcase, test_acquisition_among_a_hundred_clients_costs_at_most_fifty_commands, 0, 2);
     tcase_add_loop_test(tcase, test_handover_from_another_library_takes_one_ordinary_poll, 0, 20);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -5,6 +5,7 @@
 
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 /*
  * Count the nodes whose last extend returned `reply` or `other_reply`. A naive client without a
@@ -215,9 +216,7 @@ START_TEST(test_nothing_is_sent_without_a_reachable_quorum)
     for (uint32_t i = 2; i < 5; i++)
         sim_start_server(sim, i, true);
     sim_run(sim, 1500 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -263,9 +262,7 @@ START_TEST(test_node_is_slow_until_it_replies_in_time)
     lock = sim_lock_now(sim, 0, "k", 1000);
     sim_run(sim, 10 * SIM_MS);
     ck_assert_uint_eq(redlock__engine_slow_nodes(engine), 0);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -306,9 +303,7 @@ START_TEST(test_validity_counts_from_the_winning_attempt)
     ck_assert_int_ge(left_ms, 300 - redlock__drift_ms(300, 10000) - 2);
     ck_assert_int_eq(lock->deadline_ns, redlock__deadline(lock->lease->round.start_ns, 300, 10000));
     ck_assert_uint_gt(sim_stats(sim, 0).attempts, 1);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -328,9 +323,7 @@ START_TEST(test_failed_attempt_does_not_block_the_next)
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(sim_lock_nodes(sim, lock) & 0x3, 0x3);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -543,14 +536,14 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("engine");
-    TCase *t = scenario_case(suite, "counted set", 20);
+    TCase *t = test_add_case(suite, "counted set", NULL, NULL);
     tcase_add_loop_test(t, test_extend_reports_lost_after_an_intervening_holder, 0, 20);
     tcase_add_loop_test(t, test_grant_discovered_during_a_round_is_not_counted, 0, 20);
 
     tcase_add_loop_test(t, test_late_extend_does_not_shorten_the_ttl, 0, 10);
     tcase_add_loop_test(t, test_key_is_not_restored_while_a_set_may_still_arrive, 0, 10);
 
-    t = scenario_case(suite, "acquiring", 20);
+    t = test_add_case(suite, "acquiring", NULL, NULL);
     tcase_add_loop_test(t, test_uncontended_acquire_sends_one_set_per_node, 0, 10);
     tcase_add_test(t, test_statistics_add_up_waits_and_holds);
     tcase_add_loop_test(t, test_first_acquire_waits_for_connections, 0, 20);
@@ -565,12 +558,12 @@ int main(void)
     tcase_add_loop_test(t, test_even_split_is_busy_and_leaves_no_keys, 0, 10);
     tcase_add_test(t, test_higher_quorum_is_honoured);
 
-    t = scenario_case(suite, "node errors", 20);
+    t = test_add_case(suite, "node errors", NULL, NULL);
     tcase_add_loop_test(t, test_errors_from_a_minority_are_tolerated_and_reported, 0,
                         ERROR_REPLIES);
     tcase_add_loop_test(t, test_errors_from_a_majority_give_no_quorum, 0, ERROR_REPLIES);
     tcase_add_test(t, test_handshake_error_is_reported_with_the_server_text);
     tcase_add_test(t, test_wrong_password_is_reported_for_each_node);
     tcase_add_test(t, test_key_of_another_type_is_busy);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "scenario.h"
+#include "support.h"
 
 enum {
     N = 3,
@@ -193,14 +194,13 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("fenced_grants");
-    TCase *t = scenario_case(suite, "fenced_grants", 20);
+    TCase *t = test_add_case(suite, "fenced_grants", setup, teardown);
 
-    tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_loop_test(t, test_expired_counter_resumes_from_the_high_water_mark, 0, N);
     tcase_add_test(t, test_proposal_exceeds_the_epoch_and_the_known_token);
     tcase_add_test(t, test_flushed_node_refuses_the_grant);
     tcase_add_test(t, test_unfenced_holder_blocks_a_fenced_acquire);
     tcase_add_test(t, test_error_reply_costs_one_vote);
     tcase_add_loop_test(t, test_lost_request_or_reply_costs_one_vote, 0, 5);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

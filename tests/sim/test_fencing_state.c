@@ -6,6 +6,7 @@
 
 #include "redlock_admin.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     MAX_TTL_MS = 3000,
@@ -285,9 +286,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("fencing state");
-    TCase *t = scenario_case(suite, "fencing state", 60);
+    TCase *t = test_add_case(suite, "fencing state", NULL, teardown);
 
-    tcase_add_checked_fixture(t, NULL, teardown);
     tcase_add_loop_test(t, test_node_is_restored_from_enough_others_after_its_quarantine, 0, 2);
     tcase_add_test(t, test_second_flush_during_a_recovery_does_not_lower_tokens);
     tcase_add_test(t, test_sources_are_read_again_for_a_new_marker);
@@ -298,5 +298,5 @@ int main(void)
     tcase_add_loop_test(t, test_node_of_another_group_is_no_source, 0, 2);
     tcase_add_test(t, test_replacement_keeps_locks_exclusive_and_tokens_increasing);
     tcase_add_test(t, test_replaced_single_node_needs_another_initialization);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

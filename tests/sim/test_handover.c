@@ -5,6 +5,7 @@
 #include "engine/waiter.h"
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     WAITERS = 3,          /* clients 1 to 3 */
@@ -98,9 +99,7 @@ START_TEST(test_wake_up_is_sent_with_the_release)
     for (int i = 0; i < 5; i++)
         sim_trigger(sim, 0, i, SIM_RELEASE, 1, SIM_DELAY_REPLY);
     ck_assert_int_eq(sim_release(sim, queue.held), REDLOCK_OK);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 3 * SIM_MS);
+    scenario_await_within(sim, queue.locks[1], 3 * SIM_MS);
     ck_assert(queue.held->running);
     sim_deliver(sim, 0, SIM_ALL);
     ck_assert_int_eq(sim_wait(sim, queue.held), REDLOCK_OK);
@@ -140,10 +139,8 @@ START_TEST(test_wake_up_that_overtakes_the_release_is_not_lost)
     ck_assert_uint_eq(sim_stats(sim, 1).attempts, attempts + 1);
     ck_assert(queue.locks[1]->running);
     sim_deliver(sim, 0, SIM_ALL);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns,
-                     (redlock__min(backoff_ms, 4 * late_ms + 10) + 12) * SIM_MS);
+    scenario_await_within(sim, queue.locks[1],
+                          (redlock__min(backoff_ms, 4 * late_ms + 10) + 12) * SIM_MS);
     ck_assert_int_eq(sim_wait(sim, queue.held), REDLOCK_OK);
     sim_free_lock(sim, queue.held, false);
     queue_end(&queue);
@@ -430,7 +427,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("handover");
-    TCase *t = scenario_case(suite, "queue", 30);
+    TCase *t = test_add_case(suite, "queue", NULL, NULL);
     tcase_add_loop_test(t, test_wake_up_is_sent_with_the_release, 0, 20);
     tcase_add_loop_test(t, test_wake_up_that_overtakes_the_release_is_not_lost, 0, 20);
     tcase_add_loop_test(t, test_waiter_that_expects_a_wake_up_rarely_probes, 0, 20);
@@ -442,5 +439,5 @@ int main(void)
     tcase_add_loop_test(t, test_uncontended_fairness_delays_are_rare_and_short, 0, 10);
     tcase_add_loop_test(t, test_no_wake_up_is_sent_without_a_release_quorum, 0, 10);
     tcase_add_loop_test(t, test_waiting_key_is_refreshed_once_per_second, 0, 5);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -6,6 +6,7 @@
 
 #include "redlock_admin.h"
 #include "scenario.h"
+#include "support.h"
 
 #define LENGTH(array) ((int)(sizeof(array) / sizeof((array)[0])))
 
@@ -347,9 +348,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("init");
-    TCase *t = scenario_case(suite, "init", 60);
+    TCase *t = test_add_case(suite, "init", NULL, teardown);
 
-    tcase_add_checked_fixture(t, NULL, teardown);
     tcase_add_loop_test(t, test_tokens_start_at_the_time_in_microseconds, 0, 5);
     tcase_add_test(t, test_new_nodes_wait_for_their_quarantine);
     tcase_add_test(t, test_new_nodes_wait_for_the_last_quarantine);
@@ -366,5 +366,5 @@ int main(void)
     tcase_add_loop_test(t, test_refused_command_is_reported_and_the_call_can_be_repeated, 0,
                         LENGTH(needed));
     tcase_add_loop_test(t, test_lost_request_is_reported_with_its_cause, 0, 2 * LENGTH(steps));
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -4,6 +4,7 @@
  */
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     NODES = 5,
@@ -182,7 +183,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("late grants");
-    TCase *tcase = scenario_case(suite, "late grants", 120);
+    TCase *tcase = test_add_case(suite, "late grants", NULL, NULL);
 
     tcase_add_loop_test(tcase, test_extend_succeeds_after_any_minority_dies, 0, 3);
     tcase_add_loop_test(tcase, test_grant_after_the_node_timeout_is_not_counted, 0, 2);
@@ -191,5 +192,5 @@ int main(void)
     tcase_add_loop_test(tcase, test_detach_gives_up_on_a_paused_node, 0, 2);
     tcase_add_test(tcase, test_late_grants_need_no_confirmation_round);
     tcase_add_loop_test(tcase, test_detach_waits_for_late_grants, 0, 2);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

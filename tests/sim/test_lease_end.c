@@ -2,6 +2,7 @@
  * The end of a lease: when its keys are deleted, and which reason the application gets.
  */
 #include "scenario.h"
+#include "support.h"
 
 enum {
     ALL_NODES = 0x1f,
@@ -231,7 +232,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("lease end");
-    TCase *tcase = scenario_case(suite, "lease end", 120);
+    TCase *tcase = test_add_case(suite, "lease end", NULL, NULL);
 
     tcase_add_test(tcase, test_keys_outlive_the_minimum_validity);
     tcase_add_test(tcase, test_remaining_keys_outlive_the_loss_of_the_quorum);
@@ -243,5 +244,5 @@ int main(void)
     tcase_add_test(tcase, test_min_hold_applies_to_a_lost_lock);
     tcase_add_loop_test(tcase, test_waiter_acquires_when_the_min_hold_ends, 0, 2);
     tcase_add_test(tcase, test_late_release_and_failed_attempt_ignore_the_min_hold);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

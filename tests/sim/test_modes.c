@@ -5,6 +5,7 @@
 
 #include "redlock_admin.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     NODES = 5,
@@ -358,7 +359,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("modes");
-    TCase *tcase = scenario_case(suite, "modes", 120);
+    TCase *tcase = test_add_case(suite, "modes", NULL, NULL);
 
     tcase_add_loop_test(tcase, test_new_process_locks_with_a_minority_down, 0, 2);
     tcase_add_test(tcase, test_eviction_policy_is_logged_once);
@@ -377,5 +378,5 @@ int main(void)
     tcase_add_test(tcase, test_young_nodes_count_once_the_lock_is_held);
     tcase_add_test(tcase, test_standard_client_ignores_markers_and_fencing_state);
     tcase_add_test(tcase, test_importer_with_a_lower_maximum_does_not_shorten_the_lock);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -8,6 +8,7 @@
 #include "lock/validity.h"
 #include "proto/server_info.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     KINDS = 4, /* 0: without native commands */
@@ -330,23 +331,23 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("native commands");
-    TCase *t = scenario_case(suite, "selection", 20);
+    TCase *t = test_add_case(suite, "selection", NULL, NULL);
     tcase_add_loop_test(t, test_only_releases_are_native_where_scripts_are_permitted, 0, KINDS);
     tcase_add_test(t, test_renewals_are_native_without_scripts);
     tcase_add_test(t, test_shorter_extend_without_scripts_only_shortens_validity);
 
-    t = scenario_case(suite, "refusals", 20);
+    t = test_add_case(suite, "refusals", NULL, NULL);
     tcase_add_loop_test(t, test_refused_native_command_falls_back_to_the_script, 0, 4);
     tcase_add_loop_test(t, test_suggested_native_commands_replace_eval, 0, 2);
     tcase_add_loop_test(t, test_error_names_the_missing_permissions, 0, 2);
     tcase_add_test(t, test_imported_lock_is_extended_only_by_script);
 
-    t = scenario_case(suite, "delayed extends", 20);
+    t = test_add_case(suite, "delayed extends", NULL, NULL);
     tcase_add_loop_test(t, test_late_extend_does_not_shorten_the_ttl, 0, 12);
     tcase_add_loop_test(t, test_control_script_that_shortens_the_ttl_is_unsafe, 0, 6);
     tcase_add_loop_test(t, test_native_extend_pins_the_ttl_on_all_nodes, 0, 12);
     tcase_add_test(t, test_sending_a_native_extend_pins_its_ttl);
     tcase_add_loop_test(t, test_ticket_carries_the_pin_to_the_importer, 0, 6);
     tcase_add_loop_test(t, test_control_ticket_without_the_pin_is_unsafe, 0, 6);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -7,6 +7,7 @@
 
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     N = 5,
@@ -226,8 +227,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("node states");
-    TCase *t = scenario_case(suite, "five nodes", 60);
+    TCase *t = test_add_case(suite, "five nodes", NULL, NULL);
     tcase_add_loop_test(t, test_extend_result_in_every_node_state, 0, PARTS);
     tcase_add_loop_test(t, test_release_result_and_cleanup_in_every_node_state, 0, PARTS);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -3,6 +3,7 @@
  * has to notice the release by polling.
  */
 #include "scenario.h"
+#include "support.h"
 
 enum {
     NODES = 5,
@@ -51,9 +52,7 @@ static int64_t measure_handover(uint64_t seed, const struct redlock__lease_confi
     released_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     delay_ns = sim->now_ns - released_ns;
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
     return delay_ns;
 }
 
@@ -93,10 +92,10 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("other_libraries");
-    TCase *tcase = scenario_case(suite, "waiting", 60);
+    TCase *tcase = test_add_case(suite, "waiting", NULL, NULL);
 
     tcase_add_test(tcase, test_handover_is_as_quick_as_with_redsync);
     tcase_add_test(tcase, test_final_attempt_survives_a_late_timer);
     tcase_add_test(tcase, test_final_attempt_cuts_a_long_backoff_short);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

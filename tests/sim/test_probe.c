@@ -6,6 +6,7 @@
 
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, int64_t wait_ms,
                                      int64_t cap_ms)
@@ -30,13 +31,6 @@ static void delete_on_nodes(struct sim *sim, uint32_t mask)
     for (uint32_t i = 0; i < sim->config.n; i++)
         if ((mask >> i & 1) != 0)
             sim_delete_key(sim, i, "k");
-}
-
-static void release_and_end(struct sim *sim, struct sim_lock *lock)
-{
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
 }
 
 START_TEST(test_probe_of_a_held_lock_writes_nothing)
@@ -64,7 +58,7 @@ START_TEST(test_probe_of_a_held_lock_writes_nothing)
     ck_assert_uint_le(requests, queries + blocks + waiting + probe_size);
     delete_on_nodes(sim, UINT32_MAX);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    release_and_end(sim, lock);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -80,10 +74,8 @@ START_TEST(test_next_probe_finds_any_free_quorum)
     struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 100);
     sim_run(sim, 2 * SIM_S);
     delete_on_nodes(sim, mask);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 105 * SIM_MS);
-    release_and_end(sim, lock);
+    scenario_await_within(sim, lock, 105 * SIM_MS);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -100,10 +92,8 @@ START_TEST(test_free_minority_causes_at_most_one_attempt)
     ck_assert(lock->running);
     ck_assert_uint_le(sim_stats(sim, 0).attempts, attempts + 1);
     delete_on_nodes(sim, UINT32_MAX);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 105 * SIM_MS);
-    release_and_end(sim, lock);
+    scenario_await_within(sim, lock, 105 * SIM_MS);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -124,10 +114,7 @@ START_TEST(test_unresponsive_minority_does_not_block_the_waiter)
         else
             sim_pause_server(sim, i);
     }
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns,
-                     (stopped ? 110 : 610) * SIM_MS); /* allows a node timeout */
+    scenario_await_within(sim, lock, (stopped ? 110 : 610) * SIM_MS); /* allows a node timeout */
     sim_heal(sim);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 30 * SIM_S);
@@ -147,9 +134,7 @@ START_TEST(test_replies_slower_than_the_backoff_do_not_block_the_waiter)
     struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 100);
     sim_run(sim, 5 * SIM_S);
     delete_on_nodes(sim, UINT32_MAX);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 1500 * SIM_MS); /* two attempts and a backoff */
+    scenario_await_within(sim, lock, 1500 * SIM_MS); /* two attempts and a backoff */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 2 * SIM_S);
     scenario_end(sim);
@@ -173,10 +158,8 @@ START_TEST(test_reconnected_nodes_are_probed)
     ck_assert(lock->running);
     ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_BUSY);
     sim_refuse(sim, 0, SIM_ALL, false);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 5 * SIM_S); /* includes the reconnect backoff */
-    release_and_end(sim, lock);
+    scenario_await_within(sim, lock, 5 * SIM_S); /* includes the reconnect backoff */
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -244,7 +227,7 @@ START_TEST(test_no_probe_is_sent_without_a_quorum)
     sim_refuse(sim, 0, SIM_ALL, false);
     delete_on_nodes(sim, UINT32_MAX);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    release_and_end(sim, lock);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -261,7 +244,7 @@ START_TEST(test_woken_waiter_skips_the_probe)
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_uint_eq(sim_stats(sim, 1).attempts, attempts + 1);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), probes);
-    release_and_end(sim, lock);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -286,7 +269,7 @@ START_TEST(test_waiter_skips_the_probe_at_the_known_expiry)
         ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
         ck_assert_uint_eq(sim_stats(sim, 0).attempts, attempts + 1);
         probed += sim_count(sim, SIM_ALL, SIM_PTTL) != probes;
-        release_and_end(sim, lock);
+        scenario_release_and_end(sim, lock);
     }
     ck_assert_uint_le(probed, runs / 4);
 }
@@ -309,7 +292,7 @@ START_TEST(test_waiter_without_wake_ups_probes_more_often)
     ck_assert_uint_le(probes, _i == 0 ? 460 : 310);
     delete_on_nodes(sim, UINT32_MAX);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    release_and_end(sim, lock);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -327,7 +310,7 @@ START_TEST(test_waiter_without_pttl_permission_polls_with_attempts)
     ck_assert_uint_ge(sim_stats(sim, 0).attempts, attempts + 100);
     delete_on_nodes(sim, UINT32_MAX);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    release_and_end(sim, lock);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -388,12 +371,10 @@ START_TEST(test_probe_tracks_the_expiry_of_a_dead_holder)
     for (uint32_t i = 0; i < 5; i++)
         left_ms = redlock__max(left_ms, sim_pttl(sim, i, "k"));
     sim_kill_client(sim, 0);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, (left_ms + 50) * SIM_MS);
+    scenario_await_within(sim, lock, (left_ms + 50) * SIM_MS);
     ck_assert_uint_le(sim_stats(sim, 1).attempts, attempts + 3);
     sim_run(sim, 3 * SIM_S); /* A last renewal may have reached only a minority of the nodes. */
-    release_and_end(sim, lock);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -413,17 +394,15 @@ START_TEST(test_waiter_tolerates_keys_that_disappear_and_return)
     }
     ck_assert(lock->running);
     delete_on_nodes(sim, UINT32_MAX);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 105 * SIM_MS);
-    release_and_end(sim, lock);
+    scenario_await_within(sim, lock, 105 * SIM_MS);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
 int main(void)
 {
     Suite *suite = suite_create("probe");
-    TCase *t = scenario_case(suite, "probes", 60);
+    TCase *t = test_add_case(suite, "probes", NULL, NULL);
     tcase_add_loop_test(t, test_probe_of_a_held_lock_writes_nothing, 0, 6);
     tcase_add_loop_test(t, test_next_probe_finds_any_free_quorum, 0, 16);
     tcase_add_loop_test(t, test_free_minority_causes_at_most_one_attempt, 0, 16);
@@ -440,5 +419,5 @@ int main(void)
     tcase_add_loop_test(t, test_last_two_polls_of_a_wait_are_attempts, 0, 10);
     tcase_add_loop_test(t, test_probe_tracks_the_expiry_of_a_dead_holder, 0, 20);
     tcase_add_loop_test(t, test_waiter_tolerates_keys_that_disappear_and_return, 0, 5);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "scenario.h"
+#include "support.h"
 
 #define LENGTH(array) ((int)(sizeof(array) / sizeof((array)[0])))
 
@@ -394,9 +395,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("quarantine");
-    TCase *t = scenario_case(suite, "quarantine", 60);
+    TCase *t = test_add_case(suite, "quarantine", NULL, teardown);
 
-    tcase_add_checked_fixture(t, NULL, teardown);
     tcase_add_test(t, test_new_nodes_are_quarantined_once_for_all_clients);
     tcase_add_test(t, test_each_client_waits_for_its_own_maximum_ttl);
     tcase_add_loop_test(t, test_failback_with_the_same_run_id_is_quarantined, 0, 4);
@@ -415,5 +415,5 @@ int main(void)
     tcase_add_test(t, test_marker_from_the_future_costs_one_quarantine);
     tcase_add_loop_test(t, test_read_only_client_writes_nothing, 0, 4);
     tcase_add_loop_test(t, test_node_without_a_usable_marker_never_votes, 0, LENGTH(unreadable));
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -4,6 +4,7 @@
  */
 #include "redlock_admin.h"
 #include "scenario.h"
+#include "support.h"
 
 #define LENGTH(array) ((int)(sizeof(array) / sizeof((array)[0])))
 #define RECOVERY_NS (2 * SIM_S)
@@ -486,7 +487,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("recovery");
-    TCase *t = scenario_case(suite, "errors", 60);
+    TCase *t = test_add_case(suite, "errors", NULL, NULL);
 
     tcase_add_loop_test(t, test_client_recovers_from_an_error_at_any_command, 0,
                         (SIM_ANY + 1) * OCCASIONS);
@@ -499,7 +500,7 @@ int main(void)
     tcase_add_loop_test(t, test_init_can_be_repeated_after_an_error, 0, LENGTH(errors));
     tcase_add_loop_test(t, test_wake_ups_resume_after_an_error, 0, LENGTH(wake_commands));
 
-    t = scenario_case(suite, "changes", 60);
+    t = test_add_case(suite, "changes", NULL, NULL);
     tcase_add_loop_test(t, test_idle_client_gets_no_quorum_from_flushed_nodes, 0, FLUSH_VARIANTS);
     tcase_add_test(t, test_client_that_missed_the_initialization_notices_a_flush);
     tcase_add_test(t, test_client_paused_in_its_handshake_notices_a_flush);
@@ -509,5 +510,5 @@ int main(void)
     tcase_add_test(t, test_node_that_hides_its_replicas_votes_but_is_not_durable);
     tcase_add_test(t, test_lease_survives_a_run_id_that_is_read_late);
     tcase_add_test(t, test_release_without_scripts_waits_for_the_server_version);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -3,6 +3,7 @@
  */
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 static void pause_majority(struct sim *sim)
 {
@@ -49,9 +50,7 @@ START_TEST(test_renewals_due_close_together_are_batched)
     sim_run(sim, 30 * SIM_MS);
     ck_assert_uint_eq(second->renewed, 1);
     ck_assert_int_eq(sim_release_now(sim, first), REDLOCK_OK);
-    ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, second);
 }
 END_TEST
 
@@ -110,9 +109,7 @@ START_TEST(test_lock_survives_a_short_outage)
     ck_assert_uint_le(lock->failing, 1);
     ck_assert_uint_eq(lock->lost, 0);
     ck_assert(sim_held(sim, lock));
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -128,9 +125,7 @@ START_TEST(test_renewal_restores_keys_during_a_rolling_restart)
     }
     ck_assert_uint_eq(lock->lost, 0);
     ck_assert_uint_eq(lock->failing, 0);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -160,9 +155,7 @@ START_TEST(test_renewal_widens_a_bare_majority)
     ck_assert_uint_eq(lock->lost, 0);
     ck_assert_uint_eq(lock->failing, 0);
     ck_assert(sim_held(sim, lock));
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -282,9 +275,7 @@ START_TEST(test_failed_long_extend_does_not_delay_renewal)
     sim_run(sim, 10 * SIM_S);
     ck_assert(sim_held(sim, lock));
     ck_assert_uint_eq(lock->lost, 0);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -299,9 +290,7 @@ START_TEST(test_renewal_precedes_the_minimum_validity)
     sim_run(sim, 20 * SIM_S);
     ck_assert(sim_held(sim, lock));
     ck_assert_uint_eq(lock->lost, 0);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -374,9 +363,7 @@ START_TEST(test_cancelled_shorter_extend_reschedules_renewal)
     sim_heal(sim);
     sim_run(sim, 2 * SIM_S);
     ck_assert(sim_held(sim, lock));
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -514,9 +501,7 @@ START_TEST(test_cancelling_an_extend_does_not_cancel_renewal)
     sim_heal(sim);
     sim_run(sim, 6 * SIM_S);
     ck_assert(sim_held(sim, lock));
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -532,19 +517,19 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("renewal");
-    add_holds(scenario_case(suite, "holds", 20));
+    add_holds(test_add_case(suite, "holds", NULL, NULL));
 
-    TCase *t = scenario_case(suite, "pauses", 20);
+    TCase *t = test_add_case(suite, "pauses", NULL, NULL);
     tcase_add_loop_test(t, test_resumed_holder_sees_the_expiry_and_leaves_other_keys_intact, 0, 20);
     tcase_add_loop_test(t, test_renewal_reply_after_the_old_deadline_does_not_undo_the_loss, 0, 20);
     tcase_add_loop_test(t, test_acquire_fails_if_the_client_pauses_beyond_the_ttl, 0, 20);
 
-    t = scenario_case(suite, "flaps", 20);
+    t = test_add_case(suite, "flaps", NULL, NULL);
     tcase_add_loop_test(t, test_lock_survives_flapping_connections, 0, 60);
 
-    t = scenario_case(suite, "races", 60);
+    t = test_add_case(suite, "races", NULL, NULL);
     tcase_add_loop_test(t, test_release_during_a_renewal_leaves_no_key_and_reports_no_loss, 0,
                         (int)(scenario_seeds(RELEASES) + PART - 1) / PART);
     tcase_add_loop_test(t, test_cancelling_an_extend_does_not_cancel_renewal, 0, 20);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

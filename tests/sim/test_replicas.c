@@ -7,6 +7,7 @@
 
 #include "lock/lease_table.h"
 #include "scenario.h"
+#include "support.h"
 
 static uint64_t visited_leases;
 
@@ -193,7 +194,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("replicas");
-    TCase *t = scenario_case(suite, "replicas", 20);
+    TCase *t = test_add_case(suite, "replicas", NULL, NULL);
 
     tcase_add_loop_test(t, test_lock_is_held_renewed_and_released, 0, 10);
     tcase_add_loop_test(t, test_unnoticed_restart_is_quarantined, 0, 10);
@@ -204,5 +205,5 @@ int main(void)
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
     tcase_add_test(t, test_refused_wait_connection_is_reported);
     tcase_add_test(t, test_next_user_of_a_wait_connection_is_found_without_a_search);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -9,6 +9,7 @@
 
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     MAX_N = SIM_MAX_NODES
@@ -173,9 +174,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("cases");
-    tcase_add_loop_test(scenario_case(suite, "splits", 60),
+    tcase_add_loop_test(test_add_case(suite, "splits", NULL, NULL),
                         test_every_vote_split_of_up_to_nine_nodes_completes, 1, MAX_N + 1);
-    tcase_add_loop_test(scenario_case(suite, "waiting", 60),
+    tcase_add_loop_test(test_add_case(suite, "waiting", NULL, NULL),
                         test_unlimited_wait_uses_constant_memory, 0, 3);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

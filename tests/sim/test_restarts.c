@@ -4,6 +4,7 @@
  */
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 enum {
     TTL_MS = 30000, /* the first regular renewal is due after 10 s */
@@ -409,7 +410,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("restarts");
-    TCase *t = scenario_case(suite, "restarts", 120);
+    TCase *t = test_add_case(suite, "restarts", NULL, NULL);
 
     tcase_add_loop_test(t, test_lock_survives_a_rolling_restart, 0, 8);
     tcase_add_loop_test(t, test_lock_survives_restarts_of_its_only_node, 0, 2);
@@ -429,5 +430,5 @@ int main(void)
     tcase_add_test(t, test_withdrawn_node_does_not_confirm_an_open_extend);
     tcase_add_loop_test(t, test_loss_without_a_new_run_is_not_shielded, 0, 2);
     tcase_add_loop_test(t, test_durable_node_without_the_key_is_not_shielded, 0, 2);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -480,7 +480,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("scale");
-    TCase *tcase = tcase_create("scale");
+    TCase *tcase = test_add_case(suite, "scale", NULL, NULL);
 
     tcase_set_timeout(tcase, 240);
     tcase_add_test(tcase, test_renewing_100000_leases_visits_only_due_leases);
@@ -490,6 +490,5 @@ int main(void)
     tcase_add_test(tcase, test_batched_replies_are_matched_to_their_requests);
     tcase_add_test(tcase, test_batched_releases_delete_every_key);
     tcase_add_test(tcase, test_max_locks_is_enforced);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -6,6 +6,7 @@
 
 #include "proto/command.h"
 #include "scenario.h"
+#include "support.h"
 
 /* Lock values of two owners. */
 #define OURS "0123456789abcdef0123456789abcdef"
@@ -246,8 +247,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("server model");
-    TCase *t = scenario_case(suite, "server", 10);
-    tcase_add_checked_fixture(t, setup, teardown);
+    TCase *t = test_add_case(suite, "server", setup, teardown);
+
     tcase_add_test(t, test_parser_waits_for_a_complete_command);
     tcase_add_loop_test(t, test_parser_rejects_malformed_commands, 0, 8);
     tcase_add_loop_test(t, test_key_expires_by_the_wall_clock, 0, 2);
@@ -258,5 +259,5 @@ int main(void)
     tcase_add_test(t, test_key_of_another_type_fails_scripts_and_blocks_set);
     tcase_add_test(t, test_injected_error_affects_only_its_command);
     tcase_add_test(t, test_expired_keys_are_freed);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

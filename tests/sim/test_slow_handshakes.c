@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "scenario.h"
+#include "support.h"
 
 enum {
     N = 5,
@@ -270,9 +271,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("slow handshakes");
-    TCase *t = scenario_case(suite, "new client", 20);
+    TCase *t = test_add_case(suite, "new client", NULL, teardown);
 
-    tcase_add_checked_fixture(t, NULL, teardown);
     tcase_add_test(t, test_acquire_does_not_wait_for_nodes_that_it_does_not_need);
     tcase_add_test(t, test_fenced_acquire_waits_for_nodes_with_fencing_state);
     tcase_add_test(t, test_lost_fencing_state_is_not_reported_as_uninitialized);
@@ -287,5 +287,5 @@ int main(void)
     tcase_add_loop_test(t, test_imported_extend_waits_for_nodes_that_count, 0, EXCLUSIONS);
     tcase_add_loop_test(t, test_imported_release_waits_for_nodes_that_count, 0, EXCLUSIONS);
     tcase_add_test(t, test_imported_release_waits_for_nodes_to_reconnect);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -3,6 +3,7 @@
  * was taken, so a restored key must not support an extend.
  */
 #include "scenario.h"
+#include "support.h"
 
 enum {
     NODES = 3,
@@ -126,11 +127,10 @@ static void add_tests(TCase *tcase)
 int main(void)
 {
     Suite *suite = suite_create("snapshots");
-    TCase *standard_case = scenario_case(suite, "standard", 120);
-    TCase *strict_case = scenario_case(suite, "strict", 120);
+    TCase *standard_case = test_add_case(suite, "standard", NULL, NULL);
+    TCase *strict_case = test_add_case(suite, "strict", use_strict_mode, NULL);
 
-    tcase_add_checked_fixture(strict_case, use_strict_mode, NULL);
     add_tests(standard_case);
     add_tests(strict_case);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

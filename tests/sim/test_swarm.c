@@ -118,8 +118,12 @@ int main(void)
 {
     Suite *suite = suite_create("swarm");
 
-    tcase_add_test(scenario_case(suite, "guarantees", 0), test_guarantees_hold_under_random_faults);
+    TCase *guarantees = test_add_case(suite, "guarantees", NULL, NULL);
+
+    tcase_set_timeout(guarantees, 0); /* the number of seeds has no limit */
+    tcase_add_test(guarantees, test_guarantees_hold_under_random_faults);
     if (getenv("REDLOCK_SIM_SEED") == NULL)
-        tcase_add_test(scenario_case(suite, "determinism", 60), test_same_seed_gives_the_same_run);
-    return scenario_main(suite);
+        tcase_add_test(test_add_case(suite, "determinism", NULL, NULL),
+                       test_same_seed_gives_the_same_run);
+    return test_run_suite(suite);
 }

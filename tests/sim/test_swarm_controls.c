@@ -328,21 +328,24 @@ static void restore_library(void)
 int main(void)
 {
     Suite *suite = suite_create("swarm_controls");
-    TCase *t = scenario_case(suite, "controls", 600);
+    TCase *t = test_add_case(suite, "controls", restore_library, NULL);
+    TCase *restarts = test_add_case(suite, "restarts", NULL, NULL);
 
-    tcase_add_checked_fixture(t, restore_library, NULL);
+    tcase_set_timeout(t, 600);
+    tcase_set_timeout(restarts, 600);
+
     tcase_add_test(t, test_finds_a_delete_before_the_reported_deadline);
     tcase_add_test(t, test_finds_a_ticket_revived_by_a_snapshot);
     tcase_add_test(t, test_finds_an_extend_that_needs_the_fastest_nodes);
     tcase_add_test(t, test_finds_a_client_that_never_recovers);
     tcase_add_test(t, test_finds_a_lock_beyond_its_maximum_hold);
     tcase_add_test(t, test_finds_a_second_owner_after_an_ignored_promotion);
-    tcase_add_loop_test(scenario_case(suite, "restarts", 600), test_finds_a_mishandled_restart, 0,
+    tcase_add_loop_test(restarts, test_finds_a_mishandled_restart, 0,
                         (int)(sizeof restart_defects / sizeof restart_defects[0]));
     tcase_add_test(t, test_finds_a_vote_during_the_quarantine);
     tcase_add_loop_test(t, test_finds_a_second_owner_after_unprotected_data_loss, 0,
                         (int)(sizeof unprotected / sizeof unprotected[0]));
     tcase_add_loop_test(t, test_finds_tokens_out_of_order_in_a_simpler_scheme, 0,
                         (int)(sizeof schemes / sizeof schemes[0]));
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

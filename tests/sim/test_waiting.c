@@ -3,6 +3,7 @@
  */
 #include "lock/validity.h"
 #include "scenario.h"
+#include "support.h"
 
 static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, const char *key,
                                      int64_t wait_ms)
@@ -55,9 +56,7 @@ START_TEST(test_single_attempt_behind_a_local_holder_is_busy_immediately)
                       before + 10); /* only the cycle on "another" */
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_OK);
-    ck_assert_int_eq(sim_release_now(sim, waiter), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, waiter);
 }
 END_TEST
 
@@ -70,9 +69,7 @@ START_TEST(test_wait_behind_a_local_holder_times_out)
     ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_TIMED_OUT);
     ck_assert_int_le(sim->now_ns - start_ns, 301 * SIM_MS);
     sim_free_lock(sim, waiter, false);
-    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, held);
 }
 END_TEST
 
@@ -89,9 +86,7 @@ START_TEST(test_cancelled_waiter_leaves_the_queue)
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, third), REDLOCK_OK);
     sim_free_lock(sim, second, false);
-    ck_assert_int_eq(sim_release_now(sim, third), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, third);
 }
 END_TEST
 
@@ -177,9 +172,7 @@ START_TEST(test_first_waiter_stays_first_after_busy)
     ck_assert(second->running);
     ck_assert_int_eq(sim_release_now(sim, first), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
-    ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, second);
 }
 END_TEST
 
@@ -205,9 +198,7 @@ START_TEST(test_unlimited_wait_has_bounded_traffic_and_state)
     for (uint32_t i = 0; i < 5; i++)
         sim_delete_key(sim, i, "k");
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -224,9 +215,7 @@ START_TEST(test_lock_of_a_dead_holder_is_acquired_at_its_expiry)
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_ge(sim->now_ns - granted_ns, 2990 * SIM_MS);
     ck_assert_int_le(sim->now_ns - granted_ns, 3050 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -332,7 +321,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("waiting");
-    TCase *t = scenario_case(suite, "one client", 20);
+    TCase *t = test_add_case(suite, "one client", NULL, NULL);
     tcase_add_loop_test(t, test_waiters_of_one_client_are_served_in_order, 0, 10);
     tcase_add_test(t, test_single_attempt_behind_a_local_holder_is_busy_immediately);
     tcase_add_test(t, test_wait_behind_a_local_holder_times_out);
@@ -341,12 +330,12 @@ int main(void)
     tcase_add_loop_test(t, test_first_waiter_moves_to_the_back_after_no_quorum, 0, 10);
     tcase_add_loop_test(t, test_first_waiter_stays_first_after_busy, 0, 10);
 
-    t = scenario_case(suite, "many clients", 30);
+    t = test_add_case(suite, "many clients", NULL, NULL);
     tcase_add_loop_test(t, test_local_handovers_yield_to_another_client, 0, 20);
     tcase_add_test(t, test_unlimited_wait_has_bounded_traffic_and_state);
     tcase_add_loop_test(t, test_lock_of_a_dead_holder_is_acquired_at_its_expiry, 0, 10);
     tcase_add_test(t, test_single_attempt_sends_no_pttl);
     tcase_add_loop_test(t, test_no_client_starves_under_contention, 0, 5);
     tcase_add_loop_test(t, test_outage_is_not_reported_as_busy_behind_a_local_waiter, 0, 2);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

@@ -44,9 +44,7 @@ START_TEST(test_waiters_of_many_clients_are_served_in_order)
     }
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     for (uint32_t k = 0; k < WAITERS; k++) {
-        int64_t since_ns = sim->now_ns;
-        ck_assert_int_eq(sim_wait(sim, locks[k]), REDLOCK_OK);
-        ck_assert_int_le(sim->now_ns - since_ns, 10 * SIM_MS);
+        scenario_await_within(sim, locks[k], 10 * SIM_MS);
         for (uint32_t j = k + 1; j < WAITERS; j++)
             ck_assert(locks[j]->running);
         ck_assert_uint_eq(sim_stats(sim, k + 1).attempts, 2); /* one busy, one after the wake-up */
@@ -87,12 +85,8 @@ START_TEST(test_lost_wake_up_costs_one_backoff)
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     sim_run(sim, SIM_S);
     ck_assert(lock->running);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 6100 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_await_within(sim, lock, 6100 * SIM_MS);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -121,9 +115,7 @@ START_TEST(test_waiters_move_when_the_wake_node_fails)
     sim_run(sim, 20 * SIM_MS);
     next = next == first ? second : first;
     ck_assert(!next->running);
-    ck_assert_int_eq(sim_release_now(sim, next), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, next);
 }
 END_TEST
 
@@ -139,9 +131,7 @@ START_TEST(test_waiter_polls_without_wake_up_permissions)
         struct sim_lock *lock = start_waiter(sim, 1);
         sim_run(sim, 300 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-        int64_t since_ns = sim->now_ns;
-        ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-        ck_assert_int_le(sim->now_ns - since_ns, 150 * SIM_MS);
+        scenario_await_within(sim, lock, 150 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
         sim_run(sim, 5 * SIM_MS);
     }
@@ -174,12 +164,8 @@ START_TEST(test_waiter_check_skips_a_node_that_never_granted)
     ck_assert_ptr_nonnull(sim_conn_of(sim, 0, first));
     ck_assert_uint_ne(scenario_wake_node(sim), first);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 20 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_await_within(sim, lock, 20 * SIM_MS);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -215,9 +201,7 @@ START_TEST(test_contention_is_kept_if_waiters_cannot_be_checked)
     sim_run(sim, 100 * SIM_MS);
     ck_assert_int_eq(lock->running, !scripts && !pushes); /* the fairness delay */
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -239,9 +223,7 @@ START_TEST(test_unneeded_wake_up_is_passed_on)
         ck_assert_int_eq(first->result, REDLOCK_CANCELLED);
     }
     sim_free_lock(sim, first, false);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 20 * SIM_MS);
+    scenario_await_within(sim, second, 20 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
     sim_free_lock(sim, held, false);
     sim_run(sim, 20 * SIM_MS);
@@ -268,9 +250,7 @@ START_TEST(test_freed_waiter_wakes_the_next)
     if (_i % 2 == 0)
         ck_assert_int_eq(sim_wait(sim, first), REDLOCK_OK);
     sim_free_lock(sim, first, false);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 20 * SIM_MS);
+    scenario_await_within(sim, second, 20 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
     sim_free_lock(sim, held, false);
     sim_run(sim, 20 * SIM_MS);
@@ -289,9 +269,7 @@ START_TEST(test_timed_out_waiter_consumes_no_wake_up)
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(scenario_count_blocked(sim), 1);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, second), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 10 * SIM_MS);
+    scenario_await_within(sim, second, 10 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
     sim_free_lock(sim, first, false);
     sim_run(sim, 20 * SIM_MS);
@@ -317,9 +295,7 @@ START_TEST(test_wake_up_waits_until_a_quorum_is_free)
     ck_assert_uint_eq(sim_count(sim, (int)node, SIM_RELEASE), 2); /* holder and failed attempt */
     ck_assert_uint_eq(sim_count(sim, (int)node, SIM_LPUSH), 0);
     sim_deliver(sim, 0, SIM_ALL);
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 10 * SIM_MS);
+    scenario_await_within(sim, lock, 10 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_free_lock(sim, held, false);
     sim_run(sim, 20 * SIM_MS);
@@ -336,12 +312,8 @@ START_TEST(test_release_without_a_wake_up_is_found_by_polling)
     sim_run(sim, SIM_S);
     for (uint32_t i = 0; i < 5; i++)
         sim_delete_key(sim, i, "k");
-    int64_t since_ns = sim->now_ns;
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 110 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_await_within(sim, lock, 110 * SIM_MS);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -360,9 +332,7 @@ START_TEST(test_blocked_waiter_sends_few_commands)
     ck_assert_uint_eq(sim_count(sim, (int)node, SIM_LPUSH), 0);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -485,7 +455,7 @@ int main(void)
 {
     int runs = test_tier() == TEST_TIER_FULL ? 5 : 1; /* seeds for the slow fairness tests */
     Suite *suite = suite_create("wake");
-    TCase *t = scenario_case(suite, "waking", 30);
+    TCase *t = test_add_case(suite, "waking", NULL, NULL);
     tcase_add_loop_test(t, test_waiters_of_many_clients_are_served_in_order, 0, 20);
     tcase_add_test(t, test_uncontended_cycle_sends_two_commands_per_node);
     tcase_add_loop_test(t, test_unneeded_wake_up_is_passed_on, 0, 20);
@@ -495,7 +465,7 @@ int main(void)
     tcase_add_test(t, test_blocked_waiter_sends_few_commands);
     tcase_add_test(t, test_keys_beyond_the_connection_limit_are_polled);
 
-    t = scenario_case(suite, "polling", 30);
+    t = test_add_case(suite, "polling", NULL, NULL);
     tcase_add_loop_test(t, test_lost_wake_up_costs_one_backoff, 0, 10);
     tcase_add_loop_test(t, test_waiters_move_when_the_wake_node_fails, 0, 20);
     tcase_add_loop_test(t, test_waiter_check_skips_a_node_that_never_granted, 0, 10);
@@ -504,9 +474,9 @@ int main(void)
                         (int)(sizeof(refused) / sizeof(refused[0])));
     tcase_add_loop_test(t, test_release_without_a_wake_up_is_found_by_polling, 0, 10);
 
-    t = scenario_case(suite, "contention", 60);
+    t = test_add_case(suite, "contention", NULL, NULL);
     tcase_add_loop_test(t, test_polling_waiter_gets_a_share_against_sixteen_threads, 0, runs);
     tcase_add_loop_test(t, test_single_waiter_gets_a_share_against_sixteen_threads, 0, runs);
     tcase_add_loop_test(t, test_eight_clients_take_turns, 0, runs);
-    return scenario_main(suite);
+    return test_run_suite(suite);
 }

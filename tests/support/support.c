@@ -50,6 +50,16 @@ bool test_require_tier(enum test_tier tier)
     return false;
 }
 
+TCase *test_add_case(Suite *suite, const char *name, SFun set_up, SFun tear_down)
+{
+    TCase *tcase = tcase_create(name);
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 120);
+    suite_add_tcase(suite, tcase);
+    return tcase;
+}
+
 int test_run_suite(Suite *suite)
 {
     SRunner *runner;

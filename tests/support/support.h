@@ -23,6 +23,12 @@ enum test_tier {
 enum test_tier test_tier(void);
 
 /*
+ * Adds a test case to `suite` and returns it. The fixture's functions run before and after each
+ * test, and may be NULL. A test is assumed to hang after two minutes.
+ */
+TCase *test_add_case(Suite *suite, const char *name, SFun set_up, SFun tear_down);
+
+/*
  * Runs and frees the suite, and prints "N passed, N failed, N skipped". Returns the exit status
  * for main(): 1 if a case failed or none matched, 77 if every case was skipped, and 0 otherwise.
  */

@@ -620,13 +620,11 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("lifecycle");
-    TCase *tcase = tcase_create("sweep");
+    TCase *tcase = test_add_case(suite, "sweep", NULL, servers_stop);
 
-    tcase_add_checked_fixture(tcase, NULL, servers_stop);
     tcase_set_timeout(tcase, 1800);
     tcase_add_loop_test(tcase, test_every_failure_is_survived_or_reported, 0, SETUP_COUNT);
     tcase_add_loop_test(tcase, test_openssl_out_of_memory_is_survived_or_reported, 0, 4);
     tcase_add_loop_test(tcase, test_openssl_out_of_memory_skips_no_verification, 0, 2);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

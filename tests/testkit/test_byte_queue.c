@@ -159,14 +159,12 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("byte_queue");
-    TCase *bytes = tcase_create("bytes"), *delays = tcase_create("delays");
+    TCase *bytes = test_add_case(suite, "bytes", setup, teardown);
+    TCase *delays = test_add_case(suite, "delays", NULL, NULL);
 
-    suite_add_tcase(suite, bytes);
-    tcase_add_checked_fixture(bytes, setup, teardown);
     tcase_add_test(bytes, test_order);
     tcase_add_test(bytes, test_clear_delays);
     tcase_add_test(bytes, test_truncate);
-    suite_add_tcase(suite, delays);
     tcase_add_loop_test(delays, test_distributions, 0, 4);
     tcase_add_test(delays, test_no_delay_draws_nothing);
     tcase_add_test(delays, test_delays_are_clamped);

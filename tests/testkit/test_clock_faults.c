@@ -339,11 +339,10 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("clock_faults");
-    TCase *clocks = tcase_create("clocks"), *library = tcase_create("library");
-    TCase *persistence = tcase_create("persistence");
+    TCase *clocks = test_add_case(suite, "clocks", start_one, servers_stop);
+    TCase *library = test_add_case(suite, "library", NULL, NULL);
+    TCase *persistence = test_add_case(suite, "persistence", NULL, servers_stop);
 
-    tcase_add_checked_fixture(clocks, start_one, servers_stop);
-    tcase_set_timeout(clocks, 60);
     tcase_add_test(clocks, test_clock_starts_at_the_real_time);
     tcase_add_test(clocks, test_step_forward_expires_at_once);
     tcase_add_test(clocks, test_step_back_increases_the_ttl);
@@ -352,14 +351,9 @@ int main(void)
     tcase_add_test(clocks, test_rate_changes_without_a_jump);
     tcase_add_test(clocks, test_clock_outlives_its_server);
     tcase_add_test(clocks, test_clocks_are_independent);
-    suite_add_tcase(suite, clocks);
     tcase_add_test(library, test_other_clocks_have_offsets);
-    suite_add_tcase(suite, library);
-    tcase_add_checked_fixture(persistence, NULL, servers_stop);
-    tcase_set_timeout(persistence, 60);
     tcase_add_test(persistence, test_durable_servers_keep_data_until_erased);
     tcase_add_test(persistence, test_plain_servers_keep_nothing);
     tcase_add_loop_test(persistence, test_promoted_replicas_have_the_key, 0, 2);
-    suite_add_tcase(suite, persistence);
     return test_run_suite(suite);
 }

@@ -78,12 +78,11 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("common");
-    TCase *tcase = tcase_create("common");
+    TCase *tcase = test_add_case(suite, "common", NULL, NULL);
 
     tcase_add_test(tcase, test_child_receives_environment_and_descriptors);
     tcase_add_test(tcase, test_failures_are_described);
     tcase_add_test(tcase, test_process_name_cannot_shift_the_status_fields);
     tcase_add_test(tcase, test_info_matches_whole_field_names);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

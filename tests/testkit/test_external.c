@@ -169,7 +169,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("external");
-    TCase *tcase = tcase_create("external");
+    TCase *tcase = test_add_case(suite, "external", NULL, NULL);
 
     tcase_add_test(tcase, test_link_keeps_credentials_and_database);
     tcase_add_test(tcase, test_link_reaches_another_address);
@@ -177,6 +177,5 @@ int main(void)
     tcase_add_test(tcase, test_faults_are_refused_and_nothing_is_written);
     tcase_add_test(tcase, test_errors_name_the_cause_without_the_password);
     tcase_add_test(tcase, test_tunnel_verifies_and_reaches_a_tls_server);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

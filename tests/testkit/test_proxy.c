@@ -1,5 +1,6 @@
 /* Tests of forwarding, and of faults that affect whole connections. */
 #include "proxy_driver.h"
+#include "support.h"
 
 #include <hiredis/hiredis.h>
 #include <poll.h>
@@ -411,14 +412,10 @@ static void add_connection_tests(TCase *connections)
 int main(void)
 {
     Suite *suite = suite_create("proxy");
-    TCase *connections = tcase_create("connections"), *whole = tcase_create("proxy");
+    TCase *connections = test_add_case(suite, "connections", setup, teardown);
+    TCase *whole = test_add_case(suite, "proxy", NULL, NULL);
 
-    suite_add_tcase(suite, connections);
-    tcase_set_timeout(connections, 60);
-    tcase_add_checked_fixture(connections, setup, teardown);
     add_connection_tests(connections);
-    suite_add_tcase(suite, whole);
-    tcase_set_timeout(whole, 60);
     tcase_add_test(whole, test_listener);
     tcase_add_test(whole, test_stop_closes_all_descriptors);
     tcase_add_test(whole, test_real_server);

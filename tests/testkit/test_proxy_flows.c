@@ -1,5 +1,6 @@
 /* Tests of holding, dropping, delaying, slicing and throttling data. */
 #include "proxy_driver.h"
+#include "support.h"
 
 static void drop_data(enum direction direction)
 {
@@ -321,11 +322,8 @@ static void add_flow_tests(TCase *flows)
 int main(void)
 {
     Suite *suite = suite_create("proxy_flows");
-    TCase *flows = tcase_create("flows");
+    TCase *flows = test_add_case(suite, "flows", setup, teardown);
 
-    suite_add_tcase(suite, flows);
-    tcase_set_timeout(flows, 60);
-    tcase_add_checked_fixture(flows, setup, teardown);
     add_flow_tests(flows);
     return test_run_suite(suite);
 }

@@ -1,5 +1,6 @@
 /* Tests of each trigger action, with data fragmented in several ways. */
 #include "proxy_driver.h"
+#include "support.h"
 
 #include <stdio.h>
 
@@ -316,20 +317,15 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("proxy_triggers");
-    TCase *actions = tcase_create("actions"), *matching = tcase_create("matching");
+    TCase *actions = test_add_case(suite, "actions", setup, teardown);
+    TCase *matching = test_add_case(suite, "matching", setup, teardown);
 
-    suite_add_tcase(suite, actions);
-    tcase_set_timeout(actions, 60);
-    tcase_add_checked_fixture(actions, setup, teardown);
     tcase_add_loop_test(actions, test_drop_request, 0, LOOPS);
     tcase_add_loop_test(actions, test_hold_request, 0, LOOPS);
     tcase_add_loop_test(actions, test_drop_reply, 0, LOOPS);
     tcase_add_loop_test(actions, test_hold_reply, 0, LOOPS);
     tcase_add_loop_test(actions, test_cut, 0, LOOPS);
     tcase_add_loop_test(actions, test_cut_reply, 0, 20);
-    suite_add_tcase(suite, matching);
-    tcase_set_timeout(matching, 60);
-    tcase_add_checked_fixture(matching, setup, teardown);
     tcase_add_test(matching, test_key);
     tcase_add_test(matching, test_key_of_script);
     tcase_add_test(matching, test_counts_over_connections);

@@ -186,9 +186,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("resp");
-    TCase *tcase = tcase_create("streams");
+    TCase *tcase = test_add_case(suite, "streams", NULL, NULL);
 
-    suite_add_tcase(suite, tcase);
     tcase_add_loop_test(tcase, test_commands, 0, (int)(sizeof commands / sizeof *commands));
     tcase_add_loop_test(tcase, test_replies, 0, (int)(sizeof replies / sizeof *replies));
     tcase_add_test(tcase, test_limits);

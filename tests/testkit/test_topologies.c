@@ -32,11 +32,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("topologies");
-    TCase *tcase = tcase_create("topologies");
+    TCase *tcase = test_add_case(suite, "topologies", NULL, NULL);
 
-    tcase_set_timeout(tcase, 120);
     tcase_add_test(tcase, test_restarted_sentinel_remembers_a_failover);
     tcase_add_test(tcase, test_cluster_redirects_to_loopback_and_replicates);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -61,6 +61,21 @@ void scenario_end(struct sim *sim)
     sim_free(sim);
 }
 
+void scenario_release_and_end(struct sim *sim, struct sim_lock *lock)
+{
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, 10 * SIM_MS);
+    scenario_end(sim);
+}
+
+void scenario_await_within(struct sim *sim, struct sim_lock *lock, int64_t ns)
+{
+    int64_t since_ns = sim->now_ns;
+
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    ck_assert_int_le(sim->now_ns - since_ns, ns);
+}
+
 struct sim_lock *scenario_hold_all(struct sim *sim, int64_t ttl_ms)
 {
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", ttl_ms);
@@ -196,17 +211,4 @@ uint32_t scenario_count_blocked(const struct sim *sim)
     for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         count += conn->blocked != 0 && conn->server_open && conn->client_open;
     return count;
-}
-
-TCase *scenario_case(Suite *suite, const char *name, double seconds)
-{
-    TCase *tcase = tcase_create(name);
-    tcase_set_timeout(tcase, seconds);
-    suite_add_tcase(suite, tcase);
-    return tcase;
-}
-
-int scenario_main(Suite *suite)
-{
-    return test_run_suite(suite);
 }

@@ -33,6 +33,12 @@ void scenario_connect(struct sim *sim);
 /* Assert that no checker fired and that no orphaned key is left, then free the simulation. */
 void scenario_end(struct sim *sim);
 
+/* Assert that releasing `lock` succeeds, let the slower nodes reply, and call scenario_end(). */
+void scenario_release_and_end(struct sim *sim, struct sim_lock *lock);
+
+/* Assert that the lock's running operation succeeds within `ns`. */
+void scenario_await_within(struct sim *sim, struct sim_lock *lock, int64_t ns);
+
 /* Acquire "k" with client 0 and assert that every node is in the counted set. */
 struct sim_lock *scenario_hold_all(struct sim *sim, int64_t ttl_ms);
 
@@ -68,11 +74,5 @@ uint32_t scenario_wake_node(struct sim *sim);
 
 /* Return the number of open connections that are blocked on a server. */
 uint32_t scenario_count_blocked(const struct sim *sim);
-
-/* Add a test case with a timeout of `seconds` to `suite`. */
-TCase *scenario_case(Suite *suite, const char *name, double seconds);
-
-/* Run `suite` and return the exit status. */
-int scenario_main(Suite *suite);
 
 #endif

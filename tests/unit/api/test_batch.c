@@ -86,14 +86,12 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("batch");
-    TCase *tcase = tcase_create("batch");
+    TCase *tcase = test_add_case(suite, "batch", setup, NULL);
 
-    tcase_add_checked_fixture(tcase, setup, NULL);
     tcase_add_loop_test(tcase, test_steady_latency_is_not_queueing_delay, 0, 4);
     tcase_add_test(tcase, test_latency_above_the_minimum_is_queueing_delay);
     tcase_add_test(tcase, test_minimum_expires_after_two_periods);
     tcase_add_test(tcase, test_very_slow_rounds_are_ignored);
     tcase_add_test(tcase, test_delay_returns_several_samples_after_a_reset);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -732,8 +732,10 @@ END_TEST
 static Suite *options_suite(void)
 {
     Suite *suite = suite_create("options");
-    TCase *endpoints = tcase_create("endpoints"), *client = tcase_create("client");
-    TCase *locks = tcase_create("locks"), *results = tcase_create("results");
+    TCase *endpoints = test_add_case(suite, "endpoints", NULL, NULL);
+    TCase *client = test_add_case(suite, "client", NULL, NULL);
+    TCase *locks = test_add_case(suite, "locks", NULL, NULL);
+    TCase *results = test_add_case(suite, "results", NULL, NULL);
 
     tcase_add_loop_test(endpoints, test_valid_uri_is_parsed, 0, LENGTH(good));
     tcase_add_loop_test(endpoints, test_invalid_uri_is_rejected, 0, LENGTH(bad));
@@ -744,7 +746,6 @@ static Suite *options_suite(void)
     tcase_add_loop_test(endpoints, test_error_names_duplicate_nodes, 0, 4);
     tcase_add_test(endpoints, test_password_option_is_for_nodes_without_one);
     tcase_add_loop_test(endpoints, test_random_uris_are_handled_safely, 0, 10);
-    suite_add_tcase(suite, endpoints);
     tcase_add_test(client, test_defaults);
     tcase_add_loop_test(client, test_response_timeout_is_at_least_the_node_timeout, 0, 3);
     tcase_add_test(client, test_node_count);
@@ -752,7 +753,6 @@ static Suite *options_suite(void)
     tcase_add_loop_test(client, test_number_out_of_range, 0, 5);
     tcase_add_test(client, test_strings_out_of_range);
     tcase_add_test(client, test_options_struct_is_versioned_by_size);
-    suite_add_tcase(suite, client);
     tcase_add_loop_test(locks, test_lock_option_out_of_range, 0, 11);
     tcase_add_test(locks, test_configured_max_ttl_limits_the_ttl);
     tcase_add_test(locks, test_lock_options_struct_is_versioned_by_size);
@@ -761,10 +761,8 @@ static Suite *options_suite(void)
     tcase_add_test(locks, test_full_key);
     tcase_add_loop_test(locks, test_fingerprint_depends_on_the_node_list, 0, 3);
     tcase_add_test(locks, test_fingerprint_ignores_passwords);
-    suite_add_tcase(suite, locks);
     tcase_add_test(results, test_every_result_code_has_a_message);
     tcase_add_test(results, test_max_hold_must_leave_validity);
-    suite_add_tcase(suite, results);
     return suite;
 }
 

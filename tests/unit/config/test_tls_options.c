@@ -243,20 +243,19 @@ END_TEST
 static Suite *tls_options_suite(void)
 {
     Suite *suite = suite_create("tls_options");
-    TCase *endpoints = tcase_create("endpoints"), *options = tcase_create("options");
+    TCase *endpoints = test_add_case(suite, "endpoints", NULL, NULL);
+    TCase *options = test_add_case(suite, "options", NULL, NULL);
 
     tcase_add_loop_test(endpoints, test_valid_uri_is_parsed, 0,
                         (int)(sizeof good / sizeof good[0]));
     tcase_add_loop_test(endpoints, test_invalid_uri_is_rejected, 0, 8);
     tcase_add_test(endpoints, test_other_schemes_do_not_use_tls);
     tcase_add_test(endpoints, test_address_excludes_the_scheme);
-    suite_add_tcase(suite, endpoints);
     tcase_add_test(options, test_options_are_copied);
     tcase_add_test(options, test_default_is_no_tls);
     tcase_add_test(options, test_tls_options_require_a_tls_node);
     tcase_add_loop_test(options, test_misplaced_uri_is_rejected_without_being_quoted, 0, 4);
     tcase_add_test(options, test_values_are_checked);
-    suite_add_tcase(suite, options);
     return suite;
 }
 

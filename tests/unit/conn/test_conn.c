@@ -9,10 +9,6 @@
 #include "conn_fixture.h"
 #include "support.h"
 
-enum {
-    TIMEOUT_S = 60
-};
-
 /* ---- handshake ---------------------------------------------------------- */
 
 START_TEST(test_new_connection_is_down_and_due)
@@ -613,8 +609,11 @@ END_TEST
 static Suite *conn_suite(void)
 {
     Suite *suite = suite_create("conn");
-    TCase *auth = tcase_create("auth");
-    tcase_set_timeout(auth, TIMEOUT_S);
+    TCase *auth = test_add_case(suite, "auth", NULL, NULL);
+    TCase *handshake = test_add_case(suite, "handshake", setup, teardown);
+    TCase *info = test_add_case(suite, "info", setup, teardown);
+    TCase *replies = test_add_case(suite, "replies", setup, teardown);
+    TCase *chunks = test_add_case(suite, "chunks", setup, teardown);
     tcase_add_test(auth, test_expired_login_closes_the_connection);
     tcase_add_test(auth, test_replaced_password_is_not_echoed);
     tcase_add_test(auth, test_handshake_sends_auth_select_and_name);
@@ -622,20 +621,12 @@ static Suite *conn_suite(void)
                         (int)(sizeof(fatal_replies) / sizeof(fatal_replies[0])));
     tcase_add_loop_test(auth, test_server_error_takes_precedence_over_disconnect, 0,
                         (int)(sizeof(fatal_replies) / sizeof(fatal_replies[0])));
-    suite_add_tcase(suite, auth);
 
-    TCase *handshake = tcase_create("handshake");
-    tcase_set_timeout(handshake, TIMEOUT_S);
-    tcase_add_checked_fixture(handshake, setup, teardown);
     tcase_add_test(handshake, test_new_connection_is_down_and_due);
     tcase_add_test(handshake, test_unsolicited_maxclients_error_is_reported);
     tcase_add_test(handshake, test_unsolicited_reply_fails_the_handshake);
     tcase_add_test(handshake, test_connect_and_handshake_share_one_timeout);
-    suite_add_tcase(suite, handshake);
 
-    TCase *info = tcase_create("info");
-    tcase_set_timeout(info, TIMEOUT_S);
-    tcase_add_checked_fixture(info, setup, teardown);
     tcase_add_test(info, test_handshake_records_server_info);
     tcase_add_loop_test(info, test_failed_query_does_not_fail_the_handshake, 0,
                         STRICT_QUERIES * (int)(sizeof failures / sizeof failures[0]));
@@ -644,11 +635,7 @@ static Suite *conn_suite(void)
                         (int)sizeof(later_time) - 1);
     tcase_add_test(info, test_late_reply_updates_server_info);
     tcase_add_test(info, test_array_reply_to_a_lock_command_is_an_error);
-    suite_add_tcase(suite, info);
 
-    TCase *replies = tcase_create("replies");
-    tcase_set_timeout(replies, TIMEOUT_S);
-    tcase_add_checked_fixture(replies, setup, teardown);
     tcase_add_test(replies, test_nil_has_no_text_of_an_earlier_reply);
     tcase_add_test(replies, test_replies_match_requests_in_order);
     tcase_add_test(replies, test_late_reply_is_consumed_by_its_own_request);
@@ -658,15 +645,10 @@ static Suite *conn_suite(void)
     tcase_add_test(replies, test_each_request_has_its_own_deadline);
     tcase_add_test(replies, test_time_may_advance_during_a_timeout_scan);
     tcase_add_test(replies, test_older_timestamp_loses_no_timeout);
-    suite_add_tcase(suite, replies);
 
-    TCase *chunks = tcase_create("chunks");
-    tcase_set_timeout(chunks, TIMEOUT_S);
-    tcase_add_checked_fixture(chunks, setup, teardown);
     tcase_add_test(chunks, test_input_may_arrive_byte_by_byte);
     tcase_add_test(chunks, test_input_may_be_split_anywhere);
     tcase_add_loop_test(chunks, test_input_may_arrive_in_random_chunks, 0, 200);
-    suite_add_tcase(suite, chunks);
     return suite;
 }
 

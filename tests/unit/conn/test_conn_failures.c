@@ -15,10 +15,6 @@
 #include "proto/reader.h"
 #include "support.h"
 
-enum {
-    TIMEOUT_S = 60
-};
-
 /* ---- failures ----------------------------------------------------------- */
 
 START_TEST(test_read_timeout_closes_the_connection)
@@ -512,9 +508,9 @@ END_TEST
 static Suite *failures_suite(void)
 {
     Suite *suite = suite_create("conn_failures");
-    TCase *failures = tcase_create("failures");
-    tcase_set_timeout(failures, TIMEOUT_S);
-    tcase_add_checked_fixture(failures, setup, teardown);
+    TCase *failures = test_add_case(suite, "failures", setup, teardown);
+    TCase *backoffs = test_add_case(suite, "backoff", setup, teardown);
+    TCase *no_fixture = test_add_case(suite, "no_fixture", NULL, NULL);
     tcase_add_test(failures, test_read_timeout_closes_the_connection);
     tcase_add_loop_test(failures, test_dropped_request_reports_whether_it_was_sent, 0, 3);
     tcase_add_test(failures, test_completed_set_needs_no_abort);
@@ -529,22 +525,14 @@ static Suite *failures_suite(void)
     tcase_add_test(failures, test_output_limit_applies_after_a_partial_send);
     tcase_add_test(failures, test_error_before_a_close_is_kept);
     tcase_add_loop_test(failures, test_replica_is_reconnected_at_a_limited_rate, 0, 3);
-    suite_add_tcase(suite, failures);
 
-    TCase *backoffs = tcase_create("backoff");
-    tcase_set_timeout(backoffs, TIMEOUT_S);
-    tcase_add_checked_fixture(backoffs, setup, teardown);
     tcase_add_test(backoffs, test_backoff_doubles_up_to_a_cap);
     tcase_add_test(backoffs, test_short_lived_connection_does_not_reset_backoff);
     tcase_add_loop_test(backoffs, test_only_a_successful_reply_shortens_the_backoff, 0, 2);
     tcase_add_test(backoffs, test_reconnect_now_is_rate_limited);
-    suite_add_tcase(suite, backoffs);
 
-    TCase *no_fixture = tcase_create("no_fixture");
-    tcase_set_timeout(no_fixture, TIMEOUT_S);
     tcase_add_test(no_fixture, test_jitter_differs_by_seed);
     tcase_add_test(no_fixture, test_any_allocation_may_fail);
-    suite_add_tcase(suite, no_fixture);
     return suite;
 }
 

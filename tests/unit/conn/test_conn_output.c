@@ -9,7 +9,6 @@
 #include "util/random.h"
 
 enum {
-    TIMEOUT_S = 60,
     STEPS = 300,
     MAX_REQUEST_LEN = 1500 /* bytes of a request */
 };
@@ -109,12 +108,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("conn_output");
-    TCase *output = tcase_create("output");
+    TCase *output = test_add_case(suite, "output", setup, teardown);
 
-    tcase_set_timeout(output, TIMEOUT_S);
-    tcase_add_checked_fixture(output, setup, teardown);
     tcase_add_loop_test(output, test_output_is_a_copy_of_the_requests_in_order, 0, 50);
     tcase_add_test(output, test_failure_discards_unsent_output);
-    suite_add_tcase(suite, output);
     return test_run_suite(suite);
 }

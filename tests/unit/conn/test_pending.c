@@ -266,9 +266,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("pending");
-    TCase *t = tcase_create("queue");
-    tcase_set_timeout(t, 20);
-    tcase_add_checked_fixture(t, setup, teardown);
+    TCase *t = test_add_case(suite, "queue", setup, teardown);
     tcase_add_test(t, test_empty_queue_has_no_deadline);
     tcase_add_test(t, test_scan_of_sorted_deadlines_stops_early);
     tcase_add_test(t, test_growth_preserves_order);
@@ -279,7 +277,6 @@ int main(void)
     tcase_add_test(t, test_scan_survives_pushes_and_pops);
     tcase_add_test(t, test_disarm_cancels_timeouts);
     tcase_add_loop_test(t, test_queue_matches_the_model, 1, 21);
-    suite_add_tcase(suite, t);
 
     return test_run_suite(suite);
 }

@@ -316,10 +316,10 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("claim");
-    TCase *releases = tcase_create("releases"), *time = tcase_create("time");
+    TCase *releases = test_add_case(suite, "releases", setup, teardown);
+    TCase *time = test_add_case(suite, "time", setup, teardown);
+    TCase *native = test_add_case(suite, "native extends", setup, teardown);
 
-    tcase_set_timeout(releases, 10);
-    tcase_add_checked_fixture(releases, setup, teardown);
     tcase_add_test(releases, test_every_written_node_needs_a_release);
     tcase_add_test(releases, test_release_in_flight_is_not_repeated);
     tcase_add_test(releases, test_data_loss_still_requires_a_release);
@@ -334,22 +334,14 @@ int main(void)
     tcase_add_test(releases, test_only_a_successful_commit_confirms_the_key);
     tcase_add_test(releases, test_key_found_by_an_extend_needs_a_release);
     tcase_add_test(releases, test_referenced_claim_is_not_done);
-    suite_add_tcase(suite, releases);
 
-    TCase *native = tcase_create("native extends");
-    tcase_set_timeout(native, 10);
-    tcase_add_checked_fixture(native, setup, teardown);
     tcase_add_loop_test(native, test_native_extend_pins_the_longest_requested_ttl, 0, 3);
-    suite_add_tcase(suite, native);
 
-    tcase_set_timeout(time, 10);
-    tcase_add_checked_fixture(time, setup, teardown);
     tcase_add_test(time, test_releases_stop_when_the_keys_expire);
     tcase_add_test(time, test_unanswered_set_prolongs_the_claim);
     tcase_add_test(time, test_claim_expiry_uses_the_longest_ttl);
     tcase_add_test(time, test_claim_expiry_saturates);
     tcase_add_test(time, test_remaining_hold_is_rounded_up);
-    suite_add_tcase(suite, time);
 
     return test_run_suite(suite);
 }

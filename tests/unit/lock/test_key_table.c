@@ -79,11 +79,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("key table");
-    TCase *tcase = tcase_create("key table");
+    TCase *tcase = test_add_case(suite, "key table", NULL, NULL);
 
-    tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, test_key_table_grows);
     tcase_add_test(tcase, test_fairness_delay_counts_only_consecutive_handovers);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

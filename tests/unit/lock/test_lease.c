@@ -2,6 +2,7 @@
  * Acquiring and releasing a lease. test_lease_extend.c covers extends and renewals.
  */
 #include "lease_fixture.h"
+#include "support.h"
 
 /* ---- acquiring ---- */
 

@@ -3,6 +3,7 @@
  * and imported leases.
  */
 #include "lease_fixture.h"
+#include "support.h"
 
 /* ---- extending ---- */
 

@@ -2,6 +2,7 @@
  * Fenced leases: when the commit round is needed, how it can fail, and how it affects validity.
  */
 #include "lease_fixture.h"
+#include "support.h"
 
 static uint32_t grant_round;
 

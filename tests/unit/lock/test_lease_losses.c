@@ -2,6 +2,7 @@
  * The effect of clock jumps, fast clocks, restarts and flushes on a lease's deadline and margin.
  */
 #include "lease_fixture.h"
+#include "support.h"
 
 enum {
     DRIFT_MS = 12 /* drift allowance for TTL_MS at 1% */

@@ -152,13 +152,11 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("lease table");
-    TCase *tcase = tcase_create("lists");
+    TCase *tcase = test_add_case(suite, "lists", setup, teardown);
 
-    tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, test_lease_is_listed_once_and_can_return);
     tcase_add_loop_test(tcase, test_removal_keeps_the_order_of_the_other_leases, 0, LEASES - 1);
     tcase_add_test(tcase, test_leaving_a_queue_touches_only_the_neighbours);
     tcase_add_test(tcase, test_only_acquires_and_releases_are_open_rounds);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

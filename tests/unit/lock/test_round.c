@@ -299,17 +299,15 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("round");
-    TCase *splits = tcase_create("splits"), *single = tcase_create("single");
+    TCase *splits = test_add_case(suite, "splits", NULL, NULL);
+    TCase *single = test_add_case(suite, "single", NULL, NULL);
 
-    tcase_set_timeout(splits, 60);
     tcase_add_loop_test(splits, test_verdict_is_independent_of_vote_order, 1, MAX_EXHAUSTIVE_N + 1);
     tcase_add_loop_test(splits, test_sampled_votes_on_eight_and_nine_nodes, MAX_EXHAUSTIVE_N + 1,
                         MAX_N + 1);
     tcase_add_loop_test(splits, test_verdict_is_sealed_exactly_when_certain, 1, 6);
     tcase_add_loop_test(splits, test_only_counted_nodes_form_a_quorum, 1, MAX_N + 1);
-    suite_add_tcase(suite, splits);
 
-    tcase_set_timeout(single, 10);
     tcase_add_test(single, test_even_split_is_busy);
     tcase_add_test(single, test_late_replies_do_not_change_the_verdict);
     tcase_add_test(single, test_reply_after_a_timeout_counts_in_an_open_round);
@@ -318,7 +316,6 @@ int main(void)
     tcase_add_test(single, test_giving_up_seals_an_open_round);
     tcase_add_test(single, test_older_nodes_overrule_a_young_majority_as_soon_as_possible);
     tcase_add_test(single, test_too_few_pending_nodes_fail_immediately);
-    suite_add_tcase(suite, single);
 
     return test_run_suite(suite);
 }

@@ -134,7 +134,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("ticket");
-    TCase *tcase = tcase_create("ticket");
+    TCase *tcase = test_add_case(suite, "ticket", NULL, NULL);
 
     tcase_add_test(tcase, test_longest_ticket_survives_a_round_trip);
     tcase_add_test(tcase, test_ticket_for_another_list_is_refused);
@@ -143,6 +143,5 @@ int main(void)
     tcase_add_test(tcase, test_node_state_follows_the_address);
     tcase_add_test(tcase, test_inconsistent_ticket_is_refused);
     tcase_add_test(tcase, test_unprintable_label_is_refused);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -158,24 +158,21 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("validity");
-    TCase *rounding = tcase_create("rounding"), *limits = tcase_create("limits");
+    TCase *rounding = test_add_case(suite, "rounding", NULL, NULL);
+    TCase *limits = test_add_case(suite, "limits", NULL, NULL);
 
-    tcase_set_timeout(rounding, 20);
     tcase_add_loop_test(rounding, test_drift_is_rounded_up_plus_two_ms, 0, PPMS);
     tcase_add_loop_test(rounding, test_rounding_never_lengthens_validity, 0, PPMS);
     tcase_add_test(rounding, test_more_drift_never_gives_a_later_deadline);
     tcase_add_test(rounding, test_remaining_is_rounded_down_and_never_negative);
     tcase_add_test(rounding, test_zero_milliseconds_left_is_not_held);
     tcase_add_test(rounding, test_held_until_is_the_first_instant_that_is_not_held);
-    suite_add_tcase(suite, rounding);
 
-    tcase_set_timeout(limits, 20);
     tcase_add_test(limits, test_ttl_within_its_own_drift_is_never_held);
     tcase_add_test(limits, test_ttl_of_days_does_not_wrap);
     tcase_add_test(limits, test_sums_saturate_instead_of_wrapping);
     tcase_add_test(limits, test_extreme_ttls_do_not_overflow);
     tcase_add_test(limits, test_majority_is_more_than_half);
-    suite_add_tcase(suite, limits);
 
     return test_run_suite(suite);
 }

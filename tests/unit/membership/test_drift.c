@@ -339,9 +339,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("drift");
-    TCase *t = tcase_create("drift");
-    tcase_set_timeout(t, 20);
-    tcase_add_checked_fixture(t, setup, NULL);
+    TCase *t = test_add_case(suite, "drift", setup, NULL);
     tcase_add_test(t, test_offset_interval_is_as_wide_as_the_round_trip);
     tcase_add_loop_test(t, test_jump_is_detected_with_its_size, 0, 6);
     tcase_add_loop_test(t, test_change_within_max_slew_is_not_a_jump, 0, 2);
@@ -356,7 +354,6 @@ int main(void)
     tcase_add_loop_test(t, test_asymmetric_delay_is_not_drift, 0, 4);
     tcase_add_test(t, test_extreme_times_do_not_overflow);
     tcase_add_loop_test(t, test_bounds_hold_under_random_delays, 1, 101);
-    suite_add_tcase(suite, t);
 
     return test_run_suite(suite);
 }

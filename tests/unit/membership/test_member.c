@@ -729,9 +729,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("member");
-    TCase *t = tcase_create("member");
+    TCase *t = test_add_case(suite, "member", setup, NULL);
 
-    tcase_add_checked_fixture(t, setup, NULL);
     tcase_add_loop_test(t, test_marker_decides_the_quarantine_and_the_write, 0, LENGTH(markers));
     tcase_add_loop_test(t, test_standard_mode_ignores_the_marker, 0, LENGTH(markers));
     tcase_add_loop_test(t, test_unsuitable_node_gets_no_vote_and_no_marker, 0, LENGTH(unsuitable));
@@ -762,6 +761,5 @@ int main(void)
     tcase_add_test(t, test_unequal_jumps_are_not_a_stall);
     tcase_add_test(t, test_old_jumps_are_not_a_stall);
     tcase_add_test(t, test_stall_requires_a_forward_jump);
-    suite_add_tcase(suite, t);
     return test_run_suite(suite);
 }

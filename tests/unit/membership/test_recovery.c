@@ -280,9 +280,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("recovery");
-    TCase *t = tcase_create("recovery"), *limits = tcase_create("limits");
+    TCase *t = test_add_case(suite, "recovery", NULL, teardown);
+    TCase *limits = test_add_case(suite, "limits", NULL, NULL);
 
-    tcase_add_checked_fixture(t, NULL, teardown);
     tcase_add_loop_test(t, test_recovery_takes_the_maximum_of_the_other_nodes, 0, 4);
     tcase_add_loop_test(t, test_recovery_needs_a_majority_of_usable_sources, 0, 2 * UNUSABLE_KINDS);
     tcase_add_test(t, test_source_must_be_read_after_the_quarantine);
@@ -291,8 +291,6 @@ int main(void)
     tcase_add_test(t, test_single_node_needs_an_administrator);
     tcase_add_test(t, test_initialization_reports_why_a_reconnected_node_failed);
     tcase_add_test(t, test_deleting_the_marker_makes_a_node_durable);
-    suite_add_tcase(suite, t);
     tcase_add_test(limits, test_monitor_accepts_the_longest_node_list);
-    suite_add_tcase(suite, limits);
     return test_run_suite(suite);
 }

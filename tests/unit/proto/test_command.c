@@ -12,10 +12,6 @@
 
 #include "support.h"
 
-enum {
-    TIMEOUT_S = 20
-};
-
 static struct redlock__bytes request;
 
 static void assert_wire(struct redlock__bytes *bytes, const char *expected, size_t len)
@@ -520,8 +516,8 @@ END_TEST
 static Suite *command_suite(void)
 {
     Suite *suite = suite_create("command");
-    TCase *requests = tcase_create("requests");
-    tcase_set_timeout(requests, TIMEOUT_S);
+    TCase *requests = test_add_case(suite, "requests", NULL, NULL);
+    TCase *replies = test_add_case(suite, "replies", NULL, NULL);
     tcase_add_loop_test(requests, test_request_has_its_arguments_in_order, 0, REDLOCK__COMMANDS);
     tcase_add_test(requests, test_only_null_texts_and_negative_numbers_are_omitted);
     tcase_add_test(requests, test_keys_may_hold_any_byte);
@@ -532,10 +528,7 @@ static Suite *command_suite(void)
     tcase_add_test(requests, test_embedding_strips_comments_and_indentation);
     tcase_add_test(requests, test_fencing_scripts_use_only_permitted_commands);
     tcase_add_test(requests, test_empty_request_can_be_freed);
-    suite_add_tcase(suite, requests);
 
-    TCase *replies = tcase_create("replies");
-    tcase_set_timeout(replies, TIMEOUT_S);
     tcase_add_loop_test(replies, test_replies_decode_to_the_expected_votes, 0,
                         (int)(sizeof(reply_cases) / sizeof(reply_cases[0])));
     tcase_add_test(replies, test_only_release_scripts_report_waiters);
@@ -548,7 +541,6 @@ static Suite *command_suite(void)
     tcase_add_test(replies, test_empty_replies_are_decoded_safely);
     tcase_add_test(replies, test_printable_never_writes_past_its_buffer);
     tcase_add_test(replies, test_secret_is_redacted);
-    suite_add_tcase(suite, replies);
     return suite;
 }
 

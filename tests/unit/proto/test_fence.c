@@ -154,7 +154,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("fence");
-    TCase *t = tcase_create("fence");
+    TCase *t = test_add_case(suite, "fence", NULL, NULL);
 
     tcase_add_loop_test(t, test_epoch_round_trips, 0, 4);
     tcase_add_loop_test(t, test_malformed_epoch_is_rejected, 0,
@@ -162,6 +162,5 @@ int main(void)
     tcase_add_test(t, test_scores_are_parsed_in_every_server_format);
     tcase_add_test(t, test_token_is_the_highest_proposal);
     tcase_add_test(t, test_last_node_is_considered);
-    suite_add_tcase(suite, t);
     return test_run_suite(suite);
 }

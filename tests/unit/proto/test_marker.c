@@ -96,12 +96,11 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("marker");
-    TCase *t = tcase_create("marker");
+    TCase *t = test_add_case(suite, "marker", NULL, NULL);
 
     tcase_add_loop_test(t, test_marker_round_trips, 0, LENGTH(valid));
     tcase_add_loop_test(t, test_malformed_marker_is_rejected, 0, LENGTH(malformed));
     tcase_add_loop_test(t, test_marker_is_current_until_a_restart_or_promotion, 0,
                         LENGTH(incarnations));
-    suite_add_tcase(suite, t);
     return test_run_suite(suite);
 }

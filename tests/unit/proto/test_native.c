@@ -97,11 +97,10 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("native");
-    TCase *native = tcase_create("native commands");
+    TCase *native = test_add_case(suite, "native commands", NULL, NULL);
 
     tcase_add_loop_test(native, test_version_determines_native_commands, 0,
                         (int)(sizeof versions / sizeof versions[0]));
     tcase_add_test(native, test_rejected_commands_are_recorded);
-    suite_add_tcase(suite, native);
     return test_run_suite(suite);
 }

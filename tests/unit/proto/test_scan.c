@@ -61,12 +61,11 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("scan");
-    TCase *tcase = tcase_create("scan");
+    TCase *tcase = test_add_case(suite, "scan", NULL, NULL);
 
     tcase_add_test(tcase, test_page_yields_binary_keys_and_printable_values);
     tcase_add_test(tcase, test_malformed_pages_are_refused);
     tcase_add_test(tcase, test_endless_scan_reaches_a_limit);
     tcase_add_test(tcase, test_cursor_has_64_unsigned_bits);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

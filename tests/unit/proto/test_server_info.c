@@ -613,13 +613,10 @@ static void add_error_tests(TCase *t)
 int main(void)
 {
     Suite *suite = suite_create("server_info");
-    TCase *replies = tcase_create("replies"), *errors = tcase_create("errors");
-    tcase_add_checked_fixture(replies, setup, NULL);
-    tcase_add_checked_fixture(errors, setup, NULL);
+    TCase *replies = test_add_case(suite, "replies", setup, NULL);
+    TCase *errors = test_add_case(suite, "errors", setup, NULL);
     add_reply_tests(replies);
     add_error_tests(errors);
-    suite_add_tcase(suite, replies);
-    suite_add_tcase(suite, errors);
 
     return test_run_suite(suite);
 }

@@ -167,7 +167,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("topology");
-    TCase *tcase = tcase_create("topology");
+    TCase *tcase = test_add_case(suite, "topology", NULL, NULL);
 
     tcase_add_test(tcase, test_slots_match_the_server);
     tcase_add_test(tcase, test_every_slot_has_a_tag);
@@ -177,6 +177,5 @@ int main(void)
     tcase_add_test(tcase, test_list_of_services_is_truncated);
     tcase_add_test(tcase, test_sentinel_uri);
     tcase_add_test(tcase, test_malformed_sentinel_uris);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

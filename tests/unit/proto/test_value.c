@@ -40,10 +40,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("value");
-    TCase *tcase = tcase_create("value");
+    TCase *tcase = test_add_case(suite, "value", NULL, NULL);
 
     tcase_add_test(tcase, test_value_contains_every_random_bit);
     tcase_add_test(tcase, test_only_tagged_values_have_a_label);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -52,9 +52,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("list");
-    TCase *tcase = tcase_create("list");
+    TCase *tcase = test_add_case(suite, "list", NULL, NULL);
 
     tcase_add_loop_test(tcase, test_operations_keep_the_order, 0, sizeof cases / sizeof cases[0]);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -135,11 +135,9 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("timers");
-    TCase *tcase = tcase_create("timers");
+    TCase *tcase = test_add_case(suite, "timers", NULL, NULL);
 
-    tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, test_timers_expire_in_deadline_order, 0, 5);
     tcase_add_test(tcase, test_growth_preserves_running_timers);
-    suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
