@@ -28,6 +28,10 @@ C_TESTS = ["unit/lock/test_*.c", "unit/membership/test_*.c", "unit/proto/test_ma
 # Only a real server runs Lua.
 LUA_TESTS = [f"integration/test_{name}.c" for name in ("scripts", "owners", "min_hold")]
 
+# Without regeneration, Ninja does not search for new source files before each of the many builds.
+CMAKE_OPTIONS = ["-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_CLI=OFF", "-DREDLOCK_BUILD_HARNESS=OFF",
+                 "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s", "-DCMAKE_SUPPRESS_REGENERATION=ON"]
+
 MIN_LISTED_MUTANTS = 100
 WALL_LIMIT_S = 900
 MEMORY_LIMIT_BYTES = 2 << 30
@@ -241,8 +245,7 @@ def main():
         return 0
 
     update_copy()
-    subprocess.run(["cmake", "--preset", "dev", "-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_CLI=OFF", "-DREDLOCK_BUILD_HARNESS=OFF",
-                    "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s"], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(["cmake", "--preset", "dev", *CMAKE_OPTIONS], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
     tests = sorted({test for mutant in sample for test in list_tests(mutant)})
     build(*tests)
     seconds = {test: save_baseline(test) for test in tests}
