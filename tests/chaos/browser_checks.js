@@ -76,17 +76,17 @@ function checkHostileText() {
 }
 
 function checkComparison() {
-  const {faults, deployments, conclusion} = report.comparison;
+  const {answer, faults, networks, terms} = report.comparison;
   const cells = faults.flatMap(fault => Object.values(fault.cells));
+  const getColor = outcome => getComputedStyle(findAll(`dt[data-outcome=${outcome}]`)[0]).backgroundColor;
 
-  expectOnFirstScreen('#conclusion', conclusion[0]);
-  expectOnFirstScreen('#caption', 'Calculated');
-  expectOnFirstScreen('#matrix', '1 lost');
-  expect(getBox('#matrix').right <= innerWidth, 'the matrix is too wide');
-  expect(findAll('#matrix .bad').length === cells.filter(cell => cell.safe === false).length,
-         'the colors do not match the results');
-  expect(findAll('#cost tbody tr').length === deployments.length, 'a cost is missing');
-  expectText('#matrix td:not(.good) a[href]', 'no result');
+  for (const {text} of answer.choices) expectText('#choices', text);
+  for (const {title} of [...answer.faults, ...answer.costs]) expectText('#sides', title);
+  for (const {cases} of networks) expectText('#networks', cases[2].text);
+  for (const {description} of terms) expectText('#terms', description);
+  expect(findAll('#matrix tbody td').map(td => td.dataset.outcome).sort().join() ===
+         cells.map(cell => cell.outcome).sort().join(), 'the colors do not match the results');
+  expect(new Set(['ok', 'pause', 'down', 'two'].map(getColor)).size === 4, 'two outcomes look alike');
   followLink('#matrix a[href]');
   expectText('#run h2', 'unmet');
 }

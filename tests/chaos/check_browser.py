@@ -109,7 +109,7 @@ def main():
         examine(browser, work, page, "checkScenarios")
         examine(browser, work, replace_data(page, poison(report)), "checkHostileText")
         report["comparison"] = json.loads((HERE / "../../docs/comparison.json").read_text("utf-8"))
-        report["comparison"]["faults"][0]["cells"]["1"] = {"run": 1}
+        report["comparison"]["faults"][0]["cells"]["1"]["run"] = 1
         examine(browser, work, replace_data(page, report), "checkComparison")
 
 

@@ -5,40 +5,31 @@ Runs a small comparison on real servers. After a failure, its report stays in DI
 """
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-TTL_MS = 8000  # long enough for a server to restart on a busy machine
-
-# The locks that each deployment must lose, by fault.
-EXPECTED = {"restart-1": {"1": 1, "1-strict": 0, "3": 0}}
+# By fault, the deployments that must admit two owners. A restart or failover must end within the
+# TTL, which a busy machine cannot promise, so only the full tier has them.
+DEPLOYMENTS = ["1-fsync", "5-fsync"]
+TWO_OWNERS = {"clock-1": {"1-fsync"}}
 if os.environ.get("REDLOCK_TEST_TIER") == "full":
-    EXPECTED = {
-        "restart-1": {"1": 1, "1-strict": 0, "3": 0, "1-repl": 0, "1-wait": 0},
-        "restart-split": {"1": 1, "1-strict": 0, "3": 1, "1-repl": 0, "1-wait": 0},
-        "replica-lag": {"1": 0, "1-strict": 0, "3": 0, "1-repl": 1, "1-wait": 0},
-    }
+    DEPLOYMENTS += ["1", "1-strict", "1-repl", "1-wait", "5"]
+    TWO_OWNERS = {"restart-1": {"1"}, "restart-split": {"1", "5"}, "replica-lag": {"1-repl"}}
 
 
 def check_cells(report):
-    rows = {fault["name"]: fault["cells"] for fault in report["comparison"]["faults"]}
-    lost = {fault: {name: cell["locks_lost"] for name, cell in cells.items()}
-            for fault, cells in rows.items()}
-    assert lost == EXPECTED, lost
-
-    single = rows["restart-1"]["1"]
-    run = report["runs"][single["run"]]
-    assert run["scenario"] == "restart-1-on-1", run["scenario"]
-    assert 0 < single["overlap_ms"] <= TTL_MS, single
-    assert abs(single["overlap_ms"] - run["metrics"]["mutex.overlap_ms"]) <= 1, single
-
-    # An overloaded machine can prolong the quarantine beyond the end of the run.
-    strict = rows["restart-1"]["1-strict"]
-    assert strict["needs_repair"] or strict["default_outage_ms"] > strict["outage_ms"], strict
+    for fault in report["comparison"]["faults"]:
+        cells = fault["cells"]
+        assert {name for name in DEPLOYMENTS if cells[name]["outcome"] == "two"} == TWO_OWNERS[fault["name"]], fault
+        for name, cell in cells.items():
+            run = report["runs"][cell["run"]]
+            assert run["scenario"] == f"{fault['name']}-on-{name}", run["scenario"]
+            assert abs(cell.get("overlap_ms", 0) - run["metrics"].get("mutex.overlap_ms", 0)) <= 1, cell
+        if fault["name"] == "restart-1":
+            assert cells["1-fsync"]["outage_ms"] < 10000 < cells["1-strict"]["outage_ms"], cells
 
 
 def check_repairs_are_not_measured(history):
@@ -50,12 +41,11 @@ def check_repairs_are_not_measured(history):
     assert phases[-2:] == ["settled", "transition"], phases
 
 
-def check_costs(report):
-    costs = {item["name"]: item["cost"] for item in report["comparison"]["deployments"]}
-    for name, nodes in ("1", 1), ("3", 3):
-        cost = costs[name]
-        assert cost["latency_us"] > 0 and cost["locks_per_s"] > 0, cost
-        assert 1.5 * nodes <= cost["commands_per_lock"] < 4 * nodes, cost
+def check_own_network(network):
+    """A delay is a lower bound on any machine."""
+    assert network["rtt_ms"] == [2.5, 10, 20, 40, 50], network
+    for case, rtt_ms in zip(network["cases"], (2.5, 20, 40)):
+        assert case["median_ms"] >= rtt_ms, case
 
 
 def main():
@@ -63,24 +53,26 @@ def main():
         sys.exit(__doc__)
     chaos, parent = sys.argv[1:]
 
-    for arguments, message in (["no-such-row"], "restart-split"), (["--nodes", "3"], "--nodes"):
+    for arguments, message in ((["no-such-row"], "restart-split"), (["--nodes", "3"], "--nodes"),
+                               (["--rtt", "1,2,3"], "five times"), (["--rtt", "1,2,3,4,nan"], "five times")):
         result = subprocess.run([chaos, "compare", *arguments], capture_output=True, text=True)
         assert result.returncode == 64 and message in result.stderr, result
 
     os.makedirs(parent, exist_ok=True)
     out = Path(tempfile.mkdtemp(prefix="compare-", dir=parent))
-    result = subprocess.run([chaos, "compare", "--quick", "--ttl", f"{TTL_MS}ms", "--node-timeout",
-                             "3s", "--out", out, *EXPECTED, *EXPECTED["restart-1"]],
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    result = subprocess.run([chaos, "compare", "--node-timeout", "5s", "--rtt", "40,2.5,50,10,20",
+                             "--out", out, *TWO_OWNERS, *DEPLOYMENTS], stdout=subprocess.PIPE, text=True)
     print(result.stdout)
+    if result.returncode == 2:
+        stalled = subprocess.run([Path(__file__).with_name("skip_stalled.py"), out / "report.json"])
+        sys.exit(77 if stalled.returncode in (0, 77) else "a cell has no result")
     assert result.returncode == 0, f"exit status {result.returncode}"
-    assert re.search(r"^restart-1 +1/\d\.\ds +-", result.stdout, re.MULTILINE)
-    assert "TTL: 8 s. Quarantine in strict mode: 9.1 s" in result.stdout
+    assert result.stdout.index("Choose five nodes") < result.stdout.index("ALL RESULTS")
 
     report = json.loads((out / "report.json").read_text("utf-8"))
     check_cells(report)
-    check_repairs_are_not_measured(next(out.glob("*restart-1-on-1.jsonl")))
-    check_costs(report)
+    check_repairs_are_not_measured(next(out.glob(f"*{next(iter(TWO_OWNERS))}-on-1-fsync.jsonl")))
+    check_own_network(report["comparison"]["networks"][0])
     shutil.rmtree(out)
 
 

@@ -1,4 +1,5 @@
-/* Tests of the comparison's plan and matrix, without servers. check_compare.py runs real cells. */
+/* Tests of the comparison's plan and conclusions, without servers. check_compare.py runs real
+ * cells. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,13 +13,28 @@ static json_t *plan, *report;
 
 struct outcome {
     const char *verdict;
-    double quarantine_ms, locks_lost, stale_writes, outage_ms;
-    bool still_down;
+    double locks_lost, stale_writes, rejected_writes, outage_ms;
+    bool still_down, only_slow;
+};
+
+#define OK ((struct outcome){0})
+#define PAUSE ((struct outcome){.outage_ms = 1200})
+#define DOWN ((struct outcome){.outage_ms = 20000, .still_down = true})
+#define TWO_OWNERS ((struct outcome){.locks_lost = 1, .stale_writes = 1})
+#define LATE_WRITE ((struct outcome){.stale_writes = 1})
+#define FENCED ((struct outcome){.rejected_writes = 1})
+#define INCONCLUSIVE ((struct outcome){.verdict = "inconclusive"})
+
+enum choice {
+    ONE_NODE,
+    FIVE_NODES,
+    FENCING
 };
 
 static void setup(void)
 {
-    plan = NULL;
+    plan = plan_load(NULL, 0, false);
+    ck_assert_ptr_nonnull(plan);
     report = json_pack("{s:[]}", "runs");
 }
 
@@ -28,43 +44,47 @@ static void teardown(void)
     json_decref(report);
 }
 
-static void add_run(const char *name, struct outcome outcome)
+static void add_run(const char *fault, const char *deployment, struct outcome outcome)
 {
     json_t *run = doc_append(json_object_get(report, "runs"), json_object());
 
-    doc_set(run, "scenario", json_string(name));
+    doc_set(run, "scenario", doc_format("%s-on-%s", fault, deployment));
     doc_set(run, "verdict", json_string(outcome.verdict != NULL ? outcome.verdict : "pass"));
-    doc_set(run, "settings", json_pack("{s:f}", "quarantine_ms", outcome.quarantine_ms));
     doc_set(run, "metrics",
-            json_pack("{s:f, s:f}", "mutex.locks_lost", outcome.locks_lost, "writes.stale_accepted",
-                      outcome.stale_writes));
+            json_pack("{s:f, s:f, s:f}", "mutex.locks_lost", outcome.locks_lost,
+                      strstr(deployment, "fenced") ? "fenced_writes.violations"
+                                                   : "writes.stale_accepted",
+                      outcome.stale_writes, "writes.stale_rejected", outcome.rejected_writes));
     doc_set(run, "phase_metrics",
-            json_pack("{s:{s:f}, s:{s:i}}", "fault", "probe.outage_ms", outcome.outage_ms,
-                      "settled", "probe.availability", !outcome.still_down));
+            json_pack("{s:{s:f, s:i}, s:{s:o}}", "fault", "probe.outage_ms", outcome.outage_ms,
+                      "rc.no_quorum", !outcome.only_slow, "settled", "probe.p50_ms",
+                      outcome.still_down ? json_null() : json_real(1)));
 }
 
-/* Build a matrix of the fault restart-1 on two deployments. */
-static void compare(char *first, char *second)
+static void add_pair(const char *fault, struct outcome one, struct outcome five)
 {
-    plan = plan_load((char *[]){"restart-1", first, second}, 3, false);
-    ck_assert_ptr_nonnull(plan);
-    matrix_add(report, plan);
+    add_run(fault, "1-fsync", one);
+    add_run(fault, "5-fsync", five);
 }
 
-static const json_t *get_cell(const char *column)
+static const json_t *get_result(const char *key)
 {
-    const json_t *rows = json_object_get(json_object_get(report, "comparison"), "faults");
-
-    return json_object_get(json_object_get(json_array_get(rows, 0), "cells"), column);
+    if (json_object_get(report, "comparison") == NULL)
+        matrix_add(report, plan);
+    return json_object_get(json_object_get(report, "comparison"), key);
 }
 
-static bool concludes(const char *text)
+static const char *get_cell(const char *fault, const char *deployment, const char *key)
 {
-    char *all = json_dumps(json_object_get(json_object_get(report, "comparison"), "conclusion"), 0);
-    bool found = strstr(all, text) != NULL;
+    const json_t *cells = json_object_get(plan_find(get_result("faults"), fault), "cells");
 
-    free(all);
-    return found;
+    return doc_get_text(json_object_get(cells, deployment), key);
+}
+
+static const char *get_choice(enum choice choice)
+{
+    return doc_get_text(json_array_get(json_object_get(get_result("answer"), "choices"), choice),
+                        "text");
 }
 
 static void assert_valid(const json_t *document)
@@ -81,9 +101,6 @@ static void assert_valid(const json_t *document)
 
 START_TEST(every_cell_is_a_valid_scenario_with_the_settings_of_its_column)
 {
-    plan = plan_load(NULL, 0, false);
-    ck_assert_ptr_nonnull(plan);
-
     const json_t *faults = json_object_get(plan, "faults");
     const json_t *deployments = json_object_get(plan, "deployments");
     for (size_t i = 0; i < json_array_size(deployments); i++) {
@@ -104,53 +121,99 @@ START_TEST(every_cell_is_a_valid_scenario_with_the_settings_of_its_column)
 }
 END_TEST
 
-START_TEST(quick_selects_a_subset_of_the_faults)
+START_TEST(quick_keeps_the_faults_that_favour_five_nodes_and_those_that_defeat_them)
 {
-    plan = plan_load(NULL, 0, true);
-    ck_assert_ptr_nonnull(plan_find(json_object_get(plan, "faults"), "restart-split"));
-    ck_assert_ptr_null(plan_find(json_object_get(plan, "faults"), "crash-3"));
+    json_t *quick = plan_load(NULL, 0, true);
+    const char *kept[] = {"crash-1", "crash-3",     "restart-1",
+                          "clock-1", "clock-split", "paused-owner"};
+
+    for (size_t i = 0; i < sizeof kept / sizeof *kept; i++)
+        ck_assert_ptr_nonnull(plan_find(json_object_get(quick, "faults"), kept[i]));
+    ck_assert_ptr_null(plan_find(json_object_get(quick, "faults"), "replica-lag"));
+    json_decref(quick);
 }
 END_TEST
 
-START_TEST(conclusion_follows_the_data_even_if_five_nodes_do_worse)
+START_TEST(cells_distinguish_pauses_from_outages_and_put_damage_first)
 {
-    add_run("restart-1-on-5", (struct outcome){.locks_lost = 1, .stale_writes = 1});
-    add_run("restart-1-on-1", (struct outcome){0});
-    compare("1", "5");
-    ck_assert(concludes("1 node: not safe in 0 of 1"));
-    ck_assert(concludes("5 nodes: not safe in 1 of 1"));
-    ck_assert(concludes("stale write: 1 node."));
-    ck_assert(!concludes("any deployment"));
+    add_pair("crash-2", DOWN, (struct outcome){.outage_ms = 1200, .only_slow = true});
+    add_pair("crash-1", DOWN, (struct outcome){.outage_ms = 200});
+    add_pair("restart-1", PAUSE, (struct outcome){.locks_lost = 1, .outage_ms = 1200});
+    add_run("clock-1", "1-fenced", (struct outcome){.locks_lost = 1, .rejected_writes = 1});
+    ck_assert_str_eq(get_cell("crash-1", "1-fsync", "text"), "Down until repaired");
+    ck_assert_str_eq(get_cell("crash-1", "5-fsync", "outcome"), "ok");
+    ck_assert_str_eq(get_cell("crash-2", "5-fsync", "outcome"), "ok");
+    ck_assert_str_eq(get_cell("restart-1", "1-fsync", "text"), "Pauses for 1.2 s");
+    ck_assert_str_eq(get_cell("restart-1", "5-fsync", "outcome"), "two");
+    ck_assert_str_eq(get_cell("restart-1", "5-fsync", "note"), "Pauses for 1.2 s");
+    ck_assert_str_eq(get_cell("clock-1", "1-fenced", "outcome"), "fenced");
+    ck_assert_str_eq(get_cell("clock-1", "1-fenced", "note"), "Two owners");
 }
 END_TEST
 
-START_TEST(inconclusive_and_missing_runs_are_not_called_safe)
+/* The second iteration swaps the results, which must swap the advice. */
+START_TEST(the_advice_names_the_faults_in_which_a_deployment_did_better)
 {
-    add_run("restart-1-on-1", (struct outcome){.verdict = "inconclusive"});
-    compare("1", "5");
-    ck_assert_ptr_null(json_object_get(get_cell("1"), "safe"));
-    ck_assert_ptr_null(json_object_get(get_cell("5"), "safe"));
-    ck_assert(concludes("incomplete"));
-    ck_assert(!concludes("Never"));
+    const char *winner = _i == 0 ? "5-fsync" : "1-fsync", *loser = _i == 0 ? "1-fsync" : "5-fsync";
+    const char *faults[] = {"crash-1", "crash-2", "hang-1", "restart-1", "clock-1"};
+    const struct outcome losses[] = {DOWN, DOWN, DOWN, PAUSE, TWO_OWNERS};
+
+    for (size_t i = 0; i < sizeof faults / sizeof *faults; i++) {
+        add_run(faults[i], winner, OK);
+        add_run(faults[i], loser, losses[i]);
+    }
+    add_pair("crash-3", DOWN, DOWN);
+    ck_assert_str_eq(
+        get_choice(_i == 0 ? FIVE_NODES : ONE_NODE),
+        "if locking must continue when one server crashes, two servers crash or one "
+        "server restarts. The lock also stays exclusive when one server's clock jumps.");
+    ck_assert_ptr_nonnull(
+        strstr(get_choice(_i == 0 ? ONE_NODE : FIVE_NODES), _i == 0 ? "can wait" : "no better"));
+    ck_assert_str_eq(get_choice(FENCING), "");
 }
 END_TEST
 
-START_TEST(only_a_quarantine_is_scaled_to_the_default_settings)
+START_TEST(a_minor_fault_reaches_the_advice_if_its_result_is_new)
 {
-    add_run("restart-1-on-1-strict", (struct outcome){.quarantine_ms = 4000, .outage_ms = 4200});
-    add_run("restart-1-on-5-strict", (struct outcome){.quarantine_ms = 4000, .outage_ms = 200});
-    compare("1-strict", "5-strict");
-    ck_assert_double_eq(doc_get_number(get_cell("1-strict"), "default_outage_ms"), 61802);
-    ck_assert_double_eq(doc_get_number(get_cell("5-strict"), "default_outage_ms"), 200);
+    add_pair("restart-1", PAUSE, OK);
+    add_pair("restart-split", PAUSE, TWO_OWNERS);
+    ck_assert_str_eq(get_choice(ONE_NODE),
+                     "if the lock must stay exclusive when a server restarts during a partition.");
 }
 END_TEST
 
-START_TEST(outage_that_does_not_end_has_no_duration)
+START_TEST(fencing_is_said_to_work_only_if_it_did)
 {
-    add_run("restart-1-on-1", (struct outcome){.outage_ms = 6000, .still_down = true});
-    compare("1", "5");
-    ck_assert(doc_get_flag(get_cell("1"), "needs_repair"));
-    ck_assert_ptr_null(json_object_get(get_cell("1"), "outage_ms"));
+    const struct outcome five[] = {FENCED, LATE_WRITE, INCONCLUSIVE};
+
+    add_pair("paused-owner", LATE_WRITE, LATE_WRITE);
+    add_run("paused-owner", "1-fenced", FENCED);
+    add_run("paused-owner", "5-fenced", five[_i]);
+    ck_assert_ptr_nonnull(strstr(get_choice(FENCING), "when the owner freezes"));
+    ck_assert_int_eq(strstr(get_choice(FENCING), "rejects") != NULL, _i == 0);
+    ck_assert_int_eq(strstr(get_choice(FENCING), "however") != NULL, _i == 1);
+}
+END_TEST
+
+START_TEST(inconclusive_and_missing_runs_support_no_advice)
+{
+    add_pair("clock-1", TWO_OWNERS, INCONCLUSIVE);
+    add_run("crash-1", "5-fsync", OK);
+    ck_assert_str_eq(get_cell("clock-1", "5-fsync", "outcome"), "unknown");
+    ck_assert_str_eq(get_cell("crash-1", "1-fsync", "outcome"), "unknown");
+    ck_assert_ptr_null(get_result("answer"));
+}
+END_TEST
+
+START_TEST(a_ratio_is_withheld_if_the_machine_and_not_the_network_took_the_time)
+{
+    const double medians_ms[][2] = {{1.25, 30.0}, {100.0, 30.0}, {1.25, 60.0}};
+    json_t *regions = json_array_get(json_object_get(plan, "networks"), 2);
+
+    doc_set(regions, "median_ms",
+            json_pack("[f, f, f]", medians_ms[_i][0], medians_ms[_i][1], 81.0));
+    const json_t *ratio = json_object_get(json_array_get(get_result("networks"), 0), "ratio");
+    ck_assert_double_eq(json_number_value(ratio), _i == 0 ? 24 : 0);
 }
 END_TEST
 
@@ -161,11 +224,14 @@ int main(void)
 
     tcase_add_checked_fixture(tests, setup, teardown);
     tcase_add_test(tests, every_cell_is_a_valid_scenario_with_the_settings_of_its_column);
-    tcase_add_test(tests, quick_selects_a_subset_of_the_faults);
-    tcase_add_test(tests, conclusion_follows_the_data_even_if_five_nodes_do_worse);
-    tcase_add_test(tests, inconclusive_and_missing_runs_are_not_called_safe);
-    tcase_add_test(tests, only_a_quarantine_is_scaled_to_the_default_settings);
-    tcase_add_test(tests, outage_that_does_not_end_has_no_duration);
+    tcase_add_test(tests, quick_keeps_the_faults_that_favour_five_nodes_and_those_that_defeat_them);
+    tcase_add_test(tests, cells_distinguish_pauses_from_outages_and_put_damage_first);
+    tcase_add_loop_test(tests, the_advice_names_the_faults_in_which_a_deployment_did_better, 0, 2);
+    tcase_add_test(tests, a_minor_fault_reaches_the_advice_if_its_result_is_new);
+    tcase_add_loop_test(tests, fencing_is_said_to_work_only_if_it_did, 0, 3);
+    tcase_add_test(tests, inconclusive_and_missing_runs_support_no_advice);
+    tcase_add_loop_test(tests, a_ratio_is_withheld_if_the_machine_and_not_the_network_took_the_time,
+                        0, 3);
     suite_add_tcase(suite, tests);
     return test_run_suite(suite);
 }

@@ -19,8 +19,9 @@ add_library(chaos STATIC
     client/external.c
     client/libredlock.c
     client/mutants.c
+    compare/answer.c
     compare/compare.c
-    compare/cost.c
+    compare/latency.c
     compare/matrix.c
     compare/plan.c
     grade/checks.c

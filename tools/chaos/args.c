@@ -35,7 +35,7 @@ static const char help[] =
     "  --node-timeout TIME  timeout for each node's reply\n"
     "  --workers N          number of contending processes\n"
     "  --duration TIME      length of each timed phase\n"
-    "  --quick              shorten timed phases to 2s; compare only seven faults\n"
+    "  --quick              shorten timed phases to 2s; compare only one node and five\n"
     "\n"
     "Servers and client:\n"
     "  --runtime NAME       docker, process or auto (default: docker if it is running)\n"
@@ -48,7 +48,8 @@ static const char help[] =
     "\n"
     "Other options:\n"
     "  --seed N             seed for faults and workload (default: random)\n"
-    "  --jobs N             run N scenarios at once (default: 1, or 6 for compare)\n"
+    "  --jobs N             run N scenarios at once (default: 1, or 16 for compare)\n"
+    "  --rtt MS,MS,...      for compare: your round-trip times to five nodes\n"
     "  --out DIR            new or empty directory (default: redlock-chaos-DATE-TIME)\n"
     "  --json               print JSON from run, compare, grade, check or list\n"
     "  --quiet              do not show progress\n"
@@ -78,6 +79,7 @@ enum option_id {
     OPTION_RUNTIME,
     OPTION_SEED,
     OPTION_JOBS,
+    OPTION_RTT,
     OPTION_OUT,
     OPTION_QUIET,
     OPTION_JSON,
@@ -101,6 +103,7 @@ static const struct option options[] = {
     {"runtime", required_argument, NULL, OPTION_RUNTIME},
     {"seed", required_argument, NULL, OPTION_SEED},
     {"jobs", required_argument, NULL, OPTION_JOBS},
+    {"rtt", required_argument, NULL, OPTION_RTT},
     {"out", required_argument, NULL, OPTION_OUT},
     {"quiet", no_argument, NULL, OPTION_QUIET},
     {"json", no_argument, NULL, OPTION_JSON},
@@ -164,6 +167,31 @@ static bool parse_time(const char *name, const char *text, int min_ms, int64_t *
     return false;
 }
 
+static bool parse_rtt(struct args *args, const char *text)
+{
+    const char *next = text;
+
+    for (size_t i = 0; i < COMPARE_NODES; i++) {
+        char *end;
+        double ms = strtod(next, &end);
+        size_t k = i;
+
+        if (end == next || !(ms >= 0 && ms <= MAX_RTT_MS) ||
+            *end != (i + 1 < COMPARE_NODES ? ',' : '\0')) {
+            warnx("--rtt '%s': expected five times in milliseconds from 0 to %d, such as "
+                  "0.5,30,30,80,80",
+                  text, MAX_RTT_MS);
+            return false;
+        }
+        for (; k > 0 && args->rtt_ms[k - 1] > ms; k--)
+            args->rtt_ms[k] = args->rtt_ms[k - 1];
+        args->rtt_ms[k] = ms;
+        next = end + 1;
+    }
+    args->has_rtt = true;
+    return true;
+}
+
 static bool check_choice(const char *name, const char *text, const char *choices)
 {
     if (find_word(choices, text) >= 0)
@@ -205,6 +233,8 @@ static bool parse_option(struct args *args, const struct option *option, const c
         return parse_time(option->name, value, 1, &overrides->duration_ms);
     case OPTION_SEED:
         return parse_seed(value, &args->seed);
+    case OPTION_RTT:
+        return parse_rtt(args, value);
     case OPTION_CLIENT:
         return parse_client(args, value);
     case OPTION_MODE:
@@ -289,7 +319,7 @@ static bool resolve_runtime(struct args *args)
         args->runtime = DB_PROCESS;
     if (args->image != NULL && args->runtime != DB_DOCKER)
         return reject("--image applies to containers; remove it or --runtime process");
-    /* A comparison measures its costs on local processes, whatever the runtime. */
+    /* A comparison measures the latency on local processes, whatever the runtime. */
     if (args->server != NULL && args->runtime != DB_PROCESS && args->command != COMMAND_COMPARE)
         return reject(
             "--server applies to local processes; remove it, or --image and --runtime docker");
@@ -368,6 +398,8 @@ static bool parse_command(struct args *args, int count, char **words)
     args->operand_count = count - 1;
     if (args->ca_file != NULL && !has_tls_node(args))
         return reject("--cacert needs a --node whose URI starts with rediss://");
+    if (args->has_rtt && args->command != COMMAND_COMPARE)
+        return reject("--rtt applies only to compare");
     if (!resolve_runtime(args))
         return false;
     switch (args->command) {

@@ -9,7 +9,9 @@
 
 enum {
     MAX_JOBS = 16,
-    COMPARE_JOBS = 6 /* The cells of a comparison spend most of their time waiting. */
+    COMPARE_JOBS = MAX_JOBS, /* The cells of a comparison spend most of their time waiting. */
+    COMPARE_NODES = 5,
+    MAX_RTT_MS = 1000
 };
 
 enum command {
@@ -39,7 +41,8 @@ struct args {
     wordexp_t client; /* we_wordv is NULL without --client. */
     uint64_t seed;
     unsigned jobs;
-    bool quiet, json;
+    bool quiet, json, has_rtt;
+    double rtt_ms[COMPARE_NODES]; /* In ascending order. */
 
     char *replay_options; /* The options that affect a run, except the seed and runtime. */
 };

@@ -5,16 +5,16 @@
 #include <string.h>
 #include <sysexits.h>
 
-#include "chaos/compare/cost.h"
+#include "chaos/compare/latency.h"
 #include "chaos/compare/matrix.h"
 #include "chaos/compare/plan.h"
 #include "chaos/report/document.h"
 #include "chaos/suite.h"
+#include "common/subprocess.h"
 
 enum {
-    MIN_TTL_MS = 3000,     /* Also the default. A failover must finish while the lock is valid. */
-    DOCKER_TTL_MS = 20000, /* The default for containers, which take seconds to restart. */
-    QUICK_COST_ROUNDS = 7
+    MIN_TTL_MS = 10000,   /* Also the default. A failover must finish while the lock is valid. */
+    DOCKER_TTL_MS = 20000 /* The default for containers, which take seconds to restart. */
 };
 
 struct comparison {
@@ -22,7 +22,6 @@ struct comparison {
     json_t *plan;
     json_t *faults, *deployments; /* Owned by the plan. */
     struct catalog cells;
-    unsigned cost_rounds;
 };
 
 static int64_t get_ttl_ms(const struct args *args)
@@ -60,7 +59,7 @@ static bool add_cells(struct comparison *comparison)
         for (size_t column = 0; column < json_array_size(comparison->deployments); column++) {
             const json_t *deployment = json_array_get(comparison->deployments, column);
 
-            if (plan_is_column(deployment) && !add_cell(comparison, fault, deployment))
+            if (!add_cell(comparison, fault, deployment))
                 return false;
         }
     }
@@ -90,7 +89,7 @@ static void save_cell(const struct args *args, const struct scenario *cell, json
     json_decref(path);
 }
 
-/* Complete the report. The costs are measured last, when no cell competes for the CPUs. */
+/* Complete the report. The latency is measured last, when no cell competes for the CPUs. */
 static void complete_report(void *context, json_t *report, const char *directory)
 {
     const struct comparison *comparison = context;
@@ -105,11 +104,20 @@ static void complete_report(void *context, json_t *report, const char *directory
             save_cell(comparison->args, cell, json_array_get(runs, next++), directory);
     }
     if (!comparison->args->quiet)
-        (void)fprintf(
-            stderr, "Measuring costs, about %d s left\n",
-            (int)(cost_estimate_ms(comparison->deployments, comparison->cost_rounds) / 1000));
-    cost_measure(comparison->deployments, comparison->args->server, comparison->cost_rounds);
+        (void)fputs("Measuring the latency on simulated networks\n", stderr);
+    if (!subprocess_interrupted())
+        latency_measure(json_object_get(comparison->plan, "networks"), comparison->args->server);
     matrix_add(report, comparison->plan);
+}
+
+static void replace_networks(json_t *plan, const double *rtt_ms)
+{
+    json_t *network = doc_append(doc_set(plan, "networks", json_array()), json_object());
+    json_t *times = doc_set(network, "rtt_ms", json_array());
+
+    doc_set(network, "title", json_string("Your network"));
+    for (size_t i = 0; i < COMPARE_NODES; i++)
+        doc_append(times, doc_round(rtt_ms[i]));
 }
 
 int compare_run(const struct args *args)
@@ -128,18 +136,19 @@ int compare_run(const struct args *args)
     json_t *plan = plan_load(args->operands, args->operand_count, args->overrides.quick);
     if (plan == NULL)
         return EX_USAGE;
+    if (args->has_rtt)
+        replace_networks(plan, args->rtt_ms);
 
     struct comparison comparison = {
         .args = args,
         .plan = plan,
         .faults = json_object_get(plan, "faults"),
         .deployments = json_object_get(plan, "deployments"),
-        .cost_rounds = args->overrides.quick ? QUICK_COST_ROUNDS : COST_MAX_ROUNDS,
     };
     struct suite_epilogue epilogue = {
         .run = complete_report,
         .context = &comparison,
-        .estimate_ms = cost_estimate_ms(comparison.deployments, comparison.cost_rounds),
+        .estimate_ms = LATENCY_ESTIMATE_MS,
     };
     if (!args->quiet) {
         print_names("Faults:", comparison.faults);

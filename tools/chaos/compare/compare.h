@@ -4,7 +4,7 @@
 
 #include "chaos/args.h"
 
-/* Run the selected cells, measure the costs and write the report. Returns the exit status. */
+/* Run the selected cells, measure the latency and write the report. Returns the exit status. */
 int compare_run(const struct args *args);
 
 #endif

@@ -14,11 +14,6 @@ json_t *plan_find(const json_t *array, const char *name)
     return NULL;
 }
 
-bool plan_is_column(const json_t *deployment)
-{
-    return !doc_get_flag(deployment, "tls"); /* The fault proxy does not support TLS. */
-}
-
 /* ---- Selection ---- */
 
 static void print_choices(const char *heading, const json_t *array)
@@ -26,9 +21,10 @@ static void print_choices(const char *heading, const json_t *array)
     (void)fprintf(stderr, "%s:\n", heading);
     for (size_t i = 0; i < json_array_size(array); i++) {
         const json_t *item = json_array_get(array, i);
+        const char *group = doc_get_text(item, "group");
 
-        (void)fprintf(stderr, "  %-15s %s\n", doc_get_text(item, "name"),
-                      doc_get_text(item, "title"));
+        (void)fprintf(stderr, "  %-15s %s%s%s\n", doc_get_text(item, "name"), group,
+                      group[0] != '\0' ? ", " : "", doc_get_text(item, "title"));
     }
 }
 
@@ -64,16 +60,11 @@ static bool apply_selection(json_t *plan, char *const *names, int name_count, bo
         }
         doc_set(item, "selected", json_true());
     }
-    doc_set(plan, "total_faults", json_integer((json_int_t)json_array_size(faults)));
-    keep_flagged(deployments, "selected");
+    if (!keep_flagged(deployments, "selected") && quick)
+        keep_flagged(deployments, "headline");
     if (!keep_flagged(faults, "selected") && quick)
-        keep_flagged(faults, "quick");
-
-    for (size_t i = 0; i < json_array_size(deployments); i++)
-        if (plan_is_column(json_array_get(deployments, i)))
-            return true;
-    (void)fputs("redlock-chaos: faults cannot run over TLS; also select deployment 5\n", stderr);
-    return false;
+        keep_flagged(faults, "headline");
+    return true;
 }
 
 json_t *plan_load(char *const *names, int name_count, bool quick)

@@ -5,6 +5,9 @@
  * All cells share one scenario template. Its settings come only from the deployment. A string in
  * a list of steps names a part, which a fault or deployment can redefine. The "check" part confirms
  * that the lock was still valid after the fault, so a slow machine cannot make a cell look safe.
+ * A Sentinel client's connection to the primary bypasses the proxy, so that owner notices a restart
+ * and gives up its lock. The check then confirms that the key is still on the primary. Before a
+ * clock jump, "reconnect" makes that owner read the clock, so that its next reading comes too late.
  */
 #ifndef CHAOS_COMPARE_PLAN_H
 #define CHAOS_COMPARE_PLAN_H
@@ -13,16 +16,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Load the plan and keep the faults and deployments in `names`. If no deployment is named, all are
- * kept. If no fault is named, all or the `quick` subset are kept. Returns a document that the
+/* Load the plan and keep the faults and deployments in `names`. If none of a kind is named, all
+ * are kept, or with `quick` those of the first screen. Returns a document that the
  * caller owns, or NULL after printing an error. */
 json_t *plan_load(char *const *names, int name_count, bool quick);
 
 /* Return the element of `array` that has this "name" field, or NULL. */
 json_t *plan_find(const json_t *array, const char *name);
-
-/* Return false for a deployment whose cost is measured but which cannot run under faults. */
-bool plan_is_column(const json_t *deployment);
 
 /* Return the name of a cell's scenario as a new string. */
 json_t *plan_build_name(const json_t *fault, const json_t *deployment);

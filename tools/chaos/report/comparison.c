@@ -5,106 +5,108 @@
 #include "chaos/report/document.h"
 
 enum {
+    LINE_WIDTH = 100,
+    TITLE_WIDTH = 41,
+    SIDE_WIDTH = 23,
     FAULT_WIDTH = 13,
-    CELL_WIDTH = 6
+    CELL_WIDTH = 7
 };
 
-/* Formats one aspect of a cell that has results. */
-typedef void format_cell_fn(const json_t *cell, char *text, size_t size);
-
-static void format_safety(const json_t *cell, char *text, size_t size)
+/* Print a heading and its text, with the further lines indented. */
+static void print_paragraph(const char *heading, const char *text, FILE *stream)
 {
-    double lost = doc_get_number(cell, "locks_lost");
+    int column = fprintf(stream, "%s", heading);
 
-    if (lost > 0)
-        (void)snprintf(text, size, "%.0f/%.1fs", lost, doc_get_number(cell, "overlap_ms") / 1000);
-    else
-        (void)snprintf(text, size, "%s", doc_get_flag(cell, "safe") ? "-" : "stale");
-}
+    while (*text != '\0') {
+        int length = (int)strcspn(text, " ");
 
-static void format_outage(const json_t *cell, char *text, size_t size)
-{
-    double measured_s = doc_get_number(cell, "outage_ms") / 1000;
-    double calculated_s = doc_get_number(cell, "default_outage_ms") / 1000;
-
-    if (doc_get_flag(cell, "needs_repair"))
-        (void)snprintf(text, size, "repair");
-    else if (calculated_s != measured_s)
-        (void)snprintf(text, size, "%.1f/%.0f*", measured_s, calculated_s);
-    else if (measured_s > 0)
-        (void)snprintf(text, size, "%.1f", measured_s);
-    else
-        (void)snprintf(text, size, "-");
-}
-
-static void print_cell(const char *column, const char *text, FILE *stream)
-{
-    int width = (int)strlen(column);
-
-    (void)fprintf(stream, " %*s", width > CELL_WIDTH ? width : CELL_WIDTH, text);
-}
-
-static void print_matrix(const char *heading, const json_t *faults, format_cell_fn *format,
-                         FILE *stream)
-{
-    json_t *cells = json_object_get(json_array_get(faults, 0), "cells"), *cell;
-    const char *column;
-
-    (void)fprintf(stream, "\n%s\n%*s", heading, FAULT_WIDTH, "");
-    json_object_foreach(cells, column, cell)
-    {
-        print_cell(column, column, stream);
+        if (column + length >= LINE_WIDTH)
+            column = fprintf(stream, "\n ") - 1;
+        column += fprintf(stream, " %.*s", length, text);
+        text += length + (text[length] == ' ');
     }
-    for (size_t i = 0; i < json_array_size(faults); i++) {
-        const json_t *fault = json_array_get(faults, i);
+    (void)putc('\n', stream);
+}
 
-        (void)fprintf(stream, "\n%-*s", FAULT_WIDTH, doc_get_text(fault, "name"));
-        cells = json_object_get(fault, "cells");
-        json_object_foreach(cells, column, cell)
-        {
-            char text[32] = "?";
+static void print_sides(const char *heading, const json_t *rows, FILE *stream)
+{
+    (void)fprintf(stream, "\n%-*s%-*s%s\n", TITLE_WIDTH + 2, heading, SIDE_WIDTH, "One node",
+                  "Five nodes");
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i), *five = json_object_get(row, "five");
+        const char *note = doc_get_text(five, "note");
 
-            if (json_object_get(cell, "safe") != NULL)
-                format(cell, text, sizeof text);
-            print_cell(column, text, stream);
+        (void)fprintf(stream, "  %-*s%-*s%s%s%s\n", TITLE_WIDTH, doc_get_text(row, "title"),
+                      SIDE_WIDTH, doc_get_text(json_object_get(row, "one"), "text"),
+                      doc_get_text(five, "text"), note[0] != '\0' ? "; " : "", note);
+    }
+}
+
+static void print_answer(const json_t *answer, FILE *stream)
+{
+    const json_t *choices = json_object_get(answer, "choices");
+
+    (void)putc('\n', stream);
+    print_paragraph("ONE NODE OR FIVE?", doc_get_text(answer, "setup"), stream);
+    (void)putc('\n', stream);
+    for (size_t i = 0; i < json_array_size(choices); i++)
+        print_paragraph(doc_get_text(json_array_get(choices, i), "title"),
+                        doc_get_text(json_array_get(choices, i), "text"), stream);
+    print_sides("What happens when", json_object_get(answer, "faults"), stream);
+    print_sides("What it costs", json_object_get(answer, "costs"), stream);
+}
+
+/* Print the names of the deployments on two lines, such as "5" above "fsync". */
+static void print_columns(const json_t *deployments, FILE *stream)
+{
+    for (int line = 0; line < 2; line++) {
+        (void)fprintf(stream, "\n%*s", FAULT_WIDTH, "");
+        for (size_t i = 0; i < json_array_size(deployments); i++) {
+            const char *name = doc_get_text(json_array_get(deployments, i), "name");
+            const char *variant = strchr(name, '-') != NULL ? strchr(name, '-') + 1 : "memory";
+
+            (void)fprintf(stream, " %*.*s", CELL_WIDTH, line == 0 ? 1 : CELL_WIDTH,
+                          line == 0 ? name : variant);
         }
     }
-    (void)putc('\n', stream);
 }
 
-static void print_cost(const json_t *deployment, FILE *stream)
+/* Print the cells, and define the outcomes that occur in them. */
+static void print_matrix(const json_t *comparison, FILE *stream)
 {
-    const json_t *cost = json_object_get(deployment, "cost");
+    const json_t *deployments = json_object_get(comparison, "deployments"), *item;
+    json_t *seen = json_object();
+    size_t i;
 
-    (void)fprintf(stream, "%-9s %-30s", doc_get_text(deployment, "name"),
-                  doc_get_text(deployment, "title"));
-    if (json_object_get(cost, "error") != NULL) {
-        (void)fprintf(stream, " %s\n", doc_get_text(cost, "error"));
-        return;
+    (void)fprintf(stream, "\nALL RESULTS, by number of nodes and configuration, with a TTL of %g s",
+                  doc_get_number(json_object_get(comparison, "settings"), "ttl_ms") / 1000);
+    print_columns(deployments, stream);
+    json_array_foreach(json_object_get(comparison, "faults"), i, item)
+    {
+        (void)fprintf(stream, "\n%-*s", FAULT_WIDTH, doc_get_text(item, "name"));
+        for (size_t k = 0; k < json_array_size(deployments); k++) {
+            const char *name = doc_get_text(json_array_get(deployments, k), "name");
+            const json_t *cell = json_object_get(json_object_get(item, "cells"), name);
+
+            (void)fprintf(stream, " %*s", CELL_WIDTH, doc_get_text(cell, "outcome"));
+            doc_set(seen, doc_get_text(cell, "outcome"), json_true());
+        }
     }
-    (void)fprintf(stream, " %8.0f %9.1f %6.0f us", doc_get_number(cost, "locks_per_s"),
-                  doc_get_number(cost, "commands_per_lock"), doc_get_number(cost, "latency_us"));
-    if (json_object_get(deployment, "baseline") != NULL)
-        (void)fprintf(stream, "  %4.1f x %s", doc_get_number(deployment, "latency_ratio"),
-                      doc_get_text(deployment, "baseline"));
-    (void)putc('\n', stream);
+    (void)fputs("\n\n", stream);
+    json_array_foreach(json_object_get(comparison, "outcomes"), i, item)
+    {
+        char heading[32];
+
+        (void)snprintf(heading, sizeof heading, "%s:", doc_get_text(item, "name"));
+        if (doc_get_flag(seen, doc_get_text(item, "name")))
+            print_paragraph(heading, doc_get_text(item, "description"), stream);
+    }
+    json_decref(seen);
 }
 
 void comparison_print(const json_t *comparison, FILE *stream)
 {
-    const json_t *faults = json_object_get(comparison, "faults");
-    const json_t *deployments = json_object_get(comparison, "deployments");
-    const json_t *conclusion = json_object_get(comparison, "conclusion");
-
-    print_matrix("Locks lost/time with two owners (stale: an expired owner's write was accepted)",
-                 faults, format_safety, stream);
-    print_matrix("Outage in seconds (repair: it lasts until the fault is repaired)", faults,
-                 format_outage, stream);
-    (void)fprintf(stream, "\n%s\n\n%-40s %8s %9s %9s\n", doc_get_text(comparison, "caption"),
-                  "Uncontended acquire and release", "Locks/s", "Commands", "Latency");
-    for (size_t i = 0; i < json_array_size(deployments); i++)
-        print_cost(json_array_get(deployments, i), stream);
-    (void)putc('\n', stream);
-    for (size_t i = 0; i < json_array_size(conclusion); i++)
-        (void)fprintf(stream, "%s\n", json_string_value(json_array_get(conclusion, i)));
+    if (json_object_get(comparison, "answer") != NULL)
+        print_answer(json_object_get(comparison, "answer"), stream);
+    print_matrix(comparison, stream);
 }

@@ -1,73 +1,83 @@
 // Fills comparison.html. The helpers and the call of renderComparison() are in report.js.
 'use strict';
 
-function formatSeconds(ms) {
-  return `${(Math.max(ms, 100) / 1000).toFixed(ms < 10000 ? 1 : 0)} s`;
+function appendCell(row, {outcome, text, note, run}) {
+  const keepDurationWhole = words => words.replace(/ (\S+) s$/, ' $1\u00a0s');
+  const link = row.append('td').attr('data-outcome', outcome)
+      .append('a').attr('href', run === undefined ? null : `#run-${run}`).text(keepDurationWhole(text));
+
+  if (note) link.append('small').text(keepDurationWhole(note));
 }
 
-// Returns the lines of text in a cell of the matrix.
-function describeCell(cell) {
-  if (cell.safe === undefined) return ['no result'];
-  const lines = [];
-
-  if (cell.locks_lost > 0) {
-    lines.push(`${cell.locks_lost} lost, ${formatSeconds(cell.overlap_ms)}`);
-    if (cell.stale_writes === 0) lines.push('no stale write');
-  } else if (cell.stale_writes > 0) {
-    lines.push('stale write');
+function renderAnswer({setup, choices, faults, costs}) {
+  d3.select('#setup').text(setup);
+  for (const {title, text} of choices) {
+    const card = d3.select('#choices').append('p');
+    card.append('strong').text(`${title} `);
+    card.append('span').text(text);
   }
-  if (cell.needs_repair) {
-    lines.push('stays down');
-  } else if (cell.default_outage_ms !== cell.outage_ms) {
-    lines.push(`${formatSeconds(cell.outage_ms)} (${formatSeconds(cell.default_outage_ms)}*)`);
-  } else if (cell.outage_ms > 0) {
-    lines.push(`down ${formatSeconds(cell.outage_ms)}`);
+  for (const [heading, rows] of [['What happens when', faults], ['What it costs', costs]]) {
+    const body = d3.select('#sides').append('tbody');
+
+    body.append('tr').attr('class', 'heading').selectAll('th')
+        .data([heading, 'One node', 'Five nodes']).enter().append('th').text(String);
+    for (const {title, one, five} of rows) {
+      const row = body.append('tr');
+      row.append('th').text(title);
+      appendCell(row, one);
+      appendCell(row, five);
+    }
   }
-  return lines.length > 0 ? lines : ['ok'];
 }
 
-function renderCell(element, cell) {
-  const link = element.append('a').attr('href', cell.run === undefined ? null : `#run-${cell.run}`);
+function renderNetwork({title, rtt_ms, cases}) {
+  const chart = d3.select('#networks').append('figure');
+  const longest_ms = d3.max(cases, ({median_ms}) => median_ms);
 
-  appendEach(link, 'div', describeCell(cell));
-  element.classed({
-    good: cell.safe === true && cell.outage_ms === 0,
-    warning: cell.safe === true && cell.outage_ms !== 0,
-    bad: cell.safe === false,
-  });
+  chart.append('figcaption').text(title).append('small').text(`Round trips of ${rtt_ms.join(', ')} ms`);
+  for (const bar of cases) {
+    chart.append('div').text(bar.title).append('strong').text(bar.text);
+    chart.append('div').attr('class', 'bar').style('width', `${100 * bar.median_ms / longest_ms}%`)
+        .append('div').style('width', `${100 * bar.rtt_ms / bar.median_ms}%`);
+  }
 }
 
-function renderComparison({conclusion, caption, faults, deployments, settings}) {
-  const columns = deployments.filter(({totals}) => totals).map(({name, title}) => ({
-    title: title.replaceAll(', ', '\n'),
-    render: (element, fault) => renderCell(element, fault.cells[name]),
-  }));
-  const describeRatio = ({cost, latency_ratio, baseline}) =>
-    (baseline ? `${latency_ratio.toFixed(1)} × ${baseline}` : cost.error);
+function renderMatrix(faults, deployments) {
+  const table = d3.select('#matrix');
+  const head = table.append('thead'), body = table.append('tbody');
+  const groups = head.append('tr').attr('class', 'heading'), titles = head.append('tr');
 
-  d3.select('h1').text('Lock deployments under the same faults');
+  groups.append('td').attr('rowspan', 2);
+  for (const {key, values} of d3.nest().key(({group}) => group).entries(deployments)) {
+    table.insert('colgroup', 'thead').attr('span', values.length);
+    groups.append('th').attr('colspan', values.length).text(key);
+    for (const {name, title} of values) titles.append('th').attr('title', name).text(title);
+  }
+  table.insert('colgroup', 'colgroup');
+  for (const {title, cells} of faults) {
+    const row = body.append('tr');
+    row.append('th').text(title);
+    for (const {name} of deployments) appendCell(row, cells[name]);
+  }
+}
+
+// Returns the selection of the terms.
+function renderDefinitions(selector, items) {
+  for (const {title, description} of items) {
+    d3.select(selector).append('dt').text(title);
+    d3.select(selector).append('dd').text(description);
+  }
+  return d3.select(selector).selectAll('dt').data(items);
+}
+
+function renderComparison({answer, networks, faults, deployments, outcomes, terms, settings}) {
+  d3.select('h1').text(answer ? 'One node or five?' : 'Lock deployments under the same faults');
   d3.select('#comparison').property('hidden', false);
-  d3.select('#caption').text(caption);
-  for (const sentence of conclusion) {
-    const item = d3.select('#conclusion').append('li');
-    const subject = sentence.slice(0, sentence.indexOf(':') + 1);
-    item.append('strong').text(subject);
-    item.append('span').text(sentence.slice(subject.length));
-  }
-  renderTable(d3.select('#matrix'), faults, [{title: 'Fault', text: ({title}) => title}, ...columns]);
-  renderTable(d3.select('#cost'), deployments, [
-    {title: 'Deployment', text: ({title}) => title},
-    {title: 'Server', text: ({cost}) => cost.server},
-    {title: 'Latency (µs)', number: ({cost}) => cost.latency_us?.toFixed(0)},
-    {title: 'Relative latency', text: describeRatio},
-    {
-      title: `Locks per second, ${settings.cost_threads} threads`,
-      number: ({cost}) => formatNumber(cost.locks_per_s),
-    },
-    {title: 'Commands per lock', number: ({cost}) => cost.commands_per_lock?.toFixed(1)},
-  ]);
-  for (const {name, title, description} of faults) {
-    d3.select('#definitions').append('dt').text(title);
-    d3.select('#definitions').append('dd').text(`${description} `).append('code').text(name);
-  }
+  d3.select('#ttl').text(formatDuration(settings.ttl_ms));
+  if (answer) renderAnswer(answer);
+  networks.forEach(renderNetwork);
+  renderMatrix(faults, deployments);
+  renderDefinitions('#outcomes', outcomes).attr('data-outcome', ({name}) => name);
+  renderDefinitions('#terms', terms);
+  renderDefinitions('#definitions', faults).attr('title', ({name}) => name);
 }

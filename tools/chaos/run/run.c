@@ -18,7 +18,7 @@
 
 enum {
     SETUP_TIMEOUT_MS = 10000,
-    SENTINEL_DOWN_AFTER_MS = 2000
+    SENTINEL_DOWN_AFTER_MS = 3000
 };
 
 const char *runtime_name(enum db_kind kind)

@@ -1,0 +1,11 @@
+/* Says in plain words when to choose one node and when five. */
+#ifndef CHAOS_COMPARE_ANSWER_H
+#define CHAOS_COMPARE_ANSWER_H
+
+#include <jansson.h>
+
+/* Derive "answer" from the faults and networks of a comparison, unless no fault has results for
+ * both one and five durable nodes. */
+void answer_add(json_t *comparison);
+
+#endif
