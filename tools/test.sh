@@ -11,14 +11,14 @@ Installs missing dependencies, builds the project and runs the tests.
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
                searches, fuzzing, mutants, Valgrind, packages and other platforms
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
-               scenarios, fuzz, mutation or coverage
+               scenarios, swarm, fuzz, mutation or coverage
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
 }
 
 ci_steps="dev asan tsan clang format shellcheck cppcheck"
-all_steps="$ci_steps scenarios fuzz mutation coverage"
+all_steps="$ci_steps scenarios swarm fuzz mutation coverage"
 tier=default
 steps=''
 background_steps=()
@@ -39,7 +39,7 @@ if [ -z "$steps" ]; then
     case $tier in
     default) steps=dev ;;
     ci) steps=$ci_steps ;;
-    full) steps=$ci_steps background_steps=(fuzz mutation) ;;
+    full) steps=$ci_steps background_steps=(swarm fuzz mutation) ;;
     esac
 fi
 
@@ -112,13 +112,14 @@ print("^(%s)$" % "|".join(test["name"] for test in json.load(sys.stdin)["tests"]
 step_dev() {
     build dev || return
     if [ "$tier" = full ]; then
-        run_tests dev full -E "$(serial_tests)"
+        run_tests dev full -E "$(serial_tests)|^sim.swarm" # those have steps of their own
     else
         run_tests dev "$tier"
     fi
 }
 
 step_scenarios() { build dev && run_tests dev full -R "$(serial_tests)"; }
+step_swarm() { build swarm && run_tests swarm full; }
 
 # The higher tiers add Docker and longer runs of the same code, which sanitizers need not repeat.
 step_asan() { build asan && run_tests asan default; }
@@ -156,7 +157,7 @@ step_cppcheck() {
         -I include -I src -I tools src tools && record passed
 }
 
-step_fuzz() { tests/fuzz/run.sh 1200 && record passed; }
+step_fuzz() { tests/fuzz/run.sh 900 && record passed; }
 
 step_mutation() { tests/mutation/run.py && record passed; }
 

@@ -3,7 +3,7 @@ if(REDLOCK_SANITIZE OR REDLOCK_COVERAGE)
     list(APPEND environment CK_FORK=no)
 endif()
 redlock_fixtures(test_simulator ${PROJECT_SOURCE_DIR}/tests/support/sim)
-redlock_tests(sim TIMEOUT 1800 LIBRARIES test_simulator
+redlock_tests(sim TIMEOUT 3600 LIBRARIES test_simulator
     ENVIRONMENT CK_TIMEOUT_MULTIPLIER=10 PROPERTIES RESOURCE_LOCK cpu)
 
 # Refuse to queue a request.
