@@ -1,10 +1,7 @@
 // Runs inside a report for check_browser.py, which fails if anything appears on the console.
 'use strict';
 
-const FIRST_SCREEN_PX = 850;
-
 const findAll = selector => [...document.querySelectorAll(selector)];
-const getBox = selector => document.querySelector(selector).getBoundingClientRect();
 
 function expect(condition, message) {
   if (!condition) console.error(message);
@@ -13,12 +10,6 @@ function expect(condition, message) {
 function expectText(selector, text) {
   const actual = document.querySelector(selector).innerText;
   expect(actual.includes(text), `${selector} shows "${actual}" instead of "${text}"`);
-}
-
-function expectOnFirstScreen(selector, text) {
-  const {height, bottom} = getBox(selector);
-  expect(height > 0 && bottom <= FIRST_SCREEN_PX, `${selector} ends at ${bottom} px`);
-  expectText(selector, text);
 }
 
 function followLink(selector) {
