@@ -41,8 +41,8 @@ build_manuals -UREDLOCK_DOXYGEN -UREDLOCK_LOWDOWN >log
 
 for source in "$root"/docs/man/*.1.md; do
     page=man/man1/$(basename "$source" .md)
-    diff <(sed -E '1,2d; s/\]\([^()]+\)//g' "$source" | words | xargs -n 1) \
-        <(groff -man -Tascii -P-cbou -rHY=0 -rLL=999n "$page" | sed '1d; $d' | words | xargs -n 1) ||
+    diff <(sed -E '1,2d; s/\]\([^()]+\)//g' "$source" | words | grep -o '[^ ]*') \
+        <(groff -man -Tascii -P-cbou -rHY=0 -rLL=999n "$page" | sed '1d; $d' | words | grep -o '[^ ]*') ||
         fail "$page does not have the words of $source"
 done
 grep -ohE '\bredlock_[a-z0-9_]+\(' "$root"/include/*.h | tr -d '(' | sort -u >functions

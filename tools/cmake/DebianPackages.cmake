@@ -1,6 +1,6 @@
 # Describes the Debian packages. tools/scripts/build-packages.sh builds them.
 foreach(requirement BUILD_SHARED_LIBS REDLOCK_TLS REDLOCK_BUILD_CLI REDLOCK_BUILD_HARNESS
-                    REDLOCK_D3 REDLOCK_SCDOC REDLOCK_DOXYGEN REDLOCK_PYTHON)
+                    REDLOCK_D3 REDLOCK_LOWDOWN REDLOCK_DOXYGEN REDLOCK_PYTHON)
     if(NOT ${requirement})
         message(FATAL_ERROR "The packages would be incomplete without ${requirement}. Run tools/scripts/build-packages.sh.")
     endif()
