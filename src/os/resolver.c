@@ -71,12 +71,13 @@ int redlock__open_socket(int family, int64_t user_timeout_ms)
     set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
     set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, (int)redlock__min(user_timeout_ms, INT32_MAX));
 #endif
+    (void)user_timeout_ms;
     return fd;
 }
 
 bool redlock__is_self_connected(int fd)
 {
-    struct sockaddr_storage own, peer;
+    struct sockaddr_storage own = {0}, peer = {0};
     socklen_t own_len = sizeof own, peer_len = sizeof peer;
 
     if (getsockname(fd, (struct sockaddr *)&own, &own_len) != 0 ||

@@ -7,9 +7,9 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <sys/utsname.h>
 #include <time.h>
 #include <unistd.h>
@@ -87,10 +87,9 @@ struct redlock__process_state *redlock__process_state_new(void)
 
     if (page == MAP_FAILED)
         return NULL;
+    process->by_pid = true;
 #if defined(MADV_WIPEONFORK)
     process->by_pid = madvise(page, page_size(), MADV_WIPEONFORK) != 0;
-#else
-    process->by_pid = true;
 #endif
     process->pid = getpid();
     process->alive = true;
@@ -148,7 +147,7 @@ void redlock__read_entropy(void *process, void *buf, size_t len)
 bool redlock__notifier_open(struct redlock__notifier *notifier)
 {
     notifier->raised = false;
-#if defined(__APPLE__)
+#if !defined(SOCK_CLOEXEC) /* Such systems have no pipe2() either. */
     if (pipe(notifier->fds) == 0) {
         if (redlock__set_nonblock_cloexec(notifier->fds[0]) &&
             redlock__set_nonblock_cloexec(notifier->fds[1]))
@@ -251,7 +250,7 @@ uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wan
 
 /* ---- threads, descriptors, errors --------------------------------------- */
 
-#if defined(__APPLE__)
+#if !defined(__linux__)
 void redlock__semaphore_init(struct redlock__semaphore *semaphore)
 {
     (void)pthread_mutex_init(&semaphore->mutex, NULL);
@@ -326,9 +325,8 @@ void redlock__name_thread(const char *name)
     (void)pthread_setname_np(name);
 #elif defined(__linux__)
     (void)pthread_setname_np(pthread_self(), name);
-#else
-    (void)name;
 #endif
+    (void)name;
 }
 
 bool redlock__set_nonblock_cloexec(int fd)

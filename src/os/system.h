@@ -63,11 +63,11 @@ void redlock__notifier_clear(struct redlock__notifier *notifier);
 
 /* ---- waiting for descriptors -------------------------------------------- */
 
-/* The poll event that reports a disconnect without reporting input, or 0 if unsupported. */
+/* The poll event that reports a disconnect without reporting input, where there is one. */
 #if defined(POLLRDHUP)
 #define REDLOCK__POLL_CLOSED POLLRDHUP
 #else
-#define REDLOCK__POLL_CLOSED 0
+#define REDLOCK__POLL_CLOSED POLLIN
 #endif
 
 /* Call poll() with a timeout in nanoseconds; a negative timeout waits forever. A signal ends the
@@ -89,7 +89,7 @@ uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wan
 /* A semaphore for one waiting thread. With glibc, it needs fewer system calls per wakeup than a
  * condition variable. */
 struct redlock__semaphore {
-#if defined(__APPLE__) /* macOS has no unnamed semaphores. */
+#if !defined(__linux__) /* macOS has no unnamed semaphores. */
     pthread_mutex_t mutex;
     pthread_cond_t cond;
     bool posted;
