@@ -98,16 +98,24 @@ static void hide_credentials(char *uri, size_t length)
     memset(user, '*', (size_t)(at - user));
 }
 
+/* Return the length of the credentials at the start of `authority`, including the final @. */
+static size_t credentials_length(const char *authority)
+{
+    size_t length = strcspn(authority, "/");
+
+    while (length > 0 && authority[length - 1] != '@')
+        length--;
+    return length;
+}
+
 /* Return true if a URI has a blank outside its credentials and socket path. Those may contain
  * blanks, so a blank cannot separate the URIs of an argument. */
 static bool has_stray_blank(const char *uri)
 {
     const char *scheme_end = strstr(uri, "://");
     const char *host = scheme_end ? scheme_end + 3 : uri;
-    const char *at = memrchr(host, '@', strcspn(host, "/"));
 
-    if (at)
-        host = at + 1;
+    host += credentials_length(host);
     return strspn(uri, blanks) > 0 || (*host != '/' && strpbrk(host, blanks));
 }
 
@@ -281,11 +289,10 @@ bool nodes_use_tls(const struct nodes *nodes)
 bool nodes_uri_has_password(const char *uri)
 {
     const char *credentials = strstr(uri, "://") + 3;
-    const char *end = memrchr(credentials, '@', strcspn(credentials, "/"));
-    size_t length = end ? (size_t)(end - credentials) : 0;
+    size_t length = credentials_length(credentials);
 
     /* The library treats a lone colon as no credentials. */
-    return length > 1 && memchr(credentials, ':', length) != NULL;
+    return length > strlen(":@") && memchr(credentials, ':', length) != NULL;
 }
 
 int nodes_set_password(struct nodes *nodes, const char *password, char problem[NODES_PROBLEM_LEN])
