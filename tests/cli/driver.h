@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "redlock.h"
+#include "support.h"
 
 enum {
     DRIVER_TIMEOUT_MS = 40000,
@@ -92,6 +93,10 @@ void driver_copy_ticket(const struct driver *driver, char ticket[REDLOCK_TICKET_
 
 /* A password that must never be printed. */
 #define DRIVER_PASSWORD "Xyzzy-plugh-42"
+
+/* The JSON field that names the clock of a deadline. */
+#define CLOCK_FIELD                                                                                \
+    (TEST_ON_LINUX ? "\"clock\":\"CLOCK_BOOTTIME\"" : "\"clock\":\"CLOCK_MONOTONIC\"")
 
 /* Assert that the output contains no part of DRIVER_PASSWORD. */
 void driver_expect_secret_kept(const struct driver *driver);

@@ -313,7 +313,8 @@ START_TEST(test_json_is_one_line_with_the_documented_fields)
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
     driver_expect_json(&driver, "{'command': 'acquire', 'key': 'k', 'result': 'ok'}");
-    driver_expect_json(&driver, "{'ttl_ms': 10000, 'clock': 'CLOCK_BOOTTIME'}");
+    driver_expect_json(&driver, "{'ttl_ms': 10000}");
+    expect_out(CLOCK_FIELD);
     driver_expect_json(&driver, "{'address': '%s'}", servers_address(0));
     expect_out("\"validity_ms\":");
     expect_out("\"nodes\":[");

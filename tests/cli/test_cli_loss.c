@@ -60,7 +60,7 @@ static void start_workers(const char *const *flags)
     virtual_time_acquire(&driver, args, N);
     worker_wait(board, count);
     virtual_time_renew();
-    WAIT_UNTIL(reported_deadline_ns() == virtual_time_watchdog_ns() + GRACE_NS);
+    WAIT_UNTIL(virtual_time_watchdog_is_at(reported_deadline_ns() - GRACE_NS));
 }
 
 #define START_WORKERS(...) start_workers(ARGS(__VA_ARGS__))
@@ -121,13 +121,15 @@ static void expect_dead_before_deadline(int64_t margin_ns)
 {
     virtual_time_stop_at(reported_deadline_ns() - margin_ns);
     worker_wait_dead(board);
-    virtual_time_advance(0);
+    virtual_time_advance(TEST_ON_LINUX ? 0 : margin_ns); /* others always wait for the SIGKILL */
 }
 
 /* Expect exit status 73, and that no worker outlives the CLI. */
 static void expect_lost(void)
 {
     ck_assert_int_eq(driver_wait(&driver), 73);
+    if (!TEST_ON_LINUX) /* the CLI cannot wait for the effect of its SIGKILL */
+        worker_wait_dead(board);
     for (int i = 0; i < WORKER_MAX; i++)
         ck_assert_int_eq(board->workers[i].pid != 0 && driver_is_alive(board->workers[i].pid), 0);
 }
@@ -364,6 +366,7 @@ END_TEST
 
 START_TEST(test_a_command_that_cleans_up_in_its_grace_is_not_killed)
 {
+    REQUIRE_LINUX("subreapers");
     START_WORKERS("-", "-");
     pause_majority();
     expect_expiry(GRACE_NS);
@@ -386,6 +389,7 @@ END_TEST
 
 START_TEST(test_descendants_in_other_groups_are_killed)
 {
+    REQUIRE_LINUX("subreapers");
     START_WORKERS("s", "sg", "sd", "s");
     pause_majority();
     expect_expiry(KILL_MARGIN_NS);
@@ -475,6 +479,7 @@ END_TEST
 
 START_TEST(test_supervisor_death_kills_remaining_descendants)
 {
+    REQUIRE_LINUX("subreapers");
     START_WORKERS("s", "s");
     driver_stop_process(driver.pid); /* so that it does not release */
     kill(board->workers[0].pid, SIGKILL);
@@ -539,6 +544,7 @@ END_TEST
 /* The supervisor reports the command's real status, not its own later SIGKILL. */
 START_TEST(test_watchdog_paused_after_the_command_ended)
 {
+    REQUIRE_LINUX("subreapers");
     START_WORKERS("-", "s");
     driver_stop_process(driver_child_of(driver.pid));
     kill(board->workers[0].pid, SIGTERM);
@@ -565,7 +571,7 @@ START_TEST(test_watchdog_that_wakes_up_reads_before_it_kills)
         WAIT_UNTIL(reported_deadline_ns() > deadline_ns);
     }
     kill(watchdog, SIGCONT);
-    WAIT_UNTIL(virtual_time_watchdog_ns() == reported_deadline_ns() - GRACE_NS);
+    WAIT_UNTIL(virtual_time_watchdog_is_at(reported_deadline_ns() - GRACE_NS));
     board->stop = 1 + 3;
     ck_assert_int_eq(driver_wait(&driver), 3);
 }
@@ -576,6 +582,7 @@ START_TEST(test_watchdog_has_a_name_of_its_own)
     char path[64], name[32] = "";
     FILE *file;
 
+    REQUIRE_LINUX("process names");
     START_WORKERS("-");
     snprintf(path, sizeof path, "/proc/%ld/comm", (long)driver_child_of(driver.pid));
     file = fopen(path, "re");

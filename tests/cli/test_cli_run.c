@@ -337,6 +337,7 @@ END_TEST
 
 START_TEST(test_lock_is_kept_until_descendants_have_exited)
 {
+    REQUIRE_LINUX("subreapers");
     static const char *const scripts[] = {"$0 --worker $1 s; exit 1", /* the shell dies */
                                           "trap 'exit 0' TERM; $0 --worker $1 s & wait"};
     pid_t shell;
@@ -363,6 +364,7 @@ END_TEST
 /* Each process of the chain starts the next and exits, so a scan of /proc can miss them all. */
 START_TEST(test_lock_is_kept_for_a_chain_of_short_processes)
 {
+    REQUIRE_LINUX("subreapers");
     setenv("LINK",
            "if [ $0 = 0 ]; then $REDLOCK show k >/dev/null; echo status $?; "
            "else sh -c \"$LINK\" $(($0 - 1)) & fi",
@@ -379,6 +381,7 @@ START_TEST(test_descendant_that_missed_the_signal_is_terminated)
 {
     int64_t before_ns;
 
+    REQUIRE_LINUX("subreapers");
     start_worker("-", "d");
     virtual_time_renew();
     before_ns = virtual_time_watchdog_ns();
@@ -502,6 +505,7 @@ END_TEST
 
 START_TEST(test_daemon_keeps_the_lock_until_ctrl_c)
 {
+    REQUIRE_LINUX("subreapers");
     driver_start_program(&driver,
                          ARGS(REDLOCK_CLI_PATH, "run", "--ttl", VIRTUAL_TTL, "k", "--",
                               worker_program(), "--worker", worker_board_path(), "o", "d"),
@@ -560,7 +564,7 @@ START_TEST(test_events_are_printed_in_order)
         ck_assert_msg(at != NULL, "%s is missing or out of order:\n%s", event, driver.err.bytes);
     }
     ck_assert_int_eq(driver_last_number(&driver, "status"), 7);
-    ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"clock\":\"CLOCK_BOOTTIME\""));
+    ck_assert_ptr_nonnull(strstr(driver.err.bytes, CLOCK_FIELD));
     ck_assert_int_gt(driver_last_number(&driver, "deadline_ns"), clock_now_ns());
 }
 END_TEST

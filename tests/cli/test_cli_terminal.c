@@ -157,6 +157,7 @@ END_TEST
 
 START_TEST(test_shell_and_its_jobs_end_with_the_lock)
 {
+    REQUIRE_LINUX("subreapers");
     start_shell_under_lock();
     type_worker("", "s"); /* the shell puts it into a group of its own */
     ck_assert_int_ne(getpgid(board->workers[0].pid),
@@ -261,6 +262,8 @@ START_TEST(test_a_job_left_stopped_ends_with_its_lock)
     virtual_time_advance(9 * MINUTE_NS);
     worker_wait_dead(board);
     ck_assert_int_eq(board->workers[0].signal, SIGTERM);
+    if (!TEST_ON_LINUX) /* the watchdog waits for the time of its SIGKILL */
+        virtual_time_advance(MINUTE_NS);
     type_line("fg\n");
     expect_status(73);
     exit_shell(0);

@@ -75,6 +75,11 @@ int64_t virtual_time_watchdog_ns(void)
     return shared->watchdog_ns;
 }
 
+int virtual_time_watchdog_is_at(int64_t at_ns)
+{
+    return llabs(shared->watchdog_ns - at_ns) <= WATCHDOG_ERROR_NS;
+}
+
 void virtual_time_renew(void)
 {
     int64_t before_ns = shared->watchdog_ns;

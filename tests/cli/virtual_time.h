@@ -38,6 +38,7 @@ void virtual_time_acquire(struct driver *driver, const char *const *args, int no
 
 /* Return the time at which the watchdog will next signal the command. */
 int64_t virtual_time_watchdog_ns(void);
+int virtual_time_watchdog_is_at(int64_t at_ns);
 
 /* Move the clock past the next renewal, and wait until the watchdog has the new deadline. */
 void virtual_time_renew(void);

@@ -54,9 +54,9 @@ static const char *fork_chain(struct worker_board *board, char **flags)
 {
     for (int slot = 0; slot < WORKER_MAX; slot++, flags++) {
         self = &board->workers[slot];
-        if (strchr(*flags, 'g'))
+        if (TEST_ON_LINUX && strchr(*flags, 'g'))
             setpgid(0, 0);
-        if (strchr(*flags, 'd'))
+        if (TEST_ON_LINUX && strchr(*flags, 'd'))
             setsid();
         set_signals(strchr(*flags, 's') != NULL);
         if (!flags[1] || fork() != 0)

@@ -10,6 +10,8 @@
  *   - o: exit as soon as the child runs, which makes it an orphan
  *   - t: work in a second thread and end the main thread
  *   - "-": none of these
+ *
+ * With REDLOCK_FORCE_POSIX, the CLI controls only one process group, so g and d have no effect.
  */
 #ifndef WORKER_H
 #define WORKER_H

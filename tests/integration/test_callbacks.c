@@ -563,7 +563,7 @@ START_TEST(test_process_returns_although_callbacks_keep_raising_events)
     for (int turn = 1; turn <= HELD; turn++) {
         struct pollfd descriptor = {.fd = redlock_fd(client), .events = POLLIN};
 
-        ck_assert_int_eq(poll(&descriptor, 1, 0), 1);
+        ck_assert_int_eq(poll(&descriptor, 1, 0), TEST_ON_LINUX ? 1 : 0);
         ck_assert_int_eq(redlock_next_timeout_ms(client), 0);
         ck_assert_int_eq(redlock_process(client), 0);
         ck_assert_int_eq(retries, turn);

@@ -335,6 +335,7 @@ END_TEST
 
 START_TEST(test_threads_have_names)
 {
+    REQUIRE_LINUX("thread names");
     redlock_client *client = connect_client(0);
     char name[16];
 
@@ -834,6 +835,7 @@ END_TEST
  * readable. */
 START_TEST(test_descriptor_is_not_readable_after_processing)
 {
+    REQUIRE_LINUX("epoll");
     redlock_client *client = connect_client_to(1, 1, LONG_TIMEOUT_MS);
     struct recorder recorder = {0};
     struct lock_request request = recording_request(&recorder, 60000);
@@ -913,6 +915,7 @@ END_TEST
 /* A signal handler that interrupts the holder of the client's mutex wakes an idle loop. */
 START_TEST(test_cancel_wakes_an_external_loop)
 {
+    REQUIRE_LINUX("epoll");
     redlock_client *client = connect_client(1);
     struct lock_request plain = lock_request(60000, 0);
     struct lock_request waiting = lock_request(60000, REDLOCK_WAIT_FOREVER);

@@ -42,6 +42,8 @@ fi
 run cmake -S "$root" -B plain || fail "cannot configure the default build"
 programs=$(ninja -C plain -t targets all | sed -nE 's/: C_(EXECUTABLE|MODULE_LIBRARY)_LINKER.*//p' | grep -v /static/)
 [ "$programs" = tools/redlock ] || fail "the default build has these programs: $programs"
+run cmake plain -DREDLOCK_FORCE_POSIX=ON -DREDLOCK_WERROR=ON -DCMAKE_BUILD_TYPE=None
+run cmake --build plain --target redlock_cli || fail "the fallbacks for other POSIX systems do not compile"
 
 if configure_parent -DHIREDIS_LAST=ON || ! grep -q 'Add hiredis before libredlock' log; then
     fail "two copies of hiredis were not reported"

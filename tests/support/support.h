@@ -54,4 +54,18 @@ bool test_require_tier(enum test_tier tier);
             return;                                                                                \
     } while (0)
 
+/* False in a build with REDLOCK_FORCE_POSIX. */
+#ifdef __linux__
+#define TEST_ON_LINUX true
+#else
+#define TEST_ON_LINUX false
+#endif
+
+/* Skips a test of behaviour that is documented only for Linux. */
+#define REQUIRE_LINUX(feature)                                                                     \
+    do {                                                                                           \
+        if (!TEST_ON_LINUX)                                                                        \
+            SKIP("only Linux has %s", feature);                                                    \
+    } while (0)
+
 #endif

@@ -1,5 +1,5 @@
 # The redlock command.
-add_executable(redlock_cli
+add_library(cli_objects OBJECT
     args.c
     client.c
     cmd/doctor.c
@@ -31,8 +31,23 @@ add_executable(redlock_cli
     supervisor/terminal.c
     supervisor/watchdog.c
     wait.c)
+target_compile_options(cli_objects PRIVATE ${force_posix})
+target_link_libraries(cli_objects PUBLIC tools_common PkgConfig::jansson)
+
+add_executable(redlock_cli)
+target_link_libraries(redlock_cli PRIVATE cli_objects redlock_static)
 set_target_properties(redlock_cli PROPERTIES OUTPUT_NAME redlock)
-target_link_libraries(redlock_cli PRIVATE tools_common redlock_static PkgConfig::jansson)
+
+# A program without shared libraries, built only on request. The imported targets name shared
+# libraries, so it is linked with the flags of pkg-config --static.
+if(REDLOCK_TLS)
+    pkg_check_modules(openssl QUIET openssl)
+endif()
+add_executable(redlock_cli_static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:cli_objects> $<TARGET_OBJECTS:redlock_objects>)
+target_link_libraries(redlock_cli_static PRIVATE -static tools_common
+    ${hiredis_STATIC_LDFLAGS} ${jansson_STATIC_LDFLAGS} ${openssl_STATIC_LDFLAGS})
+set_target_properties(redlock_cli_static PROPERTIES OUTPUT_NAME redlock
+    RUNTIME_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/static)
 
 if(REDLOCK_INSTALL)
     set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME cli)

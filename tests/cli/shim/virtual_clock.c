@@ -27,6 +27,8 @@ enum {
 };
 
 static struct virtual_clock *shared;
+static pid_t loader_pid; /* any other process with this library was forked, as the watchdog is */
+static _Thread_local int64_t last_read_ns;
 
 __attribute__((constructor)) static void map_clock(void)
 {
@@ -39,6 +41,7 @@ __attribute__((constructor)) static void map_clock(void)
     if (shared == MAP_FAILED)
         abort();
     close(fd);
+    loader_pid = getpid();
 }
 
 static int64_t to_ns(const struct timespec *time)
@@ -55,8 +58,10 @@ EXPORTED int clock_gettime(clockid_t clock, struct timespec *now)
 {
     int rc = (int)syscall(SYS_clock_gettime, clock, now);
 
-    if (rc == 0 && clock == CLOCK_BOOTTIME && shared)
-        *now = to_timespec(virtual_clock_read(shared, to_ns(now)));
+    if (rc == 0 && clock == LEASE_CLOCK && shared) {
+        last_read_ns = virtual_clock_read(shared, to_ns(now));
+        *now = to_timespec(last_read_ns);
+    }
     return rc;
 }
 
@@ -73,7 +78,12 @@ EXPORTED int ppoll(struct pollfd *fds, nfds_t count, const struct timespec *time
 EXPORTED int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
 {
     struct timespec timeout = to_timespec((int64_t)timeout_ms * NS_PER_MS);
+    int64_t at_ns = last_read_ns + to_ns(&timeout);
 
+    /* Without timerfd, the watchdog's timer is a rounded poll timeout. Ignore its jitter. */
+    if (WATCHDOG_ERROR_NS > 0 && shared && count > 1 && getpid() != loader_pid &&
+        llabs(at_ns - shared->watchdog_ns) > WATCHDOG_ERROR_NS)
+        shared->watchdog_ns = timeout_ms < 0 ? 0 : at_ns;
     return ppoll(fds, count, timeout_ms < 0 ? NULL : &timeout, NULL);
 }
 

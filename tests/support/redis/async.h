@@ -10,14 +10,15 @@
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
+#include "support.h"
 
-/* Run one iteration of an external event loop. */
+/* Run one iteration of an external event loop, which has only a timer without epoll. */
 static inline void run_loop_once(redlock_client *client)
 {
     struct pollfd watched = {.fd = redlock_fd(client), .events = POLLIN};
 
-    ck_assert_int_ge(watched.fd, 0);
-    (void)poll(&watched, 1, (int)redlock_next_timeout_ms(client));
+    ck_assert(TEST_ON_LINUX ? watched.fd >= 0 : watched.fd == REDLOCK_ERR_UNSUPPORTED);
+    (void)poll(&watched, 1, TEST_ON_LINUX ? (int)redlock_next_timeout_ms(client) : 1);
     ck_assert_int_eq(redlock_process(client), 0);
 }
 
