@@ -6,11 +6,13 @@ cache=$(realpath -m "${REDLOCK_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/redlock}/s
 
 usage() {
     cat <<USAGE
-usage: tools/scripts/fetch-sysroot.sh musl|i386|arm64
+usage: tools/scripts/fetch-sysroot.sh musl|i386|arm64|hiredis-SUITE
 Print the path of a directory with the libraries for a platform, creating it if necessary.
-  musl         hiredis and Jansson, built from Debian's source packages with musl-gcc
-  i386, arm64  hiredis, Jansson and OpenSSL, unpacked from Debian's binary packages
-The directories are kept in $cache. REDLOCK_CACHE selects another cache.
+  musl           hiredis and Jansson, built from Debian's source packages with musl-gcc
+  i386, arm64    hiredis, Jansson and OpenSSL, unpacked from Debian's binary packages
+  hiredis-SUITE  the hiredis of a Debian suite, such as sid, built for this machine
+The directories are kept in $cache. Delete one to update it.
+REDLOCK_CACHE selects another cache.
 Exit status: 0 success, 64 usage error, 69 apt has no Debian mirror, otherwise a step failed.
 USAGE
 }
@@ -23,7 +25,7 @@ private_apt() {
         -o Acquire::Languages=none -o APT::Sandbox::User=root -o Debug::NoLocking=true "$@"
 }
 
-download_index() { # download_index Packages|Sources deb|deb-src
+download_index() { # download_index Packages|Sources deb|deb-src [SUITE]
     local source
     # shellcheck disable=SC2016 # apt-get expands these variables
     source=$(apt-get indextargets --format '$(SITE) $(CODENAME)' 'Created-By: Packages' 'Label: Debian' |
@@ -34,7 +36,7 @@ download_index() { # download_index Packages|Sources deb|deb-src
     fi
     mkdir -p lists/partial archives/partial
     touch status
-    echo "$2 [target=$1] $source main" >sources.list
+    echo "$2 [target=$1] ${source% *} ${3-${source#* }} main" >sources.list
     private_apt update
 }
 
@@ -56,9 +58,16 @@ build_with_musl() {
     DESTDIR=$work/root cmake --build jansson --target install
 }
 
+build_hiredis() { # build_hiredis hiredis-SUITE
+    download_index Sources deb-src "${1#hiredis-}"
+    private_apt source hiredis
+    make -C hiredis-*/ install OPTIMIZATION=-O0 PREFIX="$cache/$1" LIBRARY_PATH=lib DESTDIR="$work/staged"
+    mv "staged/$cache/$1" root
+}
+
 case ${1-} in
 -h | --help) usage; exit 0 ;;
-musl) architecture=$(dpkg --print-architecture) ;;
+musl | hiredis-?*) architecture=$(dpkg --print-architecture) ;;
 i386 | arm64) architecture=$1 ;;
 *) usage >&2; exit 64 ;;
 esac
@@ -70,11 +79,11 @@ if [ ! -d "$cache/$1" ]; then
     work=$(mktemp -d "$cache/work.XXXXXX")
     trap 'rm -rf "$work"' EXIT
     cd "$work"
-    if [ "$1" = musl ]; then
-        build_with_musl
-    else
-        unpack_binaries
-    fi >&2
+    case $1 in
+    musl) build_with_musl ;;
+    hiredis-*) build_hiredis "$1" ;;
+    *) unpack_binaries ;;
+    esac >&2
     mv root "$cache/$1"
 fi
 echo "$cache/$1"
