@@ -11,14 +11,14 @@ Installs missing dependencies, builds the project and runs the tests.
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
                searches, fuzzing, mutants, Valgrind, packages and other platforms
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
-               scenarios, swarm, fuzz, mutation or coverage
+               tidy, posix, scenarios, swarm, fuzz, mutation or coverage
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
 }
 
-ci_steps="dev asan tsan clang format shellcheck cppcheck"
-all_steps="$ci_steps scenarios swarm fuzz mutation coverage"
+ci_steps="dev asan tsan clang format shellcheck cppcheck tidy"
+all_steps="$ci_steps posix scenarios swarm fuzz mutation coverage"
 tier=default
 steps=''
 background_steps=()
@@ -39,7 +39,7 @@ if [ -z "$steps" ]; then
     case $tier in
     default) steps=dev ;;
     ci) steps=$ci_steps ;;
-    full) steps=$ci_steps background_steps=(swarm fuzz mutation) ;;
+    full) steps="$ci_steps posix" background_steps=(swarm fuzz mutation) ;;
     esac
 fi
 
@@ -54,7 +54,7 @@ install_dependencies() {
         timeout 300 tools/scripts/fetch-servers.sh get || echo "test.sh: tests of missing server versions will be skipped" >&2
     elif [[ $steps =~ scenarios|fuzz|mutation|coverage ]]; then
         tools/scripts/install-deps.sh --for full
-    elif [[ $steps =~ clang|format|shellcheck|cppcheck ]]; then
+    elif [[ $steps =~ clang|format|shellcheck|cppcheck|tidy ]]; then
         tools/scripts/install-deps.sh --for ci
     else
         tools/scripts/install-deps.sh --for test
@@ -125,6 +125,8 @@ step_swarm() { build swarm && run_tests swarm full; }
 step_asan() { build asan && run_tests asan default; }
 step_tsan() { build tsan && run_tests tsan default; }
 
+step_posix() { build posix && run_tests posix default; }
+
 step_clang() {
     local build_tests=OFF
 
@@ -155,6 +157,19 @@ step_cppcheck() {
         --enable=warning,performance,portability --suppress=missingInclude \
         --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE \
         -I include -I src -I tools src tools && record passed
+}
+
+step_tidy() {
+    local flags
+
+    if [[ $(clang-tidy --version) != *"version 14."* ]]; then
+        record skipped "needs clang-tidy 14, because other versions have other checks"
+        return
+    fi
+    cmake --preset dev >/dev/null || return # generates the header with the Lua scripts
+    read -ra flags < <(pkg-config --cflags hiredis openssl)
+    find src -name '*.c' | xargs -P "$(nproc)" -I{} clang-tidy --quiet {} -- -std=c11 -fno-caret-diagnostics \
+        -D_GNU_SOURCE -DREDLOCK__HAS_TLS=1 -I include -I src -I build/dev/generated "${flags[@]}" && record passed
 }
 
 step_fuzz() { tests/fuzz/run.sh 900 && record passed; }

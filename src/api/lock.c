@@ -187,7 +187,7 @@ int redlock__create_lock(redlock_client *client, const struct redlock__lock_requ
     redlock_lock *created;
     int cancel_state, rc;
 
-    if (request->blocking && !client->driver.threaded)
+    if (request->blocking && !client->driver.threaded) /* NOLINT: redlock__fail() is never 0 */
         return redlock__fail_blocking(error);
     created = redlock__handle_new(client->settings, &client->driver, &client->dispatcher,
                                   &request->options);

@@ -368,7 +368,7 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(conn->last_error, sizeof(conn->last_error), format, arguments);
+    (void)vsnprintf(conn->last_error, sizeof(conn->last_error), format, arguments);
     va_end(arguments);
     redlock__copy_printable(conn->last_error, sizeof(conn->last_error), conn->last_error,
                             strlen(conn->last_error));
@@ -512,8 +512,8 @@ static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event 
         return false;
     *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_TIMEOUT, .tag = request->tag};
     event->reply.vote = REDLOCK_VOTE_TIMEOUT;
-    snprintf(event->reply.text, sizeof(event->reply.text), "no reply within %" PRId64 " ms",
-             redlock__remaining_ms(request->deadline_ns, request->queued_ns));
+    (void)snprintf(event->reply.text, sizeof(event->reply.text), "no reply within %" PRId64 " ms",
+                   redlock__remaining_ms(request->deadline_ns, request->queued_ns));
     return true;
 }
 

@@ -117,26 +117,26 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine);
 
 /* ---- Interface for the API layer ---- */
 
-/* Run due timers, then create a lease in *lease and start its acquire without blocking,
+/* Run due timers, then create a lease in *created and start its acquire without blocking,
  * reconnecting nodes if a quorum needs them. The caller has validated the key and the TTL. Return
  * 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears in lease->result. With a wait_ms
  * of 0, the acquire fails at once if another local lease holds or awaits the key. */
 int redlock__engine_acquire(struct redlock__engine *engine, const void *key, size_t key_len,
                             const struct redlock__lease_config *config, int64_t now_ns,
-                            struct redlock__lease **lease);
+                            struct redlock__lease **created);
 
 /* Apply redlock__lease_confirm() to a held, provisional lease and make its timer due. No timers or
  * replies are processed, so other leases keep their state. */
 void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lease *lease,
                              bool renew, int64_t now_ns);
 
-/* Run due timers, then create a lease in *lease for a lock that another process detached, without
+/* Run due timers, then create a lease in *created for a lock that another process detached, without
  * contacting the nodes. Its TTL is limited to the client's maximum, and it is not valid until an
  * extend succeeds. Return 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. */
 int redlock__engine_import(struct redlock__engine *engine, const void *key, size_t key_len,
                            const struct redlock__ticket *ticket,
                            const struct redlock__lease_config *config, int64_t now_ns,
-                           struct redlock__lease **lease);
+                           struct redlock__lease **created);
 
 /* Run due timers, then start an extend to ttl_ms, or to the current TTL if ttl_ms is 0,
  * reconnecting nodes if a quorum needs them. The outcome appears in lease->result. Return 0, or
@@ -195,7 +195,7 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
  * complete when it has started and no node is pending. Free it with
  * redlock__engine_free_inspection(). Return 0 or REDLOCK_ERR_MEMORY. */
 int redlock__engine_inspect(struct redlock__engine *engine, const void *key, size_t key_len,
-                            int64_t now_ns, struct redlock__inspection **inspection);
+                            int64_t now_ns, struct redlock__inspection **created);
 
 /* Like redlock__engine_inspect(), but add all locks that match `pattern` to `scan`, which must stay
  * valid until the inspection is complete. */

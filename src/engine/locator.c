@@ -527,7 +527,7 @@ void redlock__locator_describe_node(const struct redlock__locator *locator, uint
                        strchr(host->name, ':') != NULL ? "[%s]:%u" : "%s:%u", host->name,
                        (unsigned)host->port);
     health->sentinels = health->sentinels_answering = 0;
-    if (health->topology != REDLOCK_TOPOLOGY_SENTINEL)
+    if (location == NULL || location->sentinels == NULL)
         return;
     for (; health->sentinels < location->sentinels->count; health->sentinels++)
         health->sentinels_answering += location->directories[health->sentinels].has_answer;

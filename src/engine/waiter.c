@@ -587,6 +587,7 @@ static bool wait_ends_soon(const struct redlock__lease *lease, int64_t now_ns)
 static uint32_t nth_probe_node(const struct redlock__waiter *waiter, const struct redlock__key *key,
                                uint32_t k)
 {
+    assert(waiter->conns->node_count > 0);
     return (uint32_t)((key->hash + k) % waiter->conns->node_count);
 }
 

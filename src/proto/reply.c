@@ -50,7 +50,7 @@ void redlock__redact(char *text, size_t size, const char *secret)
         size_t rest = text_len - i;
         bool cut_off = text_len == size - 1 && rest < len;
         if (strncmp(text + i, printable, cut_off ? rest : len) == 0) {
-            snprintf(text + i, size - i, "...");
+            (void)snprintf(text + i, size - i, "...");
             return;
         }
     }
@@ -263,18 +263,18 @@ static void describe_error(struct redlock__reply *decoded, const struct redisRep
     case REDIS_REPLY_ERROR:
         copy_text(decoded, reply);
         if (text[0] == '\0')
-            snprintf(text, size, "empty error reply");
+            (void)snprintf(text, size, "empty error reply");
         break;
     case REDIS_REPLY_STATUS:
         if (reply->str != NULL)
             redlock__copy_printable(status, sizeof(status), reply->str, reply->len);
-        snprintf(text, size, "unexpected reply status %s", status);
+        (void)snprintf(text, size, "unexpected reply status %s", status);
         break;
     case REDIS_REPLY_INTEGER:
-        snprintf(text, size, "unexpected reply integer %lld", reply->integer);
+        (void)snprintf(text, size, "unexpected reply integer %lld", reply->integer);
         break;
     default:
-        snprintf(text, size, "unexpected reply type %s", reply_type_name(reply->type));
+        (void)snprintf(text, size, "unexpected reply type %s", reply_type_name(reply->type));
         break;
     }
 }
@@ -290,7 +290,7 @@ static void decode_error(enum redlock__command command, const struct redisReply 
         return;
     }
     decoded->value = REDLOCK__FENCE_REPLY_NO_EPOCH;
-    snprintf(decoded->text, sizeof(decoded->text), "the node has just lost its fencing state");
+    (void)snprintf(decoded->text, sizeof decoded->text, "the node has just lost its fencing state");
 }
 
 /* Return the string at `index` in an array reply, or "" if there is none. */
@@ -313,7 +313,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
     decoded->waiters = REDLOCK__WAITERS_UNKNOWN;
     decoded->text[0] = '\0';
     if (reply == NULL) {
-        snprintf(decoded->text, sizeof(decoded->text), "no reply");
+        (void)snprintf(decoded->text, sizeof(decoded->text), "no reply");
         return;
     }
     decoded->vote = decode_vote(decoder, reply);

@@ -8,7 +8,7 @@ usage: tools/scripts/install-deps.sh [--for build|test|ci|full|package|image]
 Install missing dependencies with the system's package manager.
   --for build   the library, the tools and local Redis nodes (the default)
   --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
-  --for ci      also those of tools/test.sh --ci: clang, clang-format, cppcheck, shellcheck,
+  --for ci      also those of tools/test.sh --ci: clang, clang-format, clang-tidy, cppcheck, shellcheck,
                 Chromium, Go, redis-py, twemproxy, HAProxy, SQLite, PostgreSQL and libuv
   --for full    also those of tools/test.sh --full: Valgrind, Doxygen, cross compilers
                 and QEMU
@@ -83,6 +83,7 @@ esac
 case $purpose in ci | full)
     want clang command -v clang
     want clang-format command -v clang-format
+    want clang-tidy command -v clang-tidy
     want golang-go command -v go
     want python3-redis /usr/bin/python3 -c "import redis"
     want chromium has_browser
