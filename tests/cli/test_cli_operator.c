@@ -320,8 +320,10 @@ START_TEST(test_earliest_deadline_applies)
     driver_expect(&driver, "'a' renewed");
     driver_expect(&driver, "'b' could not be renewed");
     virtual_time_advance(4 * MINUTE_NS);
+    driver_expect(&driver, "the lock 'b' was not renewed in time");
+    if (!TEST_ON_LINUX) /* the watchdog waits for the time of its SIGKILL */
+        virtual_time_advance(2 * MINUTE_NS);
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_assert_output(&driver, "the lock 'b' was not renewed in time");
 }
 END_TEST
 
