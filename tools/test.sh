@@ -168,8 +168,9 @@ step_tidy() {
     fi
     cmake --preset dev >/dev/null || return # generates the header with the Lua scripts
     read -ra flags < <(pkg-config --cflags hiredis openssl)
-    find src -name '*.c' | xargs -P "$(nproc)" -I{} clang-tidy --quiet {} -- -std=c11 -fno-caret-diagnostics \
-        -D_GNU_SOURCE -DREDLOCK__HAS_TLS=1 -I include -I src -I build/dev/generated "${flags[@]}" && record passed
+    find src -name '*.c' -print0 | xargs -0 -P "$(nproc)" -I{} clang-tidy --quiet {} -- -std=c11 \
+        -fno-caret-diagnostics -D_GNU_SOURCE -DREDLOCK__HAS_TLS=1 -I include -I src -I build/dev/generated \
+        "${flags[@]}" && record passed
 }
 
 step_fuzz() { tests/fuzz/run.sh 900 && record passed; }
