@@ -49,7 +49,7 @@ def format_markup(element):
         return ""  # These have their own sections.
     if element.tag in ("ref", "computeroutput"):
         # Doxygen links to a field as type::field. A long URI may break before an optional part.
-        return bold(text(element).replace("::", ".")).replace("[/", r"\:[/")
+        return bold(text(element).replace("::", ".")).replace("[/", r"\:[/").replace("[:p", r"\:[:p")
     if element.tag == "ulink":
         return format_content(element).replace("/", r"/\:")  # Allow line breaks in a long URL.
     if element.tag == "title":
