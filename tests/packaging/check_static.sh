@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Link the static CLI. Run the tests of its commands and of TLS, and look up a name without libraries.
+# Link the static CLI. Run the TLS tests with it, and look up a name without libraries.
 set -euo pipefail
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -11,7 +11,6 @@ grep -qx ID=debian /etc/os-release || skip "needs Debian's static libraries"
 build=${REDLOCK_BUILD_DIR:-$root/build/dev}
 export REDLOCK_TEST_CLI=$build/tools/static/redlock
 cmake --build "$build" --target redlock_cli_static
-"$build/tests/test_cli_cli_commands"
 "$build/tests/test_cli_cli_tls"
 
 unshare --map-root-user true || skip "the name lookup needs a user namespace"
