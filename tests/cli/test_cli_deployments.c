@@ -284,7 +284,7 @@ START_TEST(test_unusable_cluster_is_explained)
     EXPECT_EXIT(MISCONFIGURED, "init", "--max-ttl", "1m");
     driver_assert_output(&driver, "strict mode and fencing do not support Redis Cluster");
     use_node(SERVICE, "/1");
-    EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
+    EXPECT_EXIT(MISCONFIGURED, "run", "-n", "k", "--", "true");
     driver_assert_output(&driver, "SELECT is not allowed in cluster mode");
 
     (void)servers_command(SERVICE, "ACL", "SETUSER", "default", "-info", NULL);
