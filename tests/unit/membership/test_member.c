@@ -474,9 +474,11 @@ END_TEST
 START_TEST(test_clock_jump_quarantines_a_mature_node_only_for_this_client)
 {
     connect_node(0, healthy);
+    members[0].clock.jump_min_ns = S(29);
+    members[0].clock.jump_max_ns = S(31);
     redlock__member_record_clock_jump(&members[0], now);
     now += S(2);
-    assert_eligibility(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP, "2 s ago, can vote in 60 s");
+    assert_eligibility(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP, "+30000 ms 2 s ago, can vote in 60 s");
     assert_wait(QUARANTINE - S(2));
     ck_assert_pstr_eq(plan_marker(true), NULL);
     if (_i == 0)
