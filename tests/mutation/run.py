@@ -28,9 +28,8 @@ C_TESTS = ["unit/lock/test_*.c", "unit/membership/test_*.c", "unit/proto/test_ma
 # Only a real server runs Lua.
 LUA_TESTS = [f"integration/test_{name}.c" for name in ("scripts", "owners", "min_hold")]
 
-# Without regeneration, Ninja does not search for new source files before each of the many builds.
 CMAKE_OPTIONS = ["-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_CLI=OFF", "-DREDLOCK_BUILD_HARNESS=OFF",
-                 "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s", "-DCMAKE_SUPPRESS_REGENERATION=ON"]
+                 "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s"]
 
 MIN_LISTED_MUTANTS = 100
 WALL_LIMIT_S = 900
