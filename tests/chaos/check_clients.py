@@ -86,6 +86,8 @@ class Skipped(Exception):
 def build_go_adapter(name, directory):
     program = directory / f"{name}-adapter"
     options = {"cwd": ADAPTERS, "env": {**os.environ, "CGO_ENABLED": "0"}}
+    if name == "rueidislock" and os.environ["REDLOCK_TEST_TIER"] != "full":
+        raise Skipped("runs with tools/test.sh --full")  # It takes long to compile.
     if shutil.which("go") is None:
         raise Skipped("Go is not installed")
     if subprocess.run(["go", "mod", "download"], **options).returncode != 0:
