@@ -643,7 +643,8 @@ struct redlock_lock_options {
 
     /**
      * The delay grows up to this value, with jitter. Must be at least `retry_base_ms`. Default:
-     * 150.
+     * 150. On a slow network the limit rises to 16 round trips, but not above one second, so that
+     * competing clients do not keep splitting the vote.
      */
     int64_t retry_cap_ms;
 

@@ -9,7 +9,9 @@
 enum {
     TIMER_SLACK_MS = 5, /* allowance for a timer that fires late */
     MAX_REPEATS = 3,    /* of a single attempt */
-    MAX_TRIES = 40      /* enough doublings to reach any cap from 1 ms */
+    CAP_ATTEMPTS = 16,  /* a widened cap has room for this many attempts */
+    MAX_WIDENED_MS = 1000,
+    MAX_TRIES = 40 /* enough doublings to reach any cap from 1 ms */
 };
 
 void redlock__backoff_init(struct redlock__backoff *backoff, int64_t base_ms, int64_t cap_ms)
@@ -26,7 +28,7 @@ void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, i
 
 int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff)
 {
-    int64_t cap = backoff->cap_ms, delay_ms = backoff->base_ms;
+    int64_t cap = redlock__max(backoff->cap_ms, backoff->widened_ms), delay_ms = backoff->base_ms;
 
     for (uint32_t i = 0; i < backoff->tries && delay_ms < cap; i++)
         delay_ms = redlock__min(cap, delay_ms > cap / 2 ? cap : 2 * delay_ms);
@@ -57,6 +59,12 @@ bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, 
     if (backoff->wait_until_ns != REDLOCK__NEVER && final_ns > now_ns)
         redlock__backoff_hasten(backoff, final_ns);
     return true;
+}
+
+void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns)
+{
+    backoff->widened_ms =
+        redlock__min(attempt_ns / (redlock__ms_to_ns(1) / CAP_ATTEMPTS), MAX_WIDENED_MS);
 }
 
 void redlock__backoff_allow_repeat(struct redlock__backoff *backoff, int64_t now_ns)

@@ -1,5 +1,5 @@
 /*
- * Many clients take turns with one key, on five nodes that are 1 ms away.
+ * Many clients take turns with one key, on five nodes.
  */
 #include "scenario.h"
 #include "support.h"
@@ -47,13 +47,14 @@ static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event
     }
 }
 
-static struct sim *start_crowd(uint32_t clients, int64_t jitter_ns, uint64_t seed)
+static struct sim *start_crowd(uint32_t clients, int64_t latency_ns, int64_t jitter_ns,
+                               uint64_t seed)
 {
     struct sim_config config = sim_defaults(NODES, clients, seed);
     struct sim *sim;
 
-    config.latency_min_ns = SIM_MS;
-    config.latency_max_ns = SIM_MS + jitter_ns;
+    config.latency_min_ns = latency_ns;
+    config.latency_max_ns = latency_ns + jitter_ns;
     sim = scenario_with(&config);
     sim->on_event = on_event;
     for (uint32_t i = 0; i < clients; i++)
@@ -80,7 +81,7 @@ static uint64_t count_commands(const struct sim *sim)
 /* With jitter, a turn takes long enough to come that the queued clients poll. */
 START_TEST(test_acquisition_among_a_hundred_clients_costs_at_most_fifty_commands)
 {
-    struct sim *sim = start_crowd(100, _i * SIM_MS, 1);
+    struct sim *sim = start_crowd(100, SIM_MS, _i * SIM_MS, 1);
     uint64_t commands = count_commands(sim);
 
     acquisitions = 0;
@@ -88,6 +89,18 @@ START_TEST(test_acquisition_among_a_hundred_clients_costs_at_most_fifty_commands
     ck_assert_uint_le((count_commands(sim) - commands) / acquisitions, 50);
     if (_i == 0)
         ck_assert_uint_ge(acquisitions, 5 * CYCLES_PER_S - 5);
+    end_crowd(sim);
+}
+END_TEST
+
+/* An attempt outlasts the default backoff. Without a conflict, about 60 turns would fit. */
+START_TEST(test_distant_clients_do_not_keep_splitting_the_vote)
+{
+    struct sim *sim = start_crowd(30, 50 * SIM_MS, 50 * SIM_MS, (uint64_t)_i);
+
+    acquisitions = 0;
+    sim_run(sim, 20 * SIM_S);
+    ck_assert_uint_ge(acquisitions, 40);
     end_crowd(sim);
 }
 END_TEST
@@ -108,7 +121,7 @@ static bool key_was_acquired(struct sim *sim, void *context)
 /* The other library sends no wake-up, and all clients but the one that it overtook rarely poll. */
 START_TEST(test_handover_from_another_library_takes_one_ordinary_poll)
 {
-    struct sim *sim = start_crowd(4, 0, (uint64_t)_i);
+    struct sim *sim = start_crowd(4, SIM_MS, 0, (uint64_t)_i);
 
     sim_run(sim, 500 * SIM_MS);
     ck_assert(sim_run_until(sim, key_is_free, NULL, SIM_S));
@@ -131,5 +144,6 @@ int main(void)
     tcase_add_loop_test(
         tcase, test_acquisition_among_a_hundred_clients_costs_at_most_fifty_commands, 0, 2);
     tcase_add_loop_test(tcase, test_handover_from_another_library_takes_one_ordinary_poll, 0, 20);
+    tcase_add_loop_test(tcase, test_distant_clients_do_not_keep_splitting_the_vote, 0, 3);
     return test_run_suite(suite);
 }
