@@ -210,6 +210,8 @@ START_TEST(test_min_hold_travels_in_the_ticket)
     driver_assert_output(&driver, "'k': kept for its minimum hold after a release by ");
     ck_assert_int_eq(RUN(&driver, "list"), 0);
     driver_assert_output(&driver, "(released, minimum hold)");
+    ck_assert_int_eq(RUN(&driver, "release", "--force", "k"), 0);
+    ck_assert_ptr_null(strstr(driver.err.bytes, "may keep running"));
 }
 END_TEST
 

@@ -304,7 +304,8 @@ static int force_release(struct client *client, const char *value)
     if (rc == REDLOCK_ERR_ARGUMENT)
         return report_refused_key(client, key);
     if (rc == REDLOCK_OK && !args->quiet) {
-        warn_about_owner(key, &found);
+        if (!message_is_released(found.owner))
+            warn_about_owner(key, &found);
         report_next_owner(client, key);
     }
     if (args->json || (rc != REDLOCK_EXPIRED && rc != REDLOCK_BUSY))
