@@ -129,8 +129,8 @@ static struct plan get_plan(int number)
     return (struct plan){.nodes = nodes,
                          .is_persistent = number & 2,
                          .is_strict = number & 4,
-                         .ttl = number & 8 ? "10s" : "30s",
-                         .restarts = number & 8 ? 15 : nodes};
+                         .ttl = number & 8 ? "3s" : "30s",
+                         .restarts = number & 8 ? 20 : nodes};
 }
 
 START_TEST(test_selected_plan)
