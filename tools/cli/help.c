@@ -61,6 +61,8 @@ static const char run_details_page[] =
     "expect. If the nodes lose the key, another owner may start at once, so CMD gets\n"
     "SIGKILL without a grace period.\n"
     "\n"
+    "Exit status: that of CMD, 69 no quorum, 73 lock lost, 75 busy, 78 misconfigured.\n"
+    "\n"
     "Other options of run:\n"
     "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
     "      --limit N            let up to N commands with this KEY run at once\n"
