@@ -444,13 +444,23 @@ static void check_quorum(const struct doctor_data *data, struct findings *findin
 static void check_fencing(const struct doctor_data *data, struct findings *findings)
 {
     const struct node_status *health = &data->health;
+    size_t missing = node_status_count_fencing(health, REDLOCK_FENCING_MISSING);
     char max_ttl[DURATION_TEXT_LEN];
 
-    if (node_status_count_fencing(health, REDLOCK_FENCING_MISSING) == health->count) {
+    if (missing == health->count) {
         add_finding(findings, FINDING_WARNING, "not_initialized", ALL_NODES, NULL,
                     "the nodes are not initialized, so fencing is unavailable; run 'redlock init "
                     "--max-ttl %s'",
                     duration_argument(data->args->max_ttl_ms, max_ttl));
+        return;
+    }
+    if (2 * missing >= health->count &&
+        node_status_count_fencing(health, REDLOCK_FENCING_READY) > 0) {
+        add_finding(findings, FINDING_ERROR, "fencing_lost", ALL_NODES,
+                    "run 'redlock init --recover-fencing'",
+                    "%zu of %zu nodes have lost their fencing state, which is too many to restore "
+                    "it automatically",
+                    missing, health->count);
         return;
     }
     for (size_t i = 0; i < health->count; i++) {
