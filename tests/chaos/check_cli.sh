@@ -352,8 +352,8 @@ await redis SET job-1 precious
 redis ACL SETUSER tester on '>secret' '~*redlock-chaos:*' '%R~libredlock:*' \
     +@all -@dangerous -scan +info '+config|get' >/dev/null
 passes own --jobs 2 --node "redis://tester:secret@127.0.0.1:$port/2" \
-    partition-majority pause-owner script-flush
-printed "^skipped: script-flush"
+    partition-majority pause-owner out-of-memory
+printed "^skipped: out-of-memory"
 printed " of 2 passed, 1 skipped"
 [ -z "$(redis ACL LOG)" ] || { redis ACL LOG; false; }
 [ "$(redis GET job-1)" = precious ]

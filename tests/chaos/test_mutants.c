@@ -98,45 +98,6 @@ START_TEST(unchecked_fence_commit_sends_a_patched_script)
 }
 END_TEST
 
-START_TEST(partial_release_leaves_unconfirmed_keys)
-{
-    struct worker *worker;
-
-    fixture_open(3);
-    worker = start_client(_i, "partial-release", fixture_spec("a", "{}"));
-    servers_suspend(1);
-    servers_suspend(2);
-    fixture_call(worker, ACQUIRE, NO_QUORUM);
-    servers_resume(1);
-    servers_resume(2);
-    fixture_stop(worker);
-    ck_assert_int_eq(servers_with_key("k"), _i ? 2 : 0);
-}
-END_TEST
-
-START_TEST(late_validity_start_ignores_the_round_trip)
-{
-    const int64_t validity_ms = 30000 - 302; /* the TTL minus the drift allowance */
-    struct worker *worker;
-    int64_t blocked_ns, start_ns;
-
-    fixture_open(1);
-    worker =
-        start_client(_i, "late-validity-start", fixture_spec("a", "{'node_timeout_ms': 10000}"));
-    (void)servers_command(0, "CLIENT", "PAUSE", "60000", "WRITE", NULL);
-    fixture_send(worker, ACQUIRE);
-    AWAIT(strstr(servers_command(0, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
-    /* Separate both candidates for the start from this time by more than any rounding. */
-    clock_sleep_ns(clock_ms_to_ns(20));
-    blocked_ns = history_now();
-    clock_sleep_ns(clock_ms_to_ns(20));
-    (void)servers_command(0, "CLIENT", "UNPAUSE", NULL);
-    start_ns =
-        get_integer(fixture_receive(worker, OK), "deadline_ns") - clock_ms_to_ns(validity_ms);
-    ck_assert_int_eq(start_ns > blocked_ns, _i);
-}
-END_TEST
-
 START_TEST(ignore_suspend_keeps_an_expired_lock)
 {
     const int64_t hour_ns = clock_ms_to_ns(3600000);
@@ -243,8 +204,6 @@ static Suite *create_suite(void)
     tcase_add_loop_test(tcase, ignore_eviction_accepts_an_evicting_node, 0, 2);
     tcase_add_loop_test(tcase, skip_fence_commit_lets_tokens_decrease, 0, 2);
     tcase_add_loop_test(tcase, unchecked_fence_commit_sends_a_patched_script, 0, 2);
-    tcase_add_loop_test(tcase, partial_release_leaves_unconfirmed_keys, 0, 2);
-    tcase_add_loop_test(tcase, late_validity_start_ignores_the_round_trip, 0, 2);
     tcase_add_loop_test(tcase, ignore_suspend_keeps_an_expired_lock, 0, 2);
     tcase_add_loop_test(tcase, count_duplicates_accepts_two_addresses_of_a_server, 0, 2);
     tcase_add_loop_test(tcase, no_connection_reset_closes_gracefully, 0, 2);

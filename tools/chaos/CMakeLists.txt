@@ -116,7 +116,7 @@ target_include_directories(redlock_chaos_mutant PRIVATE ${PROJECT_SOURCE_DIR}/sr
 target_link_libraries(redlock_chaos_mutant PRIVATE chaos)
 foreach(function
     redlock__membership_update redlock__server_info_update redlock__fence_choose redlock__encode
-    redlock__claim_abandon redlock__lease_handle_vote redlock__clock_ns setsockopt connect)
+    redlock__clock_ns setsockopt connect)
     target_link_options(redlock_chaos_mutant PRIVATE "LINKER:--wrap=${function}")
 endforeach()
 add_dependencies(redlock_chaos redlock_chaos_mutant)

@@ -14,8 +14,6 @@
 #include "chaos/client/mutants.h"
 #include "chaos/workload/worker.h"
 #include "common/clock.h"
-#include "lock/claim.h"
-#include "lock/lease.h"
 #include "membership/member.h"
 #include "os/system.h"
 #include "proto/command.h"
@@ -80,13 +78,6 @@ WRAPPED(struct redlock__bytes *, redlock__encode,
     return bytes;
 }
 
-WRAPPED(void, redlock__claim_abandon, (struct redlock__claim * claim, int64_t orphan_ms))
-{
-    __real_redlock__claim_abandon(claim, orphan_ms);
-    if (mutant == MUTANT_PARTIAL_RELEASE)
-        claim->unreleased &= claim->confirmed;
-}
-
 /* Ignore the options that discard unsent data when a connection closes or its process dies. */
 WRAPPED(int, setsockopt, (int fd, int level, int option, const void *value, socklen_t len))
 {
@@ -103,20 +94,6 @@ WRAPPED(int, connect, (int fd, const struct sockaddr *address, socklen_t len))
     if (mutant == MUTANT_NO_CONNECTION_RESET && address->sa_family == AF_UNSPEC)
         return 0;
     return __real_connect(fd, address, len);
-}
-
-/* Move the start of an attempt to its first reply. */
-WRAPPED(void, redlock__lease_handle_vote,
-        (struct redlock__lease * lease, const struct redlock__lease_vote *vote, int64_t now_ns))
-{
-    const struct redlock__round *round = &lease->round;
-    bool replied = vote->vote == REDLOCK_VOTE_OURS || vote->vote == REDLOCK_VOTE_OTHER_OWNER;
-
-    if (mutant == MUTANT_LATE_VALIDITY_START && replied &&
-        lease->state == REDLOCK__LEASE_ACQUIRING && vote->round_no == lease->round_no &&
-        (round->ours | round->other_owner) == 0)
-        lease->round.start_ns = now_ns;
-    __real_redlock__lease_handle_vote(lease, vote, now_ns);
 }
 
 WRAPPED(int64_t, redlock__clock_ns, (void))

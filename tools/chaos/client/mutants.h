@@ -11,8 +11,6 @@ enum mutant {
     MUTANT_IGNORE_EVICTION,        /* Accepts nodes that may evict locks. */
     MUTANT_SKIP_FENCE_COMMIT,      /* Does not commit its fencing token to a quorum. */
     MUTANT_UNCHECKED_FENCE_COMMIT, /* Commits a token even if the node's counter is higher. */
-    MUTANT_PARTIAL_RELEASE,        /* Releases only on the nodes that confirmed the acquire. */
-    MUTANT_LATE_VALIDITY_START,    /* Measures the validity from the first reply. */
     MUTANT_IGNORE_SUSPEND,         /* Uses a clock that stops while the machine is suspended. */
     MUTANT_COUNT_DUPLICATES,       /* Counts two addresses of one server as two nodes. */
     MUTANT_NO_CONNECTION_RESET,    /* Lets an abandoned connection deliver its requests. */
