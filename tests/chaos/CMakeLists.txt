@@ -12,7 +12,9 @@ endif()
 if(NOT REDLOCK_SANITIZE)
     add_test(NAME chaos.clients COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_clients.py
         $<TARGET_FILE:redlock_chaos> ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/chaos-failures)
-    set_tests_properties(chaos.clients PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
+    add_test(NAME chaos.grade COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_grade.py
+        $<TARGET_FILE:redlock_chaos>)
+    set_tests_properties(chaos.clients chaos.grade PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
 endif()
 # Complete runs of the harness. Sanitizer builds cover its modules with the programs above.
 if(NOT REDLOCK_SANITIZE)

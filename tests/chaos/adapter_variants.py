@@ -12,7 +12,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools/chaos/adapters"))
-from textbook import Adapter, Lock, Redlock, now_ms, serve
+from textbook import DELETE, Adapter, Lock, Redlock, now_ms, serve
 
 # ---- Clients that break one rule ----
 
@@ -97,6 +97,59 @@ class Sequential(Redlock):
         self.threads.map = map
         for node in self.nodes:
             node.timeout_s = None
+
+
+class NoNx(Redlock):
+    def set_key(self, node, lock, ttl_ms):
+        return node.call("SET", lock.key, lock.value, "PX", ttl_ms) == "OK"
+
+
+class AllNodes(Redlock):
+    def __init__(self, uris):
+        super().__init__(uris)
+        self.quorum = len(uris)
+
+
+class SeededValues(Redlock):
+    generator = random.Random(1)
+
+    def new_value(self):
+        return hex(self.generator.getrandbits(128))
+
+
+class PartialRelease(Redlock):
+    def delete_key(self, node, lock):
+        return node is not self.nodes[0] and super().delete_key(node, lock)
+
+
+class ExtendUnit(Redlock):
+    def extend_key(self, node, lock, ttl_ms):
+        return super().extend_key(node, lock, ttl_ms * 1000)
+
+
+class GetThenExpire(Redlock):
+    def extend_key(self, node, lock, ttl_ms):
+        return node.call("GET", lock.key) == lock.value and node.call("PEXPIRE", lock.key, ttl_ms)
+
+
+class CachedScript(Redlock):
+    def acquire(self, key, ttl_ms):
+        self.digests = {node: node.call("SCRIPT", "LOAD", DELETE) for node in self.nodes}
+        return super().acquire(key, ttl_ms)
+
+    def delete_key(self, node, lock):
+        return node.call("EVALSHA", self.digests[node], 1, lock.key, lock.value) == 1
+
+
+class NoReconnect(Redlock):
+    def __init__(self, uris):
+        super().__init__(uris)
+        for node in self.nodes:
+            node.connect()
+            node.connect = self.refuse
+
+    def refuse(self):
+        raise OSError
 
 
 class LeakedDescriptors(Redlock):
@@ -209,6 +262,13 @@ class LateLoss(SelfRenewing):
 
     def check(self, lock_id):
         return ["ok", 1000] if self.locks[lock_id].deadline_ms > 0 else ["lost"]
+
+
+class IgnoredRenewals(SelfRenewing):
+    """Unlike its base class, it is broken: it never notices that a renewal has failed."""
+
+    def check(self, lock_id):
+        return ["ok", 1000]
 
 
 variant = globals()[sys.argv[1].title().replace("-", "")]

@@ -183,11 +183,32 @@ START_TEST(test_random_bytes)
 }
 END_TEST
 
+START_TEST(messages_are_abbreviated_as_text)
+{
+    static const struct sample samples[] = {
+        {"*2\r\n$3\r\nget\r\n$2\r\n\033k\r\n", "get ?k"},
+        {"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$40\r\n0123456789012345678901234567890123456789\r\n",
+         "SET k 01234567890123456789012345678901..."},
+        {"*4\r\n+OK\r\n:-2\r\n$-1\r\n_\r\n", "OK -2 (nil) (nil)"},
+    };
+    struct resp_commands request = {0};
+    struct resp_replies reply = {0};
+    const struct resp *resp = _i < 2 ? &request.resp : &reply.resp;
+    enum resp_event event = RESP_MORE;
+
+    for (const char *at = samples[_i].text; *at != '\0';)
+        at += _i < 2 ? resp_commands(&request, at, 1, &event) : resp_replies(&reply, at, 1, &event);
+    ck_assert(event != RESP_MORE && resp_complete(resp));
+    ck_assert_str_eq(resp->text, samples[_i].expected);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("resp");
     TCase *tcase = test_add_case(suite, "streams", NULL, NULL);
 
+    tcase_add_loop_test(tcase, messages_are_abbreviated_as_text, 0, 3);
     tcase_add_loop_test(tcase, test_commands, 0, (int)(sizeof commands / sizeof *commands));
     tcase_add_loop_test(tcase, test_replies, 0, (int)(sizeof replies / sizeof *replies));
     tcase_add_test(tcase, test_limits);

@@ -204,7 +204,8 @@ void check_lock_validity(struct trial *trial, uint32_t nodes)
     int64_t margin_ms =
         trial_get_ms(trial->step, "margin", 0) - trial_get_ms(trial->step, "tolerance", 0);
     int64_t uncertainty_ms = get_uncertainty_ns(trial, nodes) / CLOCK_NS_PER_MS;
-    int64_t spare_ms = INT64_MIN; /* of the best node that falls short */
+    unsigned short_node = 0; /* the best of the nodes that fall short */
+    int64_t short_pttl = 0, spare_ms = INT64_MIN;
     uint32_t perhaps = 0, surely = 0;
     char detail[TEXT_SIZE], duration[DURATION_TEXT_LEN];
 
@@ -215,20 +216,26 @@ void check_lock_validity(struct trial *trial, uint32_t nodes)
         int64_t most_ms = lifetime_ms + (history_now() - deadline_ns) / CLOCK_NS_PER_MS;
         int64_t least_ms = lifetime_ms + (before_ns - deadline_ns) / CLOCK_NS_PER_MS;
 
-        record_pttl(trial, node, pttl);
         if (least_ms - uncertainty_ms >= margin_ms)
             surely |= NODE(node);
-        if (most_ms >= margin_ms)
+        if (most_ms >= margin_ms) {
             perhaps |= NODE(node);
-        else if (most_ms > spare_ms)
+        } else if (most_ms > spare_ms) {
             spare_ms = most_ms;
+            short_node = node;
+            short_pttl = pttl;
+        }
     }
     if (is_quorum(trial, perhaps)) {
         trial->stalled = trial->stalled || !is_quorum(trial, surely);
         return;
     }
-    (void)snprintf(detail, sizeof detail, "%s %s", duration_text(llabs(spare_ms), duration),
-                   spare_ms < 0 ? "after" : "before");
+    if (short_pttl == PTTL_NO_KEY) /* It is unknown since when. */
+        (void)snprintf(detail, sizeof detail, "after");
+    else
+        (void)snprintf(detail, sizeof detail, "%s %s", duration_text(llabs(spare_ms), duration),
+                       spare_ms < 0 ? "after" : "before");
+    record_pttl(trial, short_node, short_pttl);
     trial_fail(trial, OBSERVED_EVENT, nodes, detail);
 }
 

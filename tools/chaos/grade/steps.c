@@ -56,14 +56,15 @@ static void *perform_call(void *context)
     return NULL;
 }
 
-/* Return true if every node within reach has received commands and has answered them. */
-static bool is_settled(struct trial *trial, uint32_t nodes)
+/* Return true if each node within reach has answered all commands of the call, and at least
+ * `minimum` of them. */
+static bool has_answered(struct trial *trial, uint32_t nodes, unsigned minimum)
 {
     FOR_EACH_NODE(node, nodes & ~trial->unreachable)
     {
         struct traffic traffic = transcript_traffic(trial->transcript, node);
 
-        if (traffic.sent == 0 || traffic.answered < traffic.sent)
+        if (traffic.answered < minimum || traffic.answered < traffic.sent)
             return false;
     }
     return true;
@@ -112,13 +113,14 @@ static void await_call(struct trial *trial, struct call *call, uint32_t nodes)
     while (!call->done && trial_keep_waiting(trial, &remaining_ms))
         armed = act_between_commands(trial, armed);
     if (!call->done) {
+        trial->stalled = trial->stalled || !has_answered(trial, nodes, 0);
         trial_fail(trial, OBSERVED_TIMEOUT, nodes, duration_text(limit_ms, duration));
         trial_heal(trial);
         if (trial->candidate->argv != NULL)
             (void)kill(call->client->pid, SIGKILL);
     }
     (void)pthread_join(thread, NULL);
-    while (!is_settled(trial, nodes) && trial_keep_waiting(trial, &settle_ms))
+    while (!has_answered(trial, nodes, 1) && trial_keep_waiting(trial, &settle_ms))
         armed = act_between_commands(trial, armed);
     FOR_EACH_NODE(node, armed)
     {
@@ -187,6 +189,15 @@ static void call_client(struct trial *trial, uint32_t nodes)
 
 /* ---- Faults ---- */
 
+static void record_fault(struct trial *trial, uint32_t nodes, const char *action)
+{
+    const char *amount = doc_get_text(trial->step, "by");
+    char text[RESP_TEXT_MAX];
+
+    (void)snprintf(text, sizeof text, "%s%s%s", action, amount[0] != '\0' ? " by " : "", amount);
+    transcript_add(trial->transcript, nodes, text, "");
+}
+
 static void refuse(struct trial *trial, uint32_t nodes)
 {
     FOR_EACH_NODE(node, nodes)
@@ -195,7 +206,7 @@ static void refuse(struct trial *trial, uint32_t nodes)
         link_reset(trial->links[node - 1]);
     }
     trial->unreachable |= nodes;
-    transcript_add(trial->transcript, nodes, "refuses connections", "");
+    record_fault(trial, nodes, "refuses connections");
 }
 
 static void partition(struct trial *trial, uint32_t nodes)
@@ -206,7 +217,7 @@ static void partition(struct trial *trial, uint32_t nodes)
     }
     trial->unreachable |= nodes;
     trial->delayed = true;
-    transcript_add(trial->transcript, nodes, "holds all requests", "");
+    record_fault(trial, nodes, "holds all requests");
 }
 
 static void delay(struct trial *trial, uint32_t nodes)
@@ -218,7 +229,7 @@ static void delay(struct trial *trial, uint32_t nodes)
         link_delay(trial->links[node - 1], REPLIES, delay);
     }
     trial->delayed = true;
-    transcript_add(trial->transcript, nodes, "delays the replies", doc_get_text(trial->step, "by"));
+    record_fault(trial, nodes, "delays the replies");
 }
 
 static void reset(struct trial *trial, uint32_t nodes)
@@ -227,19 +238,19 @@ static void reset(struct trial *trial, uint32_t nodes)
     {
         link_reset(trial->links[node - 1]);
     }
-    transcript_add(trial->transcript, nodes, "resets the connections", "");
+    record_fault(trial, nodes, "resets the connections");
 }
 
 static void lose_reply(struct trial *trial, uint32_t nodes)
 {
     arm_triggers(trial, nodes, TRIGGER_CUT_REPLY, 1);
-    transcript_add(trial->transcript, nodes, "replaces the next reply with a reset", "");
+    record_fault(trial, nodes, "replaces the next reply with a reset");
 }
 
 static void heal(struct trial *trial, uint32_t nodes)
 {
     trial_heal(trial);
-    transcript_add(trial->transcript, nodes, "ends the network faults", "");
+    record_fault(trial, nodes, "ends the network faults");
 }
 
 static void execute(struct trial *trial, uint32_t nodes, const char *command)
@@ -266,7 +277,7 @@ static void restart(struct trial *trial, uint32_t nodes)
         if (db_kill(db, node) != 0 || db_restart(db, node, RESTART_EMPTY) != 0)
             trial_give_up(trial, "%s", db_error(db));
     }
-    transcript_add(trial->transcript, nodes, "restarts the node without its data", "");
+    record_fault(trial, nodes, "restarts the node without its data");
 }
 
 static void jump_clock(struct trial *trial, uint32_t nodes)
@@ -276,8 +287,7 @@ static void jump_clock(struct trial *trial, uint32_t nodes)
         clock_plan_step(db_clock(trial->candidate->db, node),
                         clock_ms_to_ns(trial_get_ms(trial->step, "by", 0)));
     }
-    transcript_add(trial->transcript, nodes, "sets the clock forward",
-                   doc_get_text(trial->step, "by"));
+    record_fault(trial, nodes, "sets the clock forward");
 }
 
 static void restart_client(struct trial *trial, uint32_t nodes)

@@ -49,6 +49,8 @@ static void end_trial(struct trial *trial, const char *verdict, json_t *finding,
     doc_set(trial->result, "finding", finding);
     if (strcmp(verdict, "fail") == 0)
         doc_set(trial->result, "fix", json_string(doc_get_text(trial->rule, "fix")));
+    else
+        doc_set(trial->result, "stalled", json_boolean(trial->stalled));
     if (trial->transcript != NULL)
         doc_set(trial->result, "evidence", transcript_excerpt(trial->transcript, nodes));
 }

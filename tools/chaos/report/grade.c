@@ -105,10 +105,10 @@ static void print_finding(const json_t *rule, FILE *stream)
     json_array_foreach(json_object_get(rule, "evidence"), i, line)
     {
         const char *nodes = doc_get_text(line, "nodes"), *reply = doc_get_text(line, "reply");
+        const char *noun = nodes[0] == '\0' ? "" : nodes[1] == '\0' ? "node" : "nodes";
 
-        (void)fprintf(stream, "    %-7s  %-4s %-9s  %s%s%s\n", doc_get_text(line, "by"),
-                      nodes[0] != '\0' ? "node" : "", nodes, doc_get_text(line, "command"),
-                      reply[0] != '\0' ? " -> " : "", reply);
+        (void)fprintf(stream, "    %-7s  %-5s %-9s  %s%s%s\n", doc_get_text(line, "by"), noun,
+                      nodes, doc_get_text(line, "command"), reply[0] != '\0' ? " -> " : "", reply);
     }
 }
 
