@@ -4,15 +4,17 @@
 Usage: adapter_variants.py NAME, where plain-del selects the class PlainDel.
 """
 
+import math
 import os
 import random
 import sys
 import threading
+import time
 from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools/chaos/adapters"))
-from textbook import DELETE, Adapter, Lock, Redlock, now_ms, serve
+from textbook import DELETE, Adapter, Lock, Node, Redlock, now_ms, serve
 
 # ---- Clients that break one rule ----
 
@@ -104,6 +106,28 @@ class NoNx(Redlock):
         return node.call("SET", lock.key, lock.value, "PX", ttl_ms) == "OK"
 
 
+class CleanupByDel(Redlock):
+    def undo(self, lock):
+        self.count_votes(lambda node: node.call("DEL", lock.key))
+
+
+class ExistsThenSet(Redlock):
+    def set_key(self, node, lock, ttl_ms):
+        return not node.call("EXISTS", lock.key) and node.call("SET", lock.key, lock.value, "PX", ttl_ms) == "OK"
+
+
+class BackgroundGetThenDel(Redlock):
+    def release(self, lock):
+        def delete_key(node):
+            if node.call("GET", lock.key) == lock.value:
+                time.sleep(0.05)
+                node.call("DEL", lock.key)
+
+        for node in self.nodes:
+            self.threads.submit(delete_key, Node(node.uri.geturl()))
+        return True
+
+
 class AllNodes(Redlock):
     def __init__(self, uris):
         super().__init__(uris)
@@ -164,6 +188,11 @@ class RandomTokens(Adapter):
         return reply + [random.randrange(1, 2**63)] if reply[0] == "ok" else reply
 
 
+class Crash(Adapter):
+    def acquire(self, *arguments):
+        sys.exit(1)
+
+
 class WrongValue(Adapter):
     """Hides its keys from the validity checker."""
 
@@ -178,6 +207,17 @@ class WrongValue(Adapter):
 class PrefixedKeys(Redlock):
     def acquire(self, key, ttl_ms):
         return super().acquire("app:locks:" + key, ttl_ms)
+
+
+class UnusualKeys(Redlock):
+    """Has a hash tag, a counter beside the lock's key, and TTLs in whole seconds."""
+
+    def set_key(self, node, lock, ttl_ms):
+        node.call("INCR", lock.key + ":attempts")
+        return super().set_key(node, lock, ttl_ms)
+
+    def acquire(self, key, ttl_ms):
+        return super().acquire(f"{{{key}}}:{key}", math.ceil(ttl_ms / 1000) * 1000)
 
 
 class WatchMulti(Redlock):

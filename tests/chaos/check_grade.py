@@ -41,6 +41,9 @@ BUGS = [
 # These give every other rule a negative control.
 MORE_BUGS = [
     ("no-nx", ["exclusive-acquire"], "SET job-"),
+    ("cleanup-by-del", ["exclusive-acquire"], "DEL job-"),
+    ("exists-then-set", ["atomic-acquire"], "EXISTS job-"),
+    ("background-get-then-del", ["atomic-release"], "DEL job-"),
     ("all-nodes", ["minority-failure"], "SET job-"),
     ("seeded-values", ["unique-value"], "start a new client"),
     ("partial-release", ["release-deletes", "release-after-lost-reply"], "PTTL job-"),
@@ -94,12 +97,22 @@ def grade(client, rules, failing=(), evidence="", options=("--runtime", "process
         assert all(rule["verdict"] != "skipped" for rule in results.values()), results
 
 
+def check_broken_adapter():
+    """One that hangs would cost a minute per rule, so the first failure ends the grading."""
+    with tempfile.TemporaryDirectory() as out:
+        process = subprocess.run([sys.argv[1], "grade", "--runtime", "process", "--json", "--quiet", "--out", out, "--client",
+                                  shlex.join([str(HERE / "adapter_variants.py"), "crash"])], stdout=subprocess.PIPE)
+    first, second, *_ = json.loads(process.stdout)["grade"]["groups"][0]["rules"]
+    assert process.returncode == 2 and "failed earlier" in second["finding"], (first, second)
+
+
 def list_cases(tier):
     weaknesses = ["slow-minority", "release-after-reset", *LIMITS]
     assert {rule for _, rules, _ in BUGS + MORE_BUGS for rule in rules} == RULES.keys(), "a rule has no control"
     yield "libredlock", RULES, LIMITS
     yield "textbook", REQUIRED
     yield "watch-multi", ["atomic-release", "atomic-extend"]
+    yield "unusual-keys", ["key-ttl", "release-deletes", "late-acquire"]
     if tier == "ci":
         yield from ((client, rules[:1], rules[:1], evidence) for client, rules, evidence in BUGS[:-1])
         return
@@ -128,6 +141,7 @@ def main():
     if tier not in ("ci", "full"):
         print("skipped: runs with tools/test.sh --ci")
         return 77
+    check_broken_adapter()
     totals = Counter()
     with ThreadPoolExecutor(4) as threads:  # A run spends most of its time waiting.
         for result, text in threads.map(run_case, list_cases(tier)):

@@ -120,7 +120,9 @@ static void await_call(struct trial *trial, struct call *call, uint32_t nodes)
             (void)kill(call->client->pid, SIGKILL);
     }
     (void)pthread_join(thread, NULL);
-    while (!has_answered(trial, nodes, 1) && trial_keep_waiting(trial, &settle_ms))
+    /* A release may run in the background, so its next command can come at any time. */
+    while ((!has_answered(trial, nodes, 1) || (armed != 0 && strcmp(call->name, "release") == 0)) &&
+           trial_keep_waiting(trial, &settle_ms))
         armed = act_between_commands(trial, armed);
     FOR_EACH_NODE(node, armed)
     {
@@ -364,9 +366,22 @@ static void run_sequence(struct trial *trial, const json_t *steps)
     }
 }
 
-/* Derive the keys of the lock `name` from those of the acquire that has just ended. A client that
- * stops at a majority is assumed to use the same key on the other nodes. */
-static void learn_keys(struct trial *trial, const char *name)
+/* Copy `key`, with `name` in place of each occurrence of the current lock's name. */
+static void rename_key(const struct trial *trial, const char *key, const char *name, char *renamed)
+{
+    size_t length = 0, size = sizeof trial->keys[0];
+
+    for (const char *at; (at = strstr(key, trial->lock_name)) != NULL;
+         key = at + strlen(trial->lock_name))
+        length += (size_t)snprintf(renamed + length, size - length, "%.*s%s", (int)(at - key), key,
+                                   name); /* `name` is the shorter one. */
+    (void)snprintf(renamed + length, size - length, "%s", key);
+}
+
+/* Derive the keys of the lock `name` from those of the call that has just ended, and return false
+ * if that is impossible. A client that stops at a majority is assumed to use the same key on the
+ * other nodes. */
+static bool learn_keys(struct trial *trial, const char *name)
 {
     uint32_t all = FIRST_NODES(trial->node_count), known = 0;
     const char *common = NULL;
@@ -375,30 +390,27 @@ static void learn_keys(struct trial *trial, const char *name)
     FOR_EACH_NODE(node, all)
     {
         struct traffic traffic = transcript_traffic(trial->transcript, node);
-        const char *at = strstr(traffic.key, trial->lock_name);
         char *key = trial->keys[node - 1];
 
-        if (at == NULL)
+        if (traffic.key[0] == '\0')
             continue;
-        (void)snprintf(key, sizeof trial->keys[0], "%.*s%s%s", (int)(at - traffic.key), traffic.key,
-                       name, at + strlen(trial->lock_name));
+        rename_key(trial, traffic.key, name, key);
         differ = differ || (common != NULL && strcmp(common, key) != 0);
         common = key;
         known |= NODE(node);
     }
-    if (common == NULL || (differ && known != all)) {
-        trial_give_up(trial, "The rule was not tested, because the lock's key is unknown. The key "
-                             "must contain the lock's name, and be a command's first key.");
-        return;
-    }
+    if (common == NULL || (differ && known != all))
+        return false;
     FOR_EACH_NODE(node, all & ~known)
     {
         memcpy(trial->keys[node - 1], common, sizeof trial->keys[0]);
     }
+    return true;
 }
 
 /* Lock and unlock once. That opens the connections, and shows what the client adds to the name of
- * a lock on each node. Then choose a lock that no earlier step has used. */
+ * a lock on each node. Then choose a lock that no earlier step has used. The release's key takes
+ * precedence, because an acquire may begin with another key, such as a fencing counter. */
 static void warm_up(struct trial *trial)
 {
     json_t *acquire = json_pack("[{s:s, s:s}]", "do", "acquire", "ttl", "1m");
@@ -410,8 +422,12 @@ static void warm_up(struct trial *trial)
                    trial->candidate->locks);
     transcript_follow(trial->transcript, trial->lock_name);
     run_sequence(trial, acquire);
-    learn_keys(trial, name);
+    bool known = learn_keys(trial, name);
     run_sequence(trial, release);
+    if (!learn_keys(trial, name) && !known)
+        trial_give_up(trial, "The rule was not tested, because the lock's key is unknown. The key "
+                             "must contain the lock's name, and be a command's first key.");
+    trial->candidate->broken = trial->client->failure[0] != '\0';
     memcpy(trial->lock_name, name, sizeof name);
     transcript_follow(trial->transcript, name);
     json_decref(acquire);

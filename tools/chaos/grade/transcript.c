@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "chaos/history/history.h"
+#include "chaos/report/document.h"
 #include "chaos/scenario/scenario.h"
 
 enum {
@@ -182,8 +183,8 @@ static json_t *describe_entry(const struct entry *entry)
         length += snprintf(nodes + length, sizeof nodes - (size_t)length, "%s%u",
                            length > 0 ? "," : "", node);
     }
-    return json_pack("{s:s, s:s, s:s, s:s}", "by", entry->by, "nodes", nodes, "command",
-                     entry->command, "reply", entry->reply);
+    return json_pack("{s:s, s:s, s:o, s:o}", "by", entry->by, "nodes", nodes, "command",
+                     doc_format("%s", entry->command), "reply", doc_format("%s", entry->reply));
 }
 
 json_t *transcript_excerpt(struct transcript *transcript, uint32_t nodes)

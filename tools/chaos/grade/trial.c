@@ -186,7 +186,9 @@ void trial_start(struct trial *trial, struct candidate *candidate, const json_t 
     for (char *const *word = candidate->argv;
          word != NULL && *word != NULL && command->count < SPEC_MAX_LIST; word++)
         command->items[command->count++] = *word;
-    if (!reset_nodes(candidate))
+    if (candidate->broken)
+        trial_give_up(trial, "The rule was not tested, because the adapter failed earlier.");
+    else if (!reset_nodes(candidate))
         trial_give_up(trial, "The nodes could not be reset. %s", db_error(candidate->db));
     else if (open_links(trial, candidate->info.one_node ? 1 : TRIAL_NODES))
         trial_restart_client(trial);

@@ -23,6 +23,7 @@ struct candidate {
     char *const *argv; /* of an adapter, or NULL for libredlock */
     struct client_info info;
     bool strict;    /* libredlock with a quarantine and fencing */
+    bool broken;    /* The adapter has crashed or hung without any fault. */
     unsigned locks; /* the number of lock names used so far */
 };
 
