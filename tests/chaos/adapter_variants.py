@@ -25,6 +25,14 @@ class HalfQuorum(Redlock):
         self.quorum = len(uris) // 2
 
 
+class TimeoutGrants(Redlock):
+    def set_key(self, node, lock, ttl_ms):
+        try:
+            return super().set_key(node, lock, ttl_ms)
+        except TimeoutError:
+            return True
+
+
 class PlainDel(Redlock):
     def release(self, lock):
         return self.count_votes(lambda node: node.call("DEL", lock.key)) >= self.quorum

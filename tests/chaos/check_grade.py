@@ -25,7 +25,7 @@ LIMITS = ["paused-owner", "empty-restart", "clock-jump"]
 
 # A variant of the textbook client, the rules that it fails, and a command in the first one's evidence.
 BUGS = [
-    ("half-quorum", ["majority-quorum", "errors-are-not-grants", "extend-quorum"], "NX PX 60000"),
+    ("half-quorum", ["majority-quorum", "errors-are-not-grants", "timeouts-are-not-grants", "extend-quorum"], "NX PX 60000"),
     ("plain-del", ["release-checks-owner"], "DEL job-"),
     ("get-then-del", ["atomic-release"], "GET job-"),
     ("no-cleanup", ["failed-acquire-cleanup"], "PTTL job-"),
@@ -44,6 +44,7 @@ MORE_BUGS = [
     ("cleanup-by-del", ["exclusive-acquire"], "DEL job-"),
     ("exists-then-set", ["atomic-acquire"], "EXISTS job-"),
     ("background-get-then-del", ["atomic-release"], "DEL job-"),
+    ("timeout-grants", ["timeouts-are-not-grants"], "SET job-"),
     ("all-nodes", ["minority-failure"], "SET job-"),
     ("seeded-values", ["unique-value"], "start a new client"),
     ("partial-release", ["release-deletes", "release-after-lost-reply"], "PTTL job-"),
