@@ -643,8 +643,7 @@ struct redlock_lock_options {
 
     /**
      * The delay grows up to this value, with jitter. Must be at least `retry_base_ms`. Default:
-     * 150. On a slow network the limit rises to 16 round trips, but not above one second, so that
-     * competing clients do not keep splitting the vote.
+     * 150. After a split vote on a slow network, it rises to 16 round trips or at most one second.
      */
     int64_t retry_cap_ms;
 

@@ -28,7 +28,7 @@ void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, i
 
 int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff)
 {
-    int64_t cap = redlock__max(backoff->cap_ms, backoff->widened_ms), delay_ms = backoff->base_ms;
+    int64_t cap = backoff->cap_ms, delay_ms = backoff->base_ms;
 
     for (uint32_t i = 0; i < backoff->tries && delay_ms < cap; i++)
         delay_ms = redlock__min(cap, delay_ms > cap / 2 ? cap : 2 * delay_ms);
@@ -63,8 +63,9 @@ bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, 
 
 void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns)
 {
-    backoff->widened_ms =
-        redlock__min(attempt_ns / (redlock__ms_to_ns(1) / CAP_ATTEMPTS), MAX_WIDENED_MS);
+    int64_t widened_ms = CAP_ATTEMPTS * (attempt_ns / redlock__ms_to_ns(1));
+
+    backoff->cap_ms = redlock__max(backoff->cap_ms, redlock__min(widened_ms, MAX_WIDENED_MS));
 }
 
 void redlock__backoff_allow_repeat(struct redlock__backoff *backoff, int64_t now_ns)

@@ -14,7 +14,6 @@
 struct redlock__backoff {
     /* Written by lock/backoff.c. */
     int64_t base_ms, cap_ms;
-    int64_t widened_ms;    /* replaces a smaller cap_ms */
     int64_t wait_until_ns; /* end of a timed wait, or REDLOCK__NEVER */
     int64_t retry_ns;      /* earliest time of the next attempt */
     uint8_t tries;         /* the exponent */
@@ -38,7 +37,7 @@ int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff);
 bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, uint64_t *random,
                             int64_t now_ns);
 
-/* Fit the cap to an attempt that met a rival. Delays shorter than attempts cannot separate them. */
+/* Raise the cap after a split vote. Delays that are shorter than attempts cannot end one. */
 void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns);
 
 /* Let a single attempt be repeated if it fails, because a node has moved to another server. This

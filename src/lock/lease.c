@@ -539,7 +539,7 @@ static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *ran
     lease->fencing.token = 0;
     lease->wants &= ~(uint32_t)REDLOCK__WANT_COMMIT;
     lease->wants |= REDLOCK__WANT_ABANDON;
-    if (reason == REDLOCK_BUSY)
+    if (reason == REDLOCK_BUSY && lease->round.ours != 0)
         redlock__backoff_widen(&lease->backoff, now_ns - lease->round.start_ns);
     retry_or_give_up(lease, reason, random, now_ns);
     if (lease->state == REDLOCK__LEASE_WAITING && lease->acquire.busy_nodes != 0)

@@ -136,6 +136,22 @@ START_TEST(test_handover_from_another_library_takes_one_ordinary_poll)
 }
 END_TEST
 
+/* Polls slow down only after a split vote. Here a poll and an attempt take 70 ms each. */
+START_TEST(test_distant_waiter_keeps_polling_for_another_library)
+{
+    struct sim *sim = start_crowd(1, 35 * SIM_MS, 0, (uint64_t)_i);
+
+    for (uint32_t i = 0; i < NODES; i++)
+        sim_set_other_owner(sim, i, "k", 60000);
+    sim_run(sim, (5000 + 130 * _i) * SIM_MS);
+    for (uint32_t i = 0; i < NODES; i++)
+        sim_delete_key(sim, i, "k");
+    acquisitions = 0;
+    ck_assert(sim_run_until(sim, key_was_acquired, NULL, (150 + 2 * 70) * SIM_MS));
+    end_crowd(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("crowd");
@@ -145,5 +161,6 @@ int main(void)
         tcase, test_acquisition_among_a_hundred_clients_costs_at_most_fifty_commands, 0, 2);
     tcase_add_loop_test(tcase, test_handover_from_another_library_takes_one_ordinary_poll, 0, 20);
     tcase_add_loop_test(tcase, test_distant_clients_do_not_keep_splitting_the_vote, 0, 3);
+    tcase_add_loop_test(tcase, test_distant_waiter_keeps_polling_for_another_library, 0, 5);
     return test_run_suite(suite);
 }
