@@ -64,6 +64,16 @@ uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns)
     return conns->summary.ready;
 }
 
+uint32_t redlock__conn_set_wrong_uris(const struct redlock__conn_set *conns)
+{
+    uint32_t nodes = 0;
+
+    for (uint32_t i = 0; i < conns->node_count; i++)
+        if (redlock__conn_last_failure(conns->slots[i]) == REDLOCK__FAILURE_URI)
+            nodes |= redlock__node_bit(i);
+    return nodes & ~conns->summary.ready;
+}
+
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns)
 {
     for (uint32_t i = 0; i < conns->node_count; i++)

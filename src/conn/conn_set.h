@@ -67,6 +67,9 @@ void redlock__conn_set_destroy(struct redlock__conn_set *conns);
 /* Return the mask of the nodes whose main connection is READY. */
 uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns);
 
+/* Return the nodes that cannot connect because their database or service does not exist. */
+uint32_t redlock__conn_set_wrong_uris(const struct redlock__conn_set *conns);
+
 /* Skip the backoff of every main connection that is DOWN and has not tried to connect recently. */
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns);
 

@@ -179,13 +179,15 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
 static void dispatch_locator_events(struct redlock__engine *engine, int64_t now_ns)
 {
     uint32_t locating = engine->conns.locating;
+    uint32_t wrong_uris = redlock__conn_set_wrong_uris(&engine->conns);
     struct redlock__conn_event event;
 
     for (uint32_t rest = engine->locator.located; rest != 0; rest &= rest - 1)
         while (redlock__locator_pull(&engine->locator, redlock__first_node(rest), now_ns, &event))
             route_event(engine, redlock__first_node(rest), &event, now_ns);
     redlock__locator_advance(&engine->locator, now_ns);
-    if (engine->conns.locating != locating) {
+    if (engine->conns.locating != locating ||
+        redlock__conn_set_wrong_uris(&engine->conns) != wrong_uris) {
         redlock__monitor_update(&engine->monitor, now_ns);
         resume_calls(engine, now_ns);
     }

@@ -359,11 +359,8 @@ static void warn_about_eviction(struct redlock__monitor *monitor, uint32_t node)
  * quorum. */
 static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsuitable)
 {
-    uint32_t usable = redlock__conn_set_ready(monitor->conns);
+    uint32_t usable = monitor->conns->all_nodes & ~redlock__conn_set_wrong_uris(monitor->conns);
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if (redlock__conn_last_failure(monitor->conns->slots[i]) != REDLOCK__FAILURE_URI)
-            usable |= redlock__node_bit(i);
     for (; unsuitable != 0; unsuitable &= unsuitable - 1) {
         uint32_t i = redlock__first_node(unsuitable);
         const struct redlock__member *member = &monitor->members[i], *twin = member->duplicate_of;

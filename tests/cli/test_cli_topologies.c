@@ -142,6 +142,12 @@ START_TEST(test_unknown_service_lists_the_known_ones)
     driver_assert_output(&driver, "no service is named \"lock\"; the known ones are: ");
     driver_assert_output(&driver, "locks");
     driver_assert_output(&driver, "cache");
+
+    servers_kill(1);
+    START(&owner, "run", "sync", "--", "true");
+    driver_expect(&owner, "connection refused");
+    servers_restart(1);
+    ck_assert_int_eq(driver_wait(&owner), MISCONFIGURED);
 }
 END_TEST
 
