@@ -191,11 +191,11 @@ static void close_descriptor(struct redlock__io *io, struct transport *transport
     transport->blocked = false;
 }
 
-/* Start connecting to the host's next untried address. Fail connection i if none is left. */
-static void try_addresses(struct redlock__io *io, uint32_t i)
+/* Start connecting to the host's next untried address. Fail connection i if none is left. `errnum`
+ * is the failure of the previous address, or 0. */
+static void try_addresses(struct redlock__io *io, uint32_t i, int errnum)
 {
     struct transport *transport = &io->transports[i];
-    int errnum = ECONNREFUSED;
 
     while (transport->tried < transport->addresses.count) {
         const struct redlock__address *address =
@@ -204,16 +204,16 @@ static void try_addresses(struct redlock__io *io, uint32_t i)
         close_descriptor(io, transport);
         transport->peer = *address;
         transport->fd = redlock__open_socket(address->storage.ss_family, io->user_timeout_ms);
-        if (transport->fd < 0) {
-            errnum = errno;
-            continue;
-        }
-        if (connect(transport->fd, (const struct sockaddr *)&address->storage, address->len) == 0 ||
-            errno == EINPROGRESS) {
+        if (transport->fd >= 0 &&
+            (connect(transport->fd, (const struct sockaddr *)&address->storage, address->len) ==
+                 0 ||
+             errno == EINPROGRESS)) {
             set_state(io, transport, TRANSPORT_CONNECTING);
             return;
         }
-        errnum = errno;
+        /* A system without IPv6 must not hide why the other addresses failed. */
+        if (errnum == 0 || (errno != EADDRNOTAVAIL && errno != EAFNOSUPPORT))
+            errnum = errno;
     }
     fail_transport(io, i, "connect: ", NULL, errnum);
 }
@@ -269,7 +269,7 @@ static void finish_resolving(struct redlock__io *io, uint32_t i, const char *err
     if (io->transports[i].addresses.count == 0)
         fail_transport(io, i, "name: ", error, 0);
     else
-        try_addresses(io, i);
+        try_addresses(io, i, 0);
 }
 
 /* Begin to connect connection i, with a background name lookup if it needs one. */
@@ -285,7 +285,7 @@ static void start_connect(struct redlock__io *io, uint32_t i)
     transport->tried = 0;
     if (transport->endpoint->numeric || transport->skip_lookup) {
         transport->skip_lookup = false;
-        try_addresses(io, i);
+        try_addresses(io, i, 0);
         return;
     }
     if (transport->lookup == NULL)
@@ -312,7 +312,7 @@ static void check_lookup(struct redlock__io *io, uint32_t i)
     if (!redlock__lookup_result(transport->lookup, &found, &error)) {
         if (transport->state == TRANSPORT_RESOLVING && transport->addresses.count != 0 &&
             redlock__conn_lookup_is_overdue(redlock__engine_conn(io->engine, i)))
-            try_addresses(io, i);
+            try_addresses(io, i, 0);
         return;
     }
     redlock__lookup_free(transport->lookup);
@@ -360,7 +360,7 @@ static void finish_connect(struct redlock__io *io, uint32_t i)
     else if (errnum == 0)
         report_connected(io, i);
     else if (transport->tried < transport->addresses.count)
-        try_addresses(io, i);
+        try_addresses(io, i, errnum);
     else
         fail_transport(io, i, "connect: ", reason, errnum);
 }
