@@ -589,7 +589,7 @@ typedef enum redlock_event {
     REDLOCK_EVENT_NONE = 0,
     /** An asynchronous acquire or extend has ended. Call redlock_poll_result(). */
     REDLOCK_EVENT_DONE = 1,
-    /** Automatic renewal moved the deadline. */
+    /** Automatic renewal moved the deadline. A slow callback gets one for several renewals. */
     REDLOCK_EVENT_RENEWED = 2,
     /** A renewal failed. It is retried while the lock is valid. */
     REDLOCK_EVENT_RENEWAL_FAILING = 3,

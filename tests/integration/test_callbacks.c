@@ -410,12 +410,13 @@ START_TEST(test_stalled_poller_does_not_block_other_locks)
     renewed = acquire(client, &request);
     ck_assert_int_eq(pthread_create(&waiter, NULL, wait_for_taken, cancel), 0);
     AWAIT(stop_driver(waiter));
-    before = atomic_load(&events[REDLOCK_EVENT_RENEWED]);
     ck_assert_int_eq(redlock_acquire(client, "other", 10000, NULL, &other, test_error()), 0);
     ck_assert_int_eq(redlock_release(other, test_error()), 0);
-    await_renewal(renewed);
-    await_renewal(renewed);
-    AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) >= before + 2);
+    for (int i = 0; i < 2; i++) { /* one at a time, because undelivered events are merged */
+        before = atomic_load(&events[REDLOCK_EVENT_RENEWED]);
+        await_renewal(renewed);
+        AWAIT(atomic_load(&events[REDLOCK_EVENT_RENEWED]) > before);
+    }
     ck_assert_int_eq(atomic_load(&events[REDLOCK_EVENT_LOST]), 0);
     ck_assert_int_eq(write(stall_pipe[1], "x", 1), 1);
     redlock_cancel(cancel);

@@ -621,9 +621,10 @@ START_TEST(test_renewal_outlives_the_ttl)
     redlock_lock *lock = acquire(client, &request);
     int64_t first_deadline_ns = redlock_deadline_ns(lock);
 
-    for (int i = 0; i < 3; i++)
+    for (int i = 0; i < 3; i++) { /* one at a time, because undelivered events are merged */
         await_renewal(lock);
-    AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) >= 3);
+        AWAIT(atomic_load(&recorder.events[REDLOCK_EVENT_RENEWED]) > i);
+    }
     ck_assert_int_gt(redlock__clock_ns(), first_deadline_ns);
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert(!recorder.signals_open);
