@@ -367,10 +367,12 @@ START_TEST(test_lock_is_kept_for_a_chain_of_short_processes)
     REQUIRE_LINUX("subreapers");
     setenv("LINK",
            "if [ $0 = 0 ]; then $REDLOCK show k >/dev/null; echo status $?; "
-           "else sh -c \"$LINK\" $(($0 - 1)) & fi",
+           "else echo link $0; sh -c \"$LINK\" $(($0 - 1)) & fi",
            1);
     setenv("REDLOCK", REDLOCK_CLI_PATH, 1);
     START(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "sh", "-c", "sh -c \"$LINK\" 200 & kill $$");
+    for (int links = 1; links <= 200; links++) /* The whole chain can outlast one timeout. */
+        driver_expect_times(&driver, "link ", links);
     driver_expect(&driver, "status ");
     driver_assert_output(&driver, "status 0");
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
