@@ -71,7 +71,8 @@ static int discard_in_child(redlock_lock *lock)
     return REDLOCK_ERR_FORKED;
 }
 
-void redlock__open_handle_locked(redlock_lock *lock)
+/* Allow operations on the handle, and queue the callback for any events that were held back. */
+static void open_handle_locked(redlock_lock *lock)
 {
     lock->phase = REDLOCK__HANDLE_OPEN;
     redlock__queue_callback_locked(lock);
@@ -83,7 +84,7 @@ void redlock__confirm_lock_locked(redlock_lock *lock, bool renew)
     lock->unread.count = 0;
     if (lock->extras != NULL)
         lock->extras->undelivered.count = 0;
-    redlock__open_handle_locked(lock);
+    open_handle_locked(lock);
 }
 
 void redlock__discard_lock(redlock_lock *lock)
@@ -203,7 +204,7 @@ int redlock__create_lock(redlock_client *client, const struct redlock__lock_requ
     }
     *lock = created; /* A callback may release the handle as soon as the mutex is free. */
     if (!request->config.provisional)
-        redlock__open_handle_locked(created);
+        open_handle_locked(created);
     redlock__leave(&client->driver, cancel_state);
     return rc;
 }
@@ -472,7 +473,7 @@ static int detach_locked(redlock_lock *lock, char *ticket)
         redlock__update_locked(driver);
     rc = stop_renewal_locked(lock);
     if (rc != 0) {
-        redlock__open_handle_locked(lock);
+        open_handle_locked(lock);
         return rc;
     }
     write_ticket(lock, ticket);

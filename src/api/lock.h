@@ -37,9 +37,6 @@ int redlock__begin_release(redlock_lock *lock);
 /* Run the second half of redlock_release(): wait for the result and free the handle. */
 int redlock__finish_release(redlock_lock *lock, redlock_error *error);
 
-/* Allow operations on the handle, and queue the callback for any events that were held back. */
-void redlock__open_handle_locked(redlock_lock *lock);
-
 /* Open the handle of a held provisional lock, without the events that it has had so far. */
 void redlock__confirm_lock_locked(redlock_lock *lock, bool renew);
 

@@ -100,14 +100,12 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     engine->phases[i] = new_phase;
     engine->conns.dirty |= REDLOCK__ALL_DIRTY;
     engine->changes[i] = redlock__conn_phase_changes(conn);
+    if (new_phase != REDLOCK__CONN_READY)
+        redlock__monitor_update(&engine->monitor, now_ns);
     if (new_phase == REDLOCK__CONN_READY) {
         engine->conns.slow_nodes &= ~redlock__node_bit(i);
         redlock__waiter_handle_handshake(&engine->waiter, i);
         redlock__monitor_handle_handshake(&engine->monitor, i, now_ns);
-    } else {
-        redlock__monitor_update(&engine->monitor, now_ns);
-    }
-    if (new_phase == REDLOCK__CONN_READY) {
         redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
                            engine->logged_errors[i] != 0 ? "connected again" : "connected");
         engine->logged_errors[i] = 0;

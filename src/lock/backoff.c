@@ -26,7 +26,8 @@ void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, i
     backoff->wait_until_ns = wait_ms > 0 ? redlock__after_ms(now_ns, wait_ms) : REDLOCK__NEVER;
 }
 
-int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff)
+/* Return the current upper bound of the delay. */
+static int64_t max_delay_ms(const struct redlock__backoff *backoff)
 {
     int64_t cap = backoff->cap_ms, delay_ms = backoff->base_ms;
 
@@ -39,7 +40,7 @@ int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff)
 static int64_t draw_delay_ns(const struct redlock__backoff *backoff, int64_t min_ms,
                              uint64_t *random)
 {
-    int64_t spread = redlock__max(redlock__backoff_max_delay_ms(backoff) - min_ms, 0) + 1;
+    int64_t spread = redlock__max(max_delay_ms(backoff) - min_ms, 0) + 1;
 
     return redlock__ms_to_ns(min_ms + (int64_t)(redlock__random(random) % (uint64_t)spread));
 }
@@ -85,7 +86,7 @@ void redlock__backoff_prolong(struct redlock__backoff *backoff, bool upper_half,
         backoff->tries++;
     backoff->slowed = false;
     if (upper_half)
-        min_ms = redlock__max(min_ms, redlock__backoff_max_delay_ms(backoff) / 2);
+        min_ms = redlock__max(min_ms, max_delay_ms(backoff) / 2);
     backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, min_ms, random));
 }
 

@@ -28,9 +28,6 @@ void redlock__backoff_init(struct redlock__backoff *backoff, int64_t base_ms, in
  * or REDLOCK_WAIT_FOREVER. */
 void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, int64_t now_ns);
 
-/* Return the current upper bound of the delay. */
-int64_t redlock__backoff_max_delay_ms(const struct redlock__backoff *backoff);
-
 /* Set the retry time after an attempt that began at start_ns has failed. The delay is cut short if
  * that lets a final attempt finish before the wait ends. Returns false, changing nothing, for a
  * single attempt that may not be repeated, or in the last 10 ms of the wait. */
