@@ -643,7 +643,8 @@ struct redlock_lock_options {
 
     /**
      * The delay grows up to this value, with jitter. Must be at least `retry_base_ms`. Default:
-     * 150. After a split vote on a slow network, it rises to 16 round trips or at most one second.
+     * 150. Once a minority has granted an attempt, as in a split vote, the limit is at least 16
+     * round trips or one second, whichever is less.
      */
     int64_t retry_cap_ms;
 

@@ -1,4 +1,4 @@
-/* Says in plain words when to choose one node and when five. */
+/* Derives the advice on when to choose one node and when five. */
 #ifndef CHAOS_COMPARE_ANSWER_H
 #define CHAOS_COMPARE_ANSWER_H
 
