@@ -642,9 +642,9 @@ struct redlock_lock_options {
     int64_t retry_base_ms;
 
     /**
-     * The delay grows up to this value, with jitter. Must be at least `retry_base_ms`. Default:
-     * 150. Once a minority has granted an attempt, as in a split vote, the limit is at least 16
-     * round trips or one second, whichever is less.
+     * The delay grows up to this value, with jitter. Once a minority has granted an attempt, as in
+     * a split vote, the limit is at least 16 round trips or one second, whichever is less. Must be
+     * at least `retry_base_ms`. Default: 150.
      */
     int64_t retry_cap_ms;
 
