@@ -44,7 +44,7 @@ enum {
     RETRY_MS = 1000,       /* backoff after any other error */
 };
 
-/* The probe number of redlock__waiter_check_lost_wakeup(). */
+/* Tags the PTTL that looks for a lost wake-up, so that its reply is not taken for a poll's. */
 #define LOST_WAKEUP_PROBE UINT32_MAX
 
 static bool slot_is_free(const struct redlock__wait_slot *slot)

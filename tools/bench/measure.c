@@ -176,7 +176,7 @@ static int64_t run_workers(struct trial *trial)
     return bench_cpu_ns(trial->bench) - start_cpu_ns;
 }
 
-/* Let redsync do what run_workers() does, and record its cycles. */
+/* Run the workload in the redsync process and record its cycles. Return its CPU time. */
 static int64_t run_redsync(struct trial *trial)
 {
     const struct subject *subject = trial->subject;

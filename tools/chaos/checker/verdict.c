@@ -232,7 +232,7 @@ static void add_violation_findings(struct analyzer *analyzer, struct findings *f
 
     TABLE_FOREACH (violation, analyzer->violations) {
         const struct checker *checker = &analyzer->analysis.checkers[violation->checker];
-        /* The other checkers subtract stalls themselves, or do not depend on time. */
+        /* A machine stall can mislead only these two. The rest allow for it or ignore time. */
         bool needs_speed =
             violation->checker == CHECKER_RECOVERY || violation->checker == CHECKER_ERRORS;
 

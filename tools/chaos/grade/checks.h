@@ -4,7 +4,7 @@
 
 #include "chaos/grade/trial.h"
 
-/* Play another owner, who acquires the lock on `nodes` after any earlier key has expired. */
+/* Write another owner's key to `nodes`, as if any earlier key had expired. */
 void place_rival(struct trial *trial, uint32_t nodes);
 
 void check_rival(struct trial *trial, uint32_t nodes);

@@ -87,7 +87,7 @@ static bool condition_holds(struct run *run, const struct step *step, int64_t be
     }
 }
 
-/* Store a clause that says whether the condition held. */
+/* Store the outcome of the condition as a clause for the report. */
 static void describe_condition(const struct run *run, const struct step *step, bool holds,
                                char *text, size_t size)
 {

@@ -60,7 +60,7 @@ static bool add_file(struct catalog *catalog, const char *path,
 }
 
 /* The metrics and the availability that a built-in scenario expects are promises of libredlock, not
- * of Redlock. What remains is safety, recovery, and that nobody locks without a majority. */
+ * of Redlock. The scenario still checks safety, recovery and that locks need a majority. */
 static void keep_only_redlock_expectations(struct scenario *scenario)
 {
     scenario->expect.metrics = NULL;
