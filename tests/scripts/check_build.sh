@@ -29,7 +29,7 @@ configure_with_only_hiredis() {
 }
 
 configure_parent() {
-    run cmake -S "$root/tests/parent" -B parent "$@"
+    run cmake -S "$root/tests/scripts/parent" -B parent "$@"
 }
 
 mkdir pkgconfig

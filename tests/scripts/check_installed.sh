@@ -54,7 +54,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
 # shellcheck disable=SC2086,SC2046 # flags are lists of words
 {
     begin_step "shared library by pkg-config"
-    $cc -std=c11 $strict "$root/tests/consumer/main.c" -o "$work/shared" $(pkg-config --cflags --libs redlock)
+    $cc -std=c11 $strict "$root/tests/scripts/consumer/main.c" -o "$work/shared" $(pkg-config --cflags --libs redlock)
     expect_version env LD_LIBRARY_PATH="$libdir" "$work/shared"
     readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.0\]' || fail "the program does not link to libredlock.so.0"
 
@@ -62,19 +62,19 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     mkdir "$work/static"
     cp -r "$prefix" "$work/static/prefix" # moved, and without the shared library
     rm "$work/static/prefix/${libdir#"$prefix"/}"/libredlock.so*
-    $cc -std=c11 $strict "$root/tests/consumer/main.c" -o "$work/static/main" \
+    $cc -std=c11 $strict "$root/tests/scripts/consumer/main.c" -o "$work/static/main" \
         $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig" pkg-config --static --cflags --libs redlock)
     expect_version "$work/static/main"
 
     begin_step "the library stays loaded, for the sake of its name lookups"
-    $cc -shared -fPIC "$root/tests/consumer/main.c" -o "$work/static/plugin.so" \
+    $cc -shared -fPIC "$root/tests/scripts/consumer/main.c" -o "$work/static/plugin.so" \
         $(PKG_CONFIG_PATH="$work/static/prefix/${libdir#"$prefix"/}/pkgconfig" pkg-config --static --cflags --libs redlock)
     for file in "$libdir/libredlock.so" "$work/static/plugin.so"; do
         readelf -d "$file" | grep -q NODELETE || fail "dlclose() can unload $file"
     done
 
     begin_step "CMake package"
-    if ! { cmake -S "$root/tests/consumer" -B "$work/cmake" -G "$generator" -DCMAKE_PREFIX_PATH="$prefix" -DCMAKE_C_COMPILER="$cc" &&
+    if ! { cmake -S "$root/tests/scripts/consumer" -B "$work/cmake" -G "$generator" -DCMAKE_PREFIX_PATH="$prefix" -DCMAKE_C_COMPILER="$cc" &&
         cmake --build "$work/cmake"; } >"$work/log" 2>&1; then
         cat "$work/log"
         fail "find_package(redlock) does not work"

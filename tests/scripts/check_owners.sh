@@ -38,7 +38,7 @@ done
 restrict_headers nobody
 mapfile -t others < <(printf '%s\n' src/{lock,membership,engine,api}/*.c src/os/io.c | grep -vF "$owners")
 compile "${others[@]}"
-compile -I tests/support tests/unit/lock/*.c tests/support/sim/*.c
+compile -I tests/support tests/unit/lock/*.c tests/sim/simulator/*.c
 
 plant() { # plant STATEMENT: compiles it in a file that owns nothing
     printf '#include "lock/lease.h"\nvoid f(struct redlock__lease *lease) { %s; }\n' "$1" >"$work/planted.c"

@@ -10,7 +10,7 @@ require_tier ci
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-program=$root/tests/consumer/all_structs.c
+program=$root/tests/scripts/consumer/all_structs.c
 
 fail() {
     echo "$*" >&2

@@ -2,7 +2,7 @@
 if(REDLOCK_SANITIZE OR REDLOCK_COVERAGE)
     list(APPEND environment CK_FORK=no)
 endif()
-redlock_fixtures(test_simulator ${PROJECT_SOURCE_DIR}/tests/support/sim)
+redlock_fixtures(test_simulator ${CMAKE_CURRENT_SOURCE_DIR}/simulator)
 redlock_tests(sim TIMEOUT 3600 LIBRARIES test_simulator
     ENVIRONMENT CK_TIMEOUT_MULTIPLIER=10 PROPERTIES RESOURCE_LOCK cpu)
 

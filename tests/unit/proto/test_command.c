@@ -164,7 +164,7 @@ START_TEST(test_embedding_strips_comments_and_indentation)
 }
 END_TEST
 
-/* The simulator models these scripts in tests/support/sim. Change both together. */
+/* The simulator models these scripts in tests/sim/simulator. Change both together. */
 START_TEST(test_scripts_match_the_simulated_versions)
 {
     ck_assert_str_eq(redlock__marker_script,

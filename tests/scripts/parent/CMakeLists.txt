@@ -3,11 +3,11 @@ cmake_minimum_required(VERSION 3.18)
 project(parent LANGUAGES C)
 
 if(HIREDIS_LAST)
-    add_subdirectory(../.. redlock)
+    add_subdirectory(../../.. redlock)
     add_subdirectory(vendor)
 else()
     add_subdirectory(vendor)
-    add_subdirectory(../.. redlock)
+    add_subdirectory(../../.. redlock)
 endif()
 
 add_executable(app ../consumer/main.c)
