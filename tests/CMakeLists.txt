@@ -11,7 +11,7 @@ add_compile_definitions(REDLOCK__HAS_TLS=$<BOOL:${REDLOCK_TLS}>)
 
 add_library(test_support OBJECT support/marks.c support/support.c)
 target_link_libraries(test_support PRIVATE PkgConfig::check)
-target_link_options(test_support INTERFACE "LINKER:--wrap=_mark_point")
+target_link_options(test_support INTERFACE "LINKER:--wrap=_mark_point,--wrap=_tcase_add_test")
 
 set(environment
     "CK_DEFAULT_TIMEOUT=60" # timeouts only detect hangs; Check's 4 s is too short under load

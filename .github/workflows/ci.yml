@@ -7,7 +7,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 60 # The budget is 25 minutes, without the installation of packages.
     container:
       image: debian:12
       options: --init # The tests need an init process that reaps orphans.

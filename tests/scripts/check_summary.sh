@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs sample tests with known outcomes under CTest and checks the summary that tools/test.sh
-# would print. Skipped, crashed and missing tests must never count as passed.
+# would print. Skipped, crashed and missing tests must never count as passed. Also checks that
+# REDLOCK_TEST selects a function.
 set -eu
 
 support=$(cd "$(dirname "$0")/../support" && pwd)
@@ -21,19 +22,27 @@ START_TEST(sample)
 }
 END_TEST
 
+START_TEST(sample_too)
+{
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("sample");
     TCase *tcase = tcase_create("sample");
 
     tcase_set_timeout(tcase, 60);
-    tcase_add_loop_test(tcase, sample, 0, 5);
+    tcase_add_loop_test(tcase, sample, 0, 2);
+    tcase_add_loop_test(tcase, sample, 2, 5);
+    tcase_add_test(tcase, sample_too);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }
 SAMPLE
 # shellcheck disable=SC2046 # pkg-config prints a list of words
-"${CC:-cc}" -I "$support" sample.c "$support/support.c" -o sample $(pkg-config --cflags --libs check)
+"${CC:-cc}" -I "$support" sample.c "$support/support.c" -o sample -Wl,--wrap=_tcase_add_test \
+    $(pkg-config --cflags --libs check)
 
 cat >CTestTestfile.cmake <<TESTS
 add_test(program ./sample)
@@ -56,9 +65,17 @@ check_totals() { # check_totals TIER TOTALS
     [ "$(tail -n 1 summary)" = "$2" ] || fail "expected '$2' in the $1 tier"
 }
 
-check_totals full "5 passed, 3 failed, 1 skipped"
-check_totals ci "4 passed, 3 failed, 2 skipped"
-check_totals default "2 passed, 3 failed, 4 skipped"
+check_totals full "6 passed, 3 failed, 1 skipped"
+check_totals ci "5 passed, 3 failed, 2 skipped"
+check_totals default "3 passed, 3 failed, 4 skipped"
 [ "$(grep '^skipped' summary)" = "skipped: 2 in the ci tier, which tools/test.sh --ci runs
 skipped: 1 in the full tier, which tools/test.sh --full runs
 skipped: dev program: sample: needs a tool" ] || fail "expected one line for each tier and one for the real skip"
+
+awk -f "$support/summary.awk" results results >summary || :
+grep -qx '5 test functions and scripts in 20 cases' summary || fail "a second run must add only cases"
+
+REDLOCK_TEST=sample_too ./sample >summary || fail "the selected function failed"
+grep -qx '1 passed, 0 failed, 0 skipped' summary || fail "expected only the selected function to run"
+! REDLOCK_TEST=sample_ ./sample >summary || fail "a name that matches nothing must fail"
+grep -qx '  sample_too' summary || fail "expected a list of the functions"

@@ -3,6 +3,7 @@
 # Converts one CTest run to tab-separated records: passed|failed|skipped, count, test, reason.
 # A Check program counts once per case, using the totals printed by test_run_suite(). Any other
 # test counts once. CTest's verdict has priority, because a program can crash after its totals.
+# A record of the kind "functions" gives the number of test functions in a program; a script has one.
 
 function record(status, count, reason) {
     if (count > 0)
@@ -15,6 +16,8 @@ FILENAME == ARGV[1] {
     } else if (/^[0-9]+ passed, [0-9]+ failed, [0-9]+ skipped$/) {
         passed[test] = $1
         failed[test] = $3
+    } else if (sub(/^test functions in this program: /, "")) {
+        functions[test] = $0
     } else if (sub(/^skipped: /, "")) {
         has_skips[test] = 1
         # The other presets repeat only the default tier, so the higher tiers are not their skips.
@@ -26,6 +29,7 @@ FILENAME == ARGV[1] {
 
 sub(/^ *[0-9]+\/[0-9]+ Test +#[0-9]+: /, "") {
     test = $1
+    printf "functions\t%d\t%s\t\n", (test in functions ? functions[test] : 1), test
     if (/ Passed /) {
         record("passed", test in passed ? passed[test] : 1)
     } else if (/\*Skipped /) {

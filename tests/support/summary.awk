@@ -16,6 +16,13 @@ function list_tier(tier) {
 
 BEGIN { FS = "\t" }
 
+# Several steps can run the same program, but its functions count once.
+$1 == "functions" {
+    function_count += ($3 in counted) ? 0 : $2
+    counted[$3] = 1
+    next
+}
+
 { total[$1] += $2 }
 
 $1 == "skipped" && sub(/.*runs with tools\/test.sh --/, "", $4) {
@@ -35,6 +42,8 @@ END {
     list_tier("full")
     list("skipped")
     list("failed")
+    printf "%d test functions and scripts in %d cases\n", function_count,
+           total["passed"] + total["failed"] + total["skipped"]
     printf "%d passed, %d failed, %d skipped\n", total["passed"], total["failed"], total["skipped"]
     exit (total["failed"] > 0)
 }

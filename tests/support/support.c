@@ -12,6 +12,14 @@
 
 static const char *const tier_names[] = {"default", "ci", "full"};
 
+enum {
+    MAX_FUNCTIONS = 256
+};
+
+/* The program's test functions, including those that REDLOCK_TEST does not select. */
+static const TTest *functions[MAX_FUNCTIONS];
+static int function_count;
+
 /* In shared memory, because Check runs each case in a child process. */
 static int *skip_count;
 
@@ -60,6 +68,46 @@ TCase *test_add_case(Suite *suite, const char *name, SFun set_up, SFun tear_down
     return tcase;
 }
 
+static bool is_selected(const TTest *function)
+{
+    const char *name = getenv("REDLOCK_TEST");
+
+    return name == NULL || strcmp(name, function->name) == 0;
+}
+
+static void remember_function(const TTest *function)
+{
+    for (int i = 0; i < function_count; i++)
+        if (functions[i] == function)
+            return;
+    if (function_count == MAX_FUNCTIONS) {
+        (void)fprintf(stderr, "A program can have %d test functions. Split it.\n", MAX_FUNCTIONS);
+        exit(EXIT_FAILURE);
+    }
+    functions[function_count++] = function;
+}
+
+typedef void add_test_fn(TCase *tcase, const TTest *function, int signal_number, int exit_status,
+                         int start, int end);
+
+add_test_fn __real__tcase_add_test, __wrap__tcase_add_test;
+
+/* Check can select only a whole TCase, so the linker redirects every tcase_add_*test() here. */
+void __wrap__tcase_add_test(TCase *tcase, const TTest *function, int signal_number, int exit_status,
+                            int start, int end)
+{
+    remember_function(function);
+    if (is_selected(function))
+        __real__tcase_add_test(tcase, function, signal_number, exit_status, start, end);
+}
+
+static void list_functions(void)
+{
+    (void)puts("No test was selected. REDLOCK_TEST can name one of these:");
+    for (int i = 0; i < function_count; i++)
+        (void)printf("  %s\n", functions[i]->name);
+}
+
 int test_run_suite(Suite *suite)
 {
     SRunner *runner;
@@ -80,6 +128,9 @@ int test_run_suite(Suite *suite)
         srunner_print(runner, CK_ENV);
     srunner_free(runner);
 
+    if (passed + failed + skipped == 0)
+        list_functions();
+    (void)printf("test functions in this program: %d\n", function_count);
     (void)printf("%d passed, %d failed, %d skipped\n", passed, failed, skipped);
     if (failed > 0 || passed + skipped == 0)
         return EXIT_FAILURE;
