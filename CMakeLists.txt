@@ -130,6 +130,7 @@ add_library(redlock_objects OBJECT
     src/proto/fence.c
     src/proto/marker.c
     src/proto/reader.c
+    src/proto/refusal.c
     src/proto/reply.c
     src/proto/scan.c
     src/proto/server_info.c

@@ -35,6 +35,31 @@ typedef enum redlock_vote {
     REDLOCK_VOTE_SKIPPED = 8      /**< No request was sent, although the node may be healthy. */
 } redlock_vote;
 
+/** The kind of error with which a server replied. Use it instead of searching the error's text. */
+typedef enum redlock_refusal {
+    REDLOCK_REFUSAL_NONE = 0,              /**< The server sent no error. */
+    REDLOCK_REFUSAL_OTHER = 1,             /**< An error that has no value of its own. */
+    REDLOCK_REFUSAL_NEEDS_PASSWORD = 2,    /**< The server requires a login (NOAUTH). */
+    REDLOCK_REFUSAL_WRONG_PASSWORD = 3,    /**< It rejected the user or password (WRONGPASS). */
+    REDLOCK_REFUSAL_UNWANTED_PASSWORD = 4, /**< It has no password, but one was sent. */
+    REDLOCK_REFUSAL_DENIED_COMMAND = 5,    /**< An ACL rule denies the command (NOPERM). */
+    REDLOCK_REFUSAL_DENIED_KEY = 6,        /**< An ACL rule denies the key (NOPERM). */
+    REDLOCK_REFUSAL_UNKNOWN_COMMAND = 7,   /**< It lacks the command or one of its options. */
+    REDLOCK_REFUSAL_NO_DATABASE = 8,       /**< It has no database with this number. */
+    REDLOCK_REFUSAL_WRONG_TYPE = 9,        /**< The key holds another type (WRONGTYPE). */
+    REDLOCK_REFUSAL_PROTECTED_MODE = 10,   /**< It accepts only local clients (DENIED). */
+    REDLOCK_REFUSAL_MAX_CLIENTS = 11,      /**< It has reached `maxclients`. */
+    REDLOCK_REFUSAL_BUSY = 12,             /**< A script is running (BUSY). */
+    REDLOCK_REFUSAL_LOADING = 13,          /**< It is loading its data (LOADING). */
+    REDLOCK_REFUSAL_CANNOT_PERSIST = 14,   /**< It cannot write to its disk (MISCONF). */
+    REDLOCK_REFUSAL_OUT_OF_MEMORY = 15,    /**< It has reached `maxmemory` (OOM). */
+    REDLOCK_REFUSAL_NO_REPLICAS = 16,      /**< `min-replicas-to-write` is not met (NOREPLICAS). */
+    REDLOCK_REFUSAL_REPLICA = 17,          /**< It is a replica (READONLY or MASTERDOWN). */
+    REDLOCK_REFUSAL_MOVED = 18,            /**< Another cluster member has the key (MOVED). */
+    REDLOCK_REFUSAL_ASK = 19,              /**< The key's hash slot is migrating (ASK). */
+    REDLOCK_REFUSAL_CLUSTER_DOWN = 20      /**< The cluster is down (CLUSTERDOWN). */
+} redlock_refusal;
+
 /** The result of an operation on one node. */
 typedef struct redlock_node_result {
     char address[REDLOCK_ADDRESS_LEN]; /**< The configured address, without credentials. */
@@ -43,6 +68,9 @@ typedef struct redlock_node_result {
     char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
     int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
     char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: as in ::redlock_inspection. */
+    /** The server's error in reply to this request. For a node that is down, see redlock_health().
+     */
+    redlock_refusal refusal;
 } redlock_node_result;
 
 /**
@@ -264,6 +292,8 @@ typedef struct redlock_node_health {
     uint32_t sentinels;
     /** Number of those that are connected and have named a primary. */
     uint32_t sentinels_answering;
+    /** The server's error that caused the connection error in `text`, if there was one. */
+    redlock_refusal refusal;
 } redlock_node_health;
 
 /**

@@ -261,6 +261,7 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
         health.state = phase == REDLOCK__CONN_DOWN    ? REDLOCK_NODE_DOWN
                        : phase == REDLOCK__CONN_READY ? REDLOCK_NODE_READY
                                                       : REDLOCK_NODE_CONNECTING;
+        health.refusal = redlock__conn_last_refusal(node);
         health.pending = redlock__conn_pending_count(node);
         health.connects = redlock__conn_connects(node);
         memcpy(health.address, client->settings->endpoints[i].address, sizeof health.address);

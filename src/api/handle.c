@@ -122,6 +122,7 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
     if (lease == NULL)
         return result;
     result.vote = lease->nodes[i].vote;
+    result.refusal = lease->nodes[i].refusal;
     result.elapsed_us = lease->nodes[i].elapsed_us;
     (void)snprintf(result.text, sizeof result.text, "%s", redlock__lease_vote_text(lease, i));
     return result;

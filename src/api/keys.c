@@ -195,7 +195,7 @@ static int choose_target_locked(const redlock_client *client,
     uint32_t existing = find_votes(inspection, REDLOCK_VOTE_OTHER_OWNER), wrong_type = 0;
 
     for (uint32_t i = 0; i < inspection->node_count; i++)
-        if (redlock__error_is_wrong_type(inspection->nodes[i].text))
+        if (inspection->nodes[i].refusal == REDLOCK_REFUSAL_WRONG_TYPE)
             wrong_type |= redlock__node_bit(i);
     if (redlock__count_nodes(existing | wrong_type | find_votes(inspection, REDLOCK_VOTE_FREE)) <
         quorum)

@@ -32,6 +32,7 @@ struct redlock__conn {
     struct redlock__host host; /* valid if has_host is set */
     bool has_host;
     enum redlock__conn_failure last_failure;
+    redlock_refusal last_refusal; /* the server's error behind last_error, if any */
     bool login_refused; /* the last handshake, which used the current credentials, was refused */
     char last_error[REDLOCK_TEXT_LEN]; /* reason for the last failure, or "" */
 
@@ -41,7 +42,7 @@ struct redlock__conn {
     bool check_failures;                 /* drops or timeouts may need to be reported */
     int64_t overdue_ns;                  /* deadlines up to this time have been missed */
     struct redlock__server_info info;
-    char select_error[REDLOCK_TEXT_LEN];    /* reported at the end of the handshake, or "" */
+    struct redlock__reply select_error;     /* reported at the end of the handshake, if a refusal */
     char handshake_error[REDLOCK_TEXT_LEN]; /* error in the latest handshake reply, or "" */
 
     char *out; /* the bytes from out_head to out_tail are unsent */
@@ -196,26 +197,26 @@ static bool read_handshake_reply(struct redlock__conn *conn, const struct redisR
 
     redlock__pending_pop(&conn->queue);
     redlock__decode_reply(request.tag.command, reply, decoded);
-    redlock__server_info_update(&conn->info, request.tag.command, reply, request.queued_ns, now_ns);
-    conn->handshake_error[0] = '\0';
-    if (reply->type == REDIS_REPLY_ERROR) {
-        redlock__copy_printable(conn->handshake_error, sizeof conn->handshake_error, reply->str,
-                                reply->len);
-        redlock__redact(conn->handshake_error, sizeof conn->handshake_error, conn->config.password);
-    }
     assert(conn->phase == REDLOCK__CONN_HANDSHAKE && conn->handshake_pending > 0 &&
            conn->dropped == 0);
     conn->handshake_pending--;
+    if (request.tag.command == REDLOCK__CMD_AUTH) /* Its reply may repeat the password. */
+        return decoded->vote == REDLOCK_VOTE_OURS;
+    redlock__server_info_update(&conn->info, request.tag.command, reply, request.queued_ns, now_ns);
+    conn->handshake_error[0] = '\0';
+    if (reply->type == REDIS_REPLY_ERROR)
+        redlock__copy_printable(conn->handshake_error, sizeof conn->handshake_error, reply->str,
+                                reply->len);
     /* Sentinels have no SELECT. Let INFO identify them, so that they are reported as misconfigured
      * rather than unreachable. */
     if (request.tag.command == REDLOCK__CMD_SELECT &&
-        redlock__error_rejects_command(decoded->text)) {
-        memcpy(conn->select_error, decoded->text, sizeof conn->select_error);
+        redlock__refusal_rejects_command(decoded->refusal)) {
+        conn->select_error = *decoded;
         return true;
     }
-    if (conn->handshake_pending == 0 && conn->select_error[0] != '\0' &&
+    if (conn->handshake_pending == 0 && conn->select_error.refusal != REDLOCK_REFUSAL_NONE &&
         conn->info.mode != REDLOCK__SERVER_SENTINEL) {
-        memcpy(decoded->text, conn->select_error, sizeof decoded->text);
+        *decoded = conn->select_error;
         return false;
     }
     return decoded->vote == REDLOCK_VOTE_OURS;
@@ -322,7 +323,8 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
     case REDLOCK__CONN_HANDSHAKE:
         conn->handshake_ns = now_ns;
         conn->sent = conn->queued = 0;
-        conn->handshake_error[0] = conn->select_error[0] = '\0';
+        conn->handshake_error[0] = '\0';
+        conn->select_error.refusal = REDLOCK_REFUSAL_NONE;
         break;
     case REDLOCK__CONN_READY:
         conn->connects++;
@@ -374,6 +376,7 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
                             strlen(conn->last_error));
 
     conn->last_failure = REDLOCK__FAILURE_OTHER;
+    conn->last_refusal = REDLOCK_REFUSAL_NONE;
     conn->login_refused = false;
     conn->closing = drop_requests(conn) ? REDLOCK__TASK_ABORT : REDLOCK__TASK_CLOSE;
     free(conn->out);
@@ -383,57 +386,46 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
     enter_phase(conn, REDLOCK__CONN_DOWN, now_ns);
 }
 
-/* Fail the connection with the server's error as the reason, after redacting the password. */
-static void fail_with_server_error(struct redlock__conn *conn, struct redlock__reply *decoded,
+/* Fail the connection with the server's error as the reason. */
+static void fail_with_server_error(struct redlock__conn *conn, const struct redlock__reply *decoded,
                                    int64_t now_ns)
 {
-    bool auth = redlock__error_is_auth(decoded->text);
+    bool auth = redlock__refusal_is_auth(decoded->refusal);
     bool in_handshake = conn->phase == REDLOCK__CONN_HANDSHAKE;
 
-    /* Some servers and proxies repeat the arguments of a command they refuse. */
-    redlock__redact(decoded->text, sizeof(decoded->text), conn->config.password);
     fail_connection(conn, now_ns, "%s", decoded->text);
+    conn->last_refusal = decoded->refusal;
     if (auth)
         conn->last_failure = REDLOCK__FAILURE_AUTH;
-    else if (redlock__error_rejects_database(decoded->text))
+    else if (decoded->refusal == REDLOCK_REFUSAL_NO_DATABASE)
         conn->last_failure = REDLOCK__FAILURE_URI;
     conn->login_refused = auth && in_handshake;
 }
 
 /* ---- replies ------------------------------------------------------------ */
 
-/* Fail the connection after an unsolicited reply or NOAUTH. An error reply becomes the reason:
- * for example, a server at maxclients sends one before it disconnects. */
-static void fail_on_unexpected_reply(struct redlock__conn *conn, const redisReply *reply,
-                                     int64_t now_ns)
-{
-    struct redlock__reply decoded;
-    redlock__decode_reply(REDLOCK__CMD_AUTH, reply, &decoded);
-    if (reply->type == REDIS_REPLY_ERROR)
-        fail_with_server_error(conn, &decoded, now_ns);
-    else
-        fail_connection(conn, now_ns, "protocol error: unsolicited reply");
-}
-
 /* Return the reply to the oldest request, which the caller frees, or NULL if none is complete. A
- * malformed reply, an unsolicited reply or NOAUTH fails the connection and also returns NULL. */
+ * malformed or unsolicited reply fails the connection and also returns NULL. */
 static redisReply *next_reply(struct redlock__conn *conn, int64_t now_ns)
 {
     const char *error;
+    struct redlock__reply decoded;
     struct redlock__pending *request =
         conn->queue.count > 0 ? redlock__pending_at(&conn->queue, 0) : NULL;
     bool expected = request != NULL && conn->sent > request->offset;
     redisReply *reply = redlock__reader_next(&conn->reader, &error);
     if (reply == NULL && error != NULL)
         fail_connection(conn, now_ns, "%s", error);
-    if (reply == NULL)
-        return NULL;
-    if (!expected || (reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOAUTH", 6) == 0)) {
-        fail_on_unexpected_reply(conn, reply, now_ns);
-        freeReplyObject(reply);
-        return NULL;
-    }
-    return reply;
+    if (reply == NULL || expected)
+        return reply;
+    /* An error becomes the reason. For example, a server at maxclients sends one unasked. */
+    redlock__decode_reply(REDLOCK__CMD_SELECT, reply, &decoded);
+    if (reply->type == REDIS_REPLY_ERROR)
+        fail_with_server_error(conn, &decoded, now_ns);
+    else
+        fail_connection(conn, now_ns, "protocol error: unsolicited reply");
+    freeReplyObject(reply);
+    return NULL;
 }
 
 /* Process the buffered handshake replies, once the previous connection's drops are reported. */
@@ -458,8 +450,9 @@ static void consume_reply(struct redlock__conn *conn, const struct redlock__pend
                           redisReply *reply, int64_t now_ns, struct redlock__reply *decoded)
 {
     redlock__decode_reply(request->tag.command, reply, decoded);
-    if (reply->type == REDIS_REPLY_ERROR ||
-        redlock__commands[request->tag.command].handler == REDLOCK__HANDLER_MONITOR)
+    if (decoded->refusal != REDLOCK_REFUSAL_NEEDS_PASSWORD &&
+        (decoded->refusal != REDLOCK_REFUSAL_NONE ||
+         redlock__commands[request->tag.command].handler == REDLOCK__HANDLER_MONITOR))
         redlock__server_info_update(&conn->info, request->tag.command, reply, request->queued_ns,
                                     now_ns);
     if (failover_deadline(conn) < conn->deadline_ns)
@@ -471,7 +464,7 @@ static void consume_reply(struct redlock__conn *conn, const struct redlock__pend
 }
 
 /* Dequeue the oldest request and fill `event` with its reply. Return false if there is no complete
- * reply, or if parsing fails the connection. */
+ * reply, or if the reply fails the connection. */
 static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
                        struct redlock__conn_event *event)
 {
@@ -488,6 +481,10 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
     event->tag = request->tag;
     event->written = event->timed_out = false;
     consume_reply(conn, request, reply, now_ns, &event->reply);
+    if (event->reply.refusal == REDLOCK_REFUSAL_NEEDS_PASSWORD) { /* The login has expired. */
+        fail_with_server_error(conn, &event->reply, now_ns);
+        return false;
+    }
     conn->answered = *request;
     event->request = request->timed_out ? NULL : &conn->answered;
     redlock__pending_pop(&conn->queue);
@@ -593,6 +590,11 @@ enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn
     return conn->last_failure;
 }
 
+redlock_refusal redlock__conn_last_refusal(const struct redlock__conn *conn)
+{
+    return conn->last_refusal;
+}
+
 const char *redlock__conn_last_error(const struct redlock__conn *conn)
 {
     return conn->last_error;
@@ -690,18 +692,19 @@ void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
     conn->config.user = user;
     conn->config.password = password;
     conn->login_refused = false;
-    /* The reply to AUTH may quote the old password, which can no longer be redacted. */
+    /* A refusal of the old password would be blamed on the new one. */
     if (conn->phase == REDLOCK__CONN_HANDSHAKE)
         fail_connection(conn, now_ns, "the credentials changed during the handshake");
 }
 
 void redlock__conn_suspend(struct redlock__conn *conn, enum redlock__conn_failure failure,
-                           const char *reason, int64_t now_ns)
+                           redlock_refusal refusal, const char *reason, int64_t now_ns)
 {
     if (conn->phase != REDLOCK__CONN_DOWN)
         fail_connection(conn, now_ns, "%s", reason);
     (void)snprintf(conn->last_error, sizeof conn->last_error, "%s", reason);
     conn->last_failure = failure;
+    conn->last_refusal = refusal;
     conn->deadline_ns = conn->retry_ns = REDLOCK__NEVER;
 }
 
@@ -714,7 +717,7 @@ void redlock__conn_redirect(struct redlock__conn *conn, const struct redlock__ho
                             int64_t now_ns)
 {
     if (conn->phase != REDLOCK__CONN_DOWN)
-        redlock__conn_suspend(conn, REDLOCK__FAILURE_MOVED,
+        redlock__conn_suspend(conn, REDLOCK__FAILURE_MOVED, REDLOCK_REFUSAL_NONE,
                               "the primary has moved to another server", now_ns);
     conn->host = *host;
     conn->has_host = true;

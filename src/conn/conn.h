@@ -123,6 +123,9 @@ enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn
 /* Return true if the connection is down because the server has refused the current credentials. */
 bool redlock__conn_login_refused(const struct redlock__conn *conn);
 
+/* Return the server's error that caused the last failure, or REDLOCK_REFUSAL_NONE. */
+redlock_refusal redlock__conn_last_refusal(const struct redlock__conn *conn);
+
 /* Return the reason for the last failure, or "". The connection owns the string. */
 const char *redlock__conn_last_error(const struct redlock__conn *conn);
 
@@ -185,7 +188,7 @@ void redlock__conn_redirect(struct redlock__conn *conn, const struct redlock__ho
 
 /* Close the connection, if it is open, and stay DOWN until redlock__conn_redirect(). */
 void redlock__conn_suspend(struct redlock__conn *conn, enum redlock__conn_failure failure,
-                           const char *reason, int64_t now_ns);
+                           redlock_refusal refusal, const char *reason, int64_t now_ns);
 
 /* Return the address from the latest redlock__conn_redirect(), or NULL if there was none. */
 const struct redlock__host *redlock__conn_host(const struct redlock__conn *conn);

@@ -266,7 +266,8 @@ void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock
                                  int64_t now_ns)
 {
     aux->closing = true;
-    redlock__conn_suspend(aux->conn, REDLOCK__FAILURE_OTHER, "closed by the client", now_ns);
+    redlock__conn_suspend(aux->conn, REDLOCK__FAILURE_OTHER, REDLOCK_REFUSAL_NONE,
+                          "closed by the client", now_ns);
     conns->dirty |= REDLOCK__ALL_DIRTY;
 }
 

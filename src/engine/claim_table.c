@@ -173,7 +173,7 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
 {
     /* A refused script can give way to a native command once the version is known. */
     bool transient = event->reply.vote == REDLOCK_VOTE_ERROR &&
-                     (redlock__error_is_transient(event->reply.text) ||
+                     (redlock__refusal_is_transient(event->reply.refusal) ||
                       redlock__monitor_awaits_version(claims->monitor, redlock__first_node(nodes)));
 
     redlock__claim_handle_release_reply(
@@ -280,6 +280,7 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
                                            .command = event->tag.command,
                                            .round_no = event->tag.round,
                                            .vote = event->reply.vote,
+                                           .refusal = event->reply.refusal,
                                            .fence = event->reply.value,
                                            .text = event->reply.text};
         redlock__claim_table_report_vote(claims, lease, vote, now_ns);

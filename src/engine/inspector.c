@@ -20,6 +20,7 @@ static void set_node_result(struct redlock__inspection *inspection, uint32_t nod
 
     result->owner[0] = '\0'; /* The PTTL reply may overrule the GET reply. */
     result->vote = reply->vote;
+    result->refusal = reply->refusal;
     result->elapsed_us = -1;
     if (reply->vote != REDLOCK_VOTE_DOWN && reply->vote != REDLOCK_VOTE_TIMEOUT)
         result->elapsed_us = (now_ns - inspection->start_ns) / 1000;
@@ -51,7 +52,7 @@ static void record_reply(struct redlock__inspection *inspection, uint32_t node,
     }
     inspection->pending &= ~bit;
     /* An expiring key of another type is another program's lock, such as Redisson's hash. */
-    if (redlock__error_is_wrong_type(entry->text) && reply->vote == REDLOCK_VOTE_OTHER_OWNER &&
+    if (entry->refusal == REDLOCK_REFUSAL_WRONG_TYPE && reply->vote == REDLOCK_VOTE_OTHER_OWNER &&
         reply->value >= 0)
         entry->vote = REDLOCK_VOTE_OTHER_OWNER;
     if (entry->vote != REDLOCK_VOTE_OTHER_OWNER)
@@ -203,8 +204,8 @@ static void query_node(struct redlock__inspector *inspector, struct redlock__ins
 static void fail_scan(struct redlock__inspection *inspection, uint32_t node, const char *reason)
 {
     inspection->nodes[node].vote = REDLOCK_VOTE_ERROR;
-    (void)redlock__explain_error(inspection->nodes[node].text, reason,
-                                 "+eval +scan +getrange +pttl");
+    (void)redlock__explain_error(inspection->nodes[node].text, inspection->nodes[node].refusal,
+                                 reason, "+eval +scan +getrange +pttl");
 }
 
 /* Request the next page of a scan and mark `node` as pending, or record why that failed. A page

@@ -32,6 +32,7 @@ struct directory {
     struct redlock__host primary;
     int64_t epoch, next_epoch;    /* a Sentinel reports the epoch ahead of the address */
     char error[REDLOCK_TEXT_LEN]; /* why it gave no answer on this connection, or "" */
+    redlock_refusal refusal;      /* of the latest reply */
 };
 
 /* A request that waits for the connection to the importing server. */
@@ -66,7 +67,7 @@ static void report_change(struct redlock__locator *locator, uint32_t node)
 static void start_locating(struct redlock__locator *locator, struct redlock__location *location,
                            int64_t now_ns)
 {
-    redlock__conn_suspend(location->conn, REDLOCK__FAILURE_NONE,
+    redlock__conn_suspend(location->conn, REDLOCK__FAILURE_NONE, REDLOCK_REFUSAL_NONE,
                           "the address of the primary is not known yet", now_ns);
     locator->conns->locating |= redlock__node_bit(location->node);
     for (uint32_t i = 0; i < REDLOCK__MAX_SENTINELS; i++) {
@@ -129,6 +130,7 @@ static void report_failure(struct redlock__locator *locator, struct redlock__loc
                            int64_t now_ns)
 {
     enum redlock__conn_failure failure = REDLOCK__FAILURE_OTHER;
+    redlock_refusal refusal = REDLOCK_REFUSAL_NONE;
     bool all_lack_service = true;
     const char *reason = NULL;
     char text[REDLOCK_TEXT_LEN];
@@ -140,18 +142,20 @@ static void report_failure(struct redlock__locator *locator, struct redlock__loc
         all_lack_service &= directory->lacks_service;
         if (directory->error[0] != '\0') {
             reason = directory->error;
+            refusal = directory->refusal;
         } else if (redlock__conn_phase(conn) == REDLOCK__CONN_READY ||
                    redlock__conn_last_failure(conn) == REDLOCK__FAILURE_NONE) {
             return;
         } else if (reason == NULL || redlock__conn_last_failure(conn) == REDLOCK__FAILURE_AUTH) {
             reason = redlock__conn_last_error(conn);
+            refusal = redlock__conn_last_refusal(conn);
             failure = redlock__conn_last_failure(conn);
         }
     }
     (void)snprintf(text, sizeof text, "%s: %.240s",
                    location->sentinels != NULL ? "Sentinel" : "cluster", reason);
-    redlock__conn_suspend(location->conn, all_lack_service ? REDLOCK__FAILURE_URI : failure, text,
-                          now_ns);
+    redlock__conn_suspend(location->conn, all_lack_service ? REDLOCK__FAILURE_URI : failure,
+                          refusal, text, now_ns);
     locator->conns->locating &= ~redlock__node_bit(location->node);
 }
 
@@ -242,6 +246,7 @@ static void handle_reply(struct redlock__locator *locator, struct redlock__locat
 {
     char names[REDLOCK_TEXT_LEN / 2] = "unknown";
 
+    directory->refusal = reply->refusal;
     if (command == REDLOCK__CMD_SENTINEL_EPOCH) {
         directory->next_epoch = reply->value; /* 0 if the command is denied */
     } else if (command == REDLOCK__CMD_SENTINEL_SERVICES) {
@@ -253,7 +258,7 @@ static void handle_reply(struct redlock__locator *locator, struct redlock__locat
                        location->sentinels->service, names);
     } else if (reply->vote == REDLOCK_VOTE_ERROR) {
         directory->has_answer = false;
-        (void)redlock__explain_error(directory->error, reply->text,
+        (void)redlock__explain_error(directory->error, reply->refusal, reply->text,
                                      location->sentinels != NULL
                                          ? "+sentinel|get-master-addr-by-name +sentinel|master"
                                          : "+cluster|nodes +asking");
@@ -329,21 +334,21 @@ bool redlock__locator_intercept(struct redlock__locator *locator, uint32_t node,
 {
     struct redlock__location *location = locator->locations[node];
     enum redlock__handler handler = redlock__commands[event->tag.command].handler;
-    enum redlock__redirect redirect;
+    redlock_refusal refusal = event->reply.refusal;
     struct redlock__host host;
     uint32_t slot;
 
-    if (location == NULL || event->reply.vote != REDLOCK_VOTE_ERROR ||
+    if (location == NULL || (refusal != REDLOCK_REFUSAL_MOVED && refusal != REDLOCK_REFUSAL_ASK) ||
         handler == REDLOCK__HANDLER_MONITOR)
         return false;
     host = *redlock__conn_host(location->conn);
-    redirect = redlock__parse_redirect(event->reply.text, &slot, &host);
-    if (redirect == REDLOCK__REDIRECT_ASK)
+    if (!redlock__parse_redirect(event->reply.text, &slot, &host))
+        return false;
+    if (refusal == REDLOCK_REFUSAL_ASK)
         return event->request != NULL &&
                repeat_request(locator, location, event->request, &host, now_ns);
     /* Following another slot would abandon the locks in this one. */
-    if (redirect != REDLOCK__REDIRECT_MOVED ||
-        (slot != locator->slot && redlock__has_node(locator->sharded, node)))
+    if (slot != locator->slot && redlock__has_node(locator->sharded, node))
         return false;
     /* Two servers can name each other at the end of a migration. */
     if (now_ns >= location->moves_end_ns) {
@@ -396,7 +401,8 @@ bool redlock__locator_pull(struct redlock__locator *locator, uint32_t node, int6
             return true;
     /* Reconnect only for the next ASK, because the server may have left the cluster. */
     if (redlock__conn_phase(conn) == REDLOCK__CONN_DOWN && !redlock__conn_retry_due(conn, now_ns))
-        redlock__conn_suspend(conn, REDLOCK__FAILURE_OTHER, "no connection", now_ns);
+        redlock__conn_suspend(conn, REDLOCK__FAILURE_OTHER, REDLOCK_REFUSAL_NONE, "no connection",
+                              now_ns);
     while ((asked = REDLOCK__CONTAINER(location->asked.first, struct asked_request, link)) !=
            NULL) {
         bool sent;

@@ -173,6 +173,7 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
                                        .command = slot->command,
                                        .round_no = event->tag.round,
                                        .vote = reply->vote,
+                                       .refusal = reply->refusal,
                                        .text = reply->text};
 
     if (reply->vote == REDLOCK_VOTE_OURS && reply->value < (int64_t)replicas->required) {

@@ -188,7 +188,7 @@ static bool stop_if_denied(struct redlock__scheduler *scheduler, struct redlock_
         return false;
     for (uint32_t i = 0; i < lease->node_count; i++)
         if (lease->nodes[i].vote == REDLOCK_VOTE_ERROR
-                ? redlock__error_is_acl(redlock__lease_vote_text(lease, i))
+                ? redlock__refusal_is_acl(lease->nodes[i].refusal)
                 : redlock__monitor_is_denied(scheduler->monitor, i))
             denied |= redlock__node_bit(i);
     if (redlock__monitor_has_quorum(scheduler->monitor, scheduler->conns->all_nodes & ~denied))

@@ -132,7 +132,7 @@ static void append_remedy(const struct request *request, uint32_t native,
                                                                : "+delex";
     size_t used = strlen(reply->text), room = sizeof reply->text - used;
 
-    if (!redlock__error_is_acl(reply->text))
+    if (!redlock__refusal_is_acl(reply->refusal))
         (void)snprintf(reply->text + used, room, "; enable EVAL on the server");
     else if (native == 0)
         (void)snprintf(reply->text + used, room, "; grant %s", script);
@@ -150,7 +150,7 @@ static bool try_fallback(const struct request *request, uint32_t node, struct re
         redlock__conn_server_info(request->sender->conns->slots[node]);
     enum redlock__command command = choose_command(request, node);
 
-    if (reply->vote != REDLOCK_VOTE_ERROR || !redlock__error_rejects_command(reply->text))
+    if (reply->vote != REDLOCK_VOTE_ERROR || !redlock__refusal_rejects_command(reply->refusal))
         return false;
     if ((redlock__commands[command].needs & info->rejected_commands) != 0) {
         append_remedy(request, native_commands(request, info), reply);
@@ -234,10 +234,10 @@ static void append_fencing_remedy(struct redlock__reply *reply)
 {
     size_t used = strlen(reply->text), room = sizeof reply->text - used;
 
-    if (redlock__error_is_acl(reply->text))
+    if (redlock__refusal_is_acl(reply->refusal))
         (void)snprintf(reply->text + used, room,
                        "; grant +eval +get +set +pexpire +zadd +zscore ~libredlock:*");
-    else if (redlock__error_rejects_command(reply->text))
+    else if (redlock__refusal_rejects_command(reply->refusal))
         (void)snprintf(reply->text + used, room, "; enable EVAL on the server");
 }
 

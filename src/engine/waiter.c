@@ -91,10 +91,10 @@ static uint32_t find_wakeup_node(const struct redlock__waiter *waiter,
 
 /* Suspend pushes or BLPOP on a node by setting until_ns[node]. Waiters poll in the meantime. */
 static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], uint32_t node,
-                            const char *server_error, int64_t now_ns)
+                            const struct redlock__reply *reply, int64_t now_ns)
 {
     char error[REDLOCK_TEXT_LEN], text[2 * REDLOCK_TEXT_LEN];
-    bool permanent = redlock__error_is_permanent(server_error);
+    bool permanent = redlock__refusal_is_permanent(reply->refusal);
     bool *logged = permanent ? &waiter->logged_permanent : &waiter->logged_other;
 
     until_ns[node] = redlock__after_ms(now_ns, permanent ? REFUSED_MS : RETRY_MS);
@@ -102,7 +102,7 @@ static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], 
         return;
     *logged = true;
     (void)snprintf(text, sizeof text, "wake-ups failed, so waiters poll: %s",
-                   redlock__explain_error(error, server_error,
+                   redlock__explain_error(error, reply->refusal, reply->text,
                                           "+blpop +lpush +pexpire +del +set on ~libredlock:*"));
     redlock__log_write(waiter->log, REDLOCK_LOG_WARNING,
                        redlock__conn_address(waiter->conns->slots[node]), text);
@@ -207,7 +207,7 @@ void redlock__waiter_handle_push_event(struct redlock__waiter *waiter, uint32_t 
     if (event->result == REDLOCK__RESULT_TIMEOUT)
         return;
     if (event->result != REDLOCK__RESULT_DROPPED && event->reply.vote == REDLOCK_VOTE_ERROR)
-        suspend_wakeups(waiter, waiter->no_push_until_ns, node, event->reply.text, now_ns);
+        suspend_wakeups(waiter, waiter->no_push_until_ns, node, &event->reply, now_ns);
     if (event->tag.command != REDLOCK__CMD_WAKE_EXPIRE)
         return;
     if (event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_OURS) {
@@ -507,8 +507,7 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
     bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
     if (replied && event->reply.vote == REDLOCK_VOTE_ERROR) {
-        suspend_wakeups(waiter, waiter->no_block_until_ns, slot->aux->node, event->reply.text,
-                        now_ns);
+        suspend_wakeups(waiter, waiter->no_block_until_ns, slot->aux->node, &event->reply, now_ns);
         slot->overdue = true;
     }
     if (event->tag.command != REDLOCK__CMD_WAKE_POP || event->result == REDLOCK__RESULT_TIMEOUT)

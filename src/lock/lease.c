@@ -74,6 +74,7 @@ void redlock__lease_record_vote(struct redlock__lease *lease, uint32_t nodes, re
         free(node->text);
         node->text = text[0] != '\0' ? strndup(text, REDLOCK_TEXT_LEN - 1) : NULL;
         node->vote = vote;
+        node->refusal = REDLOCK_REFUSAL_NONE;
         node->elapsed_us = replied ? (int32_t)elapsed_us : -1;
     }
 }
@@ -493,6 +494,7 @@ void redlock__lease_report_outage(struct redlock__lease *lease, const struct red
     for (uint32_t i = 0; ahead != NULL && i < lease->node_count; i++) {
         redlock__lease_record_vote(lease, redlock__node_bit(i), ahead->nodes[i].vote,
                                    redlock__lease_vote_text(ahead, i), 0);
+        lease->nodes[i].refusal = ahead->nodes[i].refusal;
         lease->nodes[i].elapsed_us = ahead->nodes[i].elapsed_us;
     }
 }
@@ -898,6 +900,8 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
     if (vote->redirected && lease->state == REDLOCK__LEASE_ACQUIRING)
         redlock__backoff_allow_repeat(&lease->backoff, now_ns);
     redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
+    for (uint32_t rest = vote->nodes; rest != 0; rest &= rest - 1)
+        lease->nodes[redlock__first_node(rest)].refusal = vote->refusal;
     if (redlock__round_vote(&lease->round, vote->nodes,
                             shielded_release ? REDLOCK_VOTE_OURS : vote->vote))
         finish_round(lease, vote->random, now_ns);

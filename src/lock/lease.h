@@ -138,6 +138,7 @@ struct redlock__lease_node {
     char *text;            /* owned reason for the vote, or NULL */
     int32_t elapsed_us;    /* time to the reply in this round (saturating), or -1 without a reply */
     redlock_vote vote;
+    redlock_refusal refusal; /* the server's error behind the vote, if any */
 };
 
 /* Each group of fields has one owner, which tests/scripts/check_owners.sh enforces. */
@@ -344,10 +345,11 @@ struct redlock__lease_vote {
     enum redlock__command command; /* the command of the request's round */
     uint32_t round_no;             /* 0 for a background request */
     redlock_vote vote;
-    bool redirected;  /* the request failed because the node has moved to another server */
-    int64_t fence;    /* fencing token proposed by a fenced grant */
-    const char *text; /* reason for the vote, or ""; borrowed */
-    uint64_t *random; /* generator state for the backoff, in case the attempt fails */
+    redlock_refusal refusal; /* the server's error, if it sent one */
+    bool redirected;         /* the request failed because the node has moved to another server */
+    int64_t fence;           /* fencing token proposed by a fenced grant */
+    const char *text;        /* reason for the vote, or ""; borrowed */
+    uint64_t *random;        /* generator state for the backoff, in case the attempt fails */
 };
 
 /* Apply a node's vote, and finish the round if this decides it. A vote that arrives after the

@@ -254,19 +254,20 @@ bool redlock__member_is_quarantined_for_all(const struct redlock__member *member
 }
 
 /* Return the verdict on a node that answered a request of strict mode with `error`. */
-static struct redlock__eligibility describe_refusal(const char *problem, const char *error,
+static struct redlock__eligibility describe_refusal(const char *problem,
+                                                    const struct redlock__info_error *error,
                                                     const char *permissions)
 {
     char text[REDLOCK_TEXT_LEN];
     struct redlock__eligibility eligibility =
         make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER, "%s: %s", problem,
-                         redlock__explain_error(text, error, permissions));
+                         redlock__explain_error(text, error->refusal, error->text, permissions));
 
-    if (redlock__error_is_wrong_type(error))
+    if (error->refusal == REDLOCK_REFUSAL_WRONG_TYPE)
         return make_eligibility(
             REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
             "its marker is not a string; run DEL libredlock:marker on this node");
-    eligibility.denied = redlock__error_is_acl(error);
+    eligibility.denied = redlock__refusal_is_acl(error->refusal);
     return eligibility;
 }
 
@@ -286,9 +287,10 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
     if (now_ns >= end_ns)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "it has lost no lock that could still be held");
-    if (member->marker_status == REDLOCK__MARKER_LOST && member->info.marker_write_error[0] != '\0')
+    if (member->marker_status == REDLOCK__MARKER_LOST &&
+        member->info.marker_write_error.text[0] != '\0')
         return describe_refusal("strict mode cannot write the marker",
-                                member->info.marker_write_error, MARKER_PERMISSIONS);
+                                &member->info.marker_write_error, MARKER_PERMISSIONS);
     if (member->marker_status == REDLOCK__MARKER_UNVERIFIED)
         return make_eligibility(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                                 "restarted, and this user cannot check that it kept its data, so "
@@ -312,14 +314,14 @@ static struct redlock__eligibility check_unreadable(const struct redlock__member
                                                     enum redlock__info_kind kind,
                                                     const char *permission, int64_t now_ns)
 {
-    char error[REDLOCK_TEXT_LEN];
+    const struct redlock__info_error *error = &member->info.errors[kind];
+    char text[REDLOCK_TEXT_LEN];
 
     if (membership->strict)
-        return describe_refusal("strict mode needs INFO, TIME and scripts",
-                                member->info.errors[kind], permission);
-    (void)redlock__explain_error(error, member->info.errors[kind], permission);
+        return describe_refusal("strict mode needs INFO, TIME and scripts", error, permission);
+    (void)redlock__explain_error(text, error->refusal, error->text, permission);
     return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
-                            "standard mode needs no server info: %s", error);
+                            "standard mode needs no server info: %s", text);
 }
 
 /* Return the verdict on a node that cannot vote until end_ns because its clock jumped. */

@@ -77,7 +77,7 @@ static void report_node(const struct redlock__provision *provision,
     const char *reason = redlock__recovery_explain(monitor, node, text);
 
     /* Nothing is written during a quarantine, so an error from before it may be out of date. */
-    if (missing && member->info.epoch_write_error[0] != '\0' &&
+    if (missing && member->info.epoch_write_error.text[0] != '\0' &&
         (eligibility->can_vote || call->skip_quarantine))
         set_result(call, node, REDLOCK_NO_QUORUM, REDLOCK_VOTE_ERROR, reason);
     else if (missing && !call->starts_fencing && !redlock__recovery_is_possible(monitor))

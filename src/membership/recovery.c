@@ -113,19 +113,22 @@ const char *redlock__recovery_explain(const struct redlock__monitor *monitor, ui
                                       char text[REDLOCK_TEXT_LEN])
 {
     const struct redlock__member *member = &monitor->members[node];
+    const struct redlock__info_error *read_error = &member->info.errors[REDLOCK__INFO_FENCE_STATE];
+    const struct redlock__info_error *write_error = &member->info.epoch_write_error;
 
-    if (redlock__error_is_wrong_type(member->info.errors[REDLOCK__INFO_FENCE_STATE]))
+    if (read_error->refusal == REDLOCK_REFUSAL_WRONG_TYPE)
         return "its fencing state is not a sorted set; run DEL libredlock:epoch on this node";
     if (!member->info.known[REDLOCK__INFO_FENCE_STATE])
-        return redlock__explain_error(text, member->info.errors[REDLOCK__INFO_FENCE_STATE],
+        return redlock__explain_error(text, read_error->refusal, read_error->text,
                                       FENCING_PERMISSIONS);
     if (member->marker_status == REDLOCK__MARKER_UNVERIFIED)
         return "restarted, and this user cannot check that it kept its fencing state; run redlock "
                "init as a user with +config|get";
     if (member->fencing == REDLOCK_FENCING_FOREIGN)
         return explain_foreign_state(&monitor->membership, member, text);
-    if (member->info.epoch_write_error[0] != '\0')
-        return redlock__explain_error(text, member->info.epoch_write_error, FENCING_PERMISSIONS);
+    if (write_error->text[0] != '\0')
+        return redlock__explain_error(text, write_error->refusal, write_error->text,
+                                      FENCING_PERMISSIONS);
     if (!monitor->membership.initialized)
         return "fencing is not initialized; run redlock init";
     if (!redlock__recovery_is_possible(monitor))

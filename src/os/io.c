@@ -841,7 +841,8 @@ static void close_all_connections(struct redlock__io *io)
         enum redlock__conn_task task;
         if (conn == NULL)
             continue;
-        redlock__conn_suspend(conn, REDLOCK__FAILURE_OTHER, "closed by the client", now_ns);
+        redlock__conn_suspend(conn, REDLOCK__FAILURE_OTHER, REDLOCK_REFUSAL_NONE,
+                              "closed by the client", now_ns);
         task = redlock__conn_take_task(conn, now_ns);
         if (task == REDLOCK__TASK_CLOSE || task == REDLOCK__TASK_ABORT)
             close_connection(io, &io->transports[i], task == REDLOCK__TASK_ABORT);

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "proto/refusal.h"
 #include "redlock_monitor.h"
 
 struct redisReply;
@@ -196,6 +197,7 @@ enum redlock__waiter_report {
 /* A decoded reply. */
 struct redlock__reply {
     redlock_vote vote;                   /* OURS, FREE, OTHER_OWNER or ERROR */
+    redlock_refusal refusal;             /* NONE unless the server sent an error */
     int64_t value;                       /* the reply, if it is an expected integer */
     enum redlock__waiter_report waiters; /* set by the release scripts */
     char text[REDLOCK_TEXT_LEN];         /* error, or the value from redlock__copy_value() */
@@ -204,37 +206,10 @@ struct redlock__reply {
 };
 
 /* Convert the reply to `command` into a vote and its details. The caller still owns `reply`. An
- * unexpected reply, including NULL, yields ERROR and a description. */
+ * unexpected reply, including NULL, yields ERROR and a description. The description of a reply to
+ * AUTH quotes only its error code. */
 void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
                            struct redlock__reply *decoded);
-
-/* Return true if the error means that the server lacks the command, rejects its syntax or denies it
- * to this user, also inside a script. A NOPERM error about a key does not count. */
-bool redlock__error_rejects_command(const char *text);
-/* Return true if the server denies access to the command or its key, or lacks the command.
- * Only such an error may disable a feature for the rest of a connection. */
-bool redlock__error_is_permanent(const char *text);
-/* Return true if a Redis error reports a temporary condition: BUSY, LOADING, MISCONF, MASTERDOWN,
- * NOREPLICAS, READONLY or OOM. An unrecognized error is neither permanent nor transient. */
-bool redlock__error_is_transient(const char *text);
-
-/* Return true if the server rejected the credentials, or requires some. */
-bool redlock__error_is_auth(const char *text);
-/* Return true if the server has no database with the selected number. */
-bool redlock__error_rejects_database(const char *text);
-/* Return true if the key holds something other than a string. */
-bool redlock__error_is_wrong_type(const char *text);
-
-/* Return true if an ACL rule caused the error. */
-bool redlock__error_is_acl(const char *text);
-/* Write the server's `error` to `text`, followed by "; grant `permissions`" if an ACL rule caused
- * it. Return `text`. */
-const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *error,
-                                   const char *permissions);
-/* Return true for an error that only a Redis Cluster node sends. */
-bool redlock__error_is_from_cluster(const char *text);
-/* Return true for an error that only a replica sends. */
-bool redlock__error_is_from_replica(const char *text);
 
 /* Copy at most size - 1 bytes and a final NUL, replacing all but printable ASCII with '?'. */
 void redlock__copy_printable(char *to, size_t size, const char *from, size_t len);
@@ -242,9 +217,5 @@ void redlock__copy_printable(char *to, size_t size, const char *from, size_t len
 /* Copy a key's value as printable text that identifies it. If the text is not the exact value, it
  * starts with a hash of all bytes. */
 void redlock__copy_value(char to[REDLOCK_OWNER_LEN], const char *from, size_t len);
-
-/* Replace `text` with "..." from the first occurrence of `secret` onward. If the text fills its
- * `size`-byte buffer, also redact a truncated secret at its end. `secret` may be NULL. */
-void redlock__redact(char *text, size_t size, const char *secret);
 
 #endif

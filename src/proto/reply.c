@@ -1,5 +1,5 @@
 /*
- * Decodes replies and classifies server errors. The functions are declared in command.h.
+ * Decodes replies. The functions are declared in command.h.
  *
  * enum redlock__decoder lists the expected replies. Any other reply is an error, including
  * a reply of the wrong type and an integer that the script cannot return.
@@ -14,6 +14,10 @@
 #include "proto/command.h"
 #include "proto/fence.h"
 #include "util/hash.h"
+
+enum {
+    MAX_ERROR_CODE_LEN = 16
+};
 
 void redlock__copy_printable(char *to, size_t size, const char *from, size_t len)
 {
@@ -38,104 +42,12 @@ void redlock__copy_value(char to[REDLOCK_OWNER_LEN], const char *from, size_t le
     redlock__copy_printable(to + used, REDLOCK_OWNER_LEN - used, from, len);
 }
 
-void redlock__redact(char *text, size_t size, const char *secret)
-{
-    char printable[REDLOCK_TEXT_LEN];
-    if (secret == NULL || secret[0] == '\0')
-        return;
-    redlock__copy_printable(printable, sizeof(printable), secret, strlen(secret));
-    size_t len = strlen(printable);
-    size_t text_len = strlen(text);
-    for (size_t i = 0; i < text_len; i++) {
-        size_t rest = text_len - i;
-        bool cut_off = text_len == size - 1 && rest < len;
-        if (strncmp(text + i, printable, cut_off ? rest : len) == 0) {
-            (void)snprintf(text + i, size - i, "...");
-            return;
-        }
-    }
-}
-
-static bool starts_with(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
-}
-
-bool redlock__error_rejects_command(const char *text)
-{
-    return starts_with(text, "ERR unknown command") || starts_with(text, "ERR syntax error") ||
-           starts_with(text, "ERR The user executing the script") ||
-           (redlock__error_is_acl(text) && strstr(text, " to run the ") != NULL);
-}
-
-bool redlock__error_is_permanent(const char *text)
-{
-    return redlock__error_is_acl(text) || redlock__error_rejects_command(text);
-}
-
-bool redlock__error_is_transient(const char *text)
-{
-    return starts_with(text, "BUSY ") || starts_with(text, "LOADING ") ||
-           starts_with(text, "MISCONF ") || starts_with(text, "MASTERDOWN ") ||
-           starts_with(text, "NOREPLICAS ") || starts_with(text, "READONLY ") ||
-           starts_with(text, "OOM ");
-}
-
-bool redlock__error_is_auth(const char *text)
-{
-    return starts_with(text, "NOAUTH") || starts_with(text, "WRONGPASS") ||
-           starts_with(text, "ERR AUTH") || starts_with(text, "ERR invalid password") ||
-           starts_with(text, "ERR Client sent AUTH");
-}
-
-bool redlock__error_rejects_database(const char *text)
-{
-    return starts_with(text, "ERR DB index is out of range") ||
-           starts_with(text, "ERR SELECT is not allowed");
-}
-
-bool redlock__error_is_wrong_type(const char *text)
-{
-    /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
-    return starts_with(text, "WRONGTYPE ") || strstr(text, ": WRONGTYPE ") != NULL;
-}
-
-bool redlock__error_is_acl(const char *text)
-{
-    return starts_with(text, "NOPERM") || starts_with(text, "ERR The user executing the script") ||
-           starts_with(text, "ERR ACL failure in script");
-}
-
-const char *redlock__explain_error(char text[REDLOCK_TEXT_LEN], const char *error,
-                                   const char *permissions)
-{
-    if (redlock__error_is_acl(error))
-        (void)snprintf(text, REDLOCK_TEXT_LEN, "%s; grant %s", error, permissions);
-    else
-        (void)snprintf(text, REDLOCK_TEXT_LEN, "%s", error);
-    return text;
-}
-
-bool redlock__error_is_from_cluster(const char *text)
-{
-    return starts_with(text, "MOVED ") || starts_with(text, "ASK ") ||
-           starts_with(text, "CLUSTERDOWN ") ||
-           starts_with(text, "ERR SELECT is not allowed in cluster mode");
-}
-
-bool redlock__error_is_from_replica(const char *text)
-{
-    /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
-    return starts_with(text, "READONLY ") || starts_with(text, "MASTERDOWN ") ||
-           strstr(text, "-READONLY ") != NULL;
-}
-
 /* Return true if an error fails the handshake. A transient one such as LOADING would make the node
  * look restarted. Most errors do not, because a user with few permissions can still lock. */
-static bool error_fails_handshake(const char *text)
+static bool fails_handshake(redlock_refusal refusal)
 {
-    return starts_with(text, "NOAUTH") || starts_with(text, "DENIED") ||
-           starts_with(text, "ERR max number of clients") || redlock__error_is_transient(text);
+    return refusal == REDLOCK_REFUSAL_NEEDS_PASSWORD || refusal == REDLOCK_REFUSAL_PROTECTED_MODE ||
+           refusal == REDLOCK_REFUSAL_MAX_CLIENTS || redlock__refusal_is_transient(refusal);
 }
 
 /* Return the vote OURS (success) for the status reply +OK, and ERROR for any other reply. */
@@ -180,7 +92,8 @@ static redlock_vote decode_nullable(const struct redisReply *reply, int type, re
     decode_integer(reply, votes, sizeof(votes) / sizeof((votes)[0]), first)
 
 /* Return the vote for `reply`, as enum redlock__decoder describes it. */
-static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redisReply *reply)
+static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redisReply *reply,
+                                redlock_refusal refusal)
 {
     static const redlock_vote release[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
                                            REDLOCK_VOTE_OURS,        REDLOCK_VOTE_OTHER_OWNER,
@@ -222,8 +135,7 @@ static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redi
     case REDLOCK__DECODE_INTEGER:
         return reply->type == REDIS_REPLY_INTEGER ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
     case REDLOCK__DECODE_OPTIONAL:
-        if (reply->type != REDIS_REPLY_ERROR || reply->str == NULL ||
-            !error_fails_handshake(reply->str))
+        if (!fails_handshake(refusal))
             return REDLOCK_VOTE_OURS;
         break;
     }
@@ -279,6 +191,39 @@ static void describe_error(struct redlock__reply *decoded, const struct redisRep
     }
 }
 
+/* Return the meaning of an error in reply to AUTH. */
+static const char *explain_login_failure(redlock_refusal refusal)
+{
+    switch (refusal) {
+    case REDLOCK_REFUSAL_WRONG_PASSWORD:
+        return "the user name or password is wrong, or the user is disabled";
+    case REDLOCK_REFUSAL_UNWANTED_PASSWORD:
+        return "a password was sent, but the server has none";
+    case REDLOCK_REFUSAL_UNKNOWN_COMMAND:
+        return "a password was sent, but the server does not know AUTH";
+    case REDLOCK_REFUSAL_PROTECTED_MODE:
+        return "the server is in protected mode and accepts only local clients";
+    case REDLOCK_REFUSAL_MAX_CLIENTS:
+        return "max number of clients reached";
+    default:
+        return "in reply to AUTH; the rest is hidden because it may repeat the password";
+    }
+}
+
+/* Set decoded->text for a failed AUTH. Some servers and proxies repeat the arguments of a command
+ * that they refuse, shortened or escaped, so nothing is quoted but an error code such as ERR. */
+static void describe_login_failure(struct redlock__reply *decoded, const struct redisReply *reply)
+{
+    const char *error = reply->type == REDIS_REPLY_ERROR && reply->str != NULL ? reply->str : "";
+    size_t len = strspn(error, "ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+
+    if (len == 0 || len > MAX_ERROR_CODE_LEN || error[len] != ' ')
+        (void)snprintf(decoded->text, sizeof decoded->text, "unexpected reply to AUTH");
+    else
+        (void)snprintf(decoded->text, sizeof decoded->text, "%.*s %s", (int)len, error,
+                       explain_login_failure(decoded->refusal));
+}
+
 /* Set decoded->text for an error or unexpected reply. If a fenced acquire found the node's fencing
  * state missing, also set decoded->value to REDLOCK__FENCE_REPLY_NO_EPOCH. */
 static void decode_error(enum redlock__command command, const struct redisReply *reply,
@@ -307,6 +252,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
     enum redlock__decoder decoder = redlock__commands[command].decoder;
 
     decoded->vote = REDLOCK_VOTE_ERROR;
+    decoded->refusal = REDLOCK_REFUSAL_NONE;
     decoded->value = 0;
     decoded->page = NULL;
     decoded->page_len = 0;
@@ -316,8 +262,11 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         (void)snprintf(decoded->text, sizeof(decoded->text), "no reply");
         return;
     }
-    decoded->vote = decode_vote(decoder, reply);
-    if (decoded->vote == REDLOCK_VOTE_ERROR) {
+    decoded->refusal = redlock__classify_reply(reply);
+    decoded->vote = decode_vote(decoder, reply, decoded->refusal);
+    if (decoded->vote == REDLOCK_VOTE_ERROR && command == REDLOCK__CMD_AUTH) {
+        describe_login_failure(decoded, reply);
+    } else if (decoded->vote == REDLOCK_VOTE_ERROR) {
         decode_error(command, reply, decoded);
     } else if (decoder == REDLOCK__DECODE_PAGE) {
         decoded->page = reply->str;

@@ -333,8 +333,8 @@ static bool parse_info(struct redlock__server_info *info, enum redlock__info_kin
     return reply->type != REDIS_REPLY_ERROR;
 }
 
-/* Return true if the cached server info stays valid after `command` failed with `error`. */
-static bool keeps_previous_value(enum redlock__command command, const char *error)
+/* Return true if the cached server info stays valid after `command` was refused. */
+static bool keeps_previous_value(enum redlock__command command, redlock_refusal refusal)
 {
     switch (command) {
     case REDLOCK__CMD_WRITE_MARKER:
@@ -346,7 +346,7 @@ static bool keeps_previous_value(enum redlock__command command, const char *erro
     case REDLOCK__CMD_TIME:
         return false; /* only a fresh value rules out a promotion, a flush or a clock jump */
     default:
-        return redlock__error_is_transient(error);
+        return redlock__refusal_is_transient(refusal);
     }
 }
 
@@ -355,33 +355,32 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
 {
     const struct redlock__command_spec *spec = &redlock__commands[command];
     enum redlock__info_kind kind = spec->info;
-    char error[REDLOCK_TEXT_LEN] = "";
+    struct redlock__info_error error = {.refusal = redlock__classify_reply(reply)};
 
     if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
-        redlock__copy_printable(error, sizeof error, reply->str, reply->len);
-    if (redlock__error_is_from_replica(error))
-        memcpy(info->replica_reason, error, sizeof info->replica_reason);
-    if (redlock__error_rejects_command(error))
+        redlock__copy_printable(error.text, sizeof error.text, reply->str, reply->len);
+    if (error.refusal == REDLOCK_REFUSAL_REPLICA)
+        memcpy(info->replica_reason, error.text, sizeof info->replica_reason);
+    if (redlock__refusal_rejects_command(error.refusal))
         info->rejected_commands |= spec->needs;
     if (spec->handler != REDLOCK__HANDLER_MONITOR)
         return;
     if (command == REDLOCK__CMD_WRITE_MARKER)
-        memcpy(info->marker_write_error, error, sizeof info->marker_write_error);
+        info->marker_write_error = error;
     if (command == REDLOCK__CMD_FENCE_RECOVER)
-        memcpy(info->epoch_write_error, error, sizeof info->epoch_write_error);
-    if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error))
+        info->epoch_write_error = error;
+    if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error.refusal))
         return;
     info->known[kind] = parse_info(info, kind, reply, sent_ns, read_ns);
-    info->errors[kind][0] = '\0';
-    if (!info->known[kind])
-        (void)snprintf(info->errors[kind], sizeof info->errors[kind], "%s",
-                       error[0] != '\0' ? error : "malformed reply");
+    if (!info->known[kind] && error.text[0] == '\0')
+        (void)snprintf(error.text, sizeof error.text, "malformed reply");
+    info->errors[kind] = error;
 }
 
 bool redlock__server_info_should_retry(const struct redlock__server_info *info,
                                        enum redlock__info_kind kind)
 {
-    return !info->known[kind] && !redlock__error_is_permanent(info->errors[kind]);
+    return !info->known[kind] && !redlock__refusal_is_permanent(info->errors[kind].refusal);
 }
 
 void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,
@@ -390,13 +389,14 @@ void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__
     const struct redlock__command_spec *spec = &redlock__commands[command];
 
     if (spec->handler == REDLOCK__HANDLER_MONITOR)
-        (void)snprintf(info->errors[spec->info], sizeof info->errors[spec->info], "%s", reason);
+        (void)snprintf(info->errors[spec->info].text, sizeof info->errors[spec->info].text, "%s",
+                       reason);
 }
 
 const char *redlock__server_info_cluster_error(const struct redlock__server_info *info)
 {
     for (int kind = 0; kind < REDLOCK__INFO_KINDS; kind++)
-        if (redlock__error_is_from_cluster(info->errors[kind]))
-            return info->errors[kind];
+        if (redlock__refusal_is_from_cluster(info->errors[kind].refusal))
+            return info->errors[kind].text;
     return NULL;
 }

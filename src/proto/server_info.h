@@ -27,9 +27,15 @@ struct redlock__clock_sample {
     int64_t sent_ns, read_ns; /* local times of the request and the reply */
 };
 
+/* Why a query or write failed. */
+struct redlock__info_error {
+    redlock_refusal refusal;     /* NONE unless the server sent an error */
+    char text[REDLOCK_TEXT_LEN]; /* "" if it has not failed */
+};
+
 struct redlock__server_info {
-    bool known[REDLOCK__INFO_KINDS];                    /* the fields of this kind are valid */
-    char errors[REDLOCK__INFO_KINDS][REDLOCK_TEXT_LEN]; /* "" if known or not yet queried */
+    bool known[REDLOCK__INFO_KINDS];                        /* the fields of this kind are valid */
+    struct redlock__info_error errors[REDLOCK__INFO_KINDS]; /* empty if known or not yet queried */
 
     uint32_t native_commands;        /* REDLOCK__CAN_* flags implied by the version */
     uint32_t rejected_commands;      /* REDLOCK__CAN_* flags rejected on this connection */
@@ -50,11 +56,11 @@ struct redlock__server_info {
     /* Read only in strict mode. */
     char marker_text[REDLOCK__MARKER_LEN];     /* "" if there is no marker */
     struct redlock__clock_sample marker_clock; /* the server's clock as it returned marker_text */
-    char marker_write_error[REDLOCK_TEXT_LEN]; /* from the last write of the marker, or "" */
-    char epoch_text[REDLOCK__EPOCH_LEN];       /* epoch record, or "" if there is none */
-    int64_t high_water;                        /* -1 if there is no epoch record */
-    int64_t fence_sent_ns;                     /* local time of the last answered query for it */
-    char epoch_write_error[REDLOCK_TEXT_LEN];  /* from the last write of the epoch, or "" */
+    struct redlock__info_error marker_write_error; /* from the last write of the marker */
+    char epoch_text[REDLOCK__EPOCH_LEN];           /* epoch record, or "" if there is none */
+    int64_t high_water;                            /* -1 if there is no epoch record */
+    int64_t fence_sent_ns;                        /* local time of the last answered query for it */
+    struct redlock__info_error epoch_write_error; /* from the last write of the epoch */
 };
 
 /* Update `info` from the reply to `command`. Besides the results of queries, record errors that

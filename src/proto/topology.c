@@ -88,18 +88,12 @@ void redlock__slot_tag(uint32_t slot, char tag[2])
     } while (tag[0] == '}' || tag[1] == '}');
 }
 
-enum redlock__redirect redlock__parse_redirect(const char *error, uint32_t *slot,
-                                               struct redlock__host *host)
+bool redlock__parse_redirect(const char *error, uint32_t *slot, struct redlock__host *host)
 {
-    bool moved = strncmp(error, "MOVED ", strlen("MOVED ")) == 0;
     char *end;
 
-    if (!moved && strncmp(error, "ASK ", strlen("ASK ")) != 0)
-        return REDLOCK__REDIRECT_NONE;
-    *slot = (uint32_t)strtoul(strchr(error, ' '), &end, 10);
-    if (*end != ' ' || !redlock__host_parse(end + 1, strlen(end + 1), host))
-        return REDLOCK__REDIRECT_NONE;
-    return moved ? REDLOCK__REDIRECT_MOVED : REDLOCK__REDIRECT_ASK;
+    *slot = (uint32_t)strtoul(error + strcspn(error, " "), &end, 10);
+    return *end == ' ' && redlock__host_parse(end + 1, strlen(end + 1), host);
 }
 
 /* Return the field `index` places after the one at `text`, or the end of the line. */

@@ -48,16 +48,9 @@ uint32_t redlock__key_slot(const char *key, size_t len);
 /* Store in `tag` two bytes that can serve as a hash tag for `slot`. */
 void redlock__slot_tag(uint32_t slot, char tag[2]);
 
-enum redlock__redirect {
-    REDLOCK__REDIRECT_NONE,
-    REDLOCK__REDIRECT_MOVED, /* another server has the slot */
-    REDLOCK__REDIRECT_ASK    /* the slot is migrating, and this key is not here any more */
-};
-
-/* Classify a server's error. For a redirection, set *slot, and change *host from that server to the
- * one that it names. */
-enum redlock__redirect redlock__parse_redirect(const char *error, uint32_t *slot,
-                                               struct redlock__host *host);
+/* Parse the text of a MOVED or ASK error: set *slot, and change *host from the server that sent it
+ * to the one that it names. Return false if it is malformed. */
+bool redlock__parse_redirect(const char *error, uint32_t *slot, struct redlock__host *host);
 
 /* What CLUSTER NODES says about one hash slot. */
 struct redlock__cluster_view {

@@ -180,7 +180,7 @@ void client_await_grants(struct client *client, redlock_lock *const *locks, size
 /* Return the reason why an inspected key cannot be a lock, or NULL if it can. */
 static const char *find_key_problem(const redlock_node_result *node)
 {
-    if (node->vote == REDLOCK_VOTE_ERROR && strncmp(node->text, "WRONGTYPE", 9) == 0)
+    if (node->vote == REDLOCK_VOTE_ERROR && node->refusal == REDLOCK_REFUSAL_WRONG_TYPE)
         return "the key is not a string (WRONGTYPE)";
     if (node->vote == REDLOCK_VOTE_OTHER_OWNER && node->remaining_ms < 0)
         return "the key has no TTL and will never expire";

@@ -113,9 +113,12 @@ static const struct {
     const char *replies;
     const char *text;
 } fatal_replies[] = {
-    {"-WRONGPASS invalid username-password pair\r\n", "WRONGPASS invalid username-password pair"},
+    {"-WRONGPASS invalid username-password pair\r\n",
+     "WRONGPASS the user name or password is wrong, or the user is disabled"},
     {"-ERR unknown command 'AUTH', args: 'me' 'hunter2'\r\n",
-     "ERR unknown command 'AUTH', args: 'me' '..."},
+     "ERR a password was sent, but the server does not know AUTH"},
+    {"-NOAUTH hunter\r\n",
+     "NOAUTH in reply to AUTH; the rest is hidden because it may repeat the password"},
     {"+OK\r\n-ERR DB index is out of range\r\n", "ERR DB index is out of range"},
     {"+OK\r\n+OK\r\n-NOAUTH Authentication required.\r\n", "NOAUTH Authentication required."},
     {"+OK\r\n+OK\r\n-LOADING Redis is loading\r\n", "LOADING Redis is loading"},
@@ -127,7 +130,7 @@ static const struct {
      "-NOAUTH Authentication required.\r\n",
      "NOAUTH Authentication required."},
     {"-ERR max number of clients reached\r\n", "ERR max number of clients reached"},
-    {":1\r\n", "unexpected reply integer 1"},
+    {":1\r\n", "unexpected reply to AUTH"},
     {"HTTP/1.1 400 Bad Request\r\n", "protocol error: a reply starts with byte 0x48"},
 };
 
@@ -215,7 +218,7 @@ START_TEST(test_handshake_records_server_info)
     for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
         ck_assert_int_eq(info->known[i],
                          i != REDLOCK__INFO_MARKER && i != REDLOCK__INFO_FENCE_STATE);
-        ck_assert_str_eq(info->errors[i], "");
+        ck_assert_str_eq(info->errors[i].text, "");
     }
     ck_assert_str_eq(info->run_id, RUN_ID);
     ck_assert_int_eq(info->uptime_s, 100);
@@ -273,7 +276,7 @@ START_TEST(test_failed_query_does_not_fail_the_handshake)
         enum redlock__info_kind kind = strict_replies[i].kind;
 
         ck_assert_int_eq(info->known[kind], i != failed);
-        ck_assert_str_eq(info->errors[kind], i == failed ? failures[failure].text : "");
+        ck_assert_str_eq(info->errors[kind].text, i == failed ? failures[failure].text : "");
     }
 }
 END_TEST

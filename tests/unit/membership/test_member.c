@@ -92,15 +92,18 @@ static struct redlock__server_info make_info(struct server server)
         .durable = traits & DURABLE,
         .aof_disabled = !(traits & (DURABLE | EVERYSEC | NO_CONFIG)),
         .marker_clock = {(now + server_offset_ns) / 1000, now - REDLOCK__MS, now}};
+    const struct redlock__info_error denied = {REDLOCK_REFUSAL_DENIED_COMMAND, "NOPERM no"};
 
     strcpy(info.run_id, server.run_id);
     strcpy(info.marker_text, server.marker);
     strcpy(info.promotion, traits & PROMOTED ? "p" : traits & PROMOTED_AGAIN ? "q" : "none");
     strcpy(info.eviction_policy, traits & EVICTS ? "volatile-lru" : "");
-    strcpy(info.marker_write_error, traits & REFUSES_WRITE ? "NOPERM no" : "");
+    if (traits & REFUSES_WRITE)
+        info.marker_write_error = denied;
     for (int kind = 0; kind < REDLOCK__INFO_KINDS; kind++) {
         info.known[kind] = (traits >> (16 + kind) & 1) == 0;
-        strcpy(info.errors[kind], info.known[kind] ? "" : "NOPERM no");
+        if (!info.known[kind])
+            info.errors[kind] = denied;
     }
     info.known[REDLOCK__INFO_MARKER] &= membership.strict;
     return info;

@@ -293,8 +293,9 @@ static const struct {
     {REDLOCK__CMD_CHECK_OWNER, "$5\r\nowner\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, "owner"},
     {REDLOCK__CMD_CHECK_OWNER, ":0\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 0"},
     {REDLOCK__CMD_AUTH, "+OK\r\n", REDLOCK_VOTE_OURS, 0, ""},
-    {REDLOCK__CMD_AUTH, "-WRONGPASS invalid\r\n", REDLOCK_VOTE_ERROR, 0, "WRONGPASS invalid"},
-    {REDLOCK__CMD_AUTH, ":1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 1"},
+    {REDLOCK__CMD_AUTH, "-WRONGPASS invalid\r\n", REDLOCK_VOTE_ERROR, 0,
+     "WRONGPASS the user name or password is wrong, or the user is disabled"},
+    {REDLOCK__CMD_AUTH, ":1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply to AUTH"},
     {REDLOCK__CMD_SELECT, "+OK\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_SELECT, "-ERR DB index is out of range\r\n", REDLOCK_VOTE_ERROR, 0,
      "ERR DB index is out of range"},
@@ -407,26 +408,66 @@ START_TEST(test_error_keeps_its_text_and_is_never_a_vote)
 }
 END_TEST
 
-START_TEST(test_key_errors_do_not_reject_the_command)
+START_TEST(test_errors_are_classified)
 {
-    static const char *const rejections[] = {
-        "NOPERM this user has no permissions to run the 'eval' command",
-        "NOPERM User u has no permissions to run the 'delex' command",
-        "ERR unknown command 'DELIFEQ', with args beginning with: 'k' 't' ",
-        "ERR syntax error",
-        "ERR The user executing the script can't run this command or subcommand script: f",
-        "ERR ACL failure in script: User u has no permissions to run the 'del' command script: f"};
-    static const char *const others[] = {
-        "NOPERM No permissions to access a key",
-        "ERR ACL failure in script: No permissions to access a key script: f",
-        "NOPERM this user has no permissions to access one of the keys used as arguments",
-        "WRONGTYPE Operation against a key holding the wrong kind of value",
-        "ERR max number of clients reached",
-        ""};
-    for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++)
-        ck_assert(redlock__error_rejects_command(rejections[i]));
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
-        ck_assert(!redlock__error_rejects_command(others[i]));
+    static const struct {
+        const char *text;
+        redlock_refusal refusal;
+    } cases[] = {
+        {"NOPERM this user has no permissions to run the 'eval' command",
+         REDLOCK_REFUSAL_DENIED_COMMAND},
+        {"NOPERM User u has no permissions to run the 'delex' command",
+         REDLOCK_REFUSAL_DENIED_COMMAND},
+        {"ERR The user executing the script can't run this command or subcommand script: f",
+         REDLOCK_REFUSAL_DENIED_COMMAND},
+        {"ERR ACL failure in script: User u has no permissions to run the 'del' command script: f",
+         REDLOCK_REFUSAL_DENIED_COMMAND},
+        {"NOPERM No permissions to access a key", REDLOCK_REFUSAL_DENIED_KEY},
+        {"ERR ACL failure in script: No permissions to access a key script: f",
+         REDLOCK_REFUSAL_DENIED_KEY},
+        {"NOPERM this user has no permissions to access one of the keys used as arguments",
+         REDLOCK_REFUSAL_DENIED_KEY},
+        {"ERR unknown command 'DELIFEQ', with args beginning with: 'k: WRONGTYPE ' 't' ",
+         REDLOCK_REFUSAL_UNKNOWN_COMMAND},
+        {"ERR syntax error", REDLOCK_REFUSAL_UNKNOWN_COMMAND},
+        {"NOAUTH Authentication required.", REDLOCK_REFUSAL_NEEDS_PASSWORD},
+        {"WRONGPASS invalid username-password pair", REDLOCK_REFUSAL_WRONG_PASSWORD},
+        {"ERR invalid password", REDLOCK_REFUSAL_WRONG_PASSWORD},
+        {"ERR AUTH <password> called without any password configured",
+         REDLOCK_REFUSAL_UNWANTED_PASSWORD},
+        {"ERR Client sent AUTH, but no password is set", REDLOCK_REFUSAL_UNWANTED_PASSWORD},
+        {"ERR DB index is out of range", REDLOCK_REFUSAL_NO_DATABASE},
+        {"ERR SELECT is not allowed in cluster mode", REDLOCK_REFUSAL_NO_DATABASE},
+        {"WRONGTYPE Operation against a key", REDLOCK_REFUSAL_WRONG_TYPE},
+        {"ERR Error running script (call to f_1): @user_script:1: WRONGTYPE Operation",
+         REDLOCK_REFUSAL_WRONG_TYPE},
+        {"DENIED protected mode", REDLOCK_REFUSAL_PROTECTED_MODE},
+        {"ERR max number of clients reached", REDLOCK_REFUSAL_MAX_CLIENTS},
+        {"BUSY a script", REDLOCK_REFUSAL_BUSY},
+        {"BUSYKEY exists", REDLOCK_REFUSAL_OTHER},
+        {"LOADING the dataset", REDLOCK_REFUSAL_LOADING},
+        {"MISCONF disk", REDLOCK_REFUSAL_CANNOT_PERSIST},
+        {"OOM no memory", REDLOCK_REFUSAL_OUT_OF_MEMORY},
+        {"NOREPLICAS too few", REDLOCK_REFUSAL_NO_REPLICAS},
+        {"READONLY replica", REDLOCK_REFUSAL_REPLICA},
+        {"MASTERDOWN link", REDLOCK_REFUSAL_REPLICA},
+        {"ERR Error running script (call to f_1): @user_script:1: -READONLY replica",
+         REDLOCK_REFUSAL_REPLICA},
+        {"MOVED 1 a:1", REDLOCK_REFUSAL_MOVED},
+        {"ASK 1 a:1", REDLOCK_REFUSAL_ASK},
+        {"ASKING 1 a:1", REDLOCK_REFUSAL_OTHER},
+        {"CLUSTERDOWN down", REDLOCK_REFUSAL_CLUSTER_DOWN},
+        {"", REDLOCK_REFUSAL_OTHER},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char wire[256];
+
+        snprintf(wire, sizeof wire, "-%s\r\n", cases[i].text);
+        ck_assert_msg(decode(REDLOCK__CMD_SET, wire).refusal == cases[i].refusal, "%s", wire);
+    }
+    /* A key's value is not an error, whatever it says. */
+    ck_assert_int_eq(decode(REDLOCK__CMD_GET, "$7\r\nNOPERM \r\n").refusal, REDLOCK_REFUSAL_NONE);
 }
 END_TEST
 
@@ -488,28 +529,26 @@ START_TEST(test_printable_never_writes_past_its_buffer)
 }
 END_TEST
 
-static void assert_redacted(const char *text, const char *secret, const char *expected)
+START_TEST(test_reply_to_auth_is_never_quoted)
 {
-    char buffer[32];
-    snprintf(buffer, sizeof(buffer), "%s", text);
-    redlock__redact(buffer, sizeof(buffer), secret);
-    ck_assert_str_eq(buffer, expected);
-}
+    static const char *const replies[] = {"-ERR unknown command 'AUTH', with args: 'SECR\r\n",
+                                          "-WRONGPASS \"\\x53ECRET\"\r\n",
+                                          "-NOAUTH SECRET\r\n",
+                                          "-ERR SECRET\r\n",
+                                          "-SECRET\r\n",
+                                          "-SECRET1 is wrong\r\n",
+                                          "+SECRET\r\n",
+                                          "$6\r\nSECRET\r\n",
+                                          ":31337\r\n"};
 
-START_TEST(test_secret_is_redacted)
-{
-    assert_redacted("args: 'hunter2'", "hunter2", "args: '...");
-    assert_redacted("hunter2", "hunter2", "...");
-    assert_redacted("x", "x", "...");
-    assert_redacted("t?b", "t\tb", "...");
-    assert_redacted("nothing of it", "hunter2", "nothing of it");
-    assert_redacted("ends with hunt", "hunter2", "ends with hunt");
-    assert_redacted("no secret", NULL, "no secret");
-    assert_redacted("no secret", "", "no secret");
-    /* 31 characters: the buffer may have cut the secret. */
-    assert_redacted("a text that fills it all, hunte", "hunter2", "a text that fills it all, ...");
-    assert_redacted("a text that fills it all, to: h", "hunter2",
-                    "a text that fills it all, to: .");
+    for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++) {
+        struct redlock__reply decoded = decode(REDLOCK__CMD_AUTH, replies[i]);
+
+        ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
+        ck_assert_str_ne(decoded.text, "");
+        ck_assert_msg(!strstr(decoded.text, "ECR") && !strstr(decoded.text, "31337"), "%s",
+                      decoded.text);
+    }
 }
 END_TEST
 
@@ -535,12 +574,12 @@ static Suite *command_suite(void)
     tcase_add_loop_test(replies, test_error_keeps_its_text_and_is_never_a_vote, 0,
                         (int)(sizeof(errors) / sizeof(errors[0])));
     tcase_add_test(replies, test_info_queries_fail_only_on_fatal_errors);
-    tcase_add_test(replies, test_key_errors_do_not_reject_the_command);
+    tcase_add_test(replies, test_errors_are_classified);
     tcase_add_test(replies, test_long_error_is_truncated);
     tcase_add_test(replies, test_binary_error_is_made_printable);
     tcase_add_test(replies, test_empty_replies_are_decoded_safely);
     tcase_add_test(replies, test_printable_never_writes_past_its_buffer);
-    tcase_add_test(replies, test_secret_is_redacted);
+    tcase_add_test(replies, test_reply_to_auth_is_never_quoted);
     return suite;
 }
 

@@ -49,13 +49,13 @@ static void feed_string(enum redlock__command command, const char *text)
 static void assert_failed(enum redlock__info_kind kind, const char *text)
 {
     ck_assert(!info.known[kind]);
-    ck_assert_str_eq(info.errors[kind], text);
+    ck_assert_str_eq(info.errors[kind].text, text);
 }
 
 static void assert_known(enum redlock__info_kind kind)
 {
     ck_assert(info.known[kind]);
-    ck_assert_str_eq(info.errors[kind], "");
+    ck_assert_str_eq(info.errors[kind].text, "");
 }
 
 /* ---- INFO server -------------------------------------------------------- */
@@ -268,7 +268,7 @@ START_TEST(test_durability_follows_the_aof_settings)
     ck_assert_int_eq(info.known[REDLOCK__INFO_SETTINGS], settings[_i].known);
     ck_assert_int_eq(info.durable, settings[_i].durable);
     ck_assert_int_eq(info.aof_disabled, _i == 2);
-    ck_assert_str_eq(info.errors[REDLOCK__INFO_SETTINGS], settings[_i].known ? "" : MALFORMED);
+    ck_assert_str_eq(info.errors[REDLOCK__INFO_SETTINGS].text, settings[_i].known ? "" : MALFORMED);
 }
 END_TEST
 
@@ -317,9 +317,9 @@ START_TEST(test_denied_write_keeps_the_marker)
     feed_reply(REDLOCK__CMD_WRITE_MARKER, "-NOPERM no set\r\n");
     assert_known(REDLOCK__INFO_MARKER);
     ck_assert_str_eq(info.marker_text, "old");
-    ck_assert_str_eq(info.marker_write_error, "NOPERM no set");
+    ck_assert_str_eq(info.marker_write_error.text, "NOPERM no set");
     feed_pair(REDLOCK__CMD_WRITE_MARKER, "new", "8");
-    ck_assert_str_eq(info.marker_write_error, "");
+    ck_assert_str_eq(info.marker_write_error.text, "");
 }
 END_TEST
 
@@ -422,7 +422,7 @@ START_TEST(test_recovery_updates_the_fencing_state)
     ck_assert_str_eq(info.epoch_text, EPOCH);
     ck_assert_int_eq(info.high_water, 6);
     ck_assert_int_eq(info.fence_sent_ns, 1000);
-    ck_assert_str_eq(info.epoch_write_error, "");
+    ck_assert_str_eq(info.epoch_write_error.text, "");
     feed_reply(REDLOCK__CMD_FENCE_RECOVER, "*0\r\n"); /* the marker has changed */
     ck_assert_str_eq(info.epoch_text, "");
     ck_assert_int_eq(info.high_water, -1);
@@ -433,7 +433,7 @@ START_TEST(test_denied_recovery_keeps_the_epoch)
 {
     feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "6");
     feed_reply(REDLOCK__CMD_FENCE_RECOVER, "-NOPERM no right\r\n");
-    ck_assert_str_eq(info.epoch_write_error, "NOPERM no right");
+    ck_assert_str_eq(info.epoch_write_error.text, "NOPERM no right");
     assert_known(REDLOCK__INFO_FENCE_STATE);
     ck_assert_str_eq(info.epoch_text, EPOCH);
     ck_assert_int_eq(info.high_water, 6);
@@ -513,10 +513,10 @@ START_TEST(test_error_affects_only_its_own_kind)
     feed_reply(queries[_i].command, "-NOPERM this user has \x01no permissions\r\n");
     for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
         ck_assert(!info.known[i]);
-        ck_assert_str_eq(info.errors[i],
+        ck_assert_str_eq(info.errors[i].text,
                          i == (int)queries[_i].kind ? "NOPERM this user has ?no permissions" : "");
     }
-    ck_assert_str_eq(info.marker_write_error, "");
+    ck_assert_str_eq(info.marker_write_error.text, "");
 }
 END_TEST
 

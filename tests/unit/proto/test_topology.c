@@ -62,19 +62,16 @@ END_TEST
 
 START_TEST(test_redirections)
 {
-    static const char *const malformed[] = {"MOVED ",      "MOVED 1",       "MOVED 1 a",
-                                            "ASK 1 a:0",   "ASK 1 a:65536", "ASK 1 a:1x",
-                                            "ASKING 1 a:1"};
+    static const char *const malformed[] = {"MOVED ",    "MOVED 1",       "MOVED 1 a",
+                                            "ASK 1 a:0", "ASK 1 a:65536", "ASK 1 a:1x"};
     struct redlock__host host = {"seed", 1};
     uint32_t slot;
 
     for (size_t i = 0; i < sizeof malformed / sizeof malformed[0]; i++)
-        ck_assert_int_eq(redlock__parse_redirect(malformed[i], &slot, &host),
-                         REDLOCK__REDIRECT_NONE);
-    ck_assert_int_eq(redlock__parse_redirect("ASK 7 :2", &slot, &host), REDLOCK__REDIRECT_ASK);
+        ck_assert(!redlock__parse_redirect(malformed[i], &slot, &host));
+    ck_assert(redlock__parse_redirect("ASK 7 :2", &slot, &host));
     assert_host(&host, "seed", 2);
-    ck_assert_int_eq(redlock__parse_redirect("MOVED 8 ::1:3", &slot, &host),
-                     REDLOCK__REDIRECT_MOVED);
+    ck_assert(redlock__parse_redirect("MOVED 8 ::1:3", &slot, &host));
     assert_host(&host, "::1", 3);
     ck_assert_uint_eq(slot, 8);
 }

@@ -70,36 +70,38 @@ const char *doctor_primary(const redlock_node_health *node)
 
 /* ---- remedies for server errors ------------------------------------------ */
 
-struct remedy {
-    const char *prefix;
-    const char *advice;
-};
-
-static const char *remedy_for(const char *text)
+/* Return the remedy for a server's error, or NULL if none is known. */
+static const char *remedy_for(redlock_refusal refusal)
 {
-    static const struct remedy remedies[] = {
-        {"ERR The user executing the script",
-         "grant the permissions listed under \"Access control\" in docs/operations.md"},
-        {"ERR AUTH", "the node has no password; remove the password from the URI"},
-        {"ERR Client sent AUTH", "the node has no password; remove the password from the URI"},
-        {"NOPERM", "grant the permissions listed under \"Access control\" in docs/operations.md"},
-        {"NOAUTH", "add the user and password to the URI, or pass --password-file"},
-        {"WRONGPASS", "correct the user and password in the URI or the password file"},
-        {"MISCONF", "the node cannot persist its data; check its log and disk"},
-        {"OOM", "raise maxmemory, or delete other data"},
-        {"READONLY", "list the primary instead of its replica"},
-        {"NOREPLICAS", "set min-replicas-to-write 0; lock nodes do not need replicas"},
-        {"BUSY ", "stop the running script with 'redis-cli SCRIPT KILL'"},
-        {"LOADING", "wait until the node has loaded its data"},
-        {"cluster: NOPERM", "grant +cluster|nodes +asking"},
-        {"CLUSTERDOWN", "find the cause with 'redis-cli --cluster check'"},
-        {"ERR max number of clients", "raise maxclients, or close other connections"},
-    };
-
-    for (size_t i = 0; i < sizeof remedies / sizeof remedies[0]; i++)
-        if (strncmp(text, remedies[i].prefix, strlen(remedies[i].prefix)) == 0)
-            return remedies[i].advice;
-    return NULL;
+    switch (refusal) {
+    case REDLOCK_REFUSAL_DENIED_COMMAND:
+    case REDLOCK_REFUSAL_DENIED_KEY:
+        return "grant the permissions listed under \"Access control\" in docs/operations.md";
+    case REDLOCK_REFUSAL_UNWANTED_PASSWORD:
+        return "the node has no password; remove the password from the URI";
+    case REDLOCK_REFUSAL_NEEDS_PASSWORD:
+        return "add the user and password to the URI, or pass --password-file";
+    case REDLOCK_REFUSAL_WRONG_PASSWORD:
+        return "correct the user and password in the URI or the password file";
+    case REDLOCK_REFUSAL_CANNOT_PERSIST:
+        return "the node cannot persist its data; check its log and disk";
+    case REDLOCK_REFUSAL_OUT_OF_MEMORY:
+        return "raise maxmemory, or delete other data";
+    case REDLOCK_REFUSAL_REPLICA:
+        return "list the primary instead of its replica";
+    case REDLOCK_REFUSAL_NO_REPLICAS:
+        return "set min-replicas-to-write 0; lock nodes do not need replicas";
+    case REDLOCK_REFUSAL_BUSY:
+        return "stop the running script with 'redis-cli SCRIPT KILL'";
+    case REDLOCK_REFUSAL_LOADING:
+        return "wait until the node has loaded its data";
+    case REDLOCK_REFUSAL_CLUSTER_DOWN:
+        return "find the cause with 'redis-cli --cluster check'";
+    case REDLOCK_REFUSAL_MAX_CLIENTS:
+        return "raise maxclients, or close other connections";
+    default:
+        return NULL;
+    }
 }
 
 /* ---- each node ----------------------------------------------------------- */
@@ -268,12 +270,13 @@ static void check_latency(const struct doctor_data *data, size_t i, struct findi
 
 /* Return the remedy for a failed test lock. A denied acquire may only mean that doctor was run
  * without the application's prefix. */
-static const char *remedy_for_probe(const struct doctor_data *data, size_t step, const char *text)
+static const char *remedy_for_probe(const struct doctor_data *data, size_t step,
+                                    redlock_refusal refusal)
 {
-    if (step == PROBE_LOCK && !data->args->prefix && strncmp(text, "NOPERM", 6) == 0)
+    if (step == PROBE_LOCK && !data->args->prefix && refusal == REDLOCK_REFUSAL_DENIED_KEY)
         return "pass --prefix if the user is restricted to a key prefix; otherwise grant the "
                "permissions listed under \"Access control\" in docs/operations.md";
-    return remedy_for(text);
+    return remedy_for(refusal);
 }
 
 /* Report each test operation that node i refused. */
@@ -286,7 +289,7 @@ static void check_probes(const struct doctor_data *data, size_t i, struct findin
 
         if (result->vote == REDLOCK_VOTE_ERROR)
             add_finding(findings, FINDING_ERROR, "command_refused", i,
-                        remedy_for_probe(data, step, result->text), "cannot %s: %s", steps[step],
+                        remedy_for_probe(data, step, result->refusal), "cannot %s: %s", steps[step],
                         result->text);
     }
     if (data->results[PROBE_IMPORT][i].vote == REDLOCK_VOTE_ERROR &&
@@ -305,8 +308,11 @@ static void check_probes(const struct doctor_data *data, size_t i, struct findin
 static void check_node(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    const char *remedy = remedy_for(node->text);
+    const char *remedy = remedy_for(node->refusal);
 
+    if (node->refusal == REDLOCK_REFUSAL_DENIED_COMMAND &&
+        (node->topology == REDLOCK_TOPOLOGY_CLUSTER || node->topology == REDLOCK_TOPOLOGY_SHARDED))
+        remedy = "grant +cluster|nodes +asking";
     if (node->sentinels > 0 && node->sentinels_answering == 0)
         remedy = "check the Sentinels' addresses, the service name, sentinel_user and "
                  "sentinel_password in the URI";

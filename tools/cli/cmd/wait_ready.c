@@ -52,7 +52,8 @@ static int64_t restore_ms(const struct cli_args *args)
 static bool has_replied(const redlock_node_result *result)
 {
     if (result->vote == REDLOCK_VOTE_ERROR)
-        return strncmp(result->text, "NOPERM", 6) == 0;
+        return result->refusal == REDLOCK_REFUSAL_DENIED_COMMAND ||
+               result->refusal == REDLOCK_REFUSAL_DENIED_KEY;
     return result->vote != REDLOCK_VOTE_DOWN && result->vote != REDLOCK_VOTE_TIMEOUT;
 }
 
