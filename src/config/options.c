@@ -13,6 +13,7 @@
 #include "proto/value.h"
 #include "util/arith.h"
 #include "util/error.h"
+#include "util/wipe.h"
 
 static const char reserved[] = "libredlock:";
 
@@ -310,7 +311,7 @@ int redlock__settings_parse(const char *uris, const redlock_options *options,
     if (list == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);
     rc = create_settings(nodes, split_uris(list, nodes), &full, settings, error);
-    explicit_bzero(list, strlen(uris)); /* The list may contain passwords. */
+    redlock__wipe(list, strlen(uris)); /* The list may contain passwords. */
     free(list);
     return rc;
 }

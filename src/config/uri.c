@@ -24,6 +24,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "util/wipe.h"
+
 static const char whitespace[] = " \t\r\n\f\v";
 static const char unescaped_slash[] = "the user name or password contains a slash; write it as %2F";
 
@@ -83,7 +85,7 @@ static char *percent_decode(const char *from, size_t len, bool *out_of_memory)
         }
         if (i + 2 >= len || (high = parse_hex_digit(from[i + 1])) < 0 ||
             (low = parse_hex_digit(from[i + 2])) < 0 || (high | low) == 0) {
-            explicit_bzero(to, n); /* The text may be a password. */
+            redlock__wipe(to, n); /* The text may be a password. */
             free(to);
             return NULL;
         }
@@ -462,7 +464,7 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
 static void free_credentials(char *user, char *password)
 {
     if (password != NULL)
-        explicit_bzero(password, strlen(password));
+        redlock__wipe(password, strlen(password));
     free(user);
     free(password);
 }

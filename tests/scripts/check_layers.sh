@@ -4,7 +4,7 @@
 set -euo pipefail
 
 # Outside src/os, only these external functions may be used. src/api may also use pthreads.
-pure='^(_.*|mem[a-z]+|str[a-z]+|strtok_r|v?snprintf|sscanf|[mc]alloc|realloc|free|qsort|explicit_bzero|to(low|upp)er|inet_[np]to[np]|redis[A-Z].*|freeReplyObject)$'
+pure='^(_.*|mem[a-z]+|str[a-z]+|strtok_r|v?snprintf|sscanf|[mc]alloc|realloc|free|qsort|to(low|upp)er|inet_[np]to[np]|redis[A-Z].*|freeReplyObject)$'
 # These functions are unbounded, are not thread-safe, or end the application.
 banned='^(ato[fil]|getenv|setenv|gets|localtime|gmtime|s?rand|random|v?sprintf|strcat|strcpy|strerror|strtok|abort|exit)$'
 

@@ -6,6 +6,8 @@
 #undef _GNU_SOURCE /* ppoll(), pipe2(), POLLRDHUP, memrchr() and the like */
 #define _DEFAULT_SOURCE
 
+#include <semaphore.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -17,3 +19,6 @@ void *memmem(const void *haystack, size_t haystack_len, const void *needle, size
 #undef MADV_WIPEONFORK
 #undef SOCK_CLOEXEC
 #pragma GCC poison epoll_create1 eventfd prctl signalfd timerfd_create
+
+/* macOS lacks the first function, and its version of the second always fails. */
+#pragma GCC poison explicit_bzero sem_init

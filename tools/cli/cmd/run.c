@@ -9,7 +9,7 @@
  * so the lock stays held until the last process has exited.
  */
 #include <errno.h>
-#include <semaphore.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -237,33 +237,41 @@ static void report_release(struct supervisor *supervisor, size_t i, int rc)
 struct release {
     struct supervisor *supervisor;
     size_t index;
-    sem_t *done;
+    bool done; /* guarded by the supervisor's mutex */
+    pthread_cond_t *changed;
 };
 
 static void on_released(void *context, const redlock_lock *lock, int result)
 {
-    const struct release *release = context;
+    struct release *release = context;
+    struct supervisor *supervisor = release->supervisor;
 
-    (void)redlock_poll_result(lock, &release->supervisor->client->error);
-    report_release(release->supervisor, release->index, result);
-    sem_post(release->done);
+    (void)redlock_poll_result(lock, &supervisor->client->error);
+    report_release(supervisor, release->index, result);
+    pthread_mutex_lock(&supervisor->mutex);
+    release->done = true;
+    pthread_cond_signal(release->changed);
+    pthread_mutex_unlock(&supervisor->mutex);
 }
 
 /* Release all locks in parallel. The callback thread reports them while this thread waits. */
 static void release_locks(struct supervisor *supervisor)
 {
+    static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
     struct release releases[MAX_KEYS];
-    size_t pending = 0;
-    sem_t done;
+    size_t count = supervisor->lock_count;
 
-    sem_init(&done, 0, 0);
-    for (size_t i = 0; i < supervisor->lock_count; i++) {
-        releases[i] = (struct release){supervisor, i, &done};
-        pending += redlock_start_release(supervisor->locks[i], on_released, &releases[i]) == 0;
+    for (size_t i = 0; i < count; i++) {
+        releases[i] = (struct release){.supervisor = supervisor, .index = i, .changed = &changed};
+        if (redlock_start_release(supervisor->locks[i], on_released, &releases[i]) != REDLOCK_OK)
+            releases[i].done = true;
     }
-    while (pending > 0)
-        pending -= sem_wait(&done) == 0;
-    sem_destroy(&done);
+    for (size_t i = 0; i < count; i++) {
+        pthread_mutex_lock(&supervisor->mutex);
+        while (!releases[i].done)
+            pthread_cond_wait(&changed, &supervisor->mutex);
+        pthread_mutex_unlock(&supervisor->mutex);
+    }
 }
 
 static int choose_exit_status(const struct supervisor *supervisor)
