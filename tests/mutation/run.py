@@ -1,39 +1,59 @@
 #!/usr/bin/env python3
-"""Check that the tests detect small changes to the lock, membership, marker and Lua code.
+"""Check that the default tier detects small changes to the library and to `run` and `wait-ready`.
 
 Mutants are built in a copy of the sources in build/mutation. By default, they are those listed in
 killed.txt and equivalent.txt. The exit status is 1 unless exactly the equivalent ones survive.
+
+Each mutant first meets the tests that are closest to its file. Those that remain are compiled into
+one build, so that all other tests run only once. A failure there is traced to a mutant by bisection.
 """
 import argparse
 import collections
-import contextlib
 import hashlib
 import os
 import re
 import resource
-import shutil
 import signal
 import subprocess
 import sys
+import tempfile
+import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 COPY = ROOT / "build/mutation"
 BUILD = COPY / "build/dev"
-LOG = COPY / "last-test.log"
 
-SOURCES = ["src/lock/*.[ch]", "src/membership/*.[ch]", "src/proto/marker.c", "src/proto/scripts/*.lua"]
-C_TESTS = ["unit/lock/test_*.c", "unit/membership/test_*.c", "unit/proto/test_marker.c",
-           "sim/test_*.c", "sweep/test_*.c"]
-# Only a real server runs Lua.
-LUA_TESTS = [f"integration/test_{name}.c" for name in ("scripts", "owners", "min_hold")]
+SOURCES = ["src/*/*.[ch]", "src/proto/scripts/*.lua", "tools/cli/cmd/run.c", "tools/cli/cmd/wait_ready.c",
+           "tools/cli/supervisor/*.c", "tools/cli/wait.c"]
+OMITTED = [
+    "src/os/tls_none.c",  # only a build without TLS compiles it
+    # The search for a primary, the waiting protocol and the search for a permit are about to be
+    # rewritten. Remove them from this list afterwards.
+    "src/engine/locator.c", "src/engine/waiter.c", "src/api/permit.c",
+]
+TEST_FOLDERS = ["unit", "sim", "integration", "sweep", "cli"]  # cheapest first
+# A file's closest tests are the unit tests of its folder, the programs named after it, and these.
+CLOSE_TESTS = {
+    "src/api/": ["test_integration_client", "test_integration_errors"],
+    "src/api/key_set.c": ["test_integration_several_keys"],
+    "src/engine/": ["test_sim_engine"],
+    "src/engine/replica_wait.c": ["test_sim_replicas", "test_integration_replicas"],
+    "src/proto/scripts/": ["test_integration_scripts", "test_integration_owners", "test_integration_min_hold"],
+    "tools/cli/supervisor/": ["test_cli_cli_run", "test_cli_cli_loss"],
+}
 
-CMAKE_OPTIONS = ["-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_CLI=OFF", "-DREDLOCK_BUILD_HARNESS=OFF",
-                 "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s"]
+CMAKE_OPTIONS = ["-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_HARNESS=OFF", "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s"]
+# A mutant of the supervisor can send SIGKILL to every process that it sees, so each test gets its
+# own PID namespace. The shell reaps orphans there, and the servers' files vanish with it.
+ISOLATE = ["unshare", *(["--map-current-user"] if os.geteuid() != 0 else []), "--pid", "--fork", "--kill-child",
+           "--mount-proc", "sh", "-c", 'mount -t tmpfs tmpfs /dev/shm 2>/dev/null; "$0"; exit $?']
 
 MIN_LISTED_MUTANTS = 100
-WALL_LIMIT_S = 900
-MEMORY_LIMIT_BYTES = 2 << 30
+JOBS = 6  # test functions at once; most of them wait for servers
+CPU_LIMIT_S = 30
+WALL_LIMIT_S = 150
+MEMORY_LIMIT_BYTES = 4 << 30
 
 COMPARISONS = {"<": "<=", "<=": "<", ">": ">=", ">=": ">", "true": "false", "false": "true"}
 C_OPERATORS = {**COMPARISONS, "==": "!=", "!=": "==", "&&": "||", "||": "&&", "!": ""}
@@ -47,9 +67,11 @@ C_STATEMENT = r"(?<=[;{}):e])\s*\n +((?:\(void\))?[*\w][\w.>\[\]-]*(?:\(| [-+|&]
 LUA_STATEMENT = r"\n *((?:redis\.|return |break|\w+(?:\[.*\])? = ).*)"
 # These warnings must not make a mutant invalid.
 C_PRAGMAS = "".join(f'#pragma GCC diagnostic ignored "-W{name}"\n' for name in (
-    "parentheses", "implicit-fallthrough", "unused-function", "unused-parameter", "unused-variable"))
+    "parentheses", "implicit-fallthrough", "unused-function", "unused-parameter", "unused-variable",
+    "unused-but-set-parameter", "unused-but-set-variable"))
 
-Mutant = collections.namedtuple("Mutant", "id name path line source")
+Mutant = collections.namedtuple("Mutant", "id name path line start end replacement")
+Failure = collections.namedtuple("Failure", "function message")
 
 
 def find_edits(source, is_lua):
@@ -81,8 +103,7 @@ def generate_mutants(path):
         occurrences[name] += 1
         if occurrences[name] > 1:
             name += f" #{occurrences[name]}"
-        yield Mutant(hash_text(name), name, path, source.count("\n", 0, start) + 1,
-                     source[:start] + replacement + source[end:])
+        yield Mutant(hash_text(name), name, path, source.count("\n", 0, start) + 1, start, end, replacement)
 
 
 def hash_text(text):
@@ -108,7 +129,8 @@ def select_mutants(args, mutants, listed):
         ids = args.ids
     elif args.seed is not None:
         # Tests were written for the listed mutants, so those would inflate the kill rate.
-        ids = sorted(mutants.keys() - listed, key=lambda id: hash_text(f"{args.seed} {id}"))[:args.count]
+        ids = [id for id in mutants.keys() - listed if not str(mutants[id].path).startswith(tuple(args.outside))]
+        ids = sorted(ids, key=lambda id: hash_text(f"{args.seed} {id}"))[:args.count]
     elif len(listed) >= MIN_LISTED_MUTANTS:
         ids = listed
     else:
@@ -134,106 +156,171 @@ def update_copy():
             target.write_bytes(content)
 
 
-def build(*targets, required=True):
-    result = subprocess.run(["ninja", "-C", BUILD, *targets], capture_output=True, text=True)
-    if result.returncode != 0 and required:
-        sys.exit(result.stdout + result.stderr)
-    return result.returncode == 0
+class Tree:
+    """The copy of the sources, with some mutants applied."""
+
+    def __init__(self, mutants):
+        self.originals = {mutant.path: (COPY / mutant.path).read_text() for mutant in mutants}
+
+    def apply(self, mutants):
+        for path, source in self.originals.items():
+            edits = sorted((mutant for mutant in mutants if mutant.path == path), key=lambda edit: -edit.start)
+            for edit in edits:
+                source = source[:edit.start] + edit.replacement + source[edit.end:]
+            if edits and path.suffix != ".lua":
+                source = C_PRAGMAS + source
+            if (COPY / path).read_text() != source:
+                (COPY / path).write_text(source)
+
+    def build(self, mutants, *targets, required=True):
+        """Build the targets with exactly these mutants, and return whether they compile."""
+        self.apply(mutants)
+        result = subprocess.run(["ninja", "-C", BUILD, f"-j{os.cpu_count()}", *targets], capture_output=True, text=True)
+        if result.returncode != 0 and required:
+            sys.exit(result.stdout + result.stderr)
+        return result.returncode == 0
 
 
-def list_tests(mutant):
-    patterns = LUA_TESTS if mutant.path.suffix == ".lua" else C_TESTS
-    return [path.stem.replace("test_", f"test_{pattern.split('/')[0]}_", 1)
-            for pattern in patterns for path in (COPY / "tests").glob(pattern)]
+def list_tests(folder):
+    """Return the programs of a folder in tests/."""
+    label = folder.split("/")[0]
+    return [path.stem.replace("test_", f"test_{label}_", 1) for path in sorted((COPY / "tests" / folder).rglob("test_*.c"))]
 
 
-def limit_resources(cpu_limit_s):
+def list_close_tests(mutant, tests):
+    close = list_tests(f"unit/{mutant.path.parts[1]}") if mutant.path.suffix != ".lua" else []
+    close += [test for prefix, names in CLOSE_TESTS.items() if str(mutant.path).startswith(prefix) for test in names]
+    named = [test for test in tests if test.endswith(f"_{mutant.path.stem}")]
+    return list(dict.fromkeys(named + close))
+
+
+def prepare_process():
     os.setpgid(0, 0)  # a new session would escape the caller's low priority
-    resource.setrlimit(resource.RLIMIT_CPU, (cpu_limit_s, cpu_limit_s + 1))
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):  # ignored in a background job
+        signal.signal(number, signal.SIG_DFL)
+    resource.setrlimit(resource.RLIMIT_CPU, (CPU_LIMIT_S, CPU_LIMIT_S + 1))
     resource.setrlimit(resource.RLIMIT_DATA, (MEMORY_LIMIT_BYTES, MEMORY_LIMIT_BYTES))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
 
-def uses_servers(test):
-    return test.startswith(("test_integration_", "test_sweep_"))
+class Run:
+    """A test function that is running."""
+
+    def __init__(self, test, function):
+        self.function = function
+        self.log = tempfile.TemporaryFile("w+", errors="replace")
+        self.deadline = time.monotonic() + WALL_LIMIT_S
+        environment = dict(os.environ, REDLOCK_TEST=function, REDLOCK_TEST_TIER="default", CK_TIMEOUT_MULTIPLIER="0")
+        self.process = subprocess.Popen([*ISOLATE, BUILD / "tests" / test], cwd=BUILD, env=environment,
+                                        stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log,
+                                        preexec_fn=prepare_process)
+
+    def is_over(self):
+        return self.process.poll() is not None or time.monotonic() > self.deadline
+
+    def stop(self):
+        """End the function if it still runs. Return the reason if it did not pass, or None."""
+        status = self.process.poll()
+        self.process.kill()
+        self.process.wait()
+        with self.log:
+            self.log.seek(0)
+            report = re.search(r"[\w.]+:\d+:[FE]:.*", self.log.read())
+        if status is None:
+            return f"{self.function} did not finish in {WALL_LIMIT_S} s"
+        if status not in (0, 77):
+            return report[0][:200] if report else f"{self.function} ended with status {status}"
+        return None
 
 
-def run_test(test, cpu_limit_s=WALL_LIMIT_S):
-    """Return whether a test program passes. Only CPU time, never elapsed time, makes it fail."""
-    environment = dict(os.environ, REDLOCK_TEST_TIER="default", CK_TIMEOUT_MULTIPLIER="0",
-                       CK_FORK="yes" if uses_servers(test) else "no")
-    with LOG.open("w") as log:
-        process = subprocess.Popen([BUILD / "tests" / test], cwd=BUILD, env=environment, stdout=log,
-                                   stderr=log, preexec_fn=lambda: limit_resources(cpu_limit_s))
+def list_functions(test):
+    output = subprocess.run([BUILD / "tests" / test], env=dict(os.environ, REDLOCK_TEST=""), capture_output=True, text=True)
+    return re.findall(r"^  (\w+)$", output.stdout, flags=re.M) or sys.exit(f"{test} lists no functions.")
+
+
+def find_failure(test, functions):
+    """Run functions until one fails, and return its Failure. Remove those that pass from the list."""
+    waiting, running = list(functions), []
     try:
-        status = process.wait(WALL_LIMIT_S)
-        if -status in (signal.SIGKILL, signal.SIGTERM):
-            sys.exit(f"No verdict: another process or a lack of memory ended {test}.")
-        return status == 0
-    except subprocess.TimeoutExpired:
-        sys.exit(f"No verdict: {test} did not finish in {WALL_LIMIT_S} s. Use an idle machine.")
+        while waiting or running:
+            while waiting and len(running) < JOBS:
+                running.append(Run(test, waiting.pop(0)))
+            time.sleep(0.01)
+            for run in [run for run in running if run.is_over()]:
+                running.remove(run)
+                if message := run.stop():
+                    return Failure(run.function, message)
+                functions.remove(run.function)
+        return None
     finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGTERM)
+        for run in running:
+            run.stop()
 
 
-def check_baseline(test):
-    """Exit unless the unmutated test passes. Return its CPU time in seconds."""
-    before = os.times()
-    if not run_test(f"{test}.unmutated"):
-        sys.exit(f"{LOG.read_text()}No verdict: {test} fails without a mutation.")
-    after = os.times()
-    return after.children_user + after.children_system - before.children_user - before.children_system
+def find_culprit(tree, group, test, function):
+    """Return the mutant of the group that makes a function fail and its Failure, or (None, None).
+
+    Load can fail a test with real servers, so the function must pass without any mutant, and then
+    fail again with this one alone.
+    """
+    def run_with(mutants):
+        tree.build(mutants, test)
+        return find_failure(test, [function])
+
+    has_failed_alone = len(group) == 1
+    while len(group) > 1:
+        half = len(group) // 2
+        has_failed = run_with(group[:half]) is not None
+        group = group[:half] if has_failed else group[half:]
+        has_failed_alone = has_failed and len(group) == 1
+    if (has_failed_alone or run_with(group)) and not run_with([]) and (failure := run_with(group)):
+        return group[0], failure
+    return None, None
 
 
-def save_baseline(test):
-    """Keep a copy of an unmutated test and return its CPU time. Each binary is measured only once."""
-    binary = BUILD / "tests" / test
-    shutil.copy(binary, f"{binary}.unmutated")
-    record = BUILD / f"passed-{hashlib.sha256(binary.read_bytes()).hexdigest()}"
-    if not record.exists():
-        record.write_text(str(check_baseline(test)))
-    return float(record.read_text())
+def hunt(tree, group, tests, report):
+    """Run the tests with a group of mutants until all are killed. Return the survivors."""
+    group = list(group)
+    for test in tests:
+        functions = None
+        while group and functions != []:
+            tree.build(group, test)
+            functions = functions or list_functions(test)
+            if not (failure := find_failure(test, functions)):
+                break
+            culprit, confirmed = find_culprit(tree, group, test, failure.function)
+            if culprit:
+                group.remove(culprit)
+                report("killed", culprit, f" ({test})\n{'':11}{confirmed.message}")
+            else:
+                functions.remove(failure.function)
+                print(f"Ignored a failure of {test} that no single mutant explains: {failure.message}", flush=True)
+    return group
 
 
-def detects_mutant(test, cpu_limit_s):
-    if run_test(test, cpu_limit_s):
-        return False
-    if not uses_servers(test):
-        return True
-    # Load can fail a test with real servers, so it must pass without the mutation and fail again.
-    check_baseline(test)
-    return not run_test(test, cpu_limit_s)
-
-
-def test_mutant(mutant, tests, seconds):
-    """Return the verdict and the first test that fails. Each test is linked only when needed."""
-    original = (COPY / mutant.path).read_text()
-    prefix = "" if mutant.path.suffix == ".lua" else C_PRAGMAS
-    (COPY / mutant.path).write_text(prefix + mutant.source)
-    try:
-        if not build("redlock_objects", required=False):
-            return "invalid", None
-        for test in tests:
-            if not build(test, required=mutant.path.suffix != ".h"):
-                return "invalid", None
-            if detects_mutant(test, cpu_limit_s=3 + int(10 * seconds[test])):
-                return "killed", test
-        return "survived", None
-    finally:
-        (COPY / mutant.path).write_text(original)
+def form_groups(mutants):
+    """Distribute mutants so that no two in a group change the same function, where they could cancel out."""
+    groups = collections.defaultdict(list)
+    seen = collections.Counter()
+    for mutant in mutants:
+        function = mutant.name.partition(":")[0]
+        groups[seen[function]].append(mutant)
+        seen[function] += 1
+    return groups.values()
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("ids", nargs="*", metavar="ID", help="run only these mutants")
     parser.add_argument("--seed", type=int, help="run a random sample of the mutants that are not listed")
     parser.add_argument("--count", type=int, default=50, help="size of that sample (default: 50)")
+    parser.add_argument("--outside", action="append", default=[], metavar="PATH",
+                        help="draw that sample outside this file or folder, such as src/lock; can be repeated")
     parser.add_argument("--list", action="store_true", help="print the mutants without running them")
     args = parser.parse_args()
 
     paths = [path.relative_to(ROOT) for pattern in SOURCES for path in sorted(ROOT.glob(pattern))]
-    mutants = {mutant.id: mutant for path in paths for mutant in generate_mutants(path)}
+    mutants = {mutant.id: mutant for path in paths if str(path) not in OMITTED for mutant in generate_mutants(path)}
     equivalent = read_list("equivalent.txt", mutants)
     killers = read_list("killed.txt", mutants)
     sample = select_mutants(args, mutants, killers.keys() | equivalent.keys())
@@ -242,30 +329,35 @@ def main():
         for mutant in sample:
             print(f"{mutant.id} line {mutant.line:<4} {mutant.name}")
         return 0
+    if subprocess.run([*ISOLATE, "true"]).returncode != 0:
+        sys.exit("The tests of a mutant need a PID namespace. Run this as root, or allow user namespaces.")
 
     update_copy()
     subprocess.run(["cmake", "--preset", "dev", *CMAKE_OPTIONS], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
-    tests = sorted({test for mutant in sample for test in list_tests(mutant)})
-    build(*tests)
-    seconds = {test: save_baseline(test) for test in tests}
-    print(f"{len(tests)} unmutated test programs pass in {sum(seconds.values()):.0f} CPU seconds", flush=True)
-
+    tree = Tree(sample)
+    tree.build([], "redlock_objects", "cli_objects")
+    tests = [test for folder in TEST_FOLDERS for test in list_tests(folder)]
     totals = collections.Counter()
-    kills = collections.Counter()
-    for mutant in sample:
-        def estimate_cost(test):
-            relevance = kills[mutant.path, test] + (mutant.path.stem in test)
-            return 0 if test == killers.get(mutant.id) else (0.1 + seconds[test]) / (0.1 + relevance)
 
-        verdict, killer = test_mutant(mutant, sorted(list_tests(mutant), key=estimate_cost), seconds)
-        if verdict == "survived" and mutant.id in equivalent:
-            verdict = "equivalent"
-        elif verdict == "killed" and mutant.id in equivalent:
-            sys.exit(f"{LOG.read_text()}{killer} is unreliable, or this mutant is not equivalent: {mutant.name}")
+    def report(verdict, mutant, details=""):
+        if verdict == "killed" and mutant.id in equivalent:
+            sys.exit(f"This mutant is not equivalent: {mutant.name}{details}")
         totals[verdict] += 1
-        kills[mutant.path, killer] += 1
-        print(f"{verdict:10} {mutant.id} line {mutant.line:<4} {mutant.name}",
-              f"({killer})" if killer else "", flush=True)
+        print(f"{verdict:10} {mutant.id} line {mutant.line:<4} {mutant.name}{details}", flush=True)
+
+    remaining = []
+    for mutant in sample:
+        if not tree.build([mutant], "redlock_objects", "cli_objects", required=False):
+            report("invalid", mutant)
+        elif mutant.id in equivalent:
+            remaining.append(mutant)
+        else:
+            first = [killers[mutant.id]] if killers.get(mutant.id) in tests else list_close_tests(mutant, tests)
+            remaining += hunt(tree, [mutant], first, report)
+    for group in form_groups(remaining):
+        print(f"Running all tests with {len(group)} mutants", flush=True)
+        for mutant in hunt(tree, group, tests, report):
+            report("equivalent" if mutant.id in equivalent else "survived", mutant)
     print(f"{totals['killed']} killed, {totals['equivalent']} equivalent, {totals['survived']} survived "
           f"({totals['invalid']} more did not compile)")
     return 1 if totals["survived"] or totals["invalid"] == len(sample) else 0
