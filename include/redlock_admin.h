@@ -15,7 +15,8 @@ extern "C" {
 /**
  * Flag: skip the first quarantine. The caller guarantees that no client holds or is acquiring a
  * lock on these nodes. The flag has no effect if any node has fencing state. It does take effect
- * if all nodes have lost their data, so never use it in code that also runs after a crash.
+ * if all nodes have lost their data, and then gives each held lock a second owner. Use it only for
+ * servers that no client has used for locks, and never in code that also runs after a crash.
  */
 #define REDLOCK_ASSUME_NO_LOCKS 1u
 
@@ -84,9 +85,11 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * @param on_lock Called once per key after the scan, and only if it succeeded.
  * @param context Argument for `on_lock`.
  * @param[out] error The message and per-node results. A node that was scanned completely has the
- *                   vote REDLOCK_VOTE_OURS. May be NULL.
- * @return REDLOCK_OK if a quorum of the nodes was scanned; REDLOCK_NO_QUORUM or REDLOCK_ERR_AUTH if
- *         not; REDLOCK_ERR_MISCONFIGURED if the keys can be on several shards of a cluster;
+ *                   vote REDLOCK_VOTE_OURS, or REDLOCK_VOTE_INELIGIBLE if it cannot vote and so may
+ *                   have lost locks. May be NULL.
+ * @return REDLOCK_OK if a quorum of the nodes was scanned and can vote; REDLOCK_NO_QUORUM,
+ *         REDLOCK_QUARANTINED or REDLOCK_ERR_AUTH if not, in which case any lock may be held;
+ *         REDLOCK_ERR_MISCONFIGURED if the keys can be on several shards of a cluster;
  *         REDLOCK_ERR_ARGUMENT if the pattern is too long; REDLOCK_ERR_STATE or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_list(redlock_client *client, const char *pattern,
@@ -125,6 +128,7 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
  * @retval REDLOCK_EXPIRED The key does not exist.
  * @retval REDLOCK_BUSY The key has a different value.
  * @retval REDLOCK_ERR_ARGUMENT The key is invalid, or its value is not a lock of this library.
+ * @retval REDLOCK_QUARANTINED Too many nodes may have lost the key. Its owner may still be running.
  * @return Otherwise REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_ERR_STATE, REDLOCK_ERR_LIMIT or
  *         REDLOCK_ERR_MEMORY.
  */

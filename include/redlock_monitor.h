@@ -135,7 +135,7 @@ REDLOCK_API int redlock_margin(const redlock_lock *lock);
 
 /** Whether a lock is held. */
 typedef enum redlock_lock_state {
-    REDLOCK_LOCK_UNKNOWN = 0, /**< The nodes that did not reply could complete a quorum. */
+    REDLOCK_LOCK_UNKNOWN = 0, /**< Nodes that failed or cannot vote may hide a quorum. */
     REDLOCK_LOCK_FREE = 1,    /**< No owner has a quorum. */
     REDLOCK_LOCK_HELD = 2     /**< One owner has the key on a quorum of the nodes. */
 } redlock_lock_state;
@@ -165,6 +165,10 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
 /**
  * Look up the owner of a key. The result may be out of date by the time the call returns.
  *
+ * A node that cannot vote may have lost the key of an owner that is still running, so it never
+ * counts towards REDLOCK_LOCK_FREE. Only strict mode knows which nodes have lost data. In standard
+ * mode, a lock that a restart has erased is reported as free.
+ *
  * Thread-safe. Blocks for at most the connect timeout plus one node timeout. Not available with
  * `external_loop`.
  *
@@ -174,7 +178,8 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
  * @param inspection  Receives the summary.
  * @param nodes       Receives one entry per node. Any existing key is REDLOCK_VOTE_OTHER_OWNER. If
  *                    it is not a string, its owner is empty, and without a TTL it is
- *                    REDLOCK_VOTE_ERROR. May be NULL.
+ *                    REDLOCK_VOTE_ERROR. A node that lacks the key and cannot vote is
+ *                    REDLOCK_VOTE_INELIGIBLE. May be NULL.
  * @param node_count  Capacity of `nodes`.
  * @param error       Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK, even if no node replied; REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_STATE or

@@ -1,6 +1,9 @@
 /*
  * Key inspection. A node that stores any value votes REDLOCK_VOTE_OTHER_OWNER, and the summary
  * groups these nodes by value.
+ *
+ * A node that cannot vote may have lost a key whose owner is still running. Its reply shows what it
+ * stores, but never that a lock does not exist.
  */
 #include "engine/inspector.h"
 
@@ -63,6 +66,22 @@ static void record_reply(struct redlock__inspection *inspection, uint32_t node,
         set_node_result(inspection, node, reply, now_ns);
 }
 
+/* Record that `node` has replied while it cannot vote. If its result says that it has no key, or no
+ * further keys, replace that with the reason. */
+static void discount_if_ineligible(const struct redlock__monitor *monitor,
+                                   struct redlock__inspection *inspection, uint32_t node)
+{
+    redlock_node_result *result = &inspection->nodes[node];
+
+    if (redlock__has_node(monitor->eligible, node))
+        return;
+    inspection->ineligible |= redlock__node_bit(node);
+    if (result->vote == REDLOCK_VOTE_FREE || result->vote == REDLOCK_VOTE_OURS) {
+        result->vote = REDLOCK_VOTE_INELIGIBLE;
+        memcpy(result->text, monitor->eligibility[node].text, sizeof result->text);
+    }
+}
+
 /* Return true if node result `b` has the key with the same value as `a`. */
 static bool has_same_owner(const redlock_node_result *a, const redlock_node_result *b)
 {
@@ -92,9 +111,10 @@ static int64_t quorum_remaining_ms(const struct redlock__inspection *inspection,
     return best == INT64_MAX ? -1 : best;
 }
 
-/* Find the value stored on the most nodes. Return their number, and sets *owner to one of them
- * unless the number is 0. */
-static uint32_t find_leading_owner(const struct redlock__inspection *inspection, uint32_t *owner)
+/* Find the value that most of `nodes` store. Return their number, and set *owner to a node with
+ * that value unless the number is 0. */
+static uint32_t find_leading_owner(const struct redlock__inspection *inspection, uint32_t nodes,
+                                   uint32_t *owner)
 {
     uint32_t max_votes = 0;
 
@@ -103,6 +123,7 @@ static uint32_t find_leading_owner(const struct redlock__inspection *inspection,
 
         for (uint32_t j = 0; j < inspection->node_count; j++)
             votes += inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER &&
+                     redlock__has_node(nodes, j) &&
                      has_same_owner(&inspection->nodes[i], &inspection->nodes[j]);
         if (votes > max_votes) {
             max_votes = votes;
@@ -115,13 +136,15 @@ static uint32_t find_leading_owner(const struct redlock__inspection *inspection,
 void redlock__inspection_summarize(const struct redlock__inspection *inspection, uint32_t quorum,
                                    redlock_inspection *summary)
 {
-    uint32_t unknown = inspection->node_count, owner = 0,
-             votes = find_leading_owner(inspection, &owner);
+    uint32_t owner = 0, votes = find_leading_owner(inspection, UINT32_MAX, &owner);
+    uint32_t known = 0, unknown;
 
     memset(summary, 0, sizeof *summary);
     for (uint32_t i = 0; i < inspection->node_count; i++)
-        unknown -= inspection->nodes[i].vote == REDLOCK_VOTE_FREE ||
-                   inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
+        if (inspection->nodes[i].vote == REDLOCK_VOTE_FREE ||
+            inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
+            known |= redlock__node_bit(i) & ~inspection->ineligible;
+    unknown = inspection->node_count - redlock__count_nodes(known);
     if (votes > 0) {
         summary->votes = votes;
         memcpy(summary->owner, inspection->nodes[owner].owner, sizeof summary->owner);
@@ -130,7 +153,7 @@ void redlock__inspection_summarize(const struct redlock__inspection *inspection,
     }
     if (votes >= quorum)
         summary->state = REDLOCK_LOCK_HELD;
-    else if (votes + unknown < quorum)
+    else if (find_leading_owner(inspection, known, &owner) + unknown < quorum)
         summary->state = REDLOCK_LOCK_FREE;
 }
 
@@ -143,6 +166,7 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
         redlock_node_result *node = &inspection->nodes[i];
         bool counts = redlock__has_node(counted, i);
         bool has_key = node->vote == REDLOCK_VOTE_OTHER_OWNER;
+        bool lacks_key = node->vote == REDLOCK_VOTE_FREE || node->vote == REDLOCK_VOTE_INELIGIBLE;
         bool matches = has_key && strcmp(node->owner, owner) == 0;
 
         if (matches && counts) {
@@ -152,7 +176,7 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
             node->vote = REDLOCK_VOTE_INELIGIBLE;
             (void)snprintf(node->text, sizeof node->text,
                            "the node stored the key too late, or has restarted since");
-        } else if (counts && !has_key && node->vote != REDLOCK_VOTE_FREE) {
+        } else if (counts && !has_key && !lacks_key) {
             unknown++;
         }
     }
@@ -347,6 +371,7 @@ void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint3
                                      const struct redlock__conn_event *event, int64_t now_ns)
 {
     struct redlock__inspection *inspection = event->tag.owner;
+    uint32_t was_pending = inspection->pending;
 
     if (event->result != REDLOCK__RESULT_TIMEOUT)
         inspection->requests--;
@@ -356,5 +381,7 @@ void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint3
         record_page(inspector, inspection, node, &event->reply, now_ns);
     else
         record_reply(inspection, node, event->tag.command, &event->reply, now_ns);
+    if (redlock__has_node(was_pending & ~inspection->pending, node))
+        discount_if_ineligible(inspector->monitor, inspection, node);
     redlock__inspector_free_if_done(inspector, inspection);
 }

@@ -22,6 +22,7 @@ struct redlock__inspection {
     uint32_t node_count;
     uint32_t requests;         /* number of pending requests that refer to this inspection */
     uint32_t pending;          /* nodes without a complete result */
+    uint32_t ineligible;       /* nodes that could not vote when they replied */
     bool started;              /* the requests have been queued */
     bool misplaced;            /* a cluster may store the key on another shard */
     bool abandoned;            /* the caller gave it up; freed after the last request */
@@ -31,8 +32,8 @@ struct redlock__inspection {
     redlock_node_result nodes[]; /* node_count entries; the API layer fills in the addresses */
 };
 
-/* Fill *summary with the most common owner and its remaining time. The lock is reported as
- * free only if the nodes that did not reply could not complete any owner's quorum. */
+/* Fill *summary with the most common owner and its remaining time. The lock is free only if the
+ * nodes that did not reply or cannot vote could not complete any owner's quorum. */
 void redlock__inspection_summarize(const struct redlock__inspection *inspection, uint32_t quorum,
                                    redlock_inspection *summary);
 

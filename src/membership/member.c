@@ -297,12 +297,12 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
                                 "this client must wait %" PRId64
                                 " s more; run redlock init as a user with +config|get",
                                 seconds);
+    /* Nothing on the nodes tells these two cases apart, so waiting is the only safe advice. */
     if (!membership->initialized)
         return make_eligibility(
             REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-            "is new or lost its data; can vote in %" PRId64
-            " s; if no lock is held, run redlock init --assume-no-locks --max-ttl %" PRId64 "ms",
-            seconds, membership->max_ttl_ms);
+            "is new or lost its data, which may include a held lock; can vote in %" PRId64 " s",
+            seconds);
     return make_eligibility(
         REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
         "may have lost a lock in a restart, failover or flush; can vote in %" PRId64 " s", seconds);

@@ -104,7 +104,8 @@ static const char *explain_foreign_state(const struct redlock__membership *membe
     (void)snprintf(text, REDLOCK_TEXT_LEN,
                    "fencing was initialized for a quorum of %" PRIu32 " of %" PRIu32
                    " nodes, but this client uses %" PRIu32 " of %" PRIu32
-                   "; use the same nodes and quorum, or another database",
+                   "; use the same nodes and quorum, or another database if this application "
+                   "shares no locks with the others",
                    epoch.quorum, epoch.node_count, membership->quorum, membership->node_count);
     return text;
 }
@@ -130,9 +131,10 @@ const char *redlock__recovery_explain(const struct redlock__monitor *monitor, ui
         return redlock__explain_error(text, write_error->refusal, write_error->text,
                                       FENCING_PERMISSIONS);
     if (!monitor->membership.initialized)
-        return "fencing is not initialized; run redlock init";
+        return "fencing is not initialized, or all nodes lost their data; run redlock init";
     if (!redlock__recovery_is_possible(monitor))
-        return "its fencing state is lost and too few other nodes have theirs; if this persists, "
-               "run redlock init --recover-fencing";
+        return "its fencing state is lost and too few other nodes have theirs; if this persists "
+               "and "
+               "no server clock was set back, run redlock init --recover-fencing";
     return "its fencing state is lost and is being restored from the other nodes";
 }

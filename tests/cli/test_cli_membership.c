@@ -68,7 +68,6 @@ START_TEST(test_uninitialized_nodes_cannot_vote)
     for (int i = 0; i < N; i++)
         driver_assert_output(&driver, servers_address(i));
     driver_assert_output(&driver, "can vote in ");
-    driver_assert_output(&driver, "redlock init --assume-no-locks");
     driver_assert_output(&driver, "a quorum can vote in ");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 69);
     driver_assert_output(&driver, "\"vote\":\"ineligible\"");
@@ -106,8 +105,7 @@ END_TEST
 START_TEST(test_init_waits_for_earlier_locks)
 {
     ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "1s"), 0);
-    driver_assert_output(&driver,
-                         " s for 5 quarantined nodes; if no lock is held, pass --assume-no-locks");
+    driver_assert_output(&driver, " s for 5 quarantined nodes\n");
     ck_assert_int_eq(count_epochs(), N);
 }
 END_TEST

@@ -100,11 +100,13 @@ START_TEST(test_list_shows_only_matching_locks)
     set_on_all_nodes("job:a", LOCK_VALUE "web1");
     set_on_all_nodes("job:cache", "data");
     servers_command(1, "SET", "orphan", LOCK_VALUE "web2", "EX", "600", NULL);
+    ck_assert_int_eq(RUN(&driver, "list"), 0);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "(below quorum)"), 1);
     servers_kill(0);
 
     ck_assert_int_eq(RUN(&driver, "list"), 0);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 3);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "(below quorum)"), 1);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "(unknown, may be held)"), 1);
     driver_assert_output(&driver, " web1 ");
     driver_assert_output(&driver, " 2/3 ");
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, servers_address(0)));

@@ -127,8 +127,6 @@ static const struct remedy remedies[] = {
     {INIT CONFIG("appendonly no") "redlock show", "set appendonly yes",
      CONFIG("appendonly yes") "until redis-cli -u $A INFO | grep -q aof_rewrite_in_progress:0; do "
                               "sleep 0.01; done; redlock show --max-ttl 10m"},
-    {"redlock acquire --max-ttl 10m k", "--assume-no-locks",
-     INIT "redlock acquire --max-ttl 10m k"},
     {INIT "redlock acquire --ttl 1h k", "shorter --ttl", LOCK},
 };
 

@@ -125,6 +125,7 @@ static const char list_page[] =
     "Usage: redlock list [OPTION...] [PATTERN]\n"
     "List the key, owner, nodes and remaining time of each lock that matches the\n"
     "glob PATTERN. The command uses SCAN and ignores keys of other applications.\n"
+    "Exit status: 0 listed, 69 unknown, because too few nodes replied and can vote.\n"
     "\n"
     "  redlock list\n"
     "  redlock list --json 'job:*'\n";
@@ -133,12 +134,12 @@ static const char show_page[] =
     "Usage: redlock show [OPTION...] [KEY]\n"
     "Show the owner and remaining time of the lock KEY. With -v or without KEY,\n"
     "show the state of each node.\n"
-    "Exit status with KEY: 0 held, 1 not held, 69 no quorum, 78 not a lock.\n"
+    "Exit status with KEY: 0 held, 1 not held, 69 unknown, 78 not a lock.\n"
     "Without KEY: 0 a quorum can vote, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"
     "  redlock show\n"
     "  redlock show deploy\n"
-    "  while redlock show -q deploy; do sleep 1; done\n"
+    "  until redlock show -q deploy; [ $? = 1 ]; do sleep 1; done\n"
     "\n"
     "      --limit N            show the N permits of the semaphore KEY; the status\n"
     "                           is 0 if any of them is held\n";
@@ -151,10 +152,10 @@ static const char init_page[] =
     "Exit status: 0 success, 69 a node is unavailable, 78 misconfigured nodes.\n"
     "\n"
     "  redlock init --max-ttl 1m\n"
-    "  redlock init --max-ttl 1m --assume-no-locks   # new nodes: do not wait\n"
     "\n"
-    "      --assume-no-locks    skip the first quarantine; no client may hold a lock,\n"
-    "                           so never use it in a script that runs after a crash\n"
+    "      --assume-no-locks    skip the first quarantine, only on servers that no\n"
+    "                           client has used for locks. After a data loss, it\n"
+    "                           gives each held lock a second owner.\n"
     "      --recover-fencing    restart fencing after a majority lost its data;\n"
     "                           assumes that no server clock was set back\n";
 

@@ -291,7 +291,7 @@ static void report_conflict(const struct client *client, const char *key)
     else if (client->conflict.state == REDLOCK_LOCK_HELD)
         message_format_lock(client, &client->conflict, held);
     if (client->conflict.state == REDLOCK_LOCK_UNKNOWN && client->conflict.votes > 0) {
-        message_print_always("%s may be held, but too few nodes replied to confirm an owner", key);
+        message_print_always("%s may be held, but too few nodes can confirm an owner", key);
         print_nodes(client);
         return;
     }

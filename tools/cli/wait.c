@@ -430,10 +430,10 @@ static void announce_quarantine(const struct client *client, const struct node_s
     message_print(client->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
                   duration_text(wait_ms, left));
     if (node_status_count_fencing(health, REDLOCK_FENCING_MISSING) == health->count)
-        message_print(
-            client->args,
-            "the nodes are not initialized for strict mode; run 'redlock init --max-ttl %s'",
-            duration_argument(client->args->max_ttl_ms, max_ttl));
+        message_print(client->args,
+                      "the nodes are new or have lost their data; to start fencing, run 'redlock "
+                      "init --max-ttl %s'",
+                      duration_argument(client->args->max_ttl_ms, max_ttl));
     if (client->args->json && !client->args->quiet) {
         json = json_object();
         format_set_text(&json, "event", "quarantined");

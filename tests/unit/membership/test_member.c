@@ -281,7 +281,7 @@ static const struct {
     {{"a", "", 0},
      false,
      REDLOCK_ELIGIBILITY_QUARANTINED,
-     "62 s; if no lock is held, run redlock init --assume-no-locks --max-ttl 60000ms"},
+     "may include a held lock; can vote in 62 s"},
     {{"a", "", 0}, true, REDLOCK_ELIGIBILITY_QUARANTINED, "failover or flush; can vote in 62 s"},
     {{"a", "", REFUSES_WRITE},
      true,

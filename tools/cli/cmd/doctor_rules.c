@@ -23,6 +23,8 @@
 #define DURABLE_ONLY_NODE                                                                          \
     DURABLE_SETTINGS "; then run 'redis-cli DEL libredlock:marker', which ends all locks, and "    \
                      "'redlock init --recover-fencing'"
+/* Clients with different node lists or prefixes do not exclude each other. */
+#define CHANGE_TOGETHER "; first stop all clients and wait for the longest TTL"
 #define ALL_NODES REDLOCK_MAX_NODES
 
 static void add_finding(struct findings *findings, enum finding_level level, const char *id,
@@ -90,7 +92,8 @@ static const char *remedy_for(redlock_refusal refusal)
     case REDLOCK_REFUSAL_REPLICA:
         return "list the primary instead of its replica";
     case REDLOCK_REFUSAL_NO_REPLICAS:
-        return "set min-replicas-to-write 0; lock nodes do not need replicas";
+        return "check that no failover has replaced this primary, and reconnect its replicas; set "
+               "min-replicas-to-write 0 only if it never had any";
     case REDLOCK_REFUSAL_BUSY:
         return "stop the running script with 'redis-cli SCRIPT KILL'";
     case REDLOCK_REFUSAL_LOADING:
@@ -198,7 +201,7 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
     else if (required < node->replicas)
         add_finding(findings, FINDING_WARNING, "unsafe_failover", i,
                     "require every replica with --replicas, which stops locking while one is down, "
-                    "or use three independent nodes",
+                    "or use three independent nodes" CHANGE_TOGETHER,
                     "a failover can admit two owners, because a lock waits for %" PRId64
                     " of %" PRId64 " replicas",
                     required, (int64_t)node->replicas);
@@ -235,7 +238,7 @@ static void check_topology(const struct doctor_data *data, size_t i, struct find
         add_finding(
             findings, FINDING_WARNING, "no_hash_tag", i,
             "add a hash tag to the prefix of every client and doctor, as in --prefix "
-            "'app:{locks}:'",
+            "'app:{locks}:'" CHANGE_TOGETHER,
             "only one of the cluster's shards was checked, and your locks may be on others");
 }
 
@@ -455,15 +458,15 @@ static void check_fencing(const struct doctor_data *data, struct findings *findi
 
     if (missing == health->count) {
         add_finding(findings, FINDING_WARNING, "not_initialized", ALL_NODES, NULL,
-                    "the nodes are not initialized, so fencing is unavailable; run 'redlock init "
-                    "--max-ttl %s'",
+                    "the nodes are not initialized or have lost their data, so fencing is "
+                    "unavailable; run 'redlock init --max-ttl %s'",
                     duration_argument(data->args->max_ttl_ms, max_ttl));
         return;
     }
     if (2 * missing >= health->count &&
         node_status_count_fencing(health, REDLOCK_FENCING_READY) > 0) {
         add_finding(findings, FINDING_ERROR, "fencing_lost", ALL_NODES,
-                    "run 'redlock init --recover-fencing'",
+                    "if no server clock was set back, run 'redlock init --recover-fencing'",
                     "%zu of %zu nodes have lost their fencing state, which is too many to restore "
                     "it automatically",
                     missing, health->count);
@@ -497,11 +500,11 @@ static void check_node_count(const struct doctor_data *data, struct findings *fi
 
     if (n == 1 && data->args->replicas == 0 && !fails_over)
         add_finding(findings, FINDING_WARNING, "single_node", ALL_NODES,
-                    "use three or five nodes on separate machines",
+                    "use three or five nodes on separate machines" CHANGE_TOGETHER,
                     "locks are unavailable whenever the only node is down");
     else if (n > 1 && n % 2 == 0 && data->quorum == n / 2 + 1)
         add_finding(findings, FINDING_WARNING, "even_node_count", ALL_NODES,
-                    "use an odd number of nodes",
+                    "use an odd number of nodes" CHANGE_TOGETHER,
                     "%zu nodes tolerate the loss of %zu, which is no more than %zu would", n,
                     n / 2 - 1, n - 1);
 }

@@ -12,7 +12,6 @@
 #include "cli/cmd/commands.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
-#include "cli/node_status.h"
 #include "common/clock.h"
 #include "common/duration.h"
 #include "redlock_admin.h"
@@ -23,17 +22,11 @@
 static void announce_wait(const struct client *client, int64_t seconds)
 {
     size_t count = 0;
-    struct node_status health;
-    bool is_first;
 
     for (size_t i = 0; i < client->node_count; i++)
         count += client->results[i].vote != REDLOCK_VOTE_OURS;
-    node_status_read(client, &health);
-    is_first = !client->args->recover_fencing && !client->args->assume_no_locks &&
-               node_status_count_fencing(&health, REDLOCK_FENCING_MISSING) == health.count;
-    message_print(client->args, "waiting %" PRId64 " s for %zu quarantined %s%s", seconds, count,
-                  count == 1 ? "node" : "nodes",
-                  is_first ? "; if no lock is held, pass --assume-no-locks" : "");
+    message_print(client->args, "waiting %" PRId64 " s for %zu quarantined %s", seconds, count,
+                  count == 1 ? "node" : "nodes");
 }
 
 /* Repeat the call while it is pending, and return its result. A terminating signal ends the wait

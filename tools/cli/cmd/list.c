@@ -15,11 +15,19 @@ struct listing {
     json_t *locks; /* with --json */
 };
 
+static const char *describe_state(const redlock_inspection *lock)
+{
+    if (lock->state == REDLOCK_LOCK_UNKNOWN)
+        return " (unknown, may be held)";
+    if (lock->state == REDLOCK_LOCK_FREE)
+        return " (below quorum)";
+    return message_is_released(lock->owner) ? " (released, minimum hold)" : "";
+}
+
 static void print_row(void *context, const char *key, size_t key_len,
                       const redlock_inspection *lock)
 {
     struct listing *listing = context;
-    const char *hold = message_is_released(lock->owner) ? " (released, minimum hold)" : "";
     char name[FORMAT_QUOTED_LEN], owner[FORMAT_QUOTED_LEN], nodes[32], left[DURATION_TEXT_LEN];
 
     if (listing->rows++ == 0 && !listing->client->args->quiet)
@@ -27,7 +35,7 @@ static void print_row(void *context, const char *key, size_t key_len,
     snprintf(nodes, sizeof nodes, "%u/%zu", (unsigned)lock->votes, listing->client->node_count);
     printf(ROW_FORMAT, format_escape(key, key_len, name), message_format_owner(lock->owner, owner),
            nodes, lock->remaining_ms >= 0 ? duration_text(lock->remaining_ms, left) : "no expiry",
-           lock->state == REDLOCK_LOCK_HELD ? hold : " (below quorum)");
+           describe_state(lock));
 }
 
 static void add_json_entry(void *context, const char *key, size_t key_len,
@@ -53,7 +61,10 @@ static int list_as_json(struct client *client)
 
     format_set_text(&json, "command", client->args->name);
     message_add_result(&json, client, rc, status);
-    format_set(&json, "locks", listing.locks);
+    if (rc == REDLOCK_OK)
+        format_set(&json, "locks", listing.locks);
+    else /* An empty array would say that no lock is held. */
+        json_decref(listing.locks);
     message_add_nodes(&json, client->results, client->node_count);
     return message_print_json(client->args, json, status);
 }
@@ -67,9 +78,11 @@ static int list_as_table(struct client *client)
 
     message_summarize_nodes(client->results, client->node_count, failures, sizeof failures);
     if (rc != REDLOCK_OK)
-        message_print_always("cannot list locks: %s", client->error.message);
+        message_print_always("cannot list locks, so it is unknown which are held: %s",
+                             client->error.message);
     else if (failures[0])
-        message_print(client->args, "warning: some nodes were not scanned: %s", failures);
+        message_print(client->args, "warning: some nodes were not scanned or cannot vote: %s",
+                      failures);
     return exit_status_for(client->args, rc);
 }
 

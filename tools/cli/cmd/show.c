@@ -33,6 +33,8 @@ static void print_key_state(const redlock_node_result *node)
                message_format_owner(node->owner, text), duration_text(node->remaining_ms, left));
     else if (node->vote == REDLOCK_VOTE_OTHER_OWNER)
         printf("held by %s, no expiry\n", message_format_owner(node->owner, text));
+    else if (node->vote == REDLOCK_VOTE_INELIGIBLE) /* The reason follows with the node's state. */
+        puts("no key");
     else if (node->text[0] != '\0')
         printf("%s, %s\n", redlock_vote_name(node->vote), format_quote(node->text, text));
     else
@@ -50,7 +52,8 @@ static void print_lock(const struct client *client, const redlock_inspection *fo
         keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     format_quote(client->key, key);
     if (found->state == REDLOCK_LOCK_UNKNOWN)
-        printf("%s: unknown, too few nodes replied\n", key);
+        printf("%s: unknown, too few nodes replied and can vote, so an owner may be running\n",
+               key);
     else if (found->state == REDLOCK_LOCK_FREE && keys > 0)
         printf("%s: no owner has a quorum, but the key exists on %zu of %zu nodes and may block an "
                "acquire\n",
