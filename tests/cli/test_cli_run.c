@@ -379,23 +379,6 @@ START_TEST(test_lock_is_kept_for_a_chain_of_short_processes)
 }
 END_TEST
 
-START_TEST(test_descendant_that_missed_the_signal_is_terminated)
-{
-    int64_t before_ns;
-
-    REQUIRE_LINUX("subreapers");
-    start_worker("-", "d");
-    virtual_time_renew();
-    before_ns = virtual_time_watchdog_ns();
-    kill(driver.pid, SIGINT);
-    WAIT_UNTIL(virtual_time_watchdog_ns() < before_ns);
-    ck_assert_int_eq(board->workers[1].signal, 0);
-    virtual_time_advance(2 * MINUTE_NS);
-    ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
-    ck_assert_int_eq(board->workers[1].signal, SIGTERM);
-}
-END_TEST
-
 START_TEST(test_signal_while_waiting_ends_the_wait)
 {
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
@@ -505,24 +488,6 @@ START_TEST(test_conflict_exit_code)
 }
 END_TEST
 
-START_TEST(test_daemon_keeps_the_lock_until_ctrl_c)
-{
-    REQUIRE_LINUX("subreapers");
-    driver_start_program(&driver,
-                         ARGS(REDLOCK_CLI_PATH, "run", "--ttl", VIRTUAL_TTL, "k", "--",
-                              worker_program(), "--worker", worker_board_path(), "o", "d"),
-                         1);
-    driver_expect(&driver, "until its background processes exit");
-    virtual_time_renew();
-    ck_assert_int_eq(RUN(&other, "acquire", "k"), BUSY);
-    ck_assert_int_eq(board->workers[1].signal, 0);
-    driver_type(&driver, "\x03");
-    ck_assert_int_eq(driver_wait(&driver), 0);
-    ck_assert_int_eq(board->workers[1].signal, SIGTERM);
-    expect_free("k");
-}
-END_TEST
-
 START_TEST(test_orphan_is_reaped_while_the_command_runs)
 {
     ck_assert_int_eq(RUN(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "sh", "-ec",
@@ -618,7 +583,6 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_ignored_signal_keeps_the_lock);
     tcase_add_loop_test(tests, test_lock_is_kept_until_descendants_have_exited, 0, 4);
     tcase_add_test(tests, test_lock_is_kept_for_a_chain_of_short_processes);
-    tcase_add_test(tests, test_descendant_that_missed_the_signal_is_terminated);
     tcase_add_loop_test(tests, test_signal_while_waiting_ends_the_wait, 0, 3);
     tcase_add_test(tests, test_lock_is_held_until_the_command_exits);
     tcase_add_test(tests, test_failed_release_is_reported);
@@ -626,7 +590,6 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_second_run_waits_for_the_first);
     tcase_add_test(tests, test_acquire_honors_the_wait_option);
     tcase_add_test(tests, test_conflict_exit_code);
-    tcase_add_test(tests, test_daemon_keeps_the_lock_until_ctrl_c);
     tcase_add_test(tests, test_orphan_is_reaped_while_the_command_runs);
     tcase_add_test(tests, test_max_hold_ends_the_command);
     tcase_add_test(tests, test_events_are_printed_in_order);

@@ -41,6 +41,12 @@ static void on_signal(int number)
     raise(number);
 }
 
+static void count_term(int number)
+{
+    (void)number;
+    self->terms++;
+}
+
 static void set_signals(int ignore)
 {
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
@@ -59,6 +65,8 @@ static const char *fork_chain(struct worker_board *board, char **flags)
         if (TEST_ON_LINUX && strchr(*flags, 'd'))
             setsid();
         set_signals(strchr(*flags, 's') != NULL);
+        if (strchr(*flags, 'c'))
+            signal(SIGTERM, count_term);
         if (!flags[1] || fork() != 0)
             break;
     }

@@ -5,6 +5,7 @@
  * describes one process, which is the parent of the next:
  *
  *   - s: ignore TERM, INT, HUP and QUIT
+ *   - c: count SIGTERM and keep working
  *   - g: leave the process group, as timeout(1) does
  *   - d: leave the session, as a daemon does
  *   - o: exit as soon as the child runs, which makes it an orphan
@@ -27,6 +28,7 @@ enum {
 struct worker {
     _Atomic int pid;
     _Atomic int signal;   /* the last signal received */
+    _Atomic int terms;    /* with the flag c, the number of SIGTERMs */
     _Atomic int64_t beat; /* time of the last heartbeat */
 };
 

@@ -12,6 +12,7 @@
 enum {
     FIELD_PARENT = 4,
     FIELD_GROUP = 5,
+    FIELD_SESSION = 6,
     FIELD_THREADS = 20,
     FIELD_START_TIME = 22,
     FIELD_RSS = 24
@@ -48,6 +49,7 @@ int proc_read_stat(pid_t pid, struct proc_stat *status)
         fields[i] = strtoll(cursor, &cursor, 10);
     status->parent = (pid_t)fields[FIELD_PARENT];
     status->group = (pid_t)fields[FIELD_GROUP];
+    status->session = (pid_t)fields[FIELD_SESSION];
     status->threads = (long)fields[FIELD_THREADS];
     status->start_ticks = (uint64_t)fields[FIELD_START_TIME];
     status->rss_pages = (long)fields[FIELD_RSS];

@@ -8,7 +8,7 @@
 
 struct proc_stat {
     char state; /* as in proc(5): 'T' is stopped and 'Z' is a zombie */
-    pid_t parent, group;
+    pid_t parent, group, session;
     long threads;
     uint64_t start_ticks; /* since boot; distinguishes processes that had the same PID */
     long rss_pages;

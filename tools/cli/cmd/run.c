@@ -55,6 +55,7 @@ static int start_watchdog(struct supervisor *supervisor, const struct cli_args *
         message_print(args, "cannot start the watchdog: %s", strerror(errno));
         return CLI_INTERNAL;
     }
+    signals_start_reaping(supervisor->watchdog);
     return CLI_CONTINUE;
 }
 
@@ -117,7 +118,7 @@ static bool has_node_error(const struct client *client)
 
 /* Wait for the extend of lock i, whose start returned `rc`. Return REDLOCK_OK if the command may
  * start, or else the library's result. */
-static int check_renewal(const struct supervisor *supervisor, size_t i, int rc)
+static int await_renewal(const struct supervisor *supervisor, size_t i, int rc)
 {
     struct client *client = supervisor->client;
 
@@ -146,7 +147,7 @@ static int test_renewals(const struct supervisor *supervisor)
         started[i] = redlock_start_extend(supervisor->locks[i], 0, NULL);
     for (size_t i = 0; i < supervisor->lock_count && rc == REDLOCK_OK; i++) {
         supervisor->client->key = supervisor->args->keys[i];
-        rc = check_renewal(supervisor, i, started[i]);
+        rc = await_renewal(supervisor, i, started[i]);
     }
     return rc;
 }

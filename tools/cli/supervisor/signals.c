@@ -2,8 +2,10 @@
  * command gets the original dispositions, so nohup(1) and background jobs behave as usual. */
 #include "cli/supervisor/signals.h"
 
+#include <errno.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 enum {
@@ -36,6 +38,7 @@ static const struct signal_rule rules[SIGNALS_COUNT] = {
 };
 
 static struct self_pipe handler_pipe = {-1, -1};
+static pid_t unreaped_child;
 
 static void post_signal(int number)
 {
@@ -100,18 +103,56 @@ void signals_catch(const struct signals *signals, const struct self_pipe *events
     set_handler(SIGCHLD, SIG_DFL); /* SIG_IGN would discard exit statuses */
 }
 
-void signals_set_for_watchdog(const struct self_pipe *events)
+static void catch_children(void (*handler)(int))
 {
     sigset_t child;
 
+    set_handler(SIGCHLD, handler);
+    sigemptyset(&child);
+    sigaddset(&child, SIGCHLD);
+    pthread_sigmask(SIG_UNBLOCK, &child, NULL);
+}
+
+static void reap_children(int number)
+{
+    int saved = errno;
+
+    (void)number;
+    signals_reap_except(unreaped_child);
+    errno = saved;
+}
+
+void signals_reap_except(pid_t child)
+{
+    for (;;) {
+        siginfo_t info = {0};
+
+        if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == 0 ||
+            info.si_pid == child)
+            return;
+        waitpid(info.si_pid, NULL, WNOHANG);
+    }
+}
+
+void signals_start_reaping(pid_t watchdog)
+{
+    unreaped_child = watchdog;
+    catch_children(reap_children);
+    signals_reap_except(watchdog);
+}
+
+void signals_stop_reaping(void)
+{
+    set_handler(SIGCHLD, SIG_DFL);
+}
+
+void signals_set_for_watchdog(const struct self_pipe *events)
+{
     handler_pipe = *events;
     for (size_t i = 0; i < SIGNALS_COUNT; i++)
         if (rules[i].flags & WATCHDOG_IGNORES)
             set_handler(rules[i].number, SIG_IGN);
-    set_handler(SIGCHLD, post_signal);
-    sigemptyset(&child);
-    sigaddset(&child, SIGCHLD);
-    pthread_sigmask(SIG_UNBLOCK, &child, NULL);
+    catch_children(post_signal);
 }
 
 int signals_is_terminating(int number)

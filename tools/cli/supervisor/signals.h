@@ -3,6 +3,7 @@
 #define CLI_SUPERVISOR_SIGNALS_H
 
 #include <signal.h>
+#include <sys/types.h>
 
 #include "cli/supervisor/self_pipe.h"
 
@@ -29,6 +30,14 @@ void signals_unblock(const sigset_t *old);
 /* Post terminating and job control signals to `events`, unless they were ignored at startup. Ignore
  * SIGPIPE and SIGTTOU. */
 void signals_catch(const struct signals *signals, const struct self_pipe *events);
+
+/* Reap the children that have exited, but not `child`. Its zombie can hide the others. */
+void signals_reap_except(pid_t child);
+
+/* Reap every child except `watchdog` as soon as it exits. A process inherits children through exec,
+ * and as PID 1 it adopts all orphans of its container. */
+void signals_start_reaping(pid_t watchdog);
+void signals_stop_reaping(void);
 
 /* Ignore the signals that would stop or terminate the watchdog, and post SIGCHLD to `events`. */
 void signals_set_for_watchdog(const struct self_pipe *events);

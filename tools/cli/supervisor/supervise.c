@@ -394,6 +394,11 @@ static void on_message(struct supervisor *supervisor, const struct ipc_message *
     case IPC_LINGERING:
         on_lingering(supervisor, message->value);
         break;
+    case IPC_LEFTOVERS_KILLED:
+        print_event(supervisor, "leftovers_killed", NULL, 0);
+        message_print(supervisor->args, "killing the background processes of the failed command: "
+                                        "they are still running after SIGTERM");
+        break;
     case IPC_TERMINATING:
         if (supervisor->backup.state == KILL_TIMER_RUNNING)
             supervisor->backup.state = KILL_TIMER_TERMINATING; /* ignore later renewals */
@@ -434,9 +439,16 @@ static void take_over(struct supervisor *supervisor)
     close(supervisor->channel);
     supervisor->channel = -1;
     pthread_mutex_unlock(&supervisor->mutex);
+    signals_stop_reaping(); /* The command becomes a child, and its status is needed. */
     kill(supervisor->watchdog, SIGKILL);
     waitpid(supervisor->watchdog, NULL, 0);
-    while (process_tree_signal(&supervisor->tree, supervisor->group, SIGKILL) > 0) {
+    for (;;) {
+        enum process_tree_state state;
+
+        process_tree_kill(&supervisor->tree, supervisor->group);
+        state = process_tree_reap(&supervisor->tree, supervisor->group);
+        if (state == PROCESS_TREE_EMPTY || state == PROCESS_TREE_UNKNOWN)
+            break;
         poll(NULL, 0, interval_ms);
         interval_ms = interval_ms < MAX_KILL_INTERVAL_MS ? interval_ms * 2 : MAX_KILL_INTERVAL_MS;
     }
@@ -460,7 +472,7 @@ static int64_t backup_next_ns(const struct supervisor *supervisor)
 
 /* Take over if the watchdog has missed its SIGKILL. The deadline is read again first, because a
  * renewal event may have been dropped. */
-static void check_watchdog(struct supervisor *supervisor)
+static void replace_late_watchdog(struct supervisor *supervisor)
 {
     int64_t now_ns = clock_now_ns();
     int64_t deadline_ns;
@@ -564,7 +576,7 @@ void supervise(struct supervisor *supervisor)
     while (!supervisor->ended) {
         wait_for_events(supervisor);
         if (!supervisor->ended)
-            check_watchdog(supervisor);
+            replace_late_watchdog(supervisor);
     }
     pthread_mutex_lock(&supervisor->mutex);
     supervisor->armed = 0;

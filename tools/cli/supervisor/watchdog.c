@@ -5,10 +5,20 @@
  *     supervisor  --START, DEADLINE, LOST, SIGNAL-->  watchdog  --fork-->  command
  *                 <--STARTED, STOPPED, EXITED, ...--
  *
- * If the supervisor dies, the whole process tree is killed at once. The command is reaped last,
- * because its zombie prevents reuse of the process group ID. Its exit is reported only when all
- * descendants have exited too, so the lock is kept for a worker that outlives its shell. This holds
- * for every exit, because a shell that traps Ctrl-C looks like one that has finished.
+ * The job is the command and all of its descendants. The command's exit is reported only when the
+ * job has ended, so the lock is kept for a worker that outlives its shell. The command is reaped
+ * last, because its zombie prevents reuse of the process group ID.
+ *
+ *     Event                 SIGTERM                              SIGKILL
+ *     the command succeeds  none; daemons leave the job          none
+ *     the command fails     at once                              after the grace period
+ *     shutdown by SIGTERM   at once                              none
+ *     other shutdown        a grace period after the command     none
+ *     the lock ends         see kill_timer.h                     see kill_timer.h
+ *     the supervisor dies   none                                 at once
+ *
+ * Both signals go to the whole job, and no process group gets SIGTERM twice. Other signals are
+ * forwarded to the command's process group, as a terminal would send them.
  */
 #include "cli/supervisor/watchdog.h"
 
@@ -25,6 +35,7 @@
 #include <sys/timerfd.h>
 #endif
 
+#include "cli/exit_codes.h"
 #include "cli/format.h"
 #include "cli/stderr.h"
 #include "cli/supervisor/ipc.h"
@@ -33,8 +44,8 @@
 #include "cli/supervisor/spawn.h"
 #include "common/clock.h"
 
-#define MIN_KILL_INTERVAL_NS (2 * CLOCK_NS_PER_MS) /* doubles after each SIGKILL */
-#define MAX_KILL_INTERVAL_NS (128 * CLOCK_NS_PER_MS)
+#define MIN_SCAN_INTERVAL_NS (2 * CLOCK_NS_PER_MS) /* doubles while no child exits */
+#define MAX_SCAN_INTERVAL_NS (1024 * CLOCK_NS_PER_MS)
 #define RESEND_INTERVAL_NS (50 * CLOCK_NS_PER_MS) /* while the supervisor's socket is full */
 #define NOTICE_DELAY_NS (1000 * CLOCK_NS_PER_MS)  /* descendants that exit soon cause no message */
 
@@ -48,14 +59,16 @@ struct watchdog {
     int timer_fd;             /* -1 if only the poll timeout is available */
     pid_t command;            /* 0: not started */
     int exec_fd;              /* channel to the command before exec, -1: none */
-    int ended;                /* status is valid */
+    bool ended;               /* the command has exited, and status is valid */
     int status;               /* as in IPC_EXITED */
-    int reported;             /* IPC_EXITED has been sent */
-    int64_t kill_interval_ns; /* time until SIGKILL is repeated */
-    int signalled;            /* the command was asked to shut down, or died of a signal */
-    int64_t leftovers_ns;     /* time of SIGTERM for descendants that outlive a signalled command */
+    bool shutting_down;       /* somebody has asked the job to stop */
+    bool killing;             /* SIGKILL is repeated until the job has ended */
+    bool job_ended;           /* no process needs the lock any more */
+    bool reported;            /* IPC_EXITED has been sent */
+    int64_t terminate_ns;     /* time of the next SIGTERM in a shutdown */
+    int64_t kill_ns;          /* time of SIGKILL for what a failed command has left */
     int64_t notice_ns;        /* time of IPC_LINGERING */
-    int tree_exited;          /* the command and all descendants have exited */
+    int64_t scan_interval_ns; /* time until the next search for descendants */
 };
 
 static int send_to_supervisor(struct watchdog *watchdog, enum ipc_kind kind, int value)
@@ -66,10 +79,11 @@ static int send_to_supervisor(struct watchdog *watchdog, enum ipc_kind kind, int
     return watchdog->supervisor_fd < 0 ? -1 : ipc_send(watchdog->supervisor_fd, &message);
 }
 
-static bool awaits_descendants(const struct watchdog *watchdog)
+/* Return true if the command has succeeded and nothing has asked the job to stop. */
+static bool has_succeeded(const struct watchdog *watchdog)
 {
-    return (watchdog->timer.state >= KILL_TIMER_TERMINATING || watchdog->ended) &&
-           !watchdog->tree_exited;
+    return watchdog->ended && watchdog->status == 0 && !watchdog->shutting_down &&
+           watchdog->timer.state == KILL_TIMER_RUNNING;
 }
 
 /* ---- time ---------------------------------------------------------------- */
@@ -83,7 +97,8 @@ static int open_timer(void)
 #endif
 }
 
-/* Arm the timer descriptor. Unlike a poll timeout, it counts the time of a system suspend. */
+/* Arm the timer descriptor for the signals that precede the lock's deadline. Unlike a poll timeout,
+ * it counts the time of a system suspend. */
 static void set_timer(int timer_fd, int64_t at_ns)
 {
 #ifdef __linux__
@@ -104,17 +119,21 @@ static void set_timer(int timer_fd, int64_t at_ns)
 #endif
 }
 
+static int64_t earlier(int64_t a_ns, int64_t b_ns)
+{
+    return a_ns < b_ns ? a_ns : b_ns;
+}
+
 static int64_t next_ns(const struct watchdog *watchdog, int64_t now_ns)
 {
-    int64_t signal_ns = kill_timer_next_ns(&watchdog->timer);
+    int64_t at_ns = earlier(kill_timer_next_ns(&watchdog->timer), watchdog->notice_ns);
 
-    if (watchdog->timer.state == KILL_TIMER_KILLING && !watchdog->tree_exited)
-        return now_ns + watchdog->kill_interval_ns;
-    if (watchdog->tree_exited && !watchdog->reported && watchdog->supervisor_fd >= 0)
-        return now_ns + RESEND_INTERVAL_NS;
-    if (watchdog->leftovers_ns < signal_ns)
-        signal_ns = watchdog->leftovers_ns;
-    return signal_ns < watchdog->notice_ns ? signal_ns : watchdog->notice_ns;
+    if (watchdog->job_ended)
+        return watchdog->reported ? CLOCK_NEVER : now_ns + RESEND_INTERVAL_NS;
+    /* No signal announces a process that has escaped SIGKILL or has become a daemon. */
+    if (watchdog->killing || has_succeeded(watchdog))
+        at_ns = earlier(at_ns, now_ns + watchdog->scan_interval_ns);
+    return earlier(at_ns, earlier(watchdog->terminate_ns, watchdog->kill_ns));
 }
 
 /* ---- the command --------------------------------------------------------- */
@@ -141,7 +160,7 @@ static void allow_exec(const struct watchdog *watchdog)
 }
 
 /* Read the result of exec: an errno after a failure, otherwise end of file. */
-static void check_exec(struct watchdog *watchdog)
+static void read_exec_result(struct watchdog *watchdog)
 {
     int reason;
     ssize_t n = recv(watchdog->exec_fd, &reason, sizeof reason, 0);
@@ -154,7 +173,37 @@ static void check_exec(struct watchdog *watchdog)
     watchdog->exec_fd = -1;
 }
 
-static void check_command(struct watchdog *watchdog, int64_t now_ns)
+/* Begin a shutdown, or continue it after the command has exited. The remaining processes then have
+ * one grace period to react to the signal that the command got. */
+static void shut_down(struct watchdog *watchdog, int64_t now_ns)
+{
+    watchdog->shutting_down = true;
+    if (watchdog->ended)
+        watchdog->terminate_ns =
+            earlier(watchdog->terminate_ns, now_ns + watchdog->config->grace_ns);
+}
+
+/* Decide what happens to the processes that the command has left. */
+static void handle_exit(struct watchdog *watchdog, int status, int64_t now_ns)
+{
+    /* Signals from a terminal bypass the supervisor, so only the status reveals them. */
+    int signal_number = status < 0 ? -status : status - CLI_SIGNAL_BASE;
+
+    watchdog->ended = true;
+    watchdog->status = status;
+    watchdog->notice_ns = now_ns + NOTICE_DELAY_NS;
+    if (watchdog->timer.state != KILL_TIMER_RUNNING)
+        return; /* The end of the lock has already set the times of both signals. */
+    if (watchdog->shutting_down || signals_is_shutdown(signal_number)) {
+        shut_down(watchdog, now_ns);
+    } else if (status != 0) {
+        process_tree_terminate(&watchdog->tree, watchdog->command);
+        watchdog->kill_ns = now_ns + watchdog->config->grace_ns;
+    }
+}
+
+/* Handle a command that has stopped or exited. */
+static void poll_command(struct watchdog *watchdog, int64_t now_ns)
 {
     siginfo_t info;
 
@@ -162,76 +211,64 @@ static void check_command(struct watchdog *watchdog, int64_t now_ns)
     if (waitid(P_PID, (id_t)watchdog->command, &info, WSTOPPED | WNOHANG) == 0 && info.si_pid != 0)
         send_to_supervisor(watchdog, IPC_STOPPED, info.si_status);
     memset(&info, 0, sizeof info);
-    if (watchdog->ended ||
-        waitid(P_PID, (id_t)watchdog->command, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
+    if (waitid(P_PID, (id_t)watchdog->command, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
         info.si_pid == 0)
         return;
     if (watchdog->exec_fd >= 0)
-        check_exec(watchdog);
-    watchdog->ended = 1;
-    watchdog->status = info.si_code == CLD_EXITED ? info.si_status : -info.si_status;
-    watchdog->notice_ns = now_ns + NOTICE_DELAY_NS;
-    watchdog->signalled |= watchdog->status < 0;
-    /* Descendants in other groups have had no signal, and background jobs ignore SIGINT. */
-    if (watchdog->signalled && watchdog->timer.state == KILL_TIMER_RUNNING)
-        watchdog->leftovers_ns = now_ns + watchdog->config->grace_ns;
+        read_exec_result(watchdog);
+    handle_exit(watchdog, info.si_code == CLD_EXITED ? info.si_status : -info.si_status, now_ns);
 }
 
-/* Reap the adopted descendants that have exited, but not the command. Its zombie can hide other
- * ones, which then wait for check_descendants() or for the end of the watchdog. */
-static void reap_orphans(const struct watchdog *watchdog)
+/* Reap the descendants of a command that has exited, and decide whether the job has ended. */
+static void poll_descendants(struct watchdog *watchdog)
 {
-    for (;;) {
-        siginfo_t info = {0};
-
-        if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == 0 ||
-            info.si_pid == watchdog->command)
-            return;
-        waitpid(info.si_pid, NULL, 0);
+    switch (process_tree_reap(&watchdog->tree, watchdog->command)) {
+    case PROCESS_TREE_EMPTY:
+        watchdog->job_ended = true;
+        break;
+    case PROCESS_TREE_DAEMONS:
+        watchdog->job_ended = has_succeeded(watchdog);
+        break;
+    case PROCESS_TREE_ALIVE:
+        break;
+    case PROCESS_TREE_UNKNOWN: /* Wait only for the SIGKILL that precedes the end of the lock. */
+        watchdog->job_ended = watchdog->timer.state != KILL_TIMER_TERMINATING;
+        break;
     }
-}
-
-/* Check whether the process tree has exited, and repeat SIGKILL if it is due. */
-static void check_descendants(struct watchdog *watchdog)
-{
-    int killing = watchdog->timer.state == KILL_TIMER_KILLING;
-    int left = process_tree_signal(&watchdog->tree, watchdog->command, killing ? SIGKILL : 0);
-
-    if (killing && watchdog->kill_interval_ns < MAX_KILL_INTERVAL_NS)
-        watchdog->kill_interval_ns *= 2;
-    /* If the descendants cannot be counted, wait only for a SIGKILL that is certain to come. */
-    if (left == PROCESS_TREE_UNKNOWN)
-        left = watchdog->timer.state == KILL_TIMER_TERMINATING;
-    watchdog->tree_exited = watchdog->ended && left == 0;
 }
 
 /* ---- the loop ------------------------------------------------------------ */
 
-static void terminate_tree(struct watchdog *watchdog)
+static void start_killing(struct watchdog *watchdog, enum ipc_kind report)
 {
-    process_tree_signal(&watchdog->tree, watchdog->command, SIGTERM);
-    process_tree_signal(&watchdog->tree, watchdog->command, SIGCONT);
-    watchdog->leftovers_ns = CLOCK_NEVER;
+    process_tree_kill(&watchdog->tree, watchdog->command);
+    send_to_supervisor(watchdog, report, 0);
+    watchdog->killing = true;
+    watchdog->kill_ns = CLOCK_NEVER;
+    watchdog->notice_ns = CLOCK_NEVER;
+    watchdog->scan_interval_ns = MIN_SCAN_INTERVAL_NS;
 }
 
 static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
 {
+    if (watchdog->killing)
+        process_tree_kill(&watchdog->tree, watchdog->command);
     switch (kill_timer_due(&watchdog->timer, now_ns)) {
     case KILL_TIMER_TERMINATE:
-        terminate_tree(watchdog);
+        process_tree_terminate(&watchdog->tree, watchdog->command);
         send_to_supervisor(watchdog, IPC_TERMINATING, 0);
         break;
     case KILL_TIMER_KILL:
-        process_tree_signal(&watchdog->tree, watchdog->command, SIGKILL);
-        send_to_supervisor(watchdog, IPC_KILLED, 0);
+        start_killing(watchdog, IPC_KILLED);
         break;
     case KILL_TIMER_NOTHING:
         break;
     }
-    if (now_ns >= watchdog->leftovers_ns)
-        terminate_tree(watchdog);
-    if (awaits_descendants(watchdog))
-        check_descendants(watchdog);
+    if (now_ns >= watchdog->terminate_ns) {
+        process_tree_terminate(&watchdog->tree, watchdog->command);
+        /* No SIGKILL follows, so look again for groups that were created during the scan. */
+        watchdog->terminate_ns = now_ns + MAX_SCAN_INTERVAL_NS;
+    }
 }
 
 /* Kill the command at once, or after --kill-after if that comes before its deadline. */
@@ -242,28 +279,45 @@ static void handle_loss(struct watchdog *watchdog, int64_t now_ns)
     kill_timer_kill_by(&watchdog->timer,
                        now_ns + clock_ms_to_ns(watchdog->config->args->kill_after_ms));
     if (was_running && now_ns < watchdog->timer.kill_ns) {
-        terminate_tree(watchdog);
+        process_tree_terminate(&watchdog->tree, watchdog->command);
         send_to_supervisor(watchdog, IPC_TERMINATING, 0);
     }
 }
 
-static void forward_signal(struct watchdog *watchdog, int number)
+static void forward_signal(struct watchdog *watchdog, int number, int64_t now_ns)
 {
-    watchdog->signalled |= signals_is_shutdown(number);
-    if (watchdog->command > 0 && !watchdog->ended)
+    if (number == SIGTERM)
+        process_tree_terminate(&watchdog->tree, watchdog->command);
+    else if (number != SIGTSTP || !watchdog->ended) /* Only the command's stop can be noticed. */
         kill(-watchdog->command, number);
-    else if (watchdog->ended && signals_is_shutdown(number))
-        terminate_tree(watchdog);
+    /* Services take SIGHUP and SIGQUIT as other requests too, so their status has to decide. */
+    if (number == SIGTERM || number == SIGINT)
+        shut_down(watchdog, now_ns);
 }
 
-/* Tell the supervisor once that only descendants keep the lock. */
-static void report_lingering(struct watchdog *watchdog, int64_t now_ns)
+/* Send the signals and messages that are due while the job runs. */
+static void watch_job(struct watchdog *watchdog, int64_t now_ns)
 {
-    if (now_ns < watchdog->notice_ns)
+    if (!watchdog->ended)
+        poll_command(watchdog, now_ns);
+    send_due_signals(watchdog, now_ns);
+    if (watchdog->ended)
+        poll_descendants(watchdog);
+    if (watchdog->job_ended)
         return;
-    watchdog->notice_ns = CLOCK_NEVER;
-    if (!watchdog->tree_exited && watchdog->timer.state == KILL_TIMER_RUNNING)
-        send_to_supervisor(watchdog, IPC_LINGERING, watchdog->status);
+    if (now_ns >= watchdog->kill_ns)
+        start_killing(watchdog, IPC_LEFTOVERS_KILLED);
+    if (now_ns >= watchdog->notice_ns) {
+        watchdog->notice_ns = CLOCK_NEVER;
+        if (watchdog->timer.state == KILL_TIMER_RUNNING)
+            send_to_supervisor(watchdog, IPC_LINGERING, watchdog->status);
+    }
+    watchdog->scan_interval_ns = earlier(watchdog->scan_interval_ns * 2, MAX_SCAN_INTERVAL_NS);
+}
+
+static bool is_job_running(const struct watchdog *watchdog)
+{
+    return watchdog->command > 0 && !watchdog->job_ended;
 }
 
 static void handle_message(struct watchdog *watchdog, int64_t now_ns)
@@ -290,10 +344,12 @@ static void handle_message(struct watchdog *watchdog, int64_t now_ns)
         kill_timer_update(&watchdog->timer, message.deadline_ns, now_ns);
         break;
     case IPC_LOST:
-        handle_loss(watchdog, now_ns);
+        if (is_job_running(watchdog))
+            handle_loss(watchdog, now_ns);
         break;
     case IPC_SIGNAL:
-        forward_signal(watchdog, message.value);
+        if (is_job_running(watchdog))
+            forward_signal(watchdog, message.value, now_ns);
         break;
     default:
         break;
@@ -309,18 +365,20 @@ static int64_t wait_for_events(struct watchdog *watchdog)
                             {.fd = watchdog->exec_fd, .events = POLLIN},
                             {.fd = watchdog->timer_fd, .events = POLLIN}};
     int64_t now_ns = clock_now_ns();
-    int64_t at_ns = next_ns(watchdog, now_ns);
     struct event event;
 
-    set_timer(watchdog->timer_fd, at_ns);
-    poll(fds, 4, clock_poll_timeout(at_ns, now_ns));
+    set_timer(watchdog->timer_fd,
+              watchdog->job_ended ? CLOCK_NEVER : kill_timer_next_ns(&watchdog->timer));
+    poll(fds, 4, clock_poll_timeout(next_ns(watchdog, now_ns), now_ns));
     now_ns = clock_now_ns();
     while (watchdog->supervisor_fd >= 0 && poll(fds, 1, 0) > 0)
         handle_message(watchdog, now_ns);
     if (fds[2].revents && watchdog->exec_fd >= 0)
-        check_exec(watchdog);
-    while (self_pipe_next(&watchdog->events, &event))
-        reap_orphans(watchdog);
+        read_exec_result(watchdog);
+    while (self_pipe_next(&watchdog->events, &event)) {
+        signals_reap_except(watchdog->command); /* poll_descendants() reaps the rest */
+        watchdog->scan_interval_ns = MIN_SCAN_INTERVAL_NS;
+    }
     return now_ns;
 }
 
@@ -331,7 +389,7 @@ static void report_orphaned(const struct watchdog *watchdog)
         "redlock: the process that held the lock died; its command was killed\n";
     json_t *json;
 
-    if (watchdog->command == 0 || watchdog->config->args->quiet)
+    if (!watchdog->killing || watchdog->config->args->quiet)
         return;
     if (!watchdog->config->args->json) {
         stderr_write_line(line, sizeof line - 1, 1);
@@ -346,17 +404,15 @@ static void report_orphaned(const struct watchdog *watchdog)
 
 static void run_loop(struct watchdog *watchdog)
 {
-    while (watchdog->supervisor_fd >= 0 || (watchdog->command > 0 && !watchdog->tree_exited)) {
+    while (watchdog->supervisor_fd >= 0 || is_job_running(watchdog)) {
         int64_t now_ns = wait_for_events(watchdog);
 
-        if (watchdog->command > 0)
-            check_command(watchdog, now_ns);
-        send_due_signals(watchdog, now_ns);
-        report_lingering(watchdog, now_ns);
-        if (watchdog->tree_exited && !watchdog->reported)
+        if (is_job_running(watchdog))
+            watch_job(watchdog, now_ns);
+        if (watchdog->job_ended && !watchdog->reported)
             watchdog->reported = send_to_supervisor(watchdog, IPC_EXITED, watchdog->status) == 0;
     }
-    if (watchdog->tree_exited)
+    if (watchdog->job_ended)
         waitpid(watchdog->command, NULL, 0);
     report_orphaned(watchdog);
 }
@@ -375,9 +431,10 @@ static void watchdog_main(const struct watchdog_config *config, int supervisor_f
     struct watchdog watchdog = {.config = config,
                                 .supervisor_fd = supervisor_fd,
                                 .exec_fd = -1,
-                                .leftovers_ns = CLOCK_NEVER,
+                                .terminate_ns = CLOCK_NEVER,
+                                .kill_ns = CLOCK_NEVER,
                                 .notice_ns = CLOCK_NEVER,
-                                .kill_interval_ns = MIN_KILL_INTERVAL_NS};
+                                .scan_interval_ns = MIN_SCAN_INTERVAL_NS};
 
     setpgid(0, 0);
     set_process_name();

@@ -1,0 +1,383 @@
+/* Which processes of a job get which signals from `redlock run`, and which of them keep the lock.
+ * The signals that precede the end of a lock are tested in test_cli_loss.c. */
+#include <check.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "driver.h"
+#include "servers.h"
+#include "support.h"
+#include "virtual_time.h"
+#include "worker.h"
+
+#define GRACE_NS (2 * MINUTE_NS)
+#define LINGERING "until its background processes exit"
+
+static struct driver driver, other;
+static struct worker_board *board;
+
+static void set_up(void)
+{
+    char worker[1024];
+
+    servers_start(1);
+    virtual_time_set_up();
+    board = worker_board_new();
+    snprintf(worker, sizeof worker, "%s --worker %s", worker_program(), worker_board_path());
+    setenv("WORKER", worker, 1);
+    setenv("REDLOCK", REDLOCK_CLI_PATH, 1);
+}
+
+static void tear_down(void)
+{
+    board->stop = 1;
+    worker_board_free(board);
+    virtual_time_tear_down();
+}
+
+/* Run a script in which $WORKER starts a chain of workers, and wait for `count` of them. */
+static void start_script(const char *script, int count)
+{
+    START(&driver, "run", "-v", "--ttl", VIRTUAL_TTL, "k", "sh", "-c", script);
+    worker_wait(board, count);
+}
+
+/* Return the command's process. */
+static pid_t find_command(void)
+{
+    pid_t pid = board->workers[0].pid;
+
+    while (driver_parent_of(driver_parent_of(pid)) != driver.pid)
+        pid = driver_parent_of(pid);
+    return pid;
+}
+
+static void expect_held(void)
+{
+    ck_assert_int_eq(RUN(&other, "acquire", "k"), BUSY);
+}
+
+static void expect_released(int status)
+{
+    ck_assert_int_eq(driver_wait(&driver), status);
+    ck_assert_int_eq(RUN(&other, "show", "k"), 1);
+}
+
+/* Let several grace periods pass, and expect each of `count` workers to have survived with this
+ * number of SIGTERMs. */
+static void expect_survivors(int count, int terms)
+{
+    for (int renewals = 1; renewals <= 2; renewals++) {
+        virtual_time_advance(7 * MINUTE_NS / 2);
+        driver_expect_times(&driver, "'k' renewed", renewals);
+    }
+    for (int i = 0; i < count; i++) {
+        int64_t beat = board->workers[i].beat;
+
+        WAIT_UNTIL(board->workers[i].beat > beat);
+        ck_assert_int_eq(board->workers[i].terms, terms);
+    }
+    expect_held();
+}
+
+static void await_terms(int count)
+{
+    for (int i = 0; i < count; i++)
+        WAIT_UNTIL(board->workers[i].terms > 0);
+}
+
+/* ---- the command fails --------------------------------------------------- */
+
+static const struct {
+    const char *action;
+    int status;
+} failures[] = {{"exit 1", 1}, {"exit 255", 255}, {"kill -KILL $$", 128 + SIGKILL}};
+
+START_TEST(test_failure_terminates_and_then_kills_what_is_left)
+{
+    char script[256];
+
+    REQUIRE_LINUX("subreapers");
+    snprintf(script, sizeof script, "trap '%s' USR1; $WORKER c cg cd & wait", failures[_i].action);
+    start_script(script, 3);
+    START(&other, "run", "--json", "k", "echo", "standby");
+    driver_expect(&other, "\"waiting\"");
+    kill(find_command(), SIGUSR1);
+    await_terms(3);
+    virtual_time_advance(GRACE_NS / 2);
+    driver_expect(&driver, LINGERING);
+    for (int i = 0; i < 3; i++)
+        ck_assert(driver_is_alive(board->workers[i].pid));
+    virtual_time_advance(GRACE_NS / 2);
+    driver_expect(&other, "standby\n");
+    for (int i = 0; i < 3; i++) {
+        ck_assert(!driver_is_alive(board->workers[i].pid));
+        ck_assert_int_eq(board->workers[i].terms, 1);
+    }
+    ck_assert_int_eq(driver_wait(&driver), failures[_i].status);
+    driver_assert_output(&driver, "killing the background processes of the failed command");
+    ck_assert_int_eq(driver_wait(&other), 0);
+}
+END_TEST
+
+START_TEST(test_failure_does_not_wait_for_the_grace_period)
+{
+    start_script("trap 'exit 3' USR1; $WORKER - g & wait", 2);
+    kill(find_command(), SIGUSR1);
+    expect_released(3);
+    worker_wait_dead(board);
+    ck_assert_int_eq(board->workers[1].signal, SIGTERM);
+}
+END_TEST
+
+START_TEST(test_reload_does_not_turn_a_later_failure_into_a_shutdown)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script("trap 'echo reloaded' HUP; trap 'exit 1' USR1; $WORKER sc & wait; wait", 1);
+    kill(driver.pid, SIGHUP);
+    driver_expect(&driver, "reloaded");
+    expect_survivors(1, 0);
+    kill(find_command(), SIGUSR1);
+    await_terms(1);
+    virtual_time_advance(GRACE_NS);
+    expect_released(1);
+}
+END_TEST
+
+/* ---- the command succeeds ------------------------------------------------ */
+
+START_TEST(test_background_processes_keep_the_lock)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script("$WORKER c cd & timeout 1000 sleep 1000 & echo $!", 2);
+    driver_expect(&driver, LINGERING);
+    expect_survivors(2, 0);
+    kill(board->workers[0].pid, SIGKILL);
+    WAIT_UNTIL(kill(board->workers[0].pid, 0) != 0);
+    expect_held();
+    kill((pid_t)strtol(driver.out.bytes, NULL, 10), SIGTERM);
+    expect_released(0);
+    ck_assert(driver_is_alive(board->workers[1].pid));
+}
+END_TEST
+
+START_TEST(test_daemon_and_its_children_run_on_without_the_lock)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script("$WORKER o cd c cg", 4);
+    expect_released(0);
+    for (int i = 1; i < 4; i++) {
+        ck_assert(driver_is_alive(board->workers[i].pid));
+        ck_assert_int_eq(board->workers[i].terms, 0);
+    }
+}
+END_TEST
+
+/* The watchdog gets no signal when a process calls setsid(). */
+START_TEST(test_background_process_that_becomes_a_daemon_frees_the_lock)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script("sh -c 'trap \"exec setsid $WORKER c\" USR1; echo $$ ready; "
+                 "while :; do sleep 0.01; done' &",
+                 0);
+    driver_expect(&driver, LINGERING);
+    driver_expect(&driver, " ready");
+    kill((pid_t)strtol(driver.out.bytes, NULL, 10), SIGUSR1);
+    expect_released(0);
+    worker_wait(board, 1);
+}
+END_TEST
+
+/* Each process of the chain starts the next and exits, so a scan may find only the daemon. */
+START_TEST(test_daemon_does_not_hide_a_chain_of_short_processes)
+{
+    REQUIRE_LINUX("subreapers");
+    setenv("LINK",
+           "if [ $0 = 0 ]; then $REDLOCK show k >/dev/null; echo status $?; "
+           "else echo link $0; sh -c \"$LINK\" $(($0 - 1)) & fi",
+           1);
+    start_script("$WORKER o d; timeout 1000 sh -c \"$LINK\" 200", 2);
+    for (int links = 1; links <= 200; links++) /* The whole chain can outlast one timeout. */
+        driver_expect_times(&driver, "link ", links);
+    driver_expect(&driver, "status ");
+    driver_assert_output(&driver, "status 0");
+    expect_released(0);
+}
+END_TEST
+
+/* ---- shutdown ------------------------------------------------------------ */
+
+static const struct {
+    const char *script;
+    int status;
+} wrappers[] = {{"$WORKER c cg cd; echo done", 128 + SIGTERM},
+                {"trap 'exit 0' TERM; $WORKER c cg cd & wait", 0},
+                {"trap 'exit 1' TERM; $WORKER c cg cd & wait", 1},
+                {"$WORKER c cg cd &", 0}};
+
+START_TEST(test_sigterm_reaches_every_process_once)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script(wrappers[_i].script, 3);
+    if (_i == 3)
+        driver_expect(&driver, LINGERING);
+    kill(driver.pid, SIGTERM);
+    await_terms(3);
+    driver_expect(&driver, LINGERING);
+    kill(driver.pid, SIGTERM);
+    expect_survivors(3, 1);
+    kill(board->workers[0].pid, SIGKILL);
+    kill(board->workers[1].pid, SIGKILL);
+    WAIT_UNTIL(kill(board->workers[1].pid, 0) != 0);
+    expect_held(); /* for the daemon */
+    board->stop = 1;
+    expect_released(wrappers[_i].status);
+}
+END_TEST
+
+START_TEST(test_cleanup_after_sigterm_is_not_interrupted)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script("sh -c 'trap \"$WORKER c cg; exit\" TERM; sleep 1000 & echo ready; wait'; :", 0);
+    driver_expect(&driver, "ready");
+    kill(driver.pid, SIGTERM);
+    worker_wait(board, 2);
+    driver_expect(&driver, LINGERING);
+    expect_survivors(2, 0);
+    board->stop = 1;
+    expect_released(128 + SIGTERM);
+}
+END_TEST
+
+static const struct {
+    const char *action;
+    int status;
+} shutdowns[] = {{"kill -TERM $$", 128 + SIGTERM},
+                 {"kill -HUP $$", 128 + SIGHUP},
+                 {"exit 130", 128 + SIGINT},
+                 {"exit 131", 128 + SIGQUIT},
+                 {"kill -INT $SUPERVISOR; wait", 7}};
+
+START_TEST(test_other_shutdowns_send_sigterm_after_the_grace_period)
+{
+    char script[512];
+
+    REQUIRE_LINUX("subreapers");
+    snprintf(script, sizeof script,
+             "read _ _ _ SUPERVISOR _ </proc/$PPID/stat; trap 'exit 7' INT; trap '%s' USR1; "
+             "$WORKER sc scg scd & wait",
+             shutdowns[_i].action);
+    start_script(script, 3);
+    kill(find_command(), SIGUSR1);
+    driver_expect(&driver, LINGERING);
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(board->workers[i].terms, 0);
+    virtual_time_advance(GRACE_NS);
+    await_terms(3);
+    expect_survivors(3, 1);
+    board->stop = 1;
+    expect_released(shutdowns[_i].status);
+}
+END_TEST
+
+START_TEST(test_ctrl_c_lets_a_worker_finish_its_cleanup)
+{
+    static const char script[] = "env --default-signal=INT sh -c 'trap \"$WORKER c; exit\" INT; "
+                                 "echo ready; while :; do sleep 0.01; done' & wait";
+
+    REQUIRE_LINUX("subreapers");
+    driver_start_program(
+        &driver, ARGS(REDLOCK_CLI_PATH, "run", "--ttl", VIRTUAL_TTL, "k", "sh", "-c", script), 1);
+    driver_expect(&driver, "ready");
+    driver_type(&driver, "\x03");
+    worker_wait(board, 1);
+    driver_expect(&driver, LINGERING);
+    expect_held();
+    ck_assert_int_eq(board->workers[0].terms, 0);
+    board->stop = 1;
+    expect_released(-SIGINT);
+}
+END_TEST
+
+START_TEST(test_ctrl_c_ends_background_processes_that_ignore_it)
+{
+    REQUIRE_LINUX("subreapers");
+    driver_start_program(&driver,
+                         ARGS(REDLOCK_CLI_PATH, "run", "--ttl", VIRTUAL_TTL, "--grace", "0", "k",
+                              "sh", "-c", "$WORKER g d &"),
+                         1);
+    worker_wait(board, 2);
+    driver_expect(&driver, LINGERING);
+    driver_type(&driver, "\x03");
+    expect_released(0);
+    ck_assert_int_eq(board->workers[0].signal, SIGTERM);
+    ck_assert_int_eq(board->workers[1].signal, SIGTERM);
+}
+END_TEST
+
+/* New processes and groups keep appearing while the watchdog scans /proc. */
+START_TEST(test_sigterm_ends_a_job_that_keeps_forking)
+{
+    static const char script[] =
+        "spawn() { for i in $(seq 200); do $1 sleep 1000 & echo started; done; wait; }; "
+        "spawn env & spawn setsid & wait";
+
+    REQUIRE_LINUX("subreapers");
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "--grace", "0", "k", "sh", "-c", script);
+    for (int count = 1; count <= 200; count++)
+        driver_expect_times(&driver, "started", count);
+    kill(driver.pid, SIGTERM);
+    expect_released(128 + SIGTERM);
+}
+END_TEST
+
+/* ---- other children ------------------------------------------------------ */
+
+/* Children inherited through exec are like the orphans that PID 1 adopts. */
+START_TEST(test_owner_and_standby_reap_children_that_they_did_not_start)
+{
+    pid_t child;
+
+    if (_i == 1)
+        ck_assert_int_eq(RUN(&other, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
+    driver_start_program(&driver,
+                         ARGS("sh", "-c", "$WORKER - & exec $REDLOCK run --json k sleep 1000"), 0);
+    worker_wait(board, 1);
+    driver_expect(&driver, _i == 1 ? "\"waiting\"" : "\"started\"");
+    child = board->workers[0].pid;
+    kill(child, SIGKILL);
+    WAIT_UNTIL(kill(child, 0) != 0);
+    kill(driver.pid, SIGTERM);
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+}
+END_TEST
+
+static Suite *job_suite(void)
+{
+    Suite *suite = suite_create("cli job");
+    TCase *tests = test_add_case(suite, "job", set_up, tear_down);
+
+    tcase_add_loop_test(tests, test_failure_terminates_and_then_kills_what_is_left, 0, 3);
+    tcase_add_test(tests, test_failure_does_not_wait_for_the_grace_period);
+    tcase_add_test(tests, test_reload_does_not_turn_a_later_failure_into_a_shutdown);
+    tcase_add_test(tests, test_background_processes_keep_the_lock);
+    tcase_add_test(tests, test_daemon_and_its_children_run_on_without_the_lock);
+    tcase_add_test(tests, test_background_process_that_becomes_a_daemon_frees_the_lock);
+    tcase_add_test(tests, test_daemon_does_not_hide_a_chain_of_short_processes);
+    tcase_add_loop_test(tests, test_sigterm_reaches_every_process_once, 0, 4);
+    tcase_add_test(tests, test_cleanup_after_sigterm_is_not_interrupted);
+    tcase_add_loop_test(tests, test_other_shutdowns_send_sigterm_after_the_grace_period, 0, 5);
+    tcase_add_test(tests, test_ctrl_c_lets_a_worker_finish_its_cleanup);
+    tcase_add_test(tests, test_ctrl_c_ends_background_processes_that_ignore_it);
+    tcase_add_test(tests, test_sigterm_ends_a_job_that_keeps_forking);
+    tcase_add_loop_test(tests, test_owner_and_standby_reap_children_that_they_did_not_start, 0, 2);
+    return suite;
+}
+
+int main(int argc, char **argv)
+{
+    return worker_main(argc, argv, REDLOCK_CLI_PATH, job_suite);
+}
