@@ -7,7 +7,7 @@
  * node. A lock is held while a quorum of the nodes, normally a majority, stores its key.
  *
  * Most programs need only redlock_client_new(), redlock_acquire(), redlock_release() and
- * redlock_client_free(), which come first in this header. Health, inspection and per-node results
+ * redlock_client_free(), which come first in this header. Health, inspection and statistics
  * are in redlock_monitor.h, and administration is in redlock_admin.h.
  *
  * @par Guarantee
@@ -55,9 +55,10 @@
  * return REDLOCK_ERR_FORKED. Freeing it there closes the descriptors and sends nothing.
  *
  * @par Compatibility
- * Later versions may append fields to any struct and add values to any enum. The library learns the
- * size of your structs from their `size` field, or from the inline functions in this header, which
- * call the exported `*_sized` functions. Only bindings for other languages call those directly.
+ * Later versions may add values to any enum, and append fields to any struct except ::redlock_error
+ * and ::redlock_node_result, which have reserved space instead. The library learns the size of your
+ * structs from the inline functions in the headers, which call the exported `*_sized` functions.
+ * Only bindings for other languages call those directly. No output needs an initializer.
  */
 #ifndef REDLOCK_H
 #define REDLOCK_H
@@ -142,7 +143,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * fencing token may take another round of requests. Not available with `external_loop`.
  *
  * @code
- * redlock_error error = REDLOCK_ERROR_INIT;
+ * redlock_error error;
  * redlock_lock *lock;
  * int rc = redlock_acquire(client, "job", 30000, NULL, &lock, &error);
  *
@@ -238,6 +239,8 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
 
 /* Buffer sizes in bytes, including the terminating NUL. */
 #define REDLOCK_MESSAGE_LEN 4096 /**< An error message. */
+#define REDLOCK_TEXT_LEN 256     /**< A reason given for one node. */
+#define REDLOCK_ADDRESS_LEN 256  /**< A node's address. */
 #define REDLOCK_OWNER_LEN 128    /**< The value stored at a lock's key. */
 #define REDLOCK_TICKET_LEN 640   /**< A detached lock. */
 
@@ -272,16 +275,66 @@ typedef enum redlock_result {
     REDLOCK_ERR_AUTH = -28           /**< Credentials or ACL rules prevent a quorum. */
 } redlock_result;
 
+/** One node's response to a request. */
+typedef enum redlock_vote {
+    REDLOCK_VOTE_NONE = 0,        /**< The call ended before the node replied. */
+    REDLOCK_VOTE_OURS = 1,        /**< The node granted, extended or released this lock. */
+    REDLOCK_VOTE_FREE = 2,        /**< The key did not exist. */
+    REDLOCK_VOTE_OTHER_OWNER = 3, /**< The key belongs to another owner. */
+    REDLOCK_VOTE_ERROR = 4,       /**< The node replied with an error. */
+    REDLOCK_VOTE_TIMEOUT = 5,     /**< No reply arrived within the node timeout. */
+    REDLOCK_VOTE_DOWN = 6,        /**< The node is not connected. */
+    REDLOCK_VOTE_INELIGIBLE = 7,  /**< The node cannot vote. See ::redlock_eligibility. */
+    REDLOCK_VOTE_SKIPPED = 8      /**< No request was sent, although the node may be healthy. */
+} redlock_vote;
+
+/** The kind of error with which a server replied. Use it instead of searching the error's text. */
+typedef enum redlock_refusal {
+    REDLOCK_REFUSAL_NONE = 0,              /**< The server sent no error. */
+    REDLOCK_REFUSAL_OTHER = 1,             /**< An error that has no value of its own. */
+    REDLOCK_REFUSAL_NEEDS_PASSWORD = 2,    /**< The server requires a login (NOAUTH). */
+    REDLOCK_REFUSAL_WRONG_PASSWORD = 3,    /**< It rejected the user or password (WRONGPASS). */
+    REDLOCK_REFUSAL_UNWANTED_PASSWORD = 4, /**< It has no password, but one was sent. */
+    REDLOCK_REFUSAL_DENIED_COMMAND = 5,    /**< An ACL rule denies the command (NOPERM). */
+    REDLOCK_REFUSAL_DENIED_KEY = 6,        /**< An ACL rule denies the key (NOPERM). */
+    REDLOCK_REFUSAL_UNKNOWN_COMMAND = 7,   /**< It lacks the command or one of its options. */
+    REDLOCK_REFUSAL_NO_DATABASE = 8,       /**< It has no database with this number. */
+    REDLOCK_REFUSAL_WRONG_TYPE = 9,        /**< The key holds another type (WRONGTYPE). */
+    REDLOCK_REFUSAL_PROTECTED_MODE = 10,   /**< It accepts only local clients (DENIED). */
+    REDLOCK_REFUSAL_MAX_CLIENTS = 11,      /**< It has reached `maxclients`. */
+    REDLOCK_REFUSAL_BUSY = 12,             /**< A script is running (BUSY). */
+    REDLOCK_REFUSAL_LOADING = 13,          /**< It is loading its data (LOADING). */
+    REDLOCK_REFUSAL_CANNOT_PERSIST = 14,   /**< It cannot write to its disk (MISCONF). */
+    REDLOCK_REFUSAL_OUT_OF_MEMORY = 15,    /**< It has reached `maxmemory` (OOM). */
+    REDLOCK_REFUSAL_NO_REPLICAS = 16,      /**< `min-replicas-to-write` is not met (NOREPLICAS). */
+    REDLOCK_REFUSAL_REPLICA = 17,          /**< It is a replica (READONLY or MASTERDOWN). */
+    REDLOCK_REFUSAL_MOVED = 18,            /**< Another cluster member has the key (MOVED). */
+    REDLOCK_REFUSAL_ASK = 19,              /**< The key's hash slot is migrating (ASK). */
+    REDLOCK_REFUSAL_CLUSTER_DOWN = 20      /**< The cluster is down (CLUSTERDOWN). */
+} redlock_refusal;
+
+/** The result of an operation on one node. */
+typedef struct redlock_node_result {
+    char address[REDLOCK_ADDRESS_LEN]; /**< The configured address, without credentials. */
+    redlock_vote vote;                 /**< The node's response. */
+    int64_t elapsed_us;                /**< Time until the reply, or -1 if there was none. */
+    char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
+    int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
+    char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: as in ::redlock_inspection. */
+    /** The server's error in reply to this request. For a node that is down, see redlock_health().
+     */
+    redlock_refusal refusal;
+    uint32_t reserved[9]; /**< Zero. Later versions may define these bytes. */
+} redlock_node_result;
+
 /**
  * The details of one call.
  *
- * Initialize it with REDLOCK_ERROR_INIT or REDLOCK_ERROR_WITH_NODES(). Every call that receives it
- * overwrites the results, also on success, and keeps no pointer to it. It needs no cleanup and can
- * be reused, but not by two threads at once.
+ * It is only an output, so it needs neither an initializer nor cleanup. Every call that receives it
+ * overwrites the results, also on success, and keeps no pointer to it. It can be reused, but not by
+ * two threads at once. Its size is about 26 KB, and never more than 32768 bytes.
  */
 struct redlock_error {
-    /** Set by the initializer. */
-    size_t size;
     /** The result of the call. */
     int code;
     /**
@@ -294,26 +347,27 @@ struct redlock_error {
      * contains a password. The wording may change between versions.
      */
     char message[REDLOCK_MESSAGE_LEN];
-    /**
-     * Optional array, owned by the caller, that receives per-node results in the order of the node
-     * list. See REDLOCK_ERROR_WITH_NODES() in redlock_monitor.h.
-     */
-    struct redlock_node_result *nodes;
-    /** Number of entries in `nodes`. */
-    size_t node_capacity;
-    /** Set by the initializer. */
-    size_t node_size;
-    /** Number of entries written. It may be 0 if the call involved no node. */
-    size_t node_count;
     /** After redlock_acquire_all(), the index of the key that `message` names. Otherwise 0. */
     size_t key_index;
+    /** Number of entries written to `nodes`. It may be 0 if the call involved no node. */
+    size_t node_count;
+    /**
+     * Per-node results, in the order of the node list. After REDLOCK_CANCELLED or REDLOCK_PENDING,
+     * every vote is REDLOCK_VOTE_NONE.
+     */
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    /** Unused. Later versions may define these bytes. */
+    uint64_t reserved[8];
 };
 
-/** Initializer for a ::redlock_error. */
-#define REDLOCK_ERROR_INIT                                                                         \
-    {                                                                                              \
-        sizeof(redlock_error), 0, 0, "", NULL, 0, 0, 0, 0                                          \
-    }
+/* clang-format off */
+#ifdef __cplusplus
+#define REDLOCK_ERROR_INIT {}
+#else
+/** Optional initializer for a ::redlock_error that may be read before any call has filled it. */
+#define REDLOCK_ERROR_INIT {0}
+#endif
+/* clang-format on */
 
 /**
  * Describe a result code. redlock_error::message is more specific.

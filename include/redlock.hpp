@@ -69,7 +69,7 @@ namespace detail
 template <typename Function, typename... Arguments>
 void call(Function function, Arguments... arguments)
 {
-    redlock_error details = REDLOCK_ERROR_INIT;
+    redlock_error details;
 
     if (function(arguments..., &details) != REDLOCK_OK)
         throw error(details.code, details.cause, details.message);
@@ -300,7 +300,7 @@ class client
     /** Acquire a lock, or return an empty one if another owner holds it. An outage throws. */
     lock try_acquire(std::string_view key, milliseconds ttl, lock_options options = {})
     {
-        redlock_error details = REDLOCK_ERROR_INIT;
+        redlock_error details;
         redlock_lock *handle = nullptr;
 
         if (redlock_acquire(native_handle(), pass_key(key, options), ttl.count(), &options.native,
@@ -348,7 +348,7 @@ class client
     lock try_acquire_permit(std::string_view name, std::uint32_t limit, milliseconds ttl,
                             lock_options options = {})
     {
-        redlock_error details = REDLOCK_ERROR_INIT;
+        redlock_error details;
         redlock_lock *handle = nullptr;
 
         if (redlock_acquire_permit(native_handle(), pass_key(name, options), limit, ttl.count(),

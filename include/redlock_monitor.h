@@ -14,73 +14,11 @@ extern "C" {
 #endif
 
 /* Buffer sizes in bytes, including the terminating NUL. */
-#define REDLOCK_TEXT_LEN 256    /**< A reason given for one node. */
-#define REDLOCK_ADDRESS_LEN 256 /**< A node's address. */
-#define REDLOCK_RUN_ID_LEN 41   /**< A server's run ID. */
-#define REDLOCK_SERVER_LEN 32   /**< A server's name and version. */
-#define REDLOCK_POLICY_LEN 32   /**< The name of an eviction policy. */
+#define REDLOCK_RUN_ID_LEN 41 /**< A server's run ID. */
+#define REDLOCK_SERVER_LEN 32 /**< A server's name and version. */
+#define REDLOCK_POLICY_LEN 32 /**< The name of an eviction policy. */
 
 /* ---- Per-node results ---------------------------------------------------- */
-
-/** One node's response to a request. */
-typedef enum redlock_vote {
-    REDLOCK_VOTE_NONE = 0,        /**< The call ended before the node replied. */
-    REDLOCK_VOTE_OURS = 1,        /**< The node granted, extended or released this lock. */
-    REDLOCK_VOTE_FREE = 2,        /**< The key did not exist. */
-    REDLOCK_VOTE_OTHER_OWNER = 3, /**< The key belongs to another owner. */
-    REDLOCK_VOTE_ERROR = 4,       /**< The node replied with an error. */
-    REDLOCK_VOTE_TIMEOUT = 5,     /**< No reply arrived within the node timeout. */
-    REDLOCK_VOTE_DOWN = 6,        /**< The node is not connected. */
-    REDLOCK_VOTE_INELIGIBLE = 7,  /**< The node cannot vote. See ::redlock_eligibility. */
-    REDLOCK_VOTE_SKIPPED = 8      /**< No request was sent, although the node may be healthy. */
-} redlock_vote;
-
-/** The kind of error with which a server replied. Use it instead of searching the error's text. */
-typedef enum redlock_refusal {
-    REDLOCK_REFUSAL_NONE = 0,              /**< The server sent no error. */
-    REDLOCK_REFUSAL_OTHER = 1,             /**< An error that has no value of its own. */
-    REDLOCK_REFUSAL_NEEDS_PASSWORD = 2,    /**< The server requires a login (NOAUTH). */
-    REDLOCK_REFUSAL_WRONG_PASSWORD = 3,    /**< It rejected the user or password (WRONGPASS). */
-    REDLOCK_REFUSAL_UNWANTED_PASSWORD = 4, /**< It has no password, but one was sent. */
-    REDLOCK_REFUSAL_DENIED_COMMAND = 5,    /**< An ACL rule denies the command (NOPERM). */
-    REDLOCK_REFUSAL_DENIED_KEY = 6,        /**< An ACL rule denies the key (NOPERM). */
-    REDLOCK_REFUSAL_UNKNOWN_COMMAND = 7,   /**< It lacks the command or one of its options. */
-    REDLOCK_REFUSAL_NO_DATABASE = 8,       /**< It has no database with this number. */
-    REDLOCK_REFUSAL_WRONG_TYPE = 9,        /**< The key holds another type (WRONGTYPE). */
-    REDLOCK_REFUSAL_PROTECTED_MODE = 10,   /**< It accepts only local clients (DENIED). */
-    REDLOCK_REFUSAL_MAX_CLIENTS = 11,      /**< It has reached `maxclients`. */
-    REDLOCK_REFUSAL_BUSY = 12,             /**< A script is running (BUSY). */
-    REDLOCK_REFUSAL_LOADING = 13,          /**< It is loading its data (LOADING). */
-    REDLOCK_REFUSAL_CANNOT_PERSIST = 14,   /**< It cannot write to its disk (MISCONF). */
-    REDLOCK_REFUSAL_OUT_OF_MEMORY = 15,    /**< It has reached `maxmemory` (OOM). */
-    REDLOCK_REFUSAL_NO_REPLICAS = 16,      /**< `min-replicas-to-write` is not met (NOREPLICAS). */
-    REDLOCK_REFUSAL_REPLICA = 17,          /**< It is a replica (READONLY or MASTERDOWN). */
-    REDLOCK_REFUSAL_MOVED = 18,            /**< Another cluster member has the key (MOVED). */
-    REDLOCK_REFUSAL_ASK = 19,              /**< The key's hash slot is migrating (ASK). */
-    REDLOCK_REFUSAL_CLUSTER_DOWN = 20      /**< The cluster is down (CLUSTERDOWN). */
-} redlock_refusal;
-
-/** The result of an operation on one node. */
-typedef struct redlock_node_result {
-    char address[REDLOCK_ADDRESS_LEN]; /**< The configured address, without credentials. */
-    redlock_vote vote;                 /**< The node's response. */
-    int64_t elapsed_us;                /**< Time until the reply, or -1 if there was none. */
-    char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
-    int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
-    char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: as in ::redlock_inspection. */
-    /** The server's error in reply to this request. For a node that is down, see redlock_health().
-     */
-    redlock_refusal refusal;
-} redlock_node_result;
-
-/**
- * Initializer for a ::redlock_error that also stores up to `capacity` results in `array`. After
- * REDLOCK_CANCELLED or REDLOCK_PENDING, every vote is REDLOCK_VOTE_NONE.
- */
-#define REDLOCK_ERROR_WITH_NODES(array, capacity)                                                  \
-    {                                                                                              \
-        sizeof(redlock_error), 0, 0, "", (array), (capacity), sizeof(redlock_node_result), 0, 0    \
-    }
 
 /**
  * Get the name of a vote, such as "timeout".
@@ -93,15 +31,6 @@ typedef struct redlock_node_result {
 REDLOCK_API const char *redlock_vote_name(redlock_vote vote);
 
 /**
- * Copy up to `count` per-node results of a lock's latest request, each of `result_size` bytes.
- * Return the number of nodes, or 0 for a NULL lock or in a forked child. C programs call
- * redlock_node_results().
- */
-REDLOCK_API size_t redlock_node_results_sized(const redlock_lock *lock,
-                                              redlock_node_result *results, size_t count,
-                                              size_t result_size);
-
-/**
  * Get the per-node results of a lock's latest operation or renewal, including late replies.
  *
  * Thread-safe. Does not block.
@@ -109,13 +38,10 @@ REDLOCK_API size_t redlock_node_results_sized(const redlock_lock *lock,
  * @param lock     A lock handle.
  * @param results  Receives one entry per node, in the order of the node list. May be NULL.
  * @param count    Capacity of `results`.
- * @return The number of nodes, which may exceed `count`.
+ * @return The number of nodes, which may exceed `count`, or 0 for a NULL lock or in a forked child.
  */
-static inline size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results,
-                                          size_t count)
-{
-    return redlock_node_results_sized(lock, results, count, sizeof *results);
-}
+REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results,
+                                        size_t count);
 
 /**
  * Count how many of the nodes that store a lock can lose the key before the quorum is lost.
@@ -153,14 +79,14 @@ typedef struct redlock_inspection {
 } redlock_inspection;
 
 /**
- * Read a key's owner and TTL from all nodes into structs of the given sizes. Blocks until every
+ * Read a key's owner and TTL from all nodes into a struct of the given size. Blocks until every
  * node has replied or timed out, and succeeds even without a quorum. Not available with
  * `external_loop`. C programs call redlock_inspect().
  */
 REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
                                       redlock_inspection *inspection, redlock_node_result *nodes,
                                       size_t node_count, redlock_error *error,
-                                      size_t inspection_size, size_t node_size);
+                                      size_t inspection_size);
 
 /**
  * Look up the owner of a key. The result may be out of date by the time the call returns.
@@ -191,7 +117,7 @@ static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const
                                                    redlock_error *error)
 {
     return redlock_inspect_sized(client, key, key_len, inspection, nodes, node_count, error,
-                                 sizeof *inspection, sizeof *nodes);
+                                 sizeof *inspection);
 }
 
 /**
@@ -327,7 +253,6 @@ static inline size_t redlock_health(const redlock_client *client, redlock_node_h
 
 /** Counters since the client was created. */
 typedef struct redlock_stats {
-    size_t size;            /**< Set this to `sizeof(redlock_stats)`. */
     uint64_t attempts;      /**< Acquire attempts, even if too few nodes could be asked. */
     uint64_t acquired;      /**< Attempts that succeeded. */
     uint64_t busy;          /**< Attempts that found another owner. */
@@ -349,15 +274,25 @@ typedef struct redlock_stats {
 } redlock_stats;
 
 /**
+ * Copy the client's counters into a struct of `stats_size` bytes. C programs call
+ * redlock_stats_get().
+ */
+REDLOCK_API int redlock_stats_get_sized(const redlock_client *client, redlock_stats *stats,
+                                        size_t stats_size);
+
+/**
  * Get the client's counters.
  *
  * Thread-safe. Does not block.
  *
  * @param client  A client.
- * @param stats   Receives the counters. Set its `size` first.
+ * @param stats   Receives the counters.
  * @return REDLOCK_OK.
  */
-REDLOCK_API int redlock_stats_get(const redlock_client *client, redlock_stats *stats);
+static inline int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
+{
+    return redlock_stats_get_sized(client, stats, sizeof *stats);
+}
 
 #ifdef __cplusplus
 }

@@ -59,7 +59,7 @@ static void follow(redlock_client *client, char known[REDLOCK_OWNER_LEN])
 /* Alternate between following and leading until the process must stop. Return the exit status. */
 static int campaign(redlock_client *client)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error;
     redlock_lock_options options;
     redlock_lock *lock;
     char known[REDLOCK_OWNER_LEN] = "";
@@ -89,7 +89,7 @@ static int campaign(redlock_client *client)
 int main(int argc, char **argv)
 {
     struct sigaction action = {.sa_handler = request_stop};
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error;
     redlock_options options;
     redlock_client *client;
     int status;

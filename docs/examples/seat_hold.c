@@ -64,7 +64,7 @@ static bool authorize_payment(void)
 /* Hold a seat and print the ticket, which a shop would keep in the customer's server-side cart. */
 static bool hold_seat(redlock_client *client, PGconn *db, const char *seat)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error;
     char ticket[REDLOCK_TICKET_LEN];
     redlock_lock *lock;
 
@@ -86,7 +86,7 @@ static bool hold_seat(redlock_client *client, PGconn *db, const char *seat)
 static bool confirm_seat(redlock_client *client, PGconn *db, const char *seat, const char *ticket,
                          const char *customer)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error;
     redlock_lock *lock;
     bool ok;
 
@@ -105,7 +105,7 @@ int main(int argc, char **argv)
 {
     bool hold = argc == 3 && strcmp(argv[1], "hold") == 0;
     bool confirm = argc == 5 && strcmp(argv[1], "confirm") == 0;
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error;
     redlock_options options;
     redlock_client *client;
     bool ok;

@@ -40,7 +40,7 @@ static redlock_event_fn on_lock_event;
 
 static void request_lock(redlock_lock **slot)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error;
     redlock_lock_options options;
     char key[32];
 
@@ -59,7 +59,7 @@ static void request_lock(redlock_lock **slot)
 /* Replace a lost lock. This runs inside redlock_process() and must not block. */
 static void on_lock_event(void *slot, redlock_lock *lock, redlock_event event)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error;
 
     if (event == REDLOCK_EVENT_DONE && redlock_poll_result(lock, &error) <= REDLOCK_ERR_ARGUMENT)
         die(error.message);
@@ -122,7 +122,7 @@ static void print_summary(FILE *out, const char *name, uint64_t count, uint64_t 
 
 static void print_metrics(FILE *out)
 {
-    redlock_stats stats = {.size = sizeof stats};
+    redlock_stats stats;
     int held = 0;
 
     for (int i = 0; i < SHARDS; i++)
@@ -254,7 +254,7 @@ int main(int argc, char **argv)
     static uv_prepare_t prepare;
     static uv_signal_t sigterm;
     uv_loop_t *loop = uv_default_loop();
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error;
     redlock_options options;
 
     if (argc != 2)

@@ -276,19 +276,18 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
     return client->settings->node_count;
 }
 
-int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
+int redlock_stats_get_sized(const redlock_client *client, redlock_stats *stats, size_t stats_size)
 {
     redlock_stats all;
 
-    if (client == NULL || stats == NULL || stats->size < sizeof stats->size)
+    if (client == NULL || stats == NULL)
         return REDLOCK_ERR_ARGUMENT;
     if (redlock__is_forked(&client->driver))
         return REDLOCK_ERR_FORKED;
-    all.size = stats->size;
     (void)pthread_mutex_lock(get_mutex(client));
     redlock__engine_stats(client->driver.engine, &all);
     (void)pthread_mutex_unlock(get_mutex(client));
-    redlock__copy_out(stats, all.size, &all, sizeof all);
+    redlock__copy_out(stats, stats_size, &all, sizeof all);
     return 0;
 }
 

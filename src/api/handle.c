@@ -218,7 +218,6 @@ void redlock__log_event_locked(redlock_lock *lock, redlock_event event)
     if (!redlock__log_wants(log, REDLOCK_LOG_WARNING) ||
         (!recovered && event != REDLOCK_EVENT_RENEWAL_FAILING && event != REDLOCK_EVENT_LOST))
         return;
-    error = (redlock_error)REDLOCK_ERROR_INIT;
     lock->failing = event == REDLOCK_EVENT_RENEWAL_FAILING;
     if (event == REDLOCK_EVENT_LOST) {
         (void)redlock__report_operation_locked(lock, redlock__lease_lost_reason(lock->lease),

@@ -47,19 +47,17 @@ static uint32_t find_votes(const struct redlock__inspection *inspection, redlock
 /* Copy up to `count` per-node results, with their addresses, to the array of the caller. */
 static void copy_inspection(const redlock_client *client,
                             const struct redlock__inspection *inspection,
-                            redlock_node_result *nodes, size_t count, size_t node_size)
+                            redlock_node_result *nodes, size_t count)
 {
     for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
-        redlock_node_result node = inspection->nodes[i];
-
-        memcpy(node.address, client->settings->endpoints[i].address, sizeof node.address);
-        redlock__copy_out((char *)nodes + i * node_size, node_size, &node, sizeof node);
+        nodes[i] = inspection->nodes[i];
+        memcpy(nodes[i].address, client->settings->endpoints[i].address, sizeof nodes[i].address);
     }
 }
 
 int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
                           redlock_inspection *result, redlock_node_result *nodes, size_t node_count,
-                          redlock_error *error, size_t inspection_size, size_t node_size)
+                          redlock_error *error, size_t inspection_size)
 {
     struct redlock__inspection *inspection;
     int cancel_state, rc = redlock__client_check_blocking(client, error);
@@ -73,7 +71,7 @@ int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_le
     if (rc == 0) {
         redlock_inspection summary;
 
-        copy_inspection(client, inspection, nodes, nodes == NULL ? 0 : node_count, node_size);
+        copy_inspection(client, inspection, nodes, nodes == NULL ? 0 : node_count);
         redlock__inspection_summarize(inspection, redlock__engine_quorum(client->driver.engine),
                                       &summary);
         redlock__copy_out(result, inspection_size, &summary, sizeof summary);

@@ -674,18 +674,14 @@ int redlock_verify(const redlock_lock *lock, redlock_error *error)
     return rc;
 }
 
-size_t redlock_node_results_sized(const redlock_lock *lock, redlock_node_result *results,
-                                  size_t count, size_t result_size)
+size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *results, size_t count)
 {
     if (check_handle(lock) != 0)
         return 0;
     redlock__read_late_replies(lock->driver);
     (void)pthread_mutex_lock(&lock->driver->mutex);
-    for (uint32_t i = 0; results != NULL && i < lock->settings->node_count && i < count; i++) {
-        redlock_node_result result = redlock__node_result_locked(lock, lock->lease, i);
-
-        redlock__copy_out((char *)results + i * result_size, result_size, &result, sizeof result);
-    }
+    for (uint32_t i = 0; results != NULL && i < lock->settings->node_count && i < count; i++)
+        results[i] = redlock__node_result_locked(lock, lock->lease, i);
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return lock->settings->node_count;
 }

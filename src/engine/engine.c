@@ -639,10 +639,8 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats)
 {
     const struct redlock__claim *claim;
-    size_t size = stats->size;
 
     *stats = engine->leases.stats;
-    stats->size = size;
     stats->requests = engine->conns.requests;
     stats->late_replies = engine->conns.late_replies;
     stats->locks = engine->leases.count;

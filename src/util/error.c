@@ -3,9 +3,12 @@
  */
 #include "util/error.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+
+_Static_assert(sizeof(redlock_error) <= 32768, "redlock.h promises this bound to bindings");
 
 static const struct {
     int rc;
@@ -98,11 +101,10 @@ void redlock__error_append(redlock_error *error, const char *format, ...)
 
 void redlock__error_add_node(redlock_error *error, const redlock_node_result *node)
 {
-    if (error == NULL || error->nodes == NULL || error->node_count >= error->node_capacity)
+    if (error == NULL)
         return;
-    redlock__copy_out((char *)error->nodes + error->node_count * error->node_size, error->node_size,
-                      node, sizeof *node);
-    error->node_count++;
+    assert(error->node_count < REDLOCK_MAX_NODES);
+    error->nodes[error->node_count++] = *node;
 }
 
 void redlock__copy_out(void *to, size_t to_size, const void *from, size_t from_size)

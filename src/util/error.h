@@ -1,5 +1,6 @@
 /*
- * Filling the caller's redlock_error. Every function accepts a NULL error.
+ * Filling the caller's redlock_error. Every function accepts a NULL error. The struct may be
+ * uninitialized, so redlock__fail() or redlock__result() must come before any other use.
  */
 #ifndef REDLOCK__ERROR_H
 #define REDLOCK__ERROR_H
@@ -20,8 +21,7 @@ int redlock__result(redlock_error *error, int code);
 __attribute__((format(printf, 2, 3))) void redlock__error_append(redlock_error *error,
                                                                  const char *format, ...);
 
-/* Append a copy of one node's result to the caller-supplied array in `error`. Do nothing if `error`
- * is NULL, or if the array is missing or full. */
+/* Append a copy of one node's result to `error`, unless it is NULL. */
 void redlock__error_add_node(redlock_error *error, const redlock_node_result *node);
 
 /* Copy a public struct to a caller that may have been compiled with another version of it. Fields

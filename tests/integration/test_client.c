@@ -468,7 +468,7 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
     redlock_inspection inspection;
     redlock_lock *other = NULL;
     char ticket[REDLOCK_TICKET_LEN];
-    redlock_stats stats = {.size = sizeof stats};
+    redlock_stats stats;
 
     if (redlock_is_held(lock) != 0 || redlock_remaining_ms(lock) != 0)
         return 1;

@@ -201,9 +201,66 @@ START_TEST(test_init_and_client_queries)
     ck_assert_int_eq(take_results(REDLOCK_VOTE_OURS), N);
 
     FILL(stats);
-    stats.size = sizeof stats;
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
     ASSERT_WRITTEN(stats);
+}
+END_TEST
+
+/* Make a call with a poisoned error, which must describe the result afterwards. */
+#define ASSERT_FILLS_ERROR(call, expected)                                                         \
+    do {                                                                                           \
+        FILL(error);                                                                               \
+        ck_assert_int_eq(call, expected);                                                          \
+        assert_error_filled(&error, expected);                                                     \
+    } while (0)
+
+static void assert_error_filled(const redlock_error *error, int rc)
+{
+    ck_assert_int_eq(error->code, rc);
+    ASSERT_WRITTEN(error->cause);
+    ck_assert_uint_le(error->key_index, 1);
+    ck_assert_uint_le(error->node_count, N);
+    ck_assert_ptr_nonnull(memchr(error->message, '\0', sizeof error->message));
+    ck_assert_ptr_null(strchr(error->message, POISON));
+    for (size_t i = 0; i < error->node_count; i++)
+        ASSERT_WRITTEN(error->nodes[i]);
+}
+
+START_TEST(test_error_needs_no_initializer)
+{
+    static const char *const keys[] = {"a", "b"};
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock *lock, *locks[2], *others[2];
+    redlock_inspection found;
+    redlock_client *second;
+    redlock_error error;
+
+    ASSERT_FILLS_ERROR(redlock_client_new("", NULL, &second, &error), REDLOCK_ERR_ARGUMENT);
+    ASSERT_FILLS_ERROR(redlock_client_new(servers_uris()[0], NULL, &second, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_set_credentials(second, 0, NULL, "new", &error), 0);
+    redlock_client_free(second);
+    ASSERT_FILLS_ERROR(redlock_wait_ready(client, LONG_MS, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_acquire(client, "job", LONG_MS, NULL, &lock, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_acquire(client, "job", LONG_MS, NULL, others, &error), REDLOCK_BUSY);
+    ASSERT_FILLS_ERROR(redlock_extend(lock, 0, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_verify(lock, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_loss(lock, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_poll_result(lock, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_inspect(client, "job", 0, &found, NULL, 0, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_detach(lock, ticket, sizeof ticket, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_import(client, "job", ticket, NULL, &lock, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_release(lock, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_force_release(client, "free", 0, NULL, NULL, &error),
+                       REDLOCK_EXPIRED);
+    ASSERT_FILLS_ERROR(redlock_acquire_all(client, keys, 2, LONG_MS, NULL, locks, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_acquire_all(client, keys, 2, LONG_MS, NULL, others, &error),
+                       REDLOCK_BUSY);
+    ASSERT_FILLS_ERROR(redlock_release_all(locks, 2, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_acquire_permit(client, "s", 1, LONG_MS, NULL, &lock, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_acquire_permit(client, "s", 1, LONG_MS, NULL, others, &error),
+                       REDLOCK_BUSY);
+    ASSERT_FILLS_ERROR(redlock_start_extend(lock, 0, &error), 0);
+    ASSERT_FILLS_ERROR(redlock_start_acquire(client, "c", LONG_MS, NULL, &lock, &error), 0);
 }
 END_TEST
 
@@ -249,6 +306,7 @@ int main(void)
     tcase_add_test(tcase, test_cancelled_calls_do_not_report_earlier_votes);
     tcase_add_test(tcase, test_results_in_an_external_loop);
     tcase_add_test(tcase, test_inspection);
+    tcase_add_test(tcase, test_error_needs_no_initializer);
     tcase_add_test(tcase, test_init_and_client_queries);
     tcase_add_test(tcase, test_invalid_administration_calls);
     tcase_add_test(tcase, test_options_and_error_text);

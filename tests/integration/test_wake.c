@@ -106,7 +106,7 @@ static void run_contender(int self)
 {
     redlock_client *client = connect_client();
     struct lock_request request = waiting_request(60000);
-    redlock_stats stats = {.size = sizeof stats};
+    redlock_stats stats;
 
     atomic_fetch_add(&shared->ready, 1);
     AWAIT(atomic_load(&shared->go));
@@ -162,7 +162,7 @@ static void wait_for_one_turn(int self)
 {
     redlock_client *client = client_of(servers_uris(), 1, UNREACHED_MS);
     struct lock_request request = lock_request(30000, REDLOCK_WAIT_FOREVER);
-    redlock_stats stats = {.size = sizeof stats};
+    redlock_stats stats;
     redlock_lock *lock;
 
     request.options.retry_base_ms = request.options.retry_cap_ms = REDLOCK_MAX_WAIT_MS;
@@ -318,7 +318,7 @@ START_TEST(test_waiting_costs_little)
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
-    redlock_stats before = {.size = sizeof before}, after = {.size = sizeof after};
+    redlock_stats before, after;
     int64_t cpu;
     pthread_t id;
 

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Appends a field to every public struct, builds that library with AddressSanitizer, and runs a
-# program against it that was compiled with the unchanged headers.
+# Appends a field to every public struct that has no reserved space, builds that library with
+# AddressSanitizer, and runs a program against it that was compiled with the unchanged headers.
 set -eu
 
 root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
@@ -21,6 +21,7 @@ cp -R "$root/CMakeLists.txt" "$root/tools" "$root/include" "$root/src" "$work"
 for header in "$root"/include/*.h; do
     awk -v names="$work/structs" '
         /^(typedef )?struct [a-z_]+ [{]/ { type = $(NF - 1); print type >>names }
+        / reserved\[/ { type = "" }
         { at_end = type != "" && /^[}]/ }
         at_end { print "    char added_later[24];" }
         { print }
@@ -42,4 +43,4 @@ cmake --build "$work/build" --target redlock --parallel 2 >/dev/null
 "${CC:-cc}" -std=c11 -g -fsanitize=address -I"$root/include" "$program" \
     -L"$work/build" -lredlock -o "$work/program"
 LD_LIBRARY_PATH=$work/build "$work/program"
-echo "ran with $(wc -l <"$work/structs") grown structs"
+echo "ran with $(wc -l <"$work/structs") structs"

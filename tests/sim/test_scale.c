@@ -312,7 +312,7 @@ static void hold_all(uint32_t count)
 
 static redlock_stats engine_stats(void)
 {
-    redlock_stats all = {.size = sizeof all};
+    redlock_stats all;
 
     redlock__engine_stats(world.engine, &all);
     return all;

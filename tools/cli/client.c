@@ -81,7 +81,7 @@ static int open_client(struct client *client, const struct cli_args *args, bool 
 
     memset(client, 0, sizeof *client);
     client->args = args;
-    client->error = (redlock_error)REDLOCK_ERROR_WITH_NODES(client->results, REDLOCK_MAX_NODES);
+    client->results = client->error.nodes;
     client->key = args->keys[0];
     client->node_count = args->nodes.count;
     client->quorum = args->quorum != 0 ? (size_t)args->quorum : client->node_count / 2 + 1;

@@ -14,8 +14,8 @@ struct client {
     redlock_client *handle;
     struct password_file *password_file; /* NULL without --password-file */
     redlock_cancel_handle *cancel;
-    redlock_node_result results[REDLOCK_MAX_NODES]; /* of the last operation */
-    redlock_error error;                            /* of the last operation; fills `results` */
+    redlock_error error;          /* of the last operation */
+    redlock_node_result *results; /* error.nodes */
     size_t node_count, quorum;
     redlock_inspection conflict; /* the state of `key` after REDLOCK_BUSY */
     int not_a_lock;              /* the operation failed because the key holds other data */

@@ -398,7 +398,7 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
     int rc;
 
     *signal_number = 0;
-    memset(client->results, 0, sizeof client->results);
+    memset(client->error.nodes, 0, sizeof client->error.nodes);
     if (options->wait_ms == REDLOCK_WAIT_FOREVER && is_held_by_outer_run(client)) {
         client->nested = 1;
         return REDLOCK_BUSY;

@@ -26,7 +26,7 @@ static void check_and_clear(redlock_node_result results[NODES])
 static void use_locks(redlock_client *client)
 {
     redlock_node_result results[NODES];
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(results, NODES);
+    redlock_error error;
     redlock_lock_options options;
     redlock_lock *lock;
     int rc;
@@ -34,29 +34,28 @@ static void use_locks(redlock_client *client)
     redlock_lock_options_init(&options);
     rc = redlock_acquire(client, "key", 1000, &options, &lock, &error);
     assert(rc == REDLOCK_NO_QUORUM && error.code == rc && error.node_count == NODES);
-    check_and_clear(results);
+    check_and_clear(error.nodes);
     rc = redlock_start_acquire(client, "key", 1000, &options, &lock, &error);
     assert(rc == REDLOCK_OK);
     redlock_node_results(lock, results, NODES);
     check_and_clear(results);
     redlock_release(lock, &error);
-    check_and_clear(results);
+    check_and_clear(error.nodes);
 }
 
 static void use_administration(redlock_client *client)
 {
-    redlock_node_result results[NODES];
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(results, NODES);
+    redlock_error error;
     int64_t wait_ms;
     int rc = redlock_initialize_nodes(client, 0, &wait_ms, &error);
 
     assert(rc == REDLOCK_NO_QUORUM);
-    check_and_clear(results);
+    check_and_clear(error.nodes);
 }
 
 static void use_monitoring(redlock_client *client)
 {
-    redlock_stats stats = {.size = sizeof stats};
+    redlock_stats stats;
     redlock_node_result results[NODES];
     redlock_node_health health[NODES];
     redlock_inspection inspection;
@@ -67,7 +66,7 @@ static void use_monitoring(redlock_client *client)
     redlock_health(client, health, NODES);
     assert(strstr(health[1].address, "second") != NULL);
     redlock_stats_get(client, &stats);
-    assert(stats.size == sizeof stats && stats.no_quorum > 0);
+    assert(stats.no_quorum > 0);
 }
 
 int main(void)

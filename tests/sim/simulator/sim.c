@@ -354,7 +354,7 @@ uint64_t sim_count(const struct sim *sim, int node, enum sim_command command)
 
 redlock_stats sim_stats(const struct sim *sim, uint32_t client)
 {
-    redlock_stats stats = {.size = sizeof(stats)};
+    redlock_stats stats;
     redlock__engine_stats(sim->clients[client].engine, &stats);
     return stats;
 }

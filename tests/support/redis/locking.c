@@ -10,13 +10,10 @@
 
 #include "servers.h"
 
-_Thread_local redlock_node_result results[N];
-
 redlock_error *test_error(void)
 {
-    static _Thread_local redlock_error error = REDLOCK_ERROR_WITH_NODES(NULL, N);
+    static _Thread_local redlock_error error;
 
-    error.nodes = results;
     return &error;
 }
 
@@ -183,7 +180,7 @@ redlock_node_health node_health(const redlock_client *client, int i)
 
 redlock_stats stats_of(const redlock_client *client)
 {
-    redlock_stats stats = {.size = sizeof stats};
+    redlock_stats stats;
 
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
     return stats;

@@ -24,7 +24,7 @@ struct lock_request {
 };
 
 /* Per-node results of this thread's last call that was given test_error(). */
-extern _Thread_local redlock_node_result results[N];
+#define results (test_error()->nodes)
 
 /* Return this thread's error object, which fills `results`. */
 redlock_error *test_error(void);

@@ -111,7 +111,7 @@ static struct call_result convert_result(const struct library_lock *lock, int rc
 
 static int64_t count_attempts(const struct library_client *client)
 {
-    redlock_stats stats = {.size = sizeof stats};
+    redlock_stats stats;
 
     return redlock_stats_get(client->redlock, &stats) == REDLOCK_OK ? (int64_t)stats.attempts : 0;
 }
@@ -167,8 +167,7 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
 {
     struct library_client *client = (struct library_client *)base;
     struct library_lock *lock = calloc(1, sizeof *lock);
-    redlock_node_result nodes[REDLOCK_MAX_NODES] = {0};
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(nodes, REDLOCK_MAX_NODES);
+    redlock_error error = REDLOCK_ERROR_INIT;
     redlock_lock_options options;
     int64_t earlier_attempts = count_attempts(client);
     char value[REDLOCK_OWNER_LEN];
@@ -195,7 +194,7 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
                          &error);
     set_waiting(client, NULL);
 
-    result = convert_result(lock, rc == REDLOCK_TIMED_OUT ? error.cause : rc, nodes);
+    result = convert_result(lock, rc == REDLOCK_TIMED_OUT ? error.cause : rc, error.nodes);
     result.attempts = count_attempts(client) - earlier_attempts;
     if (rc != REDLOCK_OK) {
         free_lock(lock);
@@ -213,18 +212,17 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
 static struct call_result extend_lock(struct client_lock *base, int64_t ttl_ms)
 {
     struct library_lock *lock = (struct library_lock *)base;
-    redlock_node_result nodes[REDLOCK_MAX_NODES] = {0};
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(nodes, REDLOCK_MAX_NODES);
+    redlock_error error = REDLOCK_ERROR_INIT;
 
-    return convert_result(lock, redlock_extend(lock->redlock, ttl_ms, &error), nodes);
+    return convert_result(lock, redlock_extend(lock->redlock, ttl_ms, &error), error.nodes);
 }
 
 static struct call_result release_lock(struct client_lock *base)
 {
     struct library_lock *lock = (struct library_lock *)base;
-    redlock_node_result nodes[REDLOCK_MAX_NODES] = {0};
-    redlock_error error = REDLOCK_ERROR_WITH_NODES(nodes, REDLOCK_MAX_NODES);
-    struct call_result result = convert_result(lock, redlock_release(lock->redlock, &error), nodes);
+    redlock_error error = REDLOCK_ERROR_INIT;
+    struct call_result result =
+        convert_result(lock, redlock_release(lock->redlock, &error), error.nodes);
 
     /* The history must list every event of a lock before the result of its release. */
     while (sem_wait(&lock->closed) != 0 && errno == EINTR)

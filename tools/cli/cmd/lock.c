@@ -331,7 +331,7 @@ static int update_locks(struct client *client)
 
         client->key = args->keys[i];
         client->not_a_lock = 0;
-        memset(client->results, 0, sizeof client->results);
+        memset(client->error.nodes, 0, sizeof client->error.nodes);
         if (args->command == COMMAND_EXTEND)
             status = extend_lock(client, args->tickets[i]);
         else if (args->force)
