@@ -345,7 +345,7 @@ END_TEST
 
 START_TEST(test_single_sentinel_without_replicas)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
+    REQUIRE_TIER(TEST_TIER_CI);
     servers_start_sentinel(0, 1);
     driver_set_nodes(ARGS(servers_sentinel_uri()), 1);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
@@ -363,7 +363,7 @@ END_TEST
 
 START_TEST(test_cluster_is_checked_on_the_shard_of_the_prefix)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
+    REQUIRE_TIER(TEST_TIER_CI);
     servers_start_cluster(3, 1);
     driver_set_nodes(servers_uris(), 1);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);

@@ -1,5 +1,6 @@
 /*
- * The CLI against real Sentinels and clusters.
+ * The CLI against real Sentinels and clusters. Jobs run on virtual time and failovers happen on
+ * request, so the speed of the machine cannot end a lock.
  */
 #include <check.h>
 #include <signal.h>
@@ -10,6 +11,7 @@
 #include "driver.h"
 #include "servers.h"
 #include "support.h"
+#include "virtual_time.h"
 
 /* The servers of servers_start_sentinel(1, 3). */
 enum {
@@ -45,9 +47,10 @@ static long count_keys(int i)
     return atol(servers_command(i, "DBSIZE", NULL));
 }
 
-static void start_job(const char *ttl)
+static void start_job(void)
 {
-    START(&owner, "run", "--ttl", ttl, "sync", "-c", "echo started; exec sleep 600");
+    virtual_time_start();
+    START(&owner, "run", "--ttl", VIRTUAL_TTL, "sync", "-c", "echo started; exec sleep 600");
     driver_expect(&owner, "started");
 }
 
@@ -56,8 +59,16 @@ static void expect_renewal(int i)
 {
     long before = servers_count(i, "eval");
 
-    WAIT_UNTIL(servers_count(i, "eval") >= before + 2 || !driver_is_alive(owner.pid));
+    virtual_time_renew();
+    ck_assert_int_gt(servers_count(i, "eval"), before);
     EXPECT_EXIT(BUSY, "acquire", "-n", "sync");
+}
+
+/* Expect the job to check its lock on the promoted server i unprompted, and to renew it there. */
+static void expect_job_to_follow(int i)
+{
+    WAIT_UNTIL(servers_count(i, "eval") > 0);
+    expect_renewal(i);
 }
 
 /* Expect the job to be still running, and its end to delete the key on server i. */
@@ -78,39 +89,39 @@ static void start_sentinels(int replicas)
 
 START_TEST(test_job_survives_sentinel_failover_with_a_dead_sentinel)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
     start_sentinels(1);
     servers_kill(SENTINEL);
-    start_job("6s");
+    start_job();
     AWAIT(count_keys(REPLICA) == 1);
-    EXPECT_OK(SENTINEL + 1, "SENTINEL", "FAILOVER", "locks");
-    expect_renewal(REPLICA);
+    servers_fail_over_sentinel(SENTINEL + 1);
+    expect_job_to_follow(REPLICA);
     end_job(REPLICA);
 }
 END_TEST
 
 START_TEST(test_job_survives_a_crash_if_its_key_was_replicated)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
+    REQUIRE_TIER(TEST_TIER_CI);
     start_sentinels(1);
-    start_job("15s");
+    start_job();
     AWAIT(count_keys(REPLICA) == 1);
     servers_kill(PRIMARY);
-    expect_renewal(REPLICA);
+    servers_fail_over_sentinel(SENTINEL);
+    expect_job_to_follow(REPLICA);
     end_job(REPLICA);
 }
 END_TEST
 
 START_TEST(test_job_is_stopped_if_the_new_primary_lacks_its_key)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
     start_sentinels(1);
-    start_job("10m");
+    start_job();
     AWAIT(count_keys(REPLICA) == 1);
     EXPECT_OK(REPLICA, "CONFIG", "SET", "replica-read-only", "no");
     ck_assert_str_eq(servers_command(REPLICA, "DEL", "sync", NULL), "1");
     servers_kill(PRIMARY);
-    ck_assert_int_gt(driver_wait(&owner), 0);
+    servers_fail_over_sentinel(SENTINEL);
+    ck_assert_int_eq(driver_wait(&owner), 73);
     driver_assert_output(&owner, "lost");
 }
 END_TEST
@@ -176,6 +187,21 @@ START_TEST(test_sentinels_have_their_own_credentials)
 }
 END_TEST
 
+/* The Sentinel does not know this user, and would refuse AUTH. */
+START_TEST(test_password_file_applies_only_to_the_primary)
+{
+    char path[64], uri[256];
+
+    servers_start_sentinel(0, 1);
+    EXPECT_OK(PRIMARY, "ACL", "SETUSER", "app", "on", ">" DRIVER_PASSWORD, "~*", "+@all");
+    (void)snprintf(uri, sizeof uri, "redis+sentinel://app@%s/locks", servers_address(1));
+    use_uri(uri);
+    EXPECT_EXIT(0, "acquire", "--password-file", driver_file(DRIVER_PASSWORD "\n", path), "sync");
+    ck_assert_int_eq(remove(path), 0);
+    ck_assert_int_gt(servers_count(PRIMARY, "auth"), 0);
+}
+END_TEST
+
 /* ---- Cluster ------------------------------------------------------------ */
 
 static void start_cluster(int shards, int replicas)
@@ -212,7 +238,6 @@ END_TEST
 
 START_TEST(test_one_shard_takes_any_keys)
 {
-    REQUIRE_TIER(TEST_TIER_CI);
     start_cluster(1, 0);
     EXPECT_EXIT(0, "run", "--key", "a", "--key", "b", "--", "true");
     EXPECT_EXIT(0, "acquire", "--ttl", "10m", "sync");
@@ -223,7 +248,6 @@ END_TEST
 
 START_TEST(test_keys_on_several_shards_must_share_a_slot)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
     start_cluster(3, 0);
     EXPECT_EXIT(MISCONFIGURED, "run", "--key", "a", "--key", "b", "--", "true");
     driver_assert_output(&driver, "\"app:{locks}:\"");
@@ -238,41 +262,52 @@ START_TEST(test_keys_on_several_shards_must_share_a_slot)
 }
 END_TEST
 
+START_TEST(test_permits_can_be_taken_and_listed_on_several_shards)
+{
+    start_cluster(3, 0);
+    for (int i = 0; i < 2; i++)
+        EXPECT_EXIT(0, "run", "-n", "--limit", "2", "--min-hold", "9m", "export", "--", "true");
+    EXPECT_EXIT(BUSY, "run", "-n", "--limit", "2", "export", "--", "true");
+    EXPECT_EXIT(0, "list", "export:{permit}:*");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "export:{permit}:"), 2);
+    EXPECT_EXIT(0, "release", "--force", "export:{permit}:2");
+    EXPECT_EXIT(0, "run", "-n", "--limit", "2", "export", "--", "true");
+}
+END_TEST
+
 START_TEST(test_job_runs_from_any_seed_and_survives_cluster_failover)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
     start_cluster(3, 1);
     for (int i = 0; i < servers_total(); i++) {
         use_uri(servers_uri(i));
         EXPECT_EXIT(0, "run", "-n", "sync", "--", "true");
     }
-    start_job("6s");
+    start_job();
     AWAIT(count_keys(HOME_REPLICA) == 1);
-    EXPECT_OK(HOME_REPLICA, "CLUSTER", "FAILOVER");
-    expect_renewal(HOME_REPLICA);
+    servers_fail_over_cluster(HOME_REPLICA);
+    expect_job_to_follow(HOME_REPLICA);
     end_job(HOME_REPLICA);
 }
 END_TEST
 
 START_TEST(test_job_survives_a_crash_of_its_seed_and_primary)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
     start_cluster(3, 1);
     use_uri(servers_uri(HOME));
-    start_job("21s");
+    start_job();
     AWAIT(count_keys(HOME_REPLICA) == 1);
     servers_kill(HOME);
-    use_uri(servers_uri(AWAY));
-    expect_renewal(HOME_REPLICA);
+    servers_fail_over_cluster(HOME_REPLICA);
+    use_uri(servers_uri(HOME_REPLICA));
+    expect_job_to_follow(HOME_REPLICA);
     end_job(HOME_REPLICA);
 }
 END_TEST
 
 START_TEST(test_job_survives_a_migration_of_its_slot)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
-    start_cluster(3, 1);
-    start_job("3s");
+    start_cluster(3, 0);
+    start_job();
     set_slot(AWAY, "IMPORTING", HOME);
     set_slot(HOME, "MIGRATING", AWAY);
     expect_renewal(HOME);
@@ -295,7 +330,6 @@ START_TEST(test_single_attempt_follows_a_moved_slot)
     redlock_client *client;
     redlock_lock *lock;
 
-    REQUIRE_TIER(TEST_TIER_FULL);
     start_cluster(3, 0);
     redlock_options_init(&options);
     options.node_timeout_ms = options.connect_timeout_ms = 60000;
@@ -317,7 +351,6 @@ START_TEST(test_redirect_loop_does_not_flood_the_servers)
 {
     const char *stats;
 
-    REQUIRE_TIER(TEST_TIER_FULL);
     start_cluster(3, 0);
     set_slot(HOME, "NODE", AWAY);
     EXPECT_OK(HOME, "CONFIG", "RESETSTAT");
@@ -330,9 +363,9 @@ END_TEST
 /* redsync sends this SET to the key's shard. */
 START_TEST(test_cluster_lock_excludes_other_libraries)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
+    REQUIRE_TIER(TEST_TIER_CI);
     start_cluster(3, 0);
-    start_job("10m");
+    start_job();
     ck_assert_ptr_null(servers_command(HOME, "SET", "sync", "x", "NX", "PX", "600000", NULL));
     end_job(HOME);
     EXPECT_OK(HOME, "SET", "sync", "x", "NX", "PX", "600000");
@@ -344,7 +377,6 @@ START_TEST(test_release_wakes_a_waiter_on_a_cluster)
 {
     char ticket[REDLOCK_TICKET_LEN];
 
-    REQUIRE_TIER(TEST_TIER_FULL);
     start_cluster(3, 0);
     EXPECT_EXIT(0, "acquire", "--ttl", "10m", "sync");
     driver_copy_ticket(&driver, ticket);
@@ -359,8 +391,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("cli topologies");
-    TCase *sentinel = test_add_case(suite, "sentinel", NULL, servers_stop);
-    TCase *cluster = test_add_case(suite, "cluster", NULL, servers_stop);
+    TCase *sentinel = test_add_case(suite, "sentinel", NULL, virtual_time_tear_down);
+    TCase *cluster = test_add_case(suite, "cluster", NULL, virtual_time_tear_down);
 
     tcase_add_test(sentinel, test_job_survives_sentinel_failover_with_a_dead_sentinel);
     tcase_add_test(sentinel, test_job_survives_a_crash_if_its_key_was_replicated);
@@ -368,9 +400,11 @@ int main(void)
     tcase_add_test(sentinel, test_dead_and_silent_sentinels_do_not_delay_a_call);
     tcase_add_test(sentinel, test_unknown_service_lists_the_known_ones);
     tcase_add_test(sentinel, test_sentinels_have_their_own_credentials);
+    tcase_add_test(sentinel, test_password_file_applies_only_to_the_primary);
     tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
     tcase_add_test(cluster, test_one_shard_takes_any_keys);
     tcase_add_test(cluster, test_keys_on_several_shards_must_share_a_slot);
+    tcase_add_test(cluster, test_permits_can_be_taken_and_listed_on_several_shards);
     tcase_add_test(cluster, test_job_runs_from_any_seed_and_survives_cluster_failover);
     tcase_add_test(cluster, test_job_survives_a_crash_of_its_seed_and_primary);
     tcase_add_test(cluster, test_job_survives_a_migration_of_its_slot);

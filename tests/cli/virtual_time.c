@@ -24,7 +24,7 @@ static void allow_preloading(void)
     setenv("ASAN_OPTIONS", options, 1);
 }
 
-void virtual_time_set_up(void)
+void virtual_time_start(void)
 {
     int fd = open(driver_file("", path), O_RDWR | O_CLOEXEC);
 
@@ -33,18 +33,26 @@ void virtual_time_set_up(void)
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     ck_assert_ptr_ne(shared, MAP_FAILED);
     close(fd);
-    driver_set_nodes(servers_uris(), (size_t)servers_total());
-    driver_init_nodes(VIRTUAL_TTL);
     allow_preloading();
     setenv(VIRTUAL_CLOCK_VARIABLE, path, 1);
     setenv("LD_PRELOAD", VIRTUAL_CLOCK_LIBRARY, 1);
 }
 
+void virtual_time_set_up(void)
+{
+    driver_set_nodes(servers_uris(), (size_t)servers_total());
+    driver_init_nodes(VIRTUAL_TTL);
+    virtual_time_start();
+}
+
 void virtual_time_tear_down(void)
 {
     unsetenv("LD_PRELOAD");
-    unlink(path);
-    munmap(shared, sizeof *shared);
+    if (shared != NULL) {
+        unlink(path);
+        munmap(shared, sizeof *shared);
+        shared = NULL;
+    }
     servers_stop();
 }
 

@@ -17,8 +17,11 @@
 /* Renewal is due after 200 seconds, and the default grace period is 2 minutes. */
 #define VIRTUAL_TTL "10m"
 
-/* Make the running servers the CLI's nodes, initialize them for VIRTUAL_TTL, and put every process
- * started later on virtual time. */
+/* Put every process that is started later on virtual time. */
+void virtual_time_start(void);
+
+/* Make the running servers the CLI's nodes, initialize them for VIRTUAL_TTL, and call
+ * virtual_time_start(). */
 void virtual_time_set_up(void);
 
 /* Return to real time and stop the servers. */

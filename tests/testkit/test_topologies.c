@@ -6,11 +6,11 @@
 
 START_TEST(test_restarted_sentinel_remembers_a_failover)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
+    REQUIRE_TIER(TEST_TIER_CI);
     servers_start_sentinel(1, 3);
     ck_assert_int_eq(servers_ask_sentinel(4), 0);
-    ck_assert_str_eq(servers_command(2, "SENTINEL", "FAILOVER", "locks", NULL), "OK");
-    AWAIT(servers_ask_sentinel(4) == 1);
+    ck_assert_int_eq(servers_fail_over_sentinel(2), 1);
+    ck_assert_int_eq(servers_ask_sentinel(4), 1);
     servers_kill(4);
     ck_assert_int_eq(servers_ask_sentinel(4), -1);
     servers_restart(4);
@@ -20,7 +20,7 @@ END_TEST
 
 START_TEST(test_cluster_redirects_to_loopback_and_replicates)
 {
-    REQUIRE_TIER(TEST_TIER_FULL);
+    REQUIRE_TIER(TEST_TIER_CI);
     servers_start_cluster(3, 1);
     /* The key is in slot 12182, which belongs to the last shard. */
     ck_assert_ptr_nonnull(strstr(servers_command(0, "SET", "foo", "1", NULL), servers_address(2)));

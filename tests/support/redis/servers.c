@@ -21,6 +21,7 @@ enum {
     FIRST_PAUSE_NS = 50000,
     LONGEST_PAUSE_NS = 20000000,
     TIMEOUT_MS = 60000,
+    NO_FAILOVER_MS = 600000, /* a failure detector with this timeout outlasts any test */
     ARGUMENTS_MAX = 48,
     REPLY_MAX = 256 * 1024
 };
@@ -33,7 +34,7 @@ struct endpoint {
 
 static struct db *db;
 static pid_t owner;
-static int count;
+static int count, shard_count;
 static const char *uris[SERVERS_MAX];
 static char directory[64], sentinel_uri[512];
 static char program[4096] = "redis-server";
@@ -146,7 +147,7 @@ void servers_start_sentinel(int replicas, int sentinels)
                                  .count = (unsigned)sentinels,
                                  .primary = NODE(0),
                                  .replicas = (unsigned)replicas,
-                                 .down_after_ms = 1000};
+                                 .down_after_ms = NO_FAILOVER_MS};
     char *end = sentinel_uri;
 
     servers_start(first + sentinels);
@@ -168,10 +169,41 @@ int servers_ask_sentinel(int i)
     return (int)db_ask_sentinel(db, NODE(i)) - 1;
 }
 
+int servers_fail_over_sentinel(int i)
+{
+    int before = servers_ask_sentinel(i);
+
+    /* A Sentinel refuses while its information about the replicas is old. */
+    AWAIT_WITHIN(TIMEOUT_MS,
+                 strcmp(servers_command(i, "SENTINEL", "FAILOVER", DB_SERVICE, NULL), "OK") == 0);
+    for (int other = 0; other < count; other++) /* The other servers name no primary. */
+        AWAIT_WITHIN(TIMEOUT_MS, servers_ask_sentinel(other) != before);
+    return servers_ask_sentinel(i);
+}
+
 void servers_start_cluster(int shards, int replicas)
 {
     servers_start(shards * (1 + replicas));
     ASSERT_DB(db_start_cluster(db, (unsigned)shards));
+    shard_count = shards;
+    /* A short timeout was needed until now, because it also speeds up the gossip. */
+    for (int i = 0; i < count; i++)
+        ASSERT_DB(db_execute(db, NODE(i), "CONFIG SET cluster-node-timeout %d", NO_FAILOVER_MS));
+}
+
+void servers_fail_over_cluster(int i)
+{
+    const char *mode = servers_is_running(i % shard_count) ? NULL : "TAKEOVER";
+    int64_t give_up_ms = servers_now_ms() + TIMEOUT_MS, again_ms = 0, pause_ns = 0;
+
+    while (strstr(servers_command(i, "INFO", "replication", NULL), "role:master") == NULL) {
+        ck_assert_msg(servers_now_ms() < give_up_ms, "server %d was not promoted", i);
+        if (servers_now_ms() >= again_ms) { /* Redis abandons a planned failover after 5 s. */
+            (void)servers_command(i, "CLUSTER", "FAILOVER", mode, NULL);
+            again_ms = servers_now_ms() + 6000;
+        }
+        servers_backoff(&pause_ns);
+    }
 }
 
 /* Return the endpoint's URI, binding its socket on first use. */

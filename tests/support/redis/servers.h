@@ -19,9 +19,12 @@ enum {
 };
 
 /* Poll until `condition` is true. Fails the test after ten seconds. */
-#define AWAIT(condition)                                                                           \
+#define AWAIT(condition) AWAIT_WITHIN(10000, condition)
+
+/* The same with another limit, for conditions that take seconds even on an idle machine. */
+#define AWAIT_WITHIN(limit_ms, condition)                                                          \
     do {                                                                                           \
-        int64_t give_up_ms_ = servers_now_ms() + 10000;                                            \
+        int64_t give_up_ms_ = servers_now_ms() + (limit_ms);                                       \
         int64_t pause_ns_ = 0;                                                                     \
         while (!(condition)) {                                                                     \
             ck_assert_msg(servers_now_ms() < give_up_ms_, "never: %s", #condition);                \
@@ -55,10 +58,11 @@ void servers_start_with_clocks(int n);
 /* Start `n` durable servers with adjustable wall clocks. */
 void servers_start_durable_with_clocks(int n);
 /* Start a primary (server 0), then `replicas` replicas, then `sentinels` Sentinels that monitor it
- * as the service "locks" and consider it down after one second. */
+ * as the service "locks". They fail over only on request, so that load cannot cause a failover. */
 void servers_start_sentinel(int replicas, int sentinels);
 /* Start a cluster of `shards` primaries, which share the slots in order, and then `replicas`
- * replicas for each. Server i belongs to shard i % shards. Takes at least two seconds. */
+ * replicas for each. Server i belongs to shard i % shards. Takes at least two seconds.
+ * The cluster fails over only on request. */
 void servers_start_cluster(int shards, int replicas);
 /* Kill all servers, in any state, and delete their files. */
 void servers_stop(void);
@@ -72,6 +76,12 @@ const char *const *servers_uris(void); /* the URIs of all servers, in order */
 const char *servers_sentinel_uri(void);
 /* Return the index of the server that Sentinel `i` names as the primary, or -1 without a reply. */
 int servers_ask_sentinel(int i);
+
+/* Make Sentinel `i` promote a replica, and wait until all running Sentinels name it. Returns its
+ * index. */
+int servers_fail_over_sentinel(int i);
+/* Promote replica `i` of a cluster, whether or not its primary is running, and wait for it. */
+void servers_fail_over_cluster(int i);
 
 /* Kill a server with SIGKILL and wait for it to exit. */
 void servers_kill(int i);

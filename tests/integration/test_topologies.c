@@ -1,0 +1,225 @@
+/*
+ * A long-lived client of real Sentinels and clusters. cli/test_cli_topologies.c covers new clients,
+ * crashes and slot migrations.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "locking.h"
+#include "servers.h"
+#include "support.h"
+
+/* The first servers of a Sentinel service, and of a cluster with one shard. */
+enum {
+    PRIMARY,
+    REPLICA,
+    SENTINEL
+};
+
+enum topology {
+    WITH_SENTINELS,
+    WITH_CLUSTER,
+    TOPOLOGIES
+};
+
+static redlock_client *client;
+static redlock_options options;
+static struct lock_request request;
+
+static void set_up(void)
+{
+    options = options_with_timeouts(LONG_TTL_MS);
+    request = lock_request(UNREACHED_MS, 0);
+    client = NULL;
+}
+
+static void tear_down(void)
+{
+    redlock_client_free(client);
+    servers_stop();
+}
+
+static void connect_to(const char *uri)
+{
+    client = new_client(&uri, 1, &options);
+    assert_rc(redlock_wait_ready(client, LONG_TTL_MS, test_error()), REDLOCK_OK);
+}
+
+static void start_and_connect(enum topology topology)
+{
+    if (topology == WITH_SENTINELS)
+        servers_start_sentinel(1, 3);
+    else
+        servers_start_cluster(1, 1);
+    connect_to(topology == WITH_SENTINELS ? servers_sentinel_uri() : servers_uri(PRIMARY));
+}
+
+static bool uses_server(int i)
+{
+    redlock_node_health health = node_health(client, 0);
+
+    return health.state == REDLOCK_NODE_READY && health.can_vote &&
+           strcmp(health.primary, servers_address(i)) == 0;
+}
+
+static bool has_waiter(int i)
+{
+    return strstr(servers_command(i, "INFO", "clients", NULL), "blocked_clients:1") != NULL;
+}
+
+/* Promote the replica once it has all keys, and wait until the client has moved there. */
+static void fail_over(enum topology topology)
+{
+    ck_assert_str_eq(servers_command(PRIMARY, "SET", "replicated", "1", NULL), "OK");
+    AWAIT(*servers_command(REPLICA, "KEYS", "replicated", NULL) != '\0');
+    if (topology == WITH_SENTINELS)
+        servers_fail_over_sentinel(SENTINEL);
+    else
+        servers_fail_over_cluster(REPLICA);
+    AWAIT(uses_server(REPLICA));
+}
+
+START_TEST(test_only_a_renewing_lock_survives_a_failover)
+{
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock *plain, *renewing, *imported;
+
+    start_and_connect((enum topology)_i);
+    plain = acquire_key(client, "plain", &request);
+    assert_rc(
+        redlock_detach(acquire_key(client, "detached", &request), ticket, sizeof ticket, NULL),
+        REDLOCK_OK);
+    request.options.renew = 1;
+    renewing = acquire(client, &request);
+    fail_over((enum topology)_i);
+
+    AWAIT(stats_of(client).extended > 0);
+    ck_assert(redlock_is_held(renewing));
+    ck_assert(!redlock_is_held(plain));
+    assert_rc(redlock_import(client, "detached", ticket, NULL, &imported, NULL), REDLOCK_OK);
+    assert_rc(redlock_extend(imported, 0, test_error()), REDLOCK_EXPIRED);
+    assert_rc(redlock_release(renewing, test_error()), REDLOCK_OK);
+    ck_assert(!has_key(REPLICA));
+}
+END_TEST
+
+/* The waiter polls too rarely to find the lock without a wake-up from the new primary. */
+START_TEST(test_waiter_queues_on_the_new_primary)
+{
+    redlock_client *owner;
+    redlock_lock *held, *awaited;
+
+    start_and_connect((enum topology)_i);
+    request.options.renew = 1;
+    owner = client;
+    held = acquire(owner, &request);
+    connect_to(_i == WITH_SENTINELS ? servers_sentinel_uri() : servers_uri(PRIMARY));
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    request.options.retry_base_ms = request.options.retry_cap_ms = UNREACHED_MS;
+    awaited = start_acquire(client, "job", &request);
+    AWAIT(has_waiter(PRIMARY));
+    fail_over((enum topology)_i);
+
+    AWAIT(stats_of(owner).extended > 0 && has_waiter(REPLICA));
+    assert_rc(redlock_release(held, test_error()), REDLOCK_OK);
+    AWAIT(redlock_is_held(awaited));
+    ck_assert(has_key(REPLICA));
+    redlock_client_free(owner);
+}
+END_TEST
+
+/* After a planned failover of a cluster, the old primary is a replica. */
+START_TEST(test_replicas_acknowledge_on_the_new_primary)
+{
+    options.replicas = 1;
+    options.replica_timeout_ms = LONG_TTL_MS;
+    start_and_connect(WITH_CLUSTER);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    ck_assert_int_eq(servers_count(PRIMARY, "wait"), 1);
+    fail_over(WITH_CLUSTER);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    ck_assert_int_eq(servers_count(REPLICA, "wait"), 1);
+}
+END_TEST
+
+START_TEST(test_outdated_sentinel_does_not_move_the_client)
+{
+    uint64_t disconnects;
+
+    start_and_connect(WITH_SENTINELS);
+    fail_over(WITH_SENTINELS);
+    AWAIT(node_health(client, 0).sentinels_answering == 3);
+    disconnects = stats_of(client).disconnects;
+    ck_assert_str_eq(servers_command(SENTINEL, "SENTINEL", "REMOVE", "locks", NULL), "OK");
+    AWAIT(node_health(client, 0).sentinels_answering == 2);
+    /* Nothing listens on this port, so the Sentinel cannot learn of the failover again. */
+    ck_assert_str_eq(
+        servers_command(SENTINEL, "SENTINEL", "MONITOR", "locks", "127.0.0.1", "1", "2", NULL),
+        "OK");
+    AWAIT(node_health(client, 0).sentinels_answering == 3);
+    ck_assert(uses_server(REPLICA));
+    ck_assert_uint_eq(stats_of(client).disconnects, disconnects);
+}
+END_TEST
+
+START_TEST(test_health_counts_the_sentinels_that_answer)
+{
+    servers_start_sentinel(0, 3);
+    connect_to(servers_sentinel_uri());
+    ck_assert_int_eq(node_health(client, 0).topology, REDLOCK_TOPOLOGY_SENTINEL);
+    ck_assert_uint_eq(node_health(client, 0).sentinels, 3);
+    for (int running = 3; running > 0; running--) {
+        AWAIT(node_health(client, 0).sentinels_answering == (uint32_t)running);
+        servers_kill(running);
+    }
+    AWAIT(node_health(client, 0).sentinels_answering == 0);
+    assert_rc(try_lock(client, &request), REDLOCK_OK); /* The primary is still known. */
+    ck_assert(uses_server(PRIMARY));
+}
+END_TEST
+
+START_TEST(test_new_credentials_are_not_sent_to_sentinels)
+{
+    servers_start_sentinel(0, 1);
+    connect_to(servers_sentinel_uri());
+    servers_command(PRIMARY, "ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", NULL);
+    assert_rc(redlock_set_credentials(client, 0, "app", "secret", test_error()), REDLOCK_OK);
+    servers_kill(1);
+    AWAIT(node_health(client, 0).sentinels_answering == 0);
+    servers_restart(1);
+    AWAIT(node_health(client, 0).sentinels_answering == 1);
+    servers_command(PRIMARY, "CLIENT", "KILL", "TYPE", "normal", NULL);
+    AWAIT(strstr(servers_command(PRIMARY, "CLIENT", "LIST", NULL), "user=app") != NULL);
+}
+END_TEST
+
+/* The last of three shards has the key "sync". */
+START_TEST(test_client_of_several_shards_keeps_the_slot_of_its_first_key)
+{
+    redlock_lock *lock;
+
+    servers_start_cluster(3, 0);
+    connect_to(servers_uri(1));
+    lock = acquire_key(client, "sync", &request);
+    ck_assert_int_eq(node_health(client, 0).topology, REDLOCK_TOPOLOGY_SHARDED);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
+    assert_rc(try_key(client, "{sync}other", &request), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    ck_assert(uses_server(2));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("topologies");
+    TCase *tcase = test_add_case(suite, "topologies", set_up, tear_down);
+
+    tcase_add_loop_test(tcase, test_only_a_renewing_lock_survives_a_failover, 0, TOPOLOGIES);
+    tcase_add_loop_test(tcase, test_waiter_queues_on_the_new_primary, 0, TOPOLOGIES);
+    tcase_add_test(tcase, test_replicas_acknowledge_on_the_new_primary);
+    tcase_add_test(tcase, test_outdated_sentinel_does_not_move_the_client);
+    tcase_add_test(tcase, test_health_counts_the_sentinels_that_answer);
+    tcase_add_test(tcase, test_new_credentials_are_not_sent_to_sentinels);
+    tcase_add_test(tcase, test_client_of_several_shards_keeps_the_slot_of_its_first_key);
+    return test_run_suite(suite);
+}
