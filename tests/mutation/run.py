@@ -10,9 +10,11 @@ one build, so that all other tests run only once. A failure there is traced to a
 import argparse
 import collections
 import hashlib
+import itertools
 import os
 import re
 import resource
+import shutil
 import signal
 import subprocess
 import sys
@@ -50,6 +52,7 @@ ISOLATE = ["unshare", *(["--map-current-user"] if os.geteuid() != 0 else []), "-
            "--mount-proc", "sh", "-c", 'mount -t tmpfs tmpfs /dev/shm 2>/dev/null; "$0"; exit $?']
 
 MIN_LISTED_MUTANTS = 100
+MAX_UNEXPLAINED_FAILURES = 10
 JOBS = 6  # test functions at once; most of them wait for servers
 CPU_LIMIT_S = 30
 WALL_LIMIT_S = 150
@@ -72,6 +75,8 @@ C_PRAGMAS = "".join(f'#pragma GCC diagnostic ignored "-W{name}"\n' for name in (
 
 Mutant = collections.namedtuple("Mutant", "id name path line start end replacement")
 Failure = collections.namedtuple("Failure", "function message")
+
+unexplained_failures = itertools.count(1)
 
 
 def find_edits(source, is_lua):
@@ -154,6 +159,7 @@ def update_copy():
         if not target.exists() or target.read_bytes() != content:
             target.parent.mkdir(parents=True, exist_ok=True)
             target.write_bytes(content)
+        shutil.copymode(ROOT / path, target)
 
 
 class Tree:
@@ -295,6 +301,8 @@ def hunt(tree, group, tests, report):
             else:
                 functions.remove(failure.function)
                 print(f"Ignored a failure of {test} that no single mutant explains: {failure.message}", flush=True)
+                if next(unexplained_failures) > MAX_UNEXPLAINED_FAILURES:
+                    sys.exit("No verdict: too many tests fail without a mutant. Run tools/test.sh on an idle machine.")
     return group
 
 
