@@ -6,6 +6,7 @@
 #include "driver.h"
 #include "servers.h"
 #include "support.h"
+#include "virtual_time.h"
 
 #define JOB "echo \"has $REDLOCK_KEY as $REDLOCK_PERMIT\"; exec sleep 600"
 
@@ -47,6 +48,27 @@ START_TEST(test_a_third_command_waits_for_one_of_two_permits)
 }
 END_TEST
 
+START_TEST(test_a_permit_is_renewed_and_its_loss_ends_the_command)
+{
+    virtual_time_start();
+    START(&first, "run", "--ttl", VIRTUAL_TTL, "--limit", "2", "s", "sh", "-c", JOB);
+    driver_expect(&first, "has s:{permit}:");
+    for (int i = 0; i < 3; i++) /* longer than the TTL */
+        virtual_time_renew();
+    servers_command(0, "MSET", "s:{permit}:1", "other", "s:{permit}:2", "other", NULL);
+    virtual_time_advance(4 * MINUTE_NS);
+    ck_assert_int_eq(driver_wait(&first), 73);
+}
+END_TEST
+
+START_TEST(test_a_permit_is_released_after_the_command)
+{
+    for (int i = 0; i < 2; i++)
+        ck_assert_int_eq(RUN(&driver, "run", "-n", "--ttl", "10m", "--limit", "1", "s", "true"), 0);
+    ck_assert_int_eq(RUN(&driver, "run", "--limit", "257", "s", "true"), USAGE);
+}
+END_TEST
+
 START_TEST(test_a_nested_run_fails_only_if_the_outer_runs_have_every_permit)
 {
     ck_assert_int_eq(RUN(&driver, "run", "--limit", "1", "s", REDLOCK_CLI_PATH, "run", "--limit",
@@ -69,11 +91,13 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("cli limit");
-    TCase *tests = test_add_case(suite, "limit", set_up, servers_stop);
+    TCase *tests = test_add_case(suite, "limit", set_up, virtual_time_tear_down);
 
     tcase_add_test(tests, test_a_third_command_waits_for_one_of_two_permits);
     tcase_add_test(tests, test_a_nested_run_fails_only_if_the_outer_runs_have_every_permit);
     tcase_add_test(tests, test_a_limit_needs_one_key);
+    tcase_add_test(tests, test_a_permit_is_renewed_and_its_loss_ends_the_command);
+    tcase_add_test(tests, test_a_permit_is_released_after_the_command);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

@@ -205,6 +205,23 @@ START_TEST(test_min_hold_runs_a_job_once)
 }
 END_TEST
 
+START_TEST(test_min_hold_applies_to_a_command_that_fails_or_cannot_start)
+{
+    ck_assert_int_eq(RUN(&driver, "run", "--min-hold", "9m", "a", "false"), 1);
+    ck_assert_int_eq(RUN(&driver, "run", "--min-hold", "9m", "b", "/nonexistent"), 127);
+    ck_assert_int_eq(RUN(&driver, "acquire", "a"), 75);
+    ck_assert_int_eq(RUN(&driver, "acquire", "b"), 75);
+}
+END_TEST
+
+START_TEST(test_release_by_value_ignores_the_min_hold)
+{
+    RUN(&driver, "run", "--min-hold", "9m", "k", "sh", "-c", "$0 release k $REDLOCK_OWNER",
+        REDLOCK_CLI_PATH);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
+}
+END_TEST
+
 START_TEST(test_min_hold_travels_in_the_ticket)
 {
     ck_assert_int_eq(run_script("$0 release k $($0 acquire --ttl 1m --min-hold 9m k)"), 0);
@@ -249,6 +266,26 @@ START_TEST(test_tickets_follow_the_order_of_the_keys)
     ck_assert_str_eq(driver.out.bytes, "b a\nunset\n");
     driver_assert_output(&driver, "already holds 'a'");
     ck_assert_int_eq(servers_with_key("a") + servers_with_key("b"), 0);
+}
+END_TEST
+
+START_TEST(test_extend_and_release_continue_after_a_key_fails)
+{
+    char tickets[2][REDLOCK_TICKET_LEN];
+
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "5m", i == 0 ? "a" : "b"), 0);
+        driver_copy_ticket(&driver, tickets[i]);
+    }
+    set_on_all_nodes("a", "another owner");
+    ck_assert_int_eq(
+        RUN(&driver, "extend", "--ttl", "10m", "--key", "a", "--key", "b", tickets[0], tickets[1]),
+        73);
+    ck_assert_int_eq(RUN(&driver, "show", "--json", "b"), 0);
+    ck_assert_int_gt(atol(strstr(driver.out.bytes, "\"remaining_ms\":") + 15), 300000);
+    ck_assert_int_eq(RUN(&driver, "release", "--key", "a", "--key", "b", tickets[0], tickets[1]),
+                     73);
+    ck_assert_int_eq(RUN(&driver, "acquire", "b"), 0);
 }
 END_TEST
 
@@ -353,6 +390,9 @@ int main(void)
     tcase_add_test(tests, test_refused_key_is_named);
     tcase_add_test(tests, test_losing_one_key_kills_the_command);
     tcase_add_test(tests, test_earliest_deadline_applies);
+    tcase_add_test(tests, test_min_hold_applies_to_a_command_that_fails_or_cannot_start);
+    tcase_add_test(tests, test_release_by_value_ignores_the_min_hold);
+    tcase_add_test(tests, test_extend_and_release_continue_after_a_key_fails);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

@@ -323,6 +323,24 @@ START_TEST(test_job_survives_a_migration_of_its_slot)
 }
 END_TEST
 
+START_TEST(test_documented_permissions_suffice_during_a_migration)
+{
+    char uri[256];
+
+    start_cluster(3, 0);
+    for (int i = 0; i < servers_total(); i++)
+        EXPECT_OK(i, "ACL", "SETUSER", "locks", "on", ">password", "~app:*", "~libredlock:*",
+                  "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire",
+                  "+time", "+blpop", "+lpush", "+client|setname", "+cluster|nodes", "+asking");
+    (void)snprintf(uri, sizeof uri, "redis://locks:password@%s", servers_address(AWAY));
+    use_uri(uri);
+    set_slot(AWAY, "IMPORTING", HOME);
+    set_slot(HOME, "MIGRATING", AWAY);
+    EXPECT_EXIT(0, "run", "-n", "--prefix", "app:{sync}:", "job", "--", "true");
+    ck_assert_int_eq(servers_count(AWAY, "set"), 1);
+}
+END_TEST
+
 /* Unless a periodic query intervenes, the client learns of each move from a MOVED reply. */
 START_TEST(test_single_attempt_follows_a_moved_slot)
 {
@@ -412,6 +430,7 @@ int main(void)
     tcase_add_test(cluster, test_redirect_loop_does_not_flood_the_servers);
     tcase_add_test(cluster, test_cluster_lock_excludes_other_libraries);
     tcase_add_test(cluster, test_release_wakes_a_waiter_on_a_cluster);
+    tcase_add_test(cluster, test_documented_permissions_suffice_during_a_migration);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

@@ -343,6 +343,15 @@ START_TEST(test_symlink_loop_in_a_socket_path_is_named)
 }
 END_TEST
 
+static void ignore_lock(void *context, const char *key, size_t key_len,
+                        const redlock_inspection *lock)
+{
+    (void)context;
+    (void)key;
+    (void)key_len;
+    (void)lock;
+}
+
 START_TEST(test_misuse_is_explained)
 {
     char ticket[REDLOCK_TICKET_LEN];
@@ -356,6 +365,18 @@ START_TEST(test_misuse_is_explained)
     ck_assert_int_eq(redlock_wait_ready(client, 1, &error), REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
     ck_assert_int_eq(redlock_inspect(client, "job", 0, &inspection, NULL, 0, &error),
+                     REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_acquire_permit(client, "s", 2, TTL_MS, NULL, &lock, &error),
+                     REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_acquire_all(client, (const char *[]){"a", "b"}, 2, TTL_MS, NULL,
+                                         (redlock_lock *[2]){0}, &error),
+                     REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_list(client, NULL, ignore_lock, NULL, &error), REDLOCK_ERR_STATE);
+    ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_force_release(client, "job", 0, NULL, NULL, &error),
                      REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
 

@@ -88,6 +88,49 @@ START_TEST(test_acquirer_keeps_the_key)
 }
 END_TEST
 
+START_TEST(test_minimum_above_the_ttl_applies_only_after_a_release)
+{
+    redlock_lock *lock;
+
+    request.ttl_ms = LONG_TTL_MS;
+    lock = acquire(client, &request);
+    ck_assert_int_le(redlock_remaining_ms(lock), LONG_TTL_MS);
+    ck_assert_int_le(atol(servers_command(0, "PTTL", "job", NULL)), LONG_TTL_MS);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    assert_key_is_kept();
+}
+END_TEST
+
+START_TEST(test_asynchronous_release_keeps_the_key)
+{
+    assert_rc(redlock_start_release(acquire(client, &request), NULL, NULL), REDLOCK_OK);
+    AWAIT(stats_of(client).locks == 0);
+    assert_key_is_kept();
+}
+END_TEST
+
+START_TEST(test_minimum_survives_a_second_handover_and_an_importer_cannot_add_one)
+{
+    bool has_minimum = _i == 0;
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock *lock;
+
+    request.options.min_hold_ms = has_minimum ? HOLD_MS : 0;
+    lock = acquire(client, &request);
+    request.options.min_hold_ms = has_minimum ? 0 : HOLD_MS;
+    for (int i = 0; i < 2; i++) {
+        assert_rc(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_OK);
+        assert_rc(redlock_import(client, "job", ticket, &request.options, &lock, NULL), REDLOCK_OK);
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    }
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    if (has_minimum)
+        assert_key_is_kept();
+    else
+        ck_assert(!has_key(0));
+}
+END_TEST
+
 START_TEST(test_time_since_the_detach_counts)
 {
     char text[REDLOCK_TICKET_LEN];
@@ -126,5 +169,9 @@ int main(void)
     tcase_add_test(tcase, test_acquirer_keeps_the_key);
     tcase_add_test(tcase, test_time_since_the_detach_counts);
     tcase_add_test(tcase, test_strict_mode_refuses_a_minimum_above_the_maximum_ttl);
+    tcase_add_test(tcase, test_minimum_above_the_ttl_applies_only_after_a_release);
+    tcase_add_test(tcase, test_asynchronous_release_keeps_the_key);
+    tcase_add_loop_test(
+        tcase, test_minimum_survives_a_second_handover_and_an_importer_cannot_add_one, 0, 2);
     return test_run_suite(suite);
 }

@@ -1,13 +1,16 @@
 /*
  * Owner labels, listing and forced release.
  */
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "locking.h"
+#include "proxy.h"
 #include "redlock_admin.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 #include "tls_servers.h"
 
@@ -167,6 +170,147 @@ START_TEST(test_list_applies_the_prefix_and_includes_minorities)
     assert_rc(force_release("orphan", NULL), REDLOCK_OK);
     ck_assert_int_eq(servers_with_key("[ab]*:orphan"), 0);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_list_merges_the_nodes_in_byte_order)
+{
+    static const char *const keys[] = {"\xff", "b", "ab", "a", "B", "1"};
+
+    for (int i = 0; i < 6; i++)
+        for (int node = i; node < i + 2; node++)
+            servers_command(node % NODES, "SET", keys[i], DIGEST ":redlock", NULL);
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_str_eq(listed.keys, "1 B a ab b \xff ");
+    ck_assert_int_eq(listed.held, 6);
+}
+END_TEST
+
+static void expect_binary_key(void *count, const char *key, size_t key_len,
+                              const redlock_inspection *lock)
+{
+    (void)lock;
+    ck_assert_uint_eq(key_len, 3);
+    ck_assert_mem_eq(key, "a\0b", 4); /* with the terminating NUL */
+    ++*(int *)count;
+}
+
+START_TEST(test_binary_key_is_listed_and_released)
+{
+    redlock_lock *lock;
+    int count = 0;
+
+    request.options.key_len = 3;
+    lock = acquire_key(client, "a\0b", &request);
+    assert_rc(redlock_list(client, NULL, expect_binary_key, &count, test_error()), REDLOCK_OK);
+    ck_assert_int_eq(count, 1);
+    assert_rc(force_release("a", NULL), REDLOCK_EXPIRED);
+    assert_rc(redlock_force_release(client, "a\0b", 3, NULL, NULL, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
+}
+END_TEST
+
+START_TEST(test_list_scans_a_large_database_in_steps)
+{
+    for (int i = 0; i < NODES; i++)
+        fill_server(i, "job", "5000", DIGEST ":redlock");
+    servers_reset_counts();
+    assert_rc(list_locks(NULL), REDLOCK_OK);
+    ck_assert_int_eq(listed.count, 5000);
+    ck_assert_int_eq(listed.held, 5000);
+    ck_assert_int_ge(servers_count(0, "eval"), 3);
+    ck_assert_int_eq(servers_count(0, "keys"), 0);
+}
+END_TEST
+
+START_TEST(test_overlong_pattern_is_refused)
+{
+    static char pattern[4 * REDLOCK_MAX_KEY_LEN];
+
+    memset(pattern, '?', sizeof pattern - 1);
+    assert_rc(list_locks(pattern), REDLOCK_ERR_ARGUMENT);
+}
+END_TEST
+
+static void *list_in_thread(void *result)
+{
+    *(int *)result = list_locks(NULL);
+    return NULL;
+}
+
+START_TEST(test_list_gives_up_on_a_silent_node)
+{
+    pthread_t thread;
+    int result;
+
+    for (int i = 0; i < NODES; i++)
+        fill_server(i, "job", "1", DIGEST ":redlock");
+    servers_suspend(0);
+    ck_assert_int_eq(pthread_create(&thread, NULL, list_in_thread, &result), 0);
+    AWAIT(servers_count(1, "scan") > 0 && servers_count(2, "scan") > 0);
+    AWAIT(node_health(client, 1).pending + node_health(client, 2).pending == 0);
+    skip_client_time(options.response_timeout_ms);
+    assert_rc(try_lock(client, &request), REDLOCK_OK); /* wakes the polling thread */
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_OK);
+    ck_assert_int_eq(listed.last.votes, NODES - 1);
+}
+END_TEST
+
+/* Use only the first server, through a proxy that the caller frees. */
+static struct proxy *connect_through_proxy(void)
+{
+    struct proxy *proxy = proxy_new(servers_port(0));
+
+    redlock_client_free(client);
+    client = new_client((const char *[]){proxy_uri(proxy)}, 1, &options);
+    AWAIT(is_idle_with_nodes(client, 1));
+    servers_command(0, "SET", "job", DIGEST ":redlock:stuck", "EX", "600", NULL);
+    return proxy;
+}
+
+static void *force_release_in_thread(void *result)
+{
+    *(int *)result = force_release("job", NULL);
+    return NULL;
+}
+
+START_TEST(test_forced_release_spares_an_owner_that_came_after_its_read)
+{
+    struct proxy *proxy = connect_through_proxy();
+    long reads = servers_count(0, "get");
+    pthread_t thread;
+    int result;
+
+    proxy_set(proxy, PROXY_REPLIES, PROXY_HOLD);
+    ck_assert_int_eq(pthread_create(&thread, NULL, force_release_in_thread, &result), 0);
+    AWAIT(servers_count(0, "get") > reads);
+    servers_command(0, "SET", "job", DIGEST ":redlock:next", NULL);
+    proxy_set(proxy, PROXY_REPLIES, PROXY_PASS);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_BUSY);
+    ck_assert_pstr_eq(servers_command(0, "GET", "job", NULL), DIGEST ":redlock:next");
+    proxy_free(proxy);
+}
+END_TEST
+
+START_TEST(test_failed_forced_release_is_retried_in_the_background)
+{
+    struct proxy *proxy = connect_through_proxy();
+    pthread_t thread;
+    int result;
+
+    proxy_set_at(proxy, "EVAL", 1, PROXY_REQUESTS, PROXY_SWALLOW);
+    ck_assert_int_eq(pthread_create(&thread, NULL, force_release_in_thread, &result), 0);
+    proxy_await_command(proxy, "EVAL", 1);
+    proxy_refuse(proxy, 1);
+    proxy_cut(proxy);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_NO_QUORUM);
+    ck_assert(has_key(0));
+    proxy_refuse(proxy, 0);
+    AWAIT(!has_key(0));
+    proxy_free(proxy);
 }
 END_TEST
 
@@ -357,5 +501,12 @@ int main(void)
     tcase_add_test(tcase, test_list_and_forced_release_work_over_tls);
     tcase_add_test(tcase, test_forced_release_wakes_a_waiter_with_a_larger_fencing_token);
     tcase_add_test(tcase, test_new_client_waits_for_a_quorum_beyond_the_node_timeout);
+    tcase_add_test(tcase, test_list_merges_the_nodes_in_byte_order);
+    tcase_add_test(tcase, test_binary_key_is_listed_and_released);
+    tcase_add_test(tcase, test_list_scans_a_large_database_in_steps);
+    tcase_add_test(tcase, test_overlong_pattern_is_refused);
+    tcase_add_test(tcase, test_list_gives_up_on_a_silent_node);
+    tcase_add_test(tcase, test_forced_release_spares_an_owner_that_came_after_its_read);
+    tcase_add_test(tcase, test_failed_forced_release_is_retried_in_the_background);
     return test_run_suite(suite);
 }

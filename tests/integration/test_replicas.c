@@ -363,6 +363,47 @@ START_TEST(test_unacknowledged_extend_keeps_the_deadline)
 }
 END_TEST
 
+START_TEST(test_unacknowledged_renewals_do_not_keep_the_lock)
+{
+    redlock_client *client = client_at(PRIMARY, 1, TOLERANT_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    redlock_lock *lock;
+    int64_t deadline_ns;
+
+    request.options.renew = 1;
+    lock = acquire(client, &request);
+    deadline_ns = redlock_deadline_ns(lock);
+    cut_replication();
+    skip_to_renewal();
+    AWAIT_WITHIN(LONG_TTL_MS, stats_of(client).extend_failed > 0);
+    ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
+    redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_key_sets_permits_and_tickets_need_the_replicas_too)
+{
+    redlock_client *plain = client_at(PRIMARY, 0, 100), *client = client_at(PRIMARY, 1, 20);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock *locks[2];
+
+    cut_replication();
+    assert_rc(redlock_acquire_all(client, (const char *[]){"a", "b"}, 2, LONG_TTL_MS, NULL, locks,
+                                  test_error()),
+              REDLOCK_NO_QUORUM);
+    assert_rc(redlock_acquire_permit(client, "s", 2, LONG_TTL_MS, NULL, locks, test_error()),
+              REDLOCK_NO_QUORUM);
+    assert_rc(redlock_detach(acquire(plain, &request), ticket, sizeof ticket, NULL), REDLOCK_OK);
+    assert_rc(redlock_import(client, "job", ticket, NULL, locks, NULL), REDLOCK_OK);
+    assert_rc(redlock_extend(locks[0], 0, test_error()), REDLOCK_NO_QUORUM);
+    ck_assert(!redlock_is_held(locks[0]));
+    assert_rc(redlock_release(locks[0], test_error()), REDLOCK_OK); /* A release does not wait. */
+    redlock_client_free(client);
+    redlock_client_free(plain);
+}
+END_TEST
+
 START_TEST(test_replica_options_are_validated)
 {
     redlock_options options = options_with_timeouts(TOLERANT_MS);
@@ -504,5 +545,7 @@ int main(void)
     tcase_add_test(tcase, test_wait_does_not_block_release_or_inspect);
     tcase_add_test(tcase, test_callers_share_eight_auxiliary_connections);
     tcase_add_test(tcase, test_cancelled_while_waiting_for_a_replica);
+    tcase_add_test(tcase, test_unacknowledged_renewals_do_not_keep_the_lock);
+    tcase_add_test(tcase, test_key_sets_permits_and_tickets_need_the_replicas_too);
     return test_run_suite(suite);
 }

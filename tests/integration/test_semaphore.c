@@ -12,6 +12,7 @@
 
 #include "locking.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -162,12 +163,147 @@ START_TEST(test_the_largest_limit_applies)
 }
 END_TEST
 
+START_TEST(test_a_permit_is_renewed_only_on_request)
+{
+    request = lock_request(LONG_TTL_MS, _i == 0 ? 0 : REDLOCK_WAIT_FOREVER);
+    assert_rc(take_permit(client, "s", 2, &locks[0]), REDLOCK_OK);
+    request.options.renew = 1;
+    assert_rc(take_permit(client, "s", 2, &locks[1]), REDLOCK_OK);
+    for (int i = 0; i < 3; i++) {
+        AWAIT(is_idle_with_nodes(client, N));
+        await_renewal(locks[1]);
+    }
+    ck_assert(!redlock_is_held(locks[0]));
+    ck_assert(redlock_is_held(locks[1]));
+}
+END_TEST
+
+static void count_event(void *context, redlock_lock *lock, redlock_event event)
+{
+    atomic_int *counts = context;
+
+    (void)lock;
+    counts[event]++;
+}
+
+START_TEST(test_only_the_granted_permit_reports_events)
+{
+    static atomic_int counts[REDLOCK_EVENT_CLOSED + 1];
+
+    take_all_permits(PERMITS - 1);
+    request.options.on_event = count_event;
+    request.options.event_context = counts;
+    assert_rc(take_permit(client, "s", PERMITS - 1, locks), REDLOCK_BUSY);
+    assert_rc(take_permit(client, "s", PERMITS, locks), REDLOCK_OK);
+    for (int i = 0; i < N; i++)
+        servers_command(i, "SET", "s:{permit}:3", "other owner", NULL);
+    assert_rc(redlock_extend(locks[0], 0, test_error()), REDLOCK_LOST);
+    AWAIT(counts[REDLOCK_EVENT_LOST] == 1);
+    assert_rc(redlock_release(locks[0], test_error()), REDLOCK_LOST);
+    redlock_client_free(client); /* delivers the remaining events */
+    client = NULL;
+    ck_assert_int_eq(counts[REDLOCK_EVENT_CLOSED], 1);
+}
+END_TEST
+
+START_TEST(test_hold_limits_apply_to_a_permit)
+{
+    request.options.min_hold_ms = request.options.max_hold_ms = UNREACHED_MS / 2;
+    assert_rc(take_permit(client, "s", 1, locks), REDLOCK_OK);
+    ck_assert_int_le(redlock_remaining_ms(locks[0]), UNREACHED_MS / 2);
+    assert_rc(redlock_release(locks[0], test_error()), REDLOCK_OK);
+    assert_rc(take_permit(client, "s", 1, locks), REDLOCK_BUSY);
+}
+END_TEST
+
+START_TEST(test_a_permit_has_the_prefix_and_a_fencing_token_and_leaves_its_name_free)
+{
+    redlock_options options = strict_options(UNREACHED_MS);
+    char key[REDLOCK_MAX_KEY_LEN];
+
+    redlock_client_free(client);
+    options.prefix = "app:";
+    client = new_client(servers_uris(), N, &options);
+    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
+    request.options.fence = 1;
+    request.options.key_len = 1;
+    assert_rc(take_permit(client, "sX", 1, locks), REDLOCK_OK);
+    ck_assert_int_gt(redlock_fencing_token(locks[0]), 0);
+    ck_assert_int_gt(redlock_key(locks[0], key, sizeof key), 0);
+    ck_assert_str_eq(key, "s:{permit}:1");
+    ck_assert_int_gt(servers_with_key("app:s:{permit}:1"), N / 2);
+    assert_rc(try_key(client, "s", &request), REDLOCK_OK);
+}
+END_TEST
+
+/* Ten calls start with the same one of 256 permits with a probability of 2^-72. */
+START_TEST(test_the_first_permit_is_random)
+{
+    char keys[2][REDLOCK_MAX_KEY_LEN];
+    int changes = 0;
+
+    for (int i = 0; i < 10; i++) {
+        assert_rc(take_permit(client, "s", REDLOCK_MAX_PERMITS, locks), REDLOCK_OK);
+        ck_assert_int_gt(redlock_key(locks[0], keys[i > 0], sizeof keys[0]), 0);
+        assert_rc(redlock_release(locks[0], test_error()), REDLOCK_OK);
+        changes += i > 0 && strcmp(keys[0], keys[1]) != 0;
+    }
+    ck_assert_int_gt(changes, 0);
+}
+END_TEST
+
 START_TEST(test_an_outage_is_not_a_full_semaphore)
 {
     for (int i = 0; i < 3; i++)
         servers_kill(i);
     assert_rc(take_permit(client, "s", PERMITS, locks), REDLOCK_NO_QUORUM);
     ck_assert_uint_eq(stats_of(client).attempts, 1);
+}
+END_TEST
+
+/* Give the permits from 1 to `limit` to a library that sends no wake-ups. */
+static void occupy_permits(const char *limit)
+{
+    ck_assert_ptr_null(servers_command(
+        0, "EVAL",
+        "for i = 1, ARGV[1] do redis.call('SET', 's:{permit}:' .. i, 'other', 'EX', 600) end", "0",
+        limit, NULL));
+}
+
+START_TEST(test_without_a_wait_each_permit_is_tried_once)
+{
+    occupy_permits("256");
+    assert_rc(take_permit(client, "s", REDLOCK_MAX_PERMITS, locks), REDLOCK_BUSY);
+    ck_assert_uint_eq(stats_of(client).attempts, REDLOCK_MAX_PERMITS);
+    ck_assert_uint_eq(stats_of(client).locks, 0);
+    servers_command(0, "DEL", "s:{permit}:256", NULL);
+    assert_rc(take_permit(client, "s", REDLOCK_MAX_PERMITS, locks), REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_the_wait_covers_all_permits_together)
+{
+    struct waiter waiter;
+
+    take_all_permits(PERMITS);
+    request.options.wait_ms = LONG_TTL_MS;
+    start_waiter(&waiter, PERMITS);
+    skip_client_time(LONG_TTL_MS);
+    expect_result(&waiter, REDLOCK_TIMED_OUT);
+    redlock_client_free(waiter.client);
+}
+END_TEST
+
+START_TEST(test_a_waiter_finds_a_permit_that_is_freed_without_a_wake_up)
+{
+    struct waiter waiter = {.client = client, .limit = 20, .rc = REDLOCK_PENDING};
+
+    occupy_permits("20");
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    ck_assert_int_eq(pthread_create(&waiter.thread, NULL, run_waiter, &waiter), 0);
+    AWAIT(stats_of(client).attempts >= waiter.limit && count_blocked() == WAKE_PERMITS);
+    servers_command(0, "DEL", "s:{permit}:20", NULL);
+    expect_result(&waiter, REDLOCK_OK);
 }
 END_TEST
 
@@ -370,10 +506,19 @@ int main(void)
     tcase_add_test(tcase, test_a_counter_per_node_admits_three_owners_but_permits_admit_two);
     tcase_add_test(tcase, test_permits_share_a_hash_slot);
     tcase_add_test(tcase, test_twelve_processes_share_three_permits_under_minority_faults);
+    tcase_add_loop_test(tcase, test_a_permit_is_renewed_only_on_request, 0, 2);
+    tcase_add_test(tcase, test_only_the_granted_permit_reports_events);
+    tcase_add_test(tcase, test_hold_limits_apply_to_a_permit);
+    tcase_add_test(tcase,
+                   test_a_permit_has_the_prefix_and_a_fencing_token_and_leaves_its_name_free);
+    tcase_add_test(tcase, test_the_first_permit_is_random);
 
     tcase_set_timeout(wakeups, 300);
     tcase_add_test(wakeups, test_a_wait_can_be_cancelled);
     tcase_add_test(wakeups, test_waiters_take_freed_permits_in_order_without_polling);
     tcase_add_test(wakeups, test_a_waiter_keeps_one_permit_and_passes_on_the_others);
+    tcase_add_test(wakeups, test_without_a_wait_each_permit_is_tried_once);
+    tcase_add_test(wakeups, test_the_wait_covers_all_permits_together);
+    tcase_add_test(wakeups, test_a_waiter_finds_a_permit_that_is_freed_without_a_wake_up);
     return test_run_suite(suite);
 }

@@ -14,6 +14,7 @@
 #include "locking.h"
 #include "proxy.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -73,12 +74,33 @@ static void occupy_key(const char *key)
         servers_command(i, "SET", key, "other owner", NULL);
 }
 
+static void free_key(const char *key)
+{
+    for (int i = 0; i < NODES; i++)
+        servers_command(i, "DEL", key, NULL);
+}
+
+/* Call acquire_pair(reversed) in a thread, and return once it waits for the key "a" or "b". */
+static pthread_t start_waiting(int *result, char key)
+{
+    char waiting_key[32];
+    pthread_t thread;
+
+    (void)snprintf(waiting_key, sizeof waiting_key, "libredlock:waiting:{%c}", key);
+    ck_assert_int_eq(pthread_create(&thread, NULL, acquire_in_thread, result), 0);
+    AWAIT(servers_with_key(waiting_key) > 0);
+    return thread;
+}
+
 START_TEST(test_invalid_sets_send_nothing)
 {
     assert_rc(acquire_pair((const char *[]){"a", "a"}), REDLOCK_ERR_ARGUMENT);
     assert_rc(acquire_pair((const char *[]){"a", "libredlock:b"}), REDLOCK_ERR_ARGUMENT);
     assert_rc(acquire_pair((const char *[]){"a", NULL}), REDLOCK_ERR_ARGUMENT);
     assert_rc(acquire_pair(NULL), REDLOCK_ERR_ARGUMENT);
+    assert_rc(redlock_acquire_all(client, sorted, 0, TTL_MS, NULL, locks, NULL),
+              REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_remaining_all_ms(locks, 0), 0);
     ck_assert_uint_eq(stats_of(client).attempts, 0);
 }
 END_TEST
@@ -115,7 +137,10 @@ START_TEST(test_rollback_ignores_the_minimum_hold_and_runs_no_callback)
     request.options.on_event = count_event;
     assert_rc(acquire_pair(reversed), REDLOCK_BUSY);
     ck_assert_ptr_nonnull(strstr(test_error()->message, "key \"b\": the lock is held"));
+    ck_assert_uint_eq(test_error()->key_index, 0);
     ck_assert_uint_eq(stats_of(client).acquired, 1);
+    assert_rc(acquire_pair(sorted), REDLOCK_BUSY);
+    ck_assert_uint_eq(test_error()->key_index, 1);
     request.options.wait_ms = 50;
     assert_rc(acquire_pair(reversed), REDLOCK_TIMED_OUT);
     AWAIT(servers_with_key("a") == 0);
@@ -143,6 +168,129 @@ START_TEST(test_earlier_key_is_renewed_and_reacquired_during_the_wait)
     assert_rc(redlock_verify(locks[1], test_error()), REDLOCK_OK);
     AWAIT(stats_of(client).lost == 3); /* Renewal ended with the wait, so both keys expire. */
     assert_rc(redlock_release_all(locks, 2, test_error()), REDLOCK_EXPIRED);
+}
+END_TEST
+
+START_TEST(test_the_wait_covers_all_keys_together)
+{
+    enum {
+        WAIT_MS = 100000,
+        FIRST_WAIT_MS = 55000
+    };
+    pthread_t thread;
+    int result;
+
+    occupy_key("a");
+    occupy_key("b");
+    request.options.wait_ms = WAIT_MS;
+    thread = start_waiting(&result, 'a');
+    skip_client_time(FIRST_WAIT_MS);
+    free_key("a");
+    AWAIT(servers_with_key("libredlock:waiting:{b}") > 0);
+    skip_client_time(WAIT_MS - FIRST_WAIT_MS);
+    AWAIT(stats_of(client).locks == 0);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_TIMED_OUT);
+}
+END_TEST
+
+START_TEST(test_hold_limits_count_from_the_last_grant)
+{
+    enum {
+        HOLD_MS = 50000
+    };
+    pthread_t thread;
+    int result;
+
+    occupy_key("b");
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    request.options.min_hold_ms = request.options.max_hold_ms = HOLD_MS;
+    thread = start_waiting(&result, 'b');
+    skip_client_time(HOLD_MS);
+    free_key("b");
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_OK);
+    ck_assert_uint_eq(stats_of(client).lost, 0);
+    ck_assert_int_gt(redlock_remaining_ms(locks[1]), HOLD_MS / 2);
+    ck_assert_int_le(redlock_remaining_ms(locks[1]), HOLD_MS);
+    assert_rc(redlock_release_all(locks, 2, test_error()), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, NODES));
+    ck_assert_int_eq(servers_with_key("a"), NODES);
+}
+END_TEST
+
+START_TEST(test_cancelled_wait_gives_back_the_earlier_keys)
+{
+    pthread_t thread;
+    int result;
+
+    occupy_key("b");
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    assert_rc(redlock_cancel_new(&request.options.cancel), REDLOCK_OK);
+    thread = start_waiting(&result, 'b');
+    redlock_cancel(request.options.cancel);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    assert_rc(result, REDLOCK_CANCELLED);
+    AWAIT(servers_with_key("a") == 0);
+    redlock_cancel_free(request.options.cancel);
+}
+END_TEST
+
+START_TEST(test_each_key_is_renewed_and_reports_its_events)
+{
+    request = lock_request(LONG_TTL_MS, 0);
+    request.options.renew = 1;
+    request.options.on_event = count_event;
+    assert_rc(acquire_pair(sorted), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, NODES));
+    skip_to_renewal();
+    AWAIT(stats_of(client).extended == 2 && events == 2);
+}
+END_TEST
+
+/* Every client must choose the same order, or two of them could deadlock. */
+START_TEST(test_keys_are_taken_in_byte_order)
+{
+    static const char *const keys[] = {"\xff", "ab", "a", "B"}; /* in descending order */
+
+    for (size_t i = 0; i < 4; i++) {
+        occupy_key(keys[i]);
+        assert_rc(redlock_acquire_all(client, keys, 4, TTL_MS, NULL, locks, test_error()),
+                  REDLOCK_BUSY);
+        ck_assert_uint_eq(test_error()->key_index, i);
+    }
+}
+END_TEST
+
+START_TEST(test_key_length_applies_to_every_key)
+{
+    static const char *const keys[] = {"k\0b", "k\0a"};
+    char key[4];
+
+    request.options.key_len = 3;
+    assert_rc(acquire_pair(keys), REDLOCK_OK);
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(redlock_key(locks[i], key, sizeof key), 3);
+        ck_assert_mem_eq(key, keys[i], 3);
+    }
+}
+END_TEST
+
+START_TEST(test_release_of_several_batches_reports_the_first_failure_and_frees_all)
+{
+    enum {
+        COUNT = 600
+    };
+    static redlock_lock *all[COUNT];
+
+    acquire_all(client, all, COUNT, 100, &request);
+    assert_rc(redlock_release(all[1], test_error()), REDLOCK_OK);
+    all[1] = acquire_key(client, "a", &request);
+    occupy_key("a");
+    assert_rc(redlock_release_all(all, COUNT, test_error()), REDLOCK_LOST);
+    ck_assert_int_ne(test_error()->message[0], 0);
+    ck_assert_uint_eq(stats_of(client).locks, 0);
+    AWAIT(strcmp(servers_command(0, "DBSIZE", NULL), "1") == 0);
 }
 END_TEST
 
@@ -272,5 +420,12 @@ int main(void)
     tcase_add_test(tcase, test_many_free_keys_take_four_round_trips_and_their_release_one);
     tcase_add_test(tcase, test_only_the_keys_before_a_busy_one_are_kept_during_the_wait);
     tcase_add_test(tcase, test_opposite_orders_neither_deadlock_nor_overlap);
+    tcase_add_test(tcase, test_the_wait_covers_all_keys_together);
+    tcase_add_test(tcase, test_hold_limits_count_from_the_last_grant);
+    tcase_add_test(tcase, test_cancelled_wait_gives_back_the_earlier_keys);
+    tcase_add_test(tcase, test_each_key_is_renewed_and_reports_its_events);
+    tcase_add_test(tcase, test_keys_are_taken_in_byte_order);
+    tcase_add_test(tcase, test_key_length_applies_to_every_key);
+    tcase_add_test(tcase, test_release_of_several_batches_reports_the_first_failure_and_frees_all);
     return test_run_suite(suite);
 }

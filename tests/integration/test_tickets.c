@@ -5,6 +5,7 @@
 
 #include "locking.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 enum {
@@ -54,6 +55,57 @@ START_TEST(test_import_keeps_the_ttl_and_ignores_the_node_order)
     ck_assert_int_le(redlock_remaining_ms(lock), TTL_MS);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(other);
+}
+END_TEST
+
+START_TEST(test_import_is_renewed_only_after_an_extend_and_restores_no_key)
+{
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock *lock;
+
+    redlock_client_free(client);
+    client = client_of(servers_uris(), N, UNREACHED_MS);
+    AWAIT(is_idle_with_nodes(client, N));
+    request.options.renew = 1;
+    assert_rc(redlock_detach(acquire(client, &request), ticket, sizeof ticket, NULL), REDLOCK_OK);
+    assert_rc(redlock_import(client, "job", ticket, &request.options, &lock, NULL), REDLOCK_OK);
+    skip_to_renewal();
+    assert_rc(try_lock(client, &request), REDLOCK_BUSY); /* also runs the timers */
+    AWAIT(is_idle_with_nodes(client, N));
+    ck_assert_uint_eq(stats_of(client).extended, 0);
+    ck_assert(!redlock_is_held(lock));
+
+    servers_command(0, "DEL", "job", NULL);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, N));
+    await_renewal(lock);
+    AWAIT(is_idle_with_nodes(client, N));
+    ck_assert(!has_key(0));
+}
+END_TEST
+
+START_TEST(test_ticket_is_useless_for_another_key)
+{
+    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock *lock;
+
+    assert_rc(redlock_detach(acquire_on_all_nodes(), ticket, sizeof ticket, NULL), REDLOCK_OK);
+    assert_rc(redlock_import(client, "other", ticket, NULL, &lock, NULL), REDLOCK_OK);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_EXPIRED);
+    ck_assert_int_eq(servers_with_key("other"), 0);
+    ck_assert_int_eq(servers_with_key("job"), N);
+}
+END_TEST
+
+START_TEST(test_ended_lock_cannot_be_detached)
+{
+    redlock_lock *lock = acquire_on_all_nodes();
+    char ticket[REDLOCK_TICKET_LEN];
+
+    skip_client_time(TTL_MS);
+    assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), REDLOCK_EXPIRED);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_EXPIRED); /* The handle is still open. */
 }
 END_TEST
 
@@ -166,5 +218,8 @@ int main(void)
     tcase_add_test(tcase, test_verify_ignores_late_and_restored_keys);
     tcase_add_test(tcase, test_wait_ready_needs_a_quorum);
     tcase_add_test(tcase, test_release_of_a_lost_import_deletes_its_keys);
+    tcase_add_test(tcase, test_import_is_renewed_only_after_an_extend_and_restores_no_key);
+    tcase_add_test(tcase, test_ticket_is_useless_for_another_key);
+    tcase_add_test(tcase, test_ended_lock_cannot_be_detached);
     return test_run_suite(suite);
 }
