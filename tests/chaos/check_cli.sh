@@ -289,6 +289,16 @@ printed "^failover +inconclusive"
 printed "no running replica"
 printed "^overlap +unsafe"
 
+begin_step "a failed step names the time limit that stalls must have used up"
+write_scripted waited '{"do": "acquire", "client": "b", "wait": "1100ms"}'
+write_scripted awaited '{"do": "check", "client": "a", "held": false, "within": "20ms"}'
+write_scripted taken '{"do": "flush", "nodes": 1}, {"do": "acquire", "client": "b", "result": "busy"}'
+write_scripted ended '{"do": "flush", "nodes": 1}, {"do": "extend", "client": "a"}'
+exits 1 run_locally --jobs 4 --out limits {waited,awaited,taken,ended}.json
+for limit in waited=1100 awaited=20 taken=60000 ended=60000 result=1000 early=0 unavailable=0; do
+    exits 0 grep -qE "\"met\":false.*\"limit_ms\":${limit#*=}[,}]" <(cat ./*/??-"${limit%=*}".jsonl)
+done
+
 begin_step "the end of a network fault leaves the link's other faults in effect"
 write_overlapping() { # write_overlapping NAME LASTING BRIEF: LASTING must hold a's request until the heal
     write_scripted "$1" '{"client": "a", "nodes": 1, '"$2"'},

@@ -86,53 +86,99 @@ START_TEST(control_that_does_not_fire_fails)
 }
 END_TEST
 
-/* The node timeout of these runs is 100 ms. Stalls of 8 ms are too short to cause a timeout. */
-static void add_short_stalls(int count)
+/* Stall for `ms` out of every 100 ms between two times. */
+static void add_stalls(int from, int to, int ms)
 {
-    for (int i = 0; i < count; i++)
-        stall(20 * i, 20 * i + 8);
+    for (int t = from; t < to; t += 100)
+        stall(t, t + ms);
+}
+
+/* Finish a run with a failure, which the stalls must excuse or not. */
+static void finish_excused(bool excused)
+{
+    finish_with(excused ? VERDICT_INCONCLUSIVE : VERDICT_FAIL,
+                excused ? "the machine stalled for" : "");
+    ck_assert(analysis->stalled == excused);
+}
+
+/* Fail a step at 15 s, whose time limit began to run at 5 s. */
+static void fail_step(int limit_ms)
+{
+    record("step", 15000, "'met':false,'text':'','since_ns':%" PRId64 ",'limit_ms':%d", AT(5000),
+           limit_ms);
 }
 
 static const struct {
-    const char *type, *fields;
-    enum verdict quiet;
-    bool stalled_if_busy, stalled_after_long_stall;
-} failures[] = {
-    {"expect", "'metric':'probe.high','op':'ge','value':0.98", VERDICT_FAIL, true, true},
-    {"expect", "'metric':'acquire.p50_ms','op':'le','value':1", VERDICT_FAIL, true, true},
-    {"expect", "'metric':'mutex.locks_lost','op':'ge','value':1", VERDICT_FAIL, false, true},
-    {"violations", "'checker':'validity','policy':'expected'", VERDICT_FAIL, false, true},
-    {"step", "'met':false,'text':''", VERDICT_FAIL, false, true},
-    {"step", "'met':false,'text':'','any_speed':true", VERDICT_FAIL, false, false},
-    {"step", "'met':false,'text':'','precondition':true", VERDICT_INCONCLUSIVE, false, true},
-    {"error", "'text':'w1 crashed'", VERDICT_INCONCLUSIVE, false, false},
+    int limit_ms;
+    int from, to, stalled_ms; /* For add_stalls(). */
+    bool excused;
+} stalled_steps[] = {
+    {10000, 5000, 15000, 50, true},
+    {10000, 5000, 15000, 49, false},
+    {10000, 6000, 6100, 52, false},
+    {10000, 0, 5000, 100, false},      /* before the step */
+    {10000, 15000, 20000, 100, false}, /* after it */
+    {2000, 4000, 6000, 100, true},
+    {2000, 4000, 5900, 100, false},
+    {2000, 9000, 10000, 100, true},
+    {2000, 5000, 15000, 40, false}, /* enough in total, but in no period of that length */
+    {0, 0, 20000, 100, false},
 };
 
-static void finish_failure(int index, bool stalled)
+START_TEST(stalls_excuse_a_step_only_if_they_took_half_of_its_limit)
 {
-    record(failures[index].type, 1, "%s", failures[index].fields);
-    finish_with(stalled ? VERDICT_INCONCLUSIVE : failures[index].quiet,
-                stalled ? "the machine stalled for" : "");
-    ck_assert(analysis->stalled == stalled);
+    begin_held();
+    add_stalls(stalled_steps[_i].from, stalled_steps[_i].to, stalled_steps[_i].stalled_ms);
+    fail_step(stalled_steps[_i].limit_ms);
+    finish_excused(stalled_steps[_i].excused);
 }
+END_TEST
 
-START_TEST(stalls_excuse_only_what_they_can_cause)
+/* The node timeout is 100 ms. The phase "fault" has one acquire of 400 ms, and one that fails. */
+static const struct {
+    const char *type, *fields;
+    int to,
+        stalled_ms; /* The fewest stalls that excuse the failure, from the start of the phase. */
+} stalled_phases[] = {
+    {"violations", "'checker':'validity','policy':'expected'", 10100, 50},
+    {"expect", "'metric':'mutex.locks_lost','op':'ge','value':1", 10100, 50},
+    {"expect", "'metric':'rc.no_quorum','op':'eq','value':0", 10100, 50},
+    {"expect", "'metric':'acquire.max_ms','op':'le','value':240", 10400, 20},
+    {"expect", "'metric':'acquire.p50_ms','op':'le','value':240", 20000, 20},
+    {"expect", "'metric':'rc.ok','op':'ge','value':2", 20000, 25},
+    {"expect", "'metric':'probe.high','op':'ge','value':0.98", 20000, 50}, /* not measured */
+    {"expect_error", "'node':1,'text':'OOM'", 20000, 50},
+};
+
+START_TEST(stalls_excuse_only_what_fits_inside_them)
+{
+    for (int missing_ms = 0; missing_ms <= 1; missing_ms++) {
+        begin_held();
+        add_stalls(0, 10000, 100);
+        phase("fault", 10000);
+        acquire("w2", 1, 10000, 10400, 0);
+        fail_acquire(11000, 2, "error", "");
+        add_stalls(10000, stalled_phases[_i].to, stalled_phases[_i].stalled_ms - missing_ms);
+        record(stalled_phases[_i].type, 10000, "%s,'phase':'fault'", stalled_phases[_i].fields);
+        finish_excused(missing_ms == 0);
+    }
+}
+END_TEST
+
+START_TEST(stalls_excuse_a_missing_recovery_only_if_they_took_half_of_the_phase)
 {
     begin_held();
-    add_short_stalls(100); /* 4% of the run */
-    finish_failure(_i, false);
+    phase("recovery", 8000);
+    add_stalls(0, 20000, 49 + _i);
+    finish_excused(_i == 1);
+}
+END_TEST
 
-    begin_held();
-    add_short_stalls(150);
-    finish_failure(_i, failures[_i].stalled_if_busy);
-
-    begin_held();
-    stall(1000, 1100);
-    finish_failure(_i, failures[_i].stalled_after_long_stall);
-
+START_TEST(stalls_excuse_no_safety_violation)
+{
     begin_overlap();
     stall(0, 20000);
-    record(failures[_i].type, 1, "%s", failures[_i].fields);
+    fail_step(10000);
     finish_with(VERDICT_UNSAFE, "mutex");
     ck_assert(!analysis->stalled);
 }
@@ -141,11 +187,22 @@ END_TEST
 START_TEST(excused_failure_does_not_hide_another)
 {
     begin_held();
-    add_short_stalls(150);
-    expect("probe.high", "ge", 1);
+    stall(1000, 1100);
     expect("mutex.locks_lost", "ge", 1);
-    finish_with(VERDICT_FAIL, "the number of locks that had a second owner was 0, but must be at "
-                              "least 1");
+    expect("acquire.ok", "ge", 2);
+    finish_with(VERDICT_FAIL, "the number of locks acquired was 1, but must be at least 2");
+}
+END_TEST
+
+START_TEST(excused_violation_does_not_hide_another_of_its_checker)
+{
+    begin_held();
+    phase("stalled", 1000);
+    stall(1000, 2000);
+    record("expect_error", 1000, "'node':1,'text':'OOM','phase':'stalled'");
+    phase("calm", 2000);
+    record("expect_error", 2000, "'node':1,'text':'OOM','phase':'calm'");
+    finish_with(VERDICT_FAIL, "in phase calm");
 }
 END_TEST
 
@@ -244,13 +301,13 @@ static void add_probes(const char *results)
                                    : "missed");
 }
 
-START_TEST(few_stalls_explain_only_a_small_loss_of_availability)
+START_TEST(stalls_excuse_twice_their_share_of_the_availability)
 {
     begin_held();
-    add_probes(_i == 0 ? "+++++++++++++++-----" : "--------------------");
-    add_short_stalls(150); /* 6% of the run */
-    expect("probe.high", "ge", 1);
-    finish_with(_i == 0 ? VERDICT_INCONCLUSIVE : VERDICT_FAIL, "the availability");
+    add_probes("+++++++++++++++-----");
+    add_stalls(0, 20000, 12 + _i);
+    expect("probe.availability", "ge", 1);
+    finish_excused(_i == 1);
 }
 END_TEST
 
@@ -399,8 +456,14 @@ int main(void)
     tcase_add_loop_test(tests, phase_covers_the_overlap_or_the_acquisition, 0, 2);
     tcase_add_test(tests, allowed_violation_need_not_occur);
     tcase_add_test(tests, control_that_does_not_fire_fails);
-    tcase_add_loop_test(tests, stalls_excuse_only_what_they_can_cause, 0,
-                        sizeof failures / sizeof failures[0]);
+    tcase_add_loop_test(tests, stalls_excuse_a_step_only_if_they_took_half_of_its_limit, 0,
+                        sizeof stalled_steps / sizeof stalled_steps[0]);
+    tcase_add_loop_test(tests, stalls_excuse_only_what_fits_inside_them, 0,
+                        sizeof stalled_phases / sizeof stalled_phases[0]);
+    tcase_add_loop_test(tests, stalls_excuse_a_missing_recovery_only_if_they_took_half_of_the_phase,
+                        0, 2);
+    tcase_add_test(tests, stalls_excuse_no_safety_violation);
+    tcase_add_test(tests, excused_violation_does_not_hide_another_of_its_checker);
     tcase_add_test(tests, excused_failure_does_not_hide_another);
     tcase_add_test(tests, failed_step_is_the_reason_although_it_cuts_the_run_short);
     tcase_add_test(tests, absent_metric_fails_its_expectation);
@@ -410,7 +473,7 @@ int main(void)
     tcase_add_test(tests, many_allowed_violations_do_not_hide_another);
 
     tests = add_case(suite, "metrics");
-    tcase_add_loop_test(tests, few_stalls_explain_only_a_small_loss_of_availability, 0, 2);
+    tcase_add_loop_test(tests, stalls_excuse_twice_their_share_of_the_availability, 0, 2);
     tcase_add_loop_test(tests, hanging_scores_no_better_than_failing, 0, 2);
     tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
     tcase_add_test(tests, probes_missed_during_a_stall_are_not_counted);

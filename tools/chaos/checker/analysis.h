@@ -96,8 +96,9 @@ struct expectation {
     double value;
     const char *text;  /* A sentence that says what happened. */
     int64_t t;         /* When a step ended, or 0. */
+    int64_t since_ns;  /* When the time limit of a step began to run. */
+    int64_t limit_ms;  /* That limit, or 0 if no stall of the machine can explain a failure. */
     bool precondition; /* If it is not met, the run is inconclusive. */
-    bool any_speed;    /* No stall of the machine can explain a failure. */
     bool met;
 };
 

@@ -7,13 +7,18 @@
 #ifndef CHAOS_CHECKER_METRICS_H
 #define CHAOS_CHECKER_METRICS_H
 
-#include <stdbool.h>
+/* How stalls of the machine change a metric. */
+enum metric_kind {
+    METRIC_OUTCOME,  /* Only by making a request time out or a lock expire. */
+    METRIC_AVERAGE,  /* In proportion to their share of the time. */
+    METRIC_INCIDENTS /* Like an average, but one stall is enough to raise it. */
+};
 
 struct metric_info {
     const char *pattern; /* For fnmatch(). */
     const char *meaning; /* A noun phrase. Any text that matched a final "*" is appended. */
     const char *unit;    /* "%" stands for a share from 0 to 1. */
-    bool needs_speed;    /* A busy machine changes the value. */
+    enum metric_kind kind;
 };
 
 /* Return the description of a metric, or NULL if the analysis cannot produce it. */

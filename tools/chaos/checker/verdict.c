@@ -1,19 +1,17 @@
 /*
  * Evaluates the expectations and reduces all findings to one verdict.
  *
- * A client that gets no CPU time misses deadlines through no fault of its own. A failure that the
- * recorded stalls of the machine can explain is therefore inconclusive. A safety violation never
- * is.
+ * A client that gets no CPU time misses deadlines through no fault of its own. A failure that fits
+ * inside the recorded stalls of the machine is therefore inconclusive. A safety violation never is.
  */
 #include <math.h>
 
 #include "chaos/checker/checker.h"
 #include "chaos/checker/metrics.h"
 
-/* Stalls for more than this fraction of a run distort its availability and latency. */
-#define OVERLOAD_FRACTION 0.05
-/* A request and its reply pass through about this many threads, and each of them can stall. */
-#define HOPS_PER_REQUEST 10
+/* A stall excuses this many times its length, because the observer records only the delays of its
+ * own thread, and a request passes through several others. */
+#define STALL_WEIGHT 2
 
 /* The kinds of findings, in order of precedence. */
 enum severity {
@@ -40,9 +38,6 @@ struct findings {
     enum severity severity; /* The highest so far. */
     const char *reason;     /* The first with that severity. */
     size_t count;
-
-    int64_t longest_stall_ns;
-    bool long_stall; /* It was long enough to make a request time out or a lock expire. */
 };
 
 const char *verdict_name(enum verdict verdict)
@@ -57,27 +52,15 @@ const char *verdict_name(enum verdict verdict)
     return names[verdict];
 }
 
-static double measure_fraction(const struct model *model, int64_t begin_ns, int64_t end_ns)
+/* Add a finding. `excuse` describes the stalls that can explain it, or is NULL. */
+static void add_finding(struct model *model, struct findings *findings, enum severity severity,
+                        const char *excuse, const char *reason)
 {
-    return to_ms(model_stalled_ns(model, "", begin_ns, end_ns)) / to_ms(end_ns - begin_ns + 1);
-}
-
-static void measure_stalls(const struct model *model, struct findings *findings)
-{
-    int64_t time_limit_ns = MIN(model->node_timeout_ms, model->ttl_ms) * MS;
-
-    TABLE_FOREACH (stall, model->stalls)
-        if (stall->worker[0] == '\0')
-            findings->longest_stall_ns =
-                MAX(findings->longest_stall_ns, stall->end_ns - stall->begin_ns);
-    findings->long_stall = findings->longest_stall_ns > time_limit_ns / HOPS_PER_REQUEST;
-}
-
-static void add_finding(struct findings *findings, enum severity severity, bool explained,
-                        const char *reason)
-{
-    if (explained)
+    if (excuse != NULL) {
         severity = EXPLAINED_BY_STALLS;
+        reason = model_format(model, "the machine stalled for %s, which can explain this: %s",
+                              excuse, reason);
+    }
     if (severity > findings->severity) {
         findings->severity = severity;
         findings->reason = reason;
@@ -178,34 +161,100 @@ static const char *find_run_problem(struct model *model, const struct expectatio
                                    : "every lock had expired when its acquire returned";
 }
 
-/* Return the highest share of stalls in the run or in one of the phases with this name. */
-static double find_stalled_fraction(const struct model *model, const char *name)
-{
-    double fraction = measure_fraction(model, model->begin_ns, model->end_ns);
+/* ---- Excuses: descriptions of the stalls that can explain a failure, or NULL ---- */
 
+/* Look for stalls that account for `lost_ns` within one period of `length_ns` between two times. */
+static const char *excuse_delay(struct model *model, int64_t lost_ns, int64_t length_ns,
+                                int64_t from_ns, int64_t to_ns)
+{
+    int64_t stalled_ns = model_most_stalled_ns(model, length_ns, from_ns, to_ns);
+
+    if (stalled_ns == 0 || stalled_ns * STALL_WEIGHT < lost_ns)
+        return NULL;
+    return model_format(model, "%.0f of %.0f ms", to_ms(stalled_ns), to_ms(length_ns));
+}
+
+/* Do the same in the phases with this name, or in the whole run if it is "". */
+static const char *excuse_delay_in_phase(struct model *model, int64_t lost_ns, int64_t length_ns,
+                                         const char *name)
+{
+    const char *excuse = NULL;
+
+    if (name[0] == '\0')
+        return excuse_delay(model, lost_ns, length_ns, model->begin_ns, model->end_ns);
     TABLE_FOREACH (phase, model->phases)
-        if (phase->name == name)
-            fraction = fmax(fraction, measure_fraction(model, phase->begin_ns, phase->end_ns));
-    return fraction;
+        if (excuse == NULL && phase->name == name)
+            excuse = excuse_delay(model, lost_ns, length_ns, phase->begin_ns, phase->end_ns);
+    return excuse;
 }
 
-static bool stalls_explain(const struct analyzer *analyzer, const struct findings *findings,
-                           const struct expectation *expectation)
+/* Look for stalls that account for a share, from 0 to 1, of a phase or of the whole run. */
+static const char *excuse_share(struct model *model, double lost_share, const char *name)
 {
-    const struct metric_info *info = metric_find(expectation->metric);
-    const double *actual =
-        analysis_metric(&analyzer->analysis, expectation->metric, expectation->phase);
-    double fraction = find_stalled_fraction(&analyzer->model, expectation->phase);
+    int64_t stalled_ns = 0, total_ns = 0;
 
-    if (info == NULL || !info->needs_speed)
-        return findings->long_stall && !expectation->any_speed;
-    /* Unless it makes requests time out, a stall costs only the probes around it. */
-    if (info->unit[0] == '%' && actual != NULL &&
-        findings->longest_stall_ns < analyzer->model.node_timeout_ms * MS &&
-        expectation->value - *actual > HOPS_PER_REQUEST * fraction)
-        return false;
-    return findings->long_stall || fraction > OVERLOAD_FRACTION;
+    if (name[0] == '\0') {
+        stalled_ns = model_stalled_ns(model, "", model->begin_ns, model->end_ns);
+        total_ns = model->end_ns - model->begin_ns;
+    }
+    TABLE_FOREACH (phase, model->phases) {
+        if (name[0] != '\0' && phase->name == name) {
+            stalled_ns += model_stalled_ns(model, "", phase->begin_ns, phase->end_ns);
+            total_ns += phase->end_ns - phase->begin_ns;
+        }
+    }
+    if (stalled_ns == 0 || to_ms(stalled_ns) * STALL_WEIGHT < lost_share * to_ms(total_ns))
+        return NULL;
+    return model_format(model, "%.0f%% of the %s", 100 * to_ms(stalled_ns) / to_ms(total_ns),
+                        name[0] == '\0' ? "run" : "phase");
 }
+
+static const char *excuse_expectation(struct analyzer *analyzer,
+                                      const struct expectation *expectation)
+{
+    struct model *model = &analyzer->model;
+    const char *phase = expectation->phase;
+    const struct metric_info *info = metric_find(expectation->metric);
+    const double *actual = analysis_metric(&analyzer->analysis, expectation->metric, phase);
+    int64_t request_ns = MIN(model->node_timeout_ms, model->ttl_ms) * MS;
+    double miss;
+
+    if (expectation->t != 0) /* a step */
+        return excuse_delay(model, expectation->limit_ms * MS, expectation->limit_ms * MS,
+                            expectation->since_ns, expectation->t);
+    if (info == NULL || info->kind == METRIC_OUTCOME)
+        return excuse_delay_in_phase(model, request_ns, request_ns, phase);
+    if (actual == NULL)
+        return excuse_share(model, 1, phase);
+
+    miss = *actual - expectation->value;
+    if (info->kind == METRIC_INCIDENTS && miss >= 0) {
+        double run_ms = to_ms(model->end_ns - model->begin_ns);
+
+        if (strcmp(info->unit, " ms") != 0)
+            return excuse_delay_in_phase(model, request_ns, request_ns, phase);
+        /* The limits keep any value in a history from overflowing. */
+        return excuse_delay_in_phase(model, llround(fmin(miss, 2 * run_ms) * MS),
+                                     llround(fmax(0, fmin(*actual, run_ms)) * MS), phase);
+    }
+    if (info->unit[0] != '%' && miss != 0)
+        miss /= fmax(fabs(*actual), fabs(expectation->value));
+    return excuse_share(model, fabs(miss), phase);
+}
+
+/* The checkers "recovery" and "errors" wait for a whole phase in vain. The others allow for stalls
+ * or ignore time. */
+static const char *excuse_violation(struct model *model, const struct violation *violation)
+{
+    if (violation->checker != CHECKER_RECOVERY && violation->checker != CHECKER_ERRORS)
+        return NULL;
+    TABLE_FOREACH (phase, model->phases)
+        if (phase->begin_ns <= violation->t && violation->t < phase->end_ns)
+            return excuse_share(model, 1, phase->name);
+    return NULL;
+}
+
+/* ---- The verdict ---- */
 
 static void add_expectation_findings(struct analyzer *analyzer, struct findings *findings)
 {
@@ -218,30 +267,30 @@ static void add_expectation_findings(struct analyzer *analyzer, struct findings 
             failed_step = expectation;
     problem = find_run_problem(model, failed_step);
     if (problem != NULL)
-        add_finding(findings, INVALID_RUN, findings->long_stall, problem);
+        add_finding(model, findings, INVALID_RUN, NULL, problem);
     TABLE_FOREACH (expectation, model->expectations)
         if (!expectation->met && (failed_step == NULL || expectation->t != 0))
-            add_finding(findings, expectation->precondition ? INVALID_RUN : FAILURE,
-                        stalls_explain(analyzer, findings, expectation), expectation->text);
+            add_finding(model, findings, expectation->precondition ? INVALID_RUN : FAILURE,
+                        excuse_expectation(analyzer, expectation), expectation->text);
 }
 
-/* Add one finding for each checker with undeclared violations. */
+/* Add the undeclared violations of each checker, up to the first that has no excuse. */
 static void add_violation_findings(struct analyzer *analyzer, struct findings *findings)
 {
-    const struct checker *previous = NULL;
+    struct model *model = &analyzer->model;
+    const struct checker *failed = NULL;
 
     TABLE_FOREACH (violation, analyzer->violations) {
         const struct checker *checker = &analyzer->analysis.checkers[violation->checker];
-        /* A machine stall can mislead only these two. The rest allow for it or ignore time. */
-        bool needs_speed =
-            violation->checker == CHECKER_RECOVERY || violation->checker == CHECKER_ERRORS;
+        const char *excuse;
 
-        if (violation->declared || checker == previous)
+        if (violation->declared || checker == failed)
             continue;
-        previous = checker;
-        add_finding(findings, checker->safety ? SAFETY_VIOLATION : FAILURE,
-                    needs_speed && findings->long_stall,
-                    model_format(&analyzer->model, "%s: %s", checker->name, violation->text));
+        excuse = excuse_violation(model, violation);
+        if (excuse == NULL)
+            failed = checker;
+        add_finding(model, findings, checker->safety ? SAFETY_VIOLATION : FAILURE, excuse,
+                    model_format(model, "%s: %s", checker->name, violation->text));
     }
 }
 
@@ -268,9 +317,8 @@ void decide_verdict(struct analyzer *analyzer)
     analysis->expectations = model->expectations.rows;
     analysis->expectation_count = model->expectations.count;
 
-    measure_stalls(model, &findings);
     if (problem != NULL)
-        add_finding(&findings, INVALID_RUN, false, problem);
+        add_finding(model, &findings, INVALID_RUN, NULL, problem);
     else
         add_expectation_findings(analyzer, &findings);
     add_violation_findings(analyzer, &findings);
@@ -282,10 +330,6 @@ void decide_verdict(struct analyzer *analyzer)
         analysis->reason =
             model_format(model, "%s (and %zu more)", findings.reason, findings.count - 1);
     if (analysis->stalled)
-        analysis->reason = model_format(
-            model,
-            "the machine stalled for %.0f%% of the run and up to %.0f ms at a time, which can "
-            "explain this: %s. Repeat the run with less load",
-            100 * find_stalled_fraction(model, ""), to_ms(findings.longest_stall_ns),
-            analysis->reason);
+        analysis->reason =
+            model_format(model, "%s. Repeat the run with less load", analysis->reason);
 }

@@ -22,8 +22,9 @@
  *                and an allowed one may occur. Any other violation fails the run. A phase covers
  *                the violations that occur in it and those of locks acquired in it.
  *   expect       metric op(eq|ne|ge|le|gt|lt) value phase? precondition?
- *   step         met text precondition? any_speed?. The outcome of a step, as a sentence. A step
- *                that is not met ends the scenario.
+ *   step         met text precondition? since_ns? limit_ms?. The outcome of a step, as a sentence.
+ *                A step that is not met ends the scenario. limit_ms is the wait, timeout or TTL
+ *                that may have run out after since_ns. Without it, speed cannot be the cause.
  *   expect_error node text phase?. A call must report an error from the node that contains text.
  *   error        text. The harness or a client failed, so the run is inconclusive.
  *   end          The last record. A history without it is inconclusive.

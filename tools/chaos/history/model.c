@@ -85,12 +85,14 @@ bool model_in_phase(const struct model *model, const char *phase, int64_t t)
     return false;
 }
 
-int64_t model_stalled_ns(const struct model *model, const char *worker, int64_t from_ns,
-                         int64_t to_ns)
+/* Add up the stalls between two times, ignoring those before the index `first`. */
+static int64_t sum_stalls(const struct model *model, size_t first, const char *worker,
+                          int64_t from_ns, int64_t to_ns)
 {
     int64_t total_ns = 0;
 
-    TABLE_FOREACH (stall, model->stalls) {
+    for (size_t i = first; i < model->stalls.count && model->stalls.rows[i].begin_ns < to_ns; i++) {
+        const struct stall *stall = &model->stalls.rows[i];
         int64_t begin_ns = MAX(stall->begin_ns, from_ns);
         int64_t end_ns = MIN(stall->end_ns, to_ns);
 
@@ -100,6 +102,30 @@ int64_t model_stalled_ns(const struct model *model, const char *worker, int64_t 
         }
     }
     return total_ns;
+}
+
+int64_t model_stalled_ns(const struct model *model, const char *worker, int64_t from_ns,
+                         int64_t to_ns)
+{
+    return sum_stalls(model, 0, worker, from_ns, to_ns);
+}
+
+int64_t model_most_stalled_ns(const struct model *model, int64_t length_ns, int64_t from_ns,
+                              int64_t to_ns)
+{
+    int64_t most_ns = 0;
+
+    /* The worst period can be moved so that it begins with a stall. */
+    for (size_t i = 0; i < model->stalls.count; i++) {
+        int64_t begin_ns = MAX(model->stalls.rows[i].begin_ns, from_ns);
+
+        if (model->stalls.rows[i].end_ns > begin_ns) {
+            int64_t total_ns = sum_stalls(model, i, "", begin_ns, MIN(begin_ns + length_ns, to_ns));
+
+            most_ns = MAX(most_ns, total_ns);
+        }
+    }
+    return most_ns;
 }
 
 void model_destroy(struct model *model)

@@ -307,7 +307,8 @@ static void parse_step(struct parser *parser)
         .t = parser->t,
         .met = get_bool(parser, "met"),
         .precondition = get_optional_bool(parser, "precondition"),
-        .any_speed = get_optional_bool(parser, "any_speed"),
+        .since_ns = get_optional_integer(parser, "since_ns", parser->t),
+        .limit_ms = get_optional_integer(parser, "limit_ms", MAX_DURATION_MS),
     };
 }
 

@@ -121,21 +121,25 @@ static void describe_condition(const struct run *run, const struct step *step, b
 
 void condition_await(struct run *run, const struct step *step)
 {
-    int64_t begin_ns = history_now();
-    char text[256], limit[DURATION_TEXT_LEN], actual[DURATION_TEXT_LEN];
-    enum step_outcome outcome;
+    struct time_limit limit = {history_now(), step->within_ms};
+    char text[256], expected[DURATION_TEXT_LEN], actual[DURATION_TEXT_LEN];
+    bool met;
 
     do
-        outcome = condition_holds(run, step, begin_ns) ? STEP_MET : STEP_UNMET;
-    while (outcome != STEP_MET && run_keep_waiting(run, begin_ns, step->within_ms));
+        met = condition_holds(run, step, limit.since_ns);
+    while (!met && run_keep_waiting(run, limit.since_ns, step->within_ms));
 
-    describe_condition(run, step, outcome == STEP_MET, text, sizeof text);
-    if (outcome == STEP_MET && elapsed_ms(run->last_fault_ns) < step->not_before_ms)
-        run_check(run, step, STEP_UNMET_AT_ANY_SPEED, "%s %s after the fault, but must wait for %s",
-                  text, duration_text(elapsed_ms(run->last_fault_ns), actual),
-                  duration_text(step->not_before_ms, limit));
+    if (step->action == ACTION_CHECK && step->held)
+        limit = scripted_lock_limit(run, step);
+    describe_condition(run, step, met, text, sizeof text);
+    if (met && elapsed_ms(run->last_fault_ns) < step->not_before_ms)
+        run_check(run, step, false, (struct time_limit){0},
+                  "%s %s after the fault, but must wait for %s", text,
+                  duration_text(elapsed_ms(run->last_fault_ns), actual),
+                  duration_text(step->not_before_ms, expected));
     else if (step->within_ms > 0)
-        run_check(run, step, outcome, "within %s, %s", duration_text(step->within_ms, limit), text);
+        run_check(run, step, met, limit, "within %s, %s", duration_text(step->within_ms, expected),
+                  text);
     else
-        run_check(run, step, outcome, "%s", text);
+        run_check(run, step, met, limit, "%s", text);
 }

@@ -15,12 +15,20 @@ enum {
     RUN_POLL_MS = 10
 };
 
+/* The wait, timeout or TTL that a step depends on. Stalls of the machine excuse a failed step only
+ * if they used up this limit. It is zero if a slow machine cannot be the cause. */
+struct time_limit {
+    int64_t since_ns, ms;
+};
+
 struct process {
     char name[SCENARIO_MAX_NAME + 1];
     unsigned group;
     bool prober;
-    struct worker *worker; /* NULL once the process has exited. */
-    json_t *locks;         /* Maps each key that a scripted client holds to its lock number. */
+    struct worker *worker;    /* NULL once the process has exited. */
+    json_t *locks;            /* Maps each key that a scripted client holds to its lock number. */
+    struct time_limit call;   /* Of a scripted client's latest call. */
+    int64_t holding_since_ns; /* When it requested the first of its locks. */
 
     /* The start times of acquire calls, guarded by run.mutex. */
     int64_t last_call_ns, last_success_ns, last_failure_ns;
@@ -75,15 +83,9 @@ unsigned server_to_node(const struct run *run, unsigned server);
 
 int64_t elapsed_ms(int64_t begin_ns);
 
-enum step_outcome {
-    STEP_MET,
-    STEP_UNMET,
-    STEP_UNMET_AT_ANY_SPEED /* A slow machine cannot be the cause. */
-};
-
 /* Record a step's outcome, with a clause that says what happened. */
-void run_check(struct run *run, const struct step *step, enum step_outcome outcome,
-               const char *format, ...) __attribute__((format(printf, 4, 5)));
+void run_check(struct run *run, const struct step *step, bool met, struct time_limit limit,
+               const char *format, ...) __attribute__((format(printf, 5, 6)));
 
 /* ---- wait.c ---- */
 
@@ -124,6 +126,9 @@ void scripted_perform(struct run *run, const struct step *step);
 
 /* Return true if the step's client believes that it holds the step's key. */
 bool scripted_holds(struct run *run, const struct step *step);
+
+/* Return the TTL of the oldest lock that a scripted client has on the step's key, or zero. */
+struct time_limit scripted_lock_limit(const struct run *run, const struct step *step);
 
 /* Return the client's view of the nodes for the caller to free, or NULL after a failure. */
 json_t *scripted_health(struct run *run, const struct step *step);

@@ -51,7 +51,7 @@ unsigned server_to_node(const struct run *run, unsigned server)
     return server == run->primary ? 1 : 0;
 }
 
-void run_check(struct run *run, const struct step *step, enum step_outcome outcome,
+void run_check(struct run *run, const struct step *step, bool met, struct time_limit limit,
                const char *format, ...)
 {
     char text[512];
@@ -62,9 +62,9 @@ void run_check(struct run *run, const struct step *step, enum step_outcome outco
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    run_record(run, "step", "{s:b, s:s++, s:b, s:b}", "met", outcome == STEP_MET, "text",
-               step->path, ": ", text, "precondition", step->precondition, "any_speed",
-               outcome == STEP_UNMET_AT_ANY_SPEED);
-    if (outcome != STEP_MET)
+    run_record(run, "step", "{s:b, s:s++, s:b, s:I, s:I}", "met", met, "text", step->path, ": ",
+               text, "precondition", step->precondition, "since_ns", (json_int_t)limit.since_ns,
+               "limit_ms", (json_int_t)limit.ms);
+    if (!met)
         run->step_failed = true;
 }

@@ -93,9 +93,10 @@ static bool needs_overtime(struct run *run, const struct step *step, int64_t exp
 static void check_groups(struct run *run, const struct step *step, uint32_t groups, bool connected)
 {
     bool acquired = processes_acquired(run, groups, run->phase_begin_ns);
-    enum step_outcome failure = connected ? STEP_UNMET : STEP_UNMET_AT_ANY_SPEED;
+    struct time_limit limit = {run->phase_begin_ns,
+                               connected ? elapsed_ms(run->phase_begin_ns) : 0};
 
-    run_check(run, step, acquired == connected ? STEP_MET : failure,
+    run_check(run, step, acquired == connected, limit,
               "in phase \"%s\", the workers that %s acquired %s", run->phase,
               connected ? "must be able to lock" : "must be unable to lock",
               acquired ? "locks" : "no lock");
