@@ -26,7 +26,11 @@ if(NOT REDLOCK_SANITIZE)
     add_test(NAME chaos.smoke_process COMMAND ${run_scenarios} default process --jobs 2 ${scenarios})
     add_test(NAME chaos.smoke_docker COMMAND ${run_scenarios} ci docker ${scenarios})
     add_test(NAME chaos.ci_scenarios COMMAND ${run_scenarios} ci process --jobs 4 ci)
-    set_tests_properties(chaos.ci_scenarios PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
+    # A negative control must do its damage in time, so no other test runs beside them.
+    add_test(NAME chaos.controls COMMAND ${run_scenarios} ci process --jobs 4 controls)
+    set_tests_properties(chaos.ci_scenarios chaos.controls PROPERTIES LABELS chaos TIMEOUT 600
+        SKIP_RETURN_CODE 77)
+    set_tests_properties(chaos.controls PROPERTIES RUN_SERIAL ON)
     # Many of the others do have such thresholds, and need the machine to themselves.
     # The runtime matters only for faults of servers and clocks.
     add_test(NAME chaos.all_process COMMAND ${run_scenarios} full process --jobs 2 all)
@@ -42,4 +46,20 @@ if(NOT REDLOCK_SANITIZE)
     set_tests_properties(chaos.cli PROPERTIES ENVIRONMENT "REDLOCK_CHAOS=${chaos}")
     # The first test that needs the Docker image may have to build it.
     set_tests_properties(chaos.smoke_docker chaos.cli PROPERTIES RESOURCE_LOCK docker)
+
+    # These tests queue their inconclusive runs for rerun.py. CTest adds the fixture's two tests
+    # whenever one of them is selected.
+    set(queue ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/chaos-reruns)
+    set(users chaos.all_docker chaos.all_process chaos.browser chaos.ci_scenarios chaos.cli
+        chaos.clients chaos.compare chaos.controls chaos.grade chaos.smoke_docker chaos.smoke_process)
+    add_test(NAME chaos.reruns_setup COMMAND rm -rf ${queue})
+    add_test(NAME chaos.reruns COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rerun.py)
+    set_tests_properties(chaos.reruns_setup PROPERTIES LABELS chaos FIXTURES_SETUP reruns)
+    set_tests_properties(chaos.reruns PROPERTIES LABELS chaos FIXTURES_CLEANUP reruns RUN_SERIAL ON
+        TIMEOUT 1800)
+    set_tests_properties(${users} PROPERTIES FIXTURES_REQUIRED reruns)
+    set_property(TEST ${users} chaos.reruns APPEND PROPERTY ENVIRONMENT
+        "REDLOCK_TEST_RERUNS=${queue}" PYTHONDONTWRITEBYTECODE=1)
+    add_test(NAME chaos.rerun_rules COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_rerun.sh)
+    set_tests_properties(chaos.rerun_rules PROPERTIES LABELS chaos TIMEOUT 300)
 endif()

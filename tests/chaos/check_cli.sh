@@ -52,11 +52,12 @@ begin_step() {
 # The private TMPDIR identifies the processes and files of these runs.
 harness() { TMPDIR=$work/tmp "$chaos" "$@" >out 2>err </dev/null; }
 run_locally() { harness run --quick --runtime process "$@"; }
-passes() { # passes DIRECTORY ARGUMENT...: a run that the machine's stalls spoiled is skipped
+inconclusive=()
+passes() { # passes DIRECTORY ARGUMENT...: after an inconclusive run, this script runs once more, alone
     local status=0
     harness run --quick --out "$@" || status=$?
     [ "$status" -eq 2 ] || return "$status"
-    "$root/tests/chaos/skip_stalled.py" "$1/report.json" || [ $? -eq 77 ]
+    inconclusive+=("$1")
 }
 start_run() { # start_run ARGUMENT...: runs in the background, and sets pid
     : >err
@@ -339,7 +340,7 @@ PYTHON
 
 begin_step "the examples in the guide"
 awk '/^```/ { file = "" } file { print >file } /^```json/ { file = "guide-" ++n ".json" }' "$root/docs/harness.md"
-exits 0 run_locally --node-timeout 10s --out guide-2 guide-2.json
+passes guide-2 --runtime process --node-timeout 10s guide-2.json
 if tier_includes full; then
     passes guide-1 --runtime process guide-1.json
 else
@@ -463,4 +464,8 @@ if can_test_docker "container cleanup"; then
         await nothing_left
     done
 fi
-echo "check_cli: passed"
+begin_step "inconclusive runs"
+for directory in "${inconclusive[@]}"; do
+    "$root/tests/chaos/rerun.py" "$directory/report.json" env "REDLOCK_CHAOS=$chaos" "$root/tests/chaos/check_cli.sh"
+done
+echo "check_cli: finished"

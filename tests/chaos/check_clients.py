@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Checks the verdicts of redlock-chaos on correct and broken external clients.
 
-Usage: check_clients.py REDLOCK_CHAOS FAILURE_DIRECTORY
+Usage: check_clients.py REDLOCK_CHAOS FAILURE_DIRECTORY [CASE]
 """
 
 import importlib.util
@@ -14,6 +14,8 @@ import sys
 import tempfile
 from collections import Counter, namedtuple
 from pathlib import Path
+
+import rerun
 
 HERE = Path(__file__).resolve().parent
 ADAPTERS = HERE.parents[1] / "tools/chaos/adapters"
@@ -107,7 +109,7 @@ def get_command(client, directory):
 
 
 def check_case(chaos, case, directory):
-    """Run one case. Raises AssertionError if its result is wrong."""
+    """Run one case, and return False if it must be repeated. Raises AssertionError if its result is wrong."""
     scenario = directory / f"{case.name}.json"
     scenario.write_text(json.dumps({"topology": {"nodes": case.nodes}, "lock": LOCK, **case.scenario}))
     client = shlex.join(map(str, get_command(case.client, directory)))
@@ -119,27 +121,29 @@ def check_case(chaos, case, directory):
 
     (run,) = json.loads(process.stdout)["runs"]
     print(f"{case.name}: {run['verdict']} after {run['locks']} locks ({run['outcome']})")
-    if run["stalled"] and case.verdict != "inconclusive":
-        raise Skipped(run["outcome"])
+    if run["verdict"] == "inconclusive" and case.verdict != "inconclusive":
+        rerun.queue_report(directory / case.name / "report.json", [*sys.argv[:3], case.name])
+        return False
     assert run["verdict"] == case.verdict, f"expected the verdict {case.verdict}"
     assert process.returncode == EXIT_STATUS[case.verdict], f"exit status {process.returncode}"
-    if case.checker is None:
-        return
-    (checker,) = (entry for entry in run["checkers"] if entry["name"] == case.checker)
-    assert checker["checked"] > 0, checker
-    assert (checker["violations"] == 0) == (case.verdict == "pass"), checker
+    if case.checker is not None:
+        (checker,) = (entry for entry in run["checkers"] if entry["name"] == case.checker)
+        assert checker["checked"] > 0, checker
+        assert (checker["violations"] == 0) == (case.verdict == "pass"), checker
+    return True
 
 
-def main(chaos, failures):
+def main(chaos, failures, only=None):
     if os.environ.get("REDLOCK_TEST_TIER") not in ("ci", "full"):
         print("skipped: runs with tools/test.sh --ci")
         return 77
     totals = Counter()
     with tempfile.TemporaryDirectory(prefix="redlock-clients-") as directory:
         for case in CASES:
+            if only not in (None, case.name):
+                continue
             try:
-                check_case(chaos, case, Path(directory))
-                totals["passed"] += 1
+                totals["passed"] += check_case(chaos, case, Path(directory))
             except Skipped as reason:
                 print(f"skipped: {case.name}: {reason}")
                 totals["skipped"] += 1

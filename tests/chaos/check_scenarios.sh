@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs fault-injection scenarios on real servers, once each.
+# Runs fault-injection scenarios on real servers.
 set -eu
 # shellcheck source=tests/support/support.sh
 . "$(dirname "$0")/../support/support.sh"
@@ -7,10 +7,10 @@ set -eu
 usage() {
     cat <<'USAGE'
 usage: check_scenarios.sh REDLOCK_CHAOS DIRECTORY default|ci|full process|docker ARGUMENT...
-Runs `redlock-chaos run --quick ARGUMENT...`. After a failure, the log, the report and the histories
-stay in a new subdirectory of DIRECTORY. Later runs do not remove them.
-A scenario that is inconclusive only because the machine stalled is reported as skipped.
-Exits with the status of redlock-chaos, or with 77 if nothing could be tested.
+Runs `redlock-chaos run --quick ARGUMENT...`. Unless all scenarios pass, the log, the report and the
+histories stay in a new subdirectory of DIRECTORY. Later runs do not remove them.
+An inconclusive scenario is left to rerun.py, which runs it once more, alone.
+Exits with the status of redlock-chaos, or with 77 if the tier or the runtime rules the test out.
 USAGE
 }
 
@@ -30,10 +30,9 @@ status=0
 "$chaos" run --quick --runtime "$runtime" --out "$directory/report" "$@" \
     </dev/null 2>"$directory/log" || status=$?
 sed -n '/^skipped: /p' "$directory/log"
-if [ "$status" -eq 2 ]; then
-    status=0
-    "$(dirname "$0")/skip_stalled.py" "$directory/report/report.json" || status=$?
-    [ "$status" -ne 77 ] || exit 77
+if [ "$status" -eq 2 ] && "$(dirname "$0")/rerun.py" "$directory/report/report.json" \
+    "$0" "$chaos" "$parent" "$tier" "$runtime" '{}'; then
+    exit 0
 fi
 if [ "$status" -ne 0 ]; then
     tail -n 5 "$directory/log" >&2

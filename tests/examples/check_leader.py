@@ -1,8 +1,6 @@
 """A killed leader has one successor with a higher term. A leader steps down on loss and SIGTERM."""
 
-import os
-
-from fixture import Control, check_example, expect, run_documented, skip
+from fixture import Control, check_example, expect, require_ci_tier, run_documented
 
 
 def read_event(process):
@@ -44,6 +42,5 @@ def test(sandbox):
     expect("steps down on loss", [read_event(last), read_event(last)], ["stepping down", "following d"])
 
 
-if os.environ.get("REDLOCK_TEST_TIER") != "full":
-    skip("runs with tools/test.sh --full")
+require_ci_tier()
 check_example("leader", test, Control("leader.c", "options.fence = 1;", "", "has a term"))

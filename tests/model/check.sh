@@ -12,11 +12,11 @@ USAGE
 
 case ${1-} in -h | --help) usage; exit 0 ;; esac
 [ -f "${1-}" ] || { usage >&2; exit 64; }
-# Under tools/test.sh, the models belong to the full tier.
+# Under tools/test.sh, the models belong to the CI tier.
 # shellcheck source=tests/support/support.sh
 . "$(dirname "$0")/../support/support.sh"
-[ -z "${REDLOCK_TEST_TIER-}" ] || require_tier full
-command -v spin >/dev/null || skip "needs spin; run tools/scripts/install-deps.sh --for full"
+[ -z "${REDLOCK_TEST_TIER-}" ] || require_tier ci
+command -v spin >/dev/null || skip "needs spin; run tools/scripts/install-deps.sh --for ci"
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -47,7 +47,7 @@ SAMPLE
 cat >CTestTestfile.cmake <<TESTS
 add_test(program ./sample)
 add_test(script sh -c ". '$support/support.sh' && require_tier full")
-add_test(crash sh -c "echo 1 passed, 0 failed, 0 skipped && exit 1")
+add_test(crash sh -c "echo rerun: a scenario && echo 1 passed, 0 failed, 0 skipped && exit 1")
 add_test(missing ./missing)
 set_tests_properties(script PROPERTIES SKIP_RETURN_CODE 77)
 TESTS
@@ -71,6 +71,7 @@ check_totals default "3 passed, 3 failed, 4 skipped"
 [ "$(grep '^skipped' summary)" = "skipped: 2 in the ci tier, which tools/test.sh --ci runs
 skipped: 1 in the full tier, which tools/test.sh --full runs
 skipped: dev program: sample: needs a tool" ] || fail "expected one line for each tier and one for the real skip"
+grep -qx 'rerun: dev crash: a scenario' summary || fail "expected the rerun to be listed"
 
 awk -f "$support/summary.awk" results results >summary || :
 grep -qx '5 test functions and scripts in 20 cases' summary || fail "a second run must add only cases"

@@ -310,7 +310,7 @@ START_TEST(test_finds_tokens_out_of_order_in_a_simpler_scheme)
 {
     struct swarm_control control = schemes[_i].control;
 
-    REQUIRE_TIER(TEST_TIER_FULL); /* some counterexamples take thousands of seeds */
+    REQUIRE_TIER(TEST_TIER_CI); /* some counterexamples take thousands of seeds */
     choose = schemes[_i].choose;
     control.mode = SWARM_STRICT;
     control.always_fence = true;

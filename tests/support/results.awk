@@ -4,6 +4,7 @@
 # A Check program counts once per case, using the totals printed by test_run_suite(). Any other
 # test counts once. CTest's verdict has priority, because a program can crash after its totals.
 # A record of the kind "functions" gives the number of test functions in a program; a script has one.
+# A record of the kind "rerun" describes an inconclusive scenario that ran once more.
 
 function record(status, count, reason) {
     if (count > 0)
@@ -18,6 +19,8 @@ FILENAME == ARGV[1] {
         failed[test] = $3
     } else if (sub(/^test functions in this program: /, "")) {
         functions[test] = $0
+    } else if (sub(/^rerun: /, "")) {
+        record("rerun", 1, $0)
     } else if (sub(/^skipped: /, "")) {
         has_skips[test] = 1
         # The other presets repeat only the default tier, so the higher tiers are not their skips.

@@ -1,4 +1,4 @@
-# Lists the skipped and failed records of results.awk and prints the totals. The tests of a
+# Lists the skipped, rerun and failed records of results.awk and prints the totals. The tests of a
 # higher tier share one line.
 # Exits with status 1 if a test failed.
 
@@ -41,6 +41,7 @@ END {
     list_tier("ci")
     list_tier("full")
     list("skipped")
+    list("rerun")
     list("failed")
     printf "%d test functions and scripts in %d cases\n", function_count,
            total["passed"] + total["failed"] + total["skipped"]

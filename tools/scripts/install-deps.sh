@@ -91,6 +91,8 @@ case $purpose in ci | full)
     want shellcheck command -v shellcheck
     want nutcracker has_daemon nutcracker
     want haproxy has_daemon haproxy
+    want spin command -v spin
+    want iptables has_daemon iptables
     want zsh command -v zsh
     want libsqlite3-dev pkg-config --exists sqlite3
     want libuv1-dev pkg-config --exists libuv
@@ -113,7 +115,6 @@ if [ "$purpose" = full ]; then
     want "gcc-aarch64-linux-gnu libc6-dev-arm64-cross" has_libc aarch64-linux-gnu-gcc
     want qemu-user command -v qemu-aarch64
     want valgrind command -v valgrind
-    want spin command -v spin
     want gcovr command -v gcovr
     want libclang-rt-dev has_libfuzzer
 fi
