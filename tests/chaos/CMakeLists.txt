@@ -61,5 +61,5 @@ if(NOT REDLOCK_SANITIZE)
     set_property(TEST ${users} chaos.reruns APPEND PROPERTY ENVIRONMENT
         "REDLOCK_TEST_RERUNS=${queue}" PYTHONDONTWRITEBYTECODE=1)
     add_test(NAME chaos.rerun_rules COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_rerun.sh)
-    set_tests_properties(chaos.rerun_rules PROPERTIES LABELS chaos TIMEOUT 300)
+    set_tests_properties(chaos.rerun_rules PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
 endif()

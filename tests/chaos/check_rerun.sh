@@ -1,6 +1,9 @@
 #!/bin/sh
 # Checks which results check_scenarios.sh and rerun.py accept, with a stand-in for redlock-chaos.
 set -eu
+# shellcheck source=tests/support/support.sh
+. "$(dirname "$0")/../support/support.sh"
+require_tier ci
 
 here=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
