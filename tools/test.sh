@@ -7,7 +7,8 @@ usage() {
 usage: tools/test.sh [--ci | --full] [--step NAME]...
 Installs missing dependencies, builds the project and runs the tests.
   (default)    unit, simulation, integration and CLI tests, and one short harness run
-  --ci         adds sanitizers, linters, a clang build, the examples, and Docker and browser tests
+  --ci         adds sanitizers, linters, a clang build, every negative control, the models,
+               the examples, and Docker and browser tests
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
                searches, fuzzing, mutants, Valgrind, packages and other platforms
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,

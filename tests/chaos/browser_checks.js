@@ -71,6 +71,8 @@ function checkComparison() {
   const cells = faults.flatMap(fault => Object.values(fault.cells));
   const getColor = outcome => getComputedStyle(findAll(`dt[data-outcome=${outcome}]`)[0]).backgroundColor;
 
+  expectText('#gaps', report.comparison.gaps);
+  expectText('#answer', answer.costs_note);
   for (const {text} of answer.choices) expectText('#choices', text);
   for (const {title} of [...answer.faults, ...answer.costs]) expectText('#sides', title);
   for (const {cases} of networks) expectText('#networks', cases[2].text);

@@ -113,6 +113,7 @@ def main():
         examine(browser, work, replace_data(page, poison(report)), "checkHostileText")
         report["comparison"] = json.loads((HERE / "../../docs/comparison.json").read_text("utf-8"))
         report["comparison"]["faults"][0]["cells"]["1"]["run"] = 1
+        report["comparison"]["gaps"] = "There is no result for some runs."
         examine(browser, work, replace_data(page, report), "checkComparison")
 
 

@@ -29,7 +29,7 @@ def check_cells(report):
         for name, cell in cells.items():
             run = report["runs"][cell["run"]]
             assert run["scenario"] == f"{fault['name']}-on-{name}", run["scenario"]
-            assert abs(cell.get("overlap_ms", 0) - run["metrics"].get("mutex.overlap_ms", 0)) <= 1, cell
+            assert cell["outcome"] != "two" or cell["text"] == "Two owners", cell
         if fault["name"] == "restart-1":
             assert cells["1-fsync"]["outage_ms"] < 10000 < cells["1-strict"]["outage_ms"], cells
 
@@ -71,6 +71,7 @@ def main():
         return
     assert result.returncode == 0, f"exit status {result.returncode}"
     assert result.stdout.index("Choose five nodes") < result.stdout.index("ALL RESULTS")
+    assert "INCOMPLETE" not in result.stdout and "adds one fsync" in " ".join(result.stdout.split())
 
     report = json.loads((out / "report.json").read_text("utf-8"))
     check_cells(report)

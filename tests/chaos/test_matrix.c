@@ -5,6 +5,7 @@
 
 #include "chaos/compare/matrix.h"
 #include "chaos/compare/plan.h"
+#include "chaos/report/comparison.h"
 #include "chaos/report/document.h"
 #include "chaos/scenario/scenario.h"
 #include "support.h"
@@ -51,7 +52,8 @@ static void add_run(const char *fault, const char *deployment, struct outcome ou
     doc_set(run, "scenario", doc_format("%s-on-%s", fault, deployment));
     doc_set(run, "verdict", json_string(outcome.verdict != NULL ? outcome.verdict : "pass"));
     doc_set(run, "metrics",
-            json_pack("{s:f, s:f, s:f}", "mutex.locks_lost", outcome.locks_lost,
+            json_pack("{s:f, s:f, s:f, s:f}", "mutex.locks_lost", outcome.locks_lost,
+                      "mutex.overlap_ms", 1000 * outcome.locks_lost,
                       strstr(deployment, "fenced") ? "fenced_writes.violations"
                                                    : "writes.stale_accepted",
                       outcome.stale_writes, "writes.stale_rejected", outcome.rejected_writes));
@@ -205,6 +207,30 @@ START_TEST(inconclusive_and_missing_runs_support_no_advice)
 }
 END_TEST
 
+START_TEST(the_output_begins_with_the_faults_that_lack_a_result)
+{
+    char *names[] = {"crash-1", "crash-2", "clock-1", "1-fsync", "5-fsync"};
+    const char *expected = _i == 0 ? "\nONE NODE OR FIVE?"
+                                   : "\nINCOMPLETE: There is no result for 3 of 6 runs, so the "
+                                     "advice may overlook these faults: crash-1,\n  clock-1. ";
+    char *text;
+    size_t size;
+    FILE *stream = open_memstream(&text, &size);
+
+    json_decref(plan);
+    plan = plan_load(names, 5, false);
+    add_pair("crash-1", DOWN, _i == 0 ? OK : INCONCLUSIVE);
+    add_pair("crash-2", DOWN, OK);
+    if (_i == 0)
+        add_pair("clock-1", TWO_OWNERS, OK);
+    matrix_add(report, plan);
+    comparison_print(json_object_get(report, "comparison"), stream);
+    ck_assert_int_eq(fclose(stream), 0);
+    ck_assert_msg(strncmp(text, expected, strlen(expected)) == 0, "%s", text);
+    free(text);
+}
+END_TEST
+
 START_TEST(a_ratio_is_withheld_if_the_machine_and_not_the_network_took_the_time)
 {
     const double medians_ms[][2] = {{1.25, 30.0}, {100.0, 30.0}, {1.25, 60.0}};
@@ -230,6 +256,7 @@ int main(void)
     tcase_add_test(tests, a_minor_fault_reaches_the_advice_if_its_result_is_new);
     tcase_add_loop_test(tests, fencing_is_said_to_work_only_if_it_did, 0, 3);
     tcase_add_test(tests, inconclusive_and_missing_runs_support_no_advice);
+    tcase_add_loop_test(tests, the_output_begins_with_the_faults_that_lack_a_result, 0, 2);
     tcase_add_loop_test(tests, a_ratio_is_withheld_if_the_machine_and_not_the_network_took_the_time,
                         0, 3);
     suite_add_tcase(suite, tests);

@@ -3,8 +3,10 @@
 #include <err.h>
 #include <getopt.h>
 #include <inttypes.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/duration.h"
@@ -48,7 +50,7 @@ static const char help[] =
     "\n"
     "Other options:\n"
     "  --seed N             seed for faults and workload (default: random)\n"
-    "  --jobs N             run N scenarios at once (default: 1, or 16 for compare)\n"
+    "  --jobs N             run N scenarios at once (default: 1; compare: 4 per CPU)\n"
     "  --rtt MS,MS,...      for compare: your round-trip times to five nodes\n"
     "  --out DIR            new or empty directory (default: redlock-chaos-DATE-TIME)\n"
     "  --json               print JSON from run, compare, grade, check or list\n"
@@ -355,6 +357,13 @@ static bool check_run_options(struct args *args)
     return true;
 }
 
+static unsigned count_usable_cpus(void)
+{
+    cpu_set_t cpus;
+
+    return sched_getaffinity(0, sizeof cpus, &cpus) == 0 ? (unsigned)CPU_COUNT(&cpus) : 1;
+}
+
 static bool check_compare_options(struct args *args)
 {
     const struct scenario_overrides *overrides = &args->overrides;
@@ -367,7 +376,7 @@ static bool check_compare_options(struct args *args)
     if (args->runtime == DB_AUTO)
         args->runtime = DB_PROCESS;
     if (args->jobs == 0 && args->runtime == DB_PROCESS)
-        args->jobs = COMPARE_JOBS;
+        args->jobs = MIN(COMPARE_JOBS_PER_CPU * count_usable_cpus(), MAX_JOBS);
     return true;
 }
 

@@ -9,7 +9,7 @@
 
 enum {
     MAX_JOBS = 16,
-    COMPARE_JOBS = MAX_JOBS, /* The cells of a comparison spend most of their time waiting. */
+    COMPARE_JOBS_PER_CPU = 4, /* The cells of a comparison spend most of their time waiting. */
     COMPARE_NODES = 5,
     MAX_RTT_MS = 1000
 };

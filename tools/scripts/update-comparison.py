@@ -35,7 +35,7 @@ def render_answer(data, _groups):
                            [[row["title"], format_cell(row["one"]), format_cell(row["five"])]
                             for row in answer[key]])
               for heading, key in (("What happens when", "faults"), ("What it costs", "costs"))]
-    return "\n\n".join([answer["setup"], choices, *tables])
+    return "\n\n".join([answer["setup"], choices, *tables, answer["costs_note"]])
 
 
 def render_matrix(data, groups):

@@ -12,6 +12,9 @@
 #define SETUP                                                                                      \
     "A node is an independent Redis server. Both deployments write every change to disk, and had " \
     "the same faults."
+#define COSTS_NOTE                                                                                 \
+    "The times cover the network and servers without persistence. Writing each lock to disk, as "  \
+    "these deployments do, adds one fsync to every time."
 
 /* Compares the cells of two deployments under one fault. */
 typedef bool relation_fn(const json_t *cell, const json_t *other);
@@ -226,8 +229,9 @@ void answer_add(json_t *comparison)
     add_fencing_choice(choices, faults);
     if (measured)
         doc_set(comparison, "answer",
-                json_pack("{s:s, s:O, s:O, s:o}", "setup", SETUP, "choices", choices, "faults",
-                          rows, "costs", build_costs(json_object_get(comparison, "networks"))));
+                json_pack("{s:s, s:O, s:O, s:o, s:s}", "setup", SETUP, "choices", choices, "faults",
+                          rows, "costs", build_costs(json_object_get(comparison, "networks")),
+                          "costs_note", COSTS_NOTE));
     json_decref(distinct);
     json_decref(rows);
     json_decref(choices);

@@ -56,7 +56,6 @@ static void add_outcome(json_t *cell, const json_t *plan, const char *name, doub
 static void add_results(json_t *cell, const json_t *plan, const json_t *run, bool fencing)
 {
     double outage_ms = get_phase_metric(run, "fault", "probe.outage_ms");
-    double overlap_ms = get_total(run, "mutex.overlap_ms");
     bool late = get_total(run, fencing ? "fenced_writes.violations" : "writes.stale_accepted") > 0;
 
     if (isnan(outage_ms))
@@ -64,12 +63,12 @@ static void add_results(json_t *cell, const json_t *plan, const json_t *run, boo
     doc_set(cell, "late_write", json_boolean(late));
     if (!late && get_total(run, "writes.stale_rejected") > 0)
         add_outcome(cell, plan, "fenced", 0);
-    if (get_total(run, "mutex.locks_lost") > 0) {
-        add_outcome(cell, plan, "two", overlap_ms);
-        doc_set(cell, "overlap_ms", json_integer(llround(overlap_ms)));
-    } else if (late) {
+    /* The overlap ends when the rival gives up its lock, but the former owner stays a danger to
+     * later owners. Its length would therefore understate the damage. */
+    if (get_total(run, "mutex.locks_lost") > 0)
+        add_outcome(cell, plan, "two", 0);
+    else if (late)
         add_outcome(cell, plan, "late", 0);
-    }
 
     /* Slow probes are not an outage. A probe must have failed, or none may succeed any more. */
     if (isnan(get_phase_metric(run, "settled", "probe.p50_ms"))) {
@@ -118,6 +117,42 @@ static json_t *build_row(const json_t *plan, const json_t *runs, const json_t *f
         doc_set(cells, doc_get_text(deployment, "name"), build_cell(plan, runs, fault, deployment));
     }
     return row;
+}
+
+/* Add a warning if any cell has no result, because the advice can use only the others. */
+static void add_gaps(json_t *comparison)
+{
+    size_t missing = 0, total = 0, i;
+    json_t *names = json_string("");
+    const json_t *fault;
+
+    json_array_foreach(json_object_get(comparison, "faults"), i, fault)
+    {
+        size_t missing_before = missing;
+        const char *deployment;
+        json_t *cell;
+
+        json_object_foreach(json_object_get(fault, "cells"), deployment, cell)
+        {
+            missing += strcmp(doc_get_text(cell, "outcome"), "unknown") == 0;
+            total++;
+        }
+        if (missing > missing_before) {
+            json_t *longer =
+                doc_format("%s%s%s", json_string_value(names), missing_before > 0 ? ", " : "",
+                           doc_get_text(fault, "name"));
+
+            json_decref(names);
+            names = longer;
+        }
+    }
+    if (missing > 0)
+        doc_set(
+            comparison, "gaps",
+            doc_format("There is no result for %zu of %zu runs, so the advice may overlook these "
+                       "faults: %s. A slow machine needs fewer --jobs or a longer --ttl.",
+                       missing, total, json_string_value(names)));
+    json_decref(names);
 }
 
 /* ---- Latency ---- */
@@ -174,5 +209,6 @@ void matrix_add(json_t *report, const json_t *plan)
         if (json_object_get(item, "median_ms") != NULL)
             doc_append(networks, build_network(item));
     }
+    add_gaps(comparison);
     answer_add(comparison);
 }

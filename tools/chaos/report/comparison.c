@@ -54,6 +54,7 @@ static void print_answer(const json_t *answer, FILE *stream)
                         doc_get_text(json_array_get(choices, i), "text"), stream);
     print_sides("What happens when", json_object_get(answer, "faults"), stream);
     print_sides("What it costs", json_object_get(answer, "costs"), stream);
+    print_paragraph(" ", doc_get_text(answer, "costs_note"), stream);
 }
 
 /* Print the names of the deployments on two lines, such as "5" above "fsync". */
@@ -106,6 +107,10 @@ static void print_matrix(const json_t *comparison, FILE *stream)
 
 void comparison_print(const json_t *comparison, FILE *stream)
 {
+    if (json_object_get(comparison, "gaps") != NULL) {
+        (void)putc('\n', stream);
+        print_paragraph("INCOMPLETE:", doc_get_text(comparison, "gaps"), stream);
+    }
     if (json_object_get(comparison, "answer") != NULL)
         print_answer(json_object_get(comparison, "answer"), stream);
     print_matrix(comparison, stream);

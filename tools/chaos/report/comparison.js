@@ -9,8 +9,9 @@ function appendCell(row, {outcome, text, note, run}) {
   if (note) link.append('small').text(keepDurationWhole(note));
 }
 
-function renderAnswer({setup, choices, faults, costs}) {
+function renderAnswer({setup, choices, faults, costs, costs_note}) {
   d3.select('#setup').text(setup);
+  d3.select('#costs-note').text(costs_note);
   for (const {title, text} of choices) {
     const card = d3.select('#choices').append('p');
     card.append('strong').text(`${title} `);
@@ -70,10 +71,11 @@ function renderDefinitions(selector, items) {
   return d3.select(selector).selectAll('dt').data(items);
 }
 
-function renderComparison({answer, networks, faults, deployments, outcomes, terms, settings}) {
+function renderComparison({gaps, answer, networks, faults, deployments, outcomes, terms, settings}) {
   d3.select('h1').text(answer ? 'One node or five?' : 'Lock deployments under the same faults');
   d3.select('#comparison').property('hidden', false);
   d3.select('#ttl').text(formatDuration(settings.ttl_ms));
+  d3.select('#gaps').property('hidden', !gaps).text(gaps);
   if (answer) renderAnswer(answer);
   networks.forEach(renderNetwork);
   renderMatrix(faults, deployments);
