@@ -154,7 +154,7 @@ static void record_call(struct trial *trial, const struct call *call, char *text
 /* A release is judged only by its effects, so its result does not matter. */
 static void call_client(struct trial *trial, uint32_t nodes)
 {
-    const char *expect = doc_get_text(trial->step, "expect");
+    const char *expected = doc_get_text(trial->step, "result");
     struct call call = {
         .name = doc_get_text(trial->step, "do"),
         .client = trial->client,
@@ -183,9 +183,9 @@ static void call_client(struct trial *trial, uint32_t nodes)
     bool succeeded = strcmp(call.result.rc, "ok") == 0;
     if (trial->client->failure[0] != '\0')
         trial_give_up(trial, "The %s", trial->client->failure);
-    else if (strcmp(call.name, "release") == 0 || strcmp(expect, "any") == 0)
+    else if (strcmp(call.name, "release") == 0 || strcmp(expected, "any") == 0)
         return;
-    else if (succeeded == (strcmp(expect, "failure") == 0))
+    else if (succeeded == (strcmp(expected, "fail") == 0))
         trial_fail(trial, succeeded ? OBSERVED_EVENT : OBSERVED_TIMEOUT, nodes, text);
 }
 
@@ -216,13 +216,14 @@ static void partition(struct trial *trial, uint32_t nodes)
     FOR_EACH_NODE(node, nodes)
     {
         link_flow(trial->links[node - 1], REQUESTS, FLOW_HOLD);
+        link_flow(trial->links[node - 1], REPLIES, FLOW_HOLD);
     }
     trial->unreachable |= nodes;
     trial->delayed = true;
-    record_fault(trial, nodes, "holds all requests");
+    record_fault(trial, nodes, "holds all traffic");
 }
 
-static void delay(struct trial *trial, uint32_t nodes)
+static void delay_replies(struct trial *trial, uint32_t nodes)
 {
     struct delay delay = {.base_ns = clock_ms_to_ns(trial_get_ms(trial->step, "by", 0))};
 
@@ -270,7 +271,7 @@ static void send_command(struct trial *trial, uint32_t nodes)
     transcript_add(trial->transcript, nodes, doc_get_text(trial->step, "command"), "OK");
 }
 
-static void restart(struct trial *trial, uint32_t nodes)
+static void restart_empty(struct trial *trial, uint32_t nodes)
 {
     struct db *db = trial->candidate->db;
 
@@ -313,12 +314,12 @@ static step_fn *find_step(const char *name)
         {"rival", place_rival},
         {"refuse", refuse},
         {"partition", partition},
-        {"delay", delay},
+        {"delay-replies", delay_replies},
         {"reset", reset},
         {"lose-reply", lose_reply},
         {"heal", heal},
         {"command", send_command},
-        {"restart", restart},
+        {"restart-empty", restart_empty},
         {"clock-jump", jump_clock},
         {"restart-client", restart_client},
         {"check-rival", check_rival},
