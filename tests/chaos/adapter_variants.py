@@ -14,7 +14,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools/chaos/adapters"))
-from textbook import DELETE, Adapter, Lock, Node, Redlock, now_ms, serve
+from textbook import DELETE, NODE_TIMEOUT_S, Adapter, Lock, Node, Redlock, now_ms, serve
 
 # ---- Clients that break one rule ----
 
@@ -190,6 +190,48 @@ class LeakedDescriptors(Redlock):
         return super().acquire(key, ttl_ms)
 
 
+class RevivingExtend(Redlock):
+    def extend_key(self, node, lock, ttl_ms):
+        return self.set_key(node, lock, ttl_ms) or super().extend_key(node, lock, ttl_ms)
+
+
+class NoClock(Redlock):
+    def run_round(self, action, lock, ttl_ms):
+        return self.count_votes(action, lock, ttl_ms) >= self.quorum
+
+
+class StopAtError(Redlock):
+    """Tolerates a node that is down, but gives up at the first one that replies with an error."""
+
+    def count_votes(self, action, *arguments):
+        votes = 0
+        for node in self.nodes:
+            try:
+                votes += action(node, *arguments)
+            except OSError as error:
+                if str(error).startswith("-"):
+                    return 0
+        return votes
+
+
+class TruncatedTtl(Redlock):
+    def set_key(self, node, lock, ttl_ms):
+        return node.call("SET", lock.key, lock.value, "NX", "EX", ttl_ms // 1000) == "OK"
+
+
+class PaddedValidity(Redlock):
+    def get_deadline(self, start_ms, ttl_ms):
+        return super().get_deadline(start_ms, ttl_ms) + 180
+
+
+class ValidityFromFirstAttempt(Adapter):
+    def acquire(self, lock_id, key, ttl_ms, wait_ms):
+        reply = super().acquire(lock_id, key, ttl_ms, wait_ms)
+        if reply[0] == "ok":
+            reply[1] = int(self.client.get_deadline(0, int(ttl_ms)))
+        return reply
+
+
 class RandomTokens(Adapter):
     def acquire(self, *arguments):
         reply = super().acquire(*arguments)
@@ -198,7 +240,12 @@ class RandomTokens(Adapter):
 
 class Crash(Adapter):
     def acquire(self, *arguments):
-        sys.exit(1)
+        sys.exit("the adapter crashes")
+
+
+class CrashAtStart(Adapter):
+    def nodes(self, *uris):
+        sys.exit("the adapter crashes")
 
 
 class WrongValue(Adapter):
@@ -245,6 +292,22 @@ class WatchMulti(Redlock):
         return self.change_if_owner(node, lock, "DEL", lock.key)
 
 
+class Patient(Redlock):
+    """Repeats a request that fails until the node timeout has passed."""
+
+    def count_votes(self, action, *arguments):
+        def persist(node):
+            end_s = time.monotonic() + NODE_TIMEOUT_S
+            while time.monotonic() < end_s:
+                try:
+                    return action(node, *arguments)
+                except OSError:
+                    time.sleep(0.1)
+            return False
+
+        return super().count_votes(persist)
+
+
 class SilentUnlock(Adapter):
     def release(self, lock_id):
         super().release(lock_id)
@@ -269,6 +332,13 @@ class NoValidity(Adapter):
 
     def extend(self, *arguments):
         return [super().extend(*arguments)[0], "-"]
+
+
+class Clockless(NoValidity):
+    """A broken variant, which accepts a majority however late it is."""
+
+    def __init__(self):
+        super().__init__(NoClock)
 
 
 class SelfRenewing(Adapter):
@@ -317,6 +387,11 @@ class IgnoredRenewals(SelfRenewing):
 
     def check(self, lock_id):
         return ["ok", 1000]
+
+
+class CrashInCheck(SelfRenewing):
+    def check(self, lock_id):
+        sys.exit("the adapter crashes")
 
 
 variant = globals()[sys.argv[1].title().replace("-", "")]

@@ -16,12 +16,23 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from xml.etree import ElementTree
 
+sys.dont_write_bytecode = True
+from check_clients import Skipped, build_go_adapter
+
 HERE = Path(__file__).resolve().parent
 CHAOS = HERE.parents[1] / "tools/chaos"
-RULES = {rule["name"]: group["name"] for group in json.loads((CHAOS / "grade/rules.json").read_text())
-         for rule in group["rules"]}
-REQUIRED = [name for name, group in RULES.items() if group == "required"]
+GROUPS = json.loads((CHAOS / "grade/rules.json").read_text())
+RULES = {rule["name"]: rule for group in GROUPS for rule in group["rules"]}
+REQUIRED = [rule["name"] for rule in GROUPS[0]["rules"]]
 LIMITS = ["paused-owner", "empty-restart", "clock-jump"]
+
+# The abilities that a client lacks, which exempt it from rules. Most lack only "renewal".
+LACKS = {
+    "libredlock": set(),
+    "one-node": {"renewal", "quorum"},
+    **dict.fromkeys(["no-validity", "clockless"], {"renewal", "validity"}),
+    **dict.fromkeys(["self-renewing", "ignored-renewals", "late-loss"], {"extend"}),
+}
 
 # A variant of the textbook client, the rules that it fails, and a command in the first one's evidence.
 BUGS = [
@@ -37,8 +48,14 @@ BUGS = [
     ("constant-value", ["unique-value"], " locked "),
     ("ttl-unit", ["key-ttl"], "NX EX 60000"),
     ("sequential", ["node-timeout"], "SET job-"),
+    ("reviving-extend", ["extend-after-expiry"], "NX PX 60000"),
+    ("clockless", ["late-acquire"], "NX PX 1000"),
+    ("stop-at-error", ["minority-errors", "extend-despite-error", "release-despite-error"], "SET job-"),
+    ("truncated-ttl", ["validity-precision"], "NX EX 2"),
+    ("padded-validity", ["validity-precision"], "PTTL job-"),
+    ("validity-from-first-attempt", ["validity-after-retries"], "acquire for 2s"),
 ]
-# These give every other rule a negative control.
+# These give every other rule a negative control. Unlike the bugs above, they may fail further rules.
 MORE_BUGS = [
     ("no-nx", ["exclusive-acquire"], "SET job-"),
     ("cleanup-by-del", ["exclusive-acquire"], "DEL job-"),
@@ -58,81 +75,102 @@ MORE_BUGS = [
 ]
 
 
-class Skipped(Exception):
-    pass
+def run_grade(client, arguments):
+    """Return the finished process, its JSON report and its JUnit report."""
+    command = {"textbook": [CHAOS / "adapters/textbook.py"]}.get(client, [HERE / "adapter_variants.py", client])
+    with tempfile.TemporaryDirectory() as out:
+        if client == "redsync":
+            command = [build_go_adapter(client, Path(out))]
+        if client != "libredlock":
+            arguments = [*arguments, "--client", shlex.join(map(str, command))]
+        process = subprocess.run([sys.argv[1], "grade", *arguments, "--json", "--quiet", "--out", Path(out, "report")],
+                                 capture_output=True, text=True)
+        assert process.stdout, f"no report, exit status {process.returncode}: {process.stderr}"
+        return process, json.loads(process.stdout), ElementTree.parse(Path(out, "report/junit.xml"))
+
+
+def get_results(report):
+    return {rule["name"]: rule for group in report["grade"]["groups"] for rule in group["rules"]}
 
 
 def grade(client, rules, failing=(), evidence="", options=("--runtime", "process")):
-    """Grade a client against some rules, and check that exactly the `failing` ones fail."""
-    command = {"textbook": [CHAOS / "adapters/textbook.py"]}.get(client, [HERE / "adapter_variants.py", client])
-    if client != "libredlock":
-        options = [*options, "--client", shlex.join(map(str, command))]
+    """Grade a client against some rules, and check that exactly the `failing` ones fail.
+
+    Returns the findings of the inconclusive rules, by name.
+    """
     if "docker" in options and (not shutil.which("docker") or
                                 subprocess.run(["docker", "info"], capture_output=True).returncode != 0):
         raise Skipped("Docker is not running")
-    with tempfile.TemporaryDirectory() as out:
-        process = subprocess.run([sys.argv[1], "grade", *rules, *options, "--json", "--quiet", "--out", out],
-                                 stdout=subprocess.PIPE)
-        assert process.stdout, f"no report, exit status {process.returncode}"
-        junit = ElementTree.parse(Path(out, "junit.xml"))
-    results = {rule["name"]: rule for group in json.loads(process.stdout)["grade"]["groups"]
-               for rule in group["rules"]}
+    process, report, junit = run_grade(client, [*rules, *options])
+    results = get_results(report)
     assert results.keys() == set(rules), results.keys()
 
     # A stall may make a rule inconclusive, but never gives it the opposite verdict.
-    stalled = [name for name, rule in results.items() if rule["verdict"] == "inconclusive" and rule["stalled"]]
-    for name in results.keys() - stalled:
-        assert results[name]["verdict"] in (["fail"] if name in failing else ["pass", "skipped"]), results[name]
-    if stalled:
-        raise Skipped(f"the machine was too slow for {', '.join(stalled)}")
+    inconclusive = {name: rule["finding"] for name, rule in results.items() if rule["verdict"] == "inconclusive"}
+    exempt = {name for name in rules if LACKS.get(client, {"renewal"}) & set(RULES[name].get("needs", "").split())}
+    for name in results.keys() - inconclusive.keys():
+        rule = results[name]
+        assert rule["verdict"] == ("fail" if name in failing else "skipped" if name in exempt else "pass"), rule
+        if name in failing:
+            assert rule["fix"] and "{}" not in rule["finding"], rule
+        if evidence and name == failing[0]:
+            assert any(evidence in line["command"] for line in rule["evidence"]), rule
 
-    decisive = {name for name in failing if name in REQUIRED}
-    assert process.returncode == (1 if decisive else 0), f"exit status {process.returncode}"
+    required = results.keys() & REQUIRED
+    decisive = (required & set(failing)) - inconclusive.keys()
+    status = 1 if decisive else 2 if required & inconclusive.keys() else 0
+    assert process.returncode == status, f"exit status {process.returncode}: {inconclusive}"
+    assert report["grade"]["basis"].startswith(f"{len(required - exempt)} of the {len(REQUIRED)} "), report["grade"]["basis"]
     assert {case.get("name") for case in junit.iterfind(".//testcase[failure]")} == decisive
     assert len(junit.findall(".//testcase")) == len(rules)
-    if evidence:
-        rule = results[failing[0]]
-        assert rule["fix"] and "{}" not in rule["finding"], rule
-        assert any(evidence in line["command"] for line in rule["evidence"]), rule
-    if client == "libredlock":
-        assert all(rule["verdict"] != "skipped" for rule in results.values()), results
+    return inconclusive
 
 
-def check_broken_adapter():
-    """One that hangs would cost a minute per rule, so the first failure ends the grading."""
-    with tempfile.TemporaryDirectory() as out:
-        process = subprocess.run([sys.argv[1], "grade", "--runtime", "process", "--json", "--quiet", "--out", out, "--client",
-                                  shlex.join([str(HERE / "adapter_variants.py"), "crash"])], stdout=subprocess.PIPE)
-    first, second, *_ = json.loads(process.stdout)["grade"]["groups"][0]["rules"]
-    assert process.returncode == 2 and "failed earlier" in second["finding"], (first, second)
+def check_crash(client, rules):
+    """The first crash ends the run, so the adapter crashes only once and no rule passes."""
+    process, report, _ = run_grade(client, [*rules, "--runtime", "process"])
+    first, *others = get_results(report).values()
+    assert process.returncode == 2, f"exit status {process.returncode}"
+    assert process.stderr.count("the adapter crashes") == 1, process.stderr
+    assert first["verdict"] == "inconclusive" and "exited without replying" in first["finding"], first
+    assert others and all("failed earlier" in rule["finding"] for rule in others), others
+    return {}
 
 
 def list_cases(tier):
-    weaknesses = ["slow-minority", "release-after-reset", *LIMITS]
+    """Yield a check with its arguments. Every negative control runs in both tiers."""
     assert {rule for _, rules, _ in BUGS + MORE_BUGS for rule in rules} == RULES.keys(), "a rule has no control"
-    yield "libredlock", RULES, LIMITS
-    yield "textbook", REQUIRED
-    yield "watch-multi", ["atomic-release", "atomic-extend"]
-    yield "unusual-keys", ["key-ttl", "release-deletes", "late-acquire"]
+    yield grade, "libredlock", RULES, LIMITS
+    yield grade, "patient", REQUIRED
+    yield grade, "textbook", REQUIRED
+    yield grade, "watch-multi", ["atomic-release", "atomic-extend"]
+    yield grade, "unusual-keys", ["key-ttl", "release-deletes", "late-acquire", "validity-precision"]
+    yield grade, "no-validity", ["late-acquire", "validity-drift"]
+    for client, rules, evidence in BUGS:
+        yield grade, client, {*REQUIRED, *rules} if tier == "full" else rules, rules, evidence
+    for client, rules, evidence in MORE_BUGS:
+        yield grade, client, rules, rules, evidence
+    yield check_crash, "crash-at-start", ["exclusive-acquire", "key-ttl"]
+    yield check_crash, "crash", ["reconnect", "script-flush"]
+    yield check_crash, "crash-in-check", ["renewal-quorum", "reconnect"]
     if tier == "ci":
-        yield from ((client, rules[:1], rules[:1], evidence) for client, rules, evidence in BUGS[:-1])
         return
-    yield from ((client, sorted({*REQUIRED, *rules}), rules, evidence) for client, rules, evidence in BUGS)
-    yield from ((client, rules, rules, evidence) for client, rules, evidence in MORE_BUGS)
-    for client in "watch-multi", "silent-unlock", "no-validity", "self-renewing", "one-node", "prefixed-keys":
-        yield client, REQUIRED
-    yield "libredlock", RULES, ["clock-jump"], "", ["--mode", "strict", "--runtime", "process"]
-    yield "textbook", RULES, weaknesses, "", ["--runtime", "docker"]
+    for client in "redsync", "watch-multi", "silent-unlock", "no-validity", "self-renewing", "one-node", "prefixed-keys":
+        yield grade, client, REQUIRED
+    yield grade, "libredlock", RULES, ["clock-jump"], "", ["--mode", "strict", "--runtime", "process"]
+    yield grade, "textbook", RULES, ["slow-minority", "release-after-reset", *LIMITS], "", ["--runtime", "docker"]
 
 
 def run_case(case):
+    """Return the result, and its reason or the inconclusive rules."""
+    check, *arguments = case
     try:
-        grade(*case)
-        return "passed", case[0]
+        inconclusive = check(*arguments)
+        return "inconclusive" if inconclusive else "passed", inconclusive
     except Skipped as reason:
-        return "skipped", f"{case[0]}: {reason}"
+        return "skipped", reason
     except AssertionError as error:
-        return "failed", f"{case[0]}: {error}"
+        return "failed", error
 
 
 def main():
@@ -142,14 +180,20 @@ def main():
     if tier not in ("ci", "full"):
         print("skipped: runs with tools/test.sh --ci")
         return 77
-    check_broken_adapter()
-    totals = Counter()
+    cases = list(list_cases(tier))
     with ThreadPoolExecutor(4) as threads:  # A run spends most of its time waiting.
-        for result, text in threads.map(run_case, list_cases(tier)):
-            print(f"{result}: {text}", flush=True)
-            totals[result] += 1
+        outcomes = list(threads.map(run_case, cases))
+    totals = Counter()
+    for (check, client, _, *rest), (result, detail) in zip(cases, outcomes):
+        if result == "inconclusive":
+            print(f"rerun: {client}: inconclusive, so these rules run once more, alone: {detail}", flush=True)
+            result, detail = run_case((check, client, list(detail), *rest))
+        if result == "inconclusive":
+            result, detail = "failed", f"twice inconclusive: {detail}"
+        print(f"{result}: {client}" + (f": {detail}" if detail else ""), flush=True)
+        totals[result] += 1
     print(", ".join(f"{totals[result]} {result}" for result in ("passed", "failed", "skipped")))
-    return 1 if totals["failed"] else 0 if totals["passed"] else 77
+    return 1 if totals["failed"] else 0
 
 
 if __name__ == "__main__":

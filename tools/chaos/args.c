@@ -59,7 +59,8 @@ static const char help[] =
     "\n"
     "Exit status: 0 pass, 1 unsafe, 2 inconclusive, 3 fail, 64 invalid usage or file,\n"
     "69 servers unavailable or all scenarios skipped, 70 I/O error, 130 interrupted.\n"
-    "grade exits with 1 if a required rule fails, and with 2 if one is inconclusive.\n";
+    "grade exits with 1 if a required rule fails, and with 2 if one is inconclusive or\n"
+    "the adapter fails.\n";
 
 enum option_id {
     /* The replay command repeats these options. */

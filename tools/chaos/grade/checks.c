@@ -16,6 +16,8 @@ enum {
     RIVAL_TTL_MS = 600000, /* far longer than the client's, so that a change is evident */
     PATIENCE_MS = 2000,    /* for work that a client does in the background */
     LOSS_NOTICE_MS = 1000, /* for a client to tell the application that its keys have expired */
+    ROUNDING_MS = 10,      /* A smaller error in a validity proves nothing. */
+    PRECISION_MS = 100,    /* A greater error in a validity never passes. */
     PTTL_NO_KEY = -2,
     PTTL_NO_EXPIRY = -1,
     TEXT_SIZE = RESP_TEXT_MAX + 1
@@ -68,14 +70,17 @@ static bool is_quorum(const struct trial *trial, uint32_t nodes)
 
 void place_rival(struct trial *trial, uint32_t nodes)
 {
+    int ttl_ms = (int)trial_get_ms(trial->step, "ttl", RIVAL_TTL_MS);
+
+    trial->rival_expiry_ns = history_now() + clock_ms_to_ns(ttl_ms - ROUNDING_MS);
     FOR_EACH_NODE(node, nodes)
     {
         const char *key = trial->keys[node - 1];
         char command[TEXT_SIZE];
 
-        if (db_execute(trial->candidate->db, node, "SET %s " RIVAL " PX %d", key, RIVAL_TTL_MS))
+        if (db_execute(trial->candidate->db, node, "SET %s " RIVAL " PX %d", key, ttl_ms))
             trial_give_up(trial, "%s", db_error(trial->candidate->db));
-        (void)snprintf(command, sizeof command, "SET %.100s " RIVAL " PX %d", key, RIVAL_TTL_MS);
+        (void)snprintf(command, sizeof command, "SET %.100s " RIVAL " PX %d", key, ttl_ms);
         transcript_add(trial->transcript, NODE(node), command, "OK");
     }
     trial->rivals |= nodes;
@@ -100,7 +105,7 @@ void check_rival(struct trial *trial, uint32_t nodes)
 
 void check_released(struct trial *trial, uint32_t nodes)
 {
-    int64_t remaining_ms = PATIENCE_MS, pttl;
+    int64_t remaining_ms = trial_get_ms(trial->step, "within", PATIENCE_MS), pttl;
 
     FOR_EACH_NODE(node, nodes & ~trial->rivals)
     {
@@ -181,19 +186,19 @@ void check_new_value(struct trial *trial, uint32_t nodes)
     trial_give_up(trial, "The rule was not tested, because no node had the key after an acquire.");
 }
 
-/* Return by how much the client's deadline may be later than the harness knows. An adapter counts
- * from when it read the call, which is before its first command. Without a deliberate delay the
- * whole call counts, so that a slow command cannot pass for a drift allowance. */
+/* Return the time from the start of the call to the first reply from `nodes`. It bounds two delays
+ * that could pass for a drift allowance: until the adapter read the call, from when it counts the
+ * validity, and until a node executed the first command. */
 static int64_t get_uncertainty_ns(struct trial *trial, uint32_t nodes)
 {
     int64_t until_ns = trial->end_ns;
 
-    FOR_EACH_NODE(node, trial->delayed ? nodes : 0)
+    FOR_EACH_NODE(node, nodes)
     {
         struct traffic traffic = transcript_traffic(trial->transcript, node);
 
-        if (traffic.sent > 0 && traffic.first_ns < until_ns)
-            until_ns = traffic.first_ns;
+        if (traffic.answered > 0 && traffic.first_reply_ns < until_ns)
+            until_ns = traffic.first_reply_ns;
     }
     return until_ns - trial->begin_ns;
 }
@@ -201,9 +206,7 @@ static int64_t get_uncertainty_ns(struct trial *trial, uint32_t nodes)
 void check_lock_validity(struct trial *trial, uint32_t nodes)
 {
     int64_t deadline_ns = trial->client->ops->get_status(trial->lock).deadline_ns;
-    int64_t margin_ms =
-        trial_get_ms(trial->step, "margin", 0) - trial_get_ms(trial->step, "tolerance", 0);
-    int64_t uncertainty_ms = get_uncertainty_ns(trial, nodes) / CLOCK_NS_PER_MS;
+    int64_t margin_ms = trial_get_ms(trial->step, "margin", 0);
     unsigned short_node = 0; /* the best of the nodes that fall short */
     int64_t short_pttl = 0, spare_ms = INT64_MIN;
     uint32_t perhaps = 0, surely = 0;
@@ -215,10 +218,12 @@ void check_lock_validity(struct trial *trial, uint32_t nodes)
         int64_t lifetime_ms = pttl == PTTL_NO_EXPIRY ? INT32_MAX : pttl;
         int64_t most_ms = lifetime_ms + (history_now() - deadline_ns) / CLOCK_NS_PER_MS;
         int64_t least_ms = lifetime_ms + (before_ns - deadline_ns) / CLOCK_NS_PER_MS;
+        int64_t uncertainty_ms = get_uncertainty_ns(trial, NODE(node)) / CLOCK_NS_PER_MS;
 
-        if (least_ms - uncertainty_ms >= margin_ms)
+        if (deadline_ns != 0 && pttl != PTTL_NO_KEY &&
+            least_ms - uncertainty_ms >= margin_ms - PRECISION_MS)
             surely |= NODE(node);
-        if (most_ms >= margin_ms) {
+        if (most_ms >= margin_ms - ROUNDING_MS) {
             perhaps |= NODE(node);
         } else if (most_ms > spare_ms) {
             spare_ms = most_ms;
@@ -227,7 +232,7 @@ void check_lock_validity(struct trial *trial, uint32_t nodes)
         }
     }
     if (is_quorum(trial, perhaps)) {
-        trial->stalled = trial->stalled || !is_quorum(trial, surely);
+        trial->imprecise = trial->imprecise || !is_quorum(trial, surely);
         return;
     }
     if (short_pttl == PTTL_NO_KEY) /* It is unknown since when. */
@@ -237,6 +242,20 @@ void check_lock_validity(struct trial *trial, uint32_t nodes)
                        spare_ms < 0 ? "after" : "before");
     record_pttl(trial, short_node, short_pttl);
     trial_fail(trial, OBSERVED_EVENT, nodes, detail);
+}
+
+/* The attempt that won ended after the other owner's keys had expired, so the lock must be valid
+ * beyond that time. Only a wait of more than one TTL tells a stale validity from a fresh one. */
+void check_fresh(struct trial *trial, uint32_t nodes)
+{
+    int64_t deadline_ns = trial->client->ops->get_status(trial->lock).deadline_ns;
+    int64_t uncertainty_ns = get_uncertainty_ns(trial, nodes);
+    int64_t waited_ns = trial->rival_expiry_ns - (trial->begin_ns + uncertainty_ns);
+
+    if (deadline_ns != 0 && deadline_ns + uncertainty_ns < trial->rival_expiry_ns)
+        trial_fail(trial, OBSERVED_EVENT, nodes, "the validity had run out");
+    else if (deadline_ns < trial->rival_expiry_ns || waited_ns < clock_ms_to_ns(trial->ttl_ms))
+        trial->imprecise = true;
 }
 
 void check_lost(struct trial *trial, uint32_t nodes)
@@ -249,6 +268,7 @@ void check_lost(struct trial *trial, uint32_t nodes)
         overdue = clock_now_ms() >= end_ms;
         held = trial->client->ops->get_status(trial->lock).held;
     } while (held && !overdue && trial_keep_waiting(trial, &remaining_ms));
+    trial_end_if_broken(trial);
     FOR_EACH_NODE(node, held ? nodes : 0)
     {
         record_pttl(trial, node, read_pttl(trial, node));

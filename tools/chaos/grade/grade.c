@@ -120,6 +120,10 @@ static json_t *grade_rule(struct candidate *candidate, const json_t *rule)
     if (exemption != NULL) {
         doc_set(result, "verdict", json_string("skipped"));
         doc_set(result, "finding", json_string(exemption));
+    } else if (candidate->broken) {
+        doc_set(result, "verdict", json_string("inconclusive"));
+        doc_set(result, "finding",
+                json_string("The rule was not tested, because the adapter failed earlier."));
     } else if (!subprocess_interrupted()) {
         steps_run(candidate, rule, result);
     }
@@ -140,6 +144,8 @@ static void grade_group(struct candidate *candidate, const json_t *group, json_t
 
     json_array_foreach(json_object_get(group, "rules"), i, rule)
     {
+        bool ended = candidate->broken;
+
         if (!doc_get_flag(rule, "selected"))
             continue;
         if (entry == NULL) {
@@ -147,19 +153,28 @@ static void grade_group(struct candidate *candidate, const json_t *group, json_t
             doc_set(entry, "rules", json_array());
         }
         doc_append(json_object_get(entry, "rules"), grade_rule(candidate, rule));
-        if (progress != NULL && !subprocess_interrupted())
+        if (progress != NULL && !ended && !subprocess_interrupted())
             grade_print_latest(entry, progress);
     }
 }
 
-/* Store the verdict, which only the required rules decide, and return the exit status. */
-static int conclude(json_t *report, const json_t *results)
+/* Store the verdict and its basis, and return the exit status. The required rules come first in
+ * `groups`, and only they or a broken adapter decide the verdict. */
+static int conclude(json_t *report, const json_t *groups, bool broken)
 {
-    const json_t *first = json_array_get(results, 0);
+    json_t *grade = json_object_get(report, "grade");
+    const json_t *first = json_array_get(json_object_get(grade, "groups"), 0);
     const json_t *required = strcmp(doc_get_text(first, "name"), "required") == 0 ? first : NULL;
+    size_t total = json_array_size(json_object_get(json_array_get(groups, 0), "rules"));
+    size_t applied =
+        json_array_size(json_object_get(required, "rules")) - grade_count(required, "skipped");
     int status = 0;
 
-    if (grade_count(required, "inconclusive") > 0)
+    doc_set(grade, "basis",
+            broken ? json_string("The run ended when the adapter failed.")
+                   : doc_format("%zu of the %zu required rules applied, and only they decide it.",
+                                applied, total));
+    if (broken || grade_count(required, "inconclusive") > 0)
         status = EXIT_INCONCLUSIVE;
     if (grade_count(required, "fail") > 0)
         status = EXIT_FAIL;
@@ -194,7 +209,7 @@ static int grade_client(const struct args *args, struct db *db, const json_t *gr
     for (size_t i = 0; i < json_array_size(groups); i++)
         grade_group(&candidate, json_array_get(groups, i), results, progress);
 
-    status = conclude(report, results);
+    status = conclude(report, groups, candidate.broken);
     grade_summarize(grade);
     if (!report_publish(report, out, args->json, grade_print) ||
         !report_save(report, grade_write_junit, out, "junit.xml"))

@@ -17,7 +17,8 @@ enum {
     DEFAULT_TTL_MS = 60000,
     SETTLE_MS = 1000,    /* for commands that a call sends after it has returned */
     SLOW_CALL_MS = 2500, /* A longer call may have met one of the client's timeouts. */
-    MAX_POSITION = 8
+    MAX_POSITION = 8,
+    MAX_MEASUREMENTS = 5
 };
 
 typedef void step_fn(struct trial *trial, uint32_t nodes);
@@ -116,7 +117,8 @@ static void await_call(struct trial *trial, struct call *call, uint32_t nodes)
         trial->stalled = trial->stalled || !has_answered(trial, nodes, 0);
         trial_fail(trial, OBSERVED_TIMEOUT, nodes, duration_text(limit_ms, duration));
         trial_heal(trial);
-        if (trial->candidate->argv != NULL)
+        trial->killed = trial->candidate->argv != NULL;
+        if (trial->killed)
             (void)kill(call->client->pid, SIGKILL);
     }
     (void)pthread_join(thread, NULL);
@@ -151,6 +153,23 @@ static void record_call(struct trial *trial, const struct call *call, char *text
     transcript_add(trial->transcript, 0, name, text);
 }
 
+/* Return true if the latest call took long, and no fault explains that. A client may spend its
+ * whole timeout on a faulty node, so then only the other nodes show the speed of the machine. */
+static bool was_slow(struct trial *trial, int64_t wait_ms)
+{
+    if (trial->end_ns - trial->begin_ns <= clock_ms_to_ns(wait_ms + SLOW_CALL_MS))
+        return false;
+    FOR_EACH_NODE(node, FIRST_NODES(trial->node_count) & ~trial->faulty)
+    {
+        struct traffic traffic = transcript_traffic(trial->transcript, node);
+        int64_t reply_ns = traffic.answered > 0 ? traffic.first_reply_ns : trial->end_ns;
+
+        if (traffic.sent > 0 && reply_ns - traffic.first_ns > clock_ms_to_ns(SLOW_CALL_MS))
+            return true;
+    }
+    return trial->faulty == 0;
+}
+
 /* A release is judged only by its effects, so its result does not matter. */
 static void call_client(struct trial *trial, uint32_t nodes)
 {
@@ -175,17 +194,15 @@ static void call_client(struct trial *trial, uint32_t nodes)
     await_call(trial, &call, nodes);
     trial->lock = call.lock;
     trial->end_ns = call.end_ns;
-    if (!trial->delayed &&
-        call.end_ns - trial->begin_ns > clock_ms_to_ns(call.request.wait_ms + SLOW_CALL_MS))
+    if (was_slow(trial, call.request.wait_ms))
         trial->stalled = true;
     record_call(trial, &call, text, sizeof text);
 
     bool succeeded = strcmp(call.result.rc, "ok") == 0;
-    if (trial->client->failure[0] != '\0')
-        trial_give_up(trial, "The %s", trial->client->failure);
-    else if (strcmp(call.name, "release") == 0 || strcmp(expected, "any") == 0)
+    trial_end_if_broken(trial);
+    if (strcmp(call.name, "release") == 0 || strcmp(expected, "any") == 0)
         return;
-    else if (succeeded == (strcmp(expected, "fail") == 0))
+    if (succeeded == (strcmp(expected, "fail") == 0))
         trial_fail(trial, succeeded ? OBSERVED_EVENT : OBSERVED_TIMEOUT, nodes, text);
 }
 
@@ -198,6 +215,7 @@ static void record_fault(struct trial *trial, uint32_t nodes, const char *action
 
     (void)snprintf(text, sizeof text, "%s%s%s", action, amount[0] != '\0' ? " by " : "", amount);
     transcript_add(trial->transcript, nodes, text, "");
+    trial->faulty |= nodes;
 }
 
 static void refuse(struct trial *trial, uint32_t nodes)
@@ -219,7 +237,6 @@ static void partition(struct trial *trial, uint32_t nodes)
         link_flow(trial->links[node - 1], REPLIES, FLOW_HOLD);
     }
     trial->unreachable |= nodes;
-    trial->delayed = true;
     record_fault(trial, nodes, "holds all traffic");
 }
 
@@ -231,7 +248,6 @@ static void delay_replies(struct trial *trial, uint32_t nodes)
     {
         link_delay(trial->links[node - 1], REPLIES, delay);
     }
-    trial->delayed = true;
     record_fault(trial, nodes, "delays the replies");
 }
 
@@ -253,7 +269,7 @@ static void lose_reply(struct trial *trial, uint32_t nodes)
 static void heal(struct trial *trial, uint32_t nodes)
 {
     trial_heal(trial);
-    record_fault(trial, nodes, "ends the network faults");
+    transcript_add(trial->transcript, nodes, "ends the network faults", "");
 }
 
 static void execute(struct trial *trial, uint32_t nodes, const char *command)
@@ -269,6 +285,7 @@ static void send_command(struct trial *trial, uint32_t nodes)
 {
     execute(trial, nodes, doc_get_text(trial->step, "command"));
     transcript_add(trial->transcript, nodes, doc_get_text(trial->step, "command"), "OK");
+    trial->faulty |= nodes;
 }
 
 static void restart_empty(struct trial *trial, uint32_t nodes)
@@ -328,6 +345,7 @@ static step_fn *find_step(const char *name)
         {"check-ttl", check_ttl},
         {"check-new-value", check_new_value},
         {"check-validity", check_lock_validity},
+        {"check-fresh", check_fresh},
         {"check-lost", check_lost},
         {"check-fence", check_fence},
     };
@@ -358,6 +376,7 @@ static void run_sequence(struct trial *trial, const json_t *steps)
     while (count < json_array_size(steps) && trial_is_active(trial)) {
         trial->step = json_array_get(steps, count++);
         find_step(doc_get_text(trial->step, "do"))(trial, get_nodes(trial, trial->step));
+        trial_end_if_broken(trial);
     }
     while (count-- > 0) {
         const json_t *step = json_array_get(steps, count);
@@ -414,7 +433,7 @@ static bool learn_keys(struct trial *trial, const char *name)
  * precedence, because an acquire may begin with another key, such as a fencing counter. */
 static void warm_up(struct trial *trial)
 {
-    json_t *acquire = json_pack("[{s:s, s:s}]", "do", "acquire", "ttl", "1m");
+    json_t *acquire = json_pack("[{s:s, s:s, s:s}]", "do", "acquire", "ttl", "1m", "wait", "5s");
     json_t *release = json_pack("[{s:s}]", "do", "release");
     char name[TRIAL_NAME_SIZE];
 
@@ -428,7 +447,6 @@ static void warm_up(struct trial *trial)
     if (!learn_keys(trial, name) && !known)
         trial_give_up(trial, "The rule was not tested, because the lock's key is unknown. The key "
                              "must contain the lock's name, and be a command's first key.");
-    trial->candidate->broken = trial->client->failure[0] != '\0';
     memcpy(trial->lock_name, name, sizeof name);
     transcript_follow(trial->transcript, name);
     json_decref(acquire);
@@ -438,17 +456,22 @@ static void warm_up(struct trial *trial)
 void steps_run(struct candidate *candidate, const json_t *rule, json_t *result)
 {
     struct trial trial;
+    int measurements = 0;
 
     trial_start(&trial, candidate, rule, result);
-    /* A rule with "between" is repeated for each gap between two commands of its call. */
-    for (trial.position = 2; trial.position <= MAX_POSITION && trial_is_active(&trial);
-         trial.position++) {
+    /* A rule with "between" is repeated for each gap between two commands of its call. Any rule is
+     * repeated after an imprecise measurement, but a failure ends the trial. */
+    trial.position = 2;
+    while (trial_is_active(&trial)) {
         trial.intercepted = false;
+        trial.imprecise = false;
         trial.rivals = 0;
         warm_up(&trial);
         run_sequence(&trial, json_object_get(rule, "steps"));
-        if (!trial.intercepted)
+        if (trial.imprecise ? ++measurements == MAX_MEASUREMENTS
+                            : !trial.intercepted || ++trial.position > MAX_POSITION)
             break;
+        trial_heal(&trial);
         trial_release(&trial);
     }
     trial_finish(&trial);

@@ -81,7 +81,8 @@ static void record_reply(struct tap *tap, const struct link_message *message)
         if (entry->nodes == NODE(tap->node) && entry->connection == message->connection &&
             entry->index == message->index) {
             append_entry(transcript, take_entry(transcript, i), message->text);
-            tap->traffic.answered++;
+            if (tap->traffic.answered++ == 0)
+                tap->traffic.first_reply_ns = history_now();
             return;
         }
     }

@@ -14,6 +14,7 @@ struct transcript;
 struct traffic {
     unsigned sent, answered;
     int64_t first_ns;           /* when the first one reached the proxy */
+    int64_t first_reply_ns;     /* when the first reply did, before any delay */
     char key[RESP_KEY_MAX + 1]; /* the key of the first one */
 };
 

@@ -49,8 +49,6 @@ static void end_trial(struct trial *trial, const char *verdict, json_t *finding,
     doc_set(trial->result, "finding", finding);
     if (strcmp(verdict, "fail") == 0)
         doc_set(trial->result, "fix", json_string(doc_get_text(trial->rule, "fix")));
-    else
-        doc_set(trial->result, "stalled", json_boolean(trial->stalled));
     if (trial->transcript != NULL)
         doc_set(trial->result, "evidence", transcript_excerpt(trial->transcript, nodes));
 }
@@ -96,12 +94,20 @@ bool trial_keep_waiting(struct trial *trial, int64_t *remaining_ms)
     return true;
 }
 
+void trial_end_if_broken(struct trial *trial)
+{
+    if (trial->client == NULL || trial->client->failure[0] == '\0' || trial->killed)
+        return;
+    trial->candidate->broken = true;
+    trial_give_up(trial, "The %s", trial->client->failure);
+}
+
 void trial_heal(struct trial *trial)
 {
     for (unsigned i = 0; i < trial->node_count; i++)
         link_heal(trial->links[i]);
     trial->unreachable = 0;
-    trial->delayed = false;
+    trial->faulty = 0;
 }
 
 static void ignore_event(void *context, int64_t id, const char *event, int64_t deadline_ns)
@@ -114,6 +120,7 @@ void trial_release(struct trial *trial)
     if (trial->lock != NULL)
         json_decref(trial->client->ops->release(trial->lock).nodes);
     trial->lock = NULL;
+    trial_end_if_broken(trial);
 }
 
 static void stop_client(struct trial *trial)
@@ -129,12 +136,16 @@ void trial_restart_client(struct trial *trial)
     char error[CLIENT_ERROR_SIZE];
 
     stop_client(trial);
+    if (trial->candidate->broken)
+        return;
     if (trial->candidate->argv != NULL)
         trial->client = external_client_new(&trial->spec, ignore_event, NULL, error);
     else
         trial->client = libredlock_client_new(&trial->spec, ignore_event, NULL, error);
-    if (trial->client == NULL)
+    if (trial->client == NULL) {
+        trial->candidate->broken = true;
         trial_give_up(trial, "The client did not start: %s", error);
+    }
 }
 
 /* Put a link in front of each node, and list the links in the spec. Returns false and sets errno on
@@ -186,9 +197,7 @@ void trial_start(struct trial *trial, struct candidate *candidate, const json_t 
     for (char *const *word = candidate->argv;
          word != NULL && *word != NULL && command->count < SPEC_MAX_LIST; word++)
         command->items[command->count++] = *word;
-    if (candidate->broken)
-        trial_give_up(trial, "The rule was not tested, because the adapter failed earlier.");
-    else if (!reset_nodes(candidate))
+    if (!reset_nodes(candidate))
         trial_give_up(trial, "The nodes could not be reset. %s", db_error(candidate->db));
     else if (open_links(trial, candidate->info.one_node ? 1 : TRIAL_NODES))
         trial_restart_client(trial);
@@ -198,12 +207,12 @@ void trial_start(struct trial *trial, struct candidate *candidate, const json_t 
 
 void trial_finish(struct trial *trial)
 {
-    if (trial->stalled)
+    trial_heal(trial);
+    stop_client(trial);
+    if (trial->stalled || trial->imprecise)
         trial_give_up(trial, too_slow);
     if (trial_is_active(trial))
         doc_set(trial->result, "verdict", json_string("pass"));
-    trial_heal(trial);
-    stop_client(trial);
     proxy_stop(trial->proxy);
     if (trial->transcript != NULL)
         transcript_free(trial->transcript);

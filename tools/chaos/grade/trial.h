@@ -23,7 +23,7 @@ struct candidate {
     char *const *argv; /* of an adapter, or NULL for libredlock */
     struct client_info info;
     bool strict;    /* libredlock with a quarantine and fencing */
-    bool broken;    /* The adapter has crashed or hung without any fault. */
+    bool broken;    /* The adapter has crashed, hung or broken the protocol. */
     unsigned locks; /* the number of lock names used so far */
 };
 
@@ -32,21 +32,24 @@ struct trial {
     const json_t *rule, *step;
     json_t *result; /* the rule's entry in the report, which has a verdict once the trial ends */
     bool stalled;   /* The machine or the client was too slow for a timeout to mean anything. */
+    bool imprecise; /* A measurement was too coarse to decide, so the steps must be repeated. */
 
     struct proxy *proxy;
     struct link *links[TRIAL_NODES];
     struct transcript *transcript;
     unsigned node_count; /* the nodes that the client uses */
+    uint32_t faulty;     /* nodes on which the client may spend its whole timeout */
     uint32_t unreachable;
-    bool delayed; /* A fault slows the client down. */
 
     struct worker_spec spec;
     char uris[TRIAL_NODES][64];
     struct client *client;
+    bool killed; /* The harness has killed the adapter. */
 
     char lock_name[TRIAL_NAME_SIZE];
     char keys[TRIAL_NODES][RESP_KEY_MAX + TRIAL_NAME_SIZE]; /* the lock's key on each node */
     uint32_t rivals;                                        /* nodes with another owner's key */
+    int64_t rival_expiry_ns;                                /* No such key expires earlier. */
     json_t *values;                                         /* stored by earlier acquires */
     int64_t fence;                                          /* of the previous acquire */
 
@@ -66,7 +69,8 @@ enum observation {
 void trial_start(struct trial *trial, struct candidate *candidate, const json_t *rule,
                  json_t *result);
 
-/* Stop the proxy and the client. A trial that has no verdict yet passes, unless it has stalled. */
+/* Stop the proxy and the client. A trial that has no verdict yet passes, unless it has stalled or
+ * is imprecise. */
 void trial_finish(struct trial *trial);
 
 /* Return true until the trial has a verdict or the program is interrupted. */
@@ -84,6 +88,9 @@ void trial_fail(struct trial *trial, enum observation observation, uint32_t node
 /* Sleep between two tests of a condition, and count down `*remaining_ms`. Returns false instead if
  * no time remains or the trial has ended. On a busy machine, the wait takes longer. */
 bool trial_keep_waiting(struct trial *trial, int64_t *remaining_ms);
+
+/* End the trial and the whole run if the adapter has failed. */
+void trial_end_if_broken(struct trial *trial);
 
 /* Undo the network faults. */
 void trial_heal(struct trial *trial);

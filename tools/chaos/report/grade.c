@@ -135,8 +135,8 @@ void grade_print(const json_t *report, FILE *stream)
         (void)fprintf(stream, "%s: %s\n", doc_get_text(group, "title"),
                       doc_get_text(group, "summary"));
     }
-    (void)fprintf(stream, "Verdict: %s. Only the required rules decide it.\n",
-                  doc_get_text(report, "verdict"));
+    (void)fprintf(stream, "Verdict: %s. %s\n", doc_get_text(report, "verdict"),
+                  doc_get_text(json_object_get(report, "grade"), "basis"));
 }
 
 /* ---- JUnit XML ---- */

@@ -2,7 +2,7 @@
 'use strict';
 
 const GRADE_NOTES = {
-  required: 'A client must follow these rules to implement Redlock. Only they decide the verdict.',
+  required: 'A client that breaks one of these can give a wrong result, under the conditions that the finding names.',
   robustness: 'A client that lacks these is still safe, but is slower or less available during faults.',
   limits: 'The published algorithm is affected by all of these. They need a remedy beyond it.',
 };
@@ -34,9 +34,10 @@ function appendRule(parent, group, {name, rule, verdict, finding, fix, evidence}
   appendEvidence(details, evidence);
 }
 
-function renderGrade({client, version, groups}) {
+function renderGrade({client, version, basis, groups}) {
   const ORDER = ['fail', 'inconclusive', 'pass', 'skipped'];
   const section = d3.select('#grade');
+  section.append('p').text(`Verdict: ${report.verdict}. ${basis}`);
   const totals = section.append('ul');
 
   d3.select('h1').text(`${client} ${version}: ${report.verdict}`);
