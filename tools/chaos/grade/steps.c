@@ -213,6 +213,8 @@ static void record_fault(struct trial *trial, uint32_t nodes, const char *action
     const char *amount = doc_get_text(trial->step, "by");
     char text[RESP_TEXT_MAX];
 
+    if (nodes == 0) /* One node has no minority. */
+        return;
     (void)snprintf(text, sizeof text, "%s%s%s", action, amount[0] != '\0' ? " by " : "", amount);
     transcript_add(trial->transcript, nodes, text, "");
     trial->faulty |= nodes;
