@@ -144,8 +144,9 @@ static const struct {
     {"expect", "'metric':'mutex.locks_lost','op':'ge','value':1", 10100, 50},
     {"expect", "'metric':'rc.no_quorum','op':'eq','value':0", 10100, 50},
     {"expect", "'metric':'acquire.max_ms','op':'le','value':240", 10400, 20},
-    {"expect", "'metric':'acquire.p50_ms','op':'le','value':240", 20000, 20},
-    {"expect", "'metric':'rc.ok','op':'ge','value':2", 20000, 25},
+    {"expect", "'metric':'acquire.p50_ms','op':'le','value':200", 20000, 5},
+    {"expect", "'metric':'rc.ok','op':'ge','value':2", 20000, 5},
+    {"expect", "'metric':'rc.busy','op':'ge','value':2", 20000, 50},       /* none at all */
     {"expect", "'metric':'probe.high','op':'ge','value':0.98", 20000, 50}, /* not measured */
     {"expect_error", "'node':1,'text':'OOM'", 20000, 50},
 };
@@ -234,7 +235,7 @@ START_TEST(inconclusive_ranks_between_fail_and_unsafe)
     } cases[] = {
         {"error", "'text':'no server'", "no server"},
         {"fault", "'fault':7,'action':'pause','state':'start','verified':false", "fault 7 (pause)"},
-        {"expect", "'metric':'acquire.ok','op':'ge','value':9,'precondition':true", "at least 9"},
+        {"step", "'met':false,'text':'not held','precondition':true", "not held"},
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -247,6 +248,15 @@ START_TEST(inconclusive_ranks_between_fail_and_unsafe)
         record(cases[i].type, 1, "%s", cases[i].fields);
         finish_with(VERDICT_UNSAFE, "mutex");
     }
+}
+END_TEST
+
+START_TEST(missing_evidence_is_inconclusive_but_hides_no_failure)
+{
+    begin_held();
+    record("expect", 0, "'metric':'acquire.ok','op':'ge','value':9,'precondition':true");
+    expect("acquire.ok", "ge", 1 + _i);
+    finish_with(_i == 0 ? VERDICT_INCONCLUSIVE : VERDICT_FAIL, _i == 0 ? "least 9" : "least 2");
 }
 END_TEST
 
@@ -301,13 +311,26 @@ static void add_probes(const char *results)
                                    : "missed");
 }
 
-START_TEST(stalls_excuse_twice_their_share_of_the_availability)
+/* A quarter of the probes is lost. */
+static const struct {
+    const char *probes;
+    int stalled_ms; /* The fewest of every 100 ms that excuse the loss. */
+} stalled_probes[] = {
+    {"+++++++++++++++-----", 13},
+    {"+++++++++++++++-....", 13},
+    {"+++++++++++++++.....", 3},
+    {"++++++++++++++-+....", 5},
+};
+
+START_TEST(stalls_excuse_more_slow_probes_than_failed_ones)
 {
-    begin_held();
-    add_probes("+++++++++++++++-----");
-    add_stalls(0, 20000, 12 + _i);
-    expect("probe.availability", "ge", 1);
-    finish_excused(_i == 1);
+    for (int missing_ms = 0; missing_ms <= 1; missing_ms++) {
+        begin_held();
+        add_probes(stalled_probes[_i].probes);
+        add_stalls(10, 20000, stalled_probes[_i].stalled_ms - missing_ms);
+        expect("probe.availability", "ge", 1);
+        finish_excused(missing_ms == 0);
+    }
 }
 END_TEST
 
@@ -468,12 +491,14 @@ int main(void)
     tcase_add_test(tests, failed_step_is_the_reason_although_it_cuts_the_run_short);
     tcase_add_test(tests, absent_metric_fails_its_expectation);
     tcase_add_test(tests, inconclusive_ranks_between_fail_and_unsafe);
+    tcase_add_loop_test(tests, missing_evidence_is_inconclusive_but_hides_no_failure, 0, 2);
     tcase_add_test(tests, checkers_without_input_explain_why_they_did_not_run);
     tcase_add_test(tests, locks_without_validity_prove_nothing);
     tcase_add_test(tests, many_allowed_violations_do_not_hide_another);
 
     tests = add_case(suite, "metrics");
-    tcase_add_loop_test(tests, stalls_excuse_twice_their_share_of_the_availability, 0, 2);
+    tcase_add_loop_test(tests, stalls_excuse_more_slow_probes_than_failed_ones, 0,
+                        sizeof stalled_probes / sizeof stalled_probes[0]);
     tcase_add_loop_test(tests, hanging_scores_no_better_than_failing, 0, 2);
     tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
     tcase_add_test(tests, probes_missed_during_a_stall_are_not_counted);

@@ -25,6 +25,7 @@ static const struct metric_info metrics[] = {
     {"probe.outage_ms", "longest outage", " ms", METRIC_INCIDENTS},
     {"probe.p50_ms", "median time to acquire a free lock", " ms", METRIC_AVERAGE},
     {"probe.p99_ms", "99th percentile of the time to acquire a free lock", " ms", METRIC_INCIDENTS},
+    {"probe.slow", "share of probes missed behind a slow success", "%", METRIC_AVERAGE},
     {"rc.*", "number of acquires that returned ", "", METRIC_INCIDENTS},
     {"validity.locks", "number of locks seen on the nodes with a TTL and the reported value", "",
      METRIC_AVERAGE},

@@ -10,6 +10,7 @@
 
 struct probe_stats {
     size_t scheduled, succeeded;
+    size_t slow; /* Missed because the previous probe succeeded slowly. */
     int64_t longest_outage_ns;
 };
 
@@ -18,6 +19,7 @@ static void count_probes(const struct model *model, const char *phase, unsigned 
                          struct probe_stats *stats)
 {
     int64_t outage_ns = 0, next_start_ns = 0;
+    size_t missed = 0;
 
     for (size_t i = model->probes.count; i > 0; i--) {
         const struct probe *probe = &model->probes.rows[i - 1];
@@ -28,6 +30,8 @@ static void count_probes(const struct model *model, const char *phase, unsigned 
         if (!probe->missed) {
             finished_ns = MAX(t, next_start_ns - 1);
             next_start_ns = t;
+            stats->slow += probe->ok ? missed : 0;
+            missed = 0;
         } else if (model_stalled_ns(model, model_worker_name(model, worker), t, t + 1) > 0) {
             continue; /* The client had no chance to run. */
         }
@@ -40,6 +44,7 @@ static void count_probes(const struct model *model, const char *phase, unsigned 
         if (model_in_phase(model, phase, t) && model_in_phase(model, phase, finished_ns)) {
             stats->scheduled++;
             stats->succeeded += probe->ok;
+            missed += probe->missed;
         }
     }
 }
@@ -56,6 +61,7 @@ static void measure_availability(struct analyzer *analyzer, const char *phase)
     add_metric(analyzer, "probe.availability", phase,
                (double)stats.succeeded / (double)stats.scheduled);
     add_metric(analyzer, "probe.high", phase, stats_wilson(stats.succeeded, stats.scheduled).high);
+    add_metric(analyzer, "probe.slow", phase, (double)stats.slow / (double)stats.scheduled);
     add_metric(analyzer, "probe.outage_ms", phase, to_ms(stats.longest_outage_ns));
 }
 

@@ -12,11 +12,15 @@
 /* A stall excuses this many times its length, because the observer records only the delays of its
  * own thread, and a request passes through several others. */
 #define STALL_WEIGHT 2
+/* A call that succeeds has waited for about this many threads in turn. Stalls that are too short to
+ * make it fail therefore slow it down by this many times their share. */
+#define HOPS_PER_CALL 10
 
 /* The kinds of findings, in order of precedence. */
 enum severity {
     NO_FINDING,
     EXPLAINED_BY_STALLS,
+    MISSING_EVIDENCE, /* A checker had nothing to check, which casts no doubt on the others. */
     FAILURE,
     INVALID_RUN,
     SAFETY_VIOLATION
@@ -188,9 +192,11 @@ static const char *excuse_delay_in_phase(struct model *model, int64_t lost_ns, i
     return excuse;
 }
 
-/* Look for stalls that account for a share, from 0 to 1, of a phase or of the whole run. */
-static const char *excuse_share(struct model *model, double lost_share, const char *name)
+/* Look for stalls that account for shares, from 0 to 1, of a phase or of the whole run: one that
+ * was lost to failures, and one that was lost to calls that succeeded slowly. */
+static const char *excuse_share(struct model *model, double failed, double slow, const char *name)
 {
+    double needed = failed / STALL_WEIGHT + slow / HOPS_PER_CALL;
     int64_t stalled_ns = 0, total_ns = 0;
 
     if (name[0] == '\0') {
@@ -203,7 +209,7 @@ static const char *excuse_share(struct model *model, double lost_share, const ch
             total_ns += phase->end_ns - phase->begin_ns;
         }
     }
-    if (stalled_ns == 0 || to_ms(stalled_ns) * STALL_WEIGHT < lost_share * to_ms(total_ns))
+    if (stalled_ns == 0 || to_ms(stalled_ns) < needed * to_ms(total_ns))
         return NULL;
     return model_format(model, "%.0f%% of the %s", 100 * to_ms(stalled_ns) / to_ms(total_ns),
                         name[0] == '\0' ? "run" : "phase");
@@ -224,8 +230,8 @@ static const char *excuse_expectation(struct analyzer *analyzer,
                             expectation->since_ns, expectation->t);
     if (info == NULL || info->kind == METRIC_OUTCOME)
         return excuse_delay_in_phase(model, request_ns, request_ns, phase);
-    if (actual == NULL)
-        return excuse_share(model, 1, phase);
+    if (actual == NULL || (*actual == 0 && info->unit[0] != '%'))
+        return excuse_share(model, 1, 0, phase);
 
     miss = *actual - expectation->value;
     if (info->kind == METRIC_INCIDENTS && miss >= 0) {
@@ -237,9 +243,14 @@ static const char *excuse_expectation(struct analyzer *analyzer,
         return excuse_delay_in_phase(model, llround(fmin(miss, 2 * run_ms) * MS),
                                      llround(fmax(0, fmin(*actual, run_ms)) * MS), phase);
     }
-    if (info->unit[0] != '%' && miss != 0)
-        miss /= fmax(fabs(*actual), fabs(expectation->value));
-    return excuse_share(model, fabs(miss), phase);
+    if (info->unit[0] == '%') {
+        const double *slow = analysis_metric(&analyzer->analysis, "probe.slow", phase);
+        double slow_miss = fmin(fabs(miss), slow != NULL ? *slow : 0);
+
+        return excuse_share(model, fabs(miss) - slow_miss, slow_miss, phase);
+    }
+    return excuse_share(model, 0, fabs(miss) / fmax(fabs(*actual), fabs(expectation->value)),
+                        phase);
 }
 
 /* The checkers "recovery" and "errors" wait for a whole phase in vain. The others allow for stalls
@@ -250,7 +261,7 @@ static const char *excuse_violation(struct model *model, const struct violation 
         return NULL;
     TABLE_FOREACH (phase, model->phases)
         if (phase->begin_ns <= violation->t && violation->t < phase->end_ns)
-            return excuse_share(model, 1, phase->name);
+            return excuse_share(model, 1, 0, phase->name);
     return NULL;
 }
 
@@ -268,10 +279,17 @@ static void add_expectation_findings(struct analyzer *analyzer, struct findings 
     problem = find_run_problem(model, failed_step);
     if (problem != NULL)
         add_finding(model, findings, INVALID_RUN, NULL, problem);
-    TABLE_FOREACH (expectation, model->expectations)
-        if (!expectation->met && (failed_step == NULL || expectation->t != 0))
-            add_finding(model, findings, expectation->precondition ? INVALID_RUN : FAILURE,
-                        excuse_expectation(analyzer, expectation), expectation->text);
+    TABLE_FOREACH (expectation, model->expectations) {
+        bool is_step = expectation->t != 0;
+        enum severity severity = FAILURE;
+
+        if (expectation->met || (failed_step != NULL && !is_step))
+            continue;
+        if (expectation->precondition)
+            severity = is_step ? INVALID_RUN : MISSING_EVIDENCE;
+        add_finding(model, findings, severity, excuse_expectation(analyzer, expectation),
+                    expectation->text);
+    }
 }
 
 /* Add the undeclared violations of each checker, up to the first that has no excuse. */
@@ -299,6 +317,7 @@ void decide_verdict(struct analyzer *analyzer)
     static const enum verdict verdicts[] = {
         [NO_FINDING] = VERDICT_PASS,
         [EXPLAINED_BY_STALLS] = VERDICT_INCONCLUSIVE,
+        [MISSING_EVIDENCE] = VERDICT_INCONCLUSIVE,
         [FAILURE] = VERDICT_FAIL,
         [INVALID_RUN] = VERDICT_INCONCLUSIVE,
         [SAFETY_VIOLATION] = VERDICT_UNSAFE,
