@@ -513,8 +513,8 @@ struct redlock_options {
     /**
      * Number of replicas that must acknowledge an acquire or extend (WAIT). Otherwise the call
      * returns REDLOCK_NO_QUORUM. Requires a single node. A lock survives a failover only if one of
-     * these replicas is promoted. At most 8 such operations run at once, each on its own
-     * connection. Default: 0.
+     * these replicas is promoted. After a slot migration, that holds again only from its next
+     * extend. At most 8 such operations run at once, each on its own connection. Default: 0.
      */
     uint32_t replicas;
 
@@ -982,9 +982,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redloc
  * Get the fencing token of a lock that was acquired with the `fence` option.
  *
  * The token is larger than that of every earlier owner of the key, regardless of clocks, unless a
- * majority of the nodes loses its data. Send it with each write, and have the resource reject a
- * token below the largest that it has seen. See Martin Kleppmann, "How to do distributed locking"
- * (2016).
+ * majority of the nodes loses its data, a node returns to older data, or an old primary stays up
+ * after a failover. docs/safety.md has the full list. Send the token with each write, and have the
+ * resource reject a token below the largest that it has seen. See Martin Kleppmann, "How to do
+ * distributed locking" (2016).
  *
  * Tokens start at the Unix time in microseconds, may have gaps, and never exceed 2^52. A lock keeps
  * its token when it is extended or lost.
