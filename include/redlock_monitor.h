@@ -161,6 +161,14 @@ typedef enum redlock_fencing_state {
     REDLOCK_FENCING_FOREIGN = 3  /**< It was initialized with other nodes or another quorum. */
 } redlock_fencing_state;
 
+/** Why a node is not durable. If there are several causes, the first one is reported. */
+typedef enum redlock_volatility {
+    REDLOCK_VOLATILITY_NONE = 0,        /**< The node is durable, or its settings are unknown. */
+    REDLOCK_VOLATILITY_SETTINGS = 1,    /**< It does not sync every write to disk. */
+    REDLOCK_VOLATILITY_REPLICATION = 2, /**< It was promoted, or this client saw it replicate. */
+    REDLOCK_VOLATILITY_MARKER = 3       /**< Its marker records that one of these once applied. */
+} redlock_volatility;
+
 /** How the client finds a node's primary. Every kind of node has one vote. */
 typedef enum redlock_topology {
     REDLOCK_TOPOLOGY_STANDALONE, /**< The configured address, or not known yet. */
@@ -225,6 +233,8 @@ typedef struct redlock_node_health {
     uint32_t sentinels_answering;
     /** The server's error that caused the connection error in `text`, if there was one. */
     redlock_refusal refusal;
+    /** Why `durable` is 0. */
+    redlock_volatility volatility;
 } redlock_node_health;
 
 /**

@@ -45,6 +45,17 @@ bool redlock__member_is_durable(const struct redlock__member *member)
            (!member->has_marker || member->marker.durable);
 }
 
+redlock_volatility redlock__member_volatility(const struct redlock__member *member)
+{
+    if (!member->info.known[REDLOCK__INFO_SETTINGS] || redlock__member_is_durable(member))
+        return REDLOCK_VOLATILITY_NONE;
+    if (!member->info.durable)
+        return REDLOCK_VOLATILITY_SETTINGS;
+    if (member->replicates || !member->info.known[REDLOCK__INFO_REPLICATION])
+        return REDLOCK_VOLATILITY_REPLICATION;
+    return REDLOCK_VOLATILITY_MARKER;
+}
+
 bool redlock__member_lost_durability(const struct redlock__member *member)
 {
     return member->marker_status == REDLOCK__MARKER_CURRENT && member->marker.durable &&
@@ -155,6 +166,7 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
     member->run_changed |= new_run && member->info.run_id[0] != '\0';
     member->was_volatile &= !new_run;
     member->handshake_done = true;
+    member->replication_is_old = false;
     member->checked_ns = info->fence_sent_ns;
     lost = update_info(member, info);
     if (!new_run)
@@ -175,6 +187,9 @@ bool redlock__member_handle_reply(struct redlock__member *member,
                                   enum redlock__command command,
                                   const struct redlock__server_info *info, int64_t now_ns)
 {
+    uint64_t previous_id = member->intact.id;
+    bool lost;
+
     if (command == REDLOCK__CMD_INFO_SERVER) { /* repeated because it failed in the handshake */
         /* The run ID is new to the client, but a restart would have closed the connection. */
         (void)redlock__member_handle_handshake(member, membership, info, now_ns);
@@ -182,9 +197,19 @@ bool redlock__member_handle_reply(struct redlock__member *member,
     }
     if (strcmp(member->info.run_id, info->run_id) != 0)
         return false; /* the handshake of this run has not been handled yet */
-    if (command == REDLOCK__CMD_INFO_REPLICATION)
+    /* A sample reads the marker before the replicas. One that left before the marker was replaced
+     * must not clear the new marker's durable flag. */
+    if (command == REDLOCK__CMD_INFO_REPLICATION) {
         member->checked_ns = info->fence_sent_ns;
-    return update_info(member, info);
+        member->replicates &=
+            !member->replication_is_old || !info->known[REDLOCK__INFO_REPLICATION];
+        member->replication_is_old = false;
+    }
+    lost = update_info(member, info);
+    if (command == REDLOCK__CMD_READ_MARKER)
+        member->replication_is_old =
+            member->marker_status == REDLOCK__MARKER_CURRENT && member->intact.id != previous_id;
+    return lost;
 }
 
 void redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns)

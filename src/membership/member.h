@@ -67,9 +67,10 @@ struct redlock__member {
     /* Replication and durability. */
     char last_promotion[REDLOCK__PROMOTION_LEN]; /* from the last successful read, or "" */
     bool was_primary;                            /* the node has been seen in the primary role */
-    bool replicates;   /* it had replicas or was one, since its marker was created */
-    bool was_volatile; /* at some time in this run, it did not sync every write */
-    bool kept_data;    /* this run started with every write of the previous one */
+    bool replicates;         /* it had replicas or was one, since its marker was created */
+    bool replication_is_old; /* it was last read before the marker was replaced */
+    bool was_volatile;       /* at some time in this run, it did not sync every write */
+    bool kept_data;          /* this run started with every write of the previous one */
 
     /* The marker. */
     enum redlock__marker_status marker_status;
@@ -115,6 +116,9 @@ void redlock__member_clear_clock_jump(struct redlock__member *member);
 /* Return true if a restart would lose no locks: the node syncs every write to disk, has never been
  * seen to use replication, and its marker, if any, also says durable. */
 bool redlock__member_is_durable(const struct redlock__member *member);
+
+/* Return why a node whose settings are known is not durable, and otherwise NONE. */
+redlock_volatility redlock__member_volatility(const struct redlock__member *member);
 
 /* Return true if the node's marker says durable, but appendonly is off. A restart could then
  * restore old data together with a marker that vouches for it. */

@@ -540,6 +540,7 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
     memcpy(health->server, info->server, sizeof health->server);
     memcpy(health->eviction_policy, info->eviction_policy, sizeof health->eviction_policy);
     health->durable = info->known[REDLOCK__INFO_SETTINGS] ? redlock__member_is_durable(member) : -1;
+    health->volatility = redlock__member_volatility(member);
     health->replicas = info->known[REDLOCK__INFO_REPLICATION]
                            ? (int)redlock__min(redlock__max(info->replicas, -1), INT32_MAX)
                            : -1;

@@ -110,6 +110,9 @@ static const struct remedy remedies[] = {
     {CONFIG("appendfsync no") INIT DOCTOR, "ends all locks, and 'redlock init --recover-fencing'",
      CONFIG("appendfsync always") "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1ms; "
                                   "redlock init --recover-fencing; " DOCTOR},
+    {CONFIG("appendfsync no") INIT CONFIG("appendfsync always") DOCTOR, "but the marker is not",
+     "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1ms; redlock init "
+     "--recover-fencing; " DOCTOR},
     {"redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; until redis-cli -u $A INFO | grep -q "
      "connected_slaves:1; do sleep 0.01; done; REDLOCK_NODES=$A,$C; " DOCTOR,
      "remove the replicas",
@@ -200,6 +203,19 @@ START_TEST(test_several_nodes_are_made_durable_with_wait_ready)
 }
 END_TEST
 
+START_TEST(test_restarting_a_promoted_server_removes_the_finding)
+{
+    servers_start_durable(1);
+    export_uris(1);
+    expect_advice("redis REPLICAOF 127.0.0.1 1; redis REPLICAOF NO ONE; " DOCTOR,
+                  "restart the server");
+    ck_assert_ptr_null(strstr(driver.out.bytes, "appendfsync"));
+    servers_kill(0);
+    servers_restart(0);
+    expect_fixed(DOCTOR, "not durable");
+}
+END_TEST
+
 /* One wrong server clock is blamed on that node, and three on the local machine. */
 START_TEST(test_synchronizing_clocks_removes_the_finding)
 {
@@ -282,6 +298,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
                         sizeof remedies / sizeof remedies[0]);
     tcase_add_test(tcase, test_several_nodes_are_made_durable_with_wait_ready);
+    tcase_add_test(tcase, test_restarting_a_promoted_server_removes_the_finding);
     tcase_add_loop_test(tcase, test_synchronizing_clocks_removes_the_finding, 0, 2);
     tcase_add_test(tcase, test_raising_maxclients_removes_the_finding);
     tcase_add_test(tcase, test_waiting_for_a_loading_node_removes_the_finding);

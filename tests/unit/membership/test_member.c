@@ -396,6 +396,22 @@ START_TEST(test_new_marker_makes_a_former_primary_of_replicas_durable)
 }
 END_TEST
 
+/* The client was idle while the replica left and another client replaced the marker. Until its
+ * sample is complete, it still has the old number of replicas. */
+START_TEST(test_replica_from_before_a_new_marker_does_not_clear_its_flag)
+{
+    const char *replaced = MARKER(a, none, 2, 1, OLD);
+    bool still_there = _i == 1;
+
+    connect_node(0, (struct server){"a", PLAIN_MARKER, DURABLE | HAS_REPLICAS});
+    deliver(REDLOCK__CMD_READ_MARKER, (struct server){"a", replaced, DURABLE | HAS_REPLICAS});
+    deliver(REDLOCK__CMD_FENCE_STATE, (struct server){"a", replaced, DURABLE | HAS_REPLICAS});
+    sample((struct server){"a", replaced, DURABLE | (still_there ? HAS_REPLICAS : 0)});
+    sample((struct server){"a", replaced, DURABLE});
+    ck_assert_pstr_eq(plan_marker(true), still_there ? MARKER(a, none, 2, 0, OLD) : NULL);
+}
+END_TEST
+
 START_TEST(test_failed_read_neither_is_nor_hides_data_loss)
 {
     struct server unreadable = {"a", "", _i == 0 ? NO_SCRIPTS : NO_ROLE};
@@ -743,6 +759,7 @@ int main(void)
     tcase_add_loop_test(t, test_quarantine_is_explained, 0, LENGTH(reasons));
     tcase_add_loop_test(t, test_change_reveals_data_loss_once, 0, 2 * LENGTH(changes));
     tcase_add_loop_test(t, test_new_marker_makes_a_former_primary_of_replicas_durable, 0, 2);
+    tcase_add_loop_test(t, test_replica_from_before_a_new_marker_does_not_clear_its_flag, 0, 2);
     tcase_add_loop_test(t, test_standard_mode_detects_restarts_and_promotions, 0,
                         LENGTH(standard_changes));
     tcase_add_loop_test(t, test_failed_read_neither_is_nor_hides_data_loss, 0, 2);

@@ -233,6 +233,7 @@ static int add_strict_view(struct doctor_data *data)
         node->can_vote = strict->can_vote;
         node->can_vote_in_ms = strict->can_vote_in_ms;
         node->durable = strict->durable;
+        node->volatility = strict->volatility;
         node->fencing = strict->fencing;
         memcpy(node->text, strict->text, sizeof node->text);
         memcpy(node->eligibility_text, strict->eligibility_text, sizeof node->eligibility_text);

@@ -17,12 +17,12 @@
 
 #define MAX_CLOCK_OFFSET_US 1000000 /* synchronized clocks differ by much less */
 #define DURABLE_SETTINGS "set appendonly yes, appendfsync always and no-appendfsync-on-rewrite no"
-#define DURABLE_NODES                                                                              \
-    DURABLE_SETTINGS "; then, one node at a time, run 'redis-cli DEL libredlock:marker' and "      \
-                     "'redlock wait-ready'"
-#define DURABLE_ONLY_NODE                                                                          \
-    DURABLE_SETTINGS "; then run 'redis-cli DEL libredlock:marker', which ends all locks, and "    \
-                     "'redlock init --recover-fencing'"
+#define NEW_MARKERS                                                                                \
+    "one node at a time, run 'redis-cli DEL libredlock:marker' and 'redlock wait-ready'"
+/* Without a spare node, the locks end and the other nodes cannot restore the fencing state. */
+#define NEW_ONLY_MARKER                                                                            \
+    "run 'redis-cli DEL libredlock:marker', which ends all locks, and 'redlock init "              \
+    "--recover-fencing'"
 /* Clients with different node lists or prefixes do not exclude each other. */
 #define CHANGE_TOGETHER "; first stop all clients and wait for the longest TTL"
 #define ALL_NODES REDLOCK_MAX_NODES
@@ -145,7 +145,7 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
 static void check_durability(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    bool is_strict = data->args->max_ttl_ms > 0;
+    bool is_strict = data->args->max_ttl_ms > 0, has_spare = data->health.count > data->quorum;
     const char *effect =
         is_strict ? "the node is quarantined after every restart" : "a restart may lose locks";
 
@@ -167,12 +167,26 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
     else if (node->replicas < 0)
         add_finding(findings, FINDING_WARNING, "durability_unknown", i, NULL,
                     "INFO replication is unavailable or incomplete, so %s", effect);
-    else if (node->durable == 0 && node->replicas == 0)
+    else if (node->volatility == REDLOCK_VOLATILITY_SETTINGS && node->replicas == 0)
         add_finding(findings, FINDING_WARNING, "not_durable", i,
-                    !is_strict               ? DURABLE_SETTINGS
-                    : data->health.count > 1 ? DURABLE_NODES
-                                             : DURABLE_ONLY_NODE,
+                    !is_strict  ? DURABLE_SETTINGS
+                    : has_spare ? DURABLE_SETTINGS "; then, " NEW_MARKERS
+                                : DURABLE_SETTINGS "; then " NEW_ONLY_MARKER,
                     "writes are not known to be durable, so %s", effect);
+    else if (node->volatility == REDLOCK_VOLATILITY_REPLICATION && node->replicas == 0)
+        add_finding(findings, FINDING_WARNING, "promoted", i,
+                    "restart the server as in \"Restarting the nodes\" in docs/operations.md, and "
+                    "run doctor again",
+                    "the server has been a replica since it started, so it does not count as "
+                    "durable and %s",
+                    effect);
+    else if (node->volatility == REDLOCK_VOLATILITY_MARKER)
+        add_finding(
+            findings, FINDING_WARNING, "marker_not_durable", i,
+            has_spare ? NEW_MARKERS : NEW_ONLY_MARKER,
+            "the settings are durable, but the marker is not, so %s; a client once saw a "
+            "replica or a backup with 'redis-cli --rdb', or the settings were weaker or unreadable",
+            effect);
     if (node->fencing == REDLOCK_FENCING_READY && node->durable != 1 && data->health.count == 1)
         add_finding(findings, FINDING_WARNING, "manual_fencing_recovery", i,
                     "run 'redlock init --recover-fencing' after each restart, or use durable nodes "
