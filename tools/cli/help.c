@@ -178,11 +178,11 @@ static const char doctor_page[] =
 
 static const char wait_ready_page[] =
     "Usage: redlock wait-ready [OPTION...]\n"
-    "Wait until the next node may be restarted: every node grants a test lock, its\n"
-    "fencing state has recovered, and renewing owners have had time to restore keys.\n"
-    "Pass the clients' nodes, maximum TTL and timeouts. Locks that are imported or\n"
-    "not renewed are not restored, so wait until they have ended.\n"
-    "Exit status: 0 ready, 69 timed out, 78 authentication failed.\n"
+    "Wait until the next node may be restarted: every node grants a test lock, has\n"
+    "its fencing state in strict mode, and stores every lock that 'redlock list'\n"
+    "shows. This can take as long as the longest TTL. Pass the clients' nodes,\n"
+    "maximum TTL and timeouts. Locks of other libraries are not checked.\n"
+    "Exit status: 0 ready, 69 timed out, 78 a login or the scan was refused.\n"
     "\n"
     "  redlock wait-ready && ssh redis-a systemctl restart redis\n"
     "\n"

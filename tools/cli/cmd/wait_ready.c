@@ -1,12 +1,14 @@
 /*
  * The wait-ready command: wait until the next node may be restarted.
  *
- * The command cannot see which locks are held. It waits until every node is ready, and then for as
- * long as a renewing owner needs to restore its key. Connecting in strict mode starts the
- * quarantine and the recovery of fencing state, as it does in every other client.
+ * The command waits until every node grants locks, and then until the nodes agree on every lock.
+ * The nodes cannot show whether an owner counts a key yet, so it finally waits for as long as a
+ * renewing owner needs to confirm one. Connecting in strict mode starts the quarantine and the
+ * recovery of fencing state, as it does in every other client.
  */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -16,8 +18,10 @@
 #include "cli/node_status.h"
 #include "common/clock.h"
 #include "common/duration.h"
+#include "redlock_admin.h"
 
 #define POLL_MS 100
+#define KEY_SHOWN 128 /* bytes of a key in a message */
 #define PROBE_KEY "redlock-wait-ready"
 #define PROBE_TTL_MS 600000 /* in standard mode; long enough for any node timeout */
 #define RETRY_MS 1250       /* an owner's longest pause before it reconnects or writes again */
@@ -29,18 +33,31 @@ enum obstacle {
     OBSTACLE_NO_REPLY,
     OBSTACLE_NO_VOTE,
     OBSTACLE_FENCING,
-    OBSTACLE_NO_GRANT
+    OBSTACLE_NO_GRANT,
+    OBSTACLE_NO_SCAN,
+    OBSTACLE_KEY
+};
+
+/* A key on which the nodes have not been seen to agree. */
+struct awaited_key {
+    struct awaited_key *next;
+    size_t len;
+    char bytes[];
 };
 
 struct readiness {
     struct client *client;
     struct node_status health;
     enum obstacle obstacles[REDLOCK_MAX_NODES];
-    int64_t
-        end_ns; /* when owners have restored their keys; CLOCK_NEVER while a node is not ready */
+    bool scanned;                    /* `keys` comes from a scan since all nodes became ready */
+    bool out_of_memory;              /* a key could not be added */
+    struct awaited_key *keys;        /* owned */
+    char key_text[REDLOCK_TEXT_LEN]; /* describes OBSTACLE_KEY */
+    int64_t end_ns;                  /* of the owners' time; CLOCK_NEVER if not ready */
 };
 
-/* Return the time that a renewing owner needs to restore its key on a node that can vote. */
+/* Return the time that a renewing owner needs to restore and confirm its key on a node that can
+ * vote. */
 static int64_t restore_ms(const struct cli_args *args)
 {
     int64_t node_ms = args->node_timeout_ms > 0 ? args->node_timeout_ms : DEFAULT_NODE_TIMEOUT_MS;
@@ -67,8 +84,8 @@ static enum obstacle find_obstacle(const struct readiness *readiness, size_t i)
         return OBSTACLE_NO_REPLY;
     if (!node->can_vote)
         return OBSTACLE_NO_VOTE;
-    if (node->fencing != REDLOCK_FENCING_READY &&
-        node_status_count_fencing(&readiness->health, REDLOCK_FENCING_READY) > 0)
+    /* Nodes that have all lost their fencing state look as if they never had any. */
+    if (readiness->client->args->max_ttl_ms != 0 && node->fencing != REDLOCK_FENCING_READY)
         return OBSTACLE_FENCING;
     return OBSTACLE_NONE;
 }
@@ -81,8 +98,8 @@ static const char *describe_fencing(const struct node_status *health,
     if (node_status_count_fencing(health, REDLOCK_FENCING_READY) > health->count / 2)
         return "its fencing state is being restored; if this persists, 'redlock doctor' explains "
                "why";
-    return "too few nodes have their fencing state; if this persists, run 'redlock init "
-           "--recover-fencing'";
+    return "too few nodes have their fencing state; if this persists and no server clock was set "
+           "back, run 'redlock init --recover-fencing'";
 }
 
 /* Return the reason why node i is not ready, or "". It may contain server text. */
@@ -100,6 +117,10 @@ static const char *describe_obstacle(const struct readiness *readiness, size_t i
         return describe_fencing(&readiness->health, node);
     case OBSTACLE_NO_GRANT:
         return result->text[0] ? result->text : "it did not grant a test lock";
+    case OBSTACLE_NO_SCAN:
+        return result->text;
+    case OBSTACLE_KEY:
+        return readiness->key_text;
     case OBSTACLE_NONE:
         break;
     }
@@ -113,6 +134,20 @@ static void print_obstacle(const struct readiness *readiness, size_t i, const ch
 
     message_print(readiness->client->args, "%s%s: %s", prefix, readiness->health.nodes[i].address,
                   format_escape(reason, strlen(reason), text));
+}
+
+static size_t count_obstacles(const struct readiness *readiness, enum obstacle kind)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < readiness->client->node_count; i++)
+        count += readiness->obstacles[i] == kind;
+    return count;
+}
+
+static bool all_ready(const struct readiness *readiness)
+{
+    return count_obstacles(readiness, OBSTACLE_NONE) == readiness->client->node_count;
 }
 
 /* Take a test lock, because a node that can vote may still refuse writes, as with NOREPLICAS or
@@ -141,6 +176,98 @@ static int check_grants(struct readiness *readiness)
     return rc;
 }
 
+static void add_key_if_partial(void *context, const char *key, size_t key_len,
+                               const redlock_inspection *lock)
+{
+    struct readiness *readiness = context;
+    struct awaited_key *awaited;
+
+    if (lock->votes == readiness->client->node_count)
+        return;
+    awaited = malloc(sizeof *awaited + key_len);
+    if (awaited == NULL) {
+        readiness->out_of_memory = true;
+        return;
+    }
+    awaited->next = readiness->keys;
+    awaited->len = key_len;
+    memcpy(awaited->bytes, key, key_len);
+    readiness->keys = awaited;
+}
+
+static void drop_first_key(struct readiness *readiness)
+{
+    struct awaited_key *first = readiness->keys;
+
+    readiness->keys = first->next;
+    free(first);
+}
+
+static void forget_scan(struct readiness *readiness)
+{
+    while (readiness->keys != NULL)
+        drop_first_key(readiness);
+    readiness->scanned = false;
+}
+
+/* Collect the locks that are not on every node, and record the nodes that could not be scanned.
+ * Return REDLOCK_OK unless waiting will not help. */
+static int scan_keys(struct readiness *readiness)
+{
+    struct client *client = readiness->client;
+    int rc = redlock_list(client->handle, NULL, add_key_if_partial, readiness, &client->error);
+
+    if (rc == REDLOCK_ERR_MEMORY || readiness->out_of_memory)
+        return REDLOCK_ERR_MEMORY;
+    for (size_t i = 0; i < client->node_count; i++) {
+        if (client->results[i].vote == REDLOCK_VOTE_ERROR)
+            readiness->obstacles[i] = OBSTACLE_NO_SCAN;
+        else if (client->results[i].vote != REDLOCK_VOTE_OURS)
+            readiness->obstacles[i] = OBSTACLE_NO_REPLY;
+    }
+    readiness->scanned = all_ready(readiness);
+    if (!readiness->scanned)
+        forget_scan(readiness);
+    return count_obstacles(readiness, OBSTACLE_NO_SCAN) > 0 ? REDLOCK_ERR_MISCONFIGURED
+                                                            : REDLOCK_OK;
+}
+
+/* Record the nodes that lack a held lock, or have a key that could keep its next owner off them.
+ * Each key has to agree only once, because busy nodes never agree on all keys at the same moment.
+ * Return REDLOCK_OK unless waiting will not help. */
+static int check_keys(struct readiness *readiness)
+{
+    struct client *client = readiness->client;
+    int rc = readiness->scanned ? REDLOCK_OK : scan_keys(readiness);
+
+    while (rc == REDLOCK_OK && readiness->keys != NULL) {
+        const struct awaited_key *key = readiness->keys;
+        redlock_inspection lock;
+        bool held;
+
+        rc = redlock_inspect(client->handle, key->bytes, key->len, &lock, client->results,
+                             client->node_count, NULL);
+        if (rc != REDLOCK_OK)
+            break;
+        held = lock.state == REDLOCK_LOCK_HELD;
+        for (size_t i = 0; i < client->node_count; i++) {
+            const redlock_node_result *node = &client->results[i];
+
+            if (held ? strcmp(node->owner, lock.owner) != 0 : node->vote != REDLOCK_VOTE_FREE)
+                readiness->obstacles[i] = OBSTACLE_KEY;
+        }
+        if (!all_ready(readiness)) {
+            snprintf(readiness->key_text, sizeof readiness->key_text,
+                     held ? "it lacks the lock '%.*s', which must first be restored or end"
+                          : "it has a leftover key '%.*s', which must first expire",
+                     (int)(key->len < KEY_SHOWN ? key->len : KEY_SHOWN), key->bytes);
+            break;
+        }
+        drop_first_key(readiness);
+    }
+    return rc;
+}
+
 /* Read the state of the nodes, print what has changed and update end_ns. Return the library's
  * result. */
 static int check_nodes(struct readiness *readiness)
@@ -149,7 +276,7 @@ static int check_nodes(struct readiness *readiness)
     struct readiness before = *readiness;
     redlock_inspection unused;
     char wait[DURATION_TEXT_LEN];
-    bool all_ready = true;
+    bool granted = false, reconnected = false;
     /* An idle client would notice neither a flush nor a node that hangs. */
     int rc = redlock_inspect(client->handle, PROBE_KEY, 0, &unused, client->results,
                              client->node_count, NULL);
@@ -159,27 +286,32 @@ static int check_nodes(struct readiness *readiness)
     node_status_read(client, &readiness->health);
     for (size_t i = 0; i < client->node_count; i++) {
         readiness->obstacles[i] = find_obstacle(readiness, i);
-        all_ready &= readiness->obstacles[i] == OBSTACLE_NONE;
+        /* A new connection reveals a restart, even where the run ID cannot be read. */
+        reconnected |= readiness->health.nodes[i].connects != before.health.nodes[i].connects;
     }
-    if (all_ready) {
+    if (all_ready(readiness)) {
         rc = check_grants(readiness);
         if (rc == REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED)
             return rc;
-        all_ready = rc == REDLOCK_OK;
+        granted = rc == REDLOCK_OK && all_ready(readiness);
     }
-    for (size_t i = 0; i < client->node_count; i++) {
+    if (!granted || reconnected) {
+        forget_scan(readiness);
+        readiness->end_ns = CLOCK_NEVER;
+    }
+    /* A single node always agrees with itself. */
+    rc = granted && client->node_count > 1 ? check_keys(readiness) : REDLOCK_OK;
+    if (rc != REDLOCK_OK)
+        return rc;
+    for (size_t i = 0; i < client->node_count; i++)
         if (readiness->obstacles[i] != OBSTACLE_NONE &&
             readiness->obstacles[i] != before.obstacles[i])
             print_obstacle(readiness, i, "waiting for ");
-        all_ready &= readiness->obstacles[i] == OBSTACLE_NONE;
-        /* A new connection reveals a restart, even where the run ID cannot be read. */
-        if (!all_ready || readiness->health.nodes[i].connects != before.health.nodes[i].connects)
-            readiness->end_ns = CLOCK_NEVER;
-    }
-    if (all_ready && readiness->end_ns == CLOCK_NEVER) {
+    if (granted && all_ready(readiness) && readiness->end_ns == CLOCK_NEVER) {
         readiness->end_ns = clock_now_ns() + clock_ms_to_ns(restore_ms(client->args));
         message_print(client->args,
-                      "all nodes grant locks; waiting %s for owners to restore their keys",
+                      "all nodes grant locks and have the same ones; waiting %s for owners to "
+                      "confirm their keys",
                       duration_text(restore_ms(client->args), wait));
     }
     return client_outage_status(client) == CLI_MISCONFIGURED ? REDLOCK_ERR_AUTH : REDLOCK_OK;
@@ -212,6 +344,9 @@ static int await_readiness(struct readiness *readiness, const struct self_pipe *
 
 static const char *describe_result(const struct readiness *readiness, int rc)
 {
+    if (count_obstacles(readiness, OBSTACLE_NO_SCAN) > 0)
+        return "cannot check the locks; allow the scan, or wait for the longest TTL and a few "
+               "seconds more before the next restart";
     switch (rc) {
     case REDLOCK_OK:
         return "all nodes are ready; the next node may be restarted";
@@ -220,7 +355,7 @@ static const char *describe_result(const struct readiness *readiness, int rc)
     case REDLOCK_TIMED_OUT:
         return readiness->end_ns == CLOCK_NEVER
                    ? "timed out; do not restart another node, because these are not ready:"
-                   : "timed out before owners had time to restore their keys; raise --timeout";
+                   : "timed out before owners had time to confirm their keys; raise --timeout";
     case REDLOCK_ERR_AUTH:
         return message_auth_failed(readiness->client);
     default:
@@ -261,6 +396,7 @@ static int run_wait_ready(struct client *client, const struct self_pipe *events)
     int status =
         signal_number != 0 ? CLI_SIGNAL_BASE + signal_number : exit_status_for(client->args, rc);
 
+    forget_scan(&readiness);
     if (client->args->json)
         return print_json(&readiness, rc, status);
     if (rc != REDLOCK_OK)
