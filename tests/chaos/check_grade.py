@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""usage: check_grade.py REDLOCK_CHAOS
+"""usage: check_grade.py REDLOCK_CHAOS [CASE_NUMBER RULE...]
 
 Checks that `redlock-chaos grade` passes correct clients, and fails each bug under its own rule.
+The optional arguments select the inconclusive rules of one case, for rerun.py.
 """
 
 import json
@@ -17,6 +18,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 sys.dont_write_bytecode = True
+import rerun
 from check_clients import Skipped, build_go_adapter
 
 HERE = Path(__file__).resolve().parent
@@ -175,21 +177,22 @@ def run_case(case):
 
 def main():
     tier = os.environ.get("REDLOCK_TEST_TIER")
-    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
+    if len(sys.argv) < 2 or sys.argv[1].startswith("-"):
         sys.exit(__doc__)
     if tier not in ("ci", "full"):
         print("skipped: runs with tools/test.sh --ci")
         return 77
     cases = list(list_cases(tier))
+    if len(sys.argv) > 2:
+        check, client, _, *rest = cases[int(sys.argv[2])]
+        cases = [(check, client, sys.argv[3:], *rest)]
     with ThreadPoolExecutor(4) as threads:  # A run spends most of its time waiting.
         outcomes = list(threads.map(run_case, cases))
     totals = Counter()
-    for (check, client, _, *rest), (result, detail) in zip(cases, outcomes):
+    for number, ((_, client, *_), (result, detail)) in enumerate(zip(cases, outcomes)):
         if result == "inconclusive":
-            print(f"rerun: {client}: inconclusive, so these rules run once more, alone: {detail}", flush=True)
-            result, detail = run_case((check, client, list(detail), *rest))
-        if result == "inconclusive":
-            result, detail = "failed", f"twice inconclusive: {detail}"
+            rerun.queue(f"the grade of {client}", str(detail), [*sys.argv[:2], number, *detail])
+            continue
         print(f"{result}: {client}" + (f": {detail}" if detail else ""), flush=True)
         totals[result] += 1
     print(", ".join(f"{totals[result]} {result}" for result in ("passed", "failed", "skipped")))
