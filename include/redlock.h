@@ -123,9 +123,9 @@ typedef struct redlock_error redlock_error;
  * @param client   Receives the client, which the caller frees with redlock_client_free().
  * @param error    Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_ERR_MISCONFIGURED if a server is listed twice;
- *         REDLOCK_ERR_UNSUPPORTED if this build has no TLS; REDLOCK_ERR_ARGUMENT,
- *         REDLOCK_ERR_LIMIT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM. An unreachable node is
- *         not an error.
+ *         REDLOCK_ERR_UNSUPPORTED if this build has no TLS, or if the program contains an
+ *         incompatible hiredis; REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_LIMIT, REDLOCK_ERR_MEMORY or
+ *         REDLOCK_ERR_SYSTEM. An unreachable node is not an error.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
                                                     const redlock_options *options,

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "api/outcome.h"
+#include "proto/reader.h"
 #include "util/arith.h"
 #include "util/error.h"
 
@@ -136,6 +137,9 @@ int redlock_client_new(const char *uris, const redlock_options *options, redlock
 
     if (client == NULL)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client must not be NULL");
+    rc = redlock__reader_check_hiredis(error);
+    if (rc != 0)
+        return rc;
     created = calloc(1, sizeof *created);
     if (created == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);

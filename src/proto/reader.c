@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "util/error.h"
+
 enum {
     MAX_ELEMENTS = 64,
     MAX_STRING = 512 * 1024 * 1024, /* the default of proto-max-bulk-len */
@@ -24,6 +26,36 @@ static void *create_bounded_array(const redisReadTask *task, redlock__array_size
         return NULL;
     }
     return reader->create_array(task, elements);
+}
+
+int redlock__reader_check_hiredis(redlock_error *error)
+{
+    static const char sample[] = "+OK\r\n";
+    redisReader *parser = redisReaderCreate();
+    void *parsed = NULL;
+    int rc = REDLOCK_ERR_MEMORY;
+
+    if (parser != NULL && redisReaderFeed(parser, sample, strlen(sample)) == REDIS_OK &&
+        redisReaderGetReply(parser, &parsed) == REDIS_OK && parsed != NULL) {
+        const redisReply *reply = parsed;
+
+        /* `len` moved in hiredis 1.0, but is inside the struct in either layout. It comes first,
+         * because the parser's fields may lie beyond the end of another version's parser. */
+        bool matches = reply->len == strlen("OK") && parser->ridx == -1 && parser->fn != NULL &&
+                       parser->reply == NULL;
+
+        rc = matches ? 0 : REDLOCK_ERR_UNSUPPORTED;
+        freeReplyObject(parsed);
+    }
+    if (parser != NULL)
+        redisReaderFree(parser);
+    if (rc != REDLOCK_ERR_UNSUPPORTED)
+        return redlock__result(error, rc);
+    return redlock__fail(error, rc,
+                         "libredlock was built with hiredis %d.%d, but this program contains an "
+                         "incompatible version. Build both with the same hiredis, or compile the "
+                         "program's copy with -fvisibility=hidden.",
+                         HIREDIS_MAJOR, HIREDIS_MINOR);
 }
 
 bool redlock__reader_open(struct redlock__reader *reader)

@@ -12,6 +12,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "redlock.h"
+
 enum {
     REDLOCK__MAX_REPLY = 1024 * 1024 /* buffered bytes of an incomplete reply */
 };
@@ -31,6 +33,11 @@ struct redlock__reader {
     bool array_refused; /* the parser failed on a long or nested array */
     char error[160];    /* text of the last protocol error */
 };
+
+/* Check that the hiredis in this process has the struct layouts of the headers that the library was
+ * compiled with. A program that contains its own hiredis replaces the one that the library links
+ * to. Return 0, ERR_UNSUPPORTED or ERR_MEMORY, with the explanation in `error`. */
+int redlock__reader_check_hiredis(redlock_error *error);
 
 /* Create the hiredis reply parser for a new connection, set to reject long or nested arrays. The
  * parser points into *reader, which must not move until it is closed. A zeroed reader counts as
