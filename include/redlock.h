@@ -244,6 +244,9 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
 #define REDLOCK_OWNER_LEN 128    /**< The value stored at a lock's key. */
 #define REDLOCK_TICKET_LEN 640   /**< A detached lock. */
 
+/** The library's own keys start with this text, so a lock's key and the `prefix` must not. */
+#define REDLOCK_RESERVED_PREFIX "libredlock:"
+
 /** A wait without a timeout. */
 #define REDLOCK_WAIT_FOREVER INT64_C(-1)
 
@@ -411,7 +414,10 @@ struct redlock_options {
     /** Set by redlock_options_init(). */
     size_t size;
 
-    /** Password for the nodes whose URI has none. Default: NULL. */
+    /**
+     * Password for the nodes whose URI has none. To replace it later, call
+     * redlock_set_credentials() with REDLOCK_DEFAULT_PASSWORD_NODES. Default: NULL.
+     */
     const char *password;
 
     /**
@@ -574,6 +580,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
 /** Selects every node in redlock_set_credentials(). */
 #define REDLOCK_ALL_NODES SIZE_MAX
 
+/** Selects the nodes whose URI has no password, which are those that use the `password` option. */
+#define REDLOCK_DEFAULT_PASSWORD_NODES (SIZE_MAX - 1)
+
 /**
  * Replace the credentials for future connections, for example when an access token is rotated.
  *
@@ -585,7 +594,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
  * Thread-safe. Does not block.
  *
  * @param client   The client.
- * @param node     Index in the node list, starting at 0, or REDLOCK_ALL_NODES.
+ * @param node     Index in the node list, starting at 0, REDLOCK_ALL_NODES or
+ *                 REDLOCK_DEFAULT_PASSWORD_NODES.
  * @param user     ACL user name, or NULL to keep the current one. It is copied.
  * @param password The new password, without percent-encoding. It is copied.
  * @param error    Receives the details of a failure. May be NULL.

@@ -131,6 +131,65 @@ static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const
  */
 REDLOCK_API const char *redlock_owner_label(const char *owner);
 
+/**
+ * Check whether a value belongs to a lock that was released and stays only for its `min_hold_ms`.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param owner  A value from redlock_inspect() or redlock_list(), or NULL.
+ * @return 1 if so. 0 for any other text, including the value of a held lock.
+ */
+REDLOCK_API int redlock_owner_is_released(const char *owner);
+
+/**
+ * Check whether text starts like a ticket from redlock_detach(), for any list of nodes.
+ *
+ * Whoever has a ticket can release its lock, so use this to keep one out of a log. Only
+ * redlock_import() checks that a ticket is complete.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param text  A string, or NULL.
+ * @return 1 or 0.
+ */
+REDLOCK_API int redlock_is_ticket(const char *text);
+
+/* ---- Effective settings -------------------------------------------------- */
+
+/**
+ * Get the number of nodes that must grant a lock: the `quorum` option, or else a majority.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param client  A client.
+ * @return The quorum, or REDLOCK_ERR_ARGUMENT.
+ */
+REDLOCK_API int redlock_quorum(const redlock_client *client);
+
+/**
+ * Get the time for which a client waits for one node's reply about a lock with this TTL.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param client  A client.
+ * @param ttl_ms  A TTL in milliseconds. REDLOCK_MAX_TTL_MS gives the longest timeout of any call.
+ * @return Milliseconds: the `node_timeout_ms` option, or else its default for this TTL.
+ *         REDLOCK_ERR_ARGUMENT if `client` is NULL.
+ */
+REDLOCK_API int64_t redlock_node_timeout_ms(const redlock_client *client, int64_t ttl_ms);
+
+/**
+ * Get the longest time for which a lock with this TTL can be valid, which is the TTL minus the
+ * drift allowance. An actual lock also loses the time that its acquire or extend took.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param ttl_ms     A TTL in milliseconds.
+ * @param drift_ppm  The `drift_ppm` option.
+ * @return Milliseconds, or 0 if the TTL leaves no validity.
+ */
+REDLOCK_API int64_t redlock_max_validity_ms(int64_t ttl_ms, uint32_t drift_ppm);
+
 /* ---- Health and statistics ----------------------------------------------- */
 
 /** The state of the connection to a node. */
@@ -235,6 +294,8 @@ typedef struct redlock_node_health {
     redlock_refusal refusal;
     /** Why `durable` is 0. */
     redlock_volatility volatility;
+    /** 1 if the node's URI has a password, so that the `password` option does not apply to it. */
+    int uri_has_password;
 } redlock_node_health;
 
 /**

@@ -266,6 +266,7 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
                        : phase == REDLOCK__CONN_READY ? REDLOCK_NODE_READY
                                                       : REDLOCK_NODE_CONNECTING;
         health.refusal = redlock__conn_last_refusal(node);
+        health.uri_has_password = client->settings->endpoints[i].uri_has_password;
         health.pending = redlock__conn_pending_count(node);
         health.connects = redlock__conn_connects(node);
         memcpy(health.address, client->settings->endpoints[i].address, sizeof health.address);
@@ -293,6 +294,21 @@ int redlock_stats_get_sized(const redlock_client *client, redlock_stats *stats, 
     (void)pthread_mutex_unlock(get_mutex(client));
     redlock__copy_out(stats, stats_size, &all, sizeof all);
     return 0;
+}
+
+/* The quorum and the settings never change, so these functions need no mutex. */
+
+int redlock_quorum(const redlock_client *client)
+{
+    return client == NULL ? REDLOCK_ERR_ARGUMENT
+                          : (int)redlock__engine_quorum(client->driver.engine);
+}
+
+int64_t redlock_node_timeout_ms(const redlock_client *client, int64_t ttl_ms)
+{
+    if (client == NULL)
+        return REDLOCK_ERR_ARGUMENT;
+    return redlock__node_timeout_ms(client->settings->node_timeout_ms, ttl_ms);
 }
 
 /* ---- credentials -------------------------------------------------------- */
@@ -340,7 +356,8 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client and password must not be NULL");
     if (redlock__is_forked(&client->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    if (node != REDLOCK_ALL_NODES && node >= client->settings->node_count)
+    if (node != REDLOCK_ALL_NODES && node != REDLOCK_DEFAULT_PASSWORD_NODES &&
+        node >= client->settings->node_count)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "node index %zu is outside the range 0 to %u", node,
                              (unsigned)client->settings->node_count - 1);
@@ -351,7 +368,9 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
                              REDLOCK_MAX_PASSWORD_LEN);
     cancel_state = redlock__enter(&client->driver);
     for (uint32_t i = 0; rc == 0 && i < client->settings->node_count; i++)
-        if (node == REDLOCK_ALL_NODES || node == i)
+        if (node == REDLOCK_ALL_NODES || node == i ||
+            (node == REDLOCK_DEFAULT_PASSWORD_NODES &&
+             !client->settings->endpoints[i].uri_has_password))
             rc = set_credentials_locked(client, i, user, password);
     redlock__leave(&client->driver, cancel_state);
     return redlock__result(error, rc);

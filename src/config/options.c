@@ -15,7 +15,7 @@
 #include "util/error.h"
 #include "util/wipe.h"
 
-static const char reserved[] = "libredlock:";
+static const char reserved[] = REDLOCK_RESERVED_PREFIX;
 
 /* ---- client options ----------------------------------------------------- */
 
@@ -343,6 +343,11 @@ void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size)
     redlock__copy_out(options, size, &defaults, sizeof defaults);
 }
 
+int64_t redlock_max_validity_ms(int64_t ttl_ms, uint32_t drift_ppm)
+{
+    return ttl_ms < 1 ? 0 : redlock__max(0, redlock__usable_ms(ttl_ms, drift_ppm));
+}
+
 int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
                        int64_t min_validity_ms, redlock_error *error)
 {
@@ -358,7 +363,7 @@ int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
                              " ms. Use a shorter TTL with automatic renewal, or first raise the "
                              "maximum on every client.",
                              ttl_ms, settings->max_ttl_ms);
-    if (ttl_ms < 1 || redlock__usable_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
+    if (redlock_max_validity_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "TTL %" PRId64 " ms leaves no validity after the clock drift "
                              "allowance and min_validity_ms. Use a longer TTL.",

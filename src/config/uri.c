@@ -453,6 +453,7 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
         redlock__endpoint_clear(endpoint);
         return out_of_memory ? REDLOCK_ERR_MEMORY : REDLOCK_ERR_ARGUMENT;
     }
+    endpoint->uri_has_password = endpoint->password != NULL;
     used = strlen(endpoint->address);
     if (endpoint->database != 0)
         (void)snprintf(endpoint->address + used, sizeof endpoint->address - used,

@@ -26,6 +26,7 @@ struct redlock__endpoint {
     bool numeric;                         /* host is an IPv4 or IPv6 address */
     bool tls;                             /* rediss:// */
     bool proxy;                           /* the URI ends with ?proxy=1 */
+    bool uri_has_password;                /* otherwise `password` comes from the options */
     uint16_t port;
     uint32_t database;
     char *user;                           /* NULL: none */

@@ -115,12 +115,15 @@ const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
                                                                 : "no connection yet";
 }
 
+int64_t redlock__node_timeout_ms(int64_t configured_ms, int64_t ttl_ms)
+{
+    return configured_ms > 0 ? configured_ms : redlock__min(redlock__max(ttl_ms / 20, 20), 500);
+}
+
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns)
 {
-    if (conns->node_timeout_ms > 0)
-        return redlock__after_ms(now_ns, conns->node_timeout_ms);
-    return redlock__after_ms(now_ns, redlock__min(redlock__max(ttl_ms / 20, 20), 500));
+    return redlock__after_ms(now_ns, redlock__node_timeout_ms(conns->node_timeout_ms, ttl_ms));
 }
 
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i)

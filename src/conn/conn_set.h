@@ -82,6 +82,9 @@ uint32_t redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t nod
 /* Return a borrowed, non-empty text that explains why a connection took no request. */
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
 
+/* Return the node timeout: `configured_ms`, or if that is 0 the default for this TTL. */
+int64_t redlock__node_timeout_ms(int64_t configured_ms, int64_t ttl_ms);
+
 /* Return the reply deadline for a request that is sent at `now_ns` for a lock with this TTL. The
  * timeout is the configured one, or by default TTL / 20 clamped to 20..500 ms. */
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,

@@ -20,6 +20,7 @@ enum {
     ALL_FLAGS = 3,
 
     LIST_DIGITS = 8,
+    NUMBER_FIELDS = 6, /* from the fingerprint to the time of the detach */
     MAX_NUMBER_DIGITS = 14,
     NODE_DIGITS = 9,
 
@@ -169,6 +170,19 @@ static bool read_nodes(const char *text, const struct redlock__ticket_list *list
         ticket->runs[i] = (uint32_t)run;
     }
     return *text == '\0';
+}
+
+int redlock_is_ticket(const char *text)
+{
+    uint8_t random[REDLOCK__VALUE_BYTES];
+    int64_t field;
+    int fields = 0;
+
+    if (text == NULL || read_bytes(&text, random, sizeof random) != sizeof random || *text++ != ':')
+        return 0;
+    while (fields < NUMBER_FIELDS && read_field(&text, INT64_MAX, &field))
+        fields++;
+    return fields == NUMBER_FIELDS;
 }
 
 int redlock__ticket_parse(const char *text, const struct redlock__ticket_list *list,
