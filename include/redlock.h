@@ -106,6 +106,7 @@ typedef struct redlock_error redlock_error;
  * - `unix://[[user][:password]@]/path[?db=database]`
  *
  * Percent-encode special characters, including commas and spaces, in the user, password and path.
+ * After a URI with `sentinel_password`, the next one needs its scheme.
  * Append `?proxy=1` for a proxy such as twemproxy, which forwards only commands with a key.
  *
  * A URI may name any member of a Redis Cluster, in standard mode only. With several shards, the

@@ -141,8 +141,15 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const char *
     int rc = redlock__endpoint_parse(uri, endpoint, &reason);
 
     settings->node_count = i + 1;
-    if (rc != 0)
-        return redlock__fail(error, rc, "node %u: %s", (unsigned)i + 1, reason);
+    if (rc != 0) {
+        const char *name;
+        size_t len = redlock__find_unknown_parameter(uri, &name);
+
+        (void)redlock__fail(error, rc, "node %u: %s", (unsigned)i + 1, reason);
+        if (len > 0)
+            redlock__error_append(error, ". The parameter \"%.*s\" is unknown", (int)len, name);
+        return rc;
+    }
     if (endpoint->password == NULL && options->password != NULL) {
         endpoint->password = strdup(options->password);
         if (endpoint->password == NULL)
@@ -151,9 +158,9 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const char *
     if (endpoint->user != NULL && endpoint->password == NULL)
         return redlock__fail(
             error, REDLOCK_ERR_ARGUMENT,
-            "node %u, %s: a user needs a password; write user:password@host, or :password@host for "
+            "node %u: a user needs a password; write user:password@host, or :password@host for "
             "the default user",
-            (unsigned)i + 1, endpoint->address);
+            (unsigned)i + 1);
     if (endpoint->proxy && (endpoint->database != 0 || options->replicas != 0))
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "node %u, %s: ?proxy=1 disables %s",
                              (unsigned)i + 1, endpoint->address,
@@ -169,11 +176,12 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const char *
     return 0;
 }
 
-/* Return true if `uri` has an "@" but no "://", like the end of a URI that was split inside its
- * password. */
-static bool is_uri_tail(const char *uri)
+/* Return true if `uri` may be the rest of a password at which the list was split: it has no scheme,
+ * and it has an "@" or follows a password parameter. */
+static bool is_uri_tail(const char *previous, const char *uri)
 {
-    return strchr(uri, '@') != NULL && strstr(uri, "://") == NULL;
+    return strstr(uri, "://") == NULL &&
+           (strchr(uri, '@') != NULL || redlock__has_password_parameter(previous));
 }
 
 /* Parse all node URIs into `settings`. */
@@ -184,7 +192,7 @@ static int add_nodes(struct redlock__settings *settings, const char *const *uris
 
     /* Check this first, because the other part would be reported as a bad host or port. */
     for (uint32_t i = 1; i < count; i++)
-        if (is_uri_tail(uris[i]))
+        if (is_uri_tail(uris[i - 1], uris[i]))
             return redlock__fail(
                 error, REDLOCK_ERR_ARGUMENT,
                 "node %u: the URI has no scheme. If the list was split inside a password, write a "

@@ -10,7 +10,8 @@
  *
  * The credentials end at the last "@" before the first "/", so a password may contain an unescaped
  * "@". In a Sentinel URI they also end before the first "?", since a parameter may be a password.
- * Error messages never quote the input, because any part of a malformed URI may be a password.
+ * Error messages never quote the input, because any part of a malformed URI may be a password. An
+ * address does appear in messages, so text that looks like misplaced credentials is refused.
  *
  * Each endpoint gets a canonical address: the lower-case host, the port, and the database unless
  * it is 0. The scheme is left out, so that enabling TLS does not change a node's identity.
@@ -25,6 +26,10 @@
 #include <string.h>
 
 #include "util/wipe.h"
+
+enum {
+    MAX_NAME_LEN = 32 /* of a parameter that an error names */
+};
 
 static const char whitespace[] = " \t\r\n\f\v";
 static const char unescaped_slash[] = "the user name or password contains a slash; write it as %2F";
@@ -120,6 +125,15 @@ static bool skip_prefix(const char **text, const char *prefix)
     return true;
 }
 
+/* Return true if text[0..len) contains the lower-case `word`, ignoring case. */
+static bool contains_word(const char *text, size_t len, const char *word)
+{
+    for (size_t i = 0; i + strlen(word) <= len; i++)
+        if (skip_prefix(&(const char *){text + i}, word))
+            return true;
+    return false;
+}
+
 /* ---- hosts -------------------------------------------------------------- */
 
 /* Recognize a dotted quad. Leading zeros are excluded because some systems read them as octal. */
@@ -199,6 +213,10 @@ static const char *parse_user(const char *text, size_t len, struct redlock__endp
     size_t user_len = colon == NULL ? len : (size_t)(colon - text);
     size_t password_len = colon == NULL ? 0 : len - user_len - 1;
 
+    /* After a mistyped "?", an "@" in the value would turn the rest of it into the host. */
+    if (contains_word(text, len, "password="))
+        return "a password parameter precedes the \"@\"; use the form user:password@host, start "
+               "the parameters of a Sentinel URI with \"?\", and write a literal = as %3D";
     if (user_len > 0) {
         endpoint->user = percent_decode(text, user_len, out_of_memory);
         if (endpoint->user == NULL)
@@ -362,6 +380,12 @@ static const char *parse_unix(const char *text, size_t len, struct redlock__endp
         (len - path_len < 4 || memcmp(query, "?db=", 4) != 0 ||
          !parse_number(query + 4, len - path_len - 4, INT32_MAX, &endpoint->database)))
         return "invalid query after the socket path: expected ?db=NUMBER";
+    if (memmem(text, path_len, "@/", 2) != NULL)
+        return "the socket path contains \"@/\"; use the form unix://user:password@/path, and "
+               "write a literal @ as %40";
+    if (memchr(text, '=', path_len) != NULL)
+        return "the socket path contains \"=\"; parameters must start with \"?\", and a literal = "
+               "is written as %3D";
     path = percent_decode(text, path_len, out_of_memory);
     if (path == NULL)
         return "invalid percent-escape in the socket path; write a literal % as %25";
@@ -458,6 +482,38 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
     if (endpoint->database != 0)
         (void)snprintf(endpoint->address + used, sizeof endpoint->address - used,
                        local ? "?db=%u" : "/%u", (unsigned)endpoint->database);
+    return 0;
+}
+
+bool redlock__has_password_parameter(const char *uri)
+{
+    return contains_word(uri, strlen(uri), "password=");
+}
+
+/* Return true if the scheme of `uri` has the parameter at `text`, other than a password. */
+static bool takes_parameter(const char *uri, const char *text)
+{
+    if (contains_word(uri, strcspn(uri, ":"), "+sentinel"))
+        return skip_prefix(&text, "addr=") || skip_prefix(&text, "sentinel_user=");
+    return skip_prefix(&text, "proxy=") ||
+           (skip_prefix(&uri, "unix:") && skip_prefix(&text, "db="));
+}
+
+size_t redlock__find_unknown_parameter(const char *uri, const char **name)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyz_-";
+    const char *at = strchr(uri, '@') == NULL ? strchr(uri, '?') : NULL;
+
+    for (; at != NULL; at = strchr(at, '&')) {
+        size_t len = strspn(++at, letters);
+
+        if (len > MAX_NAME_LEN || at[len] != '=' ||
+            contains_word(uri, (size_t)(at - uri) + len, "pass"))
+            return 0;
+        *name = at;
+        if (!takes_parameter(uri, at))
+            return len;
+    }
     return 0;
 }
 

@@ -39,6 +39,11 @@ struct redlock__endpoint {
  * *reason. */
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason);
+/* Return true if `uri`, which need not be valid, has a parameter such as sentinel_password. */
+bool redlock__has_password_parameter(const char *uri);
+/* Point *name into `uri` at its first unknown query parameter, and return the length of that name.
+ * Return 0 if there is none, or if a password precedes it, so that it could be a part of one. */
+size_t redlock__find_unknown_parameter(const char *uri, const char **name);
 /* Wipe the endpoint's password, and free everything that it owns. */
 void redlock__endpoint_clear(struct redlock__endpoint *endpoint);
 

@@ -182,6 +182,11 @@ static const struct {
     {"redis://:100%@h", "%25", "redis://:100%25@h"},
     {"redis://fe80::1", "brackets", "redis://[fe80::1]"},
     {"redis://h:1?password=p&db=2", "query", "redis://:p@h:1/2"},
+    {"redis://h?password=a@b", "%3D", "redis://:password%3Da@b"},
+    {"redis+sentinel://h&sentinel_password=a@b/m", "\"?\"",
+     "redis+sentinel://h/m?sentinel_password=a@b"},
+    {"unix:///s&db=1", "%3D", "unix:///s&db%3D1"},
+    {"unix:///:p@/s", "%40", "unix:///:p%40/s"},
     {"redis://h:1/0#insecure", "fragment", "redis://h:1/0"},
     {"redis://h:1\r", "whitespace", "redis://h:1"},
     {" redis://h:1", "whitespace", "redis://h:1"},
@@ -201,6 +206,29 @@ START_TEST(test_uri_error_gives_advice_that_works)
     ck_assert_msg(strstr(reason, mistakes[_i].advice) != NULL, "%s: %s", mistakes[_i].uri, reason);
     ck_assert_int_eq(redlock__endpoint_parse(mistakes[_i].corrected, &endpoint, &reason), 0);
     redlock__endpoint_clear(&endpoint);
+}
+END_TEST
+
+START_TEST(test_unknown_parameter_is_named_unless_a_password_precedes_it)
+{
+    static const char *const named[] = {"redis://h?other=1", "unix:///s?db=1&other=1",
+                                        "redis+sentinel://h/m?addr=a&other=1&sentinel_password=p"};
+    static const char *const unnamed[] = {"redis://:p@h?other=1", "redis://h?password=p&other=1",
+                                          "redis+sentinel://u:1/p?other=1@h/m",
+                                          "redis+sentinel://h/m?sentinel_password=p&other=1",
+                                          "redis+sentinel://h/m?sentinel_passwordother="};
+
+    for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
+        redlock_options options = with_nodes(named[i]);
+
+        assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "\"other\" is unknown");
+    }
+    for (size_t i = 0; i < sizeof unnamed / sizeof unnamed[0]; i++) {
+        redlock_options options = with_nodes(unnamed[i]);
+
+        assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 1");
+        ck_assert_msg(strstr(error.message, "other") == NULL, "%s", error.message);
+    }
 }
 END_TEST
 
@@ -287,7 +315,7 @@ START_TEST(test_password_option_is_for_nodes_without_one)
     redlock_options options = with_nodes("redis://a,redis://:own@b,redis://user@c");
     struct redlock__settings *settings;
 
-    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 3, c:6379: a user needs a password");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 3: a user needs a password");
     options.password = "common";
     ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert_str_eq(settings->endpoints[0].password, "common");
@@ -741,6 +769,7 @@ static Suite *options_suite(void)
     tcase_add_loop_test(endpoints, test_invalid_uri_is_rejected, 0, LENGTH(bad));
     tcase_add_loop_test(endpoints, test_uri_error_gives_advice_that_works, 0, LENGTH(mistakes));
     tcase_add_test(endpoints, test_overlong_uri_is_rejected);
+    tcase_add_test(endpoints, test_unknown_parameter_is_named_unless_a_password_precedes_it);
     tcase_add_test(endpoints, test_rediss_uri_requires_a_tls_build);
     tcase_add_loop_test(endpoints, test_errors_never_quote_a_password, 0, 13);
     tcase_add_loop_test(endpoints, test_error_names_duplicate_nodes, 0, 4);
