@@ -53,8 +53,8 @@ static int check_options(const redlock_options *options, bool enabled, redlock_e
         return redlock__fail(error, REDLOCK_ERR_UNSUPPORTED,
                              "%s: libredlock was built without TLS support", given);
     if (given != NULL && !enabled)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "%s requires at least one rediss:// node",
-                             given);
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "the TLS option %s requires at least one rediss:// node", given);
     if ((options->cert_file == NULL) != (options->key_file == NULL))
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "cert_file and key_file must be set together");

@@ -56,7 +56,7 @@ static const struct usage_case usage_cases[] = {
     {{"acquire", "--key", "a", "b"}, "--key for each key"},
     {{"release", "--key", "a", "--key", "b", "t"}, "the TICKET is missing"},
     {{"release", "--force"}, "the KEY is missing"},
-    {{"acquire", "k", "--label", "a\nb"}, "--label"},
+    {{"acquire", "k", "--label", "a\nb"}, "label must consist"},
     {{"acquire", "k", "--min-hold", "2m", "--max-ttl", "1m"}, "--min-hold 2m exceeds"},
     {{"run", "k", "--min-hold", "2m", "--max-hold", "1m", "true"}, "at most --max-hold"},
     {{"run"}, "the KEY is missing"},
@@ -96,19 +96,16 @@ static const struct usage_case usage_cases[] = {
     {{"extend", "k", "not-a-ticket"}, "ticket"},
     {{"acquire", "k", "--node", "http://127.0.0.1"}, "node 1"},
     {{"acquire", "k", "--node", DOWN_NODE, "--node", "nonsense"}, "node 2"},
-    {{"show", "--node", "127.0.0.1:1 127.0.0.1:2"}, "with commas"},
-    {{"show", "--node", "redis://:a@127.0.0.1:1/0 redis://:b@127.0.0.1:2"}, "with commas"},
-    {{"show", "--node", "127.0.0.1:1 "}, "node 1 contains a space"},
-    {{"show", "--node", "127.0.0.1:1, redis://127.0.0.1:2"}, "node 2 contains a space"},
+    {{"show", "--node", DOWN_NODE, "--node", ""}, "the URI is empty"},
     {{"acquire", "k", "--node", DOWN_NODE, "--nodes-file", "x"}, "not both"},
     {{"acquire", "k", "--nodes-file", "/does/not/exist"}, "No such file"},
     {{"acquire", "k", "--password-file", "/does/not/exist"}, "No such file"},
     {{"acquire", "k", "--nodes-file", "/"}, "/: it is a directory"},
-    {{"acquire", "k", "--password-file", "/"}, "/: it is a directory"},
+    {{"acquire", "k", "--password-file", "/"}, "--password-file: it is a directory"},
     {{"acquire", "k", "--nodes-file", "/dev/zero"}, "neither a file nor a pipe"},
-    {{"acquire", "k", "--quorum", "2"}, "--quorum is 2"},
+    {{"acquire", "k", "--quorum", "2"}, "quorum is 2"},
     {{"show", "--replicas", "1", "--node", DOWN_NODE, "--node", "redis://h"},
-     "--replicas requires a single node, but the list has 2"},
+     "replicas requires a single node, but 2 are configured"},
 };
 
 START_TEST(test_errors_name_their_cause)
@@ -127,8 +124,8 @@ START_TEST(test_long_prefix_is_a_usage_error)
     memset(prefix, 'p', sizeof prefix - 1);
     prefix[sizeof prefix - 1] = '\0';
     use_down_node();
-    expect(USAGE, "--prefix has 299 bytes", ARGS("run", "--prefix", prefix, "k", "--", "true"));
-    expect(USAGE, "--prefix has 299 bytes", ARGS("show", "-q", "--prefix", prefix));
+    expect(USAGE, "prefix has 299 bytes", ARGS("run", "--prefix", prefix, "k", "--", "true"));
+    expect(USAGE, "prefix has 299 bytes", ARGS("show", "-q", "--prefix", prefix));
 }
 END_TEST
 
@@ -137,8 +134,10 @@ START_TEST(test_missing_node_list_prints_an_example)
     driver_set_nodes(NULL, 0);
     expect(USAGE, "export REDLOCK_NODES=", ARGS("acquire", "k"));
     expect(USAGE, "export REDLOCK_NODES=", ARGS("run", "k", "--", "true"));
-    setenv("REDLOCK_NODES", " , ", 1);
+    setenv("REDLOCK_NODES", "", 1);
     expect(USAGE, "export REDLOCK_NODES=", ARGS("show", "k"));
+    setenv("REDLOCK_NODES", " , ", 1);
+    expect(USAGE, "no nodes were given", ARGS("show", "k"));
 }
 END_TEST
 
@@ -298,7 +297,8 @@ START_TEST(test_nodes_file)
     ck_assert_int_eq(driver_count(driver.out.bytes, "127.0.0.1:1"), 3);
     expect_with_file("# none\n\n", USAGE, "lists no nodes");
     expect_with_file("", USAGE, "lists no nodes");
-    expect_with_file(DOWN_NODE "\n" DOWN_NODE " " DOWN_NODE "\n", USAGE, "line 2: more than one");
+    expect_with_file(DOWN_NODE " " DOWN_NODE "1," DOWN_NODE "2", NO_QUORUM, "");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "127.0.0.1:1"), 3);
     expect_with_file("# three\n" DOWN_NODE "\n\nhttp://h\n", USAGE, "node 2: ");
     expect_with_file("# three\n" DOWN_NODE "\n\n" DOWN_NODE "\n", MISCONFIGURED, "nodes 1 (");
     expect_with_file("\xef\xbb\xbf" DOWN_NODE "\n", NO_QUORUM, "");
@@ -338,13 +338,25 @@ START_TEST(test_separator_in_a_password)
     expect(USAGE, "a comma as %2C and a space as %20", ARGS("show", "k"));
     setenv("REDLOCK_NODES", "redis://user:a%2Cb%20c@127.0.0.1:1", 1);
     expect(NO_QUORUM, "", ARGS("show", "k"));
-    expect(NO_QUORUM, "", ARGS("show", "k", "--node", "redis://user:a,b c@127.0.0.1:1"));
-    expect(NO_QUORUM, "", ARGS("show", "k", "--node", "unix:///no such/socket"));
-    expect(
-        NO_QUORUM, "",
-        ARGS("show", "--node", "redis://127.0.0.1:1,redis://:a,b@127.0.0.1:2,redis://127.0.0.1:3"));
+    expect(USAGE, "a comma as %2C", ARGS("show", "k", "--node", "redis://user:a,b c@127.0.0.1:1"));
+    expect(NO_QUORUM, "", ARGS("show", "k", "--node", "unix:///no%20such/socket"));
+    expect(NO_QUORUM, "",
+           ARGS("show", "--node", "127.0.0.1:1, redis://:a%2Cb@127.0.0.1:2 127.0.0.1:3"));
     driver_assert_output(&driver, "0 of 3 nodes can vote");
     driver_assert_output(&driver, "  127.0.0.1:2: down");
+}
+END_TEST
+
+START_TEST(test_password_file_with_every_form_of_uri)
+{
+    static const char *const uris[] = {"127.0.0.1:1", DOWN_NODE, "redis://user@127.0.0.1:1",
+                                       "redis+sentinel://127.0.0.1:1/m", "unix:///nonexistent"};
+    char path[64];
+
+    driver_file("secret\n", path);
+    for (size_t i = 0; i < sizeof uris / sizeof uris[0]; i++)
+        expect(NO_QUORUM, "", ARGS("acquire", "k", "--node", uris[i], "--password-file", path));
+    unlink(path);
 }
 END_TEST
 
@@ -379,7 +391,7 @@ START_TEST(test_more_nodes_than_allowed)
 
     for (int i = 1; i <= 32; i++)
         used += (size_t)snprintf(text + used, sizeof text - used, "redis://127.0.0.1:%d\n", i);
-    expect_with_file(text, USAGE, "more than 31");
+    expect_with_file(text, USAGE, "from 1 to 31");
 }
 END_TEST
 
@@ -450,6 +462,7 @@ int main(void)
     tcase_add_test(values, test_nodes_from_a_pipe);
     tcase_add_test(values, test_nodes_from_the_environment);
     tcase_add_test(values, test_separator_in_a_password);
+    tcase_add_test(values, test_password_file_with_every_form_of_uri);
     tcase_add_test(values, test_long_password);
     tcase_add_test(values, test_password_without_a_colon);
     tcase_add_test(values, test_duplicate_uri_is_misconfigured);

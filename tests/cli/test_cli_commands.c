@@ -272,7 +272,7 @@ START_TEST(test_waiting_for_an_outer_run_is_refused)
     ck_assert_int_eq(
         RUN(&driver, "run", "k", "--", cli_path, "run", "--prefix", "p", "k", "--", "true"), 0);
     setenv("REDLOCK_KEY", "k", 1);
-    setenv("REDLOCK_OUTER", "0123456789abcdef0123456789abcdef", 1);
+    setenv("REDLOCK_OUTER", "0123456789abcdef0123456789abcdef:redlock", 1);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", "exit 4"), 4);
     unsetenv("REDLOCK_KEY");
     unsetenv("REDLOCK_OUTER");

@@ -142,7 +142,7 @@ START_TEST(test_errors_name_their_cause)
     expect_err("--cacert needs a value");
     driver_set_nodes(servers_uris(), N);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "k"), USAGE);
-    expect_err("--cacert, --cert and --sni require at least one rediss:// node");
+    expect_err("requires at least one rediss:// node");
     ck_assert_int_eq(servers_with_key("k"), 0);
 }
 END_TEST

@@ -20,7 +20,7 @@
 #include "cli/help.h"
 #include "common/duration.h"
 #include "common/redact.h"
-#include "redlock.h"
+#include "redlock_monitor.h"
 
 #define MAX_OPERANDS MAX_KEYS
 #define NOT_INIT (COMMAND_ALL & ~COMMAND_INIT)
@@ -29,7 +29,6 @@
 #define UNSET (-2)
 #define VALUE_TEXT_LEN 24
 #define COMMAND_NAMES "run, acquire, extend, release, show, list, init, doctor, wait-ready"
-#define RESERVED "libredlock:" /* prefix of the library's internal keys */
 
 enum value_kind {
     VALUE_NONE,    /* a flag: counts how often it was given */
@@ -95,8 +94,9 @@ static const struct option_spec options[] = {
     {"version", 'V', VALUE_NONE, COMMAND_ALL, AT(version), 0, 0},
     {"fence", 0, VALUE_NONE, RUN_OR_ACQUIRE, AT(fence), 0, 0},
     {"recover-fencing", 0, VALUE_NONE, COMMAND_INIT, AT(recover_fencing), 0, 0},
-    {"replicas", 0, VALUE_NUMBER, NOT_INIT, AT(replicas), 0, 64},
-    {"replica-timeout", 0, VALUE_DURATION, NOT_INIT, AT(replica_timeout_ms), 1, 600000},
+    {"replicas", 0, VALUE_NUMBER, NOT_INIT, AT(replicas), 0, INT32_MAX},
+    {"replica-timeout", 0, VALUE_DURATION, NOT_INIT, AT(replica_timeout_ms), 1,
+     REDLOCK_MAX_WAIT_MS},
     {"cacert", 0, VALUE_TEXT, COMMAND_ALL, AT(ca_file), 0, 0},
     {"cert", 0, VALUE_TEXT, COMMAND_ALL, AT(cert_file), 0, 0},
     {"key-file", 0, VALUE_TEXT, COMMAND_ALL, AT(key_file), 0, 0},
@@ -410,10 +410,10 @@ static void set_defaults(struct cli_args *args)
         args->grace_ms = args->ttl_ms / 5;
 }
 
-/* Return the drift allowance that the library subtracts from a TTL. */
-static int64_t drift_ms(const struct cli_args *args, int64_t ttl_ms)
+/* Return the longest time for which the lock can be valid. */
+static int64_t max_validity_ms(const struct cli_args *args)
 {
-    return (ttl_ms * args->drift_ppm + 999999) / 1000000 + 2;
+    return redlock_max_validity_ms(args->ttl_ms, (uint32_t)args->drift_ppm);
 }
 
 static int check_max_ttl(const struct parser *parser)
@@ -446,7 +446,7 @@ static int check_times(const struct parser *parser)
 
     if (!(args->command & WITH_TTL) || args->ttl_ms == 0)
         return CLI_CONTINUE;
-    if (args->ttl_ms <= drift_ms(args, args->ttl_ms))
+    if (max_validity_ms(args) == 0)
         return usage_error(
             parser,
             "TTL %s leaves no validity after the drift allowance; raise --ttl, for example to %s",
@@ -472,7 +472,7 @@ static int check_grace(const struct parser *parser)
     const struct cli_args *args = parser->args;
 
     if (args->command == COMMAND_RUN &&
-        args->ttl_ms - drift_ms(args, args->ttl_ms) - 1 - args->grace_ms <= args->ttl_ms / 3)
+        max_validity_ms(args) - 1 - args->grace_ms <= args->ttl_ms / 3)
         return usage_error(
             parser,
             "the grace period would start before the first renewal; lower --grace, or raise --ttl");
@@ -483,20 +483,20 @@ static int check_key(const struct parser *parser, const char *key)
 {
     if (strlen(key) == 0 || strlen(key) > REDLOCK_MAX_KEY_LEN)
         return usage_error(parser, "the KEY must have 1 to %d bytes", REDLOCK_MAX_KEY_LEN);
-    if (strncmp(key, RESERVED, strlen(RESERVED)) == 0)
-        return usage_error(parser, "the KEY begins with \"" RESERVED
+    if (strncmp(key, REDLOCK_RESERVED_PREFIX, strlen(REDLOCK_RESERVED_PREFIX)) == 0)
+        return usage_error(parser, "the KEY begins with \"" REDLOCK_RESERVED_PREFIX
                                    "\", which is reserved for internal keys; use another key");
     return CLI_CONTINUE;
 }
 
-/* Check a label, or the value for a forced release. `text` may be NULL. */
-static int check_printable(const struct parser *parser, const char *name, const char *text,
-                           size_t max_length)
+/* Check the value for a forced release, which may be NULL. */
+static int check_value(const struct parser *parser, const char *value)
 {
-    for (size_t i = 0; text && text[i]; i++)
-        if (i == max_length || text[i] < ' ' || text[i] > '~')
-            return usage_error(parser, "%s must consist of at most %zu printable ASCII characters",
-                               name, max_length);
+    for (size_t i = 0; value && value[i]; i++)
+        if (i == REDLOCK_OWNER_LEN - 1 || value[i] < ' ' || value[i] > '~')
+            return usage_error(parser,
+                               "the VALUE must consist of at most %d printable ASCII characters",
+                               REDLOCK_OWNER_LEN - 1);
     return CLI_CONTINUE;
 }
 
@@ -508,8 +508,7 @@ static int check_keys(const struct parser *parser)
     for (size_t i = 0; i < args->key_count; i++) {
         if (check_key(parser, args->keys[i]) != CLI_CONTINUE)
             return CLI_USAGE;
-        if (args->force && check_printable(parser, "the VALUE", args->tickets[i],
-                                           REDLOCK_OWNER_LEN - 1) != CLI_CONTINUE)
+        if (args->force && check_value(parser, args->tickets[i]) != CLI_CONTINUE)
             return CLI_USAGE;
         for (size_t earlier = 0; earlier < i; earlier++)
             if (strcmp(args->keys[i], args->keys[earlier]) == 0)
@@ -555,6 +554,8 @@ static int check_arguments(const struct parser *parser)
         return CLI_USAGE;
     if (args->limit > 0 && args->key_count != 1)
         return usage_error(parser, "--limit needs exactly one KEY, the name of the semaphore");
+    if (!args->cert_file != !args->key_file)
+        return usage_error(parser, "--cert and --key-file must be set together");
     if (args->command == COMMAND_RUN && (!args->argv || !args->argv[0]))
         return usage_error(parser, "the command to run is missing: redlock run KEY -- CMD");
     if (check_max_ttl(parser) != CLI_CONTINUE || check_times(parser) != CLI_CONTINUE)
@@ -580,41 +581,18 @@ static int collect_nodes(const struct parser *parser)
     const char *list = getenv("REDLOCK_NODES");
     char problem[NODES_PROBLEM_LEN];
 
-    if (args->nodes_file && args->nodes.count > 0)
+    if (args->nodes_file && args->nodes.list)
         return usage_error(parser, "pass --node or --nodes-file, not both");
     if (args->nodes_file) {
         if (nodes_add_file(&args->nodes, args->nodes_file, problem) != 0)
-            return usage_error(parser, "--nodes-file: %s", problem);
-        if (args->nodes.count == 0)
+            return usage_error(parser, "--nodes-file: %.300s: %s", args->nodes_file, problem);
+        if (!args->nodes.list)
             return usage_error(parser, "--nodes-file: %.300s lists no nodes", args->nodes_file);
-    } else if (args->nodes.count == 0 && list && nodes_add_list(&args->nodes, list, problem) != 0) {
+    } else if (!args->nodes.list && list && *list &&
+               nodes_add_list(&args->nodes, list, problem) != 0) {
         return usage_error(parser, "REDLOCK_NODES: %s", problem);
     }
-    if (args->replicas > 0 && args->nodes.count > 1)
-        return usage_error(parser, "--replicas requires a single node, but the list has %zu",
-                           args->nodes.count);
-    return args->nodes.count == 0 ? report_no_nodes(args) : CLI_CONTINUE;
-}
-
-/* Check the options that the library would refuse under another name. */
-static int check_client_options(const struct parser *parser)
-{
-    const struct cli_args *args = parser->args;
-    int64_t count = (int64_t)args->nodes.count;
-
-    if (args->quorum != 0 && (args->quorum <= count / 2 || args->quorum > count))
-        return usage_error(parser,
-                           "--quorum is %" PRId64 "; it must be from %" PRId64 " to %" PRId64,
-                           args->quorum, count / 2 + 1, count);
-    if (args->prefix && strlen(args->prefix) > REDLOCK_MAX_PREFIX_LEN)
-        return usage_error(parser, "--prefix has %zu bytes; it may have at most %d",
-                           strlen(args->prefix), REDLOCK_MAX_PREFIX_LEN);
-    if (!args->cert_file != !args->key_file)
-        return usage_error(parser, "--cert and --key-file must be set together");
-    if ((args->ca_file || args->cert_file || args->server_name) && !nodes_use_tls(&args->nodes))
-        return usage_error(parser,
-                           "--cacert, --cert and --sni require at least one rediss:// node");
-    return check_printable(parser, "--label", args->label, REDLOCK_MAX_LABEL_LEN);
+    return args->nodes.list ? CLI_CONTINUE : report_no_nodes(args);
 }
 
 static int collect_password(const struct parser *parser)
@@ -654,14 +632,16 @@ static int collect_max_ttl(const struct parser *parser)
 int args_parse(int argc, char **argv, struct cli_args *args)
 {
     struct parser parser = {.args = args, .argv = argv, .argc = argc};
+    redlock_options defaults;
     int rc;
 
+    redlock_options_init(&defaults);
     *args = (struct cli_args){.ttl_ms = UNSET,
-                              .connect_timeout_ms = 1000,
-                              .replica_timeout_ms = 100,
+                              .connect_timeout_ms = defaults.connect_timeout_ms,
+                              .replica_timeout_ms = defaults.replica_timeout_ms,
                               .wait_ms = UNSET,
                               .grace_ms = UNSET,
-                              .drift_ppm = 10000,
+                              .drift_ppm = defaults.drift_ppm,
                               .busy_status = CLI_BUSY};
     nodes_init(&args->nodes);
     rc = parse_arguments(&parser);
@@ -684,19 +664,10 @@ int args_parse(int argc, char **argv, struct cli_args *args)
         rc = collect_nodes(&parser);
     if (rc == CLI_CONTINUE)
         rc = collect_password(&parser);
-    if (rc == CLI_CONTINUE)
-        rc = check_client_options(&parser);
     return rc;
 }
 
 void args_clear(struct cli_args *args)
 {
     nodes_clear(&args->nodes);
-}
-
-int64_t args_reply_timeout_ms(const struct cli_args *args)
-{
-    const int64_t least_ms = 600; /* slightly more than the largest default node timeout */
-
-    return args->node_timeout_ms > least_ms ? args->node_timeout_ms : least_ms;
 }

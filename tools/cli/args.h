@@ -2,6 +2,7 @@
 #ifndef CLI_ARGS_H
 #define CLI_ARGS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "cli/nodes.h"
@@ -58,8 +59,5 @@ struct cli_args {
  * and return an exit status. Call args_clear() in both cases. */
 int args_parse(int argc, char **argv, struct cli_args *args);
 void args_clear(struct cli_args *args);
-
-/* Return the time within which a connected node replies or times out, whatever the TTL. */
-int64_t args_reply_timeout_ms(const struct cli_args *args);
 
 #endif

@@ -29,11 +29,7 @@ static int create_handle(struct client *client, bool read_only)
 {
     const struct cli_args *args = client->args;
     redlock_options options;
-    char *uris = nodes_join(&args->nodes);
-    int rc;
 
-    if (!uris)
-        return REDLOCK_ERR_MEMORY;
     redlock_options_init(&options);
     options.read_only = read_only;
     options.password = args->nodes.password;
@@ -57,9 +53,7 @@ static int create_handle(struct client *client, bool read_only)
         options.log_level = args->verbose > 1 ? REDLOCK_LOG_DEBUG : REDLOCK_LOG_INFO;
         options.log_context = (void *)(uintptr_t)args;
     }
-    rc = redlock_client_new(uris, &options, &client->handle, &client->error);
-    nodes_free_secret(uris);
-    return rc;
+    return redlock_client_new(args->nodes.list, &options, &client->handle, &client->error);
 }
 
 /* Return CLI_CONTINUE, or report the failure and return an exit status. */
@@ -83,13 +77,14 @@ static int open_client(struct client *client, const struct cli_args *args, bool 
     client->args = args;
     client->results = client->error.nodes;
     client->key = args->keys[0];
-    client->node_count = args->nodes.count;
-    client->quorum = args->quorum != 0 ? (size_t)args->quorum : client->node_count / 2 + 1;
     rc = redlock_cancel_new(&client->cancel);
     if (rc == REDLOCK_OK)
         rc = create_handle(client, read_only);
-    if (rc == REDLOCK_OK)
+    if (rc == REDLOCK_OK) {
+        client->node_count = redlock_health(client->handle, NULL, 0);
+        client->quorum = (size_t)redlock_quorum(client->handle);
         return start_password_reload(client);
+    }
     status = exit_status_for(client->args, rc);
     reason = client->error.message;
     if (status == CLI_USAGE || !args->quiet)
@@ -147,6 +142,13 @@ void client_lock_options(struct client *client, redlock_lock_options *options)
     options->min_hold_ms = client->args->min_hold_ms;
     options->cancel = client->cancel;
     options->fence = client->args->fence > 0;
+}
+
+int64_t client_reply_timeout_ms(const struct client *client)
+{
+    const int64_t margin_ms = 100;
+
+    return redlock_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + margin_ms;
 }
 
 void client_await_replies(const struct client *client, const redlock_lock *lock,

@@ -40,6 +40,9 @@ int client_run(const struct cli_args *args,
 /* Initialize lock options from the command line. */
 void client_lock_options(struct client *client, redlock_lock_options *options);
 
+/* Return the time within which a connected node replies or times out, whatever the TTL. */
+int64_t client_reply_timeout_ms(const struct client *client);
+
 /* Wait up to timeout_ms for the replies that follow the quorum, and store all node results. */
 void client_await_replies(const struct client *client, const redlock_lock *lock,
                           redlock_node_result results[REDLOCK_MAX_NODES], int64_t timeout_ms);

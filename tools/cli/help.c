@@ -214,7 +214,7 @@ static const char client_page[] =
 static const char common_page[] =
     "\n"
     "Common options:\n"
-    "      --node URI           add a node, or a comma-separated list of nodes\n"
+    "      --node URI           add a node, or a list of nodes\n"
     "                           (default: REDLOCK_NODES)\n"
     "      --nodes-file FILE    read one URI per line; # starts a comment\n"
     "      --password-file FILE\n"

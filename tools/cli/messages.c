@@ -242,16 +242,10 @@ void message_summarize_nodes(const redlock_node_result *results, size_t count, c
 
 /* ---- results ------------------------------------------------------------- */
 
-bool message_is_released(const char *owner)
-{
-    static const char zeros[] = "0000000000000000"; /* replace the second half of the random part */
-
-    return redlock_owner_label(owner) && memcmp(owner + strlen(zeros), zeros, strlen(zeros)) == 0;
-}
-
 const char *message_held_by(const char *owner)
 {
-    return message_is_released(owner) ? "kept for its minimum hold after a release by" : "held by";
+    return redlock_owner_is_released(owner) ? "kept for its minimum hold after a release by"
+                                            : "held by";
 }
 
 const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN])
@@ -451,7 +445,7 @@ void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)
     format_set_text(json, "owner", start);
     if (label)
         format_set_text(json, "label", label);
-    if (message_is_released(owner))
+    if (redlock_owner_is_released(owner))
         format_set(json, "released", json_integer(1));
     format_set(json, "remaining_ms", json_integer(remaining_ms));
 }

@@ -46,9 +46,6 @@ void message_votes(const struct client *client);
 const char *message_result_name(int rc);
 const char *message_state_name(redlock_lock_state state);
 
-/* Return true if the value belongs to a released lock that stays for its minimum hold. */
-bool message_is_released(const char *owner);
-
 /* Return "held by", or the words for a released lock that stays for its minimum hold. */
 const char *message_held_by(const char *owner);
 

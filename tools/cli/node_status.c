@@ -25,7 +25,7 @@ static int has_replied_or_failed(const redlock_node_health *node)
 
 void node_status_wait(const struct client *client, struct node_status *health)
 {
-    int64_t timeout_ms = client->args->connect_timeout_ms + args_reply_timeout_ms(client->args);
+    int64_t timeout_ms = client->args->connect_timeout_ms + client_reply_timeout_ms(client);
     int64_t end_ns = clock_now_ns() + clock_ms_to_ns(timeout_ms);
 
     for (;;) {

@@ -12,6 +12,7 @@
 
 #include "cli/supervisor/self_pipe.h"
 #include "cli/supervisor/signals.h"
+#include "redlock_monitor.h"
 
 #define POLL_INTERVAL_MS 250
 
@@ -37,6 +38,7 @@ static void reload_password(const struct password_file *file)
     const struct cli_args *args = file->args;
     char problem[NODES_PROBLEM_LEN];
     struct nodes current;
+    int rc;
 
     /* A pipe can be read only once. */
     if (!is_regular_file(args->password_file))
@@ -44,12 +46,9 @@ static void reload_password(const struct password_file *file)
     nodes_init(&current);
     if (nodes_read_password(&current, args->password_file, problem) != 0)
         return;
-    for (size_t i = 0; i < args->nodes.count; i++) {
-        if (nodes_uri_has_password(args->nodes.uris[i]))
-            continue;
-        if (redlock_set_credentials(file->client, i, NULL, current.password, NULL) != REDLOCK_OK)
-            break;
-    }
+    rc = redlock_set_credentials(file->client, REDLOCK_DEFAULT_PASSWORD_NODES, NULL,
+                                 current.password, NULL);
+    (void)rc; /* The next poll tries again. */
     nodes_clear(&current);
 }
 
@@ -90,10 +89,14 @@ struct password_file *password_file_watch(const struct cli_args *args, redlock_c
 
 int password_file_can_change(const struct password_file *file)
 {
+    redlock_node_health nodes[REDLOCK_MAX_NODES];
+    size_t count;
+
     if (!file || !file->is_regular)
         return 0;
-    for (size_t i = 0; i < file->args->nodes.count; i++)
-        if (!nodes_uri_has_password(file->args->nodes.uris[i]))
+    count = redlock_health(file->client, nodes, REDLOCK_MAX_NODES);
+    for (size_t i = 0; i < count; i++)
+        if (!nodes[i].uri_has_password)
             return 1;
     return 0;
 }

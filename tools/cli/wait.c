@@ -327,17 +327,17 @@ static int await_attempt(struct attempt *attempt, int *signal_number)
     }
 }
 
-/* Return 1 if one of the space-separated random parts belongs to this owner. */
+/* Return 1 if `owner` is one of the tab-separated values. */
 static int has_owner(const char *outer, const char *owner)
 {
-    size_t length = strcspn(owner, ":"); /* the random part */
+    size_t length = strlen(owner);
 
     while (outer && *outer) {
-        size_t end = strcspn(outer, " ");
+        size_t end = strcspn(outer, "\t");
 
         if (end == length && memcmp(outer, owner, length) == 0)
             return 1;
-        outer += end + strspn(outer + end, " ");
+        outer += end + strspn(outer + end, "\t");
     }
     return 0;
 }

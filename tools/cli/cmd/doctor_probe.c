@@ -67,7 +67,7 @@ int probe_finish(struct probe *probe, const redlock_lock *lock,
     while ((rc = redlock_poll_result(lock, NULL)) == REDLOCK_PENDING)
         probe_sleep(probe, 1);
     if (rc == REDLOCK_OK)
-        timeout_ms = args_reply_timeout_ms(client->args);
+        timeout_ms = client_reply_timeout_ms(client);
     client_await_replies(client, lock, results, timeout_ms);
     return rc;
 }

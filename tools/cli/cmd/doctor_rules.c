@@ -256,12 +256,6 @@ static void check_topology(const struct doctor_data *data, size_t i, struct find
             "only one of the cluster's shards was checked, and your locks may be on others");
 }
 
-/* Return the node timeout that the library uses for the test locks. */
-static int64_t node_timeout_ms(const struct doctor_data *data)
-{
-    return data->args->node_timeout_ms != 0 ? data->args->node_timeout_ms : PROBE_TTL_MS / 20;
-}
-
 static int has_timed_out(const struct doctor_data *data, size_t i)
 {
     int timed_out = 0;
@@ -274,7 +268,7 @@ static int has_timed_out(const struct doctor_data *data, size_t i)
 static void check_latency(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     static const char advice[] = "raise --node-timeout, or reduce the load on the node";
-    int64_t ms = node_timeout_ms(data), us = data->latency_us[i];
+    int64_t ms = data->node_timeout_ms, us = data->latency_us[i];
 
     if (us > ms * 1000 / 2)
         add_finding(findings, FINDING_ERROR, "slow", i, advice,

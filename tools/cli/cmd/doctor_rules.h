@@ -19,6 +19,7 @@ struct doctor_data {
     const struct cli_args *args;
     struct node_status health;
     size_t quorum;
+    int64_t node_timeout_ms;               /* of the test locks */
     int64_t latency_us[REDLOCK_MAX_NODES]; /* median, or -1 without a reply */
     redlock_node_result results[PROBE_STEPS][REDLOCK_MAX_NODES];
     int tried;                          /* 0 if the test locks were skipped */

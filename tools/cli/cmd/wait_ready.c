@@ -25,8 +25,7 @@
 #define PROBE_KEY "redlock-wait-ready"
 #define PROBE_TTL_MS 600000 /* in standard mode; long enough for any node timeout */
 #define RETRY_MS 1250       /* an owner's longest pause before it reconnects or writes again */
-#define DEFAULT_NODE_TIMEOUT_MS 500 /* for a long TTL */
-#define RESTORE_ROUNDS 3            /* extend, SET and extend */
+#define RESTORE_ROUNDS 3    /* extend, SET and extend */
 
 enum obstacle {
     OBSTACLE_NONE,
@@ -58,11 +57,11 @@ struct readiness {
 
 /* Return the time that a renewing owner needs to restore and confirm its key on a node that can
  * vote. */
-static int64_t restore_ms(const struct cli_args *args)
+static int64_t restore_ms(const struct client *client)
 {
-    int64_t node_ms = args->node_timeout_ms > 0 ? args->node_timeout_ms : DEFAULT_NODE_TIMEOUT_MS;
+    int64_t node_ms = redlock_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS);
 
-    return RETRY_MS + args->connect_timeout_ms + RESTORE_ROUNDS * node_ms;
+    return RETRY_MS + client->args->connect_timeout_ms + RESTORE_ROUNDS * node_ms;
 }
 
 /* Return true if the node answered the read. The test lock reports a missing permission. */
@@ -163,7 +162,7 @@ static int check_grants(struct readiness *readiness)
     snprintf(key, sizeof key, PROBE_KEY "-%ld-%" PRId64, (long)getpid(), clock_now_ns());
     rc = redlock_acquire(client->handle, key, ttl_ms, NULL, &lock, &client->error);
     if (rc == REDLOCK_OK) {
-        client_await_replies(client, lock, client->results, args_reply_timeout_ms(client->args));
+        client_await_replies(client, lock, client->results, client_reply_timeout_ms(client));
         redlock_release(lock, NULL);
     }
     for (size_t i = 0; i < client->node_count; i++) {
@@ -308,11 +307,11 @@ static int check_nodes(struct readiness *readiness)
             readiness->obstacles[i] != before.obstacles[i])
             print_obstacle(readiness, i, "waiting for ");
     if (granted && all_ready(readiness) && readiness->end_ns == CLOCK_NEVER) {
-        readiness->end_ns = clock_now_ns() + clock_ms_to_ns(restore_ms(client->args));
+        readiness->end_ns = clock_now_ns() + clock_ms_to_ns(restore_ms(client));
         message_print(client->args,
                       "all nodes grant locks and have the same ones; waiting %s for owners to "
                       "confirm their keys",
-                      duration_text(restore_ms(client->args), wait));
+                      duration_text(restore_ms(client), wait));
     }
     return client_outage_status(client) == CLI_MISCONFIGURED ? REDLOCK_ERR_AUTH : REDLOCK_OK;
 }

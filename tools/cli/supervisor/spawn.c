@@ -28,7 +28,8 @@ static void die_with_parent(pid_t watchdog)
         _exit(CLI_INTERNAL);
 }
 
-/* Append the random part of a value to REDLOCK_OUTER, for deadlock detection. Return 0 or -1. */
+/* Append a lock's value to REDLOCK_OUTER, for deadlock detection. Values are printable, so a tab
+ * can separate them. Return 0 or -1. */
 static int append_outer(const char *owner)
 {
     const char *outer = getenv("REDLOCK_OUTER");
@@ -40,8 +41,7 @@ static int append_outer(const char *owner)
     text = malloc(size);
     if (!text)
         return -1;
-    snprintf(text, size, "%s%s%.*s", outer ? outer : "", outer && outer[0] ? " " : "",
-             (int)strcspn(owner, ":"), owner);
+    snprintf(text, size, "%s%s%s", outer ? outer : "", outer && outer[0] ? "\t" : "", owner);
     rc = setenv("REDLOCK_OUTER", text, 1);
     free(text);
     return rc;
