@@ -213,10 +213,12 @@ static const char *parse_user(const char *text, size_t len, struct redlock__endp
     size_t user_len = colon == NULL ? len : (size_t)(colon - text);
     size_t password_len = colon == NULL ? 0 : len - user_len - 1;
 
-    /* After a mistyped "?", an "@" in the value would turn the rest of it into the host. */
-    if (contains_word(text, len, "password="))
+    /* An "@" in a misplaced password parameter would turn the rest of its value into the host. */
+    if (contains_word(text, len, "password=") || contains_word(text, len, "?password") ||
+        contains_word(text, len, "sentinel_password"))
         return "a password parameter precedes the \"@\"; use the form user:password@host, start "
-               "the parameters of a Sentinel URI with \"?\", and write a literal = as %3D";
+               "the parameters of a Sentinel URI with \"?\", and percent-encode a literal =, ? or "
+               "_ as %3D, %3F or %5F";
     if (user_len > 0) {
         endpoint->user = percent_decode(text, user_len, out_of_memory);
         if (endpoint->user == NULL)

@@ -11,7 +11,7 @@ set(cli_with_long_timeouts ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/redlock-$<CONFIG>)
 file(GENERATE OUTPUT ${cli_with_long_timeouts} INPUT ${CMAKE_CURRENT_SOURCE_DIR}/shim/redlock.in)
 foreach(name IN LISTS names)
     set(cli ${cli_with_long_timeouts})
-    if(name MATCHES "^cli_(args|maintenance|remedies)")
+    if(name MATCHES "^cli_(args|maintenance|remedies|secrets)")
         set(cli $<TARGET_FILE:redlock_cli>)
     endif()
     target_compile_definitions(test_cli_${name} PRIVATE REDLOCK_CLI_PATH="${cli}")
@@ -19,3 +19,8 @@ endforeach()
 target_compile_definitions(test_cli_cli_completion PRIVATE
     CLI_DIRECTORY="$<TARGET_FILE_DIR:redlock_cli>"
     COMPLETION_DIRECTORY="${PROJECT_SOURCE_DIR}/tools/cli/completion")
+if(REDLOCK_BUILD_HARNESS)
+    add_dependencies(test_cli_cli_secrets redlock_chaos redlock_bench)
+    target_compile_definitions(test_cli_cli_secrets PRIVATE
+        CHAOS_PATH="$<TARGET_FILE:redlock_chaos>" BENCH_PATH="$<TARGET_FILE:redlock_bench>")
+endif()

@@ -199,7 +199,7 @@ START_TEST(test_misplaced_uri_is_redacted)
         expect_secret_kept();
     }
     ck_assert_int_eq(RUN(&driver, "show", uri), 0);
-    driver_assert_output(&driver, "***@host': held");
+    driver_assert_output(&driver, "***': held");
     ck_assert_int_eq(RUN(&driver, "show", "user:bob@example.com"), 1);
     driver_assert_output(&driver, "'user:bob@example.com': free");
 }
@@ -210,7 +210,8 @@ START_TEST(test_key_without_credentials_is_printed_unchanged)
     static const char *const keys[] = {
         "https://example.com/@alice", "https://example.com:8443/@alice",
         "https://[::1]/@alice",       "https://example.com?to=bob@example.com",
-        "file:///bob@home",           "redis:user:bob@example.com"};
+        "file:///bob@home",           "redis:user:bob@example.com",
+        "redis://cache:6379/1",       "redis:1/jobs:2"};
 
     setenv("REDLOCK_PASSWORD", PASSWORD, 1);
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {

@@ -167,7 +167,7 @@ static int apply_option(struct options *options, int option, const char *word)
     case ':':
         return usage_error("%s needs a value", word);
     default: /* The value of an unknown option may be a password. */
-        return usage_error("unknown option '%.*s'", (int)strcspn(word, "="), word);
+        return usage_error("unknown option '%.*s'", (int)redact_option_length(word), word);
     }
 }
 

@@ -436,7 +436,7 @@ static bool reject_option(const char *word, bool lacks_value)
     if (optopt > 0 && optopt < OPTION_NODES)
         warnx("-%c is not a valid option; see `redlock-chaos --help`", optopt);
     else
-        warnx("%.*s %s; see `redlock-chaos --help`", (int)strcspn(word, "="), word,
+        warnx("%.*s %s; see `redlock-chaos --help`", (int)redact_option_length(word), word,
               lacks_value ? "needs a value" : "is not a valid option");
     return false;
 }

@@ -168,6 +168,13 @@ static const char *format_value(const char *value, char text[VALUE_TEXT_LEN])
     return strlen(value) > 20 || value[strspn(value, plain)] ? "" : text;
 }
 
+/* Return true for a ticket or a lock's value, either of which can release the lock. Messages quote
+ * keys and names, so these must not be accepted as one. */
+static bool is_lock_secret(const char *text)
+{
+    return redlock_is_ticket(text) || redlock_owner_label(text) != NULL;
+}
+
 static int store_duration(const struct parser *parser, const struct option_spec *option,
                           const char *value, int64_t *ms)
 {
@@ -223,6 +230,9 @@ static int store_option(struct parser *parser, const struct option_spec *option,
         if (redact_credentials(value))
             return usage_error(parser, "--%s does not take a URI (%.100s); pass nodes with --node",
                                option->name, value);
+        if (is_lock_secret(value))
+            return usage_error(parser, "--%s does not take a ticket or a lock's value",
+                               option->name);
         *(const char **)field = value;
         break;
     case VALUE_KEY:
@@ -268,7 +278,7 @@ static const struct option_spec *find_option(int code)
 static int handle_option(struct parser *parser, int code, const char *argument)
 {
     const struct option_spec *option = find_option(code == '?' || code == ':' ? optopt : code);
-    size_t length = strcspn(argument, "=: "); /* the rest may contain a password */
+    size_t length = redact_option_length(argument);
 
     /* Refuse abbreviations. Otherwise `--password SECRET` would print SECRET as a file name. */
     if (argument[1] == '-' && (!option || length != 2 + strlen(option->name)))
@@ -483,6 +493,9 @@ static int check_key(const struct parser *parser, const char *key)
 {
     if (strlen(key) == 0 || strlen(key) > REDLOCK_MAX_KEY_LEN)
         return usage_error(parser, "the KEY must have 1 to %d bytes", REDLOCK_MAX_KEY_LEN);
+    if (is_lock_secret(key))
+        return usage_error(parser, "the KEY is a ticket or a lock's value; %s takes %s",
+                           parser->command->name, parser->command->operands_text);
     if (strncmp(key, REDLOCK_RESERVED_PREFIX, strlen(REDLOCK_RESERVED_PREFIX)) == 0)
         return usage_error(parser, "the KEY begins with \"" REDLOCK_RESERVED_PREFIX
                                    "\", which is reserved for internal keys; use another key");
@@ -538,6 +551,8 @@ static int assign_operands(const struct parser *parser)
     }
     if (args->command == COMMAND_LIST)
         args->pattern = parser->operands[used++];
+    if (is_lock_secret(args->pattern))
+        return usage_error(parser, "the PATTERN is a ticket or a lock's value; list matches keys");
     return parser->operand_count > used ? report_extra_operands(parser) : check_keys(parser);
 }
 

@@ -1,87 +1,106 @@
-/* Redaction of URI credentials, shared by the command-line tools. */
+/*
+ * Redaction of text that may be a misplaced URI, shared by the command-line tools.
+ *
+ * A mistyped URI has no reliable structure, so this does not look for the password. It hides
+ * everything after the scheme, unless that is clearly only an address.
+ */
 #ifndef COMMON_REDACT_H
 #define COMMON_REDACT_H
 
+#include <ctype.h>
 #include <stdbool.h>
 #include <string.h>
 #include <strings.h>
 
-/* Return the length of the node URI scheme and separator at `text`, or 0 if there is none.
- * Mistyped separators such as ":/" and "//" count. A lone ':' or '/' is common in keys and does
- * not. */
+/* Return how much of an unknown option may be quoted: its name, without anything attached to it. */
+static inline size_t redact_option_length(const char *word)
+{
+    size_t length = 2;
+
+    if (strncmp(word, "--", 2) != 0)
+        return strnlen(word, 2);
+    while (isalpha((unsigned char)word[length]) || word[length] == '-')
+        length++;
+    return length;
+}
+
+/* Return the length of "://" at `text`, where one character may be wrong or missing, or else 0. */
+static inline size_t redact_match_separator(const char *text)
+{
+    if (text[0] != '\0' && strncmp(text + 1, "//", 2) == 0)
+        return 3;
+    if (strncmp(text, ":/", 2) == 0 || strncmp(text, "//", 2) == 0)
+        return 2;
+    /* A key such as "redis:1/jobs" is not a typing error. */
+    return text[0] == ':' && text[1] != '\0' && !isalnum((unsigned char)text[1]) && text[2] == '/'
+               ? 3
+               : 0;
+}
+
+/* Return the length of a node URI's scheme and separator at `text`, or 0 if there is none. */
 static inline size_t redact_match_node_scheme(const char *text)
 {
-    static const char *const schemes[] = {"rediss", "redis", "valkeys", "valkey", "unix"};
+    static const char *const endings[] = {"rediss", "redis", "valkeys",
+                                          "valkey", "unix",  "sentinel"};
 
-    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
-        size_t length = strlen(schemes[i]);
+    for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
+        size_t length = strlen(endings[i]);
 
-        if (strncasecmp(text, schemes[i], length) == 0) {
-            size_t separator;
-
-            if (strncasecmp(text + length, "+sentinel", strlen("+sentinel")) == 0)
-                length += strlen("+sentinel");
-            separator = strspn(text + length, ":;/");
-
-            return separator >= 2 && memchr(text + length, '/', separator) ? length + separator : 0;
-        }
+        if (strncasecmp(text, endings[i], length) == 0 && redact_match_separator(text + length) > 0)
+            return length + redact_match_separator(text + length);
     }
     return 0;
 }
 
-/* Return the position of the next node URI scheme or "://" in `text`, or the end of the text. */
-static inline char *redact_find_uri(char *text)
+/* Return the end of the host and optional port at `text`. */
+static inline const char *redact_skip_address(const char *text)
 {
-    while (*text != '\0' && redact_match_node_scheme(text) == 0 && strncmp(text, "://", 3) != 0)
-        text++;
-    return text;
+    const char *end = text + (*text == '[' ? strcspn(text, "]@") : 0);
+
+    end += strcspn(end, ":@/?#,' \t\n");
+    if (end > text && end[0] == ':' && isdigit((unsigned char)end[1]))
+        end += 1 + strspn(end + 1, "0123456789");
+    return end;
 }
 
-/* Return true if the URI authority at `text` is only a host and an optional port. */
-static inline bool redact_is_plain_host(const char *text)
+/* Return true if `rest`, which follows the scheme of a node URI, may contain credentials. */
+static inline bool redact_node_may_have_secret(const char *rest)
 {
-    if (*text == '[')
-        text += strcspn(text, "]@");
-    text += strcspn(text, ":@/?#");
-    if (text[0] == ':' && text[1] >= '0' && text[1] <= '9')
-        text += 1 + strspn(text + 1, "0123456789");
-    return strcspn(text, "/?#") == 0;
+    const char *end = redact_skip_address(rest);
+
+    if (*end == '/')
+        end += 1 + strspn(end + 1, "0123456789");
+    if (strpbrk(rest, "@=?") != NULL)
+        return true;
+    /* Otherwise a password needs a colon, and a mistyped "@" leaves text after a false port. */
+    if (*end == '\0' || *end == '\'')
+        return false;
+    return !isspace((unsigned char)*rest) && strchr(rest, ':') != NULL;
 }
 
 /*
- * Overwrite the credentials of every URI in `text` with asterisks. Return true if there were any.
- *
- * A mistyped URI may contain unescaped characters. The user information therefore extends to the
- * last '@' before the next URI, and a password parameter extends to the next URI. Another URI can
- * begin only after a comma or white space. Other kinds of URI are common as keys, so an '@' in
- * their path or query is left alone.
+ * Overwrite `text` with asterisks from the first URI that may have credentials, leaving its scheme.
+ * Return true if there was one. Other kinds of URI than those of nodes are common as keys, so an
+ * '@' in their path or query is left alone.
  */
 static inline bool redact_credentials(char *text)
 {
-    bool found = false;
+    for (char *at = text; *at != '\0'; at++) {
+        size_t scheme = redact_match_node_scheme(at);
+        bool hide = scheme > 0 && redact_node_may_have_secret(at + scheme);
 
-    for (char *uri = redact_find_uri(text); *uri != '\0';) {
-        size_t node_scheme = redact_match_node_scheme(uri);
-        char *start = uri + (node_scheme > 0 ? node_scheme : strlen("://"));
-        bool plain = node_scheme == 0 && redact_is_plain_host(start);
-        char *end = redact_find_uri(plain ? start : start + strcspn(start, ", \t\n"));
-        char *parameter = strstr(start, "password=");
-        char *host = end;
+        if (scheme == 0 && strncmp(at, "://", 3) == 0) {
+            const char *end = redact_skip_address(at + 3);
 
-        while (host > start && host[-1] != '@')
-            host--;
-        if (host > start && !plain) {
-            memset(start, '*', (size_t)(host - 1 - start));
-            found = true;
+            scheme = 3;
+            hide = *end == ':' || *end == '@' || strstr(at, "password=") != NULL;
         }
-        if (parameter != NULL && parameter < end) {
-            parameter += strlen("password=");
-            memset(parameter, '*', (size_t)(end - parameter));
-            found = true;
+        if (hide) {
+            memset(at + scheme, '*', strlen(at + scheme));
+            return true;
         }
-        uri = end;
     }
-    return found;
+    return false;
 }
 
 #endif
