@@ -755,6 +755,35 @@ START_TEST(test_max_hold_must_leave_validity)
 }
 END_TEST
 
+START_TEST(test_effective_settings_are_reported)
+{
+    redlock_options options = with_nodes("unix:///none/a unix://:p@/none/b unix:///none/c");
+    redlock_node_health nodes[3];
+    redlock_client *client;
+
+    options.password = "default";
+    ck_assert_int_eq(redlock_client_new(uris, &options, &client, NULL), 0);
+    ck_assert_int_eq(redlock_quorum(client), 2);
+    ck_assert_int_eq(redlock_node_timeout_ms(client, 1), 20);
+    ck_assert_int_eq(redlock_node_timeout_ms(client, 2000), 100);
+    ck_assert_int_eq(redlock_node_timeout_ms(client, REDLOCK_MAX_TTL_MS), 500);
+    redlock_health(client, nodes, 3);
+    ck_assert(!nodes[0].uri_has_password && nodes[1].uri_has_password);
+    redlock_client_free(client);
+
+    options.quorum = 3;
+    options.node_timeout_ms = 7;
+    ck_assert_int_eq(redlock_client_new(uris, &options, &client, NULL), 0);
+    ck_assert_int_eq(redlock_quorum(client), 3);
+    ck_assert_int_eq(redlock_node_timeout_ms(client, 2000), 7);
+    redlock_client_free(client);
+
+    ck_assert_int_eq(redlock_max_validity_ms(10000, options.drift_ppm), 9898);
+    ck_assert_int_eq(redlock_max_validity_ms(1, options.drift_ppm), 0);
+    ck_assert_int_eq(redlock_max_validity_ms(INT64_MIN, options.drift_ppm), 0);
+}
+END_TEST
+
 #define LENGTH(array) ((int)(sizeof(array) / sizeof(array)[0]))
 
 static Suite *options_suite(void)
@@ -792,6 +821,7 @@ static Suite *options_suite(void)
     tcase_add_test(locks, test_fingerprint_ignores_passwords);
     tcase_add_test(results, test_every_result_code_has_a_message);
     tcase_add_test(results, test_max_hold_must_leave_validity);
+    tcase_add_test(results, test_effective_settings_are_reported);
     return suite;
 }
 

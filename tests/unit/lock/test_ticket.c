@@ -131,6 +131,19 @@ START_TEST(test_node_state_follows_the_address)
 }
 END_TEST
 
+START_TEST(test_ticket_is_told_from_a_key)
+{
+    static const char *const keys[] = {
+        NULL, "", "job", "0123456789abcdef0123456789abcdef:redlock",
+        "0123456789abcdef0123456789abcdef:123e4567-e89b-12d3-a456-426614174000"};
+
+    ck_assert(
+        redlock_is_ticket("0123456789abcdef0123456789abcdef:0badcafe-3e8-0-0-0-19b--100000001\n7"));
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
+        ck_assert(!redlock_is_ticket(keys[i]));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("ticket");
@@ -143,5 +156,6 @@ int main(void)
     tcase_add_test(tcase, test_node_state_follows_the_address);
     tcase_add_test(tcase, test_inconsistent_ticket_is_refused);
     tcase_add_test(tcase, test_unprintable_label_is_refused);
+    tcase_add_test(tcase, test_ticket_is_told_from_a_key);
     return test_run_suite(suite);
 }

@@ -37,6 +37,17 @@ START_TEST(test_only_tagged_values_have_a_label)
 }
 END_TEST
 
+START_TEST(test_released_value_is_recognized)
+{
+    static const char held[] = "0123456789abcdef0000000000000001:redlock:web";
+
+    ck_assert(!redlock_owner_is_released(held));
+    ck_assert(redlock_owner_is_released(redlock__value_released(held).text));
+    ck_assert(!redlock_owner_is_released("0123456789abcdef0000000000000000"));
+    ck_assert(!redlock_owner_is_released(NULL));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("value");
@@ -44,5 +55,6 @@ int main(void)
 
     tcase_add_test(tcase, test_value_contains_every_random_bit);
     tcase_add_test(tcase, test_only_tagged_values_have_a_label);
+    tcase_add_test(tcase, test_released_value_is_recognized);
     return test_run_suite(suite);
 }
