@@ -10,16 +10,17 @@ Installs missing dependencies, builds the project and runs the tests.
   --ci         adds sanitizers, linters, a clang build, every negative control, the models,
                the examples, and Docker and browser tests
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
-               searches, fuzzing, mutants, Valgrind, packages and other platforms
+               searches, fuzzing, mutants, Valgrind, packages, other platforms and the
+               benchmark's thresholds
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
-               tidy, posix, scenarios, swarm, fuzz, mutation or coverage
+               tidy, posix, bench, scenarios, swarm, fuzz, mutation or coverage
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
 }
 
 ci_steps="dev asan tsan clang format shellcheck cppcheck tidy"
-all_steps="$ci_steps posix scenarios swarm fuzz mutation coverage"
+all_steps="$ci_steps posix bench scenarios swarm fuzz mutation coverage"
 tier=default
 steps=''
 background_steps=()
@@ -40,7 +41,7 @@ if [ -z "$steps" ]; then
     case $tier in
     default) steps=dev ;;
     ci) steps=$ci_steps ;;
-    full) steps="$ci_steps posix" background_steps=(swarm fuzz mutation) ;;
+    full) steps="$ci_steps posix bench" background_steps=(swarm fuzz mutation) ;;
     esac
 fi
 
@@ -127,6 +128,11 @@ step_asan() { build asan && run_tests asan default; }
 step_tsan() { build tsan && run_tests tsan default; }
 
 step_posix() { build posix && run_tests posix default; }
+
+# The thresholds hold for an optimized build on an idle machine, so nothing runs beside this step.
+step_bench() {
+    build release && build/release/tools/redlock-bench --check --quiet && record passed
+}
 
 step_clang() {
     local build_tests=OFF

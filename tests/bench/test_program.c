@@ -18,6 +18,7 @@
     subprocess_start(&bench,                                                                       \
                      SUBPROCESS_ARGS(BENCH_PATH, "--rounds=1", "--duration=5ms", __VA_ARGS__))
 #define THREE_NODES "--node", servers_uri(0), "--node", servers_uri(1), "--node", servers_uri(2)
+#define FIVE_NODES THREE_NODES, "--node", servers_uri(3), "--node", servers_uri(4)
 
 static struct subprocess bench;
 
@@ -66,8 +67,9 @@ START_TEST(test_all_workloads_run_on_temporary_servers)
     char directory[] = "/tmp/redlock-bench-test.XXXXXX";
     struct subprocess find;
 
+    REQUIRE_TIER(TEST_TIER_CI);
     ck_assert_int_eq(setenv("TMPDIR", mkdtemp(directory), 1), 0);
-    START("--nodes=3", "--workers=3", "--locks=20", "--ttl=5s", "--check");
+    START("--nodes=3", "--workers=3", "--locks=20", "--ttl=5s");
     finish_with(0);
     ck_assert_int_eq(unsetenv("TMPDIR"), 0);
     ck_assert_ptr_null(strstr(bench.errors, "skipped"));
@@ -203,14 +205,49 @@ START_TEST(test_baseline_prefers_a_native_release)
 }
 END_TEST
 
+static long count_keys(void)
+{
+    long count = 0;
+
+    for (int i = 0; i < servers_total(); i++)
+        count += atol(servers_command(i, "DBSIZE", NULL));
+    return count;
+}
+
 START_TEST(test_check_fails_when_a_threshold_is_missed)
 {
-    servers_start(1);
-    START("--node", servers_uri(0), "renewal", "--locks=2", "--ttl=4s", "--check");
-    AWAIT(strcmp(servers_command(0, "DBSIZE", NULL), "2") == 0);
-    (void)servers_command(0, "ACL", "SETUSER", "default", "resetkeys", NULL);
+    REQUIRE_TIER(TEST_TIER_CI);
+    servers_start(5);
+    START(FIVE_NODES, "renewal", "--locks=2", "--ttl=4s", "--check");
+    AWAIT(count_keys() > 5 + 2); /* Both locks have a quorum. */
+    for (int i = 0; i < 5; i++)
+        (void)servers_command(i, "ACL", "SETUSER", "default", "resetkeys", NULL);
     finish_with(1);
     assert_contains(bench.output, "MISSED");
+}
+END_TEST
+
+static const char *const without_thresholds[] = {"--nodes=3", "--workers=15", "--rtt=1ms",
+                                                 "--node=redis://127.0.0.1:1"};
+
+START_TEST(test_check_refuses_options_that_switch_thresholds_off)
+{
+    START("--check", without_thresholds[_i], "cycle");
+    finish_with(64);
+    assert_contains(bench.errors,
+                    "--check has thresholds only for 5 nodes, 16 workers and no --rtt");
+}
+END_TEST
+
+START_TEST(test_check_does_not_pass_without_checking)
+{
+    servers_start(5);
+    START(FIVE_NODES, "--check", "single-node");
+    finish_with(64);
+    assert_contains(bench.errors, "found no threshold");
+    START(FIVE_NODES, "--check", "fenced");
+    finish_with(69);
+    assert_contains(bench.errors, "cannot check fenced: fencing needs --max-ttl");
 }
 END_TEST
 
@@ -295,6 +332,9 @@ int main(void)
     tcase_add_loop_test(tcase, test_usage_error_names_its_cause, 0,
                         sizeof usage_errors / sizeof usage_errors[0]);
     tcase_add_test(tcase, test_help_lists_the_workloads);
+    tcase_add_loop_test(tcase, test_check_refuses_options_that_switch_thresholds_off, 0,
+                        sizeof without_thresholds / sizeof without_thresholds[0]);
+    tcase_add_test(tcase, test_check_does_not_pass_without_checking);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -70,6 +70,10 @@ static void run_workload(struct bench *bench, const struct workload *workload, j
 
     if (bench_is_stopping(bench))
         return;
+    if (skip_reason != NULL && bench->options.check) {
+        (void)bench_fail(bench, "cannot check %s: %s", workload->name, skip_reason);
+        return;
+    }
     if (skip_reason != NULL) {
         (void)fprintf(stderr, "redlock-bench: skipped %s: %s\n", workload->name, skip_reason);
         (void)json_object_set_new(skipped, workload->name, json_string(skip_reason));
@@ -158,6 +162,12 @@ static int exit_status(const struct bench *bench)
         return EXIT_INTERRUPTED;
     if (bench->failed)
         return EX_UNAVAILABLE;
+    if (bench->options.check && !results_have_threshold(bench->results)) {
+        (void)fputs("redlock-bench: --check found no threshold in these workloads; add one that "
+                    "has a threshold, such as cycle\n",
+                    stderr);
+        return EX_USAGE;
+    }
     if (bench->options.check && results_miss_threshold(bench->results))
         return EXIT_THRESHOLD_MISSED;
     return EX_OK;

@@ -46,7 +46,8 @@ static void print_help(void)
         "  --duration TIME  length of one measurement (default: 1s)\n"
         "  --rounds N       rounds per workload (default: 5)\n"
         "  --json           print the results and all samples as JSON\n"
-        "  --check          exit with status 1 if a threshold is missed\n"
+        "  --check          exit with status 1 if a threshold is missed; needs the default\n"
+        "                   numbers of nodes and workers, and no --rtt\n"
         "  -q, --quiet      do not print progress\n"
         "  -h, --help       print this help\n"
         "  --version        print the version\n\n"
@@ -171,6 +172,12 @@ static int apply_option(struct options *options, int option, const char *word)
     }
 }
 
+bool options_have_thresholds(const struct options *options)
+{
+    return options->nodes == DEFAULT_NODES && options->workers == DEFAULT_WORKERS &&
+           options->rtt_ms == 0;
+}
+
 int options_parse(int argc, char **argv, struct options *options)
 {
     int status = OPTIONS_CONTINUE;
@@ -202,6 +209,11 @@ int options_parse(int argc, char **argv, struct options *options)
     if (status == OPTIONS_CONTINUE && options->redsync == NULL &&
         (options->selected & redsync_workloads()) != 0)
         return usage_error("the redsync workloads need --redsync; see redlock-bench(1)");
+    if (status == OPTIONS_CONTINUE && options->check && !options_have_thresholds(options))
+        return usage_error("--check has thresholds only for %d nodes, %d workers and no --rtt, "
+                           "not for %u nodes, %u workers and an added round trip of %d ms",
+                           DEFAULT_NODES, DEFAULT_WORKERS, options->nodes, options->workers,
+                           (int)options->rtt_ms);
     return status;
 }
 

@@ -34,6 +34,9 @@ struct options {
  * options_clear() in either case. */
 int options_parse(int argc, char **argv, struct options *options);
 
+/* Return true for the setup in which the thresholds for speed were measured. */
+bool options_have_thresholds(const struct options *options);
+
 /* Free the URIs. */
 void options_clear(struct options *options);
 

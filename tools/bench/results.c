@@ -90,6 +90,14 @@ void results_add(json_t *results, const char *workload, struct sample sample)
     }
 }
 
+bool results_have_threshold(const json_t *results)
+{
+    for (size_t i = 0; i < json_array_size(results); i++)
+        if (json_object_get(json_array_get(results, i), "met") != NULL)
+            return true;
+    return false;
+}
+
 bool results_miss_threshold(const json_t *results)
 {
     for (size_t i = 0; i < json_array_size(results); i++)

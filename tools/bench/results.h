@@ -21,6 +21,9 @@ void results_add(json_t *results, const char *workload, struct sample sample);
 /* Return true if any metric misses its threshold. */
 bool results_miss_threshold(const json_t *results);
 
+/* Return true if any metric has a threshold. */
+bool results_have_threshold(const json_t *results);
+
 /* Print the metrics of one workload as a table. Print nothing if it has none. */
 void results_print(const json_t *results, const char *workload, const char *description);
 

@@ -37,8 +37,7 @@ static struct pair measure_pair(struct bench *bench, struct subject subject,
  * They leave a margin for noise; docs/performance.md names the regressions that they detect. */
 static void record_sample(struct bench *bench, struct sample sample)
 {
-    if (bench->options.nodes != DEFAULT_NODES || bench->options.workers != DEFAULT_WORKERS ||
-        bench->options.rtt_ms != 0)
+    if (!options_have_thresholds(&bench->options))
         sample.at_least = sample.at_most = 0;
     if (!bench_is_stopping(bench))
         results_add(bench->results, bench->workload, sample);
