@@ -142,23 +142,24 @@ START_TEST(test_replicas_acknowledge_on_the_new_primary)
 }
 END_TEST
 
-START_TEST(test_outdated_sentinel_does_not_move_the_client)
+START_TEST(test_outdated_sentinel_does_not_hold_the_client_back)
 {
-    uint64_t disconnects;
+    enum {
+        OUTDATED = SENTINEL + 2
+    };
 
     start_and_connect(WITH_SENTINELS);
-    fail_over(WITH_SENTINELS);
     AWAIT(node_health(client, 0).sentinels_answering == 3);
-    disconnects = stats_of(client).disconnects;
-    ck_assert_str_eq(servers_command(SENTINEL, "SENTINEL", "REMOVE", "locks", NULL), "OK");
+    /* A Sentinel learns of a failover from messages that reach it directly or through a server. */
+    servers_command(OUTDATED, "ACL", "SETUSER", "default", "-publish", NULL);
+    servers_command(OUTDATED, "SENTINEL", "REMOVE", "locks", NULL);
     AWAIT(node_health(client, 0).sentinels_answering == 2);
-    /* Nothing listens on this port, so the Sentinel cannot learn of the failover again. */
-    ck_assert_str_eq(
-        servers_command(SENTINEL, "SENTINEL", "MONITOR", "locks", "127.0.0.1", "1", "2", NULL),
-        "OK");
+    servers_command(OUTDATED, "SENTINEL", "MONITOR", "locks", "127.0.0.1", "1", "2", NULL);
     AWAIT(node_health(client, 0).sentinels_answering == 3);
+    fail_over(WITH_SENTINELS);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     ck_assert(uses_server(REPLICA));
-    ck_assert_uint_eq(stats_of(client).disconnects, disconnects);
+    ck_assert_int_eq(servers_ask_sentinel(OUTDATED), -1);
 }
 END_TEST
 
@@ -217,7 +218,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_only_a_renewing_lock_survives_a_failover, 0, TOPOLOGIES);
     tcase_add_loop_test(tcase, test_waiter_queues_on_the_new_primary, 0, TOPOLOGIES);
     tcase_add_test(tcase, test_replicas_acknowledge_on_the_new_primary);
-    tcase_add_test(tcase, test_outdated_sentinel_does_not_move_the_client);
+    tcase_add_test(tcase, test_outdated_sentinel_does_not_hold_the_client_back);
     tcase_add_test(tcase, test_health_counts_the_sentinels_that_answer);
     tcase_add_test(tcase, test_new_credentials_are_not_sent_to_sentinels);
     tcase_add_test(tcase, test_client_of_several_shards_keeps_the_slot_of_its_first_key);
