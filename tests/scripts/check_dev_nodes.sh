@@ -10,6 +10,9 @@ case ${1-} in
     exit 0
     ;;
 esac
+# shellcheck source=tests/support/support.sh
+. "$(dirname "$0")/../support/support.sh"
+[ -z "${REDLOCK_TEST_TIER-}" ] || require_tier ci
 root=${REDLOCK_SOURCE_DIR:-$(cd "$(dirname "$0")/../.." && pwd)}
 work=$(mktemp -d)
 dir=$work/state
