@@ -177,7 +177,7 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
     /* Keys that survive a restart are affected by a clock jump during it. */
     if (membership->strict ? !may_be_durable(member) : !member->kept_data) {
         redlock__drift_reset(&member->clock);
-        redlock__member_clear_clock_jump(member);
+        member->clock_jump_ns = REDLOCK__NEVER;
     }
     return reconnected && !member->kept_data;
 }
@@ -215,11 +215,6 @@ bool redlock__member_handle_reply(struct redlock__member *member,
 void redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns)
 {
     member->clock_jump_ns = now_ns;
-}
-
-void redlock__member_clear_clock_jump(struct redlock__member *member)
-{
-    member->clock_jump_ns = REDLOCK__NEVER;
 }
 
 /* ---- eligibility -------------------------------------------------------- */
@@ -444,17 +439,16 @@ redlock__member_eligibility(const struct redlock__member *member,
 
 /* Return true if the server's clock has changed since the marker's time, so that other clients
  * would misjudge its age. */
-static bool has_wrong_age(const struct redlock__member *member, bool clocks_compared)
+static bool has_wrong_age(const struct redlock__member *member)
 {
     return member->marker.since_us > member->info.marker_clock.server_us ||
-           (clocks_compared && member->clock_jump_ns != REDLOCK__NEVER &&
+           (member->clock_jump_ns != REDLOCK__NEVER &&
             member->clock_jump_ns > member->intact.since_ns);
 }
 
 bool redlock__member_plan_marker(const struct redlock__member *member,
                                  const struct redlock__membership *membership, uint64_t new_id,
-                                 bool clocks_compared, int64_t now_ns,
-                                 struct redlock__marker *marker)
+                                 int64_t now_ns, struct redlock__marker *marker)
 {
     struct redlock__eligibility unsuitable;
 
@@ -470,8 +464,7 @@ bool redlock__member_plan_marker(const struct redlock__member *member,
         *marker = member->marker;
         marker->durable &= may_be_durable(member);
         /* After the quarantine, one client with a bad clock could otherwise stop all others. */
-        if (now_ns < quarantine_end_ns(member, membership, now_ns) &&
-            has_wrong_age(member, clocks_compared))
+        if (now_ns < quarantine_end_ns(member, membership, now_ns) && has_wrong_age(member))
             marker->since_us = -1;
     }
     memcpy(marker->run_id, member->info.run_id, sizeof marker->run_id);
@@ -558,25 +551,4 @@ void redlock__membership_update(struct redlock__membership *membership,
 int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership)
 {
     return membership->strict ? membership->max_ttl_ms : STANDARD_CLEANUP_MS;
-}
-
-bool redlock__membership_local_clock_stalled(const struct redlock__membership *membership,
-                                             const struct redlock__member *members, uint32_t ready,
-                                             int64_t recent_ns, int64_t now_ns)
-{
-    int64_t min_ns = INT64_MIN, max_ns = INT64_MAX;
-    uint32_t jumped = 0;
-
-    for (uint32_t i = 0; i < membership->node_count; i++) {
-        const struct redlock__drift *clock = &members[i].clock;
-
-        if (!redlock__has_node(ready, i) || clock->samples < 2)
-            continue;
-        if (clock->jump_detected_ns == 0 || now_ns - clock->jump_detected_ns > recent_ns)
-            return false;
-        min_ns = redlock__max(min_ns, clock->jump_min_ns);
-        max_ns = redlock__min(max_ns, clock->jump_max_ns);
-        jumped++;
-    }
-    return jumped >= membership->quorum && min_ns > 0 && min_ns <= max_ns;
 }

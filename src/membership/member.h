@@ -107,11 +107,9 @@ bool redlock__member_handle_reply(struct redlock__member *member,
                                   enum redlock__command command,
                                   const struct redlock__server_info *info, int64_t now_ns);
 
-/* Record that the node's clock jumped forward, which starts a quarantine in strict mode. */
+/* Record that the node's clock jumped forward, which starts a quarantine in strict mode. A stall of
+ * the local clock looks like a jump of every node, and has the same effect. */
 void redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns);
-
-/* Forget the node's forward clock jump, so that it no longer prevents the node from voting. */
-void redlock__member_clear_clock_jump(struct redlock__member *member);
 
 /* Return true if a restart would lose no locks: the node syncs every write to disk, has never been
  * seen to use replication, and its marker, if any, also says durable. */
@@ -138,12 +136,10 @@ bool redlock__member_is_quarantined_for_all(const struct redlock__member *member
                                             int64_t now_ns);
 
 /* Return true, and fill *marker, if the node's marker must be written. A new marker gets `new_id`,
- * and a negative since_us stands for the server's time. Call this only after a complete sample.
- * `clocks_compared` is false while a clock jump may still turn out to be a local stall. */
+ * and a negative since_us stands for the server's time. Call this only after a complete sample. */
 bool redlock__member_plan_marker(const struct redlock__member *member,
                                  const struct redlock__membership *membership, uint64_t new_id,
-                                 bool clocks_compared, int64_t now_ns,
-                                 struct redlock__marker *marker);
+                                 int64_t now_ns, struct redlock__marker *marker);
 
 /* Compare the nodes with each other, to find duplicates and classify their fencing state. `ready`
  * is the mask of connected nodes. */
@@ -156,11 +152,5 @@ int64_t redlock__membership_quarantine_ms(const struct redlock__membership *memb
 /* Return how long to keep trying to remove a key whose lifetime this client does not know: the
  * maximum TTL, or one minute in standard mode. */
 int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership);
-
-/* Return true if the local clock must have stalled: every measured node in the mask `ready`, and at
- * least a quorum, appeared to jump forward by the same amount within the last `recent_ns`. */
-bool redlock__membership_local_clock_stalled(const struct redlock__membership *membership,
-                                             const struct redlock__member *members, uint32_t ready,
-                                             int64_t recent_ns, int64_t now_ns);
 
 #endif

@@ -3,7 +3,6 @@
  *
  * A sample reads the server info that can change. Samples are taken once a second while a lease is
  * held or a node is waiting to regain its vote, and with a round if the last one is a second old.
- * All nodes are sampled together, which distinguishes a local clock stall from a server clock jump.
  */
 #include "membership/monitor.h"
 
@@ -16,10 +15,6 @@
 #include "lock/ticket.h"
 #include "lock/validity.h"
 #include "util/random.h"
-
-enum {
-    STALL_WINDOW_MS = 5000, /* jumps this close together may be one local clock stall */
-};
 
 bool redlock__monitor_init(struct redlock__monitor *monitor,
                            const struct redlock__membership *settings)
@@ -79,8 +74,7 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
     const struct redlock__member *member = &monitor->members[node];
 
     monitor->sampled_ns[node] = now_ns;
-    if (send_request(monitor, node, REDLOCK__CMD_TIME, NULL, now_ns))
-        monitor->times_pending |= redlock__node_bit(node);
+    (void)send_request(monitor, node, REDLOCK__CMD_TIME, NULL, now_ns);
     (void)send_request(monitor, node, REDLOCK__CMD_INFO_MEMORY, NULL, now_ns);
     /* In strict mode, a node that has become durable gets the flag with its next marker. */
     if (member->marker.durable || member->info.durable ||
@@ -237,24 +231,6 @@ static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t no
     }
 }
 
-/* Restore the votes that nodes lost through recent clock jumps if it was the local clock that
- * stalled. Leases stay shortened. */
-static void handle_local_clock_stall(struct redlock__monitor *monitor, int64_t now_ns)
-{
-    int64_t recent_ns = redlock__ms_to_ns(STALL_WINDOW_MS);
-
-    if (monitor->times_pending != 0)
-        return;
-    monitor->unchecked_jumps = 0;
-    if (!redlock__membership_local_clock_stalled(&monitor->membership, monitor->members,
-                                                 redlock__conn_set_ready(monitor->conns), recent_ns,
-                                                 now_ns))
-        return;
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
-        if (now_ns - monitor->members[i].clock_jump_ns <= recent_ns)
-            redlock__member_clear_clock_jump(&monitor->members[i]);
-}
-
 /* Process the node's latest TIME reply. A forward jump or faster drift makes its keys expire
  * earlier, and in strict mode a jump also suspends its vote. */
 static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
@@ -264,13 +240,11 @@ static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node,
     if (redlock__drift_add_sample(&member->clock, &member->info.sample)) {
         if (member->clock.jump_min_ns > 0) {
             redlock__member_record_clock_jump(member, now_ns);
-            monitor->unchecked_jumps |= redlock__node_bit(node);
             shorten_votes(monitor, node, member->clock.jump_max_ns, now_ns);
         }
         redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address, "its clock jumped");
     }
     update_drift_allowance(monitor, node, now_ns);
-    handle_local_clock_stall(monitor, now_ns);
 }
 
 /* Return true if `kind` means that the node list or a server's configuration must be corrected. */
@@ -333,9 +307,7 @@ static void maintain_marker(struct redlock__monitor *monitor, uint32_t node, int
 
     if (!redlock__has_node(monitor->markers_pending, node) &&
         redlock__member_plan_marker(&monitor->members[node], &monitor->membership,
-                                    redlock__random(&monitor->leases->random) | 1,
-                                    !redlock__has_node(monitor->unchecked_jumps, node), now_ns,
-                                    &marker))
+                                    redlock__random(&monitor->leases->random) | 1, now_ns, &marker))
         redlock__monitor_write_marker(monitor, node, &marker, now_ns);
 }
 
@@ -443,8 +415,6 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
         redlock__conn_server_info(monitor->conns->slots[node]);
 
     assert(node < monitor->conns->node_count);
-    if (command == REDLOCK__CMD_TIME)
-        monitor->times_pending &= ~redlock__node_bit(node);
     if (command == REDLOCK__CMD_WRITE_MARKER)
         monitor->markers_pending &= ~redlock__node_bit(node);
     if (event->result == REDLOCK__RESULT_TIMEOUT)

@@ -40,9 +40,7 @@ struct redlock__monitor {
 
     /* Pending requests. */
     uint32_t pending_requests[REDLOCK_MAX_NODES]; /* number of monitoring requests on each node */
-    uint32_t times_pending;                       /* nodes with a pending TIME */
-    uint32_t unchecked_jumps; /* nodes whose clock jump may still prove to be a local stall */
-    uint32_t markers_pending; /* nodes with a pending write of the marker */
+    uint32_t markers_pending;                     /* nodes with a pending write of the marker */
 
     /* Timing. */
     int64_t sampled_ns[REDLOCK_MAX_NODES]; /* when each node's last sample was requested */

@@ -8,7 +8,8 @@
  * The clients have different maximum TTLs, and each maximum covers both clients' TTLs. One write of
  * a marker may be delayed without limit. Drift is always at its worst: a lock lasts its whole TTL,
  * and a quarantine ends DRIFT ticks early. A client reads the marker together with its SET, so the
- * model omits the documented risk in the second after a flush. It also omits durable nodes.
+ * model omits the documented risk in the second after a flush. It also omits durable nodes. The
+ * node's clock may jump forward during a quarantine, while a client is sampling it.
  *
  * BROKEN_NO_QUARANTINE      The node votes as soon as it has a current marker.
  * BROKEN_UNCOVERED_TTL      One client's maximum TTL is below the TTL that the other uses.
@@ -16,6 +17,7 @@
  * BROKEN_NO_PROMOTION_CHECK A marker from before a promotion is current.
  * BROKEN_CLIENT_TIME        The client chooses the marker's time, instead of the script.
  * BROKEN_BLIND_BACKDATE     "init --assume-no-locks" backdates without a compare-and-set.
+ * BROKEN_JUMP_IS_STALL      The client blames a jump on its own clock, and leaves the marker alone.
  */
 #include "common.inc"
 
@@ -219,6 +221,16 @@ inline save_marker() {
     set_marker(saved, marker.id, marker.run_id, marker.promotion, OLD)
 }
 
+/* The jump makes the marker look old. The client that sees it moves the marker's time to now. */
+inline jump_clock() {
+    CURRENT && !CAN_VOTE(0, 0) ->
+#ifdef BROKEN_JUMP_IS_STALL
+    marker.age = OLD
+#else
+    marker.age = 0
+#endif
+}
+
 inline lose_data() {
     losses_left > 0 ->
     losses_left--;
@@ -248,6 +260,7 @@ active proctype model() {
     :: atomic { execute_delayed_write() }
     :: atomic { save_marker() }
     :: atomic { lose_data() }
+    :: atomic { jump_clock() }
     :: atomic { tick() }
     od
 }

@@ -128,7 +128,7 @@ static void pause_machine(struct sim *sim, uint32_t client, int64_t for_ns)
 }
 
 /* After a VM pause that stops the local clock, all nodes appear to have jumped. */
-START_TEST(test_local_clock_stall_shortens_validity_and_keeps_votes)
+START_TEST(test_local_clock_stall_shortens_validity_and_keeps_the_lock)
 {
     struct sim *sim = create_initialized(5, 1, 7300 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 20000);
@@ -140,8 +140,8 @@ START_TEST(test_local_clock_stall_shortens_validity_and_keeps_votes)
     ck_assert(sim_held(sim, lock));
     ck_assert_int_le(lock->lease->deadline_ns, deadline_ns - 3 * SIM_S);
     ck_assert_int_gt(lock->lease->deadline_ns, deadline_ns - 3 * SIM_S - 400 * SIM_MS);
-    ck_assert_uint_eq(count_voters(sim, 0), 5);
     ck_assert_int_eq(spare_votes(sim, lock), 2);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     scenario_release_and_end(sim, lock);
 }
 END_TEST
@@ -157,41 +157,31 @@ START_TEST(test_local_clock_stall_beyond_the_ttl_ends_the_lock)
     sim_run(sim, 1500 * SIM_MS);
     ck_assert(!sim_held(sim, lock));
     ck_assert_uint_eq(lock->lost, 1);
-    ck_assert_uint_eq(count_voters(sim, 0), 3);
     sim_free_lock(sim, lock, false);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(test_local_clock_stall_is_recognized_after_a_dropped_sample)
+/* A jump of every node cannot be told from a local stall. Both end a quarantine early. */
+START_TEST(test_equal_jumps_on_all_nodes_restart_their_quarantine)
 {
-    struct sim *sim = create_initialized(3, 1, 7440);
+    uint32_t n = _i == 0 ? 1 : 3;
+    struct sim *sim = create_initialized(n, 2, 7450);
 
-    (void)scenario_hold_all(sim, 20000);
-    sim_trigger(sim, 0, 0, SIM_TIME, 1, SIM_CUT_AT_REQUEST);
-    sim_refuse(sim, 0, 0, true);
+    for (uint32_t node = 0; node < n; node++)
+        sim_restart_server(sim, node, false);
+    sim_kill_client(sim, 1);
+    sim_run(sim, 3 * SIM_S);
+    for (uint32_t node = 0; node < n; node++)
+        sim_server_jump_clock(&sim->servers[node], 120 * SIM_S);
     sim_run(sim, 2 * SIM_S);
-    pause_machine(sim, 0, 3 * SIM_S);
-    sim_run(sim, 2 * SIM_S);
-    ck_assert(scenario_health(sim, 0, 1).can_vote && scenario_health(sim, 0, 2).can_vote);
-    scenario_end(sim);
-}
-END_TEST
-
-/* The steady clocks have only been read in the handshake, and their next replies arrive last. */
-START_TEST(test_jump_of_the_fastest_majority_is_not_a_local_stall)
-{
-    struct sim *sim = create_initialized(5, 1, 7450);
-
-    for (int node = 0; node < 3; node++)
-        sim_server_jump_clock(&sim->servers[node], 3 * SIM_S);
-    for (int node = 3; node < 5; node++)
-        sim_latency(sim, 0, node, 5 * SIM_MS, 5 * SIM_MS);
-    sim_run(sim, 2 * SIM_S);
-    ck_assert_int_eq(sim_try(sim, 0, "k", 20000), REDLOCK_NO_QUORUM);
-    sim_run(sim, 100 * SIM_MS);
-    ck_assert_uint_eq(count_voters(sim, 0), 2);
+    sim_start_client(sim, 1);
+    for (uint32_t client = 0; client < 2; client++)
+        ck_assert_int_eq(sim_try(sim, client, "k", 1000), REDLOCK_NO_QUORUM);
+    sim_run(sim, (MAX_TTL_MS + 2000) * SIM_MS);
+    for (uint32_t client = 0; client < 2; client++)
+        ck_assert_uint_eq(count_voters(sim, client), n);
     scenario_end(sim);
 }
 END_TEST
@@ -299,10 +289,9 @@ int main(void)
     tcase_add_loop_test(t, test_jump_on_one_node_does_not_affect_an_acquire, 0, 2);
     tcase_add_loop_test(t, test_backward_jump_costs_no_vote, 0, 20);
     tcase_add_loop_test(t, test_forward_jump_ends_a_lock_with_a_bare_quorum, 0, 20);
-    tcase_add_loop_test(t, test_local_clock_stall_shortens_validity_and_keeps_votes, 0, 50);
+    tcase_add_loop_test(t, test_local_clock_stall_shortens_validity_and_keeps_the_lock, 0, 50);
     tcase_add_loop_test(t, test_local_clock_stall_beyond_the_ttl_ends_the_lock, 0, 20);
-    tcase_add_test(t, test_local_clock_stall_is_recognized_after_a_dropped_sample);
-    tcase_add_test(t, test_jump_of_the_fastest_majority_is_not_a_local_stall);
+    tcase_add_loop_test(t, test_equal_jumps_on_all_nodes_restart_their_quarantine, 0, 2);
 
     t = test_add_case(suite, "rates", NULL, NULL);
     tcase_add_loop_test(t, test_drift_is_measured_and_not_mistaken_for_a_jump, 0,

@@ -311,25 +311,6 @@ START_TEST(test_later_clock_jump_quarantines_the_node_only_for_its_witness)
 }
 END_TEST
 
-/* The quarantined node replies first, so for a moment its clock seems to have jumped. */
-START_TEST(test_local_clock_stall_does_not_move_the_marker)
-{
-    create_nodes(false, 0);
-    for (int i = 1; i < N; i++)
-        sim_latency(sim, CLIENT, i, 5 * SIM_MS, 5 * SIM_MS);
-    sim_restart_server(sim, 0, false);
-    run_ms(2500);
-    int64_t since_us = scenario_marker(sim, 0).since_us;
-    sim_pause_client(sim, CLIENT);
-    run_ms(3000);
-    sim->clients[CLIENT].clock_ns -= 3 * SIM_S;
-    sim_resume_client(sim, CLIENT);
-    run_ms(3000);
-    ck_assert_int_gt(scenario_health(sim, CLIENT, 0).clock_jump_us, 0);
-    ck_assert_int_eq(scenario_marker(sim, 0).since_us, since_us);
-}
-END_TEST
-
 START_TEST(test_marker_from_the_future_costs_one_quarantine)
 {
     create_nodes(false, 0);
@@ -411,7 +392,6 @@ int main(void)
     tcase_add_test(t, test_durable_node_cannot_vote_while_appendonly_is_off);
     tcase_add_loop_test(t, test_clock_jump_during_a_quarantine_moves_the_marker, 0, 21);
     tcase_add_test(t, test_later_clock_jump_quarantines_the_node_only_for_its_witness);
-    tcase_add_test(t, test_local_clock_stall_does_not_move_the_marker);
     tcase_add_test(t, test_marker_from_the_future_costs_one_quarantine);
     tcase_add_loop_test(t, test_read_only_client_writes_nothing, 0, 4);
     tcase_add_loop_test(t, test_node_without_a_usable_marker_never_votes, 0, LENGTH(unreadable));

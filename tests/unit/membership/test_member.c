@@ -150,13 +150,12 @@ static void assert_wait(int64_t wait_ns)
 }
 
 /* Return the marker that node 0 is to be given, or NULL. */
-static const char *plan_marker(bool clocks_compared)
+static const char *plan_marker(void)
 {
     static char text[REDLOCK__MARKER_LEN];
     struct redlock__marker marker;
 
-    if (!redlock__member_plan_marker(&members[0], &membership, NEW_ID, clocks_compared, now,
-                                     &marker))
+    if (!redlock__member_plan_marker(&members[0], &membership, NEW_ID, now, &marker))
         return NULL;
     redlock__marker_format_head(&marker, text);
     (void)sprintf(text + strlen(text), "%" PRId64, marker.since_us);
@@ -218,9 +217,9 @@ START_TEST(test_marker_decides_the_quarantine_and_the_write)
 {
     ck_assert(!connect_node(0, markers[_i].server));
     assert_wait(markers[_i].wait_ns);
-    ck_assert_pstr_eq(plan_marker(true), markers[_i].written);
+    ck_assert_pstr_eq(plan_marker(), markers[_i].written);
     membership.read_only = true;
-    ck_assert_pstr_eq(plan_marker(true), NULL);
+    ck_assert_pstr_eq(plan_marker(), NULL);
 }
 END_TEST
 
@@ -230,7 +229,7 @@ START_TEST(test_standard_mode_ignores_the_marker)
     connect_node(0, markers[_i].server);
     redlock__member_record_clock_jump(&members[0], now);
     assert_wait(0);
-    ck_assert_pstr_eq(plan_marker(true), NULL);
+    ck_assert_pstr_eq(plan_marker(), NULL);
 }
 END_TEST
 
@@ -257,7 +256,7 @@ START_TEST(test_unsuitable_node_gets_no_vote_and_no_marker)
     connect_node(0, unsuitable[_i].server);
     assert_eligibility(0, unsuitable[_i].kind, unsuitable[_i].reason);
     assert_wait(REDLOCK__NEVER);
-    ck_assert_pstr_eq(plan_marker(true), NULL);
+    ck_assert_pstr_eq(plan_marker(), NULL);
     membership.strict = false;
     connect_node(0, unsuitable[_i].server);
     assert_wait(unsuitable[_i].votes_in_standard_mode ? 0 : REDLOCK__NEVER);
@@ -468,7 +467,7 @@ START_TEST(test_quarantine_ends_by_the_local_clock)
     now++;
     assert_wait(0);
     ck_assert_int_eq(reported_wait_ms(), 0);
-    ck_assert_pstr_eq(plan_marker(true), NULL);
+    ck_assert_pstr_eq(plan_marker(), NULL);
 }
 END_TEST
 
@@ -499,11 +498,8 @@ START_TEST(test_clock_jump_quarantines_a_mature_node_only_for_this_client)
     now += S(2);
     assert_eligibility(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP, "+30000 ms 2 s ago, can vote in 60 s");
     assert_wait(QUARANTINE - S(2));
-    ck_assert_pstr_eq(plan_marker(true), NULL);
-    if (_i == 0)
-        now += QUARANTINE - S(2);
-    else
-        redlock__member_clear_clock_jump(&members[0]);
+    ck_assert_pstr_eq(plan_marker(), NULL);
+    now += QUARANTINE - S(2);
     assert_wait(0);
 }
 END_TEST
@@ -512,10 +508,9 @@ START_TEST(test_clock_jump_restarts_a_running_quarantine_once)
 {
     connect_node(0, (struct server){"a", MARKER(a, none, 1, 0, NEW), 0});
     redlock__member_record_clock_jump(&members[0], now);
-    ck_assert_pstr_eq(plan_marker(false), NULL);
-    ck_assert_pstr_eq(plan_marker(true), MARKER(a, none, 1, 0, SERVER_TIME));
+    ck_assert_pstr_eq(plan_marker(), MARKER(a, none, 1, 0, SERVER_TIME));
     ck_assert(!sample((struct server){"a", MARKER(a, none, 1, 0, "2000000000"), 0}));
-    ck_assert_pstr_eq(plan_marker(true), NULL);
+    ck_assert_pstr_eq(plan_marker(), NULL);
 }
 END_TEST
 
@@ -646,107 +641,6 @@ START_TEST(test_fencing_state_of_a_smaller_group_is_foreign)
 }
 END_TEST
 
-/* ---- local clock stalls ------------------------------------------------- */
-
-static const int64_t recent_ns = S(5);
-
-/* Record a jump of 30 s +- 2 ms on every node, detected one second ago. */
-static void jump_all_clocks(void)
-{
-    for (uint32_t i = 0; i < MEMBERS; i++) {
-        struct redlock__drift *clock = &members[i].clock;
-        clock->samples = 2;
-        clock->jump_min_ns = S(30) - 2 * REDLOCK__MS;
-        clock->jump_max_ns = S(30) + 2 * REDLOCK__MS;
-        clock->jump_detected_ns = now - S(1);
-    }
-}
-
-static bool clock_stalled(uint32_t ready)
-{
-    return redlock__membership_local_clock_stalled(&membership, members, ready, recent_ns, now);
-}
-
-static void shift_jump(uint32_t i, int64_t by_ns)
-{
-    members[i].clock.jump_min_ns += by_ns;
-    members[i].clock.jump_max_ns += by_ns;
-}
-
-START_TEST(test_equal_jumps_on_all_nodes_are_a_local_stall)
-{
-    jump_all_clocks();
-    ck_assert(clock_stalled(ALL));
-    shift_jump(1, 4 * REDLOCK__MS); /* the intervals still touch */
-    ck_assert(clock_stalled(ALL));
-}
-END_TEST
-
-START_TEST(test_one_steady_clock_rules_out_a_stall)
-{
-    jump_all_clocks();
-    members[2].clock.jump_detected_ns = 0;
-    ck_assert(!clock_stalled(ALL));
-    ck_assert(clock_stalled(ALL & ~(1u << 2))); /* disconnected nodes are ignored */
-    members[2].clock.samples = 1;               /* so are unmeasured nodes */
-    ck_assert(clock_stalled(ALL));
-}
-END_TEST
-
-START_TEST(test_stall_requires_a_quorum)
-{
-    jump_all_clocks();
-    ck_assert(clock_stalled(0x7));
-    ck_assert(!clock_stalled(0x3));
-    ck_assert(!clock_stalled(0));
-    members[0].clock.samples = 1;
-    ck_assert(!clock_stalled(0x7));
-    membership.quorum = 2;
-    ck_assert(clock_stalled(0x7));
-}
-END_TEST
-
-START_TEST(test_unequal_jumps_are_not_a_stall)
-{
-    jump_all_clocks();
-    shift_jump(1, 4 * REDLOCK__MS + 1);
-    ck_assert(!clock_stalled(ALL));
-    jump_all_clocks();
-    shift_jump(0, 3 * REDLOCK__MS); /* only nodes 0 and 1 do not overlap */
-    shift_jump(1, -3 * REDLOCK__MS);
-    ck_assert(!clock_stalled(ALL));
-}
-END_TEST
-
-START_TEST(test_old_jumps_are_not_a_stall)
-{
-    jump_all_clocks();
-    now += S(4);
-    ck_assert(clock_stalled(ALL));
-    now++;
-    ck_assert(!clock_stalled(ALL));
-    for (uint32_t i = 1; i < MEMBERS; i++)
-        members[i].clock.jump_detected_ns = now;
-    ck_assert(!clock_stalled(ALL)); /* the jump of node 0 is still too old */
-}
-END_TEST
-
-START_TEST(test_stall_requires_a_forward_jump)
-{
-    jump_all_clocks();
-    for (uint32_t i = 0; i < MEMBERS; i++)
-        shift_jump(i, -S(60));
-    ck_assert(!clock_stalled(ALL));
-    jump_all_clocks();
-    shift_jump(3, 2 * REDLOCK__MS - S(30)); /* the lower bound becomes 0 */
-    members[3].clock.jump_max_ns = S(31);
-    ck_assert(clock_stalled(ALL));
-    for (uint32_t i = 0; i < MEMBERS; i++)
-        members[i].clock.jump_min_ns = 0;
-    ck_assert(!clock_stalled(ALL));
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("member");
@@ -768,7 +662,7 @@ int main(void)
     tcase_add_loop_test(t, test_quarantine_ends_by_the_local_clock, 0, 2);
     tcase_add_test(t, test_drift_allowance_can_only_lengthen_the_quarantine);
     tcase_add_test(t, test_cleanup_lasts_for_the_maximum_ttl_or_a_minute);
-    tcase_add_loop_test(t, test_clock_jump_quarantines_a_mature_node_only_for_this_client, 0, 2);
+    tcase_add_test(t, test_clock_jump_quarantines_a_mature_node_only_for_this_client);
     tcase_add_test(t, test_clock_jump_restarts_a_running_quarantine_once);
     tcase_add_loop_test(t, test_clock_jump_is_forgotten_only_with_the_keys, 0, 4);
     tcase_add_test(t, test_node_is_young_until_its_uptime_reaches_the_ttl);
@@ -777,11 +671,5 @@ int main(void)
     tcase_add_loop_test(t, test_fencing_state_must_match_the_marker_and_the_settings, 0,
                         LENGTH(epochs));
     tcase_add_test(t, test_fencing_state_of_a_smaller_group_is_foreign);
-    tcase_add_test(t, test_equal_jumps_on_all_nodes_are_a_local_stall);
-    tcase_add_test(t, test_one_steady_clock_rules_out_a_stall);
-    tcase_add_test(t, test_stall_requires_a_quorum);
-    tcase_add_test(t, test_unequal_jumps_are_not_a_stall);
-    tcase_add_test(t, test_old_jumps_are_not_a_stall);
-    tcase_add_test(t, test_stall_requires_a_forward_jump);
     return test_run_suite(suite);
 }
