@@ -974,8 +974,7 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
  *
  * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It only
  * reads the key, and a missing key does not change the handle. The lock can end right after a
- * successful check, so this does not replace a fencing token. In strict mode, it can report
- * REDLOCK_LOST after restarts although their quarantine keeps the lock valid until its deadline.
+ * successful check, so this does not replace a fencing token.
  *
  * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
  * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
@@ -1069,7 +1068,6 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  * @param ticket_size  Size of `ticket` in bytes, at least REDLOCK_TICKET_LEN.
  * @param error        Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_PENDING; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended;
- *         REDLOCK_LOST also if it is held only because restarted nodes are quarantined;
  *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket,

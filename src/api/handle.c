@@ -148,8 +148,9 @@ static const char *describe_loss(const redlock_lock *lock, int rc, char text[RED
         [REDLOCK__LOSS_STALL] = "this process was stopped, or too slow to renew it",
         [REDLOCK__LOSS_CLOCK_JUMP] = "a node's clock jumped forward",
         [REDLOCK__LOSS_RESTART] = "a node that granted it has restarted or failed over",
-        [REDLOCK__LOSS_EMPTY_RESTART] = "its key is gone after a node restarted or failed over",
-        [REDLOCK__LOSS_DATA] = "a node was flushed, promoted or reconfigured",
+        [REDLOCK__LOSS_KEY_GONE] =
+            "its key is gone after a node restarted, failed over or was flushed",
+        [REDLOCK__LOSS_DATA] = "a node was flushed, demoted, promoted or reconfigured",
         [REDLOCK__LOSS_MISSING_KEY] = "its key was deleted or has expired on the nodes",
         [REDLOCK__LOSS_OTHER_OWNER] = "another owner has its key"};
     const struct redlock__lease *lease = lock->lease;

@@ -413,10 +413,6 @@ static int check_handover(const redlock_lock *lock)
 {
     if (lock->lease == NULL || lock->lease->op != REDLOCK__OP_NONE)
         return REDLOCK_ERR_STATE;
-    /* A quarantine protects only the current deadline, which an importer cannot use. */
-    if (redlock__lease_has_deadline(lock->lease) &&
-        redlock__count_nodes(lock->lease->counted) < lock->lease->quorum)
-        return REDLOCK_LOST;
     return redlock__check_held(lock->lease);
 }
 

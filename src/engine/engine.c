@@ -505,8 +505,8 @@ void redlock__engine_confirm(struct redlock__engine *engine, struct redlock__lea
     /* No renewal will check the nodes that have just restarted. */
     for (uint32_t i = 0; i < lease->node_count; i++)
         if (redlock__has_node(unchecked, i))
-            redlock__lease_handle_restart(lease, i, redlock__has_node(lease->shielded, i),
-                                          &engine->leases.random, now_ns);
+            redlock__lease_handle_data_loss(lease, i, REDLOCK__LOSS_RESTART, &engine->leases.random,
+                                            now_ns);
     redlock__lease_table_set_timer(&engine->leases, lease, now_ns);
 }
 

@@ -182,8 +182,7 @@ static enum redlock__loss missing_key_cause(const struct redlock__lease *lease, 
         return REDLOCK__LOSS_OTHER_OWNER;
     if (lease->claim != NULL && (nodes & lease->claim->distrusted) != 0)
         return REDLOCK__LOSS_RESTART;
-    return (nodes & lease->restarted) != 0 ? REDLOCK__LOSS_EMPTY_RESTART
-                                           : REDLOCK__LOSS_MISSING_KEY;
+    return (nodes & lease->suspect) != 0 ? REDLOCK__LOSS_KEY_GONE : REDLOCK__LOSS_MISSING_KEY;
 }
 
 enum redlock__loss redlock__lease_loss(const struct redlock__lease *lease, int64_t now_ns)
@@ -198,8 +197,7 @@ enum redlock__loss redlock__lease_loss(const struct redlock__lease *lease, int64
 /* Record that the current round has given the key on `nodes` a TTL of ttl_ms. */
 static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_t ttl_ms)
 {
-    lease->shielded &= ~nodes;
-    lease->restarted &= ~nodes;
+    lease->suspect &= ~nodes;
     for (; nodes != 0; nodes &= nodes - 1) {
         uint32_t i = redlock__first_node(nodes);
         int64_t expiry_ns = redlock__deadline(lease->round.start_ns, ttl_ms, lease->node_ppm[i]);
@@ -209,30 +207,24 @@ static void set_node_expiry(struct redlock__lease *lease, uint32_t nodes, int64_
     }
 }
 
-/* Return the nodes that keep other clients from the lock until their expiry times. */
-static uint32_t protecting_nodes(const struct redlock__lease *lease)
-{
-    return lease->counted | lease->shielded;
-}
-
-/* Return how many nodes protect the lock at least until expiry_ns. */
+/* Return how many counted nodes keep the key at least until expiry_ns. */
 static uint32_t count_nodes_valid_until(const struct redlock__lease *lease, int64_t expiry_ns)
 {
     uint32_t count = 0;
 
-    for (uint32_t rest = protecting_nodes(lease); rest != 0; rest &= rest - 1)
+    for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1)
         count += lease->nodes[redlock__first_node(rest)].expiry_ns >= expiry_ns;
     return count;
 }
 
-/* Return the latest time at which a quorum still protects the lock, or 0 if none does. */
+/* Return the latest time at which a quorum still has the key, or 0 if none does. */
 static int64_t quorum_expiry(const struct redlock__lease *lease)
 {
     int64_t best_ns = INT64_MIN;
 
-    if (!has_quorum(lease, protecting_nodes(lease)))
+    if (!has_quorum(lease, lease->counted))
         return 0;
-    for (uint32_t rest = protecting_nodes(lease); rest != 0; rest &= rest - 1) {
+    for (uint32_t rest = lease->counted; rest != 0; rest &= rest - 1) {
         int64_t expiry_ns = lease->nodes[redlock__first_node(rest)].expiry_ns;
 
         if (expiry_ns > best_ns && count_nodes_valid_until(lease, expiry_ns) >= lease->quorum)
@@ -281,16 +273,12 @@ static void recheck_validity(struct redlock__lease *lease, enum redlock__loss ca
 static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes,
                                     enum redlock__loss cause, int64_t now_ns)
 {
-    bool could_extend = has_quorum(lease, lease->counted);
-
     lease->counted &= ~nodes;
     lease->awaited &= ~nodes;
     if (!redlock__lease_has_counted_set(lease))
         return;
     lease->renewal.may_join &= ~nodes;
-    if (could_extend && !has_quorum(lease, lease->counted))
-        lease->setback = cause;
-    if (!has_quorum(lease, protecting_nodes(lease)))
+    if (!has_quorum(lease, lease->counted))
         lose_lease(lease, missing_key_reason(lease, lease->saw_other_owner), cause);
     else
         recheck_validity(lease, cause, now_ns);
@@ -318,8 +306,7 @@ int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
     if (!redlock__lease_is_held(lease, now_ns))
         return -1;
     for (uint32_t i = 0; i < lease->node_count; i++)
-        count +=
-            redlock__has_node(protecting_nodes(lease), i) && lease->nodes[i].expiry_ns > now_ns;
+        count += redlock__has_node(lease->counted, i) && lease->nodes[i].expiry_ns > now_ns;
     return (int)count - (int)lease->quorum;
 }
 
@@ -756,12 +743,10 @@ static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock
 {
     if (!redlock__lease_has_counted_set(lease))
         return;
-    if (vote == REDLOCK_VOTE_OTHER_OWNER) {
+    if (vote == REDLOCK_VOTE_OTHER_OWNER)
         lease->saw_other_owner = true;
-        lease->shielded &= ~nodes;
-    }
     if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER ||
-        !has_quorum(lease, protecting_nodes(lease)))
+        !has_quorum(lease, lease->counted))
         remove_from_counted_set(lease, nodes,
                                 missing_key_cause(lease, nodes, vote == REDLOCK_VOTE_OTHER_OWNER),
                                 now_ns);
@@ -881,12 +866,6 @@ static void finish_restore(struct redlock__lease *lease, uint32_t nodes)
 void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns)
 {
-    /* The lock was exclusive until its release, although a shielded node has lost the key. */
-    bool shielded_release =
-        vote->command == REDLOCK__CMD_RELEASE && vote->vote == REDLOCK_VOTE_FREE &&
-        (vote->nodes & lease->shielded) != 0 &&
-        lease->nodes[redlock__first_node(vote->nodes)].expiry_ns > lease->round.start_ns;
-
     if (vote->vote == REDLOCK_VOTE_OURS)
         finish_restore(lease, vote->nodes);
     if (vote->vote == REDLOCK_VOTE_OURS && lease->fencing.enabled)
@@ -902,8 +881,7 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
     redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
     for (uint32_t rest = vote->nodes; rest != 0; rest &= rest - 1)
         lease->nodes[redlock__first_node(rest)].refusal = vote->refusal;
-    if (redlock__round_vote(&lease->round, vote->nodes,
-                            shielded_release ? REDLOCK_VOTE_OURS : vote->vote))
+    if (redlock__round_vote(&lease->round, vote->nodes, vote->vote))
         finish_round(lease, vote->random, now_ns);
     else if (lease->state == REDLOCK__LEASE_RELEASING &&
              lease->round.verdict == REDLOCK__ROUND_BUSY)
@@ -931,24 +909,19 @@ static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t re
         (void)redlock__round_exclude(&lease->round, removed);
 }
 
-void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
-                                     int64_t now_ns)
+void redlock__lease_withdraw_vote(struct redlock__lease *lease, uint32_t node, uint64_t *random,
+                                  int64_t now_ns)
 {
-    lease->shielded &= ~redlock__node_bit(node);
     revoke_vote(lease, node, redlock__node_bit(node), REDLOCK__LOSS_DATA, random, now_ns);
 }
 
-void redlock__lease_handle_restart(struct redlock__lease *lease, uint32_t node, bool quarantined,
-                                   uint64_t *random, int64_t now_ns)
+void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node,
+                                     enum redlock__loss cause, uint64_t *random, int64_t now_ns)
 {
     uint32_t bit = redlock__node_bit(node), kept = can_restore(lease) ? lease->counted : 0;
 
-    if (quarantined && redlock__lease_has_deadline(lease))
-        lease->shielded |= lease->counted & bit;
-    else
-        lease->shielded &= ~bit;
-    lease->restarted |= bit;
-    revoke_vote(lease, node, bit & ~kept, REDLOCK__LOSS_RESTART, random, now_ns);
+    lease->suspect |= bit;
+    revoke_vote(lease, node, bit & ~kept, cause, random, now_ns);
 }
 
 /* ---- Cancellation and timers ---- */

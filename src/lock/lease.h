@@ -35,10 +35,9 @@
  * began. Without this rule, a holder could continue after another client had acquired and released
  * the lock (docs/protocol.md).
  *
- * A restart does not remove a node from the set of a renewing lease, because the next extend shows
- * whether the key survived. In strict mode the restarted node is also "shielded": its quarantine
- * keeps other clients away, so it supports the current deadline even without the key. It confirms
- * no extend. The lease is lost as soon as the counted and shielded nodes are fewer than a quorum.
+ * A restart, a promotion or a flush does not remove a node from the set of a renewing lease,
+ * because the next extend shows whether the key survived. The lease is lost as soon as the counted
+ * nodes are fewer than a quorum.
  *
  * Each counted node has its own expiry time: the start of its last successful round, plus the TTL,
  * minus drift and observed clock jumps. The deadline of the lease is the latest time at which a
@@ -89,9 +88,9 @@ enum redlock__loss {
     REDLOCK__LOSS_NO_QUORUM,
     REDLOCK__LOSS_STALL,
     REDLOCK__LOSS_CLOCK_JUMP,
-    REDLOCK__LOSS_RESTART,       /* the key may have survived, but cannot be trusted */
-    REDLOCK__LOSS_EMPTY_RESTART, /* the key did not survive */
-    REDLOCK__LOSS_DATA,          /* a flush, a promotion or unsuitable settings */
+    REDLOCK__LOSS_RESTART,  /* the key may have survived, but cannot be trusted */
+    REDLOCK__LOSS_DATA,     /* the same after a flush, a promotion or unsuitable settings */
+    REDLOCK__LOSS_KEY_GONE, /* the key did not survive a restart, a promotion or a flush */
     REDLOCK__LOSS_MISSING_KEY,
     REDLOCK__LOSS_OTHER_OWNER
 };
@@ -185,7 +184,7 @@ struct redlock__lease {
 
     enum redlock__loss loss;    /* set once */
     enum redlock__loss setback; /* what has endangered the lease since its last extend */
-    uint32_t restarted;         /* nodes that have restarted since they confirmed the key */
+    uint32_t suspect;           /* nodes that may have lost data since they confirmed the key */
 
     /* The current or most recent round. Replies to other rounds do not vote. */
     struct redlock__round round;
@@ -198,7 +197,6 @@ struct redlock__lease {
     int64_t promised_ns;   /* the latest deadline ever reported */
     int64_t hold_limit_ns; /* latest deadline that max_hold_ms allows, or REDLOCK__NEVER */
     uint32_t counted;      /* the counted set */
-    uint32_t shielded;     /* nodes whose quarantine outlasts their expiry time */
     uint32_t awaited; /* nodes whose reply to the acquire is outstanding and would still count */
 
     struct {
@@ -362,16 +360,16 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                                       int64_t now_ns);
 
-/* Withdraw the vote of a node that has lost its data or is unsuitable, and stop counting it. This
- * may decide the open round, or shorten or lose the lease. */
-void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node, uint64_t *random,
-                                     int64_t now_ns);
+/* Withdraw the vote of a node that is unsuitable, and stop counting it. This may decide the open
+ * round, or shorten or lose the lease. */
+void redlock__lease_withdraw_vote(struct redlock__lease *lease, uint32_t node, uint64_t *random,
+                                  int64_t now_ns);
 
-/* Handle a node whose server has restarted, was replaced or became a replica, so that it may or may
- * not have the key. A renewing lease keeps counting it, and any other lease withdraws its vote. If
- * `quarantined`, no client can get the node's vote before the lease's deadline. */
-void redlock__lease_handle_restart(struct redlock__lease *lease, uint32_t node, bool quarantined,
-                                   uint64_t *random, int64_t now_ns);
+/* Handle a node that may or may not still have the key, for the reason `cause`. Its vote in the
+ * open round is cancelled. A renewing lease keeps counting the node until an extend has checked it,
+ * and any other lease withdraws its vote. */
+void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node,
+                                     enum redlock__loss cause, uint64_t *random, int64_t now_ns);
 
 /* Make a renewing lease extend promptly, and again once `nodes` have the key, so that they are
  * checked or rejoin the counted set. */

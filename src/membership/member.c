@@ -262,17 +262,6 @@ static int64_t quarantine_end_ns(const struct redlock__member *member,
     return redlock__after_ms(start_ns, redlock__membership_quarantine_ms(membership));
 }
 
-bool redlock__member_is_quarantined_for_all(const struct redlock__member *member,
-                                            const struct redlock__membership *membership,
-                                            int64_t now_ns)
-{
-    /* Another client, which has seen less of the node, may keep a durable marker. */
-    if (member->marker_status == REDLOCK__MARKER_LOST)
-        return !member->has_marker || !member->marker.durable;
-    return member->marker_status == REDLOCK__MARKER_CURRENT &&
-           now_ns < quarantine_end_ns(member, membership, now_ns);
-}
-
 /* Return the verdict on a node that answered a request of strict mode with `error`. */
 static struct redlock__eligibility describe_refusal(const char *problem,
                                                     const struct redlock__info_error *error,

@@ -130,11 +130,6 @@ struct redlock__eligibility
 redlock__member_eligibility(const struct redlock__member *member,
                             const struct redlock__membership *membership, int64_t now_ns);
 
-/* Return true if the node's marker keeps every strict client from counting it at now_ns. */
-bool redlock__member_is_quarantined_for_all(const struct redlock__member *member,
-                                            const struct redlock__membership *membership,
-                                            int64_t now_ns);
-
 /* Return true, and fill *marker, if the node's marker must be written. A new marker gets `new_id`,
  * and a negative since_us stands for the server's time. Call this only after a complete sample. */
 bool redlock__member_plan_marker(const struct redlock__member *member,

@@ -160,39 +160,30 @@ void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t 
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
 }
 
-/* Tell every lease that the node may have lost its key. After a restart or a demotion, the key may
- * still be there or on the new primary. Any other loss ends the node's vote. */
-static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node, bool new_run,
-                             int64_t now_ns)
+/* Tell every lease that the node may have lost its key, for the reason `cause`. */
+static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node,
+                             enum redlock__loss cause, int64_t now_ns)
 {
-    const struct redlock__member *member = &monitor->members[node];
-    /* Only a new run makes every client read the marker before the node votes again. */
-    bool quarantined =
-        new_run && redlock__member_is_quarantined_for_all(member, &monitor->membership, now_ns);
-    uint64_t *random = &monitor->leases->random;
     struct redlock__lease *lease;
 
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
         if (lease->claim != NULL)
             redlock__claim_handle_data_loss(lease->claim, node);
-        if (new_run || member->info.replica)
-            redlock__lease_handle_restart(lease, node, quarantined, random, now_ns);
-        else
-            redlock__lease_handle_data_loss(lease, node, random, now_ns);
+        redlock__lease_handle_data_loss(lease, node, cause, &monitor->leases->random, now_ns);
         redlock__lease_table_schedule(monitor->leases, lease);
     }
 }
 
-/* Make every renewing lease check its key on the `restarted` nodes that it counts, and restore it
+/* Make every renewing lease check its key on the `suspect` nodes that it counts, and restore it
  * on the `voters` that it does not count. */
-static void restore_keys(struct redlock__monitor *monitor, uint32_t restarted, uint32_t voters)
+static void restore_keys(struct redlock__monitor *monitor, uint32_t suspect, uint32_t voters)
 {
     struct redlock__lease *lease;
 
-    if ((restarted | voters) == 0)
+    if ((suspect | voters) == 0)
         return;
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
-        redlock__lease_restore(lease, (restarted & lease->counted) |
+        redlock__lease_restore(lease, (suspect & lease->counted) |
                                           (voters & ~(lease->counted | lease->awaited)));
         redlock__lease_table_schedule(monitor->leases, lease);
     }
@@ -293,8 +284,8 @@ static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int
         for (uint32_t k = 0; redlock__has_node(nodes, i) &&
                              (lease = redlock__lease_table_at(monitor->leases, k)) != NULL;
              k++)
-            if (redlock__has_node(lease->counted | lease->awaited | lease->shielded, i)) {
-                redlock__lease_handle_data_loss(lease, i, &monitor->leases->random, now_ns);
+            if (redlock__has_node(lease->counted | lease->awaited, i)) {
+                redlock__lease_withdraw_vote(lease, i, &monitor->leases->random, now_ns);
                 redlock__lease_table_schedule(monitor->leases, lease);
             }
 }
@@ -375,7 +366,7 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
     redlock__alarm_schedule(monitor->alarm, monitor->next_update_ns);
     monitor->misconfigured = is_list_wrong(monitor, unsuitable);
     withdraw_votes(monitor, (unsuitable & ~replicas) | lost_durability, now_ns);
-    restore_keys(monitor, 0, eligible & ready & ~monitor->voters);
+    restore_keys(monitor, monitor->replicas & ~replicas, eligible & ready & ~monitor->voters);
     if ((eligible & ~monitor->eligible) != 0 || (fenced & ~monitor->fenced) != 0)
         redlock__lease_table_schedule_waiting(monitor->leases);
     monitor->eligible = eligible;
@@ -393,10 +384,13 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     const struct redlock__server_info *info =
         redlock__conn_server_info(monitor->conns->slots[node]);
     bool new_run = strcmp(member->info.run_id, info->run_id) != 0;
+    bool lost = redlock__member_handle_handshake(member, &monitor->membership, info, now_ns);
 
-    if (redlock__member_handle_handshake(member, &monitor->membership, info, now_ns))
-        handle_data_loss(monitor, node, new_run, now_ns);
-    if (new_run) /* Even a server with durable settings may have lost its disk. */
+    if (lost)
+        handle_data_loss(monitor, node, new_run ? REDLOCK__LOSS_RESTART : REDLOCK__LOSS_DATA,
+                         now_ns);
+    /* Even a server with durable settings may have lost its disk. */
+    if (new_run || (lost && !info->replica))
         restore_keys(monitor, redlock__node_bit(node), 0);
     /* The replies may have waited in the network or in the socket of a paused process. */
     monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->conns->slots[node]);
@@ -422,8 +416,11 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
     monitor->pending_requests[node] -= monitor->pending_requests[node] > 0;
     if (event->result == REDLOCK__RESULT_DROPPED)
         return;
-    if (redlock__member_handle_reply(member, &monitor->membership, command, info, now_ns))
-        handle_data_loss(monitor, node, false, now_ns);
+    if (redlock__member_handle_reply(member, &monitor->membership, command, info, now_ns)) {
+        handle_data_loss(monitor, node, REDLOCK__LOSS_DATA, now_ns);
+        if (!info->replica) /* A replica confirms nothing, so it is checked after its promotion. */
+            restore_keys(monitor, redlock__node_bit(node), 0);
+    }
     if (command == REDLOCK__CMD_TIME && info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);

@@ -255,20 +255,18 @@ START_TEST(test_kill_after_gives_the_command_time_after_a_loss)
 }
 END_TEST
 
-START_TEST(test_quarantine_leaves_the_command_its_grace_period)
+/* An operator can skip the quarantine, so it is no reason for a grace period. */
+START_TEST(test_empty_restarts_kill_the_command_in_strict_mode)
 {
     START_WORKERS("-");
     for (int i = 0; i < QUORUM; i++) {
         servers_kill(i);
         servers_restart(i);
-        WAIT_UNTIL(servers_count(i, "eval") > 1);
     }
-    virtual_time_advance(4 * MINUTE_NS);
-    driver_expect(&driver, "\"event\":\"renewal_failing\"");
-    ck_assert_int_eq(board->workers[0].signal, 0);
-    expect_dead_before_deadline(GRACE_NS);
+    virtual_time_advance(MINUTE_NS);
     expect_lost();
-    ck_assert_int_eq(board->workers[0].signal, SIGTERM);
+    driver_assert_output(&driver, "its key is gone after a node restarted");
+    ck_assert_int_eq(driver_last_number(&driver, "signal"), SIGKILL);
 }
 END_TEST
 
@@ -624,7 +622,7 @@ static Suite *loss_suite(void)
     tcase_add_test(lost, test_overwritten_key_ends_the_command);
     tcase_add_test(lost, test_loss_kills_the_command_immediately);
     tcase_add_test(lost, test_kill_after_gives_the_command_time_after_a_loss);
-    tcase_add_test(lost, test_quarantine_leaves_the_command_its_grace_period);
+    tcase_add_test(lost, test_empty_restarts_kill_the_command_in_strict_mode);
     tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);
     tcase_add_test(lost, test_clock_jump_is_repaired_by_renewal);
     tcase_add_test(lost, test_no_grace_period_after_expiry);

@@ -33,8 +33,7 @@ START_TEST(test_durable_node_votes_right_after_restart)
     servers_restart(0);
     AWAIT(is_quarantined(client, 0));
     ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK); /* the quarantine shielded it */
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
     redlock_client_free(client);
 }
 END_TEST

@@ -63,7 +63,7 @@ START_TEST(test_old_snapshot_costs_one_vote_for_one_quarantine)
     crash_and_restart(0);
     ck_assert_int_eq(servers_with_key("libredlock:epoch"), N); /* the snapshot was loaded */
     await_quarantine_start(client, 0);
-    ck_assert_int_eq(redlock_margin(lock), 2); /* shielded until its old expiry */
+    AWAIT(redlock_margin(lock) == 1);
 
     later = new_client(servers_uris(), N, &options);
     await_quarantine_start(later, 0);

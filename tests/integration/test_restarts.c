@@ -132,7 +132,7 @@ START_TEST(test_holder_outlives_two_restarts)
     crash_and_restart(1);
     await_quarantine_start(client, 0);
     await_quarantine_start(client, 1);
-    ck_assert_int_eq(redlock_margin(lock), 2); /* Both are shielded. */
+    AWAIT(redlock_margin(lock) == 0);
     skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(all_can_vote(client));
     AWAIT(marker_is_current(0) && marker_is_current(1));
@@ -146,14 +146,13 @@ START_TEST(test_holder_outlives_two_restarts)
 }
 END_TEST
 
-/* The lock lasts until its deadline, and no other client acquires before the quarantine ends. */
+/* The lock is lost at once, but no other client acquires before the quarantine ends. */
 START_TEST(test_three_restarts_end_the_lease)
 {
     const struct contest *contest = &contests[_i];
     struct contender contender = make_contender(contest);
     redlock_client *client;
     redlock_lock *lock;
-    char ticket[REDLOCK_TICKET_LEN];
     int64_t first_ms;
 
     initialize_all();
@@ -165,16 +164,13 @@ START_TEST(test_three_restarts_end_the_lease)
         crash_and_restart(i);
     for (int i = 0; i < 3; i++)
         await_quarantine_start(client, i);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
-    AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), REDLOCK_LOST);
-    ck_assert_int_eq(redlock_is_held(lock), 1);
+    AWAIT(!redlock_is_held(lock));
     skip_time(first_ms + QUARANTINE_MS - UNSKIPPED_MS - library_clock_ms());
     AWAIT(contender.acquired > 0);
     stop_contender(&contender);
     ck_assert_int_eq(contender.overlaps, 0);
     ck_assert_int_ge(contender.first_ms - first_ms, QUARANTINE_MS);
-    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_EXPIRED);
+    ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_LOST);
     redlock_client_free(client);
 }
 END_TEST

@@ -1,20 +1,21 @@
 /*
- * Surviving a restart or failover ("Restarts while a lock is held" in docs/protocol.md).
+ * Surviving a restart, a promotion or a flush ("Restarts while a lock is held" in docs/protocol.md).
  *
- * Properties: a rival never has a quorum while the owner considers the lock valid, and the owner's
- * extend never succeeds after the rival has held the lock. Standard mode promises the first only
- * once the owner has checked the restarted node.
+ * Properties:
+ * - A rival never has a quorum while the owner considers the lock valid, once the owner has checked
+ *   the nodes that lost data. Strict mode promises this before the check too, unless the operator
+ *   has skipped a quarantine.
+ * - The owner's extend never succeeds after the rival has held the lock.
+ * - The owner gives up a vote only if the node has lost the key.
  *
- * A node restarts empty, or from a snapshot in which the key has an older expiry. Standard mode has
- * one restart, and strict mode any number. A flush stands for every loss after which other clients
- * may still count the node: the owner notices it at once, and the node is not quarantined.
+ * A node comes back empty, or with a copy in which the key has an older expiry. The copy is a
+ * snapshot or a replica's data. Standard mode has one such loss, and strict mode any number.
  *
- * BROKEN_CHECK_BY_GET    The check reads the key instead of extending it.
- * BROKEN_SHIELD_CONFIRMS A quarantined node without the key confirms an extend.
- * BROKEN_SHIELD_FLUSH    A flush leaves the vote standing, like a restart.
- * BROKEN_SHIELD_STANDARD Standard mode keeps the vote of a node without the key.
- * BROKEN_SECOND_RESTART  A standard node restarts twice. This breaks an assumption instead of a
- *                        rule, and shows why that mode is best effort.
+ * BROKEN_CHECK_BY_GET      The check reads the key instead of extending it.
+ * BROKEN_TRUSTS_QUARANTINE A quarantined node keeps its vote although it lacks the key.
+ * BROKEN_BLIND_WITHDRAWAL  The owner withdraws the vote of a promoted node without checking it.
+ * BROKEN_SECOND_RESTART    A standard node loses data twice. This breaks an assumption instead of a
+ *                          rule, and shows why that mode is best effort.
  */
 #include "common.inc"
 
@@ -22,81 +23,73 @@
 #define QUARANTINE (TTL + 1)
 
 #ifdef BROKEN_SECOND_RESTART
-#define STANDARD_RESTARTS 2
+#define STANDARD_LOSSES 2
 #else
-#define STANDARD_RESTARTS 1
-#endif
-#ifdef BROKEN_SHIELD_STANDARD
-#define SHIELDS true
-#else
-#define SHIELDS strict
+#define STANDARD_LOSSES 1
 #endif
 
 typedef Node {
     /* The server. Times are in ticks. */
     byte ttl = TTL; /* of the owner's key, or 0 without it */
-    byte snapshot_ttl;
+    byte copy_ttl;
     byte quarantine;
 
     /* The owner's knowledge. */
     byte expiry = TTL;
     bool counted = true;
-    bool shielded; /* the quarantine keeps rivals away until `expiry` */
     bool unchecked;
     bool confirmed /* in the current extend */
 };
 
 Node node[NODES];
 bool strict;
-byte restarts; /* in standard mode */
+bool skipped; /* the operator has ended a quarantine early */
+byte losses;  /* in standard mode */
 bool rival_held;
 
-#define VALID(i) ((node[i].counted || node[i].shielded) && node[i].expiry > 0)
+#define VALID(i) (node[i].counted && node[i].expiry > 0)
 #define HELD (COUNT(VALID) >= QUORUM)
 #define GRANTS_RIVAL(i) (node[i].ttl == 0 && node[i].quarantine == 0)
 #define UNCHECKED(i) node[i].unchecked
-#ifdef BROKEN_SHIELD_CONFIRMS
-#define CONFIRMS(i) (node[i].confirmed || node[i].shielded)
-#else
 #define CONFIRMS(i) node[i].confirmed
-#endif
 
 #define LESS(ticks) (ticks > 0 -> ticks - 1 : 0)
 
 inline tick_node(i) {
     node[i].ttl = LESS(node[i].ttl);
-    node[i].snapshot_ttl = LESS(node[i].snapshot_ttl);
+    node[i].copy_ttl = LESS(node[i].copy_ttl);
     node[i].quarantine = LESS(node[i].quarantine);
     node[i].expiry = LESS(node[i].expiry)
 }
 
-inline save_snapshot(i) {
-    node[i].ttl > 0 -> node[i].snapshot_ttl = node[i].ttl
+inline save_copy(i) {
+    node[i].ttl > 0 -> node[i].copy_ttl = node[i].ttl
 }
 
-inline restart(i) {
-    strict || restarts < STANDARD_RESTARTS ->
-    restarts = (strict -> 0 : restarts + 1);
+inline withdraw_vote(i) {
+    assert(node[i].ttl == 0);
+    node[i].counted = false
+}
+
+inline lose_data(i) {
+    (strict && !skipped) || (!strict && losses < STANDARD_LOSSES) ->
+    losses = (strict -> 0 : losses + 1);
     if
     :: node[i].ttl = 0
-    :: node[i].ttl = node[i].snapshot_ttl
+    :: node[i].ttl = node[i].copy_ttl
     fi;
     node[i].quarantine = (strict -> QUARANTINE : 0);
-    node[i].unchecked = !strict;
-    node[i].shielded = SHIELDS && (node[i].counted || node[i].shielded)
+#ifdef BROKEN_BLIND_WITHDRAWAL
+    withdraw_vote(i);
+#endif
+    node[i].unchecked = true
 }
 
-inline flush(i) {
-    strict ->
-    node[i].ttl = 0;
-    node[i].snapshot_ttl = 0;
+/* "redlock init --assume-no-locks" while a lock is held. */
+inline skip_quarantine(i) {
+    node[i].quarantine > 0 ->
     node[i].quarantine = 0;
-#ifdef BROKEN_SHIELD_FLUSH
-    node[i].shielded = node[i].counted;
-#else
-    node[i].shielded = false;
-#endif
-    node[i].counted = false
+    skipped = true
 }
 
 inline execute_extend(i) {
@@ -111,19 +104,18 @@ inline execute_extend(i) {
 #endif
         node[i].unchecked = false
     :: node[i].ttl == 0 ->
-        node[i].counted = false;
+#ifdef BROKEN_TRUSTS_QUARANTINE
+        node[i].counted = node[i].counted && node[i].quarantine > 0;
+#else
+        withdraw_vote(i);
+#endif
         node[i].unchecked = false
     :: skip /* The request is lost. */
     fi
 }
 
 inline finish_extend(i) {
-    if
-    :: succeeded && CONFIRMS(i) ->
-        node[i].expiry = TTL;
-        node[i].shielded = node[i].shielded && !node[i].confirmed
-    :: else
-    fi;
+    node[i].expiry = (succeeded && CONFIRMS(i) -> TTL : node[i].expiry);
     node[i].confirmed = false
 }
 
@@ -136,9 +128,9 @@ active proctype model() {
     fi;
     do
     :: atomic { true -> EACH_NODE(tick_node) }
-    :: atomic { ANY_NODE(save_snapshot) }
-    :: atomic { ANY_NODE(restart) }
-    :: atomic { ANY_NODE(flush) }
+    :: atomic { ANY_NODE(save_copy) }
+    :: atomic { ANY_NODE(lose_data) }
+    :: atomic { ANY_NODE(skip_quarantine) }
     :: atomic {
         HELD ->
         EACH_NODE(execute_extend);
@@ -149,7 +141,7 @@ active proctype model() {
     }
     :: atomic {
         COUNT(GRANTS_RIVAL) >= QUORUM ->
-        assert(!HELD || COUNT(UNCHECKED) > 0);
+        assert(!HELD || (COUNT(UNCHECKED) > 0 && (!strict || skipped)));
         rival_held = true
     }
     od

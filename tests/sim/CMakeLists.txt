@@ -12,8 +12,8 @@ target_link_options(test_sim_bounds PRIVATE "LINKER:--wrap=redlock__conn_request
 target_link_options(test_sim_swarm_controls PRIVATE
     "LINKER:--wrap=redlock__fence_choose,--wrap=redlock__recovery_advance"
     "LINKER:--wrap=redlock__lease_begin_attempt,--wrap=redlock__lease_handle_deadline"
-    "LINKER:--wrap=redlock__lease_handle_restart,--wrap=redlock__lease_handle_data_loss"
-    "LINKER:--wrap=redlock__lease_restore"
+    "LINKER:--wrap=redlock__lease_handle_vote,--wrap=redlock__lease_handle_data_loss"
+    "LINKER:--wrap=redlock__lease_restore,--wrap=redlock__member_record_clock_jump"
     "LINKER:--wrap=redlock__monitor_restarted_nodes,--wrap=redlock__marker_is_current")
 # Count how often lease deadlines are handled.
 target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")

@@ -144,7 +144,7 @@ START_TEST(test_lock_follows_a_demoted_primary_to_its_successor)
     sim_server_promote(&sim->servers[0]);
     sim_run(sim, 2 * TTL_MS * SIM_MS);
     if (!has_key) {
-        end_with_loss(sim, lock, strict ? REDLOCK_EXPIRED : REDLOCK_LOST);
+        end_with_loss(sim, lock, REDLOCK_LOST);
         return;
     }
     ck_assert(sim_held(sim, lock));
@@ -236,10 +236,7 @@ START_TEST(test_restart_withdraws_the_vote_of_a_lock_that_cannot_check_it)
         ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     }
     restart(sim, 0, true);
-    ck_assert_uint_eq(lock->lease->counted, 0);
-    ck_assert_int_eq(sim_held(sim, lock), strict);
-    sim_run(sim, TTL_MS * SIM_MS);
-    end_with_loss(sim, lock, strict ? REDLOCK_EXPIRED : REDLOCK_LOST);
+    end_with_loss(sim, lock, REDLOCK_LOST);
 }
 END_TEST
 
@@ -275,83 +272,75 @@ START_TEST(test_restart_does_not_make_an_unanswered_set_count)
     lock = scenario_hold_renewed(sim, 0, TTL_MS);
     restart(sim, 0, true);
     sim_run(sim, 2 * TTL_MS * SIM_MS);
-    ck_assert_uint_eq(lock->lease->counted | lock->lease->shielded, 0x6);
+    ck_assert_uint_eq(lock->lease->counted, 0x6);
     scenario_end(sim);
 }
 END_TEST
 
-/* ---- the shield --------------------------------------------------------- */
+/* ---- strict mode, promotions and flushes -------------------------------- */
 
-/* Return a lock that lasts only because nodes 0 and 1 of three are quarantined. */
-static struct sim_lock *hold_shielded(struct sim *sim)
+/* An operator can skip a quarantine, so the owner must not rely on it. */
+START_TEST(test_quarantined_node_without_the_key_has_no_vote)
 {
+    struct sim *sim = create_nodes(_i == 0 ? 1 : 3, true);
     struct sim_lock *lock = hold_renewed(sim);
 
-    sim_restart_server(sim, 0, false);
-    sim_restart_server(sim, 1, false);
-    sim_run(sim, RESTORE_MS * SIM_MS);
-    ck_assert_uint_eq(lock->lease->counted, 0x4);
-    ck_assert(sim_held(sim, lock));
-    return lock;
-}
-
-START_TEST(test_shielded_lock_ends_at_its_deadline)
-{
-    struct sim *sim = create_nodes(3, true);
-    struct sim_lock *lock = hold_shielded(sim);
-    int64_t deadline_ns = lock->deadline_ns;
-
-    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
-    restart(sim, 0, false);
-    sim_run(sim, sim_instant(&sim->clients[0], deadline_ns) - sim->now_ns - 5 * SIM_MS);
-    ck_assert_int_ne(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
-    ck_assert(sim_held(sim, lock));
-    sim_run(sim, 5 * SIM_MS);
-    end_with_loss(sim, lock, REDLOCK_EXPIRED);
+    for (int i = 0; i <= _i; i++) {
+        ck_assert(sim_held(sim, lock));
+        restart(sim, (uint32_t)i, false);
+    }
+    ck_assert_int_eq(lock->lease->loss, REDLOCK__LOSS_KEY_GONE);
+    end_with_loss(sim, lock, REDLOCK_LOST);
 }
 END_TEST
 
-START_TEST(test_shielded_lock_is_released_successfully)
+/* The server keeps its run ID. The owner sees it as a replica first, or only the promotion. */
+START_TEST(test_promotion_is_checked_with_an_extend)
 {
-    struct sim *sim = create_nodes(3, true);
-
-    ck_assert_int_eq(sim_release_now(sim, hold_shielded(sim)), REDLOCK_OK);
-    sim_run(sim, 5 * SIM_MS);
-    scenario_end(sim);
-}
-END_TEST
-
-START_TEST(test_expired_shield_does_not_confirm_a_release)
-{
-    struct sim *sim = create_nodes(3, true);
+    bool strict = (_i & 1) != 0, has_key = (_i & 2) != 0, seen_as_replica = (_i & 4) != 0;
+    struct sim *sim = create_nodes(1, strict);
     struct sim_lock *lock = hold_renewed(sim);
 
-    sim_restart_server(sim, 0, false);
-    sim_run(sim, TTL_MS * SIM_MS);
+    if (seen_as_replica)
+        demote(sim);
     allow_key_loss(sim);
-    sim_delete_key(sim, 1, "k");
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
-    sim_run(sim, 5 * SIM_MS);
+    if (has_key) /* with an older expiry */
+        sim_server_set(&sim->servers[0], "k", sim_lock_value(lock), 3000, sim->now_ns);
+    else
+        sim_delete_key(sim, 0, "k");
+    sim->servers[0].replica = false;
+    sim_server_promote(&sim->servers[0]);
+    sim_run(sim, RESTORE_MS * SIM_MS);
+    if (!has_key) {
+        end_with_loss(sim, lock, REDLOCK_LOST);
+        return;
+    }
+    ck_assert_int_gt(sim_pttl(sim, 0, "k"), TTL_MS - RESTORE_MS);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, lock));
     scenario_end(sim);
 }
 END_TEST
 
-START_TEST(test_other_evidence_ends_a_shielded_vote)
+/* A deleted marker looks like a flush, but leaves the key. */
+START_TEST(test_flush_is_checked_with_an_extend)
 {
     struct sim *sim = create_nodes(1, true);
     struct sim_lock *lock = hold_renewed(sim);
 
-    sim_restart_server(sim, 0, false);
+    allow_key_loss(sim);
     if (_i == 0)
-        sim_set_other_owner(sim, 0, "k", TTL_MS);
-    sim_run(sim, RECONNECT_MS * SIM_MS);
-    ck_assert_int_eq(sim_held(sim, lock), _i != 0);
-    if (_i == 1)
         sim_server_flush(&sim->servers[0]);
-    if (_i == 2)
-        sim_server_promote(&sim->servers[0]);
+    else
+        sim_delete_key(sim, 0, REDLOCK__MARKER_KEY);
     sim_run(sim, SAMPLE_MS * SIM_MS);
-    end_with_loss(sim, lock, REDLOCK_LOST);
+    if (_i == 0) {
+        end_with_loss(sim, lock, REDLOCK_LOST);
+        return;
+    }
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, lock));
+    scenario_end(sim);
 }
 END_TEST
 
@@ -361,8 +350,8 @@ START_TEST(test_withdrawn_node_does_not_confirm_an_open_extend)
     struct sim_lock *lock = hold_renewed(sim);
     uint64_t samples;
 
-    /* The sample that reveals a promotion is answered just before an extend that finds the key. */
-    sim_server_promote(&sim->servers[1]);
+    /* The sample that reveals eviction is answered just before an extend that finds the key. */
+    sim->servers[1].evicting = true;
     sim_delay(sim, 0, 1, SIM_DOWN);
     samples = sim_count(sim, 1, SIM_INFO_REPLICATION);
     sim_pause_client(sim, 1);
@@ -377,22 +366,7 @@ START_TEST(test_withdrawn_node_does_not_confirm_an_open_extend)
 }
 END_TEST
 
-START_TEST(test_loss_without_a_new_run_is_not_shielded)
-{
-    struct sim *sim = create_nodes(1, true);
-    struct sim_lock *lock = hold_renewed(sim);
-
-    allow_key_loss(sim);
-    if (_i == 0)
-        sim_server_flush(&sim->servers[0]);
-    else
-        sim_server_promote(&sim->servers[0]);
-    sim_run(sim, SAMPLE_MS * SIM_MS);
-    end_with_loss(sim, lock, REDLOCK_LOST);
-}
-END_TEST
-
-START_TEST(test_durable_node_without_the_key_is_not_shielded)
+START_TEST(test_durable_node_without_the_key_has_no_vote)
 {
     struct sim *sim = scenario_initialized(sim_defaults(1, 1, scenario_seed(1)), TTL_MS, true);
     struct sim_lock *lock = hold_renewed(sim);
@@ -423,12 +397,10 @@ int main(void)
     tcase_add_loop_test(t, test_restart_withdraws_the_vote_of_a_lock_that_cannot_check_it, 0, 4);
     tcase_add_test(t, test_end_of_renewal_withdraws_an_unchecked_vote);
     tcase_add_loop_test(t, test_restart_does_not_make_an_unanswered_set_count, 0, 2);
-    tcase_add_test(t, test_shielded_lock_ends_at_its_deadline);
-    tcase_add_test(t, test_shielded_lock_is_released_successfully);
-    tcase_add_test(t, test_expired_shield_does_not_confirm_a_release);
-    tcase_add_loop_test(t, test_other_evidence_ends_a_shielded_vote, 0, 3);
+    tcase_add_loop_test(t, test_quarantined_node_without_the_key_has_no_vote, 0, 2);
+    tcase_add_loop_test(t, test_promotion_is_checked_with_an_extend, 0, 8);
+    tcase_add_loop_test(t, test_flush_is_checked_with_an_extend, 0, 2);
     tcase_add_test(t, test_withdrawn_node_does_not_confirm_an_open_extend);
-    tcase_add_loop_test(t, test_loss_without_a_new_run_is_not_shielded, 0, 2);
-    tcase_add_loop_test(t, test_durable_node_without_the_key_is_not_shielded, 0, 2);
+    tcase_add_loop_test(t, test_durable_node_without_the_key_has_no_vote, 0, 2);
     return test_run_suite(suite);
 }

@@ -43,8 +43,9 @@ static enum defect {
     IGNORES_LATE_GRANTS,
     NEVER_RESTORES_FENCING,
     IGNORES_MAXIMUM_HOLD,
-    SHIELDS_IN_STANDARD_MODE,
-    SHIELDS_AFTER_A_FLUSH,
+    KEEPS_VOTES_WITHOUT_KEYS,
+    WITHDRAWS_WITHOUT_A_CHECK,
+    IGNORES_CLOCK_JUMPS,
     SKIPS_THE_CHECK,
     IGNORES_PROMOTIONS
 } defect;
@@ -54,9 +55,11 @@ typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
                               const struct redlock__lease *lease);
 typedef void attempt_fn(struct redlock__lease *lease, struct redlock__claim *claim, uint32_t young,
                         int64_t grant_timeout_ns, int64_t now_ns);
-typedef void restart_fn(struct redlock__lease *lease, uint32_t node, bool quarantined,
-                        uint64_t *random, int64_t now_ns);
-typedef void loss_fn(struct redlock__lease *lease, uint32_t node, uint64_t *random, int64_t now_ns);
+typedef void vote_fn(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
+                     int64_t now_ns);
+typedef void loss_fn(struct redlock__lease *lease, uint32_t node, enum redlock__loss cause,
+                     uint64_t *random, int64_t now_ns);
+typedef void jump_fn(struct redlock__member *member, int64_t now_ns);
 typedef void restore_fn(struct redlock__lease *lease, uint32_t nodes);
 typedef void recovery_fn(struct redlock__recovery *recovery, int64_t now_ns);
 typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
@@ -65,7 +68,8 @@ typedef bool current_fn(const struct redlock__marker *marker, const char *run_id
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
 attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_attempt;
-restart_fn __real_redlock__lease_handle_restart, __wrap_redlock__lease_handle_restart;
+vote_fn __real_redlock__lease_handle_vote, __wrap_redlock__lease_handle_vote;
+jump_fn __real_redlock__member_record_clock_jump, __wrap_redlock__member_record_clock_jump;
 loss_fn __real_redlock__lease_handle_data_loss, __wrap_redlock__lease_handle_data_loss;
 restore_fn __real_redlock__lease_restore, __wrap_redlock__lease_restore;
 recovery_fn __real_redlock__recovery_advance, __wrap_redlock__recovery_advance;
@@ -97,20 +101,31 @@ void __wrap_redlock__lease_begin_attempt(struct redlock__lease *lease, struct re
     __real_redlock__lease_begin_attempt(lease, claim, young, grant_timeout_ns, now_ns);
 }
 
-void __wrap_redlock__lease_handle_restart(struct redlock__lease *lease, uint32_t node,
-                                          bool quarantined, uint64_t *random, int64_t now_ns)
+void __wrap_redlock__lease_handle_vote(struct redlock__lease *lease,
+                                       const struct redlock__lease_vote *vote, int64_t now_ns)
 {
-    __real_redlock__lease_handle_restart(
-        lease, node, quarantined || defect == SHIELDS_IN_STANDARD_MODE, random, now_ns);
+    struct redlock__lease_vote copy = *vote;
+
+    if (defect == KEEPS_VOTES_WITHOUT_KEYS && vote->command == REDLOCK__CMD_EXTEND &&
+        vote->vote == REDLOCK_VOTE_FREE)
+        copy.vote = REDLOCK_VOTE_TIMEOUT;
+    __real_redlock__lease_handle_vote(lease, &copy, now_ns);
 }
 
 void __wrap_redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node,
-                                            uint64_t *random, int64_t now_ns)
+                                            enum redlock__loss cause, uint64_t *random,
+                                            int64_t now_ns)
 {
-    if (defect == SHIELDS_AFTER_A_FLUSH)
-        __real_redlock__lease_handle_restart(lease, node, true, random, now_ns);
+    if (defect == WITHDRAWS_WITHOUT_A_CHECK)
+        redlock__lease_withdraw_vote(lease, node, random, now_ns);
     else
-        __real_redlock__lease_handle_data_loss(lease, node, random, now_ns);
+        __real_redlock__lease_handle_data_loss(lease, node, cause, random, now_ns);
+}
+
+void __wrap_redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns)
+{
+    if (defect != IGNORES_CLOCK_JUMPS)
+        __real_redlock__member_record_clock_jump(member, now_ns);
 }
 
 void __wrap_redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes)
@@ -143,9 +158,10 @@ END_TEST
 START_TEST(test_finds_a_ticket_revived_by_a_snapshot)
 {
     defect = IMPORTS_RESTORED_KEYS;
-    assert_violation(
-        SIM_CHECK_CONTINUITY,
-        (struct swarm_control){.mode = SWARM_STANDARD, .faults = 1 << SWARM_SNAPSHOT_RESTART});
+    assert_violation(SIM_CHECK_CONTINUITY,
+                     (struct swarm_control){.mode = SWARM_STANDARD,
+                                            .faults = 1 << SWARM_SNAPSHOT_RESTART,
+                                            .often_detach = true});
 }
 END_TEST
 
@@ -187,10 +203,16 @@ static const struct {
     uint32_t check;
     struct swarm_control control;
 } restart_defects[] = {
-    {SHIELDS_IN_STANDARD_MODE,
+    {KEEPS_VOTES_WITHOUT_KEYS,
      SIM_CHECK_VALIDITY,
-     {.mode = SWARM_STANDARD, .faults = 1 << SWARM_EMPTY_RESTART}},
-    {SHIELDS_AFTER_A_FLUSH, SIM_CHECK_VALIDITY, {.mode = SWARM_STRICT, .faults = 1 << SWARM_FLUSH}},
+     {.mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART}},
+    {KEEPS_VOTES_WITHOUT_KEYS,
+     SIM_CHECK_VALIDITY,
+     {.mode = SWARM_STRICT, .faults = 1 << SWARM_FLUSH}},
+    {WITHDRAWS_WITHOUT_A_CHECK, SIM_CHECK_EXTEND, {.faults = 1 << SWARM_SWITCHOVER}},
+    {IGNORES_CLOCK_JUMPS,
+     SIM_CHECK_QUARANTINE,
+     {.mode = SWARM_STRICT, .faults = 1 << SWARM_CLOCK_JUMP}},
     {SKIPS_THE_CHECK,
      SIM_CHECK_VALIDITY,
      {.mode = SWARM_STANDARD, .faults = 1 << SWARM_EMPTY_RESTART}},

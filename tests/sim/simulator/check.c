@@ -64,8 +64,8 @@ const char *sim_violation(const struct sim *sim)
 
 /* Return true if a server stopped at most one TTL before `at_ns`, so that every client reads its
  * marker again, and the marker keeps every strict client from counting it at that time. */
-static bool shields_lock(struct sim *sim, struct sim_server *server, const struct sim_lock *lock,
-                         int64_t at_ns)
+static bool is_quarantined(struct sim *sim, struct sim_server *server, const struct sim_lock *lock,
+                           int64_t at_ns)
 {
     const struct sim_entry *entry = sim_server_find(
         server, sim->config.database, REDLOCK__MARKER_KEY, strlen(REDLOCK__MARKER_KEY), at_ns);
@@ -92,6 +92,8 @@ void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at
 {
     const char *value = sim_lock_value(lock);
     uint32_t lost_nodes = lock->exposure != NULL ? lock->exposure->lost_nodes : 0;
+    /* The quarantine stands in for a lost key only until the owner must have noticed the loss. */
+    uint32_t unchecked = lock->exposure != NULL ? ~lock->exposure->checked_nodes : UINT32_MAX;
     uint32_t count = 0, quorum = sim_quorum(sim);
     size_t key_len = strlen(lock->key);
 
@@ -104,7 +106,7 @@ void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at
             sim_server_find(server, sim->config.database, lock->key, key_len, at_ns);
 
         count += (lost_nodes >> i & 1) != 0 || (e != NULL && strcmp(e->value, value) == 0) ||
-                 shields_lock(sim, server, lock, at_ns);
+                 ((unchecked >> i & 1) != 0 && is_quarantined(sim, server, lock, at_ns));
     }
     if (count < quorum)
         sim_violate(sim, SIM_CHECK_VALIDITY,

@@ -162,6 +162,7 @@ struct sim_exposure {
     int64_t started_ns;           /* when the value was first sent */
     uint32_t lost_nodes;          /* nodes on which a fault removed or shortened the key */
     uint32_t restarted_nodes;     /* nodes on which only the quarantine makes up for the key */
+    uint32_t checked_nodes;       /* nodes whose latest loss of data the owner must have noticed */
     int64_t unprotected_until_ns; /* an attempt that starts before this time may also succeed */
     bool released;                /* a process that has the value released the lock */
 };
@@ -232,7 +233,7 @@ struct sim_config {
 
 enum {
     SIM_CHECK_EXCLUSIVE = 1, /* a key has at most one holder at a time */
-    SIM_CHECK_VALIDITY = 2,  /* a quorum has a held lock's key or shields it */
+    SIM_CHECK_VALIDITY = 2,  /* a quorum has a held lock's key, or a quarantine for it */
     SIM_CHECK_ORPHANS = 4,   /* no key outlives its lock (sim_check_orphans) */
     SIM_CHECK_BOUNDS = 8,    /* each operation ends by its deadline */
     SIM_CHECK_EVENTS = 16,   /* one DONE per operation, and no event after sim_free_lock() */
@@ -523,8 +524,8 @@ redlock_stats sim_stats(const struct sim *sim, uint32_t client);
 /* Return the name of a SIM_CHECK_* bit. */
 const char *sim_check_name(uint32_t check);
 
-/* Check that a quorum of nodes will store a held lock's key, or shield it, at simulation time
- * `at_ns`. */
+/* Check that a quorum of nodes will store a held lock's key at simulation time `at_ns`. A
+ * quarantined node counts until the owner has had time to check it. */
 void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at_ns);
 
 /* Record a violation of `check` if that checker is enabled. */

@@ -34,8 +34,9 @@ enum swarm_fault {
     SWARM_EMPTY_RESTART,
     SWARM_WRONG_BOOT_CLOCK, /* an empty restart, after which a correction inflates the uptime */
     SWARM_SNAPSHOT_RESTART,
-    SWARM_PROMOTION, /* of a replica that lags behind, which may be a former primary */
-    SWARM_FAILBACK,  /* the server follows a replica that lags behind, and is promoted again */
+    SWARM_PROMOTION,  /* of a replica that lags behind, which may be a former primary */
+    SWARM_FAILBACK,   /* the server follows a replica that lags behind, and is promoted again */
+    SWARM_SWITCHOVER, /* the same, but the replica has every write */
     SWARM_FLUSH,
     SWARM_EVICTION,
     SWARM_COUNTER_EXPIRY,
@@ -53,6 +54,7 @@ struct swarm_control {
     uint32_t faults; /* mask of (1 << enum swarm_fault), or 0 to draw it */
     uint32_t checks; /* mask of SIM_CHECK_*, or 0 for all */
     bool always_fence;
+    bool often_detach;
     bool ignore_assumptions; /* require mutual exclusion after any data loss */
     bool trust_restarts;     /* give a restarted node a backdated marker and epoch 0 */
     bool keep_old_server;    /* do not stop a server that is replaced */

@@ -73,6 +73,7 @@ static void record_key_loss(struct swarm *swarm, uint32_t node, int64_t unprotec
 
         if (value == NULL)
             continue;
+        value->exposure.checked_nodes &= ~(UINT32_C(1) << node);
         if (unprotected_until_ns == 0)
             value->exposure.restarted_nodes |= UINT32_C(1) << node;
         else
@@ -124,53 +125,72 @@ static void waive_quarantine(struct swarm *swarm, uint32_t node)
         }
 }
 
-/*
- * Stop excusing the keys that the fault in `context` removed, because their holders have sampled
- * the node since. This assumes that no other fault has disturbed the link, or left it reconnecting.
- */
+/* Return true if the owner of `value` has been able to sample the fault's node ever since the fault
+ * began: no other fault has disturbed the link, or left it reconnecting. */
+static bool could_sample(const struct swarm *swarm, const struct swarm_value *value,
+                         const struct swarm_injection *fault)
+{
+    if (value->detached || value->acquired_ns == 0 || value->acquired_ns >= fault->begin_ns)
+        return false;
+    for (uint32_t i = 0; i < swarm->injection_count; i++) {
+        const struct swarm_injection *other = &swarm->injections[i];
+
+        if (other != fault && other->disturbs_until_ns != 0 &&
+            other->disturbs_until_ns >= fault->begin_ns - SWARM_RECONNECT_MS * SIM_MS &&
+            affects_link(other, value->client, fault->node))
+            return false;
+    }
+    /* A replacement stops the server without an injection of its own. */
+    return !sim_server_of(swarm->sim, value->client, fault->node)->down;
+}
+
+/* Stop excusing the keys that the fault in `context` removed, because their owners have checked the
+ * node since. */
 static void require_detection(struct sim *sim, void *context)
 {
     const struct swarm *swarm = sim->user;
     const struct swarm_injection *fault = context;
 
-    for (struct swarm_value *value = swarm->values; value != NULL; value = value->next) {
-        bool sampled =
-            !value->detached && value->acquired_ns != 0 && value->acquired_ns < fault->begin_ns;
-
-        for (uint32_t i = 0; sampled && i < swarm->injection_count; i++) {
-            const struct swarm_injection *other = &swarm->injections[i];
-
-            sampled = other == fault || other->disturbs_until_ns == 0 ||
-                      other->disturbs_until_ns < fault->begin_ns - SWARM_RECONNECT_MS * SIM_MS ||
-                      !affects_link(other, value->client, fault->node);
-        }
-        /* A replacement stops the server without an injection of its own. */
-        if (sampled && !sim_server_of(sim, value->client, fault->node)->down)
+    for (struct swarm_value *value = swarm->values; value != NULL; value = value->next)
+        if (could_sample(swarm, value, fault)) {
             value->exposure.lost_nodes &= ~(UINT32_C(1) << fault->node);
-    }
+            value->exposure.checked_nodes |= UINT32_C(1) << fault->node;
+        }
 }
 
-/* Require holders to notice a fault within a sampling period and a round trip. */
-static void expect_detection(struct swarm *swarm, const struct swarm_injection *fault)
+/* Return how long an owner may take to sample a node: a sampling period and a round trip. */
+static int64_t get_sample_ns(const struct sim *sim)
 {
-    struct sim *sim = swarm->sim;
-    int64_t delay_ns = sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS) +
-                       sim->config.lateness_ns + 2 * sim->config.latency_max_ns;
+    return sim_client_duration_ns(sim, SWARM_SAMPLE_PERIOD_MS) + sim->config.lateness_ns +
+           2 * sim->config.latency_max_ns;
+}
 
-    sim_at(sim, delay_ns, require_detection, &swarm->injections[fault - swarm->injections]);
+/* Return how long an owner may take to check a node with an extend, which may have to wait for
+ * another round. */
+static int64_t get_check_ns(const struct swarm *swarm)
+{
+    const struct sim *sim = swarm->sim;
+    int64_t round_ms = redlock__max(100, sim_node_timeout_ms(sim, swarm->max_ttl_ms));
+
+    return sim_client_duration_ns(sim, round_ms) + 20 * sim->config.latency_max_ns;
+}
+
+/* Require owners to have noticed a fault after `delay_ns`. */
+static void expect_detection(struct swarm *swarm, const struct swarm_injection *fault,
+                             int64_t delay_ns)
+{
+    sim_at(swarm->sim, delay_ns, require_detection, &swarm->injections[fault - swarm->injections]);
 }
 
 /* Require owners to check a node that has just started, as soon as they have reconnected. Their
- * backoff doubles during its downtime, and the check may have to wait for another round. */
+ * backoff doubles during its downtime. */
 static void expect_check(struct swarm *swarm, const struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
     int64_t down_ms = (sim->now_ns - sim->servers[fault->node].stopped_ns) / SIM_MS;
-    int64_t delay_ms = redlock__min(2 * down_ms + 50, 1250) +
-                       redlock__max(100, sim_node_timeout_ms(sim, swarm->max_ttl_ms));
+    int64_t reconnect_ns = sim_client_duration_ns(sim, redlock__min(2 * down_ms + 50, 1250));
 
-    sim_at(sim, sim_client_duration_ns(sim, delay_ms) + 20 * sim->config.latency_max_ns,
-           require_detection, &swarm->injections[fault - swarm->injections]);
+    expect_detection(swarm, fault, reconnect_ns + get_check_ns(swarm));
 }
 
 /* "Limits": tokens can decrease if a majority loses its data and clocks were set back. */
@@ -366,8 +386,7 @@ static void start_node(struct swarm *swarm, const struct swarm_injection *fault)
     if (swarm->control->trust_restarts)
         sim_init_fencing(sim, fault->node, 0);
     /* A lock without renewal trusts a node whose settings are durable. */
-    if (swarm->mode == SWARM_STANDARD && !swarm->restarts_hidden &&
-        !sim->servers[fault->node].durable)
+    if (!swarm->restarts_hidden && !sim->servers[fault->node].durable)
         expect_check(swarm, fault);
 }
 
@@ -462,12 +481,23 @@ static void fail_back(struct swarm *swarm, const struct swarm_injection *fault)
         swarm->restarts_hidden = true;
         load_snapshot(swarm, fault->node, get_noticed_ns(sim));
         disturb_links(swarm, fault, INT64_MAX);
-        expect_detection(swarm, fault);
+        expect_detection(swarm, fault, get_sample_ns(sim) + get_check_ns(swarm));
     } else {
         sim_stop_server(sim, fault->node);
         load_snapshot(swarm, fault->node, sim->now_ns);
         server->down = false;
     }
+    sim_server_promote(server);
+}
+
+/* Fail over and back without losing a write, as FAILOVER does. */
+static void switch_over(struct swarm *swarm, const struct swarm_injection *fault)
+{
+    struct sim_server *server = &swarm->sim->servers[fault->node];
+
+    if (server->replicas == 0 || server->down)
+        return;
+    swarm->fencing_lost |= UINT32_C(1) << fault->node;
     sim_server_promote(server);
 }
 
@@ -497,7 +527,7 @@ static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
 
     record_data_loss(swarm, fault->node, get_noticed_ns(sim));
     if (swarm->mode != SWARM_STANDARD)
-        expect_detection(swarm, fault);
+        expect_detection(swarm, fault, get_sample_ns(sim) + get_check_ns(swarm));
     sim_server_flush(&sim->servers[fault->node]);
 }
 
@@ -529,7 +559,7 @@ static void jump_clock(struct swarm *swarm, const struct swarm_injection *fault)
         record_key_loss(swarm, fault->node, INT64_MAX);
         waive_quarantine(swarm, fault->node);
         if (jump_ms >= VISIBLE_JUMP_MS)
-            expect_detection(swarm, fault);
+            expect_detection(swarm, fault, get_sample_ns(swarm->sim));
     }
     sim_trace(swarm->sim, "fault: the clock jumps by %+lld ms", (long long)jump_ms);
     sim_server_jump_clock(server, jump_ms * SIM_MS);
@@ -619,6 +649,7 @@ static const struct {
     [SWARM_SNAPSHOT_RESTART] = {"snapshot restart", NODE, stop_and_restore_node, start_node, false},
     [SWARM_PROMOTION] = {"replica promotion", NODE, stop_and_restore_node, promote_replica, false},
     [SWARM_FAILBACK] = {"failback", NODE, fail_back, NULL, false},
+    [SWARM_SWITCHOVER] = {"lossless failback", NODE, switch_over, NULL, true},
     [SWARM_FLUSH] = {"flush", NODE, flush_node, NULL, true},
     [SWARM_EVICTION] = {"eviction", NODE, evict_keys, NULL, false},
     [SWARM_COUNTER_EXPIRY] = {"fencing counter expiry", NODE, expire_counter, NULL, false},

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lock/validity.h"
+#include "scenario.h"
 #include "swarm.h"
 
 struct swarm_value *swarm_find_value(struct swarm *swarm, const char *text)
@@ -140,6 +141,24 @@ static void check_quarantine(struct swarm *swarm, const struct sim_lock *lock)
     }
 }
 
+/* Check that a new strict lock counts no node whose clock its client has recently seen jump. */
+static void check_clock_jumps(struct swarm *swarm, const struct sim_lock *lock)
+{
+    struct sim *sim = swarm->sim;
+    int64_t attempt_ms = (sim->now_ns - lock->exposure->started_ns) / SIM_MS + 1;
+
+    for (uint32_t i = 0; i < sim->config.n; i++) {
+        redlock_node_health health = scenario_health(sim, lock->client, i);
+
+        if ((lock->lease->counted >> i & 1) != 0 && health.clock_jump_us > 0 &&
+            health.clock_jump_age_ms > 2 * attempt_ms &&
+            health.clock_jump_age_ms < sim->clients[lock->client].max_ttl_ms)
+            sim_violate(sim, SIM_CHECK_QUARANTINE,
+                        "client %u counts node %u, whose clock jumped %lld ms ago", lock->client, i,
+                        (long long)health.clock_jump_age_ms);
+    }
+}
+
 /* Check that no other acquire ran and succeeded between a lock's acquire and its latest extend. */
 static void check_continuity(struct swarm *swarm, const struct sim_lock *lock)
 {
@@ -190,6 +209,19 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
         sim_violate(sim, SIM_CHECK_EXTEND,
                     "client %u cannot extend %s (%.8s), which %u healthy nodes granted",
                     lock->client, value->key, value->text, healthy);
+}
+
+/* Check that a lock which can check its keys is lost before its deadline only if keys are gone. */
+static void check_needless_loss(struct swarm *swarm, const struct sim_lock *lock)
+{
+    const struct swarm_value *value = lock->user;
+    const struct redlock__lease *lease = lock->lease;
+
+    if (lease->renewal.enabled && !lease->ticket.imported && lock->max_hold_ms == 0 &&
+        (value->granted & swarm->damaged_nodes) == 0 && !value->exposure.released)
+        sim_violate(swarm->sim, SIM_CHECK_EXTEND,
+                    "client %u gives up %s (%.8s), although no node has lost it", lock->client,
+                    value->key, value->text);
 }
 
 /* Return the simulation time at which a lock's validity ends. */
@@ -249,6 +281,7 @@ static void record_success(struct swarm *swarm, struct sim_lock *lock)
         value->acquired_ns = sim->now_ns;
         value->fence = lock->lease->fencing.token;
         check_quarantine(swarm, lock);
+        check_clock_jumps(swarm, lock);
         if (lock->lease->fencing.enabled)
             check_fencing_order(swarm, value);
         return;
@@ -273,6 +306,8 @@ void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_even
     if (lease->ticket.imported &&
         (event == REDLOCK_EVENT_LOST || lease->state == REDLOCK__LEASE_ENDED))
         ((struct swarm_value *)lock->user)->ended = true;
+    if (event == REDLOCK_EVENT_LOST && !lease->expired && lock->user != NULL)
+        check_needless_loss(swarm, lock);
     if (succeeded && lease->deadline_ns != 0)
         record_success(swarm, lock);
     else if (failed && lock->user != NULL)

@@ -292,6 +292,8 @@ void swarm_start_workers(struct swarm *swarm)
     swarm->exit_percent = swarm_chance(swarm, 25) ? 40 : 0;
     swarm->force_percent = swarm_chance(swarm, 10) ? 15 : 0;
     swarm->release_percent = 5 + swarm_pick(swarm, 50);
+    if (swarm->control->often_detach)
+        swarm->detach_percent = swarm->release_percent = 50;
     for (uint32_t i = 0; i < swarm->worker_count; i++) {
         swarm->workers[i].client = i % swarm->clients;
         sim_at(swarm->sim, 0, step_worker, &swarm->workers[i]);

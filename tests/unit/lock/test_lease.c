@@ -314,7 +314,7 @@ START_TEST(test_validity_ends_before_the_release_round)
     for (uint32_t i = 0; i < MAX_N; i++)
         reply_in_round(before, i, _i == 1 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_OTHER_OWNER, 402);
     redlock__lease_handle_clock_jump(lease, 0, 2 * TTL_MS * REDLOCK__MS, at(402));
-    redlock__lease_handle_data_loss(lease, 1, &random_state, at(402));
+    redlock__lease_withdraw_vote(lease, 1, &random_state, at(402));
     ck_assert(!redlock__lease_is_held(lease, at(402)));
     ck_assert_int_eq(redlock__lease_next_deadline(lease), REDLOCK__NEVER);
     ck_assert_int_eq(lease->result, REDLOCK_PENDING);

@@ -197,7 +197,7 @@ END_TEST
 START_TEST(test_data_loss_withdraws_a_commit)
 {
     reach_commit_round();
-    redlock__lease_handle_data_loss(lease, 2, &random_state, at(15));
+    redlock__lease_withdraw_vote(lease, 2, &random_state, at(15));
     replies("oo", 20);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING);
     replies("...o", 30);

@@ -27,7 +27,7 @@ static void jump_clocks(uint32_t nodes, int64_t by_ns, int64_t ms)
 /* Report that `node` restarted or was flushed. */
 static void lose_data(uint32_t node, int64_t ms)
 {
-    redlock__lease_handle_data_loss(lease, node, &random_state, at(ms));
+    redlock__lease_withdraw_vote(lease, node, &random_state, at(ms));
 }
 
 static void acquire(const char *votes)
@@ -560,10 +560,10 @@ static void assert_cause(enum redlock__loss cause, int64_t ms)
     ck_assert_int_eq(redlock__lease_loss(lease, at(10 * ms)), cause);
 }
 
-static void restart_majority(bool quarantined)
+static void restart_majority(void)
 {
     for (uint32_t i = 0; i < 3; i++)
-        redlock__lease_handle_restart(lease, i, quarantined, &random_state, at(10));
+        redlock__lease_handle_data_loss(lease, i, REDLOCK__LOSS_RESTART, &random_state, at(10));
 }
 
 START_TEST(test_cause_of_an_expiry)
@@ -620,15 +620,15 @@ START_TEST(test_cause_of_a_missing_key)
     assert_cause(REDLOCK__LOSS_DATA, 10);
 
     hold_all();
-    restart_majority(false);
+    restart_majority();
     assert_cause(REDLOCK__LOSS_RESTART, 10);
 
     config.renew = true;
     hold_all();
-    restart_majority(_i == 1);
+    restart_majority();
     extend(TTL_MS, 20);
     replies("fffoo", 21);
-    assert_cause(REDLOCK__LOSS_EMPTY_RESTART, TTL_MS);
+    assert_cause(REDLOCK__LOSS_KEY_GONE, TTL_MS);
 }
 END_TEST
 
