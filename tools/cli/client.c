@@ -144,13 +144,6 @@ void client_lock_options(struct client *client, redlock_lock_options *options)
     options->fence = client->args->fence > 0;
 }
 
-int64_t client_reply_timeout_ms(const struct client *client)
-{
-    const int64_t margin_ms = 100;
-
-    return redlock_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + margin_ms;
-}
-
 void client_await_replies(const struct client *client, const redlock_lock *lock,
                           redlock_node_result results[REDLOCK_MAX_NODES], int64_t timeout_ms)
 {

@@ -41,7 +41,12 @@ int client_run(const struct cli_args *args,
 void client_lock_options(struct client *client, redlock_lock_options *options);
 
 /* Return the time within which a connected node replies or times out, whatever the TTL. */
-int64_t client_reply_timeout_ms(const struct client *client);
+static inline int64_t client_reply_timeout_ms(const struct client *client)
+{
+    const int64_t margin_ms = 100;
+
+    return redlock_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + margin_ms;
+}
 
 /* Wait up to timeout_ms for the replies that follow the quorum, and store all node results. */
 void client_await_replies(const struct client *client, const redlock_lock *lock,
