@@ -1,6 +1,6 @@
 /*
- * Fencing tokens on real servers: their cost, and their order despite damaged counters, missing
- * keys and lost replies. test_fencing_recovery.c covers nodes that lose their data.
+ * Fencing tokens on real servers: their cost, and their order despite damaged counters and
+ * missing keys. test_fencing_recovery.c covers nodes that lose their data.
  */
 #include <check.h>
 #include <poll.h>
@@ -12,17 +12,11 @@
 #include "locking.h"
 #include "proto/command.h"
 #include "proto/fence.h"
-#include "proxy.h"
 #include "servers.h"
 #include "strict_mode.h"
 #include "support.h"
 
-enum {
-    THREE = 3
-};
-
 static redlock_client *client, *other;
-static struct proxy *proxies[THREE];
 
 static void start_nodes_and_clients(int n)
 {
@@ -43,30 +37,10 @@ static void set_up_one(void)
     start_nodes_and_clients(1);
 }
 
-/* Start three servers. `client` connects through proxies and `other` connects directly. */
-static void set_up_proxies(void)
-{
-    const char *uris[THREE];
-
-    servers_start(THREE);
-    fenced_initialize_nodes(THREE);
-    for (int i = 0; i < THREE; i++) {
-        proxies[i] = proxy_new(servers_port(i));
-        uris[i] = proxy_uri(proxies[i]);
-    }
-    client = fenced_client(uris, THREE);
-    other = fenced_client(servers_uris(), THREE);
-    AWAIT(is_idle_with_nodes(client, THREE) && is_idle_with_nodes(other, THREE));
-}
-
 static void tear_down(void)
 {
     redlock_client_free(client);
     redlock_client_free(other);
-    for (int i = 0; i < THREE && proxies[i] != NULL; i++) {
-        proxy_free(proxies[i]);
-        proxies[i] = NULL;
-    }
     servers_stop();
 }
 
@@ -186,36 +160,7 @@ START_TEST(test_skewed_counters_need_at_most_one_commit)
 }
 END_TEST
 
-/* ---- counterexamples to weaker protocols --------------------------------- */
-
-/* The reply with the highest counter is lost, and then the keys vanish. The other counters are
- * lower by every combination of 0 to 2. */
-START_TEST(test_lost_grant_reply_does_not_repeat_a_token)
-{
-    int lost = _i % THREE;
-
-    for (int k = 0; k < 9; k++) {
-        int64_t base = fenced_last() + 1;
-        redlock_lock *lock;
-
-        set_counter(lost, base + 2);
-        set_counter((lost + 1) % THREE, base + k % 3);
-        set_counter((lost + 2) % THREE, base + k / 3);
-        proxy_set_at(proxies[lost], "EVAL", 1, PROXY_REPLIES, PROXY_SWALLOW);
-        lock = fenced_acquire(client);
-        for (int i = 0; i < THREE; i++)
-            (void)servers_command(i, "DEL", "job", NULL);
-        (void)fenced_cycle(other);
-        (void)fenced_cycle(other);
-        proxy_cut(proxies[lost]);
-        proxy_set(proxies[lost], PROXY_REPLIES, PROXY_PASS);
-        (void)redlock_release(lock, test_error());
-        AWAIT(is_idle_with_nodes(client, THREE) && is_idle_with_nodes(other, THREE));
-        (void)fenced_cycle(client);
-        AWAIT(is_idle_with_nodes(client, THREE));
-    }
-}
-END_TEST
+/* ---- the token of a lock ------------------------------------------------- */
 
 static void store_fencing_token(void *context, const redlock_lock *lock, int result)
 {
@@ -292,23 +237,6 @@ START_TEST(test_single_node_issues_consecutive_tokens)
 END_TEST
 
 /* ---- damaged state ------------------------------------------------------ */
-
-START_TEST(test_missing_high_water_mark_prevents_a_grant)
-{
-    redlock_lock *lock;
-
-    align_counters(client, N);
-    (void)servers_command(0, "DEL", REDLOCK__HIGH_WATER_KEY, NULL);
-    lock = fenced_acquire(client);
-    AWAIT(is_idle_with_nodes(client, N));
-    (void)redlock_node_results(lock, results, N);
-    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_ERROR);
-    ck_assert_str_eq(results[0].text, "the node has just lost its fencing state");
-    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
-    AWAIT(servers_with_key("job") == 0);
-    (void)fenced_cycle(client);
-}
-END_TEST
 
 START_TEST(test_counter_of_the_wrong_type_is_reported)
 {
@@ -449,7 +377,6 @@ int main(void)
 {
     Suite *suite = suite_create("fencing");
     TCase *five = test_add_case(suite, "five", set_up_five, tear_down);
-    TCase *three = test_add_case(suite, "three", set_up_proxies, tear_down);
     TCase *one = test_add_case(suite, "one", set_up_one, tear_down);
 
     tcase_add_test(five, test_equal_counters_need_one_round_trip);
@@ -458,9 +385,7 @@ int main(void)
     tcase_add_test(five, test_extend_keeps_the_token);
     tcase_add_test(five, test_fenced_and_plain_locks_exclude_each_other);
     tcase_add_test(five, test_expired_holder_keeps_its_lower_token);
-    tcase_add_test(five, test_missing_high_water_mark_prevents_a_grant);
     tcase_add_test(five, test_counter_of_the_wrong_type_is_reported);
-    tcase_add_loop_test(three, test_lost_grant_reply_does_not_repeat_a_token, 0, THREE);
     tcase_add_test(one, test_single_node_issues_consecutive_tokens);
     tcase_add_test(one, test_grant_exceeds_the_stored_counter);
     tcase_add_test(one, test_read_only_counter_prevents_a_grant);

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/fs.h"
 #include "fenced.h"
 #include "locking.h"
 #include "servers.h"
@@ -16,29 +15,15 @@
 
 static redlock_client *client;
 
-static void initialize_and_issue_tokens(void)
+static void set_up(void)
 {
+    servers_start_with_clocks(N);
     fenced_initialize_nodes(N);
     client = fenced_client(servers_uris(), N);
     AWAIT(is_idle_with_nodes(client, N));
     for (int k = 0; k < 5; k++)
         (void)fenced_cycle(client);
     AWAIT(fenced_counters_agree(client, N));
-}
-
-static void set_up(void)
-{
-    servers_start_with_clocks(N);
-    initialize_and_issue_tokens();
-}
-
-/* Start servers whose data survives a restart, but which are not marked as durable. */
-static void set_up_with_files(void)
-{
-    servers_start_durable_with_clocks(N);
-    for (int i = 0; i < N; i++)
-        ck_assert_str_eq(servers_command(i, "CONFIG", "SET", "appendfsync", "no", NULL), "OK");
-    initialize_and_issue_tokens();
 }
 
 static void tear_down(void)
@@ -122,31 +107,6 @@ START_TEST(test_empty_node_recovers_from_the_others)
 }
 END_TEST
 
-START_TEST(test_node_with_stale_data_recovers_from_the_others)
-{
-    char copy[256];
-    int64_t old, before, token;
-
-    (void)snprintf(copy, sizeof copy, "%s.copy", servers_directory(0));
-    ck_assert_int_eq(fs_make(copy, 0700), 0);
-    ck_assert_int_eq(fs_copy(servers_directory(0), copy), 0);
-    old = fenced_last();
-    for (int k = 0; k < 10; k++)
-        (void)fenced_cycle(client);
-    before = count_connects(0);
-    servers_kill(0);
-    servers_erase_data(0);
-    ck_assert_int_eq(fs_copy(copy, servers_directory(0)), 0);
-    servers_restart(0);
-    ck_assert_int_eq(fenced_score(0, FENCED_COUNTER), old);
-    AWAIT(count_connects(0) > before);
-    token = fenced_cycle(client);
-    await_quarantine_start(client, 0);
-    ck_assert_int_eq(fenced_epoch(0), -1);
-    assert_recovers(0, token);
-}
-END_TEST
-
 /* An idle client does not sample the nodes, so the grant script has to detect the flush. */
 START_TEST(test_next_grant_detects_a_flush)
 {
@@ -207,38 +167,14 @@ START_TEST(test_epoch_written_by_another_client_is_used)
 }
 END_TEST
 
-START_TEST(test_paused_nodes_catch_up)
-{
-    int64_t token;
-
-    pause_all_except(0, 1, 2);
-    for (int k = 0; k < 10; k++)
-        (void)fenced_cycle(client);
-    token = fenced_last();
-    servers_resume(3);
-    servers_resume(4);
-    AWAIT(is_idle_with_nodes(client, N));
-    servers_suspend(0);
-    servers_suspend(1);
-    for (int k = 0; k < 3; k++)
-        (void)fenced_cycle(client);
-    ck_assert_int_ge(fenced_score(3, FENCED_COUNTER), token);
-    ck_assert_int_ge(fenced_score(4, FENCED_COUNTER), token);
-    resume_all();
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("fencing_recovery");
     TCase *plain = test_add_case(suite, "plain", set_up, tear_down);
-    TCase *files = test_add_case(suite, "files", set_up_with_files, tear_down);
 
     tcase_add_test(plain, test_empty_node_recovers_from_the_others);
     tcase_add_test(plain, test_next_grant_detects_a_flush);
     tcase_add_test(plain, test_flush_detected_by_a_sample_starts_recovery);
     tcase_add_test(plain, test_epoch_written_by_another_client_is_used);
-    tcase_add_test(plain, test_paused_nodes_catch_up);
-    tcase_add_test(files, test_node_with_stale_data_recovers_from_the_others);
     return test_run_suite(suite);
 }

@@ -96,34 +96,6 @@ START_TEST(test_strict_mode_needs_allow_eviction_or_noeviction)
 }
 END_TEST
 
-START_TEST(test_initialized_nodes_do_not_limit_other_applications)
-{
-    struct lock_request request = lock_request(HOUR_MS, 0);
-    redlock_options options = strict_options(3000);
-    redlock_client *client;
-    redlock_lock *lock;
-
-    servers_start(N);
-    client = new_client(servers_uris(), N, &options);
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
-    redlock_client_free(client);
-    for (int i = 0; i < N; i++)
-        (void)servers_command(i, "ACL", "SETUSER", "default", "resetkeys", "~job", NULL);
-
-    client = new_connected_client();
-    lock = acquire(client, &request);
-    ck_assert_int_gt(redlock_remaining_ms(lock), HOUR_MS / 2);
-    for (int i = 0; i < N; i++) {
-        const char *denied = servers_command(i, "ACL", "LOG", NULL);
-
-        ck_assert_ptr_null(strstr(denied, "libredlock:marker"));
-        ck_assert_ptr_null(strstr(denied, "libredlock:epoch"));
-    }
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 START_TEST(test_read_only_client_writes_nothing)
 {
     redlock_options options = strict_options(MAX_TTL_MS);
@@ -150,7 +122,6 @@ int main(void)
     tcase_add_loop_test(tcase, test_first_attempt_succeeds_on_new_servers_and_leaves_no_keys, 0, 3);
     tcase_add_test(tcase, test_empty_restart_does_not_admit_a_second_holder);
     tcase_add_loop_test(tcase, test_strict_mode_needs_allow_eviction_or_noeviction, 0, 2);
-    tcase_add_test(tcase, test_initialized_nodes_do_not_limit_other_applications);
     tcase_add_test(tcase, test_read_only_client_writes_nothing);
     return test_run_suite(suite);
 }

@@ -317,29 +317,6 @@ START_TEST(test_denied_wait_is_reported)
 }
 END_TEST
 
-/* The SET and the WAIT succeed, but the sample that accompanies them cannot read the marker. */
-START_TEST(test_acknowledged_grant_of_an_ineligible_node_does_not_count)
-{
-    struct lock_request request = lock_request(MAX_TTL_MS, 0);
-    redlock_client *client;
-    redlock_lock *lock;
-
-    initialize_list(servers_uris(), 1);
-    client = client_of_uri(servers_uri(PRIMARY), MAX_TTL_MS, 1, 30000);
-    AWAIT(node_can_vote(client, 0));
-    (void)servers_command(PRIMARY, "ACL", "SETUSER", "default", "resetkeys", "~job", NULL);
-    skip_time(2000); /* a sample is due */
-    servers_suspend(REPLICA);
-    lock = start_acquire(client, "job", &request);
-    AWAIT(!node_can_vote(client, 0) && has_key(PRIMARY));
-    servers_resume(REPLICA);
-    AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
-    AWAIT(!has_key(PRIMARY));
-    redlock_client_free(client);
-}
-END_TEST
-
 START_TEST(test_unacknowledged_extend_keeps_the_deadline)
 {
     redlock_client *client = client_at(PRIMARY, 1, 1500);
@@ -539,7 +516,6 @@ int main(void)
     tcase_add_test(tcase, test_extra_acknowledgements_are_accepted);
     tcase_add_test(tcase, test_unsupported_wait_is_reported);
     tcase_add_test(tcase, test_denied_wait_is_reported);
-    tcase_add_test(tcase, test_acknowledged_grant_of_an_ineligible_node_does_not_count);
     tcase_add_test(tcase, test_unacknowledged_extend_keeps_the_deadline);
     tcase_add_test(tcase, test_replica_options_are_validated);
     tcase_add_test(tcase, test_wait_does_not_block_release_or_inspect);

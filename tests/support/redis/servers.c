@@ -135,11 +135,6 @@ void servers_start_with_clocks(int n)
     start_servers(n, (struct db_options){0}, PERSIST_NONE);
 }
 
-void servers_start_durable_with_clocks(int n)
-{
-    start_servers(n, (struct db_options){0}, PERSIST_ALWAYS);
-}
-
 void servers_start_sentinel(int replicas, int sentinels)
 {
     int first = 1 + replicas;

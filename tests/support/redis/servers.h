@@ -55,8 +55,6 @@ const struct db *servers_start_with_tls(int n, const char *const *arguments);
 void servers_start_durable(int n);
 /* Start `n` servers with individually adjustable wall clocks, initially set to the real time. */
 void servers_start_with_clocks(int n);
-/* Start `n` durable servers with adjustable wall clocks. */
-void servers_start_durable_with_clocks(int n);
 /* Start a primary (server 0), then `replicas` replicas, then `sentinels` Sentinels that monitor it
  * as the service "locks". They fail over only on request, so that load cannot cause a failover. */
 void servers_start_sentinel(int replicas, int sentinels);
