@@ -114,7 +114,7 @@ write_scripted short '{"do": "release", "client": "a"}'
 write_scripted endless '{"do": "acquire", "client": "b", "wait": "1h"}, {"sleep": "1h"}'
 
 begin_step "credentials in arguments"
-rejects '\*\*\*@host' run redis://user:secret@host
+rejects 'redis://\*\*\*' run redis://user:secret@host
 exits 1 grep -q secret out err
 rejects "--password is not a valid option" run --password=secret
 exits 1 grep -q secret out err
