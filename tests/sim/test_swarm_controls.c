@@ -322,8 +322,8 @@ static const struct {
     {choose_middle, {0}},
     {choose_time, {0}},
     {NULL, {.commit_mode = SIM_COMMIT_NO_WRITE}},
-    {NULL, {.commit_mode = SIM_COMMIT_NO_OWNER_CHECK}},
-    {NULL, {.commit_mode = SIM_COMMIT_LOWERS}},
+    {NULL, {.commit_mode = SIM_COMMIT_NO_OWNER_CHECK, .crowded = true}},
+    {NULL, {.commit_mode = SIM_COMMIT_LOWERS, .crowded = true}},
     {NULL, {.commit_mode = SIM_COMMIT_NO_HIGH_WATER, .faults = 1 << SWARM_COUNTER_EXPIRY}},
     {NULL, {.trust_restarts = true, .faults = 1 << SWARM_EMPTY_RESTART}},
 };
@@ -332,12 +332,21 @@ START_TEST(test_finds_tokens_out_of_order_in_a_simpler_scheme)
 {
     struct swarm_control control = schemes[_i].control;
 
-    REQUIRE_TIER(TEST_TIER_CI); /* some counterexamples take thousands of seeds */
     choose = schemes[_i].choose;
     control.mode = SWARM_STRICT;
     control.always_fence = true;
-    control.faults |= 1 << SWARM_EVICTION | 1 << SWARM_MESSAGE | 1 << SWARM_DELAY;
-    assert_violation(SIM_CHECK_FENCING, control);
+    control.faults |= 1 << SWARM_EVICTION | 1 << SWARM_DELAY;
+    if (!control.crowded)
+        control.faults |= 1 << SWARM_MESSAGE;
+    uint64_t seed = assert_violation(SIM_CHECK_FENCING, control);
+
+    /* The scheme is the cause, and not the faults. */
+    choose = NULL;
+    control.commit_mode = SIM_COMMIT_CORRECT;
+    control.trust_restarts = false;
+    control.checks = SIM_CHECK_FENCING;
+    struct swarm_result result = swarm_run(seed, &control);
+    ck_assert_str_eq(result.violation, "");
 }
 END_TEST
 

@@ -47,6 +47,10 @@ static void draw_workload(struct swarm *swarm)
     swarm->max_ttl_ms =
         swarm_between(swarm, 100, swarm_chance(swarm, 50) ? 800 : SWARM_STRICT_MAX_TTL_MS);
     swarm->think_ns = swarm_between(swarm, 5, redlock__min(swarm->max_ttl_ms / 2, 800)) * SIM_MS;
+    if (swarm->control->crowded) {
+        swarm->worker_count = swarm->clients = 4;
+        swarm->think_ns = 5 * SIM_MS;
+    }
     if (swarm->mode == SWARM_STANDARD && swarm_chance(swarm, 35))
         swarm->max_ttl_ms = 60000; /* a key that is not deleted outlives the run */
     if (swarm->mode != SWARM_STANDARD)
@@ -57,7 +61,8 @@ static void draw_workload(struct swarm *swarm)
 static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
 {
     static const uint32_t sizes[] = {1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7};
-    uint32_t n = sizes[swarm_pick(swarm, sizeof sizes / sizeof sizes[0])];
+    uint32_t n =
+        swarm->control->crowded ? 3 : sizes[swarm_pick(swarm, sizeof sizes / sizeof sizes[0])];
     struct sim_config config = sim_defaults(n, swarm->clients + 2, seed);
 
     config.early = swarm_chance(swarm, 50);

@@ -54,6 +54,7 @@ struct swarm_control {
     uint32_t faults; /* mask of (1 << enum swarm_fault), or 0 to draw it */
     uint32_t checks; /* mask of SIM_CHECK_*, or 0 for all */
     bool always_fence;
+    bool crowded; /* four busy clients, three nodes and many faults, which makes races likely */
     bool often_detach;
     bool ignore_assumptions; /* require mutual exclusion after any data loss */
     bool trust_restarts;     /* give a restarted node a backdated marker and epoch 0 */

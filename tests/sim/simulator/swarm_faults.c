@@ -788,7 +788,8 @@ static void partition_clients(struct swarm *swarm)
 void swarm_schedule_faults(struct swarm *swarm)
 {
     uint32_t enabled = swarm->control->faults;
-    uint32_t count = swarm_pick(swarm, swarm_chance(swarm, 60) ? 12 : 40);
+    uint32_t count =
+        swarm->control->crowded ? 56 : swarm_pick(swarm, swarm_chance(swarm, 60) ? 12 : 40);
 
     /* A few kinds per seed reach deeper states than all kinds at once. */
     for (uint32_t left = enabled == 0 ? 1 + swarm_pick(swarm, 8) : 0; left > 0; left--)
