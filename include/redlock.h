@@ -983,8 +983,8 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
  * @param error  Receives the details of a failure and each node's reply. May be NULL.
  * @return REDLOCK_OK; REDLOCK_LOST if too few nodes store the lock; REDLOCK_EXPIRED if its deadline
  *         has passed; REDLOCK_NO_QUORUM, REDLOCK_QUARANTINED or REDLOCK_ERR_AUTH if too few nodes
- *         replied to decide; REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY or
- *         REDLOCK_ERR_FORKED.
+ *         replied to decide, which includes a failover in progress; REDLOCK_ERR_STATE,
+ *         REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_FORKED.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redlock_error *error);
 

@@ -671,6 +671,7 @@ int redlock__engine_verify(const struct redlock__engine *engine, const struct re
     uint32_t counted = lease->counted & redlock__scheduler_extend_nodes(&engine->scheduler, lease);
 
     return redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).text, counted,
+                                      lease->counted & engine->monitor.replicas,
                                       engine->monitor.membership.quorum);
 }
 

@@ -158,7 +158,7 @@ void redlock__inspection_summarize(const struct redlock__inspection *inspection,
 }
 
 int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
-                               uint32_t counted, uint32_t quorum)
+                               uint32_t counted, uint32_t demoted, uint32_t quorum)
 {
     uint32_t confirmed = 0, unknown = 0;
 
@@ -169,7 +169,13 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
         bool lacks_key = node->vote == REDLOCK_VOTE_FREE || node->vote == REDLOCK_VOTE_INELIGIBLE;
         bool matches = has_key && strcmp(node->owner, owner) == 0;
 
-        if (matches && counts) {
+        if (redlock__has_node(demoted, i)) {
+            unknown++;
+            if (has_key) {
+                node->vote = REDLOCK_VOTE_INELIGIBLE;
+                (void)snprintf(node->text, sizeof node->text, "the node has become a replica");
+            }
+        } else if (matches && counts) {
             node->vote = REDLOCK_VOTE_OURS;
             confirmed++;
         } else if (matches) {

@@ -39,9 +39,10 @@ void redlock__inspection_summarize(const struct redlock__inspection *inspection,
 
 /* Check that `quorum` of the `counted` nodes store `owner`, and mark these nodes as OURS. Return
  * REDLOCK_OK, REDLOCK_LOST, or REDLOCK_NO_QUORUM if too few replied to decide. Other nodes that
- * store `owner` are marked as INELIGIBLE. */
+ * store `owner` are marked as INELIGIBLE. A `demoted` node counts as if it had not replied, because
+ * its new primary may have the key. */
 int redlock__inspection_verify(struct redlock__inspection *inspection, const char *owner,
-                               uint32_t counted, uint32_t quorum);
+                               uint32_t counted, uint32_t demoted, uint32_t quorum);
 
 struct redlock__inspector {
     struct redlock__alarm *alarm;

@@ -151,6 +151,25 @@ START_TEST(test_verify_notices_missing_keys_and_changes_nothing)
 }
 END_TEST
 
+/* A renewing lock outlasts a failover, so a demoted node says nothing about it. */
+START_TEST(test_verify_cannot_decide_during_a_failover)
+{
+    struct lock_request request = lock_request(TTL_MS, 0);
+    redlock_lock *lock;
+
+    request.options.renew = 1;
+    lock = acquire(client, &request);
+    AWAIT(redlock_margin(lock) == N / 2);
+    for (int i = 0; i <= N / 2; i++)
+        servers_command(i, "REPLICAOF", "127.0.0.1", "1", NULL);
+    for (int i = 0; i <= N / 2; i++)
+        AWAIT(node_health(client, i).eligibility == REDLOCK_ELIGIBILITY_REPLICA);
+    assert_rc(redlock_verify(lock, test_error()), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(redlock_is_held(lock), 1);
+    (void)redlock_release(lock, NULL);
+}
+END_TEST
+
 START_TEST(test_verify_ignores_late_and_restored_keys)
 {
     char owner[REDLOCK_OWNER_LEN], ticket[REDLOCK_TICKET_LEN];
@@ -215,6 +234,7 @@ int main(void)
 
     tcase_add_test(tcase, test_import_keeps_the_ttl_and_ignores_the_node_order);
     tcase_add_test(tcase, test_verify_notices_missing_keys_and_changes_nothing);
+    tcase_add_test(tcase, test_verify_cannot_decide_during_a_failover);
     tcase_add_test(tcase, test_verify_ignores_late_and_restored_keys);
     tcase_add_test(tcase, test_wait_ready_needs_a_quorum);
     tcase_add_test(tcase, test_release_of_a_lost_import_deletes_its_keys);
