@@ -252,7 +252,7 @@ START_TEST(test_majority_data_loss_needs_manual_recovery)
     ck_assert_int_eq(driver_count(driver.err.bytes, "redlock init --recover-fencing"), 3);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "doctor"), 1);
-    driver_assert_output(&driver, "-> run 'redlock init --recover-fencing'");
+    driver_assert_output(&driver, "set back, run 'redlock init --recover-fencing'");
     ck_assert_int_eq(RUN(&driver, "init"), MISCONFIGURED);
     driver_assert_output(&driver, "--recover-fencing");
     ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), 0);
