@@ -224,6 +224,15 @@ class PaddedValidity(Redlock):
         return super().get_deadline(start_ms, ttl_ms) + 180
 
 
+class SlowlyPaddedValidity(PaddedValidity):
+    """Sends its first commands so late that they hide the bug, as on a busy machine."""
+
+    def set_key(self, node, lock, ttl_ms):
+        if lock.key == "job-1":
+            time.sleep(0.4)
+        return super().set_key(node, lock, ttl_ms)
+
+
 class ValidityFromFirstAttempt(Adapter):
     def acquire(self, lock_id, key, ttl_ms, wait_ms):
         reply = super().acquire(lock_id, key, ttl_ms, wait_ms)

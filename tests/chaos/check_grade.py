@@ -2,7 +2,7 @@
 """usage: check_grade.py REDLOCK_CHAOS [CASE_NUMBER RULE...]
 
 Checks that `redlock-chaos grade` passes correct clients, and fails each bug under its own rule.
-The optional arguments select the inconclusive rules of one case, for rerun.py.
+The further arguments repeat the inconclusive rules of one case, for rerun.py.
 """
 
 import json
@@ -63,6 +63,7 @@ MORE_BUGS = [
     ("cleanup-by-del", ["exclusive-acquire"], "DEL job-"),
     ("exists-then-set", ["atomic-acquire"], "EXISTS job-"),
     ("background-get-then-del", ["atomic-release"], "DEL job-"),
+    ("slowly-padded-validity", ["validity-precision"], "PTTL job-"),
     ("timeout-grants", ["timeouts-are-not-grants"], "SET job-"),
     ("all-nodes", ["minority-failure"], "SET job-"),
     ("seeded-values", ["unique-value"], "start a new client"),
@@ -163,16 +164,17 @@ def list_cases(tier):
     yield grade, "textbook", RULES, ["slow-minority", "release-after-reset", *LIMITS], "", ["--runtime", "docker"]
 
 
-def run_case(case):
-    """Return the result, and its reason or the inconclusive rules."""
-    check, *arguments = case
+def run_case(number, case):
+    check, client, *arguments = case
     try:
-        inconclusive = check(*arguments)
-        return "inconclusive" if inconclusive else "passed", inconclusive
+        inconclusive = check(client, *arguments)
+        if inconclusive:
+            rerun.queue(f"the grading of {client}", str(inconclusive), [*sys.argv[:2], number, *inconclusive])
+        return "inconclusive" if inconclusive else "passed", client
     except Skipped as reason:
-        return "skipped", reason
+        return "skipped", f"{client}: {reason}"
     except AssertionError as error:
-        return "failed", error
+        return "failed", f"{client}: {error}"
 
 
 def main():
@@ -186,15 +188,11 @@ def main():
     if len(sys.argv) > 2:
         check, client, _, *rest = cases[int(sys.argv[2])]
         cases = [(check, client, sys.argv[3:], *rest)]
-    with ThreadPoolExecutor(4) as threads:  # A run spends most of its time waiting.
-        outcomes = list(threads.map(run_case, cases))
     totals = Counter()
-    for number, ((_, client, *_), (result, detail)) in enumerate(zip(cases, outcomes)):
-        if result == "inconclusive":
-            rerun.queue(f"the grade of {client}", str(detail), [*sys.argv[:2], number, *detail])
-            continue
-        print(f"{result}: {client}" + (f": {detail}" if detail else ""), flush=True)
-        totals[result] += 1
+    with ThreadPoolExecutor(4) as threads:  # A run spends most of its time waiting.
+        for result, text in threads.map(run_case, range(len(cases)), cases):
+            print(f"{result}: {text}", flush=True)
+            totals[result] += 1
     print(", ".join(f"{totals[result]} {result}" for result in ("passed", "failed", "skipped")))
     return 1 if totals["failed"] else 0
 
