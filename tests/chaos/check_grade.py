@@ -42,13 +42,12 @@ BUGS = [
     ("plain-del", ["release-checks-owner"], "DEL job-"),
     ("get-then-del", ["atomic-release"], "GET job-"),
     ("no-cleanup", ["failed-acquire-cleanup"], "PTTL job-"),
-    ("ignore-elapsed", ["validity-elapsed", "late-acquire", "extend-validity"], "PTTL job-"),
+    ("ignore-elapsed", ["validity-elapsed", "validity-precision", "late-acquire", "extend-validity"], "PTTL job-"),
     ("no-drift", ["validity-drift", "extend-validity"], "NX PX 3600000"),
     ("extend-any-owner", ["extend-checks-owner"], "PEXPIRE job-"),
     ("extend-minority", ["extend-quorum"], "EVAL"),
     ("setnx-then-expire", ["atomic-acquire"], "SETNX job-"),
     ("constant-value", ["unique-value"], " locked "),
-    ("ttl-unit", ["key-ttl"], "NX EX 60000"),
     ("sequential", ["node-timeout"], "SET job-"),
     ("reviving-extend", ["extend-after-expiry"], "NX PX 60000"),
     ("clockless", ["late-acquire"], "NX PX 1000"),
@@ -57,8 +56,9 @@ BUGS = [
     ("padded-validity", ["validity-precision"], "PTTL job-"),
     ("validity-from-first-attempt", ["validity-after-retries"], "acquire for 2s"),
 ]
-# These give every other rule a negative control. Unlike the bugs above, they may fail further rules.
+# These give every other rule a negative control. Unlike the bugs above, they may affect further rules.
 MORE_BUGS = [
+    ("ttl-unit", ["key-ttl"], "NX EX 60000"),
     ("no-nx", ["exclusive-acquire"], "SET job-"),
     ("cleanup-by-del", ["exclusive-acquire"], "DEL job-"),
     ("exists-then-set", ["atomic-acquire"], "EXISTS job-"),
@@ -184,13 +184,14 @@ def main():
     if tier not in ("ci", "full"):
         print("skipped: runs with tools/test.sh --ci")
         return 77
-    cases = list(list_cases(tier))
+    cases = dict(enumerate(list_cases(tier)))
     if len(sys.argv) > 2:
-        check, client, _, *rest = cases[int(sys.argv[2])]
-        cases = [(check, client, sys.argv[3:], *rest)]
+        number = int(sys.argv[2])
+        check, client, _, *rest = cases[number]
+        cases = {number: (check, client, sys.argv[3:], *rest)}
     totals = Counter()
     with ThreadPoolExecutor(4) as threads:  # A run spends most of its time waiting.
-        for result, text in threads.map(run_case, range(len(cases)), cases):
+        for result, text in threads.map(run_case, cases.keys(), cases.values()):
             print(f"{result}: {text}", flush=True)
             totals[result] += 1
     print(", ".join(f"{totals[result]} {result}" for result in ("passed", "failed", "skipped")))
