@@ -255,6 +255,8 @@ void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
         vote.vote = REDLOCK_VOTE_INELIGIBLE;
         vote.text = claims->monitor->eligibility[node].text;
     }
+    if (vote.vote == REDLOCK_VOTE_OURS && redlock__has_node(lease->renewal.restoring, node))
+        redlock__monitor_count_restored_key(claims->monitor, node);
     vote.random = &claims->leases->random;
     vote.redirected =
         vote.vote == REDLOCK_VOTE_DOWN &&

@@ -449,15 +449,14 @@ static void schedule_renewal(struct redlock__lease *lease, int64_t from_ns, int6
     hasten_renewal(lease);
 }
 
-/* Return true if the lease is held, and its renewals can check and restore its keys. */
-static bool can_restore(const struct redlock__lease *lease)
+bool redlock__lease_can_restore(const struct redlock__lease *lease)
 {
     return redlock__lease_has_deadline(lease) && will_renew(lease) && !lease->ticket.imported;
 }
 
 void redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes)
 {
-    if (nodes == 0 || !can_restore(lease))
+    if (nodes == 0 || !redlock__lease_can_restore(lease))
         return;
     lease->renewal.restoring |= nodes;
     lease->renewal.prompt = true;
@@ -918,7 +917,8 @@ void redlock__lease_withdraw_vote(struct redlock__lease *lease, uint32_t node, u
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node,
                                      enum redlock__loss cause, uint64_t *random, int64_t now_ns)
 {
-    uint32_t bit = redlock__node_bit(node), kept = can_restore(lease) ? lease->counted : 0;
+    uint32_t bit = redlock__node_bit(node);
+    uint32_t kept = redlock__lease_can_restore(lease) ? lease->counted : 0;
 
     lease->suspect |= bit;
     revoke_vote(lease, node, bit & ~kept, cause, random, now_ns);

@@ -371,6 +371,9 @@ void redlock__lease_withdraw_vote(struct redlock__lease *lease, uint32_t node, u
 void redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node,
                                      enum redlock__loss cause, uint64_t *random, int64_t now_ns);
 
+/* Return true if the lease is held, and its renewals can check and restore its keys. */
+bool redlock__lease_can_restore(const struct redlock__lease *lease);
+
 /* Make a renewing lease extend promptly, and again once `nodes` have the key, so that they are
  * checked or rejoin the counted set. */
 void redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes);

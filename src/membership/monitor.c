@@ -16,6 +16,10 @@
 #include "lock/validity.h"
 #include "util/random.h"
 
+enum {
+    RETRIES_PER_RESTORED_KEY = 16
+};
+
 bool redlock__monitor_init(struct redlock__monitor *monitor,
                            const struct redlock__membership *settings)
 {
@@ -185,6 +189,35 @@ static void restore_keys(struct redlock__monitor *monitor, uint32_t suspect, uin
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
         redlock__lease_restore(lease, (suspect & lease->counted) |
                                           (voters & ~(lease->counted | lease->awaited)));
+        redlock__lease_table_schedule(monitor->leases, lease);
+    }
+}
+
+/* Let some of the leases whose key on `node` is missing or unchecked try again. Each try extends on
+ * all nodes, and the node may refuse them all, for example when it is out of memory. So one lease
+ * tries, and more only in proportion to recent successes. Regular renewals also restore keys. */
+static void retry_restores(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
+{
+    uint32_t bit = redlock__node_bit(node), count = monitor->leases->count;
+    uint32_t checkable = redlock__conn_set_ready(monitor->conns) & ~monitor->replicas & bit;
+    uint64_t tries = 1 + (uint64_t)monitor->restored[node] * RETRIES_PER_RESTORED_KEY;
+    uint64_t first = redlock__random(&monitor->leases->random) >> 1;
+
+    monitor->restored[node] = 0;
+    for (uint32_t k = 0; k < count && tries > 0; k++) {
+        struct redlock__lease *lease =
+            redlock__lease_table_at(monitor->leases, (uint32_t)((first + k) % count));
+        bool unchecked = (checkable & lease->counted & lease->renewal.restoring) != 0;
+        bool missing = (monitor->voters & bit & ~(lease->counted | lease->awaited)) != 0;
+
+        if ((unchecked || missing) && redlock__lease_can_restore(lease)) {
+            redlock__lease_restore(lease, bit);
+            tries--;
+        } else if (unchecked) { /* Its renewals have ended, so it will never check the node. */
+            redlock__lease_withdraw_vote(lease, node, &monitor->leases->random, now_ns);
+        } else {
+            continue;
+        }
         redlock__lease_table_schedule(monitor->leases, lease);
     }
 }
@@ -453,7 +486,8 @@ void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t 
         monitor->next_sample_ns = REDLOCK__NEVER;
         if (should_keep_sampling(monitor)) {
             sample_nodes(monitor, 0, now_ns);
-            restore_keys(monitor, 0, monitor->voters);
+            for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+                retry_restores(monitor, i, now_ns);
             redlock__monitor_schedule_sample(monitor, now_ns);
         }
     }

@@ -42,6 +42,9 @@ struct redlock__monitor {
     uint32_t pending_requests[REDLOCK_MAX_NODES]; /* number of monitoring requests on each node */
     uint32_t markers_pending;                     /* nodes with a pending write of the marker */
 
+    /* Keys that have been checked or restored on each node since the last periodic sample. */
+    uint32_t restored[REDLOCK_MAX_NODES];
+
     /* Timing. */
     int64_t sampled_ns[REDLOCK_MAX_NODES]; /* when each node's last sample was requested */
     int64_t next_sample_ns;                /* time of the next periodic sample, or NEVER */
@@ -75,6 +78,13 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
  * a fast clock may shorten or end leases. */
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__conn_event *event, int64_t now_ns);
+
+/* Record that `node` has confirmed a key that a lease was checking or restoring. */
+static inline void redlock__monitor_count_restored_key(struct redlock__monitor *monitor,
+                                                       uint32_t node)
+{
+    monitor->restored[node]++;
+}
 
 /* End the quarantines and take the periodic sample that are due, and schedule the next call. */
 void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t now_ns);

@@ -2,6 +2,8 @@
  * Keeping a lock through restarts and failovers ("Restarts while a lock is held" in
  * docs/protocol.md).
  */
+#include <stdio.h>
+
 #include "lock/validity.h"
 #include "scenario.h"
 #include "support.h"
@@ -188,6 +190,65 @@ START_TEST(test_lock_adds_a_voter_that_did_not_grant_it)
     sim->servers[2].error[SIM_SET] = NULL;
     sim_run(sim, RESTORE_MS * SIM_MS);
     ck_assert_uint_eq(lock->lease->counted, 0x7);
+    scenario_end(sim);
+}
+END_TEST
+
+/* Node 2 is out of memory, or keeps another owner's keys. */
+START_TEST(test_node_that_refuses_keys_is_retried_by_one_lock)
+{
+    enum {
+        LOCKS = 200
+    };
+    struct sim *sim = create_nodes(3, false);
+    struct redlock__lease_config config = sim_lock_config(600000);
+    struct sim_lock *locks[LOCKS];
+    uint64_t before;
+
+    sim->checks &= SIM_CHECK_WIRE | SIM_CHECK_SPIN; /* The others take quadratic time. */
+    config.renew = true;
+    if (_i == 0)
+        sim_set_error(sim, 2, SIM_SET, "OOM command not allowed when used memory > 'maxmemory'.");
+    for (int i = 0; i < LOCKS; i++) {
+        char key[16];
+
+        (void)snprintf(key, sizeof key, "k%d", i);
+        if (_i == 1)
+            sim_set_other_owner(sim, 2, key, 0);
+        locks[i] = sim_acquire(sim, 0, key, &config, NULL);
+    }
+    before = sim_count(sim, 0, SIM_EXTEND);
+    sim_run(sim, 60 * SIM_S);
+    ck_assert_uint_le(sim_count(sim, 0, SIM_EXTEND) - before, 60);
+
+    sim_set_error(sim, 2, SIM_SET, NULL);
+    sim_server_flush(&sim->servers[2]);
+    sim_run(sim, 3500 * SIM_MS);
+    for (int i = 0; i < LOCKS; i++)
+        ck_assert_uint_eq(locks[i]->lease->counted, 0x7);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The other nodes confirm the extend, so the renewal does not fail. */
+START_TEST(test_unanswered_check_is_repeated_or_its_vote_withdrawn)
+{
+    struct sim *sim = create_nodes(3, false);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    config.renew = true;
+    config.max_hold_ms = _i == 0 ? 0 : TTL_MS + 500; /* The check is then the last renewal. */
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, SIM_S);
+    sim_set_error(sim, 0, SIM_EXTEND, "ERR an error that the library does not know");
+    restart(sim, 0, true);
+    ck_assert_uint_eq(lock->lease->counted, 0x7);
+    sim_set_error(sim, 0, SIM_EXTEND, NULL);
+    sim_server_set(&sim->servers[0], "k", sim_lock_value(lock), 2000, sim->now_ns);
+    sim_run(sim, 3 * SIM_S);
+    ck_assert_uint_eq(sim_lock_nodes(sim, lock), _i == 0 ? 0x7 : 0x6);
+    ck_assert_uint_eq(lock->lease->counted, sim_lock_nodes(sim, lock));
     scenario_end(sim);
 }
 END_TEST
@@ -393,6 +454,8 @@ int main(void)
     tcase_add_loop_test(t, test_lock_follows_a_demoted_primary_to_its_successor, 0, 4);
     tcase_add_loop_test(t, test_old_primary_that_keeps_its_connections_allows_two_owners, 0, 2);
     tcase_add_loop_test(t, test_lock_adds_a_voter_that_did_not_grant_it, 0, 2);
+    tcase_add_loop_test(t, test_node_that_refuses_keys_is_retried_by_one_lock, 0, 2);
+    tcase_add_loop_test(t, test_unanswered_check_is_repeated_or_its_vote_withdrawn, 0, 2);
     tcase_add_test(t, test_prompt_renewals_are_rate_limited);
     tcase_add_loop_test(t, test_restart_withdraws_the_vote_of_a_lock_that_cannot_check_it, 0, 4);
     tcase_add_test(t, test_end_of_renewal_withdraws_an_unchecked_vote);
