@@ -148,6 +148,8 @@ static const char *describe_loss(const redlock_lock *lock, int rc, char text[RED
         [REDLOCK__LOSS_STALL] = "this process was stopped, or too slow to renew it",
         [REDLOCK__LOSS_CLOCK_JUMP] = "a node's clock jumped forward",
         [REDLOCK__LOSS_RESTART] = "a node that granted it has restarted or failed over",
+        [REDLOCK__LOSS_NO_INFO] =
+            "a node refused INFO during a reconnect, so a restart cannot be ruled out; grant +info",
         [REDLOCK__LOSS_KEY_GONE] =
             "its key is gone after a node restarted, failed over or was flushed",
         [REDLOCK__LOSS_DATA] = "a node was flushed, demoted, promoted or reconfigured",

@@ -795,7 +795,9 @@ void redlock__conn_connected(struct redlock__conn *conn, int64_t now_ns)
     if (conn->phase != REDLOCK__CONN_CONNECTING)
         return;
     enter_phase(conn, REDLOCK__CONN_HANDSHAKE, now_ns);
-    conn->info = (struct redlock__server_info){0};
+    /* If INFO is refused this time, the previous version is the best guess. A wrong one only costs
+     * a fallback. */
+    conn->info = (struct redlock__server_info){.native_commands = conn->info.native_commands};
     if (!redlock__reader_open(&conn->reader) || !send_handshake(conn, now_ns))
         fail_connection(conn, now_ns, "out of memory");
     else if (conn->handshake_pending == 0) /* A proxy may support none of the commands. */

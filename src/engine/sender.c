@@ -3,7 +3,7 @@
  *
  * The server version determines which native compare-and-set commands are available. If an ACL or a
  * proxy refuses a command, the request is repeated with another one in the same round. The
- * refused command is not used again on that connection.
+ * refused command is then avoided for a minute, unless all of its alternatives are refused too.
  *
  * A native release that deletes nothing cannot distinguish a missing key from another owner. If a
  * lease waits for the result, a GET follows.
@@ -43,24 +43,34 @@ static uint32_t native_commands(const struct request *request,
                                 : REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX);
 }
 
+/* Return the command that implements the request with one of the `native` commands. */
+static enum redlock__command native_command(const struct request *request, uint32_t native)
+{
+    if (request->command == REDLOCK__CMD_EXTEND)
+        return REDLOCK__CMD_EXTEND_NATIVE;
+    if (request->ttl_ms > 0)
+        return REDLOCK__CMD_HOLD_NATIVE;
+    return (native & REDLOCK__CAN_DELIFEQ) != 0 ? REDLOCK__CMD_DELIFEQ : REDLOCK__CMD_DELEX;
+}
+
 /* Return the command that implements the request on `node`. Where scripts are permitted, only a
  * release that does not check for waiters is native. */
 static enum redlock__command choose_command(const struct request *request, uint32_t node)
 {
     const struct redlock__server_info *info =
         redlock__conn_server_info(request->sender->conns->slots[node]);
-    uint32_t native = native_commands(request, info) & ~info->rejected_commands;
-    bool must_be_native = native != 0 && (info->rejected_commands & REDLOCK__CAN_EVAL) != 0;
+    uint32_t rejected = redlock__server_info_rejected(info, request->now_ns);
+    uint32_t native = native_commands(request, info) & ~rejected;
 
+    if (native != 0 && (rejected & REDLOCK__CAN_EVAL) != 0)
+        return native_command(request, native);
     if (request->command == REDLOCK__CMD_EXTEND)
-        return must_be_native ? REDLOCK__CMD_EXTEND_NATIVE : REDLOCK__CMD_EXTEND;
-    if (request->ttl_ms > 0)
-        return native != 0 ? REDLOCK__CMD_HOLD_NATIVE : REDLOCK__CMD_HOLD;
-    if (redlock__has_node(request->claim->wakeup.check, node) && !must_be_native)
+        return REDLOCK__CMD_EXTEND;
+    if (request->ttl_ms == 0 && redlock__has_node(request->claim->wakeup.check, node))
         return REDLOCK__CMD_RELEASE_CHECK_WAITERS;
-    if (native == 0)
-        return REDLOCK__CMD_RELEASE;
-    return (native & REDLOCK__CAN_DELIFEQ) != 0 ? REDLOCK__CMD_DELIFEQ : REDLOCK__CMD_DELEX;
+    if (native != 0)
+        return native_command(request, native);
+    return request->ttl_ms > 0 ? REDLOCK__CMD_HOLD : REDLOCK__CMD_RELEASE;
 }
 
 /* Return the reply deadline for a request to `nodes`: one node timeout from the start of the
@@ -120,8 +130,7 @@ static bool resend_as(const struct request *request, enum redlock__command comma
 }
 
 /* Append a remedy (enable EVAL, or the ACL rules to grant) to the error text when the server
- * refuses every usable way to extend or release. A connection keeps trying EVAL, but never retries
- * a refused compare-and-set command. */
+ * refuses every usable way to extend or release. */
 static void append_remedy(const struct request *request, uint32_t native,
                           struct redlock__reply *reply)
 {
@@ -137,24 +146,31 @@ static void append_remedy(const struct request *request, uint32_t native,
     else if (native == 0)
         (void)snprintf(reply->text + used, room, "; grant %s", script);
     else
-        (void)snprintf(reply->text + used, room, "; grant %s, or %s and restart the client", script,
-                       other);
+        (void)snprintf(reply->text + used, room, "; grant %s, or %s", script, other);
 }
 
 /* Resend an extend or release as another command or script if the server refused its command,
  * unless it is an outdated extend. Return true if it was resent. If no alternative remains, append
  * a remedy to the error text. */
-static bool try_fallback(const struct request *request, uint32_t node, struct redlock__reply *reply)
+static bool try_fallback(const struct request *request, uint32_t node, bool was_script,
+                         struct redlock__reply *reply)
 {
     const struct redlock__server_info *info =
         redlock__conn_server_info(request->sender->conns->slots[node]);
     enum redlock__command command = choose_command(request, node);
+    uint32_t native = native_commands(request, info);
 
     if (reply->vote != REDLOCK_VOTE_ERROR || !redlock__refusal_rejects_command(reply->refusal))
         return false;
-    if ((redlock__commands[command].needs & info->rejected_commands) != 0) {
-        append_remedy(request, native_commands(request, info), reply);
-        return false;
+    /* If everything has been refused, each request still tries the script and then one native
+     * command, because the permissions may be back before the lock's deadline. */
+    if ((redlock__commands[command].needs & redlock__server_info_rejected(info, request->now_ns)) !=
+        0) {
+        if (!was_script || native == 0) {
+            append_remedy(request, native, reply);
+            return false;
+        }
+        command = native_command(request, native);
     }
     if (request->command == REDLOCK__CMD_EXTEND && is_stale(request))
         return false;
@@ -201,7 +217,7 @@ static bool translate_reply(const struct request *request, enum redlock__command
             return true;
         fail_reply(reply, "the release deleted no key, and the owner could not be queried");
     }
-    return try_fallback(request, node, reply);
+    return try_fallback(request, node, is_script, reply);
 }
 
 uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__claim *claim,

@@ -90,6 +90,7 @@ enum redlock__loss {
     REDLOCK__LOSS_CLOCK_JUMP,
     REDLOCK__LOSS_RESTART,  /* the key may have survived, but cannot be trusted */
     REDLOCK__LOSS_DATA,     /* the same after a flush, a promotion or unsuitable settings */
+    REDLOCK__LOSS_NO_INFO,  /* the same after a reconnect on which INFO failed */
     REDLOCK__LOSS_KEY_GONE, /* the key did not survive a restart, a promotion or a flush */
     REDLOCK__LOSS_MISSING_KEY,
     REDLOCK__LOSS_OTHER_OWNER

@@ -45,8 +45,9 @@ void redlock__monitor_destroy(struct redlock__monitor *monitor)
     free(monitor->eligibility);
 }
 
-/* Queue a monitoring request. Return false if the node is a proxy that lacks the command, or is not
- * connected afterwards. */
+/* Queue a monitoring request. Return false if the node is not connected afterwards, is a proxy that
+ * lacks the command, or has recently refused it. Strict mode repeats a refused request, because the
+ * node cannot vote without the answer. */
 static bool send_request(struct redlock__monitor *monitor, uint32_t node,
                          enum redlock__command command, const struct redlock__args *args,
                          int64_t now_ns)
@@ -55,7 +56,10 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
     int64_t deadline_ns =
         redlock__conn_set_node_deadline(monitor->conns, monitor->membership.max_ttl_ms, now_ns);
     struct redlock__conn *conn = monitor->conns->slots[node];
-    bool supported = redlock__conn_supports(conn, command);
+    bool supported =
+        redlock__conn_supports(conn, command) &&
+        (monitor->membership.strict ||
+         !redlock__server_info_is_refused(redlock__conn_server_info(conn), command, now_ns));
     bool sent = supported && redlock__conn_set_request(monitor->conns, redlock__node_bit(node),
                                                        &tag, args, deadline_ns, now_ns) != 0;
 
@@ -417,13 +421,16 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     const struct redlock__server_info *info =
         redlock__conn_server_info(monitor->conns->slots[node]);
     bool new_run = strcmp(member->info.run_id, info->run_id) != 0;
+    bool identified = member->info.run_id[0] != '\0' && info->run_id[0] != '\0';
+    enum redlock__loss cause = !new_run     ? REDLOCK__LOSS_DATA
+                               : identified ? REDLOCK__LOSS_RESTART
+                                            : REDLOCK__LOSS_NO_INFO;
     bool lost = redlock__member_handle_handshake(member, &monitor->membership, info, now_ns);
 
     if (lost)
-        handle_data_loss(monitor, node, new_run ? REDLOCK__LOSS_RESTART : REDLOCK__LOSS_DATA,
-                         now_ns);
+        handle_data_loss(monitor, node, cause, now_ns);
     /* Even a server with durable settings may have lost its disk. */
-    if (new_run || (lost && !info->replica))
+    if (new_run || !identified || (lost && !info->replica))
         restore_keys(monitor, redlock__node_bit(node), 0);
     /* The replies may have waited in the network or in the socket of a paused process. */
     monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->conns->slots[node]);

@@ -25,7 +25,7 @@ bool redlock__refusal_is_acl(redlock_refusal refusal);
 bool redlock__refusal_rejects_command(redlock_refusal refusal);
 
 /* Return true if the server denies access to the command or its key, or lacks the command.
- * Only such an error may disable a feature for the rest of a connection. */
+ * Only such an error may disable a feature. */
 bool redlock__refusal_is_permanent(redlock_refusal refusal);
 
 /* Return true for a temporary condition: BUSY, LOADING, MISCONF, MASTERDOWN, NOREPLICAS, READONLY

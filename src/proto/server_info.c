@@ -355,14 +355,19 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
 {
     const struct redlock__command_spec *spec = &redlock__commands[command];
     enum redlock__info_kind kind = spec->info;
-    struct redlock__info_error error = {.refusal = redlock__classify_reply(reply)};
+    struct redlock__info_error error = {.refusal = redlock__classify_reply(reply),
+                                        .read_ns = read_ns};
 
     if (reply->type == REDIS_REPLY_ERROR && reply->str != NULL)
         redlock__copy_printable(error.text, sizeof error.text, reply->str, reply->len);
     if (error.refusal == REDLOCK_REFUSAL_REPLICA)
         memcpy(info->replica_reason, error.text, sizeof info->replica_reason);
-    if (redlock__refusal_rejects_command(error.refusal))
+    if (redlock__refusal_rejects_command(error.refusal) && spec->needs != 0) {
+        info->rejected_commands = redlock__server_info_rejected(info, read_ns);
+        if (info->rejected_commands == 0)
+            info->rejected_until_ns = redlock__after_ms(read_ns, REDLOCK__REFUSAL_MS);
         info->rejected_commands |= spec->needs;
+    }
     if (spec->handler != REDLOCK__HANDLER_MONITOR)
         return;
     if (command == REDLOCK__CMD_WRITE_MARKER)
@@ -381,6 +386,20 @@ bool redlock__server_info_should_retry(const struct redlock__server_info *info,
                                        enum redlock__info_kind kind)
 {
     return !info->known[kind] && !redlock__refusal_is_permanent(info->errors[kind].refusal);
+}
+
+uint32_t redlock__server_info_rejected(const struct redlock__server_info *info, int64_t now_ns)
+{
+    return now_ns < info->rejected_until_ns ? info->rejected_commands : 0;
+}
+
+bool redlock__server_info_is_refused(const struct redlock__server_info *info,
+                                     enum redlock__command command, int64_t now_ns)
+{
+    const struct redlock__info_error *error = &info->errors[redlock__commands[command].info];
+
+    return redlock__refusal_is_permanent(error->refusal) &&
+           now_ns < redlock__after_ms(error->read_ns, REDLOCK__REFUSAL_MS);
 }
 
 void redlock__server_info_skip(struct redlock__server_info *info, enum redlock__command command,

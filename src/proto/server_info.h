@@ -15,6 +15,10 @@
 #include "proto/marker.h"
 #include "redlock_monitor.h"
 
+enum {
+    REDLOCK__REFUSAL_MS = 60000 /* how long a denied or unknown command is avoided */
+};
+
 enum redlock__server_mode {
     REDLOCK__SERVER_STANDALONE, /* or unknown */
     REDLOCK__SERVER_CLUSTER,
@@ -31,6 +35,7 @@ struct redlock__clock_sample {
 struct redlock__info_error {
     redlock_refusal refusal;     /* NONE unless the server sent an error */
     char text[REDLOCK_TEXT_LEN]; /* "" if it has not failed */
+    int64_t read_ns;             /* local time at which the reply was read */
 };
 
 struct redlock__server_info {
@@ -38,7 +43,8 @@ struct redlock__server_info {
     struct redlock__info_error errors[REDLOCK__INFO_KINDS]; /* empty if known or not yet queried */
 
     uint32_t native_commands;        /* REDLOCK__CAN_* flags implied by the version */
-    uint32_t rejected_commands;      /* REDLOCK__CAN_* flags rejected on this connection */
+    uint32_t rejected_commands;      /* REDLOCK__CAN_* flags; see redlock__server_info_rejected() */
+    int64_t rejected_until_ns;       /* when they are forgotten */
     char server[REDLOCK_SERVER_LEN]; /* such as "redis 7.0.15", or "" if unknown */
     enum redlock__server_mode mode;
     char run_id[REDLOCK_RUN_ID_LEN];        /* "" if unknown */
@@ -73,6 +79,13 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
 /* Return true if reading `kind` has failed and another attempt may succeed. */
 bool redlock__server_info_should_retry(const struct redlock__server_info *info,
                                        enum redlock__info_kind kind);
+
+/* Return the REDLOCK__CAN_* flags of the commands that the server has recently rejected. */
+uint32_t redlock__server_info_rejected(const struct redlock__server_info *info, int64_t now_ns);
+
+/* Return true if the server has recently denied the query `command`, or does not know it. */
+bool redlock__server_info_is_refused(const struct redlock__server_info *info,
+                                     enum redlock__command command, int64_t now_ns);
 
 /* Store `reason` as the error of a server query, such as INFO, that was not sent. Do nothing if
  * `command` is not such a query. */

@@ -15,6 +15,8 @@ enum {
     ALL_NATIVE = REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX
 };
 
+#define DENIED_INFO "NOPERM User u has no permissions to run the 'info' command"
+
 static struct sim *create_standard(uint32_t n, uint32_t clients, uint32_t kind, uint64_t seed)
 {
     struct sim_config config = sim_defaults(n, clients, scenario_seed(seed));
@@ -121,7 +123,7 @@ END_TEST
 
 START_TEST(test_suggested_native_commands_replace_eval)
 {
-    struct sim_config config = sim_defaults(1, 2, scenario_seed(31));
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(31));
     struct sim *sim;
     struct sim_lock *lock;
 
@@ -139,9 +141,83 @@ START_TEST(test_suggested_native_commands_replace_eval)
 
     forbid_commands(sim, REDLOCK__CAN_EVAL, false);
     sim_run(sim, SIM_S);
-    lock = sim_lock_now(sim, 1, "k", 300); /* Client 1 acts as the restarted client. */
+    lock = sim_lock_now(sim, 0, "k", 300);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_renewal_outlasts_a_brief_denial_of_its_only_command)
+{
+    struct sim *sim = create_standard(1, 1, 3, 32);
+    struct sim_lock *lock;
+
+    forbid_commands(sim, REDLOCK__CAN_EVAL, false);
+    lock = scenario_hold_renewed(sim, 0, 6000);
+    sim_run(sim, 3 * SIM_S);
+    if (_i == 0) {
+        forbid_commands(sim, REDLOCK__CAN_EVAL | ALL_NATIVE, false);
+    } else { /* The new connection does not learn the server's version. */
+        sim_set_error(sim, 0, SIM_INFO_SERVER, DENIED_INFO);
+        sim_cut(sim, 0, 0, false);
+    }
+    sim_run(sim, 2500 * SIM_MS);
+    ck_assert_uint_eq(lock->failing, _i == 0);
+    forbid_commands(sim, REDLOCK__CAN_EVAL, false);
+    sim_run(sim, 20 * SIM_S);
+    ck_assert(sim_held(sim, lock));
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
+START_TEST(test_refused_commands_are_repeated_once_a_minute)
+{
+    static const enum sim_command queries[] = {SIM_INFO_SERVER, SIM_INFO_REPLICATION,
+                                               SIM_INFO_MEMORY};
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(33));
+    struct sim *sim;
+
+    config.native = sim_server_kind(3);
+    sim = scenario_with(&config);
+    forbid_commands(sim, REDLOCK__CAN_EVAL, false);
+    for (size_t i = 0; i < 3; i++)
+        sim_set_error(sim, 0, queries[i], DENIED_INFO);
+    sim_cut(sim, 0, 0, false);
+    scenario_connect(sim);
+    (void)scenario_hold_renewed(sim, 0, 3000);
+    sim_run(sim, 150 * SIM_S);
+    for (size_t i = 0; i < 3; i++) /* two handshakes and two repeats */
+        ck_assert_uint_eq(sim_count(sim, 0, queries[i]), 4);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_EXTEND) - count_native(sim), 3);
+
+    forbid_commands(sim, 0, false);
+    sim_heal(sim);
+    sim_run(sim, 60 * SIM_S);
+    ck_assert_uint_gt(count_scripts(sim), 0);
+    ck_assert_str_ne(scenario_health(sim, 0, 0).run_id, "");
+    scenario_end(sim);
+}
+END_TEST
+
+/* Only a renewing lock can check its key. In the last case, the node never answers INFO. */
+START_TEST(test_reconnect_without_info_checks_or_withdraws_the_vote)
+{
+    struct sim *sim = create_standard(1, 1, 0, 34);
+    struct sim_lock *lock =
+        _i == 0 ? sim_lock_now(sim, 0, "k", 60000) : scenario_hold_renewed(sim, 0, 60000);
+
+    sim_set_error(sim, 0, SIM_INFO_SERVER, DENIED_INFO);
+    sim_cut(sim, 0, 0, false);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(lock->lease->loss, _i == 0 ? REDLOCK__LOSS_NO_INFO : REDLOCK__LOSS_NONE);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_EXTEND), _i != 0);
+    if (_i == 2) {
+        sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
+        sim_restart_server(sim, 0, false);
+        sim_run(sim, SIM_S);
+        ck_assert_uint_eq(lock->lost, 1);
+    }
     scenario_end(sim);
 }
 END_TEST
@@ -156,10 +232,9 @@ START_TEST(test_error_names_the_missing_permissions)
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_NO_QUORUM);
     sim_run(sim, 5 * SIM_MS); /* node 0 may reply after the round is decided */
     ck_assert_ptr_nonnull(strstr(text_of(lock, 0), "NOPERM User u has no permissions to run the"));
-    ck_assert_pstr_eq(
-        strchr(text_of(lock, 0), ';'),
-        _i == 0 ? "; grant +eval +get +pttl +pexpire"
-                : "; grant +eval +get +pttl +pexpire, or +set +get and restart the client");
+    ck_assert_pstr_eq(strchr(text_of(lock, 0), ';'),
+                      _i == 0 ? "; grant +eval +get +pttl +pexpire"
+                              : "; grant +eval +get +pttl +pexpire, or +set +get");
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_NO_QUORUM);
     sim_run(sim, SIM_S);
     scenario_end(sim);
@@ -339,6 +414,9 @@ int main(void)
     t = test_add_case(suite, "refusals", NULL, NULL);
     tcase_add_loop_test(t, test_refused_native_command_falls_back_to_the_script, 0, 4);
     tcase_add_loop_test(t, test_suggested_native_commands_replace_eval, 0, 2);
+    tcase_add_loop_test(t, test_renewal_outlasts_a_brief_denial_of_its_only_command, 0, 2);
+    tcase_add_test(t, test_refused_commands_are_repeated_once_a_minute);
+    tcase_add_loop_test(t, test_reconnect_without_info_checks_or_withdraws_the_vote, 0, 3);
     tcase_add_loop_test(t, test_error_names_the_missing_permissions, 0, 2);
     tcase_add_test(t, test_imported_lock_is_extended_only_by_script);
 

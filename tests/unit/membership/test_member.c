@@ -92,7 +92,7 @@ static struct redlock__server_info make_info(struct server server)
         .durable = traits & DURABLE,
         .aof_disabled = !(traits & (DURABLE | EVERYSEC | NO_CONFIG)),
         .marker_clock = {(now + server_offset_ns) / 1000, now - REDLOCK__MS, now}};
-    const struct redlock__info_error denied = {REDLOCK_REFUSAL_DENIED_COMMAND, "NOPERM no"};
+    const struct redlock__info_error denied = {REDLOCK_REFUSAL_DENIED_COMMAND, "NOPERM no", 0};
 
     strcpy(info.run_id, server.run_id);
     strcpy(info.marker_text, server.marker);
@@ -407,7 +407,7 @@ START_TEST(test_replica_from_before_a_new_marker_does_not_clear_its_flag)
     deliver(REDLOCK__CMD_FENCE_STATE, (struct server){"a", replaced, DURABLE | HAS_REPLICAS});
     sample((struct server){"a", replaced, DURABLE | (still_there ? HAS_REPLICAS : 0)});
     sample((struct server){"a", replaced, DURABLE});
-    ck_assert_pstr_eq(plan_marker(true), still_there ? MARKER(a, none, 2, 0, OLD) : NULL);
+    ck_assert_pstr_eq(plan_marker(), still_there ? MARKER(a, none, 2, 0, OLD) : NULL);
 }
 END_TEST
 
