@@ -41,6 +41,7 @@ struct redlock__conn {
     uint32_t handshake_pending;          /* handshake commands that await a reply */
     bool check_failures;                 /* drops or timeouts may need to be reported */
     int64_t overdue_ns;                  /* deadlines up to this time have been missed */
+    int64_t timeout_ns;                  /* when a request last timed out */
     struct redlock__server_info info;
     struct redlock__reply select_error;     /* reported at the end of the handshake, if a refusal */
     char handshake_error[REDLOCK_TEXT_LEN]; /* error in the latest handshake reply, or "" */
@@ -507,11 +508,27 @@ static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event 
         set_deadline(conn, next_deadline(conn));
     if (request == NULL)
         return false;
+    conn->timeout_ns = conn->overdue_ns;
     *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_TIMEOUT, .tag = request->tag};
     event->reply.vote = REDLOCK_VOTE_TIMEOUT;
     (void)snprintf(event->reply.text, sizeof(event->reply.text), "no reply within %" PRId64 " ms",
                    redlock__remaining_ms(request->deadline_ns, request->queued_ns));
     return true;
+}
+
+/* Close the connection if it was idle, and a request has since timed out without a byte from the
+ * server. Waiting for the read timeout would fail every call until then. */
+static void close_if_stale(struct redlock__conn *conn, int64_t now_ns)
+{
+    int64_t idle_ns;
+
+    if (conn->phase != REDLOCK__CONN_READY || count_pending(conn) == 0 ||
+        conn->timeout_ns <= conn->received_ns)
+        return;
+    idle_ns = redlock__pending_at(&conn->queue, conn->dropped)->queued_ns - conn->received_ns;
+    if (idle_ns >= redlock__ms_to_ns(REDLOCK__IDLE_MS))
+        fail_connection(conn, now_ns, "no reply on a connection that was idle for %" PRId64 " ms",
+                        idle_ns / REDLOCK__MS);
 }
 
 /* Dequeue the oldest dropped request and fill a DROPPED event. Return false if there is none. */
@@ -665,7 +682,9 @@ bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
     redlock__bytes_free(&conn->answered.copy);
     if (conn->check_failures && (pull_dropped(conn, event) || pull_timeout(conn, event)))
         return true;
-    conn->check_failures = false;
+    if (conn->check_failures)
+        close_if_stale(conn, now_ns);
+    conn->check_failures = conn->dropped > 0;
     process_handshake(conn, now_ns);
     /* Parsing can fail the connection, which drops its requests. */
     return pull_reply(conn, now_ns, event) || pull_dropped(conn, event);
@@ -684,6 +703,12 @@ void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns)
 bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns)
 {
     return conn->phase == REDLOCK__CONN_DOWN && now_ns >= conn->retry_ns;
+}
+
+bool redlock__conn_is_reconnecting(const struct redlock__conn *conn, int64_t now_ns)
+{
+    return conn->last_failure == REDLOCK__FAILURE_MOVED ||
+           (conn->last_failure == REDLOCK__FAILURE_OTHER && redlock__conn_retry_due(conn, now_ns));
 }
 
 void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,

@@ -7,7 +7,8 @@
  *
  * Requests are pipelined. A request that misses its deadline loses its vote but stays queued, so
  * that its late reply is matched correctly. A READY connection closes only after an I/O or protocol
- * error, a read timeout, a full queue or NOAUTH, or because the server is a replica.
+ * error, a read timeout, a full queue or NOAUTH, or because the server is a replica. It also closes
+ * at the first timeout after an idle period, because proxies and firewalls drop idle connections.
  *
  * The engine queues requests and pulls events. The driver (the socket layer or the simulator)
  * performs the tasks from redlock__conn_take_task() and transfers the bytes.
@@ -31,8 +32,10 @@ enum {
     REDLOCK__BACKOFF_BASE_MS = 20,            /* backoff after the first failed connect */
     REDLOCK__BACKOFF_CAP_MS = 1000,           /* maximum backoff, before 25% jitter */
     REDLOCK__LOOKUP_WAIT_MS = 100,            /* before a name's previous addresses are used */
-    REDLOCK__REPLICA_RETRY_MS = 1000,         /* minimum lifetime of a connection to a replica */
-    REDLOCK__RECONNECT_INTERVAL_MS = 100      /* minimum interval between on-demand reconnects */
+    REDLOCK__IDLE_MS =
+        1500, /* silence after which a connection is idle; samples are more frequent */
+    REDLOCK__REPLICA_RETRY_MS = 1000,    /* minimum lifetime of a connection to a replica */
+    REDLOCK__RECONNECT_INTERVAL_MS = 100 /* minimum interval between on-demand reconnects */
 };
 
 /* State shared by all connections of a client, so that the engine need not poll each one. */
@@ -176,6 +179,10 @@ void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns);
 
 /* Return true if the node is DOWN and its backoff has elapsed. */
 bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns);
+
+/* Return true if the connection has just failed, but its server may well be up: it had been stable
+ * and connects again at once, or the node has moved. A dropped request is then worth repeating. */
+bool redlock__conn_is_reconnecting(const struct redlock__conn *conn, int64_t now_ns);
 
 /* Use these credentials from the next handshake on. The strings are borrowed. If a handshake is in
  * progress, the connection fails and reconnects. */

@@ -258,9 +258,8 @@ void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
     if (vote.vote == REDLOCK_VOTE_OURS && redlock__has_node(lease->renewal.restoring, node))
         redlock__monitor_count_restored_key(claims->monitor, node);
     vote.random = &claims->leases->random;
-    vote.redirected =
-        vote.vote == REDLOCK_VOTE_DOWN &&
-        redlock__conn_last_failure(claims->conns->slots[node]) == REDLOCK__FAILURE_MOVED;
+    vote.reconnecting = vote.vote == REDLOCK_VOTE_DOWN &&
+                        redlock__conn_is_reconnecting(claims->conns->slots[node], now_ns);
     redlock__lease_handle_vote(lease, &vote, now_ns);
     redlock__lease_table_schedule(claims->leases, lease);
 }

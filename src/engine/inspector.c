@@ -283,6 +283,7 @@ static void start_inspection(struct redlock__inspector *inspector,
 {
     const struct redlock__key *key = inspection->key;
     uint32_t ready = redlock__conn_set_ready(inspector->conns), misplaced;
+    uint32_t unasked = inspection->unasked;
     int64_t deadline_ns = redlock__monitor_handshake_deadline(
         inspector->monitor, ready, inspector->conns->all_nodes, inspection->grace_ns,
         inspection->start_deadline_ns, now_ns);
@@ -294,6 +295,7 @@ static void start_inspection(struct redlock__inspector *inspector,
         return;
     }
     inspection->started = true;
+    inspection->unasked = 0;
     inspection->start_ns = now_ns;
     /* redlock_verify() must not count a node that was demoted while this client was idle. */
     redlock__monitor_sample_if_overdue(inspector->monitor, now_ns);
@@ -305,6 +307,8 @@ static void start_inspection(struct redlock__inspector *inspector,
     for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 
+        if (!redlock__has_node(unasked, i))
+            continue;
         if (redlock__has_node(misplaced, i)) {
             result->vote = REDLOCK_VOTE_ERROR;
             result->elapsed_us = -1;
@@ -353,6 +357,7 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
     }
     redlock__monitor_reconnect_for_quorum(inspector->monitor, inspector->conns->all_nodes, now_ns);
     inspection->node_count = inspector->conns->node_count;
+    inspection->unasked = inspector->conns->all_nodes;
     inspection->start_deadline_ns =
         redlock__add_saturating(now_ns, inspector->conns->connect_timeout_ns);
     inspection->grace_ns = redlock__conn_set_node_deadline(
@@ -373,6 +378,24 @@ void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int6
                          now_ns);
 }
 
+/* Conclude the result of `node`. If its first request was lost with a stale connection, ask it
+ * again once the other nodes have replied. */
+static void finish_node(struct redlock__inspector *inspector,
+                        struct redlock__inspection *inspection, uint32_t node, int64_t now_ns)
+{
+    if (inspection->nodes[node].vote == REDLOCK_VOTE_DOWN &&
+        redlock__conn_is_reconnecting(inspector->conns->slots[node], now_ns) &&
+        (inspection->scan == NULL || inspection->scan->nodes[node].cursor == 0))
+        inspection->unasked |= redlock__node_bit(node);
+    else
+        discount_if_ineligible(inspector->monitor, inspection, node);
+    if (inspection->pending != 0 || inspection->unasked == 0 ||
+        now_ns >= inspection->start_deadline_ns)
+        return;
+    inspection->started = false;
+    start_inspection(inspector, inspection, now_ns);
+}
+
 void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint32_t node,
                                      const struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -388,6 +411,6 @@ void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint3
     else
         record_reply(inspection, node, event->tag.command, &event->reply, now_ns);
     if (redlock__has_node(was_pending & ~inspection->pending, node))
-        discount_if_ineligible(inspector->monitor, inspection, node);
+        finish_node(inspector, inspection, node, now_ns);
     redlock__inspector_free_if_done(inspector, inspection);
 }

@@ -20,13 +20,14 @@ struct redlock__inspection {
     struct redlock__key *key;   /* the pattern, for a scan */
     struct redlock__scan *scan; /* borrowed until no node is pending; NULL for a single key */
     uint32_t node_count;
-    uint32_t requests;         /* number of pending requests that refer to this inspection */
-    uint32_t pending;          /* nodes without a complete result */
-    uint32_t ineligible;       /* nodes that could not vote when they replied */
-    bool started;              /* the requests have been queued */
-    bool misplaced;            /* a cluster may store the key on another shard */
-    bool abandoned;            /* the caller gave it up; freed after the last request */
-    int64_t grace_ns;          /* latest start if a quorum is connected */
+    uint32_t requests;   /* number of pending requests that refer to this inspection */
+    uint32_t pending;    /* nodes without a complete result */
+    uint32_t unasked;    /* nodes that are yet to be asked, or asked again after a reconnect */
+    uint32_t ineligible; /* nodes that could not vote when they replied */
+    bool started;        /* the requests have been queued */
+    bool misplaced;      /* a cluster may store the key on another shard */
+    bool abandoned;      /* the caller gave it up; freed after the last request */
+    int64_t grace_ns;    /* latest start if a quorum is connected */
     int64_t start_deadline_ns; /* latest start otherwise */
     int64_t start_ns;
     redlock_node_result nodes[]; /* node_count entries; the API layer fills in the addresses */

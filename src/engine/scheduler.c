@@ -470,7 +470,9 @@ static void update_key_queue(struct redlock__scheduler *scheduler, struct redloc
 
     switch (lease->state) {
     case REDLOCK__LEASE_WAITING:
-        redlock__queue_join(lease, lease->acquire.last_reason == REDLOCK_BUSY);
+        /* A single attempt that is being repeated has no time to wait behind other leases. */
+        redlock__queue_join(lease, lease->acquire.last_reason == REDLOCK_BUSY ||
+                                       lease->backoff.single_attempt);
         break;
     case REDLOCK__LEASE_RELEASING:
     case REDLOCK__LEASE_LOST:

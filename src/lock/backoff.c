@@ -51,9 +51,7 @@ bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, 
     int64_t slack_ns = redlock__ms_to_ns(TIMER_SLACK_MS);
     int64_t final_ns = backoff->wait_until_ns - slack_ns - 2 * (now_ns - start_ns);
 
-    if (backoff->single_attempt)
-        return backoff->retry_ns > start_ns; /* See redlock__backoff_allow_repeat(). */
-    if (backoff->wait_until_ns - 2 * slack_ns <= now_ns)
+    if (backoff->single_attempt || backoff->wait_until_ns - 2 * slack_ns <= now_ns)
         return false;
     redlock__backoff_prolong(backoff, false, random, now_ns);
     /* The failed attempt may have stalled, so its duration is no reason to stop trying. */
@@ -69,12 +67,13 @@ void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns
     backoff->cap_ms = redlock__max(backoff->cap_ms, redlock__min(widened_ms, MAX_WIDENED_MS));
 }
 
-void redlock__backoff_allow_repeat(struct redlock__backoff *backoff, int64_t now_ns)
+bool redlock__backoff_repeat(struct redlock__backoff *backoff, int64_t now_ns)
 {
     if (!backoff->single_attempt || backoff->tries >= MAX_REPEATS)
-        return;
+        return false;
     backoff->tries++;
     backoff->retry_ns = now_ns;
+    return true;
 }
 
 void redlock__backoff_prolong(struct redlock__backoff *backoff, bool upper_half, uint64_t *random,

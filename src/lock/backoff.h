@@ -37,9 +37,9 @@ bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, 
 /* Raise the cap after a split vote. Delays that are shorter than attempts cannot end one. */
 void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns);
 
-/* Let a single attempt be repeated if it fails, because a node has moved to another server. This
- * works only a few times. */
-void redlock__backoff_allow_repeat(struct redlock__backoff *backoff, int64_t now_ns);
+/* Make a single attempt due again at once, and return true. Return false if the acquire has a wait,
+ * or has been repeated a few times already. */
+bool redlock__backoff_repeat(struct redlock__backoff *backoff, int64_t now_ns);
 
 /* Double the upper bound and draw a new retry time from now_ns, which may fall after the end of the
  * wait. If `upper_half` is true, the delay is at least half of the bound. */

@@ -392,8 +392,16 @@ static void begin_round(struct redlock__lease *lease, enum redlock__command comm
 {
     lease->round_no++;
     lease->round_command = command;
+    lease->interrupted = false;
     redlock__round_begin(&lease->round, lease->quorum, counted, all_nodes(lease), now_ns);
     clear_votes(lease);
+}
+
+/* Return true if the application's operation should not fail with its round, because a request was
+ * lost with a connection, and the operation still has time to wait for a new one. */
+static bool should_repeat(const struct redlock__lease *lease, int64_t now_ns)
+{
+    return lease->interrupted && now_ns < lease->start_deadline_ns;
 }
 
 void redlock__lease_begin_commit(struct redlock__lease *lease)
@@ -513,7 +521,8 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
                              int64_t now_ns)
 {
     lease->acquire.last_reason = reason;
-    if (redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
+    if ((should_repeat(lease, now_ns) && redlock__backoff_repeat(&lease->backoff, now_ns)) ||
+        redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
         lease->state = REDLOCK__LEASE_WAITING;
     else
         give_up_acquire(lease, reason);
@@ -697,7 +706,10 @@ static void fail_extend(struct redlock__lease *lease, int64_t now_ns)
     if (lease->was_held)
         schedule_renewal(lease, now_ns, ttl_fraction_ns(lease, ttl_ms, RETRY_DIVISOR));
     if (!lease->renewal.automatic) {
-        finish_operation(lease, REDLOCK_NO_QUORUM);
+        if (should_repeat(lease, now_ns))
+            lease->wants |= REDLOCK__WANT_EXTEND;
+        else
+            finish_operation(lease, REDLOCK_NO_QUORUM);
         return;
     }
     if (!lease->renewal.failing)
@@ -875,8 +887,7 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
         check_key_loss(lease, vote->nodes, vote->vote, now_ns);
     if (vote->round_no != lease->round_no)
         return;
-    if (vote->redirected && lease->state == REDLOCK__LEASE_ACQUIRING)
-        redlock__backoff_allow_repeat(&lease->backoff, now_ns);
+    lease->interrupted |= vote->reconnecting;
     redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
     for (uint32_t rest = vote->nodes; rest != 0; rest &= rest - 1)
         lease->nodes[redlock__first_node(rest)].refusal = vote->refusal;

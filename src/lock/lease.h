@@ -191,6 +191,7 @@ struct redlock__lease {
     struct redlock__round round;
     uint32_t round_no; /* from 1 */
     enum redlock__command round_command;
+    bool interrupted; /* a request was lost with a connection that is being replaced */
 
     /* Validity. */
     int64_t ttl_ms;        /* TTL of the acquire or of the last successful extend */
@@ -345,7 +346,7 @@ struct redlock__lease_vote {
     uint32_t round_no;             /* 0 for a background request */
     redlock_vote vote;
     redlock_refusal refusal; /* the server's error, if it sent one */
-    bool redirected;         /* the request failed because the node has moved to another server */
+    bool reconnecting;       /* the request was dropped, but may succeed on the next connection */
     int64_t fence;           /* fencing token proposed by a fenced grant */
     const char *text;        /* reason for the vote, or ""; borrowed */
     uint64_t *random;        /* generator state for the backoff, in case the attempt fails */

@@ -12,7 +12,9 @@ START_TEST(test_set_with_a_lost_reply_is_released)
     sim_trigger(sim, 0, 2, SIM_SET, 1, _i % 2 == 0 ? SIM_DROP_REPLY : SIM_CUT_AT_REPLY);
     sim_set_other_owner(sim, 3, "k", 60000);
     sim_set_other_owner(sim, 4, "k", 60000);
+    sim_refuse(sim, 0, 2, true); /* Otherwise a repeated attempt would succeed. */
     ck_assert_int_eq(sim_try(sim, 0, "k", 20000), REDLOCK_BUSY);
+    sim_refuse(sim, 0, 2, false);
     sim_run(sim, 1500 * SIM_MS);
     ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0x18);
     for (uint32_t i = 3; i < 5; i++) {

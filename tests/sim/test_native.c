@@ -357,7 +357,9 @@ START_TEST(test_sending_a_native_extend_pins_its_ttl)
 
     forbid_commands(sim, REDLOCK__CAN_EVAL, false);
     sim_trigger(sim, 0, SIM_ALL, SIM_EXTEND, 2, SIM_CUT_LATE);
+    sim_refuse(sim, 0, SIM_ALL, true);
     ck_assert_int_eq(sim_extend_now(sim, lock, 2000), REDLOCK_NO_QUORUM);
+    sim_refuse(sim, 0, SIM_ALL, false);
     sim_run(sim, 100 * SIM_MS);
     ck_assert_uint_eq(count_native(sim), 0);
     ck_assert_int_eq(sim_extend_now(sim, lock, 2001), REDLOCK_ERR_ARGUMENT);

@@ -1,0 +1,144 @@
+/*
+ * Connections that a proxy or firewall has dropped while they were idle. The client finds out only
+ * when it sends a request.
+ */
+#include "scenario.h"
+#include "support.h"
+
+enum {
+    TTL_MS = 60000
+};
+
+/* Create `n` nodes, and let the connections become idle. */
+static struct sim *create_idle(uint32_t n)
+{
+    struct sim *sim = scenario_new(n, 2, scenario_seed(1));
+
+    sim_run(sim, 2 * SIM_S);
+    return sim;
+}
+
+/* Answer the next request of client 1 to each node with a reset. */
+static void reset_at_next_request(struct sim *sim)
+{
+    sim_trigger(sim, 1, SIM_ALL, SIM_ANY, 1, SIM_CUT_AT_REQUEST);
+}
+
+/* In the later cases, the SET is executed, and must not block its own repetition. */
+START_TEST(test_acquire_succeeds_after_a_reset)
+{
+    struct sim *sim = create_idle(_i % 2 == 0 ? 1 : 3);
+
+    for (int time = 0; time < 5; time++) {
+        if (_i < 2)
+            reset_at_next_request(sim);
+        else
+            sim_trigger(sim, 1, SIM_ALL, SIM_SET, 1, SIM_CUT_AT_REPLY);
+        ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+        sim_run(sim, 2 * SIM_S);
+    }
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_repeated_attempt_stays_ahead_of_a_later_waiter)
+{
+    struct sim *sim = create_idle(1);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *first;
+
+    sim_trigger(sim, 1, 0, SIM_SET, 1, SIM_CUT_AT_REPLY);
+    first = sim_acquire(sim, 1, "k", &config, NULL);
+    config.wait_ms = TTL_MS;
+    (void)sim_acquire(sim, 1, "k", &config, NULL);
+    scenario_await_within(sim, first, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_extend_succeeds_after_a_reset)
+{
+    struct sim *sim = create_idle(_i == 0 ? 1 : 3);
+    struct redlock__ticket ticket = sim_detach(sim, scenario_hold_all(sim, TTL_MS));
+    struct sim_lock *lock = sim_import(sim, 1, "k", &ticket, TTL_MS);
+
+    reset_at_next_request(sim);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
+static bool is_complete(struct sim *sim, void *context)
+{
+    const struct redlock__inspection *inspection = context;
+
+    (void)sim;
+    return inspection->started && inspection->pending == 0;
+}
+
+/* One, two or all of three connections are reset. */
+START_TEST(test_inspection_succeeds_after_a_reset)
+{
+    struct sim *sim = create_idle(3);
+    struct sim_client *client = &sim->clients[1];
+    struct redlock__inspection *inspection;
+    redlock_inspection summary;
+
+    (void)scenario_hold_all(sim, TTL_MS);
+    for (int node = 0; node <= _i; node++)
+        sim_trigger(sim, 1, node, SIM_ANY, 1, SIM_CUT_AT_REQUEST);
+    ck_assert_int_eq(redlock__engine_inspect(client->engine, "k", 1, sim_clock(client, sim->now_ns),
+                                             &inspection),
+                     0);
+    sim_drive(sim, 1);
+    ck_assert(sim_run_until(sim, is_complete, inspection, SIM_S));
+    redlock__inspection_summarize(inspection, 2, &summary);
+    ck_assert_uint_eq(summary.votes, 3);
+    redlock__engine_free_inspection(client->engine, inspection);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_silent_drop_fails_one_call)
+{
+    struct sim *sim = create_idle(_i % 2 == 0 ? 1 : 3);
+    int64_t ttl_ms = _i < 2 ? 1000 : TTL_MS; /* The SET times out before the sample, or with it. */
+
+    sim_black_hole(sim, 1, SIM_ALL, true);
+    sim_black_hole(sim, 1, SIM_ALL, false);
+    ck_assert_int_eq(sim_try(sim, 1, "k", ttl_ms), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(sim_try(sim, 1, "k", ttl_ms), REDLOCK_OK);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_timeout_keeps_a_connection_that_is_in_use)
+{
+    struct sim *sim = create_idle(3);
+
+    (void)scenario_hold_renewed(sim, 0, TTL_MS);
+    sim_run(sim, 1900 * SIM_MS);
+    sim_pause_server(sim, 0);
+    sim_run(sim, SIM_S);
+    sim_resume_server(sim, 0);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_gt(sim_stats(sim, 0).late_replies, 0);
+    ck_assert_uint_eq(sim_stats(sim, 0).disconnects, 0);
+    scenario_end(sim);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("stale_connections");
+    TCase *t = test_add_case(suite, "stale_connections", NULL, NULL);
+
+    tcase_add_loop_test(t, test_acquire_succeeds_after_a_reset, 0, 4);
+    tcase_add_test(t, test_repeated_attempt_stays_ahead_of_a_later_waiter);
+    tcase_add_loop_test(t, test_extend_succeeds_after_a_reset, 0, 2);
+    tcase_add_loop_test(t, test_inspection_succeeds_after_a_reset, 0, 3);
+    tcase_add_loop_test(t, test_silent_drop_fails_one_call, 0, 4);
+    tcase_add_test(t, test_timeout_keeps_a_connection_that_is_in_use);
+    return test_run_suite(suite);
+}
