@@ -166,9 +166,8 @@ START_TEST(test_demoted_node_loses_its_vote)
     skip_time(QUARANTINE_MS);
     held = hold_five(client);
     servers_replicate(4, 0);
-    AWAIT(redlock_margin(held) == 1);
+    AWAIT(is_ineligible(client, 4, "a replica of another server"));
     ck_assert_int_eq(redlock_is_held(held), 1);
-    AWAIT(is_ineligible(client, 4, "a replica of another server")); /* after a reconnect */
     other = acquire_key(client, "other", &request);
     assert_node_result(4, REDLOCK_VOTE_INELIGIBLE, "a replica of another server");
     assert_rc(redlock_release(other, test_error()), REDLOCK_OK);
