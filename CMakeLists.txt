@@ -113,6 +113,7 @@ add_library(redlock_objects OBJECT
     src/lock/backoff.c
     src/lock/claim.c
     src/lock/fanout.c
+    src/lock/invariants.c
     src/lock/key_table.c
     src/lock/lease.c
     src/lock/lease_table.c

@@ -132,6 +132,39 @@ void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i
         conns->readable |= redlock__node_bit(i);
 }
 
+uint32_t redlock__conn_set_take_readable(struct redlock__conn_set *conns)
+{
+    uint32_t node = redlock__first_node(conns->readable);
+
+    conns->readable &= ~redlock__node_bit(node);
+    return node;
+}
+
+void redlock__conn_set_mark_dirty(struct redlock__conn_set *conns)
+{
+    conns->dirty |= REDLOCK__ALL_DIRTY;
+}
+
+uint32_t redlock__conn_set_take_dirty(struct redlock__conn_set *conns)
+{
+    uint32_t dirty = conns->dirty;
+
+    conns->dirty = 0;
+    return dirty;
+}
+
+void redlock__conn_set_mark_locating(struct redlock__conn_set *conns, uint32_t node, bool locating)
+{
+    conns->locating &= ~redlock__node_bit(node);
+    conns->locating |= locating ? redlock__node_bit(node) : 0;
+}
+
+void redlock__conn_set_handle_phase_change(struct redlock__conn_set *conns, uint32_t node)
+{
+    conns->dirty |= REDLOCK__ALL_DIRTY;
+    conns->slow_nodes &= ~(conns->summary.ready & redlock__node_bit(node));
+}
+
 bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns)
 {
     return conns->slot_count > conns->node_count;

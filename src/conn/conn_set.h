@@ -33,7 +33,9 @@ enum {
 /* A flag in the dirty mask: the driver must check every connection. */
 #define REDLOCK__ALL_DIRTY (UINT32_C(1) << REDLOCK_MAX_NODES)
 
+/* tests/scripts/check_owners.sh enforces the owner of the fields. */
 struct redlock__conn_set {
+    /* Written by conn/conn_set.c. */
     uint32_t node_count;
     uint32_t all_nodes;         /* mask with one bit per node */
     int64_t node_timeout_ms;    /* 0 to derive the timeout from the TTL */
@@ -93,6 +95,21 @@ int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, i
 /* Note that slot `i` may have events. Auxiliary slots are ignored, because their owners poll
  * them. */
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i);
+
+/* Return the first node that may have events, of which there must be one, and clear its mark. */
+uint32_t redlock__conn_set_take_readable(struct redlock__conn_set *conns);
+
+/* Make the driver check every connection for output, and for connect or close requests. */
+void redlock__conn_set_mark_dirty(struct redlock__conn_set *conns);
+
+/* Return and clear the dirty mask. */
+uint32_t redlock__conn_set_take_dirty(struct redlock__conn_set *conns);
+
+/* Record whether the address of `node` is being looked up. */
+void redlock__conn_set_mark_locating(struct redlock__conn_set *conns, uint32_t node, bool locating);
+
+/* Record that the main connection of `node` has changed its phase. A new connection is not slow. */
+void redlock__conn_set_handle_phase_change(struct redlock__conn_set *conns, uint32_t node);
 
 /* Return true if any auxiliary connection is open or closing. */
 bool redlock__conn_set_has_aux(const struct redlock__conn_set *conns);

@@ -46,7 +46,7 @@ struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *cla
     if (claim == NULL)
         return NULL;
     claim->key = lease->key;
-    claim->key->refs++;
+    redlock__key_retain(claim->key, 1);
     redlock__list_append(&claims->list, &claim->link);
     claims->count++;
     return claim;

@@ -25,6 +25,7 @@
 #include "engine/sender.h"
 #include "engine/throttle.h"
 #include "engine/waiter.h"
+#include "lock/invariants.h"
 #include "lock/key_table.h"
 #include "lock/lease_table.h"
 #include "lock/ticket.h"
@@ -36,6 +37,10 @@
 #include "util/arith.h"
 #include "util/hash.h"
 #include "util/log.h"
+
+enum {
+    CHECKS_PER_STEP = 32 /* leases, and as many claims, whose invariants are checked */
+};
 
 struct redlock__engine {
     struct redlock__log log;
@@ -98,12 +103,11 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     enum redlock__conn_phase old_phase = engine->phases[i], new_phase = redlock__conn_phase(conn);
 
     engine->phases[i] = new_phase;
-    engine->conns.dirty |= REDLOCK__ALL_DIRTY;
+    redlock__conn_set_handle_phase_change(&engine->conns, i);
     engine->changes[i] = redlock__conn_phase_changes(conn);
     if (new_phase != REDLOCK__CONN_READY)
         redlock__monitor_update(&engine->monitor, now_ns);
     if (new_phase == REDLOCK__CONN_READY) {
-        engine->conns.slow_nodes &= ~redlock__node_bit(i);
         redlock__waiter_handle_handshake(&engine->waiter, i);
         redlock__monitor_handle_handshake(&engine->monitor, i, now_ns);
         redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
@@ -159,7 +163,6 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
     struct redlock__conn_event event;
     bool progress = false;
 
-    engine->conns.readable &= ~redlock__node_bit(i);
     while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
         progress = true;
         if (!redlock__locator_intercept(&engine->locator, i, &event, now_ns))
@@ -251,8 +254,38 @@ static bool dispatch_events(struct redlock__engine *engine, int64_t now_ns)
     bool any = false;
 
     while (engine->conns.readable != 0)
-        any |= dispatch_node_events(engine, redlock__first_node(engine->conns.readable), now_ns);
+        any |=
+            dispatch_node_events(engine, redlock__conn_set_take_readable(&engine->conns), now_ns);
     return any;
+}
+
+/* In builds with assertions, check the leases and claims, and their keys. A client with many of
+ * them checks a part, which moves with the number of requests sent. */
+static void check_invariants(const struct redlock__engine *engine)
+{
+#ifdef NDEBUG
+    (void)engine;
+#else
+    const struct redlock__timers *leases = &engine->leases.timers, *claims = &engine->claims.timers;
+    uint64_t first = engine->conns.requests * CHECKS_PER_STEP;
+
+    for (uint32_t i = 0; i < leases->count && i < CHECKS_PER_STEP; i++) {
+        const struct redlock__lease *lease =
+            redlock__lease_table_at(&engine->leases, (uint32_t)((first + i) % leases->count));
+
+        redlock__lease_check(lease, leases);
+        redlock__key_check(lease->key);
+        if (lease->claim != NULL)
+            redlock__claim_check(lease->claim, claims);
+    }
+    for (uint32_t i = 0; i < claims->count && i < CHECKS_PER_STEP; i++) {
+        const struct redlock__claim *claim = redlock__claim_table_releasing_at(
+            &engine->claims, (uint32_t)((first + i) % claims->count));
+
+        redlock__claim_check(claim, claims);
+        redlock__key_check(claim->key);
+    }
+#endif
 }
 
 /* Deliver connection events and run scheduled leases until neither remain. */
@@ -275,6 +308,7 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
             more = true;
         }
     } while (engine->conns.readable != 0 || (more && redlock__conn_set_has_aux(&engine->conns)));
+    check_invariants(engine);
 }
 
 void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns)
@@ -294,7 +328,7 @@ void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64
     redlock__engine_handle_deadline(engine, now_ns);
     redlock__conn_connected(engine->conns.slots[i], now_ns);
     redlock__conn_set_mark_readable(&engine->conns, i);
-    engine->conns.dirty |= REDLOCK__ALL_DIRTY;
+    redlock__conn_set_mark_dirty(&engine->conns);
     run_until_idle(engine, now_ns);
 }
 
@@ -304,7 +338,7 @@ void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, con
     redlock__engine_handle_deadline(engine, now_ns);
     redlock__conn_fail(engine->conns.slots[i], text, now_ns);
     redlock__conn_set_mark_readable(&engine->conns, i);
-    engine->conns.dirty |= REDLOCK__ALL_DIRTY;
+    redlock__conn_set_mark_dirty(&engine->conns);
     run_until_idle(engine, now_ns);
 }
 
@@ -317,10 +351,7 @@ void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const c
 
 uint32_t redlock__engine_take_dirty(struct redlock__engine *engine)
 {
-    uint32_t dirty = engine->conns.dirty;
-
-    engine->conns.dirty = 0;
-    return dirty;
+    return redlock__conn_set_take_dirty(&engine->conns);
 }
 
 #ifndef NDEBUG
@@ -592,8 +623,8 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
                             int64_t now_ns)
 {
     redlock__lease_start_detach(lease); /* First, so that an overdue renewal does not start. */
-    redlock__engine_handle_deadline(engine, now_ns);
     redlock__lease_table_schedule(&engine->leases, lease);
+    redlock__engine_handle_deadline(engine, now_ns);
     run_until_idle(engine, now_ns);
     return !redlock__engine_detach_pending(lease);
 }

@@ -60,7 +60,7 @@ struct redlock__location {
 static void report_change(struct redlock__locator *locator, uint32_t node)
 {
     redlock__conn_set_mark_readable(locator->conns, node);
-    locator->conns->dirty |= REDLOCK__ALL_DIRTY;
+    redlock__conn_set_mark_dirty(locator->conns);
 }
 
 /* Close the node's main connection, and let calls wait for fresh answers. */
@@ -69,7 +69,7 @@ static void start_locating(struct redlock__locator *locator, struct redlock__loc
 {
     redlock__conn_suspend(location->conn, REDLOCK__FAILURE_NONE, REDLOCK_REFUSAL_NONE,
                           "the address of the primary is not known yet", now_ns);
-    locator->conns->locating |= redlock__node_bit(location->node);
+    redlock__conn_set_mark_locating(locator->conns, location->node, true);
     for (uint32_t i = 0; i < REDLOCK__MAX_SENTINELS; i++) {
         location->directories[i].has_answer = false;
         location->directories[i].error[0] = '\0';
@@ -121,7 +121,7 @@ static void follow_answer(struct redlock__locator *locator, struct redlock__loca
         redlock__host_equals(redlock__conn_host(conn), &best->primary))
         return;
     redlock__conn_redirect(conn, &best->primary, now_ns);
-    locator->conns->locating &= ~redlock__node_bit(location->node);
+    redlock__conn_set_mark_locating(locator->conns, location->node, false);
     report_change(locator, location->node);
 }
 
@@ -156,7 +156,7 @@ static void report_failure(struct redlock__locator *locator, struct redlock__loc
                    location->sentinels != NULL ? "Sentinel" : "cluster", reason);
     redlock__conn_suspend(location->conn, all_lack_service ? REDLOCK__FAILURE_URI : failure,
                           refusal, text, now_ns);
-    locator->conns->locating &= ~redlock__node_bit(location->node);
+    redlock__conn_set_mark_locating(locator->conns, location->node, false);
 }
 
 /* ---- Directories ---- */
@@ -325,7 +325,7 @@ static bool repeat_request(struct redlock__locator *locator, struct redlock__loc
     asked->request = *request;
     asked->request.copy = redlock__bytes_copy(&request->copy);
     redlock__list_append(&location->asked, &asked->link);
-    locator->conns->dirty |= REDLOCK__ALL_DIRTY;
+    redlock__conn_set_mark_dirty(locator->conns);
     return true;
 }
 

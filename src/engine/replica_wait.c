@@ -52,7 +52,7 @@ static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
 
         if (slot->aux != NULL && !slot->busy && !slot_is_connected(slot)) {
             redlock__conn_reconnect_now(slot->aux->conn, now_ns);
-            replicas->conns->dirty |= REDLOCK__ALL_DIRTY;
+            redlock__conn_set_mark_dirty(replicas->conns);
             return;
         }
         if (slot->aux == NULL && unused == NULL)
@@ -262,8 +262,8 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
         return;
     redlock__conn_fail(aux_is_newer ? main_conn : aux,
                        "the server at this address restarted or was replaced", now_ns);
-    replicas->conns->readable |= redlock__node_bit(ONLY_NODE);
-    replicas->conns->dirty |= REDLOCK__ALL_DIRTY;
+    redlock__conn_set_mark_readable(replicas->conns, ONLY_NODE);
+    redlock__conn_set_mark_dirty(replicas->conns);
 }
 
 /* Process a slot's events. Return true after any event or change of phase. */

@@ -131,7 +131,7 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
                                       deadline_ns, now_ns) == 0)
             return;
     }
-    key->refs++;
+    redlock__key_retain(key, 1);
 }
 
 /* Assign a free slot to `key`, and take a reference to the key. */
@@ -140,7 +140,7 @@ static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *ke
 {
     assert(slot_is_free(slot) && contention->slot == NULL);
     *slot = (struct redlock__wait_slot){.key = key};
-    key->refs++;
+    redlock__key_retain(key, 1);
     contention->slot = slot;
 }
 
@@ -192,7 +192,7 @@ static void clear_contention(struct redlock__waiter *waiter, struct redlock__key
         key->contention->contended_until_ns = 0;
         if (key->contention->slot != NULL)
             key->contention->slot->queued = false;
-        key->contention->not_before_ns = shorten_fairness_delay(key, now_ns);
+        redlock__queue_end_delay(key, shorten_fairness_delay(key, now_ns));
     }
     if (head != NULL && head->acquire.last_reason == REDLOCK_PENDING)
         redlock__backoff_hasten(&head->backoff, now_ns);
@@ -387,7 +387,7 @@ static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_sl
     }
     if (redlock__queue_next_attempt(key) <= now_ns)
         return;
-    key->contention->not_before_ns = redlock__min(key->contention->not_before_ns, now_ns);
+    redlock__queue_end_delay(key, now_ns);
     redlock__backoff_hasten(&head->backoff, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
@@ -623,7 +623,7 @@ static uint32_t send_pttl(struct redlock__waiter *waiter, const struct redlock__
     uint32_t sent =
         redlock__conn_set_request(waiter->conns, nodes, &tag, &args, deadline_ns, now_ns);
 
-    key->refs += redlock__count_nodes(sent);
+    redlock__key_retain(key, redlock__count_nodes(sent));
     return sent;
 }
 

@@ -116,6 +116,12 @@ struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, const voi
     return key;
 }
 
+void redlock__key_retain(struct redlock__key *key, uint32_t count)
+{
+    assert(key->refs > 0);
+    key->refs += count;
+}
+
 void redlock__key_unref(struct redlock__key_table *keys, struct redlock__key *key)
 {
     struct redlock__key **link;
@@ -194,6 +200,11 @@ void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
         return;
     key->handovers = 0;
     start_fairness_delay(key, redlock__queue_head(key), now_ns);
+}
+
+void redlock__queue_end_delay(struct redlock__key *key, int64_t end_ns)
+{
+    key->contention->not_before_ns = redlock__min(key->contention->not_before_ns, end_ns);
 }
 
 bool redlock__queue_has_successor(const struct redlock__key *key,

@@ -21,14 +21,21 @@ enum {
 
 /* State related to other clients of a key. It is allocated on demand, since most keys need none. */
 struct redlock__contention {
-    int64_t not_before_ns;           /* end of the fairness delay */
+    /* Written by lock/key_table.c. */
+    int64_t not_before_ns; /* end of the fairness delay */
+
+    /* Written by engine/waiter.c. */
     int64_t contended_until_ns;      /* other clients are assumed to be waiting until this time */
-    int64_t max_fence;               /* highest fencing token seen for the key, or 0 */
     struct redlock__wait_slot *slot; /* wake-up state (engine/waiter.h), or NULL */
+
+    /* Written by engine/sender.c. */
+    int64_t max_fence; /* highest fencing token seen for the key, or 0 */
 };
 
-/* A reference-counted Redis key, shared by leases, claims and inspections. */
+/* A reference-counted Redis key, shared by leases, claims and inspections. Each group of fields has
+ * one owner, which tests/scripts/check_owners.sh enforces. */
 struct redlock__key {
+    /* Written by lock/key_table.c. */
     struct redlock__key *next; /* next key in the hash bucket */
     uint64_t hash;
     struct redlock__lease *owner;           /* local lease that is acquiring or holding, or NULL */
@@ -36,9 +43,13 @@ struct redlock__key {
     struct redlock__contention *contention; /* owned; NULL until needed */
     uint32_t refs;
     uint16_t len;
-    uint8_t handovers;          /* local handovers since the last fairness delay */
+    uint8_t handovers; /* local handovers since the last fairness delay */
+
+    /* Written by engine/waiter.c. */
     uint8_t uncontended_delays; /* fairness delays that found no waiter; wraps around */
-    char bytes[];               /* len bytes, not NUL-terminated */
+
+    /* Written by lock/key_table.c. */
+    char bytes[]; /* len bytes, not NUL-terminated */
 };
 
 /* A hash table that grows by one bucket at a time (linear hashing). A zeroed table is empty. */
@@ -53,6 +64,9 @@ struct redlock__key_table {
  * new reference. Returns NULL if out of memory. */
 struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, const void *bytes,
                                       size_t len);
+
+/* Add `count` references to a key that has one already. */
+void redlock__key_retain(struct redlock__key *key, uint32_t count);
 
 /* Drop a reference to a key, and free the key if it was the last. */
 void redlock__key_unref(struct redlock__key_table *keys, struct redlock__key *key);
@@ -88,6 +102,9 @@ void redlock__queue_take_ownership(struct redlock__lease *lease);
 /* Give up ownership of the key, if the lease has it. The fairness delay starts after too many
  * handovers, or if only other clients are waiting. */
 void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns);
+
+/* End the key's fairness delay no later than end_ns. The key must have contention state. */
+void redlock__queue_end_delay(struct redlock__key *key, int64_t end_ns);
 
 /* Return true if another local lease has taken over the key from `lease`, or will do so without
  * delay. `lease` may be NULL. */

@@ -123,6 +123,12 @@ void redlock__timers_set(struct redlock__timers *timers, struct redlock__timer *
     }
 }
 
+int64_t redlock__timers_deadline(const struct redlock__timers *timers,
+                                 const struct redlock__timer *timer)
+{
+    return timer->position == 0 ? REDLOCK__NEVER : timers->entries[timer->position - 1].due_ns;
+}
+
 int64_t redlock__timers_next_deadline(const struct redlock__timers *timers)
 {
     return timers->count == 0 ? REDLOCK__NEVER : timers->entries[0].due_ns;

@@ -35,6 +35,10 @@ void redlock__timers_set(struct redlock__timers *timers, struct redlock__timer *
 /* Remove `timer` from the heap. Do nothing if it is already stopped. */
 void redlock__timers_stop(struct redlock__timers *timers, struct redlock__timer *timer);
 
+/* Return the deadline of `timer`, or REDLOCK__NEVER if it is stopped. */
+int64_t redlock__timers_deadline(const struct redlock__timers *timers,
+                                 const struct redlock__timer *timer);
+
 /* Return the earliest deadline, or REDLOCK__NEVER if the heap is empty. */
 int64_t redlock__timers_next_deadline(const struct redlock__timers *timers);
 /* Return the earliest timer without stopping it, or NULL if no timer is due at `now_ns`. */

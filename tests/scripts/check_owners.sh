@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Checks that only its owner writes each field of a lease or claim.
+# Checks that only its owner writes each field of a lease, a claim, a key and the connection set.
 #
 # In the headers below, a comment "Written by FILE." names the owner of the fields that follow it.
 # Every source file is compiled against a copy in which the fields of other owners are const.
 # The lock's unit tests and the simulator own no fields.
 set -euo pipefail
 
-headers='lock/lease.h lock/claim.h lock/backoff.h'
+headers='lock/lease.h lock/claim.h lock/backoff.h lock/key_table.h conn/conn_set.h'
 cd "${REDLOCK_SOURCE_DIR:?set it to the source directory}"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-mkdir "$work/lock"
+mkdir "$work/lock" "$work/conn"
 read -ra library_flags <<<"$(pkg-config --cflags hiredis check)"
 
 restrict_headers() { # restrict_headers OWNER
@@ -36,17 +36,19 @@ for owner in $owners; do
 done
 
 restrict_headers nobody
-mapfile -t others < <(printf '%s\n' src/{lock,membership,engine,api}/*.c src/os/io.c | grep -vF "$owners")
+mapfile -t others < <(printf '%s\n' src/{conn,lock,membership,engine,api}/*.c src/os/io.c | grep -vF "$owners")
 compile "${others[@]}"
 compile -I tests/support tests/unit/lock/*.c tests/sim/simulator/*.c
 
 plant() { # plant STATEMENT: compiles it in a file that owns nothing
-    printf '#include "lock/lease.h"\nvoid f(struct redlock__lease *lease) { %s; }\n' "$1" >"$work/planted.c"
+    printf '#include "%s"\n' lock/key_table.h conn/conn_set.h >"$work/planted.c"
+    echo "void f(struct redlock__lease *lease, struct redlock__conn_set *conns) { $1; }" >>"$work/planted.c"
     compile "$work/planted.c" 2>/dev/null
 }
 plant '(void)lease->claim->requests' || { echo "a read was rejected"; exit 1; }
 for write in 'lease->wants = 0' 'lease->claim = 0' 'lease->claim->requests++' 'lease->claim->wakeup.due = 0' \
     'lease->renewal.refill |= 1' 'lease->backoff.tries = 0' 'lease->round.young = 0' 'lease->nodes[0].vote = 0' \
-    'redlock__list_append(0, &lease->work_link)'; do
+    'lease->key->refs++' 'lease->key->owner = 0' 'lease->key->contention->not_before_ns = 0' \
+    'conns->dirty = 0' 'conns->slots[0] = 0' 'conns->summary.ready = 0' 'redlock__list_append(0, &lease->work_link)'; do
     ! plant "$write" || { echo "not detected: $write"; exit 1; }
 done

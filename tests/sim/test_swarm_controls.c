@@ -2,9 +2,14 @@
  * Negative controls for the swarm. It must find a violation when a rule of the library, a script on
  * the nodes or an assumption is removed. The linker wraps the library functions that are broken.
  */
+#include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
+#include "lock/key_table.h"
 #include "lock/validity.h"
 #include "membership/recovery.h"
 #include "proto/fence.h"
@@ -47,8 +52,12 @@ static enum defect {
     WITHDRAWS_WITHOUT_A_CHECK,
     IGNORES_CLOCK_JUMPS,
     SKIPS_THE_CHECK,
-    IGNORES_PROMOTIONS
+    IGNORES_PROMOTIONS,
+    CORRUPTS_A_LEASE,
+    CORRUPTS_A_CLAIM,
+    CORRUPTS_A_KEY
 } defect;
+static bool corrupted;
 
 typedef void deadline_fn(struct redlock__lease *lease, uint64_t *random, int64_t now_ns);
 typedef uint32_t restarted_fn(const struct redlock__monitor *monitor,
@@ -60,6 +69,7 @@ typedef void vote_fn(struct redlock__lease *lease, const struct redlock__lease_v
 typedef void loss_fn(struct redlock__lease *lease, uint32_t node, enum redlock__loss cause,
                      uint64_t *random, int64_t now_ns);
 typedef void jump_fn(struct redlock__member *member, int64_t now_ns);
+typedef redlock_event pull_fn(struct redlock__engine *engine, struct redlock__lease **lease);
 typedef void restore_fn(struct redlock__lease *lease, uint32_t nodes);
 typedef void recovery_fn(struct redlock__recovery *recovery, int64_t now_ns);
 typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
@@ -71,6 +81,7 @@ attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_atte
 vote_fn __real_redlock__lease_handle_vote, __wrap_redlock__lease_handle_vote;
 jump_fn __real_redlock__member_record_clock_jump, __wrap_redlock__member_record_clock_jump;
 loss_fn __real_redlock__lease_handle_data_loss, __wrap_redlock__lease_handle_data_loss;
+pull_fn __real_redlock__engine_pull_event, __wrap_redlock__engine_pull_event;
 restore_fn __real_redlock__lease_restore, __wrap_redlock__lease_restore;
 recovery_fn __real_redlock__recovery_advance, __wrap_redlock__recovery_advance;
 current_fn __real_redlock__marker_is_current, __wrap_redlock__marker_is_current;
@@ -110,6 +121,24 @@ void __wrap_redlock__lease_handle_vote(struct redlock__lease *lease,
         vote->vote == REDLOCK_VOTE_FREE)
         copy.vote = REDLOCK_VOTE_TIMEOUT;
     __real_redlock__lease_handle_vote(lease, &copy, now_ns);
+    if (defect < CORRUPTS_A_LEASE || !redlock__lease_has_deadline(lease))
+        return;
+    if (defect == CORRUPTS_A_LEASE)
+        lease->promised_ns = 0;
+    else if (defect == CORRUPTS_A_CLAIM)
+        lease->claim->unreleased = lease->claim->written;
+    else
+        lease->key->refs = 0;
+    corrupted = true;
+}
+
+/* The simulator collects the events after each step, so this ends a run that survived one. */
+redlock_event __wrap_redlock__engine_pull_event(struct redlock__engine *engine,
+                                                struct redlock__lease **lease)
+{
+    if (corrupted)
+        _exit(EXIT_SUCCESS);
+    return __real_redlock__engine_pull_event(engine, lease);
 }
 
 void __wrap_redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32_t node,
@@ -226,6 +255,25 @@ START_TEST(test_finds_a_mishandled_restart)
 {
     defect = restart_defects[_i].defect;
     assert_violation(restart_defects[_i].check, restart_defects[_i].control);
+}
+END_TEST
+
+START_TEST(test_broken_invariant_aborts_in_the_same_step)
+{
+    pid_t child;
+    int status;
+
+#ifdef NDEBUG
+    SKIP("needs a build with assertions");
+#endif
+    child = fork();
+    if (child == 0) {
+        defect = (enum defect)_i;
+        (void)swarm_run(1, &(struct swarm_control){.mode = SWARM_STANDARD});
+        _exit(EXIT_SUCCESS);
+    }
+    ck_assert_int_eq(waitpid(child, &status, 0), child);
+    ck_assert(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
 }
 END_TEST
 
@@ -373,6 +421,8 @@ int main(void)
     tcase_add_test(t, test_finds_a_second_owner_after_an_ignored_promotion);
     tcase_add_loop_test(restarts, test_finds_a_mishandled_restart, 0,
                         (int)(sizeof restart_defects / sizeof restart_defects[0]));
+    tcase_add_loop_test(t, test_broken_invariant_aborts_in_the_same_step, CORRUPTS_A_LEASE,
+                        CORRUPTS_A_KEY + 1);
     tcase_add_test(t, test_finds_a_vote_during_the_quarantine);
     tcase_add_loop_test(t, test_finds_a_second_owner_after_unprotected_data_loss, 0,
                         (int)(sizeof unprotected / sizeof unprotected[0]));
