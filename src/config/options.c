@@ -19,16 +19,6 @@ static const char reserved[] = REDLOCK_RESERVED_PREFIX;
 
 /* ---- client options ----------------------------------------------------- */
 
-/* Return true if two endpoints have the same host, port and service. The database is ignored,
- * because a server has only one vote. */
-static bool is_same_server(const struct redlock__endpoint *a, const struct redlock__endpoint *b)
-{
-    if (a->sentinels != NULL && b->sentinels != NULL &&
-        strcmp(a->sentinels->service, b->sentinels->service) != 0)
-        return false;
-    return a->unix_socket == b->unix_socket && a->port == b->port && strcmp(a->host, b->host) == 0;
-}
-
 /* Copy a caller's struct of `size` bytes over the defaults in *full. It has at least `min` bytes if
  * `initializer` was called. A nonzero byte beyond `full_size` is an option of a newer version. */
 static int copy_versioned(void *full, size_t full_size, const void *from, size_t size, size_t min,
@@ -167,7 +157,7 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const char *
                              endpoint->database != 0 ? "SELECT; remove the database from the URI"
                                                      : "WAIT; remove the replicas option");
     for (uint32_t j = 0; j < i; j++)
-        if (is_same_server(&settings->endpoints[j], endpoint))
+        if (redlock__endpoints_overlap(&settings->endpoints[j], endpoint))
             return redlock__fail(
                 error, REDLOCK_ERR_MISCONFIGURED,
                 "nodes %u (%s) and %u (%s) are one server. List each server only once.",

@@ -2,6 +2,7 @@
  * Parser for node URIs:
  *
  *   "redis[s]://"  [user [":" password] "@"]  host [":" port] ["/" database]
+ *                           ["?addr=" host [":" port] {"&addr=" host [":" port]} | "?proxy=1"]
  *   "redis[s]+sentinel://"  [user [":" password] "@"]  host [":" port] "/" service ["/" database]
  *                           ["?" name "=" value {"&" name "=" value}]
  *   "unix://"      [user [":" password] "@"]  "/" path ["?db=" database]
@@ -33,6 +34,9 @@ enum {
 
 static const char whitespace[] = " \t\r\n\f\v";
 static const char unescaped_slash[] = "the user name or password contains a slash; write it as %2F";
+static const char unsupported_parameter[] =
+    "unsupported query parameter; use the form redis://user:password@host:port/database, and add "
+    "further members of a cluster as ?addr=host:port&addr=host:port";
 
 /* ---- characters --------------------------------------------------------- */
 
@@ -215,10 +219,10 @@ static const char *parse_user(const char *text, size_t len, struct redlock__endp
 
     /* An "@" in a misplaced password parameter would turn the rest of its value into the host. */
     if (contains_word(text, len, "password=") || contains_word(text, len, "?password") ||
-        contains_word(text, len, "sentinel_password"))
+        contains_word(text, len, "&password") || contains_word(text, len, "sentinel_password"))
         return "a password parameter precedes the \"@\"; use the form user:password@host, start "
-               "the parameters of a Sentinel URI with \"?\", and percent-encode a literal =, ? or "
-               "_ as %3D, %3F or %5F";
+               "the parameters of a Sentinel URI with \"?\", and percent-encode a literal =, ?, & "
+               "or _ as %3D, %3F, %26 or %5F";
     if (user_len > 0) {
         endpoint->user = percent_decode(text, user_len, out_of_memory);
         if (endpoint->user == NULL)
@@ -247,7 +251,7 @@ static const char *diagnose_address(const char *text, size_t len)
     if (strcspn(text, whitespace) < len)
         return "the URI contains whitespace";
     if (strcspn(text, "?") < len)
-        return "unsupported query parameter; use the form redis://user:password@host:port/database";
+        return unsupported_parameter;
     if (strcspn(text, "#") < len)
         return "a fragment (#...) is not supported";
     if (strcspn(text, ",;") < len)
@@ -284,34 +288,84 @@ static const char *parse_redis(const char *text, size_t len, struct redlock__end
     return NULL;
 }
 
-/* Parse a Sentinel's host[:port] into *endpoint, and append it to `sentinels`. */
-static const char *add_sentinel(const char *text, size_t len, struct redlock__endpoint *endpoint,
-                                struct redlock__sentinels *sentinels)
+/* Return true if the endpoint's URI lists this address, as its own or in an addr parameter. */
+static bool lists_address(const struct redlock__endpoint *endpoint, const char *name, uint16_t port)
 {
+    const struct redlock__sentinels *sentinels = endpoint->sentinels;
+    const struct redlock__host *hosts = sentinels != NULL ? sentinels->hosts : endpoint->seeds;
+    uint32_t count = sentinels != NULL ? sentinels->count : endpoint->seed_count;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (hosts[i].port == port && strcmp(hosts[i].name, name) == 0)
+            return true;
+    return endpoint->port == port && strcmp(endpoint->host, name) == 0;
+}
+
+/* Parse the host[:port] of an addr parameter of `endpoint` into *host. */
+static const char *parse_addr(const char *text, size_t len,
+                              const struct redlock__endpoint *endpoint, struct redlock__host *host)
+{
+    struct redlock__endpoint parsed = {.port = endpoint->sentinels != NULL
+                                                   ? REDLOCK__DEFAULT_SENTINEL_PORT
+                                                   : REDLOCK__DEFAULT_PORT};
     const char *reason;
 
-    endpoint->port = REDLOCK__DEFAULT_SENTINEL_PORT;
-    reason = parse_redis(text, len, endpoint);
+    if (len == 0 || strcspn(text, "/?@") < len)
+        return "addr takes only host:port; separate parameters with \"&\"";
+    reason = parse_redis(text, len, &parsed);
     if (reason != NULL)
         return reason;
-    if (sentinels->count == REDLOCK__MAX_SENTINELS)
-        return "a URI may name at most 7 Sentinels";
-    memcpy(sentinels->hosts[sentinels->count].name, endpoint->host, sizeof endpoint->host);
-    sentinels->hosts[sentinels->count++].port = endpoint->port;
+    if (lists_address(endpoint, parsed.host, parsed.port))
+        return "the URI lists an address twice"; /* A Sentinel would get two votes. */
+    memcpy(host->name, parsed.host, sizeof host->name);
+    host->port = parsed.port;
     return NULL;
+}
+
+/* Parse host[:port][/database][?addr=host[:port]&...]. */
+static const char *parse_tcp(const char *text, size_t len, struct redlock__endpoint *endpoint,
+                             bool *out_of_memory)
+{
+    size_t at = strcspn(text, "?");
+    const char *reason;
+
+    if (at >= len || strchr(text, '@') != NULL || !contains_word(text + at, len - at, "addr="))
+        return parse_redis(text, len, endpoint);
+    if (endpoint->proxy || contains_word(text + at, len - at, "proxy="))
+        return "addr lists further members of a cluster, so it cannot be combined with proxy=1";
+    endpoint->seeds = calloc(REDLOCK__MAX_FURTHER_SEEDS, sizeof endpoint->seeds[0]);
+    *out_of_memory = endpoint->seeds == NULL;
+    reason = *out_of_memory ? "out of memory" : parse_redis(text, at, endpoint);
+    for (text += at; *text != '\0' && reason == NULL; text += strcspn(text, "&")) {
+        text++;
+        if (!skip_prefix(&text, "addr="))
+            return unsupported_parameter;
+        if (endpoint->seed_count == REDLOCK__MAX_FURTHER_SEEDS)
+            return "a URI may name at most 16 members of a cluster";
+        reason =
+            parse_addr(text, strcspn(text, "&"), endpoint, &endpoint->seeds[endpoint->seed_count]);
+        endpoint->seed_count++;
+    }
+    return reason;
 }
 
 /* Parse one name=value parameter of a Sentinel URI. */
 static const char *parse_sentinel_parameter(const char *text, size_t len,
-                                            struct redlock__sentinels *sentinels,
-                                            bool *out_of_memory)
+                                            struct redlock__endpoint *endpoint, bool *out_of_memory)
 {
+    struct redlock__sentinels *sentinels = endpoint->sentinels;
     const char *value = text;
     char **field = NULL;
 
-    if (skip_prefix(&value, "addr="))
-        return add_sentinel(value, len - (size_t)(value - text), &(struct redlock__endpoint){0},
-                            sentinels);
+    if (skip_prefix(&value, "addr=")) {
+        const char *reason = "a URI may name at most 7 Sentinels";
+
+        if (sentinels->count < REDLOCK__MAX_SENTINELS)
+            reason = parse_addr(value, len - (size_t)(value - text), endpoint,
+                                &sentinels->hosts[sentinels->count]);
+        sentinels->count += reason == NULL;
+        return reason;
+    }
     if (skip_prefix(&value, "sentinel_user="))
         field = &sentinels->user;
     else if (skip_prefix(&value, "sentinel_password="))
@@ -339,8 +393,12 @@ static const char *parse_sentinel(const char *text, struct redlock__endpoint *en
         return unescaped_slash;
     if (text[len] == '?' && strcspn(text, "@") < strcspn(text, "="))
         return "the user name or password contains a question mark; write it as %3F";
-    if ((reason = add_sentinel(text, len, endpoint, sentinels)) != NULL)
+    endpoint->port = REDLOCK__DEFAULT_SENTINEL_PORT;
+    if ((reason = parse_redis(text, len, endpoint)) != NULL)
         return reason;
+    memcpy(sentinels->hosts[0].name, endpoint->host, sizeof endpoint->host);
+    sentinels->hosts[0].port = endpoint->port;
+    sentinels->count = 1;
     text += len + (text[len] == '/');
     len = strcspn(text, "/?");
     used = strlen(endpoint->address);
@@ -359,7 +417,7 @@ static const char *parse_sentinel(const char *text, struct redlock__endpoint *en
         return "the database must be a number from 0 to 2147483647";
     for (text += len; *text != '\0' && reason == NULL; text += len) {
         len = strcspn(++text, "&");
-        reason = parse_sentinel_parameter(text, len, sentinels, out_of_memory);
+        reason = parse_sentinel_parameter(text, len, endpoint, out_of_memory);
     }
     if (reason == NULL && sentinels->user != NULL && sentinels->password == NULL)
         return "sentinel_user needs sentinel_password";
@@ -378,6 +436,8 @@ static const char *parse_unix(const char *text, size_t len, struct redlock__endp
         return unescaped_slash;
     if (path_len < 2 || text[0] != '/')
         return "the socket path must be absolute, as in unix:///run/redis.sock";
+    if (query != NULL && contains_word(query, len - path_len, "addr="))
+        return "addr lists further members of a cluster, so it needs a redis:// URI";
     if (query != NULL &&
         (len - path_len < 4 || memcmp(query, "?db=", 4) != 0 ||
          !parse_number(query + 4, len - path_len - 4, INT32_MAX, &endpoint->database)))
@@ -439,7 +499,7 @@ static const char *parse_rest(const char *text, bool local, struct redlock__endp
         reason = parse_sentinel(text + user_end, endpoint, out_of_memory);
     else if (reason == NULL)
         reason = local ? parse_unix(text + user_end, len - user_end, endpoint, out_of_memory)
-                       : parse_redis(text + user_end, len - user_end, endpoint);
+                       : parse_tcp(text + user_end, len - user_end, endpoint, out_of_memory);
     return reason;
 }
 
@@ -487,6 +547,21 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
     return 0;
 }
 
+bool redlock__endpoints_overlap(const struct redlock__endpoint *a,
+                                const struct redlock__endpoint *b)
+{
+    const struct redlock__host *hosts = b->sentinels != NULL ? b->sentinels->hosts : b->seeds;
+    uint32_t count = b->sentinels != NULL ? b->sentinels->count : b->seed_count;
+
+    if (a->sentinels != NULL && b->sentinels != NULL &&
+        strcmp(a->sentinels->service, b->sentinels->service) != 0)
+        return false;
+    for (uint32_t i = 0; i < count; i++)
+        if (lists_address(a, hosts[i].name, hosts[i].port))
+            return true;
+    return lists_address(a, b->host, b->port);
+}
+
 bool redlock__has_password_parameter(const char *uri)
 {
     return contains_word(uri, strlen(uri), "password=");
@@ -495,8 +570,10 @@ bool redlock__has_password_parameter(const char *uri)
 /* Return true if the scheme of `uri` has the parameter at `text`, other than a password. */
 static bool takes_parameter(const char *uri, const char *text)
 {
+    if (skip_prefix(&text, "addr="))
+        return true; /* Where it does not apply, the parser says why. */
     if (contains_word(uri, strcspn(uri, ":"), "+sentinel"))
-        return skip_prefix(&text, "addr=") || skip_prefix(&text, "sentinel_user=");
+        return skip_prefix(&text, "sentinel_user=");
     return skip_prefix(&text, "proxy=") ||
            (skip_prefix(&uri, "unix:") && skip_prefix(&text, "db="));
 }
@@ -534,6 +611,9 @@ void redlock__endpoint_clear(struct redlock__endpoint *endpoint)
     if (endpoint->sentinels != NULL)
         free_credentials(endpoint->sentinels->user, endpoint->sentinels->password);
     free(endpoint->sentinels);
+    free(endpoint->seeds);
+    endpoint->seeds = NULL;
+    endpoint->seed_count = 0;
     endpoint->user = NULL;
     endpoint->password = NULL;
     endpoint->sentinels = NULL;

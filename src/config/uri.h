@@ -13,6 +13,7 @@
 enum {
     REDLOCK__DEFAULT_PORT = 6379,
     REDLOCK__DEFAULT_SENTINEL_PORT = 26379,
+    REDLOCK__MAX_FURTHER_SEEDS = 15,
     REDLOCK__MAX_IPV6_LEN = 45,
     REDLOCK__MAX_PATH_LEN = 103, /* fits sun_path on every platform */
 };
@@ -32,6 +33,8 @@ struct redlock__endpoint {
     char *user;                           /* NULL: none */
     char *password;                       /* NULL: no AUTH */
     struct redlock__sentinels *sentinels; /* NULL unless `host` is a Sentinel */
+    struct redlock__host *seeds;          /* further members of a cluster, from ?addr= */
+    uint32_t seed_count;
 };
 
 /* Parse a node URI. Return 0, after which the caller must clear
@@ -39,6 +42,10 @@ struct redlock__endpoint {
  * *reason. */
 int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
                             const char **reason);
+/* Return true if both URIs list the same server, or the same Sentinel and service. The database is
+ * ignored, because a server has only one vote. */
+bool redlock__endpoints_overlap(const struct redlock__endpoint *a,
+                                const struct redlock__endpoint *b);
 /* Return true if `uri`, which need not be valid, has a parameter such as sentinel_password. */
 bool redlock__has_password_parameter(const char *uri);
 /* Point *name into `uri` at its first unknown query parameter, and return the length of that name.

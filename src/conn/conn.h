@@ -51,13 +51,15 @@ struct redlock__conn_config {
     const char *password;              /* NULL to skip AUTH */
     const char *client_name;
     const struct redlock__sentinels *sentinels; /* NULL unless they locate the node */
-    uint32_t database;                          /* 0 to skip SELECT */
-    bool proxy;                                 /* see redlock__conn_supports() */
-    int64_t connect_timeout_ns;                 /* limit for connecting, including the handshake */
-    int64_t read_timeout_ns; /* maximum time without input while a request is pending */
-    uint64_t seed;           /* for the backoff jitter */
-    bool skip_server_info;   /* omit the server info queries from the handshake */
-    bool strict;             /* also read the marker and the fencing state */
+    const struct redlock__host *seeds; /* from ?addr=; valid only if the node is a cluster */
+    uint32_t seed_count;               /* excludes the URI's own address */
+    uint32_t database;                 /* 0 to skip SELECT */
+    bool proxy;                        /* see redlock__conn_supports() */
+    int64_t connect_timeout_ns;        /* limit for connecting, including the handshake */
+    int64_t read_timeout_ns;           /* maximum time without input while a request is pending */
+    uint64_t seed;                     /* for the backoff jitter */
+    bool skip_server_info;             /* omit the server info queries from the handshake */
+    bool strict;                       /* also read the marker and the fencing state */
     struct redlock__conn_summary *summary; /* may be NULL */
     uint32_t node_bit;                     /* bit in summary->ready, or 0 if auxiliary */
 };

@@ -35,6 +35,7 @@ static const char *const forms[] = {
     "rediss://user:$@127.0.0.1",
     "valkey://user:$@[::1]:1?proxy=1",
     "valkeys://:$@" DOWN,
+    "redis://user:$@" DOWN "?addr=" DOWN "1&addr=" DOWN "2",
     "unix://:$@/nonexistent",
     "unix://user:$@/nonexistent?db=2",
     "redis+sentinel://user:$@" DOWN "/main/2",
@@ -44,6 +45,7 @@ static const char *const forms[] = {
     "redis://:$@" DOWN ",redis://:$@" DOWN "1",
     /* These are the forms of other clients. */
     "redis://" DOWN "?password=$",
+    "redis://" DOWN "?addr=" DOWN "1&password=$",
     "unix:///nonexistent?password=$",
     "redis+sentinel://" DOWN "?sentinel_password=$/main",
 };
@@ -144,14 +146,14 @@ static struct parsed try_library(const char *text)
         const struct redlock__sentinels *sentinels = node->sentinels;
         bool has_password = node->password || (sentinels && sentinels->password);
         bool shows = strstr(node->address, MARK) != NULL;
+        const struct redlock__host *hosts = sentinels ? sentinels->hosts : node->seeds;
 
-        for (uint32_t k = 0; sentinels && k < sentinels->count; k++) {
+        for (uint32_t k = 0; k < (sentinels ? sentinels->count : node->seed_count); k++) {
             char address[REDLOCK_ADDRESS_LEN];
 
-            snprintf(address, sizeof address, "%s:%u", sentinels->hosts[k].name,
-                     (unsigned)sentinels->hosts[k].port);
+            snprintf(address, sizeof address, "%s:%u", hosts[k].name, (unsigned)hosts[k].port);
             shows |= strstr(address, MARK) != NULL;
-            parsed.is_local &= strcmp(sentinels->hosts[k].name, "127.0.0.1") == 0;
+            parsed.is_local &= strcmp(hosts[k].name, "127.0.0.1") == 0;
         }
         /* A later node can show the secret only as the rest of an earlier URI's password. */
         ck_assert_msg(!shows || (!has_password && (i == 0 || strstr(text, "password") == NULL)),

@@ -192,6 +192,17 @@ static const struct {
     {" redis://h:1", "whitespace", "redis://h:1"},
     {"\"redis://h\"", "quot", "redis://h"},
     {"redis://redis://h", "one node", "redis://h"},
+    {"redis://a?addr=b?addr=c", "\"&\"", "redis://a?addr=b&addr=c"},
+    {"redis://a?addr=redis://b", "only host:port", "redis://a?addr=b"},
+    {"redis://a?addr=", "only host:port", "redis://a?addr=b:1"},
+    {"redis://a?addr=b&db=1", "/database", "redis://a/1?addr=b"},
+    {"redis://a?addr=b&proxy=1", "combined with proxy", "redis://a?addr=b"},
+    {"redis://a?proxy=1&addr=b", "combined with proxy", "redis://a?proxy=1"},
+    {"redis://a?addr=b?proxy=1", "combined with proxy", "redis://a?proxy=1"},
+    {"unix:///s?addr=b", "redis://", "redis://a?addr=b"},
+    {"redis://a?addr=A:6379", "twice", "redis://a?addr=a:1"},
+    {"redis+sentinel://a/m?addr=b&addr=b:26379", "twice", "redis+sentinel://a/m?addr=b"},
+    {"redis+sentinel://a/m?addr=b/1", "only host:port", "redis+sentinel://a/m/1?addr=b"},
     {"redis://a;b", "one node", "redis://a"},
     {"redis://a:1,b:2", "one node", "redis://a:1"},
 };
@@ -209,9 +220,34 @@ START_TEST(test_uri_error_gives_advice_that_works)
 }
 END_TEST
 
+START_TEST(test_uri_lists_further_members_of_a_cluster)
+{
+    char uri[512] = "redis://u:p?addr=x@a:1?addr=B&addr=[::1]:3";
+    struct redlock__settings *settings = create_settings(uri);
+    const struct redlock__endpoint *endpoint = &settings->endpoints[0];
+    redlock_options options = with_nodes(uri);
+
+    ck_assert_str_eq(endpoint->address, "a:1");
+    ck_assert_str_eq(endpoint->password, "p?addr=x");
+    ck_assert_uint_eq(endpoint->seed_count, 2);
+    ck_assert_str_eq(endpoint->seeds[0].name, "b");
+    ck_assert_uint_eq(endpoint->seeds[0].port, 6379);
+    ck_assert_str_eq(endpoint->seeds[1].name, "::1");
+    ck_assert_uint_eq(endpoint->seeds[1].port, 3);
+    redlock__settings_free(settings);
+
+    for (int i = 2; i < REDLOCK__MAX_FURTHER_SEEDS; i++)
+        (void)snprintf(uri + strlen(uri), sizeof uri - strlen(uri), "&addr=c:%d", i);
+    ck_assert_int_eq(validate_options(&options), 0);
+    strcat(uri, "&addr=d");
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "at most 16 members");
+}
+END_TEST
+
 START_TEST(test_unknown_parameter_is_named_unless_a_password_precedes_it)
 {
     static const char *const named[] = {"redis://h?other=1", "unix:///s?db=1&other=1",
+                                        "redis://h?addr=a&other=1",
                                         "redis+sentinel://h/m?addr=a&other=1&sentinel_password=p"};
     static const char *const unnamed[] = {"redis://:p@h?other=1", "redis://h?password=p&other=1",
                                           "redis+sentinel://u:1/p?other=1@h/m",
@@ -301,6 +337,9 @@ START_TEST(test_error_names_duplicate_nodes)
         "redis://h:7/1,redis://other,redis://u:SECRET@h:7/2",
         "redis://[::1]:1,redis://other,redis://[::1]:1",
         "unix:///s,redis://other,unix://:SECRET@/s?db=1",
+        "redis://a?addr=b,redis://other,redis://b",
+        "redis://a?addr=b,redis://other,redis://c?addr=b",
+        "redis+sentinel://a/m?addr=b,redis+sentinel://a/other,redis+sentinel://c/m?addr=b",
     };
     redlock_options options = with_nodes(lists[_i]);
 
@@ -801,7 +840,8 @@ static Suite *options_suite(void)
     tcase_add_test(endpoints, test_unknown_parameter_is_named_unless_a_password_precedes_it);
     tcase_add_test(endpoints, test_rediss_uri_requires_a_tls_build);
     tcase_add_loop_test(endpoints, test_errors_never_quote_a_password, 0, 13);
-    tcase_add_loop_test(endpoints, test_error_names_duplicate_nodes, 0, 4);
+    tcase_add_loop_test(endpoints, test_error_names_duplicate_nodes, 0, 7);
+    tcase_add_test(endpoints, test_uri_lists_further_members_of_a_cluster);
     tcase_add_test(endpoints, test_password_option_is_for_nodes_without_one);
     tcase_add_loop_test(endpoints, test_random_uris_are_handled_safely, 0, 10);
     tcase_add_test(client, test_defaults);

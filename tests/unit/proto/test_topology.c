@@ -144,7 +144,7 @@ START_TEST(test_malformed_sentinel_uris)
         {"redis+sentinel:///s", "no host"},
         {"redis+sentinel://:p/q@a/s", "contains a slash"},
         {"redis+sentinel://a/s/x", "database"},
-        {"redis+sentinel://a/s?addr=", "no host"},
+        {"redis+sentinel://a/s?addr=", "only host:port"},
         {"redis+sentinel://a/s?addr=b:0", "port"},
         {"redis+sentinel://a/s?proxy=1", "unknown"},
         {"redis+sentinel://a/s?sentinel_user=u", "needs sentinel_password"},
