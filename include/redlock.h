@@ -1089,7 +1089,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
  *
  * Thread-safe. Does not block and sends nothing.
  *
- * @param client   A client with the same node addresses as the previous owner, in any order.
+ * @param client   A client with the same node addresses as the previous owner, in any order. If
+ *                 the only node is a Sentinel service or a cluster, any of its addresses will do.
  * @param key      The key of the detached lock.
  * @param ticket   The ticket. It is not retained.
  * @param options  Lock options, or NULL for the defaults. `wait_ms`, `fence` and `min_hold_ms`

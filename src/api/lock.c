@@ -432,8 +432,12 @@ static int check_ticket_buffer(const char *ticket, size_t ticket_size, redlock_e
 static void write_ticket(const redlock_lock *lock, char *ticket)
 {
     struct redlock__ticket state;
+    redlock_node_health first;
 
     redlock__engine_write_ticket(lock->driver->engine, lock->lease, &state);
+    redlock__engine_health(lock->driver->engine, 0, &first, lock->driver->now_ns);
+    state.any_address =
+        lock->settings->node_count == 1 && first.topology != REDLOCK_TOPOLOGY_STANDALONE;
     state.hold_ms = redlock__claim_remaining_hold_ms(lock->lease->claim, redlock__clock_ns());
     if (state.hold_ms > 0)
         state.detached_ms = redlock__wall_ns() / REDLOCK__MS;

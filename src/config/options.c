@@ -208,6 +208,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
 {
     const char *prefix = options->prefix == NULL ? "" : options->prefix;
     const char *name = options->client_name == NULL ? "libredlock" : options->client_name;
+    char sorted[REDLOCK_MAX_NODES][REDLOCK_ADDRESS_LEN];
     const char *addresses[REDLOCK_MAX_NODES] = {0};
 
     settings->quorum = options->quorum;
@@ -229,8 +230,10 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->has_label = options->label != NULL;
     if (settings->has_label)
         (void)snprintf(settings->label, sizeof settings->label, "%s", options->label);
-    for (uint32_t i = 0; i < settings->node_count; i++)
-        addresses[i] = settings->endpoints[i].address;
+    for (uint32_t i = 0; i < settings->node_count; i++) {
+        redlock__endpoint_sorted_address(&settings->endpoints[i], sorted[i]);
+        addresses[i] = sorted[i];
+    }
     redlock__ticket_list_init(&settings->ticket_list, addresses, settings->node_count);
     settings->prefix_len = strlen(prefix);
     settings->prefix = strdup(prefix);

@@ -288,12 +288,19 @@ static const char *parse_redis(const char *text, size_t len, struct redlock__end
     return NULL;
 }
 
+/* Return the Sentinels or the further cluster members in the endpoint's URI, and set *count. */
+static const struct redlock__host *listed_hosts(const struct redlock__endpoint *endpoint,
+                                                uint32_t *count)
+{
+    *count = endpoint->sentinels != NULL ? endpoint->sentinels->count : endpoint->seed_count;
+    return endpoint->sentinels != NULL ? endpoint->sentinels->hosts : endpoint->seeds;
+}
+
 /* Return true if the endpoint's URI lists this address, as its own or in an addr parameter. */
 static bool lists_address(const struct redlock__endpoint *endpoint, const char *name, uint16_t port)
 {
-    const struct redlock__sentinels *sentinels = endpoint->sentinels;
-    const struct redlock__host *hosts = sentinels != NULL ? sentinels->hosts : endpoint->seeds;
-    uint32_t count = sentinels != NULL ? sentinels->count : endpoint->seed_count;
+    uint32_t count;
+    const struct redlock__host *hosts = listed_hosts(endpoint, &count);
 
     for (uint32_t i = 0; i < count; i++)
         if (hosts[i].port == port && strcmp(hosts[i].name, name) == 0)
@@ -550,8 +557,8 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
 bool redlock__endpoints_overlap(const struct redlock__endpoint *a,
                                 const struct redlock__endpoint *b)
 {
-    const struct redlock__host *hosts = b->sentinels != NULL ? b->sentinels->hosts : b->seeds;
-    uint32_t count = b->sentinels != NULL ? b->sentinels->count : b->seed_count;
+    uint32_t count;
+    const struct redlock__host *hosts = listed_hosts(b, &count);
 
     if (a->sentinels != NULL && b->sentinels != NULL &&
         strcmp(a->sentinels->service, b->sentinels->service) != 0)
@@ -560,6 +567,25 @@ bool redlock__endpoints_overlap(const struct redlock__endpoint *a,
         if (lists_address(a, hosts[i].name, hosts[i].port))
             return true;
     return lists_address(a, b->host, b->port);
+}
+
+void redlock__endpoint_sorted_address(const struct redlock__endpoint *endpoint,
+                                      char address[REDLOCK_ADDRESS_LEN])
+{
+    uint32_t count;
+    const struct redlock__host *hosts = listed_hosts(endpoint, &count);
+    const char *path = endpoint->address + strcspn(endpoint->address, "/");
+
+    memcpy(address, endpoint->address, REDLOCK_ADDRESS_LEN);
+    for (uint32_t i = 0; i < count; i++) {
+        bool ipv6 = strchr(hosts[i].name, ':') != NULL;
+        char other[REDLOCK_ADDRESS_LEN];
+        int len = snprintf(other, sizeof other, "%s%s%s:%u%s", ipv6 ? "[" : "", hosts[i].name,
+                           ipv6 ? "]" : "", (unsigned)hosts[i].port, path);
+
+        if (len < REDLOCK_ADDRESS_LEN && strcmp(other, address) < 0)
+            memcpy(address, other, (size_t)len + 1);
+    }
 }
 
 bool redlock__has_password_parameter(const char *uri)

@@ -46,6 +46,10 @@ int redlock__endpoint_parse(const char *uri, struct redlock__endpoint *endpoint,
  * ignored, because a server has only one vote. */
 bool redlock__endpoints_overlap(const struct redlock__endpoint *a,
                                 const struct redlock__endpoint *b);
+/* Write the address that the endpoint would have if its URI listed the Sentinels or cluster members
+ * in sorted order, so that their order does not change a node's identity. */
+void redlock__endpoint_sorted_address(const struct redlock__endpoint *endpoint,
+                                      char address[REDLOCK_ADDRESS_LEN]);
 /* Return true if `uri`, which need not be valid, has a parameter such as sentinel_password. */
 bool redlock__has_password_parameter(const char *uri);
 /* Point *name into `uri` at its first unknown query parameter, and return the length of that name.

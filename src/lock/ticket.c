@@ -88,8 +88,8 @@ void redlock__ticket_format(const struct redlock__ticket *ticket,
     int used =
         snprintf(text, REDLOCK_TICKET_LEN,
                  "%.*s:%08" PRIx32 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-%" PRIx64 "-",
-                 REDLOCK__VALUE_DIGITS, ticket->value, list->fingerprint, (uint64_t)ticket->ttl_ms,
-                 (uint64_t)ticket->fence, (uint64_t)ticket->pinned_ttl_ms,
+                 REDLOCK__VALUE_DIGITS, ticket->value, ticket->any_address ? 0 : list->fingerprint,
+                 (uint64_t)ticket->ttl_ms, (uint64_t)ticket->fence, (uint64_t)ticket->pinned_ttl_ms,
                  (uint64_t)ticket->hold_ms, (uint64_t)ticket->detached_ms);
 
     for (const char *label = redlock_owner_label(ticket->value); *label != '\0'; label++)
@@ -202,7 +202,8 @@ int redlock__ticket_parse(const char *text, const struct redlock__ticket_list *l
         !read_field(&text, REDLOCK_MAX_TTL_MS, &parsed.hold_ms) ||
         !read_field(&text, INT64_MAX, &parsed.detached_ms) || !read_label(&text, label))
         return REDLOCK_ERR_ARGUMENT;
-    if (fingerprint != list->fingerprint)
+    parsed.any_address = fingerprint == 0 && list->count == 1;
+    if (fingerprint != list->fingerprint && !parsed.any_address)
         return REDLOCK_ERR_MISCONFIGURED;
     if (!read_nodes(text, list, &parsed) || parsed.counted == 0 || parsed.ttl_ms == 0 ||
         (parsed.pinned_ttl_ms != 0 && parsed.pinned_ttl_ms < parsed.ttl_ms))

@@ -5,6 +5,12 @@
  * and LABEL are the parts of the lock's value. NODES has nine digits for each node: one for the
  * node's flags and eight for its run. The nodes are sorted by address, so the text does not depend
  * on the order in which a client lists them.
+ *
+ * LIST is a digest of the addresses, which ensures that the importer assigns each entry of NODES to
+ * the same node. It is 0 if the only node is a Sentinel service or a cluster, which has many
+ * addresses. Any client with one node accepts such a ticket. That is safe, because there is only
+ * one entry to assign, and an imported lock is held only after the node has confirmed its random
+ * value.
  */
 #ifndef REDLOCK__TICKET_H
 #define REDLOCK__TICKET_H
@@ -24,6 +30,7 @@ struct redlock__ticket {
     int64_t hold_ms;                  /* remainder of the minimum hold, or 0 */
     int64_t detached_ms;              /* Unix time from which hold_ms counts, or 0 without a hold */
     uint32_t runs[REDLOCK_MAX_NODES]; /* see redlock__ticket_run() */
+    bool any_address;                 /* the only node may be listed under other addresses */
 };
 
 /* A client's node list in the order that tickets use. */

@@ -244,6 +244,31 @@ START_TEST(test_uri_lists_further_members_of_a_cluster)
 }
 END_TEST
 
+static uint32_t ticket_fingerprint(const char *list)
+{
+    struct redlock__settings *settings = create_settings(list);
+    uint32_t fingerprint = settings->ticket_list.fingerprint;
+
+    redlock__settings_free(settings);
+    return fingerprint;
+}
+
+START_TEST(test_tickets_ignore_the_order_of_sentinels_and_members)
+{
+    uint32_t fingerprint =
+        ticket_fingerprint("redis+sentinel://a/m/1?addr=z redis://y?addr=[::1] c:1");
+
+    ck_assert_uint_eq(ticket_fingerprint("c:1 redis://[::1]?addr=y redis+sentinel://z/m/1?addr=a"),
+                      fingerprint);
+    ck_assert_uint_ne(ticket_fingerprint("c:1 redis://[::1]?addr=y redis+sentinel://z/n/1?addr=a"),
+                      fingerprint);
+    ck_assert_uint_ne(ticket_fingerprint("c:1 redis://[::1]?addr=y redis+sentinel://z/m/2?addr=a"),
+                      fingerprint);
+    ck_assert_uint_ne(ticket_fingerprint("c:1 redis://x?addr=y redis+sentinel://z/m/1?addr=a"),
+                      fingerprint);
+}
+END_TEST
+
 START_TEST(test_unknown_parameter_is_named_unless_a_password_precedes_it)
 {
     static const char *const named[] = {"redis://h?other=1", "unix:///s?db=1&other=1",
@@ -842,6 +867,7 @@ static Suite *options_suite(void)
     tcase_add_loop_test(endpoints, test_errors_never_quote_a_password, 0, 13);
     tcase_add_loop_test(endpoints, test_error_names_duplicate_nodes, 0, 7);
     tcase_add_test(endpoints, test_uri_lists_further_members_of_a_cluster);
+    tcase_add_test(endpoints, test_tickets_ignore_the_order_of_sentinels_and_members);
     tcase_add_test(endpoints, test_password_option_is_for_nodes_without_one);
     tcase_add_loop_test(endpoints, test_random_uris_are_handled_safely, 0, 10);
     tcase_add_test(client, test_defaults);

@@ -65,6 +65,21 @@ START_TEST(test_ticket_for_another_list_is_refused)
 }
 END_TEST
 
+START_TEST(test_ticket_for_any_address_needs_a_single_node)
+{
+    struct redlock__ticket parsed, ticket = {.value = VALUE, .ttl_ms = 100, .counted = 1};
+    struct redlock__ticket_list detacher = {1, 0xa, {0}}, importer = {1, 0xb, {0}};
+    char text[REDLOCK_TICKET_LEN];
+
+    redlock__ticket_format(&ticket, &detacher, text);
+    ck_assert_int_eq(redlock__ticket_parse(text, &importer, &parsed), REDLOCK_ERR_MISCONFIGURED);
+    ticket.any_address = true;
+    redlock__ticket_format(&ticket, &detacher, text);
+    ck_assert_int_eq(redlock__ticket_parse(text, &importer, &parsed), 0);
+    ck_assert_int_eq(redlock__ticket_parse(text, &two_nodes, &parsed), REDLOCK_ERR_MISCONFIGURED);
+}
+END_TEST
+
 START_TEST(test_damaged_or_truncated_ticket_is_refused)
 {
     char text[sizeof valid];
@@ -151,6 +166,7 @@ int main(void)
 
     tcase_add_test(tcase, test_longest_ticket_survives_a_round_trip);
     tcase_add_test(tcase, test_ticket_for_another_list_is_refused);
+    tcase_add_test(tcase, test_ticket_for_any_address_needs_a_single_node);
     tcase_add_test(tcase, test_damaged_or_truncated_ticket_is_refused);
     tcase_add_test(tcase, test_forgotten_promotion_is_no_change_of_run);
     tcase_add_test(tcase, test_node_state_follows_the_address);
