@@ -21,7 +21,6 @@ enum {
     FIRST_PAUSE_NS = 50000,
     LONGEST_PAUSE_NS = 20000000,
     TIMEOUT_MS = 60000,
-    NO_FAILOVER_MS = 600000, /* a failure detector with this timeout outlasts any test */
     ARGUMENTS_MAX = 48,
     REPLY_MAX = 256 * 1024
 };
@@ -34,9 +33,11 @@ struct endpoint {
 
 static struct db *db;
 static pid_t owner;
-static int count, shard_count;
+static int count;
+static struct db_cluster cluster;
+static bool is_sentinel[SERVERS_MAX];
 static const char *uris[SERVERS_MAX];
-static char directory[64], sentinel_uri[512];
+static char directory[64];
 static char program[4096] = "redis-server";
 static struct endpoint black_hole = {.fd = -1}, refused = {.fd = -1};
 
@@ -74,6 +75,13 @@ bool servers_require(const char *flavour)
         return true;
     test_report_skip("%s is not installed; run tools/scripts/fetch-servers.sh get", flavour);
     return false;
+}
+
+bool servers_require_version(int version)
+{
+    static const char *const flavours[SERVERS_VERSIONS] = {NULL, "redis-8.6", "valkey-9.1"};
+
+    return servers_require(flavours[version]);
 }
 
 /* Prefer a directory in memory, because the data only has to survive process restarts. */
@@ -135,28 +143,47 @@ void servers_start_with_clocks(int n)
     start_servers(n, (struct db_options){0}, PERSIST_NONE);
 }
 
+static void make_sentinels(int first, int n, int primary, int replicas, int epoch)
+{
+    struct db_sentinels group = {.first = NODE(first),
+                                 .count = (unsigned)n,
+                                 .primary = NODE(primary),
+                                 .replicas = (unsigned)replicas,
+                                 .down_after_ms = DB_NO_FAILOVER_MS,
+                                 .epoch = (unsigned)epoch};
+
+    ASSERT_DB(db_start_sentinels(db, &group));
+    for (int i = first; i < first + n; i++)
+        is_sentinel[i] = true;
+}
+
+void servers_make_sentinels(int first, int n, int primary, int epoch)
+{
+    make_sentinels(first, n, primary, 0, epoch);
+}
+
 void servers_start_sentinel(int replicas, int sentinels)
 {
-    int first = 1 + replicas;
-    struct db_sentinels group = {.first = NODE(first),
-                                 .count = (unsigned)sentinels,
-                                 .primary = NODE(0),
-                                 .replicas = (unsigned)replicas,
-                                 .down_after_ms = NO_FAILOVER_MS};
-    char *end = sentinel_uri;
-
-    servers_start(first + sentinels);
-    for (int i = 1; i < first; i++)
+    servers_start(1 + replicas + sentinels);
+    for (int i = 1; i <= replicas; i++)
         servers_replicate(i, 0);
-    ASSERT_DB(db_start_sentinels(db, &group));
-    end += sprintf(end, "redis+sentinel://%s/" DB_SERVICE, servers_address(first));
-    for (int i = first + 1; i < count; i++)
-        end += sprintf(end, "%caddr=%s", i == first + 1 ? '?' : '&', servers_address(i));
+    make_sentinels(1 + replicas, sentinels, 0, replicas, 0);
 }
 
 const char *servers_sentinel_uri(void)
 {
-    return sentinel_uri;
+    static char uri[512];
+    char *end = uri;
+
+    for (int i = 0, listed = 0; i < count; i++) {
+        if (!is_sentinel[i])
+            continue;
+        if (listed++ == 0)
+            end += sprintf(end, "redis+sentinel://%s/" DB_SERVICE, servers_address(i));
+        else
+            end += sprintf(end, "%caddr=%s", listed == 2 ? '?' : '&', servers_address(i));
+    }
+    return uri;
 }
 
 int servers_ask_sentinel(int i)
@@ -176,19 +203,26 @@ int servers_fail_over_sentinel(int i)
     return servers_ask_sentinel(i);
 }
 
+void servers_make_cluster(int first, int shards, int replicas)
+{
+    cluster = (struct db_cluster){NODE(first), (unsigned)shards, (unsigned)replicas};
+    ASSERT_DB(db_start_cluster(db, &cluster));
+}
+
 void servers_start_cluster(int shards, int replicas)
 {
     servers_start(shards * (1 + replicas));
-    ASSERT_DB(db_start_cluster(db, (unsigned)shards));
-    shard_count = shards;
-    /* A short timeout was needed until now, because it also speeds up the gossip. */
-    for (int i = 0; i < count; i++)
-        ASSERT_DB(db_execute(db, NODE(i), "CONFIG SET cluster-node-timeout %d", NO_FAILOVER_MS));
+    servers_make_cluster(0, shards, replicas);
+}
+
+void servers_join_cluster(int i)
+{
+    ASSERT_DB(db_join_cluster(db, &cluster, NODE(i)));
 }
 
 void servers_fail_over_cluster(int i)
 {
-    const char *mode = servers_is_running(i % shard_count) ? NULL : "TAKEOVER";
+    const char *mode = servers_is_running(i % (int)cluster.shards) ? NULL : "TAKEOVER";
     int64_t give_up_ms = servers_now_ms() + TIMEOUT_MS, again_ms = 0, pause_ns = 0;
 
     while (strstr(servers_command(i, "INFO", "replication", NULL), "role:master") == NULL) {
@@ -230,6 +264,7 @@ void servers_stop(void)
     db_free(db);
     db = NULL;
     count = 0;
+    memset(is_sentinel, 0, sizeof is_sentinel);
     db_remove_directory(directory);
     directory[0] = '\0';
     close_endpoint(&black_hole);
@@ -362,15 +397,22 @@ static const char *format_reply(const redisReply *reply)
     return text;
 }
 
-const char *servers_command(int i, const char *first, ...)
+redisContext *servers_connect(int i)
 {
     redisContext *connection = db_connect(db, NODE(i), TIMEOUT_MS);
+
+    ck_assert_msg(connection != NULL, "cannot connect to server %d", i);
+    return connection;
+}
+
+const char *servers_command(int i, const char *first, ...)
+{
+    redisContext *connection = servers_connect(i);
     const char *argv[ARGUMENTS_MAX], *text;
     redisReply *reply;
     va_list rest;
     int argc = 0;
 
-    ck_assert_msg(connection != NULL, "cannot connect to server %d", i);
     va_start(rest, first);
     for (const char *argument = first; argument != NULL; argument = va_arg(rest, const char *)) {
         ck_assert_int_lt(argc, ARGUMENTS_MAX);

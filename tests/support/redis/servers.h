@@ -13,9 +13,11 @@
 #include <stdint.h>
 
 struct db;
+struct redisContext;
 
 enum {
-    SERVERS_MAX = 16
+    SERVERS_MAX = 16,
+    SERVERS_VERSIONS = 3 /* see REQUIRE_VERSION() */
 };
 
 /* Poll until `condition` is true. Fails the test after ten seconds. */
@@ -45,6 +47,15 @@ bool servers_use(const char *flavour);
  * if the version is not installed, or if a version is named outside the full tier.
  */
 bool servers_require(const char *flavour);
+/* Call servers_require() for the system's server (0), Redis 8.6 (1) or Valkey 9.1 (2). */
+bool servers_require_version(int version);
+/* Select a version in a loop test over SERVERS_VERSIONS, or skip the test. */
+#define REQUIRE_VERSION(version)                                                                   \
+    do {                                                                                           \
+        if (!servers_require_version(version))                                                     \
+            return;                                                                                \
+    } while (0)
+
 /* Start `n` servers without persistence and wait until they reply. */
 void servers_start(int n);
 /* Start `n` servers with additional NULL-terminated `arguments`, which must outlive the servers. */
@@ -62,6 +73,13 @@ void servers_start_sentinel(int replicas, int sentinels);
  * replicas for each. Server i belongs to shard i % shards. Takes at least two seconds.
  * The cluster fails over only on request. */
 void servers_start_cluster(int shards, int replicas);
+/* Restart `n` servers from `first` as a group of Sentinels for server `primary`, after `epoch`
+ * failovers. Groups with different primaries do not learn of each other. */
+void servers_make_sentinels(int first, int n, int primary, int epoch);
+/* Restart the servers from `first` as a cluster like that of servers_start_cluster(). */
+void servers_make_cluster(int first, int shards, int replicas);
+/* Add server `i` to the cluster that was made last, as a primary without slots. */
+void servers_join_cluster(int i);
 /* Kill all servers, in any state, and delete their files. */
 void servers_stop(void);
 
@@ -70,7 +88,7 @@ int servers_port(int i);
 const char *servers_uri(int i);        /* redis://127.0.0.1:port */
 const char *servers_address(int i);    /* 127.0.0.1:port, as in node results */
 const char *const *servers_uris(void); /* the URIs of all servers, in order */
-/* Return redis+sentinel://host:port/locks, with the other Sentinels in order as ?addr=. */
+/* Return redis+sentinel://host:port/locks, with all other Sentinels in order as ?addr=. */
 const char *servers_sentinel_uri(void);
 /* Return the index of the server that Sentinel `i` names as the primary, or -1 without a reply. */
 int servers_ask_sentinel(int i);
@@ -111,6 +129,9 @@ void servers_promote(int i);
  * text. Nil is NULL, errors start with '-', and arrays have one element per line. The text is
  * valid until the next call. */
 __attribute__((sentinel)) const char *servers_command(int i, const char *first, ...);
+
+/* Open a connection to server `i`, for redisFree(). */
+struct redisContext *servers_connect(int i);
 
 /* Return how often a server has executed `command` (lower case). */
 long servers_count(int i, const char *command);

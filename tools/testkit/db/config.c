@@ -93,6 +93,8 @@ static void write_settings(FILE *file, const struct db *db, unsigned node)
                       "cluster-enabled yes\ncluster-port %d\ncluster-announce-ip 127.0.0.1\n"
                       "cluster-node-timeout %d\n",
                       server->bus_port, DB_CLUSTER_TIMEOUT_MS);
+    if (server->cluster && server->tls_port != 0)
+        (void)fputs("tls-cluster yes\ntls-replication yes\n", file);
     if (server->tls_port != 0) {
         (void)fprintf(file, "tls-port %d\ntls-auth-clients no\n", server->tls_port);
         write_arguments(file,

@@ -27,7 +27,8 @@ struct proxy;
 
 enum {
     DB_NODES_MAX = 31,
-    DB_CLUSTER_TIMEOUT_MS = 2000 /* cluster-node-timeout */
+    DB_CLUSTER_TIMEOUT_MS = 2000, /* the cluster-node-timeout with which a server starts */
+    DB_NO_FAILOVER_MS = 600000    /* a failure detector with this timeout outlasts any test */
 };
 
 #define DB_SERVICE "locks" /* the name under which Sentinels monitor the primary */
@@ -159,15 +160,25 @@ struct db_sentinels {
     unsigned primary;      /* the node that they monitor; with options.tls, on its TLS port */
     unsigned replicas;     /* the number of its replicas; must be 0 with options.tls */
     int down_after_ms;     /* the failover timeout is five times as long */
+    unsigned epoch;        /* the number of earlier failovers */
+};
+
+struct db_cluster {
+    unsigned first;    /* the first of its nodes, which are consecutive */
+    unsigned shards;   /* the primaries, which come first and share the slots in order */
+    unsigned replicas; /* for each shard; these nodes replicate the primaries in turn */
 };
 
 /* Restart nodes as Sentinels, and wait until each of them could promote any replica. */
 int db_start_sentinels(struct db *db, const struct db_sentinels *group);
 /* Return the node that a Sentinel names as the primary, or 0 if it does not reply. */
 unsigned db_ask_sentinel(struct db *db, unsigned sentinel);
-/* Restart all nodes as one cluster and wait until it serves requests. The first `shards` nodes
- * share the slots in order, and the others replicate them in turn. Needs Redis 7 or Valkey. */
-int db_start_cluster(struct db *db, unsigned shards);
+/* Restart nodes as one cluster and wait until it serves requests. It then has the node timeout
+ * DB_NO_FAILOVER_MS, and with options.tls it announces its TLS ports. Needs Redis 7 or Valkey. */
+int db_start_cluster(struct db *db, const struct db_cluster *cluster);
+/* Add `node` to the cluster as a primary without slots, and wait until it serves requests. Unless
+ * it is in cluster mode already, it is restarted. */
+int db_join_cluster(struct db *db, const struct db_cluster *cluster, unsigned node);
 
 /* ---- run directories ---- */
 

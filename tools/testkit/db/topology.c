@@ -35,12 +35,12 @@ static int require_processes(struct db *db)
     return db_fail(db, "Sentinels and clusters need local processes; use --runtime process");
 }
 
-/* ---- Sentinel ---- */
-
 static int replication_port(const struct db *db, unsigned node)
 {
     return db->nodes[node].tls_port != 0 ? db->nodes[node].tls_port : db_port(db, node);
 }
+
+/* ---- Sentinel ---- */
 
 /* Append to the ordinary configuration. Naming the other Sentinels saves 2 s of discovery. */
 static int write_sentinel_config(struct db *db, unsigned node, const struct db_sentinels *group)
@@ -60,6 +60,8 @@ static int write_sentinel_config(struct db *db, unsigned node, const struct db_s
                   "sentinel failover-timeout " DB_SERVICE " %d\n",
                   node, replication_port(db, group->primary), group->count / 2 + 1,
                   group->down_after_ms, 5 * group->down_after_ms);
+    (void)fprintf(file, "sentinel config-epoch " DB_SERVICE " %u\nsentinel current-epoch %u\n",
+                  group->epoch, group->epoch);
     for (unsigned other = group->first; other < group->first + group->count; other++)
         if (other != node)
             (void)fprintf(file, "sentinel known-sentinel " DB_SERVICE " 127.0.0.1 %d %040u\n",
@@ -95,6 +97,7 @@ int db_start_sentinels(struct db *db, const struct db_sentinels *group)
     if (require_processes(db) != 0)
         return -1;
     for (unsigned node = group->first; node < end; node++) {
+        db->nodes[node].sentinel = false; /* discards the configuration of an earlier group */
         if (db_kill(db, node) != 0 || db_write_config(db, node) != 0 ||
             write_sentinel_config(db, node, group) != 0)
             return -1;
@@ -143,25 +146,52 @@ static bool knows_primaries(struct db *db, unsigned node, unsigned expected)
 static bool is_serving(struct db *db, unsigned node, unsigned replicas)
 {
     return count_matches(db, node, "CLUSTER NODES", "slave ") == replicas &&
+           count_matches(db, node, "CLUSTER NODES", ",fail") == 0 &&
            count_matches(db, node, "CLUSTER INFO", "cluster_state:ok") == 1 &&
            count_matches(db, node, "INFO replication", "master_link_status:down") == 0;
 }
 
+static bool knows_member(struct db *db, unsigned node, unsigned member)
+{
+    redisReply *id = db_command(db, member, "CLUSTER MYID");
+    bool known = id != NULL && count_matches(db, node, "CLUSTER NODES", id->str) != 0;
+
+    freeReplyObject(id);
+    return known;
+}
+
 /* Restart the node in cluster mode. Distinct epochs save the nodes from resolving collisions. */
-static int enable_cluster(struct db *db, unsigned node, unsigned shards)
+static int enable_cluster(struct db *db, unsigned node)
 {
     struct db_node *server = &db->nodes[node];
 
     if (server->bus_port == 0 && db_reserve_port(db, &server->bus_port) != 0)
         return -1;
     server->cluster = true;
-    if (db_kill(db, node) != 0 || db_restart(db, node, RESTART_EMPTY) != 0 ||
-        db_execute(db, node, "CLUSTER SET-CONFIG-EPOCH %u", node) != 0)
+    if (db_kill(db, node) != 0 || db_restart(db, node, RESTART_EMPTY) != 0)
         return -1;
-    if (node > shards)
-        return 0;
-    return db_execute(db, node, "CLUSTER ADDSLOTSRANGE %u %u", (node - 1) * SLOTS / shards,
-                      node * SLOTS / shards - 1);
+    return db_execute(db, node, "CLUSTER SET-CONFIG-EPOCH %u", node);
+}
+
+/* Introduce the node to the nodes from `first` up to, but not including, `end`. */
+static int meet_nodes(struct db *db, unsigned node, unsigned first, unsigned end)
+{
+    for (unsigned other = first; other < end; other++)
+        if (db_execute(db, node, "CLUSTER MEET 127.0.0.1 %d %d", replication_port(db, other),
+                       db->nodes[other].bus_port) != 0)
+            return -1;
+    return 0;
+}
+
+/* A short timeout is needed until the cluster has formed, because it also speeds up the gossip. */
+static int disable_failover(struct db *db, unsigned node)
+{
+    return db_execute(db, node, "CONFIG SET cluster-node-timeout %d", DB_NO_FAILOVER_MS);
+}
+
+static unsigned end_of(const struct db_cluster *cluster)
+{
+    return cluster->first + cluster->shards * (1 + cluster->replicas);
 }
 
 static int join_shard(struct db *db, unsigned node, unsigned primary)
@@ -173,28 +203,57 @@ static int join_shard(struct db *db, unsigned node, unsigned primary)
     return rc;
 }
 
-int db_start_cluster(struct db *db, unsigned shards)
+/* Wait until the nodes serve requests, and cannot stop doing so because one of them is slow. */
+static int settle_nodes(struct db *db, const struct db_cluster *cluster, unsigned first,
+                        unsigned end)
 {
-    unsigned count = db->node_count;
+    unsigned replicas = cluster->shards * cluster->replicas;
+
+    for (unsigned node = first; node < end; node++)
+        if (await_ready(db, node, is_serving, replicas) != 0)
+            return -1;
+    for (unsigned node = first; node < end; node++)
+        if (disable_failover(db, node) != 0)
+            return -1;
+    for (unsigned node = first; node < end; node++)
+        if (await_ready(db, node, is_serving, replicas) != 0)
+            return -1;
+    return 0;
+}
+
+int db_start_cluster(struct db *db, const struct db_cluster *cluster)
+{
+    unsigned first = cluster->first, shards = cluster->shards, end = end_of(cluster);
 
     if (require_processes(db) != 0)
         return -1;
-    for (unsigned node = 1; node <= count; node++) {
-        if (enable_cluster(db, node, shards) != 0)
+    for (unsigned node = first, i = 0; node < end; node++, i++) {
+        if (enable_cluster(db, node) != 0)
             return -1;
-        for (unsigned other = 1; other < node; other++)
-            if (db_execute(db, node, "CLUSTER MEET 127.0.0.1 %d %d", db_port(db, other),
-                           db->nodes[other].bus_port) != 0)
-                return -1;
+        if (i < shards && db_execute(db, node, "CLUSTER ADDSLOTSRANGE %u %u", i * SLOTS / shards,
+                                     (i + 1) * SLOTS / shards - 1) != 0)
+            return -1;
+        if (meet_nodes(db, node, first, node) != 0)
+            return -1;
     }
-    for (unsigned node = 1; node <= count; node++)
-        if (await_ready(db, node, knows_primaries, count) != 0)
+    for (unsigned node = first; node < end; node++)
+        if (await_ready(db, node, knows_primaries, end - first) != 0)
             return -1;
-    for (unsigned node = shards + 1; node <= count; node++)
-        if (join_shard(db, node, (node - 1) % shards + 1) != 0)
+    for (unsigned node = first + shards; node < end; node++)
+        if (join_shard(db, node, first + (node - first) % shards) != 0)
             return -1;
-    for (unsigned node = 1; node <= count; node++)
-        if (await_ready(db, node, is_serving, count - shards) != 0)
+    return settle_nodes(db, cluster, first, end);
+}
+
+int db_join_cluster(struct db *db, const struct db_cluster *cluster, unsigned node)
+{
+    if (!db->nodes[node].cluster && enable_cluster(db, node) != 0)
+        return -1;
+    if (db_execute(db, node, "CONFIG SET cluster-node-timeout %d", DB_CLUSTER_TIMEOUT_MS) != 0 ||
+        meet_nodes(db, node, cluster->first, end_of(cluster)) != 0)
+        return -1;
+    for (unsigned member = cluster->first; member < end_of(cluster); member++)
+        if (await_ready(db, member, knows_member, node) != 0)
             return -1;
-    return 0;
+    return settle_nodes(db, cluster, node, node + 1);
 }
