@@ -10,7 +10,9 @@
 
 #include "driver.h"
 #include "servers.h"
+#include "slots.h"
 #include "support.h"
+#include "tls_servers.h"
 #include "virtual_time.h"
 
 /* The servers of servers_start_sentinel(1, 3). */
@@ -131,13 +133,24 @@ START_TEST(test_dead_and_silent_sentinels_do_not_delay_a_call)
 {
     char uri[256];
 
-    servers_start_sentinel(0, 1);
-    (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/locks/3?addr=%s&addr=%s",
+    servers_start_sentinel(0, 3);
+    (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/locks/3?addr=%s&addr=%s&addr=%s&addr=%s",
                    servers_black_hole() + strlen("redis://"),
-                   servers_refused() + strlen("redis://"), servers_address(1));
+                   servers_refused() + strlen("redis://"), servers_address(1), servers_address(2),
+                   servers_address(3));
     use_uri(uri);
     EXPECT_EXIT(0, "acquire", "--connect-timeout", "10m", "--ttl", "10m", "sync");
     ck_assert_ptr_nonnull(strstr(servers_command(PRIMARY, "INFO", "keyspace", NULL), "db3:keys=1"));
+}
+END_TEST
+
+START_TEST(test_denied_discovery_ends_the_wait)
+{
+    servers_start_sentinel(0, 1);
+    EXPECT_OK(1, "ACL", "SETUSER", "default", "-sentinel");
+    use_uri(servers_sentinel_uri());
+    EXPECT_EXIT(MISCONFIGURED, "run", "sync", "--", "true");
+    driver_assert_output(&driver, "NOPERM");
 }
 END_TEST
 
@@ -213,11 +226,7 @@ static void start_cluster(int shards, int replicas)
 /* Run CLUSTER SETSLOT on server i for the slot of "sync", with the ID of server `other`. */
 static void set_slot(int i, const char *action, int other)
 {
-    char slot[8], id[64];
-
-    (void)snprintf(slot, sizeof slot, "%s", servers_command(i, "CLUSTER", "KEYSLOT", "sync", NULL));
-    (void)snprintf(id, sizeof id, "%s", servers_command(other, "CLUSTER", "MYID", NULL));
-    EXPECT_OK(i, "CLUSTER", "SETSLOT", slot, action, id);
+    slots_set(i, slots_of_key("sync"), action, other);
 }
 
 /* A cluster has only database 0. */
@@ -236,29 +245,33 @@ START_TEST(test_missing_database_ends_the_wait)
 }
 END_TEST
 
-START_TEST(test_one_shard_takes_any_keys)
+/* "b", "c" and "a" are on the first, second and third of three shards. */
+START_TEST(test_cluster_takes_any_keys)
 {
-    start_cluster(1, 0);
-    EXPECT_EXIT(0, "run", "--key", "a", "--key", "b", "--", "true");
+    start_cluster(_i == 0 ? 1 : 3, 0);
+    EXPECT_EXIT(0, "run", "--key", "a", "--key", "b", "--key", "c", "--", "true");
     EXPECT_EXIT(0, "acquire", "--ttl", "10m", "sync");
+    EXPECT_EXIT(0, "acquire", "--ttl", "10m", "{b}first");
     EXPECT_EXIT(0, "list");
     driver_assert_output(&driver, "sync");
+    driver_assert_output(&driver, "{b}first");
+    EXPECT_EXIT(0, "wait-ready");
 }
 END_TEST
 
-START_TEST(test_keys_on_several_shards_must_share_a_slot)
+START_TEST(test_error_names_the_announced_address_that_failed)
 {
-    start_cluster(3, 0);
-    EXPECT_EXIT(MISCONFIGURED, "run", "--key", "a", "--key", "b", "--", "true");
-    driver_assert_output(&driver, "\"app:{locks}:\"");
-    EXPECT_EXIT(0, "run", "--prefix", "{locks}:", "--key", "a", "--key", "b", "--", "true");
-    EXPECT_EXIT(0, "run", "--key", "{sync}a", "--key", "{sync}b", "--", "true");
+    const char *unreachable;
 
-    EXPECT_EXIT(0, "acquire", "--prefix", "{sync}:", "--ttl", "10m", "first");
-    EXPECT_EXIT(0, "list", "--prefix", "{sync}:");
-    driver_assert_output(&driver, "first");
-    EXPECT_EXIT(MISCONFIGURED, "list");
-    driver_assert_output(&driver, "\"app:{locks}:\"");
+    start_cluster(3, 0);
+    unreachable = servers_refused() + strlen("redis://");
+    EXPECT_OK(HOME, "CONFIG", "SET", "cluster-announce-port", strchr(unreachable, ':') + 1);
+    AWAIT_WITHIN(DRIVER_TIMEOUT_MS,
+                 strstr(servers_command(AWAY, "CLUSTER", "NODES", NULL), unreachable) != NULL);
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    driver_assert_output(&driver, unreachable);
+    driver_assert_output(&driver, "cluster-announce");
+    EXPECT_EXIT(0, "acquire", "-n", "b");
 }
 END_TEST
 
@@ -323,21 +336,41 @@ START_TEST(test_job_survives_a_migration_of_its_slot)
 }
 END_TEST
 
-START_TEST(test_documented_permissions_suffice_during_a_migration)
+/* The key "app:{sync}" is migrating, and the others are on each of the shards. */
+START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
 {
-    char uri[256];
+    char uri[256], ticket[REDLOCK_TICKET_LEN];
 
-    start_cluster(3, 0);
+    if (!REDLOCK__HAS_TLS)
+        SKIP("this build has no TLS");
+    REQUIRE_VERSION(_i);
+    tls_servers_start(3);
+    servers_make_cluster(0, 3, 0);
     for (int i = 0; i < servers_total(); i++)
         EXPECT_OK(i, "ACL", "SETUSER", "locks", "on", ">password", "~app:*", "~libredlock:*",
                   "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire",
-                  "+time", "+blpop", "+lpush", "+client|setname", "+cluster|nodes", "+asking");
-    (void)snprintf(uri, sizeof uri, "redis://locks:password@%s", servers_address(AWAY));
+                  "+time", "+blpop", "+lpush", "+client|setname", "+cluster|nodes", "+asking",
+                  "+scan", "+getrange");
+    (void)snprintf(uri, sizeof uri, "rediss://locks:password@%s",
+                   tls_uri(AWAY) + strlen("rediss://"));
     use_uri(uri);
     set_slot(AWAY, "IMPORTING", HOME);
     set_slot(HOME, "MIGRATING", AWAY);
-    EXPECT_EXIT(0, "run", "-n", "--prefix", "app:{sync}:", "job", "--", "true");
-    ck_assert_int_eq(servers_count(AWAY, "set"), 1);
+#define TRUSTING "--ca-file", tls_file("ca.crt"), "--prefix", "app:"
+    EXPECT_EXIT(0, "run", TRUSTING, "-n", "--key", "{sync}", "--key", "{a}", "--key", "{b}",
+                "--key", "{c}", "--", "true");
+    ck_assert(strstr(servers_command(HOME, "INFO", "errorstats", NULL), "errorstat_ASK") != NULL);
+
+    EXPECT_EXIT(0, "acquire", TRUSTING, "--ttl", "10m", "{c}");
+    driver_copy_ticket(&driver, ticket);
+    EXPECT_EXIT(0, "list", TRUSTING);
+    driver_assert_output(&driver, "{c}");
+    START(&owner, "run", TRUSTING, "{c}", "--", "true");
+    AWAIT(strstr(servers_command(1, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
+    EXPECT_EXIT(0, "release", TRUSTING, "{c}", ticket);
+    ck_assert_int_eq(driver_wait(&owner), 0);
+    for (int i = 0; i < servers_total(); i++)
+        ck_assert_str_eq(servers_command(i, "ACL", "LOG", NULL), "");
 }
 END_TEST
 
@@ -416,12 +449,13 @@ int main(void)
     tcase_add_test(sentinel, test_job_survives_a_crash_if_its_key_was_replicated);
     tcase_add_test(sentinel, test_job_is_stopped_if_the_new_primary_lacks_its_key);
     tcase_add_test(sentinel, test_dead_and_silent_sentinels_do_not_delay_a_call);
+    tcase_add_test(sentinel, test_denied_discovery_ends_the_wait);
     tcase_add_test(sentinel, test_unknown_service_lists_the_known_ones);
     tcase_add_test(sentinel, test_sentinels_have_their_own_credentials);
     tcase_add_test(sentinel, test_password_file_applies_only_to_the_primary);
     tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
-    tcase_add_test(cluster, test_one_shard_takes_any_keys);
-    tcase_add_test(cluster, test_keys_on_several_shards_must_share_a_slot);
+    tcase_add_loop_test(cluster, test_cluster_takes_any_keys, 0, 2);
+    tcase_add_test(cluster, test_error_names_the_announced_address_that_failed);
     tcase_add_test(cluster, test_permits_can_be_taken_and_listed_on_several_shards);
     tcase_add_test(cluster, test_job_runs_from_any_seed_and_survives_cluster_failover);
     tcase_add_test(cluster, test_job_survives_a_crash_of_its_seed_and_primary);
@@ -430,7 +464,9 @@ int main(void)
     tcase_add_test(cluster, test_redirect_loop_does_not_flood_the_servers);
     tcase_add_test(cluster, test_cluster_lock_excludes_other_libraries);
     tcase_add_test(cluster, test_release_wakes_a_waiter_on_a_cluster);
-    tcase_add_test(cluster, test_documented_permissions_suffice_during_a_migration);
+    tcase_add_loop_test(cluster, test_documented_permissions_suffice_with_tls_and_a_migration, 0,
+                        SERVERS_VERSIONS);
+    tls_files_make();
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

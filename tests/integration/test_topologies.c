@@ -1,12 +1,13 @@
 /*
  * A long-lived client of real Sentinels and clusters. cli/test_cli_topologies.c covers new clients,
- * crashes and slot migrations.
+ * and test_cluster.c covers several shards.
  */
 #include <stdio.h>
 #include <string.h>
 
 #include "locking.h"
 #include "servers.h"
+#include "strict_mode.h"
 #include "support.h"
 
 /* The first servers of a Sentinel service, and of a cluster with one shard. */
@@ -37,6 +38,7 @@ static void tear_down(void)
 {
     redlock_client_free(client);
     servers_stop();
+    (void)servers_use(NULL);
 }
 
 static void connect_to(const char *uri)
@@ -194,19 +196,140 @@ START_TEST(test_new_credentials_are_not_sent_to_sentinels)
 }
 END_TEST
 
-/* The last of three shards has the key "sync". */
-START_TEST(test_client_of_several_shards_keeps_the_slot_of_its_first_key)
+/* ---- Sentinels that disagree -------------------------------------------- */
+
+/* These tests have two servers and three Sentinels. A client that waited for half its connect
+ * timeout would fail them. */
+enum {
+    OTHER_PRIMARY = REPLICA,
+    SENTINELS = 3
+};
+
+static void start_with_sentinels_at_epoch_one(void)
+{
+    options = options_with_timeouts(UNREACHED_MS);
+    request.options.renew = 1;
+    servers_start(SENTINEL + SENTINELS);
+    /* The first Sentinel is a group of its own, so that the others cannot correct it. */
+    servers_command(PRIMARY, "ACL", "SETUSER", "default", "-publish", NULL);
+    servers_make_sentinels(SENTINEL, 1, PRIMARY, 1);
+    servers_make_sentinels(SENTINEL + 1, SENTINELS - 1, PRIMARY, 1);
+}
+
+static redlock_client *new_sentinel_client(void)
+{
+    const char *uri = servers_sentinel_uri();
+
+    return new_client(&uri, 1, &options);
+}
+
+/* Expect a new client to find the lock busy, and its owner to renew and release it on server i. */
+static void expect_only_owner(redlock_lock *lock, int i)
+{
+    redlock_client *second = new_sentinel_client();
+    int64_t deadline_ns = redlock_deadline_ns(lock);
+
+    assert_rc(try_lock(second, &request), REDLOCK_BUSY);
+    redlock_client_free(second);
+    skip_client_time(request.ttl_ms / 3);
+    AWAIT(redlock_deadline_ns(lock) > deadline_ns);
+    ck_assert(has_key(i));
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    ck_assert(!has_key(i));
+}
+
+/* Promote the replica as a Kubernetes operator does, which resets the epoch of the Sentinels from
+ * `first`. The old primary stays up. */
+static void repoint_sentinels(int first)
+{
+    const char *port = strchr(servers_address(REPLICA), ':') + 1;
+
+    for (int i = first; i < SENTINEL + SENTINELS; i++)
+        ck_assert_str_eq(servers_command(i, "SENTINEL", "REMOVE", "locks", NULL), "OK");
+    servers_replicate(REPLICA, PRIMARY);
+    AWAIT(has_key(REPLICA));
+    servers_promote(REPLICA);
+    for (int i = first; i < SENTINEL + SENTINELS; i++)
+        ck_assert_str_eq(
+            servers_command(i, "SENTINEL", "MONITOR", "locks", "127.0.0.1", port, "2", NULL), "OK");
+}
+
+START_TEST(test_lock_follows_sentinels_whose_epoch_was_reset)
 {
     redlock_lock *lock;
 
-    servers_start_cluster(3, 0);
-    connect_to(servers_uri(1));
-    lock = acquire_key(client, "sync", &request);
-    ck_assert_int_eq(node_health(client, 0).topology, REDLOCK_TOPOLOGY_SHARDED);
-    assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
-    assert_rc(try_key(client, "{sync}other", &request), REDLOCK_OK);
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    ck_assert(uses_server(2));
+    REQUIRE_VERSION(_i);
+    start_with_sentinels_at_epoch_one();
+    connect_to(servers_sentinel_uri());
+    lock = acquire(client, &request);
+    repoint_sentinels(SENTINEL);
+    AWAIT(uses_server(REPLICA));
+    expect_only_owner(lock, REPLICA);
+}
+END_TEST
+
+START_TEST(test_foreign_sentinel_is_outvoted)
+{
+    redlock_lock *lock;
+
+    REQUIRE_VERSION(_i);
+    start_with_sentinels_at_epoch_one();
+    servers_kill(SENTINEL);
+    connect_to(servers_sentinel_uri());
+    lock = acquire(client, &request);
+    servers_make_sentinels(SENTINEL, 1, OTHER_PRIMARY, 7);
+    AWAIT(node_health(client, 0).sentinels_answering == SENTINELS);
+    ck_assert(uses_server(PRIMARY));
+    expect_only_owner(lock, PRIMARY);
+    ck_assert_int_eq(servers_count(OTHER_PRIMARY, "set"), 0);
+}
+END_TEST
+
+/* The loop covers an outdated Sentinel and a foreign one with a higher epoch, on each version. */
+START_TEST(test_first_answer_of_a_wrong_sentinel_admits_no_second_owner)
+{
+    redlock_client *second;
+    redlock_lock *lock, *attempt;
+
+    REQUIRE_VERSION(_i / 2);
+    start_with_sentinels_at_epoch_one();
+    servers_make_sentinels(SENTINEL, 1, OTHER_PRIMARY, _i % 2 == 0 ? 0 : 7);
+    connect_to(servers_sentinel_uri());
+    lock = acquire(client, &request);
+
+    servers_suspend(SENTINEL + 1);
+    servers_suspend(SENTINEL + 2);
+    second = new_sentinel_client();
+    attempt = start_acquire(second, "job", &request);
+    AWAIT(node_health(second, 0).sentinels_answering == 1);
+    ck_assert_str_eq(node_health(second, 0).primary, "");
+    servers_resume(SENTINEL + 1);
+    servers_resume(SENTINEL + 2);
+    AWAIT(redlock_poll_result(attempt, NULL) != REDLOCK_PENDING);
+    assert_rc(redlock_poll_result(attempt, test_error()), REDLOCK_BUSY);
+    redlock_client_free(second);
+
+    expect_only_owner(lock, PRIMARY);
+    ck_assert_int_eq(servers_count(OTHER_PRIMARY, "set"), 0);
+}
+END_TEST
+
+/* The loop covers a dead and a frozen Sentinel, on each version. */
+START_TEST(test_one_failed_sentinel_delays_nothing)
+{
+    redlock_lock *lock;
+
+    REQUIRE_VERSION(_i / 2);
+    start_with_sentinels_at_epoch_one();
+    if (_i % 2 == 0)
+        servers_kill(SENTINEL);
+    else
+        servers_suspend(SENTINEL);
+    connect_to(servers_sentinel_uri());
+    lock = acquire(client, &request);
+    repoint_sentinels(SENTINEL + 1);
+    AWAIT(uses_server(REPLICA));
+    expect_only_owner(lock, REPLICA);
 }
 END_TEST
 
@@ -214,6 +337,7 @@ int main(void)
 {
     Suite *suite = suite_create("topologies");
     TCase *tcase = test_add_case(suite, "topologies", set_up, tear_down);
+    const int n = SERVERS_VERSIONS;
 
     tcase_add_loop_test(tcase, test_only_a_renewing_lock_survives_a_failover, 0, TOPOLOGIES);
     tcase_add_loop_test(tcase, test_waiter_queues_on_the_new_primary, 0, TOPOLOGIES);
@@ -221,6 +345,10 @@ int main(void)
     tcase_add_test(tcase, test_outdated_sentinel_does_not_hold_the_client_back);
     tcase_add_test(tcase, test_health_counts_the_sentinels_that_answer);
     tcase_add_test(tcase, test_new_credentials_are_not_sent_to_sentinels);
-    tcase_add_test(tcase, test_client_of_several_shards_keeps_the_slot_of_its_first_key);
+    tcase_add_loop_test(tcase, test_lock_follows_sentinels_whose_epoch_was_reset, 0, n);
+    tcase_add_loop_test(tcase, test_foreign_sentinel_is_outvoted, 0, n);
+    tcase_add_loop_test(tcase, test_first_answer_of_a_wrong_sentinel_admits_no_second_owner, 0,
+                        2 * n);
+    tcase_add_loop_test(tcase, test_one_failed_sentinel_delays_nothing, 0, 2 * n);
     return test_run_suite(suite);
 }
