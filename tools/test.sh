@@ -131,7 +131,8 @@ step_posix() { build posix && run_tests posix default; }
 
 # The thresholds hold for an optimized build on an idle machine, so nothing runs beside this step.
 step_bench() {
-    build release && build/release/tools/redlock-bench --check --quiet && record passed
+    build release && build/release/tools/redlock-bench --check --quiet &&
+        build/release/tools/redlock-bench --check --quiet --shards 30 cluster && record passed
 }
 
 step_clang() {

@@ -6,9 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "common/subprocess.h"
+#include "locking.h"
 #include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
@@ -74,6 +76,7 @@ START_TEST(test_all_workloads_run_on_temporary_servers)
     ck_assert_int_eq(unsetenv("TMPDIR"), 0);
     ck_assert_ptr_null(strstr(bench.errors, "skipped"));
     assert_contains(bench.output, "\nfenced: ");
+    assert_contains(bench.output, "\ncluster: ");
     assert_contains(bench.output, "commands per cycle");
     assert_contains(bench.output, "locks kept                    20.00      20.00");
     /* This removes the directory only if the run has left nothing but the launcher's lock file. */
@@ -103,18 +106,31 @@ START_TEST(test_rtt_delays_the_library_and_the_baseline)
 }
 END_TEST
 
-/* Compiling redsync and its driver takes too long for the lower tiers. */
+/* Return false after reporting a skip. Compiling takes too long for the lower tiers. */
+static bool build_redsync(void)
+{
+    if (!test_require_tier(TEST_TIER_FULL))
+        return false;
+    if (subprocess_run(&bench, 60000,
+                       SUBPROCESS_ARGS("go", "-C", REDSYNC_SOURCE, "mod", "download")) != 0) {
+        test_report_skip("needs Go 1.26 and the modules of redsync");
+        return false;
+    }
+    subprocess_start(&bench, SUBPROCESS_ARGS("go", "-C", REDSYNC_SOURCE, "build", "-buildvcs=false",
+                                             "-o", REDSYNC_PATH));
+    finish_with(0);
+    return true;
+}
+
 START_TEST(test_redsync_runs_the_same_workloads)
 {
     double redsync_us;
 
-    REQUIRE_TIER(TEST_TIER_FULL);
-    if (subprocess_run(&bench, 60000,
-                       SUBPROCESS_ARGS("go", "-C", REDSYNC_SOURCE, "mod", "download")) != 0)
-        SKIP("needs Go 1.26 and the modules of redsync");
-    subprocess_start(&bench, SUBPROCESS_ARGS("go", "-C", REDSYNC_SOURCE, "build", "-buildvcs=false",
-                                             "-o", REDSYNC_PATH));
+    if (!build_redsync())
+        return;
+    START("--redsync", REDSYNC_PATH, "--nodes=1", "--workers=2", "redsync-cluster");
     finish_with(0);
+    assert_contains(bench.output, "cycles per second");
     servers_start(1);
     START("--node", uri_with_password("secret"), "--redsync", REDSYNC_PATH, "--ttl=1m", "--json",
           "--rtt=20ms", "--workers=2", "redsync-cycle", "redsync-threads", "redsync-one-key",
@@ -128,6 +144,64 @@ START_TEST(test_redsync_runs_the_same_workloads)
     json_decref(document);
     assert_contains(bench.output, "from redsync");
     assert_contains(servers_command(0, "INFO", "commandstats", NULL), "cmdstat_evalsha:");
+}
+END_TEST
+
+/* tools/bench/redsync.h describes the requests. Both libraries lock the keys "shared:0" to
+ * "shared:11". */
+START_TEST(test_redsync_and_the_library_exclude_each_other_on_every_shard)
+{
+    enum {
+        SHARDS = 3,
+        KEYS = 12
+    };
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    struct lock_request request = lock_request(UNREACHED_MS, 0);
+    redlock_lock *locks[KEYS];
+    redlock_client *client;
+    char keys[KEYS][8], word[32];
+    FILE *replies;
+    int fds[2];
+    pid_t pid;
+
+    if (!build_redsync())
+        return;
+    REQUIRE_VERSION(_i);
+    servers_start_cluster(SHARDS, 0);
+    options.prefix = "shared:";
+    client = new_client(servers_uris(), 1, &options);
+    for (int i = 0; i < KEYS; i++) {
+        (void)snprintf(keys[i], sizeof keys[i], "%d", i);
+        locks[i] = acquire_key(client, keys[i], &request);
+    }
+    for (int i = 0; i < SHARDS; i++)
+        ck_assert_str_ne(servers_command(i, "DBSIZE", NULL), "0");
+
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds), 0);
+    pid = subprocess_spawn(&(struct subprocess_options){.argv = SUBPROCESS_ARGS(REDSYNC_PATH),
+                                                        .stdin_fd = fds[1],
+                                                        .stdout_fd = fds[1],
+                                                        .stderr_fd = STDERR_FILENO});
+    ck_assert_int_gt(pid, 0);
+    (void)close(fds[1]);
+    replies = fdopen(fds[0], "r");
+    servers_reset_counts();
+    (void)dprintf(fds[0], "shared: 600000000000 1 %s acquire %d\n", servers_uri(1), KEYS);
+    for (int i = 0; i < SHARDS; i++) /* redsync keeps trying */
+        AWAIT_WITHIN(60000, servers_count(i, "set") > 2 * KEYS);
+    assert_rc(redlock_release_all(locks, KEYS, test_error()), REDLOCK_OK);
+
+    for (int i = 0; i < KEYS; i++)
+        ck_assert_int_eq(fscanf(replies, "%31s", word), 1);
+    for (int i = 0; i < KEYS; i++) {
+        assert_rc(try_key(client, keys[i], &request), REDLOCK_BUSY);
+        (void)dprintf(fds[0], "release %d\n", i);
+        ck_assert_int_eq(fscanf(replies, "%31s", word), 1);
+        assert_rc(try_key(client, keys[i], &request), REDLOCK_OK);
+    }
+    subprocess_kill(pid);
+    (void)fclose(replies);
+    redlock_client_free(client);
 }
 END_TEST
 
@@ -148,7 +222,8 @@ START_TEST(test_own_servers_keep_their_data)
 {
     servers_start(3);
     (void)servers_command(0, "SET", "cached", "value", NULL);
-    START(THREE_NODES, "--json", "--workers=2", "cycle", "event-loop", "fenced", "minority-down");
+    START(THREE_NODES, "--json", "--workers=2", "cycle", "event-loop", "fenced", "minority-down",
+          "cluster");
     finish_with(0);
 
     json_t *document = json_loads(bench.output, 0, NULL);
@@ -161,6 +236,7 @@ START_TEST(test_own_servers_keep_their_data)
                      0);
     ck_assert(complete && ratio > 0);
     assert_contains(reason, "redlock init");
+    assert_contains(bench.errors, "skipped cluster: it starts its own cluster");
     json_decref(document);
     ck_assert_str_eq(servers_command(0, "GET", "cached", NULL), "value");
     ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "1");
@@ -322,6 +398,8 @@ int main(void)
     tcase_add_test(tcase, test_all_workloads_run_on_temporary_servers);
     tcase_add_test(tcase, test_rtt_delays_the_library_and_the_baseline);
     tcase_add_test(tcase, test_redsync_runs_the_same_workloads);
+    tcase_add_loop_test(tcase, test_redsync_and_the_library_exclude_each_other_on_every_shard, 0,
+                        SERVERS_VERSIONS);
     tcase_add_test(tcase, test_unusable_redsync_program_is_reported);
     tcase_add_test(tcase, test_own_servers_keep_their_data);
     tcase_add_test(tcase, test_initialized_servers_serve_plain_and_fenced_workloads);

@@ -84,11 +84,35 @@ static void run_workload(struct bench *bench, const struct workload *workload, j
         results_print(bench->results, workload->name, workload->description);
 }
 
+/* Run a workload on servers of its own. Without them, its preparation gives a reason to skip it. */
+static void run_on_cluster(struct bench *bench, const struct workload *workload, json_t *skipped)
+{
+    const struct options *options = &bench->options;
+    struct db_options servers = {
+        .kind = DB_PROCESS, .nodes = STANDALONE_NODE + options->shards, .real_clocks = true};
+    struct db_cluster cluster = {.first = FIRST_SHARD_NODE, .shards = options->shards};
+    char message[REDLOCK_MESSAGE_LEN];
+
+    bench->db = NULL;
+    if (options->uri_count == 0 && options->rtt_ms == 0) {
+        bench->db = db_new(&servers, message, sizeof message);
+        if (bench->db == NULL)
+            (void)bench_fail(bench, "%s", message);
+        else if (db_reset(bench->db, PERSIST_NONE) != 0 ||
+                 db_start_cluster(bench->db, &cluster) != 0)
+            (void)bench_fail(bench, "%s", db_error(bench->db));
+    }
+    run_workload(bench, workload, skipped);
+    db_free(bench->db);
+}
+
 /* Empty the servers if they are temporary, and run a workload on them with the delay of --rtt. */
 static void run_on_servers(struct bench *bench, struct db *servers, const struct workload *workload,
                            json_t *skipped)
 {
-    if (db_reset(servers, PERSIST_NONE) != 0) {
+    if (workload->needs_cluster) {
+        run_on_cluster(bench, workload, skipped);
+    } else if (db_reset(servers, PERSIST_NONE) != 0) {
         (void)bench_fail(bench, "%s", db_error(servers));
     } else if (bench->options.rtt_ms == 0) {
         bench->db = servers;
@@ -114,8 +138,8 @@ static void print_json(const struct bench *bench, json_t *skipped)
 {
     const struct options *options = &bench->options;
     json_t *settings =
-        json_pack("{si si sI sI sI}", "nodes", options->nodes, "workers", options->workers,
-                  "ttl_ms", (json_int_t)options->ttl_ms, "duration_ms",
+        json_pack("{si si si sI sI sI}", "nodes", options->nodes, "shards", options->shards,
+                  "workers", options->workers, "ttl_ms", (json_int_t)options->ttl_ms, "duration_ms",
                   (json_int_t)options->duration_ms, "rtt_ms", (json_int_t)options->rtt_ms);
     json_t *document = json_pack("{ss so sb sO sO}", "version", redlock_version(), "settings",
                                  settings, "complete", !bench_is_stopping(bench), "skipped",

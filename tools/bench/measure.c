@@ -130,8 +130,7 @@ static void prepare_worker(struct trial *trial, unsigned i)
     bench_format_key(bench, subject->contended ? 0 : i, worker->key);
     if (subject->raw_sockets)
         worker->baseline =
-            baseline_new(bench, trial->db, subject->one_node ? 1 : bench->options.nodes, i,
-                         keys_per_worker(trial));
+            baseline_new(bench, trial->db, bench->options.nodes, i, keys_per_worker(trial));
     else if (owns_client(trial, i))
         worker->client = bench_new_client(bench, trial->db, &trial->client_options);
     else
@@ -257,7 +256,7 @@ static void free_trial(struct trial *trial)
     free(trial);
 }
 
-struct measurement measure_subject(struct bench *bench, const struct subject *subject)
+static struct measurement measure_on_all_nodes(struct bench *bench, const struct subject *subject)
 {
     struct measurement measurement = {0};
 
@@ -286,5 +285,29 @@ struct measurement measure_subject(struct bench *bench, const struct subject *su
     if (subject->count_commands)
         measurement.commands = (count_server_commands(bench) - commands) / (double)trial->cycles;
     free_trial(trial);
+    return measurement;
+}
+
+struct measurement measure_subject(struct bench *bench, const struct subject *subject)
+{
+    if (subject->node == 0)
+        return measure_on_all_nodes(bench, subject);
+
+    char message[REDLOCK_MESSAGE_LEN];
+    struct db *all = bench->db;
+    unsigned count = bench->options.nodes;
+    const char *uri = db_uri(all, subject->node);
+    struct db_options one = {.kind = DB_EXTERNAL, .uris = &uri, .nodes = 1};
+    struct measurement measurement = {0};
+
+    bench->db = db_new(&one, message, sizeof message);
+    bench->options.nodes = 1;
+    if (bench->db != NULL)
+        measurement = measure_on_all_nodes(bench, subject);
+    else
+        (void)bench_fail(bench, "%s", message);
+    db_free(bench->db);
+    bench->db = all;
+    bench->options.nodes = count;
     return measurement;
 }

@@ -16,10 +16,10 @@ enum fault {
 /* The subject of a measurement. All zeros mean one thread that uses the library. */
 struct subject {
     unsigned threads;      /* at most MAX_WORKERS; 0 means 1 */
+    unsigned node;         /* use only this node, or 0 for all */
     bool raw_sockets;      /* use baseline.h instead of the library */
     bool redsync;          /* use redsync.h instead of the library */
     bool eager;            /* with redsync: retry after 1 to 10 ms, instead of 50 to 250 ms */
-    bool one_node;         /* with raw_sockets: use only the first node */
     bool pipelined;        /* keep --workers operations in flight on one thread */
     bool separate_clients; /* give each thread its own client, as separate processes have */
     bool contended;        /* use one key for all threads, and hold it for 1 ms */

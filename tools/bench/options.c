@@ -16,14 +16,23 @@ enum {
 };
 
 static const struct option long_options[] = {
-    {"node", required_argument, NULL, 'u'},    {"nodes", required_argument, NULL, 'n'},
-    {"workers", required_argument, NULL, 'w'}, {"locks", required_argument, NULL, 'l'},
-    {"rounds", required_argument, NULL, 'r'},  {"duration", required_argument, NULL, 'd'},
-    {"ttl", required_argument, NULL, 't'},     {"max-ttl", required_argument, NULL, 'm'},
-    {"json", no_argument, NULL, 'j'},          {"check", no_argument, NULL, 'c'},
-    {"quiet", no_argument, NULL, 'q'},         {"version", no_argument, NULL, 'V'},
-    {"help", no_argument, NULL, 'h'},          {"rtt", required_argument, NULL, 'R'},
-    {"redsync", required_argument, NULL, 'g'}, {0},
+    {"node", required_argument, NULL, 'u'},
+    {"nodes", required_argument, NULL, 'n'},
+    {"workers", required_argument, NULL, 'w'},
+    {"locks", required_argument, NULL, 'l'},
+    {"rounds", required_argument, NULL, 'r'},
+    {"duration", required_argument, NULL, 'd'},
+    {"ttl", required_argument, NULL, 't'},
+    {"max-ttl", required_argument, NULL, 'm'},
+    {"json", no_argument, NULL, 'j'},
+    {"check", no_argument, NULL, 'c'},
+    {"quiet", no_argument, NULL, 'q'},
+    {"version", no_argument, NULL, 'V'},
+    {"help", no_argument, NULL, 'h'},
+    {"rtt", required_argument, NULL, 'R'},
+    {"redsync", required_argument, NULL, 'g'},
+    {"shards", required_argument, NULL, 's'},
+    {0},
 };
 
 static void print_help(void)
@@ -37,6 +46,7 @@ static void print_help(void)
         "\nOptions:\n"
         "  --nodes N        number of temporary servers to start (default: 5)\n"
         "  --node URI       use your own server instead; repeat it for each node\n"
+        "  --shards N       shards of the cluster workloads (default: 3)\n"
         "  --rtt TIME       add this much to each node's round trip, through a proxy\n"
         "  --redsync FILE   also compare with redsync, using this redsync-bench program\n"
         "  --workers N      threads, or operations in flight (default: 16)\n"
@@ -133,6 +143,8 @@ static int apply_option(struct options *options, int option, const char *word)
         return add_uri(options);
     case 'n':
         return parse_count("--nodes", REDLOCK_MAX_NODES, &options->nodes);
+    case 's':
+        return parse_count("--shards", MAX_SHARDS, &options->shards);
     case 'w':
         return parse_count("--workers", MAX_WORKERS, &options->workers);
     case 'l':
@@ -182,7 +194,8 @@ int options_parse(int argc, char **argv, struct options *options)
 {
     int status = OPTIONS_CONTINUE;
 
-    *options = (struct options){.workers = DEFAULT_WORKERS,
+    *options = (struct options){.shards = DEFAULT_SHARDS,
+                                .workers = DEFAULT_WORKERS,
                                 .locks = 10000,
                                 .rounds = 5,
                                 .duration_ms = 1000,

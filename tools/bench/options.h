@@ -12,6 +12,8 @@
 enum {
     DEFAULT_NODES = 5,
     DEFAULT_WORKERS = 16,
+    DEFAULT_SHARDS = 3,
+    MAX_SHARDS = 30,
     MAX_WORKERS = 128,
     MAX_ROUNDS = 1000,
     OPTIONS_CONTINUE = -1
@@ -20,7 +22,7 @@ enum {
 struct options {
     char *uris[REDLOCK_MAX_NODES]; /* the user's servers; owned */
     unsigned uri_count;
-    unsigned nodes, workers, locks, rounds;
+    unsigned nodes, shards, workers, locks, rounds;
     int64_t duration_ms, ttl_ms;
     int64_t rtt_ms;      /* delay that a proxy adds to each round trip, or 0 for no proxy */
     int64_t max_ttl_ms;  /* for strict mode; 0 if it is unknown for the user's servers */

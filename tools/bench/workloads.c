@@ -85,7 +85,7 @@ static void run_cycle(struct bench *bench)
 
 static void run_single_node(struct bench *bench)
 {
-    struct subject baseline = {.raw_sockets = true, .one_node = true};
+    struct subject baseline = {.raw_sockets = true, .node = 1};
 
     record_latency(bench, measure_pair(bench, (struct subject){0}, baseline), 0);
 }
@@ -201,6 +201,21 @@ static void run_minority_slow_raw(struct bench *bench)
     record_latency(bench, measure_pair(bench, faulty, healthy), 0);
 }
 
+static const char *require_own_cluster(struct bench *bench)
+{
+    return bench->db != NULL ? NULL : "it starts its own cluster, so omit --node and --rtt";
+}
+
+static void run_cluster(struct bench *bench)
+{
+    struct subject cluster = {.node = FIRST_SHARD_NODE, .new_keys = true},
+                   standalone = {.node = STANDALONE_NODE, .new_keys = true};
+    struct pair pair = measure_pair(bench, cluster, standalone);
+
+    record_latency(bench, pair, 0);
+    record_cpu(bench, pair, bench->options.shards <= DEFAULT_SHARDS ? 1.2 : 2);
+}
+
 static struct pair measure_against_redsync(struct bench *bench, struct subject library)
 {
     struct subject redsync = library;
@@ -223,6 +238,16 @@ static void run_redsync_threads(struct bench *bench)
     struct pair pair = measure_against_redsync(bench, threads);
 
     record_throughput(bench, pair, 0);
+    record_cpu(bench, pair, 0);
+}
+
+static void run_redsync_cluster(struct bench *bench)
+{
+    struct subject threads = {
+        .threads = bench->options.workers, .node = FIRST_SHARD_NODE, .new_keys = true};
+    struct pair pair = measure_against_redsync(bench, threads);
+
+    record_throughput(bench, pair, 1);
     record_cpu(bench, pair, 0);
 }
 
@@ -351,12 +376,16 @@ const struct workload workloads[] = {
      .run_round = run_minority_slow, .prepare = require_minority},
     {"minority-slow-raw", "the same for raw sockets, to show what the fault itself costs",
      .run_round = run_minority_slow_raw, .prepare = require_minority},
+    {"cluster", "one thread on a cluster, against a standalone server", .run_round = run_cluster,
+     .prepare = require_own_cluster, .needs_cluster = true},
     {"renewal", "many locks that are renewed for three TTLs", .run_round = run_renewal,
      .single_round = true},
     {"redsync-cycle", "one thread, against redsync", .run_round = run_redsync_cycle,
      .needs_redsync = true},
     {"redsync-threads", "threads that share a client, against goroutines",
      .run_round = run_redsync_threads, .needs_redsync = true},
+    {"redsync-cluster", "the same on a cluster", .run_round = run_redsync_cluster,
+     .prepare = require_own_cluster, .needs_redsync = true, .needs_cluster = true},
     {"redsync-one-key", "clients that compete for a key, against redsync",
      .run_round = run_redsync_one_key, .needs_redsync = true},
     {"redsync-eager", "the same, but redsync retries after 1 to 10 ms",

@@ -6,6 +6,12 @@
 
 #include "bench/bench.h"
 
+/* The servers of a workload with `needs_cluster`. The other shards follow. */
+enum {
+    STANDALONE_NODE = 1,
+    FIRST_SHARD_NODE
+};
+
 struct workload {
     const char *name;
     const char *description;
@@ -14,6 +20,7 @@ struct workload {
     /* Optional. Prepare the servers. Return NULL, or the reason for skipping the workload. */
     const char *(*prepare)(struct bench *bench);
     bool single_round, needs_redsync;
+    bool needs_cluster; /* runs on a standalone server and a cluster instead of the nodes */
 };
 
 /* The table ends with an entry whose name is NULL. */

@@ -19,7 +19,7 @@ SHORT = "--duration=500ms redsync-cycle redsync-threads"
 LONG = "--rounds=3 redsync-one-key redsync-eager redsync-handover"
 RUNS = [(0, f"{SHORT} cycle single-node threads event-loop fenced one-key-threads one-key-clients"),
         (0, f"{LONG} renewal"), (0, "minority-down minority-slow minority-slow-raw"),
-        (2, SHORT), (2, f"{LONG} --ttl=1m"), (2, "minority-slow"), (2, "--rounds=3 --duration=5s waiters")]
+        (0, "cluster redsync-cluster"), (2, SHORT), (2, f"{LONG} --ttl=1m"), (2, "minority-slow"), (2, "--rounds=3 --duration=5s waiters")]
 
 
 def format_number(value):

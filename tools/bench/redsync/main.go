@@ -49,7 +49,7 @@ func connect() {
 		read(&uri)
 		options, err := rueidis.ParseURL(uri)
 		check(err)
-		options.DisableCache, options.ForceSingleClient = true, true
+		options.DisableCache = true
 		options.PipelineMultiplex = -1 // One connection per node combines the most requests.
 		node, err := rueidis.NewClient(options)
 		check(err)
