@@ -101,6 +101,8 @@ add_library(redlock_objects OBJECT
     src/conn/conn.c
     src/conn/conn_set.c
     src/conn/pending.c
+    src/conn/router.c
+    src/conn/slot_map.c
     src/engine/claim_table.c
     src/engine/engine.c
     src/engine/inspector.c

@@ -232,8 +232,7 @@ typedef enum redlock_volatility {
 typedef enum redlock_topology {
     REDLOCK_TOPOLOGY_STANDALONE, /**< The configured address, or not known yet. */
     REDLOCK_TOPOLOGY_SENTINEL,   /**< Sentinels name the primary. */
-    REDLOCK_TOPOLOGY_CLUSTER,    /**< A cluster in which one primary has every hash slot. */
-    REDLOCK_TOPOLOGY_SHARDED     /**< A cluster in which the client's keys must share a slot. */
+    REDLOCK_TOPOLOGY_CLUSTER     /**< A Redis Cluster. Each key goes to the shard that has it. */
 } redlock_topology;
 
 /** The client's view of one node. Clocks are sampled while locks are held or a quarantine runs. */
@@ -284,7 +283,7 @@ typedef struct redlock_node_health {
     redlock_fencing_state fencing;
     /** How the client finds the primary. */
     redlock_topology topology;
-    /** The primary that Sentinels or the cluster named, or empty if it is the configured host. */
+    /** The primary that the Sentinels have named, or empty for any other kind of node. */
     char primary[REDLOCK_ADDRESS_LEN];
     /** Number of Sentinels in the URI. */
     uint32_t sentinels;
@@ -296,6 +295,13 @@ typedef struct redlock_node_health {
     redlock_volatility volatility;
     /** 1 if the node's URI has a password, so that the `password` option does not apply to it. */
     int uri_has_password;
+    /** Number of Sentinels that name `primary`. If it is below `sentinels_answering`, they
+     * disagree. */
+    uint32_t sentinels_agreeing;
+    /** The Sentinels' answers, as "HOST:PORT names HOST:PORT, ...", truncated to fit. */
+    char sentinel_answers[REDLOCK_TEXT_LEN];
+    /** Number of a cluster's primaries that are known to have hash slots. */
+    uint32_t shards;
 } redlock_node_health;
 
 /**

@@ -38,7 +38,6 @@ static struct redlock__engine *create_engine(const redlock_client *client)
         .replica_timeout_ms = settings->replica_timeout_ms,
         .muted_log_levels = UINT32_MAX << (settings->log != NULL ? settings->log_level + 1 : 0),
         .label = settings->label,
-        .prefix = settings->prefix,
         .entropy = redlock__read_entropy,
         .entropy_context = client->driver.process};
 

@@ -149,7 +149,7 @@ static int list_locked(redlock_client *client, const char *pattern, redlock_list
         return redlock__result(error, rc);
     quorum = redlock__engine_quorum(driver->engine);
     if (redlock__count_nodes(find_votes(inspection, REDLOCK_VOTE_OURS)) < quorum)
-        rc = inspection->misplaced ? REDLOCK_ERR_MISCONFIGURED : REDLOCK_NO_QUORUM;
+        rc = REDLOCK_NO_QUORUM;
     rc = redlock__report_nodes(driver, client->settings, inspection->nodes, rc, error);
     if (rc == 0) { /* No request is pending, so the engine no longer touches the results. */
         redlock__leave(driver, PTHREAD_CANCEL_DISABLE);

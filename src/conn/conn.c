@@ -31,6 +31,7 @@ struct redlock__conn {
     struct redlock__conn_config config;
     struct redlock__host host; /* valid if has_host is set */
     bool has_host;
+    bool reached_host; /* the connection has been READY at `host` */
     enum redlock__conn_failure last_failure;
     redlock_refusal last_refusal; /* the server's error behind last_error, if any */
     bool login_refused; /* the last handshake, which used the current credentials, was refused */
@@ -249,10 +250,11 @@ static int64_t read_deadline(const struct redlock__conn *conn)
 }
 
 /* Return when to close a connection to a replica, or REDLOCK__NEVER for any other server. After a
- * failover, only a new connection follows the DNS name or load balancer to the new primary. */
+ * failover, only a new connection follows the DNS name or load balancer to the new primary. A
+ * cluster's replica redirects requests instead. */
 static int64_t failover_deadline(const struct redlock__conn *conn)
 {
-    if (conn->info.replica_reason[0] == '\0')
+    if (conn->info.replica_reason[0] == '\0' || conn->info.mode == REDLOCK__SERVER_CLUSTER)
         return REDLOCK__NEVER;
     return redlock__after_ms(conn->ready_since_ns, REDLOCK__REPLICA_RETRY_MS);
 }
@@ -329,6 +331,7 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
         break;
     case REDLOCK__CONN_READY:
         conn->connects++;
+        conn->reached_host = true;
         conn->ready_since_ns = now_ns;
         conn->received_ns = now_ns;
         break;
@@ -365,6 +368,35 @@ static bool drop_requests(struct redlock__conn *conn)
     return set_in_flight;
 }
 
+/* Return true if `host` is listed in the node's URI. */
+static bool is_seed(const struct redlock__conn_config *config, const struct redlock__host *host)
+{
+    for (uint32_t i = 0; i < config->seed_count; i++)
+        if (redlock__host_equals(&config->seeds[i], host))
+            return true;
+    return false;
+}
+
+/* Append the connection's address to the reason `text`, unless it is the configured one. If it has
+ * never worked, also say who announced it, because NAT makes such addresses unreachable. */
+static void append_host(const struct redlock__conn *conn, char text[REDLOCK_TEXT_LEN])
+{
+    char address[REDLOCK_ADDRESS_LEN];
+    const char *origin = "";
+    size_t used = strlen(text);
+
+    if (!conn->has_host || conn->host.port == 0 || conn->config.to_sentinel)
+        return;
+    if (!conn->reached_host && conn->config.sentinels != NULL)
+        origin = ", which the Sentinels announce; check their \"sentinel monitor\" address and the "
+                 "server's replica-announce-ip and replica-announce-port";
+    else if (!conn->reached_host && !is_seed(&conn->config, &conn->host))
+        origin = ", which the cluster announces; check that member's cluster-announce-ip and "
+                 "cluster-announce-port";
+    (void)snprintf(text + used, REDLOCK_TEXT_LEN - used, " (at %.100s%s)",
+                   redlock__host_format(&conn->host, address), origin);
+}
+
 /* Move to DOWN with a formatted reason, and ask the driver to close the socket. */
 __attribute__((format(printf, 3, 4))) static void
 fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, ...)
@@ -375,6 +407,7 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
     va_end(arguments);
     redlock__copy_printable(conn->last_error, sizeof(conn->last_error), conn->last_error,
                             strlen(conn->last_error));
+    append_host(conn, conn->last_error);
 
     conn->last_failure = REDLOCK__FAILURE_OTHER;
     conn->last_refusal = REDLOCK_REFUSAL_NONE;
@@ -480,7 +513,7 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
     request = redlock__pending_at(&conn->queue, 0);
     event->result = request->timed_out ? REDLOCK__RESULT_LATE : REDLOCK__RESULT_REPLY;
     event->tag = request->tag;
-    event->written = event->timed_out = false;
+    event->written = event->timed_out = event->reconnecting = false;
     consume_reply(conn, request, reply, now_ns, &event->reply);
     if (event->reply.refusal == REDLOCK_REFUSAL_NEEDS_PASSWORD) { /* The login has expired. */
         fail_with_server_error(conn, &event->reply, now_ns);
@@ -513,6 +546,7 @@ static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event 
     event->reply.vote = REDLOCK_VOTE_TIMEOUT;
     (void)snprintf(event->reply.text, sizeof(event->reply.text), "no reply within %" PRId64 " ms",
                    redlock__remaining_ms(request->deadline_ns, request->queued_ns));
+    append_host(conn, event->reply.text);
     return true;
 }
 
@@ -532,7 +566,8 @@ static void close_if_stale(struct redlock__conn *conn, int64_t now_ns)
 }
 
 /* Dequeue the oldest dropped request and fill a DROPPED event. Return false if there is none. */
-static bool pull_dropped(struct redlock__conn *conn, struct redlock__conn_event *event)
+static bool pull_dropped(struct redlock__conn *conn, int64_t now_ns,
+                         struct redlock__conn_event *event)
 {
     if (conn->dropped == 0)
         return false;
@@ -542,6 +577,10 @@ static bool pull_dropped(struct redlock__conn *conn, struct redlock__conn_event 
     event->reply.vote = REDLOCK_VOTE_DOWN;
     memcpy(event->reply.text, conn->last_error, sizeof(event->reply.text));
     event->written = request->written;
+    /* A connection that was stable reconnects at once. */
+    event->reconnecting =
+        conn->last_failure == REDLOCK__FAILURE_MOVED ||
+        (conn->last_failure == REDLOCK__FAILURE_OTHER && redlock__conn_retry_due(conn, now_ns));
     event->timed_out = request->timed_out;
     conn->answered = *request;
     redlock__pending_pop(&conn->queue);
@@ -668,7 +707,7 @@ bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag
     }
     if (!append_request(conn, tag, bytes, deadline_ns, now_ns))
         return false;
-    if (conn->info.mode == REDLOCK__SERVER_CLUSTER)
+    if (conn->info.mode == REDLOCK__SERVER_CLUSTER || conn->config.to_member)
         redlock__pending_at(&conn->queue, conn->queue.count - 1)->copy = redlock__bytes_copy(bytes);
     set_deadline(conn, next_deadline(conn));
     return true;
@@ -680,14 +719,14 @@ bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
     freeReplyObject(conn->scan_reply);
     conn->scan_reply = NULL;
     redlock__bytes_free(&conn->answered.copy);
-    if (conn->check_failures && (pull_dropped(conn, event) || pull_timeout(conn, event)))
+    if (conn->check_failures && (pull_dropped(conn, now_ns, event) || pull_timeout(conn, event)))
         return true;
     if (conn->check_failures)
         close_if_stale(conn, now_ns);
     conn->check_failures = conn->dropped > 0;
     process_handshake(conn, now_ns);
     /* Parsing can fail the connection, which drops its requests. */
-    return pull_reply(conn, now_ns, event) || pull_dropped(conn, event);
+    return pull_reply(conn, now_ns, event) || pull_dropped(conn, now_ns, event);
 }
 
 void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns)
@@ -703,12 +742,6 @@ void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns)
 bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns)
 {
     return conn->phase == REDLOCK__CONN_DOWN && now_ns >= conn->retry_ns;
-}
-
-bool redlock__conn_is_reconnecting(const struct redlock__conn *conn, int64_t now_ns)
-{
-    return conn->last_failure == REDLOCK__FAILURE_MOVED ||
-           (conn->last_failure == REDLOCK__FAILURE_OTHER && redlock__conn_retry_due(conn, now_ns));
 }
 
 void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
@@ -730,6 +763,7 @@ void redlock__conn_suspend(struct redlock__conn *conn, enum redlock__conn_failur
     (void)snprintf(conn->last_error, sizeof conn->last_error, "%s", reason);
     conn->last_failure = failure;
     conn->last_refusal = refusal;
+    conn->login_refused = failure == REDLOCK__FAILURE_AUTH;
     conn->deadline_ns = conn->retry_ns = REDLOCK__NEVER;
 }
 
@@ -743,11 +777,30 @@ void redlock__conn_redirect(struct redlock__conn *conn, const struct redlock__ho
 {
     if (conn->phase != REDLOCK__CONN_DOWN)
         redlock__conn_suspend(conn, REDLOCK__FAILURE_MOVED, REDLOCK_REFUSAL_NONE,
-                              "the primary has moved to another server", now_ns);
-    conn->host = *host;
-    conn->has_host = true;
+                              "moved to another server", now_ns);
+    redlock__conn_change_host(conn, host);
+    if (conn->last_failure == REDLOCK__FAILURE_NONE ||
+        conn->last_failure == REDLOCK__FAILURE_MOVED) {
+        (void)snprintf(conn->last_error, sizeof conn->last_error, "no reply yet");
+        append_host(conn, conn->last_error);
+    }
+    conn->login_refused = false;
     conn->retry_ns = now_ns;
     set_deadline(conn, now_ns);
+}
+
+void redlock__conn_change_host(struct redlock__conn *conn, const struct redlock__host *host)
+{
+    assert(conn->phase == REDLOCK__CONN_DOWN);
+    conn->reached_host &= conn->has_host && redlock__host_equals(&conn->host, host);
+    conn->host = *host;
+    conn->has_host = true;
+}
+
+void redlock__conn_record_refusal(struct redlock__conn *conn, enum redlock__command command,
+                                  redlock_refusal refusal, int64_t now_ns)
+{
+    redlock__server_info_record_refusal(&conn->info, command, refusal, now_ns);
 }
 
 const struct redlock__host *redlock__conn_host(const struct redlock__conn *conn)

@@ -59,7 +59,9 @@ struct redlock__conn_config {
     int64_t read_timeout_ns;           /* maximum time without input while a request is pending */
     uint64_t seed;                     /* for the backoff jitter */
     bool skip_server_info;             /* omit the server info queries from the handshake */
-    bool strict;                       /* also read the marker and the fencing state */
+    bool to_sentinel;                  /* it goes to one of the Sentinels, with their credentials */
+    bool to_member; /* it goes to a cluster, although its handshake does not show that */
+    bool strict;    /* also read the marker and the fencing state */
     struct redlock__conn_summary *summary; /* may be NULL */
     uint32_t node_bit;                     /* bit in summary->ready, or 0 if auxiliary */
 };
@@ -101,7 +103,8 @@ struct redlock__conn_event {
     struct redlock__tag tag;
     struct redlock__reply reply; /* the vote is TIMEOUT or DOWN if there was no reply */
     bool written;                /* DROPPED: at least one byte had been given to the driver */
-    bool timed_out;              /* DROPPED: TIMEOUT was reported before */
+    bool reconnecting; /* DROPPED: the server may well be up, so a repetition could succeed */
+    bool timed_out;    /* DROPPED: TIMEOUT was reported before */
     const struct redlock__pending *request; /* REPLY: valid until the next pull, otherwise NULL */
 };
 
@@ -125,7 +128,8 @@ const char *redlock__conn_address(const struct redlock__conn *conn);
 
 enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn *conn);
 
-/* Return true if the connection is down because the server has refused the current credentials. */
+/* Return true if the connection is down because the server has refused the current credentials, or
+ * because all of the node's Sentinels deny access. */
 bool redlock__conn_login_refused(const struct redlock__conn *conn);
 
 /* Return the server's error that caused the last failure, or REDLOCK_REFUSAL_NONE. */
@@ -182,10 +186,6 @@ void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns);
 /* Return true if the node is DOWN and its backoff has elapsed. */
 bool redlock__conn_retry_due(const struct redlock__conn *conn, int64_t now_ns);
 
-/* Return true if the connection has just failed, but its server may well be up: it had been stable
- * and connects again at once, or the node has moved. A dropped request is then worth repeating. */
-bool redlock__conn_is_reconnecting(const struct redlock__conn *conn, int64_t now_ns);
-
 /* Use these credentials from the next handshake on. The strings are borrowed. If a handshake is in
  * progress, the connection fails and reconnects. */
 void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
@@ -194,6 +194,13 @@ void redlock__conn_set_credentials(struct redlock__conn *conn, const char *user,
 /* Close the connection, if it is open, and connect to `host` at once and from now on. */
 void redlock__conn_redirect(struct redlock__conn *conn, const struct redlock__host *host,
                             int64_t now_ns);
+
+/* Make a connection that is DOWN go to `host` from now on, without shortening its backoff. */
+void redlock__conn_change_host(struct redlock__conn *conn, const struct redlock__host *host);
+
+/* Record that another connection to the same cluster got `refusal` in reply to `command`. */
+void redlock__conn_record_refusal(struct redlock__conn *conn, enum redlock__command command,
+                                  redlock_refusal refusal, int64_t now_ns);
 
 /* Close the connection, if it is open, and stay DOWN until redlock__conn_redirect(). */
 void redlock__conn_suspend(struct redlock__conn *conn, enum redlock__conn_failure failure,

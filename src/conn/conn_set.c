@@ -44,24 +44,26 @@ void redlock__conn_set_destroy(struct redlock__conn_set *conns)
     free(conns->configs);
 }
 
-/* Discard the events of a closing connection, and free it once the driver has closed it. */
-static void reap_if_closed(struct redlock__aux_conn *aux, int64_t now_ns)
+/* Discard the events of a closing connection. Once the driver has closed it, free it and return
+ * true. */
+static bool reap_if_closed(struct redlock__aux_conn *aux, int64_t now_ns)
 {
     struct redlock__conn_event event;
 
     if (aux->conn == NULL || !aux->closing)
-        return;
+        return false;
     while (redlock__conn_pull(aux->conn, now_ns, &event))
         continue;
     if (redlock__conn_has_task(aux->conn, now_ns))
-        return;
+        return false;
     redlock__conn_free(aux->conn);
     aux->conn = NULL;
+    return true;
 }
 
 uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns)
 {
-    return conns->summary.ready;
+    return (conns->summary.ready & ~conns->clusters) | conns->connected_clusters;
 }
 
 uint32_t redlock__conn_set_wrong_uris(const struct redlock__conn_set *conns)
@@ -71,7 +73,7 @@ uint32_t redlock__conn_set_wrong_uris(const struct redlock__conn_set *conns)
     for (uint32_t i = 0; i < conns->node_count; i++)
         if (redlock__conn_last_failure(conns->slots[i]) == REDLOCK__FAILURE_URI)
             nodes |= redlock__node_bit(i);
-    return nodes & ~conns->summary.ready;
+    return nodes & ~redlock__conn_set_ready(conns);
 }
 
 void redlock__conn_set_reconnect_now(struct redlock__conn_set *conns, int64_t now_ns)
@@ -103,6 +105,46 @@ uint32_t redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t nod
     return sent;
 }
 
+bool redlock__conn_set_send(struct redlock__conn_set *conns, uint32_t i,
+                            const struct redlock__tag *tag, const struct redlock__bytes *bytes,
+                            int64_t deadline_ns, int64_t now_ns)
+{
+    struct redlock__aux_conn *aux =
+        i < conns->node_count ? NULL : &conns->aux[i - conns->node_count];
+
+    if (!redlock__conn_request(conns->slots[i], tag, bytes, deadline_ns, now_ns)) {
+        redlock__conn_set_mark_readable(conns, i); /* A full queue fails the connection. */
+        conns->dirty |= REDLOCK__ALL_DIRTY;
+        return false;
+    }
+    if (aux != NULL)
+        redlock__list_append(&conns->unsent_aux, &aux->unsent_link);
+    conns->dirty |= redlock__node_bit(aux != NULL ? aux->node : i);
+    conns->pending += aux == NULL;
+    conns->requests++;
+    return true;
+}
+
+/* Encode a request, and queue it on connection `i`. */
+static bool encode_and_send(struct redlock__conn_set *conns, uint32_t i,
+                            const struct redlock__tag *tag, const struct redlock__args *args,
+                            int64_t deadline_ns, int64_t now_ns)
+{
+    struct redlock__bytes bytes;
+    bool queued = redlock__conn_set_send(conns, i, tag, redlock__encode(&bytes, tag->command, args),
+                                         deadline_ns, now_ns);
+
+    redlock__bytes_free(&bytes);
+    return queued;
+}
+
+bool redlock__conn_set_send_asking(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns)
+{
+    static const struct redlock__tag tag = {.command = REDLOCK__CMD_ASKING};
+
+    return encode_and_send(conns, i, &tag, NULL, REDLOCK__NEVER, now_ns);
+}
+
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
 {
     const char *text = redlock__conn_last_error(conn);
@@ -130,6 +172,41 @@ void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i
 {
     if (i < conns->node_count)
         conns->readable |= redlock__node_bit(i);
+    else if (conns->aux[i - conns->node_count].member != 0)
+        redlock__list_append(&conns->readable_members,
+                             &conns->aux[i - conns->node_count].readable_link);
+}
+
+struct redlock__aux_conn *redlock__conn_set_readable_member(const struct redlock__conn_set *conns)
+{
+    return REDLOCK__CONTAINER(conns->readable_members.first, struct redlock__aux_conn,
+                              readable_link);
+}
+
+void redlock__conn_set_mark_drained(struct redlock__conn_set *conns, struct redlock__aux_conn *aux)
+{
+    redlock__list_remove(&conns->readable_members, &aux->readable_link);
+}
+
+void redlock__conn_set_mark_cluster(struct redlock__conn_set *conns, uint32_t node, bool connected)
+{
+    conns->clusters |= redlock__node_bit(node);
+    conns->connected_clusters &= ~redlock__node_bit(node);
+    conns->connected_clusters |= connected ? redlock__node_bit(node) : 0;
+}
+
+uint32_t redlock__conn_set_aux_slot(const struct redlock__conn_set *conns,
+                                    const struct redlock__aux_conn *aux)
+{
+    return conns->node_count + (uint32_t)(aux - conns->aux);
+}
+
+uint32_t redlock__conn_set_take_unsent(struct redlock__conn_set *conns)
+{
+    const struct redlock__aux_conn *aux = REDLOCK__CONTAINER(redlock__list_pop(&conns->unsent_aux),
+                                                             struct redlock__aux_conn, unsent_link);
+
+    return aux != NULL ? redlock__conn_set_aux_slot(conns, aux) : REDLOCK__MAX_CONNS;
 }
 
 uint32_t redlock__conn_set_take_readable(struct redlock__conn_set *conns)
@@ -214,8 +291,10 @@ void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t
     conns->configs[i].password = password;
     redlock__conn_set_credentials(conns->slots[i], user, password, now_ns);
     for (uint32_t j = 0; j < REDLOCK__MAX_AUX_CONNS; j++)
-        if (conns->aux[j].conn != NULL && conns->aux[j].node == i && !conns->aux[j].to_sentinel)
+        if (conns->aux[j].conn != NULL && conns->aux[j].node == i && !conns->aux[j].to_sentinel) {
             redlock__conn_set_credentials(conns->aux[j].conn, user, password, now_ns);
+            redlock__conn_set_mark_readable(conns, conns->node_count + j);
+        }
     redlock__conn_reconnect_now(conns->slots[i], now_ns);
     redlock__conn_set_mark_readable(conns, i);
     conns->dirty |= REDLOCK__ALL_DIRTY;
@@ -223,8 +302,8 @@ void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t
 
 void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
 {
-    for (uint32_t i = conns->node_count; i < conns->slot_count; i++) {
-        reap_if_closed(&conns->aux[i - conns->node_count], now_ns);
+    for (uint32_t i = conns->node_count; i < conns->slot_count && conns->closing > 0; i++) {
+        conns->closing -= reap_if_closed(&conns->aux[i - conns->node_count], now_ns);
         conns->slots[i] = conns->aux[i - conns->node_count].conn;
     }
     while (conns->slot_count > conns->node_count && conns->slots[conns->slot_count - 1] == NULL)
@@ -265,24 +344,39 @@ struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *c
     return open_aux(conns, node, config);
 }
 
-struct redlock__aux_conn *redlock__conn_set_open_host(struct redlock__conn_set *conns,
-                                                      uint32_t node,
-                                                      const struct redlock__host *host,
-                                                      int64_t now_ns)
+struct redlock__aux_conn *redlock__conn_set_open_sentinel(struct redlock__conn_set *conns,
+                                                          uint32_t node,
+                                                          const struct redlock__host *host,
+                                                          int64_t now_ns)
 {
     struct redlock__conn_config config = conns->configs[node];
     struct redlock__aux_conn *aux;
 
-    config.skip_server_info = true;
-    if (config.sentinels != NULL) {
-        config.user = config.sentinels->user;
-        config.password = config.sentinels->password;
-        config.database = 0;
-    }
+    config.skip_server_info = config.to_sentinel = true;
+    config.user = config.sentinels->user;
+    config.password = config.sentinels->password;
+    config.database = 0;
     aux = open_aux(conns, node, config);
     if (aux == NULL)
         return NULL;
-    aux->to_sentinel = config.sentinels != NULL;
+    aux->to_sentinel = true;
+    redlock__conn_redirect(aux->conn, host, now_ns);
+    return aux;
+}
+
+struct redlock__aux_conn *redlock__conn_set_open_member(struct redlock__conn_set *conns,
+                                                        uint32_t node, uint32_t member,
+                                                        const struct redlock__host *host,
+                                                        int64_t now_ns)
+{
+    struct redlock__conn_config config = conns->configs[node];
+    struct redlock__aux_conn *aux;
+
+    config.skip_server_info = config.to_member = true;
+    aux = open_aux(conns, node, config);
+    if (aux == NULL)
+        return NULL;
+    aux->member = member;
     redlock__conn_redirect(aux->conn, host, now_ns);
     return aux;
 }
@@ -302,6 +396,10 @@ void redlock__conn_set_close_aux(struct redlock__conn_set *conns, struct redlock
                                  int64_t now_ns)
 {
     aux->closing = true;
+    aux->member = 0;
+    conns->closing++;
+    redlock__list_remove(&conns->readable_members, &aux->readable_link);
+    redlock__list_remove(&conns->unsent_aux, &aux->unsent_link);
     redlock__conn_suspend(aux->conn, REDLOCK__FAILURE_OTHER, REDLOCK_REFUSAL_NONE,
                           "closed by the client", now_ns);
     conns->dirty |= REDLOCK__ALL_DIRTY;
@@ -311,12 +409,6 @@ bool redlock__conn_set_request_aux(struct redlock__conn_set *conns, struct redlo
                                    const struct redlock__tag *tag, const struct redlock__args *args,
                                    int64_t deadline_ns, int64_t now_ns)
 {
-    struct redlock__bytes bytes;
-    bool queued = redlock__conn_request(aux->conn, tag, redlock__encode(&bytes, tag->command, args),
-                                        deadline_ns, now_ns);
-
-    redlock__bytes_free(&bytes);
-    conns->dirty |= REDLOCK__ALL_DIRTY;
-    conns->requests += queued;
-    return queued;
+    return encode_and_send(conns, redlock__conn_set_aux_slot(conns, aux), tag, args, deadline_ns,
+                           now_ns);
 }

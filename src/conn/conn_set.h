@@ -3,8 +3,8 @@
  *
  * Each node has one main connection, which all locks share. Blocking commands (BLPOP and WAIT)
  * would delay the requests behind them, so they use auxiliary connections that are opened on
- * demand. The driver addresses both kinds by slot. The slot of a main connection is its node index,
- * and the auxiliary connections follow.
+ * demand. So do Sentinels and the members of a cluster (router.h). The driver addresses both kinds
+ * by slot. The slot of a main connection is its node index, and the auxiliary connections follow.
  */
 #ifndef REDLOCK__CONN_SET_H
 #define REDLOCK__CONN_SET_H
@@ -13,9 +13,10 @@
 #include <stdint.h>
 
 #include "conn/conn.h"
+#include "util/list.h"
 
 enum {
-    REDLOCK__MAX_AUX_CONNS = 64 /* per client, including connections that are closing */
+    REDLOCK__MAX_AUX_CONNS = 256 /* per client, including connections that are closing */
 };
 
 struct redlock__aux_conn {
@@ -24,6 +25,8 @@ struct redlock__aux_conn {
     enum redlock__conn_phase phase; /* as last seen by the owner */
     bool to_sentinel;               /* it does not use the node's credentials */
     bool closing;                   /* released by its owner, but not yet freed */
+    uint32_t member; /* its index in the cluster's slot map if the router owns it, or 0 */
+    struct redlock__link readable_link, unsent_link;
 };
 
 enum {
@@ -44,12 +47,17 @@ struct redlock__conn_set {
     uint32_t pending;    /* requests on main connections whose final event has not been pulled */
     uint32_t dirty;      /* mask of the nodes with new output, and REDLOCK__ALL_DIRTY */
     uint32_t slow_nodes; /* mask of the nodes with no timely reply since their last timeout */
-    uint32_t locating;   /* mask of the nodes whose address is being looked up by the locator */
+    uint32_t locating;   /* mask of the nodes whose address is being looked up */
+    uint32_t clusters;   /* mask of the nodes whose requests are routed by key */
+    uint32_t connected_clusters;           /* those of them that can take requests */
+    struct redlock__list readable_members; /* the router's connections that may have events */
+    struct redlock__list unsent_aux;       /* auxiliary connections with new output */
     struct redlock__conn *slots[REDLOCK__MAX_CONNS]; /* main connections, then auxiliary or NULL */
     uint32_t slot_count;                             /* highest slot in use + 1 */
     struct redlock__conn_summary summary;
     struct redlock__conn_config *configs; /* one per node, copied by auxiliary connections */
     struct redlock__aux_conn aux[REDLOCK__MAX_AUX_CONNS];
+    uint32_t closing;      /* auxiliary connections that have not been freed yet */
     uint64_t aux_opened;   /* total so far; varies the jitter seed */
     uint64_t requests;     /* total queued on all connections */
     uint64_t late_replies; /* total received on main connections */
@@ -66,7 +74,8 @@ bool redlock__conn_set_init(struct redlock__conn_set *conns,
 /* Free all connections of the set. Their sockets are not closed. */
 void redlock__conn_set_destroy(struct redlock__conn_set *conns);
 
-/* Return the mask of the nodes whose main connection is READY. */
+/* Return the mask of the nodes that can take requests. Unless a node is a cluster, that means that
+ * its main connection is READY. */
 uint32_t redlock__conn_set_ready(const struct redlock__conn_set *conns);
 
 /* Return the nodes that cannot connect because their database or service does not exist. */
@@ -81,6 +90,15 @@ uint32_t redlock__conn_set_request(struct redlock__conn_set *conns, uint32_t nod
                                    const struct redlock__tag *tag, const struct redlock__args *args,
                                    int64_t deadline_ns, int64_t now_ns);
 
+/* Queue an encoded request on connection `i`, like redlock__conn_request(). */
+bool redlock__conn_set_send(struct redlock__conn_set *conns, uint32_t i,
+                            const struct redlock__tag *tag, const struct redlock__bytes *bytes,
+                            int64_t deadline_ns, int64_t now_ns);
+
+/* Queue ASKING on connection `i`, which admits the next request to a hash slot that is migrating.
+ */
+bool redlock__conn_set_send_asking(struct redlock__conn_set *conns, uint32_t i, int64_t now_ns);
+
 /* Return a borrowed, non-empty text that explains why a connection took no request. */
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
 
@@ -92,12 +110,29 @@ int64_t redlock__node_timeout_ms(int64_t configured_ms, int64_t ttl_ms);
 int64_t redlock__conn_set_node_deadline(const struct redlock__conn_set *conns, int64_t ttl_ms,
                                         int64_t now_ns);
 
-/* Note that slot `i` may have events. Auxiliary slots are ignored, because their owners poll
- * them. */
+/* Note that slot `i` may have events. Auxiliary slots other than the router's are ignored, because
+ * their owners poll them. */
 void redlock__conn_set_mark_readable(struct redlock__conn_set *conns, uint32_t i);
 
 /* Return the first node that may have events, of which there must be one, and clear its mark. */
 uint32_t redlock__conn_set_take_readable(struct redlock__conn_set *conns);
+
+/* Return one of the router's connections that may have events, or NULL if there is none. */
+struct redlock__aux_conn *redlock__conn_set_readable_member(const struct redlock__conn_set *conns);
+
+/* Record that all events of one of the router's connections have been pulled. */
+void redlock__conn_set_mark_drained(struct redlock__conn_set *conns, struct redlock__aux_conn *aux);
+
+/* Record that `node` is a cluster, and whether it can take requests. */
+void redlock__conn_set_mark_cluster(struct redlock__conn_set *conns, uint32_t node, bool connected);
+
+/* Return the slot of an auxiliary connection with new output and clear its mark, or return
+ * REDLOCK__MAX_CONNS if there is none. Such output also marks the connection's node as dirty. */
+uint32_t redlock__conn_set_take_unsent(struct redlock__conn_set *conns);
+
+/* Return the slot of an auxiliary connection. */
+uint32_t redlock__conn_set_aux_slot(const struct redlock__conn_set *conns,
+                                    const struct redlock__aux_conn *aux);
 
 /* Make the driver check every connection for output, and for connect or close requests. */
 void redlock__conn_set_mark_dirty(struct redlock__conn_set *conns);
@@ -136,12 +171,19 @@ void redlock__conn_set_reap_aux(struct redlock__conn_set *conns, int64_t now_ns)
 struct redlock__aux_conn *redlock__conn_set_open_aux(struct redlock__conn_set *conns, uint32_t node,
                                                      bool votes, int64_t extra_timeout_ns);
 
-/* Like redlock__conn_set_open_aux(), but connect to `host`: one of the node's Sentinels if it has
- * any, and otherwise another server with the node's credentials. */
-struct redlock__aux_conn *redlock__conn_set_open_host(struct redlock__conn_set *conns,
-                                                      uint32_t node,
-                                                      const struct redlock__host *host,
-                                                      int64_t now_ns);
+/* Like redlock__conn_set_open_aux(), but connect to `host`, which is one of the node's Sentinels.
+ */
+struct redlock__aux_conn *redlock__conn_set_open_sentinel(struct redlock__conn_set *conns,
+                                                          uint32_t node,
+                                                          const struct redlock__host *host,
+                                                          int64_t now_ns);
+
+/* Like redlock__conn_set_open_aux(), but connect to a cluster's `member` at `host`, for the router.
+ */
+struct redlock__aux_conn *redlock__conn_set_open_member(struct redlock__conn_set *conns,
+                                                        uint32_t node, uint32_t member,
+                                                        const struct redlock__host *host,
+                                                        int64_t now_ns);
 
 /* Make the auxiliary connections that use the address of the node's main connection reconnect. */
 void redlock__conn_set_reconnect_aux(struct redlock__conn_set *conns, uint32_t node,

@@ -17,7 +17,8 @@
 #include "util/arith.h"
 
 enum {
-    REDLOCK__NO_ROUND = 0 /* a request that runs in the background and does not vote */
+    REDLOCK__MAX_REDIRECTIONS = 16, /* of one request; a further one counts as an error */
+    REDLOCK__NO_ROUND = 0           /* a request that runs in the background and does not vote */
 };
 
 /* The caller's identification of a request, returned with each of its events. */
@@ -29,7 +30,8 @@ struct redlock__tag {
         uint32_t probe_no; /* a waiter's PTTL: its probe, or 0 if it is only a hint */
         bool self_blocked; /* a wake-up: this client's own BLPOP may take it */
     };
-    int64_t ttl_ms; /* the requested TTL, for an extension or a minimum hold */
+    uint32_t redirections; /* how often a cluster has redirected the request */
+    int64_t ttl_ms;        /* the requested TTL, for an extension or a minimum hold */
 };
 
 struct redlock__pending {

@@ -171,9 +171,12 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
                                  uint32_t nodes, const struct redlock__conn_event *event,
                                  int64_t now_ns)
 {
-    /* A refused script can give way to a native command once the version is known. */
+    /* Any error may pass, except those that the configuration or the key's type causes. Even a
+     * refused script can give way to a native command once the version is known. */
+    bool permanent = redlock__refusal_is_permanent(event->reply.refusal) ||
+                     event->reply.refusal == REDLOCK_REFUSAL_WRONG_TYPE;
     bool transient = event->reply.vote == REDLOCK_VOTE_ERROR &&
-                     (redlock__refusal_is_transient(event->reply.refusal) ||
+                     (!permanent ||
                       redlock__monitor_awaits_version(claims->monitor, redlock__first_node(nodes)));
 
     redlock__claim_handle_release_reply(
@@ -203,6 +206,9 @@ static void apply_reply_to_claim(struct redlock__claim_table *claims, struct red
         break;
     case REDLOCK__CMD_SET:
         redlock__claim_handle_set_reply(claim, nodes, vote);
+        /* The release may have taken another path, and arrived first. */
+        if (claim->abandoned && vote == REDLOCK_VOTE_OURS && (claim->reorderable & nodes) != 0)
+            redlock__claim_handle_late_set(claim, redlock__first_node(nodes));
         break;
     case REDLOCK__CMD_FENCE_COMMIT:
         redlock__claim_handle_commit_reply(claim, nodes, vote);
@@ -214,8 +220,10 @@ static void apply_reply_to_claim(struct redlock__claim_table *claims, struct red
         handle_release_reply(claims, claim, nodes, event, now_ns);
         break;
     }
-    /* Only the last confirmation or a retry changes the timer. */
-    if (claim->abandoned && (claim->unreleased == 0 || claim->retry != 0))
+    /* Only a late SET, the last confirmation or a retry changes what is due. */
+    if ((redlock__claim_due_releases(claim, now_ns) & nodes & claim->reorderable) != 0)
+        redlock__claim_table_send_due_releases(claims, claim, now_ns);
+    else if (claim->abandoned && (claim->unreleased == 0 || claim->retry != 0))
         redlock__claim_table_arm_timer(claims, claim, now_ns);
 }
 
@@ -234,6 +242,8 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
         break;
     case REDLOCK__RESULT_DROPPED:
         redlock__claim_handle_disconnect(claim, redlock__first_node(nodes), is_set, event->written);
+        if (claim->abandoned) /* A cluster stays connected while one of its members is down. */
+            redlock__claim_table_arm_timer(claims, claim, now_ns);
         break;
     case REDLOCK__RESULT_TIMEOUT:
         break;
@@ -258,8 +268,6 @@ void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
     if (vote.vote == REDLOCK_VOTE_OURS && redlock__has_node(lease->renewal.restoring, node))
         redlock__monitor_count_restored_key(claims->monitor, node);
     vote.random = &claims->leases->random;
-    vote.reconnecting = vote.vote == REDLOCK_VOTE_DOWN &&
-                        redlock__conn_is_reconnecting(claims->conns->slots[node], now_ns);
     redlock__lease_handle_vote(lease, &vote, now_ns);
     redlock__lease_table_schedule(claims->leases, lease);
 }
@@ -281,6 +289,7 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
                                            .command = event->tag.command,
                                            .round_no = event->tag.round,
                                            .vote = event->reply.vote,
+                                           .reconnecting = event->reconnecting,
                                            .refusal = event->reply.refusal,
                                            .fence = event->reply.value,
                                            .text = event->reply.text};

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "conn/conn_set.h"
+#include "conn/router.h"
 #include "engine/claim_table.h"
 #include "engine/inspector.h"
 #include "engine/locator.h"
@@ -46,6 +47,7 @@ struct redlock__engine {
     struct redlock__log log;
     struct redlock__alarm alarm;
     struct redlock__conn_set conns;
+    struct redlock__router router;
     struct redlock__locator locator;
     struct redlock__lease_table leases;
     struct redlock__monitor monitor;
@@ -70,12 +72,14 @@ void redlock__engine_free(struct redlock__engine *engine)
     if (engine == NULL)
         return;
     redlock__inspector_destroy(&engine->inspector);
+    redlock__replica_wait_destroy(&engine->replicas);
     redlock__claim_table_destroy(&engine->claims);
     redlock__throttle_destroy(&engine->throttle);
     redlock__provision_finish(&engine->provision, engine->provision.call);
     redlock__monitor_destroy(&engine->monitor);
     redlock__lease_table_destroy(&engine->leases);
     redlock__locator_destroy(&engine->locator);
+    redlock__router_destroy(&engine->router);
     redlock__conn_set_destroy(&engine->conns);
     free(engine);
 }
@@ -109,7 +113,13 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
         redlock__monitor_update(&engine->monitor, now_ns);
     if (new_phase == REDLOCK__CONN_READY) {
         redlock__waiter_handle_handshake(&engine->waiter, i);
-        redlock__monitor_handle_handshake(&engine->monitor, i, now_ns);
+        if (redlock__has_node(engine->locator.nodes, i)) /* BLPOP and WAIT follow the primary. */
+            redlock__conn_set_reconnect_aux(&engine->conns, i, now_ns);
+        if (redlock__has_node(engine->conns.clusters, i))
+            redlock__monitor_add_cluster(&engine->monitor, i,
+                                         redlock__router_map(&engine->router, i)->id);
+        else
+            redlock__monitor_handle_handshake(&engine->monitor, i, now_ns);
         redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
                            engine->logged_errors[i] != 0 ? "connected again" : "connected");
         engine->logged_errors[i] = 0;
@@ -165,27 +175,64 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
 
     while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
         progress = true;
-        if (!redlock__locator_intercept(&engine->locator, i, &event, now_ns))
+        if (!redlock__router_intercept(&engine->router, i, &event, now_ns))
             route_event(engine, i, &event, now_ns);
     }
     if (redlock__conn_phase_changes(conn) != engine->changes[i]) {
-        redlock__locator_handle_handshake(&engine->locator, i, now_ns);
+        redlock__router_handle_phase_change(&engine->router, i, now_ns);
         handle_phase_change(engine, i, now_ns);
         progress = true;
     }
     return progress;
 }
 
-/* Process the replies of Sentinels and of the other members of clusters. */
+/* Make the renewing leases check their keys if a cluster may have lost them, because a hash slot
+ * has moved or a member has reconnected. */
+static void check_suspect_slots(struct redlock__engine *engine, uint32_t node)
+{
+    struct redlock__slot_map *map = redlock__router_map(&engine->router, node);
+    struct redlock__lease *lease;
+
+    if (!map->has_suspect_slots)
+        return;
+    for (uint32_t k = 0; (lease = redlock__lease_table_at(&engine->leases, k)) != NULL; k++)
+        if (redlock__slot_map_is_suspect(map,
+                                         redlock__key_slot(lease->key->bytes, lease->key->len))) {
+            redlock__lease_restore(lease, redlock__node_bit(node));
+            redlock__lease_table_schedule(&engine->leases, lease);
+        }
+    redlock__slot_map_clear_suspects(map);
+}
+
+/* Process the events of the clusters' members. Return false if there were none. */
+static bool dispatch_router_events(struct redlock__engine *engine, int64_t now_ns)
+{
+    struct redlock__conn_event event;
+    bool progress = false;
+    uint32_t node;
+
+    while (redlock__router_pull(&engine->router, now_ns, &node, &event)) {
+        route_event(engine, node, &event, now_ns);
+        progress = true;
+    }
+    for (uint32_t rest = engine->conns.clusters; rest != 0; rest &= rest - 1) {
+        node = redlock__first_node(rest);
+        if (!redlock__router_advance(&engine->router, node, now_ns))
+            continue;
+        check_suspect_slots(engine, node);
+        redlock__monitor_update(&engine->monitor, now_ns);
+        resume_calls(engine, now_ns);
+        progress = true;
+    }
+    return progress;
+}
+
+/* Process the replies of Sentinels. */
 static void dispatch_locator_events(struct redlock__engine *engine, int64_t now_ns)
 {
     uint32_t locating = engine->conns.locating;
     uint32_t wrong_uris = redlock__conn_set_wrong_uris(&engine->conns);
-    struct redlock__conn_event event;
 
-    for (uint32_t rest = engine->locator.located; rest != 0; rest &= rest - 1)
-        while (redlock__locator_pull(&engine->locator, redlock__first_node(rest), now_ns, &event))
-            route_event(engine, redlock__first_node(rest), &event, now_ns);
     redlock__locator_advance(&engine->locator, now_ns);
     if (engine->conns.locating != locating ||
         redlock__conn_set_wrong_uris(&engine->conns) != wrong_uris) {
@@ -259,6 +306,12 @@ static bool dispatch_events(struct redlock__engine *engine, int64_t now_ns)
     return any;
 }
 
+/* Return true if some module has events that the mask of readable nodes does not announce. */
+static bool has_polled_modules(const struct redlock__engine *engine)
+{
+    return redlock__conn_set_has_aux(&engine->conns) || engine->conns.clusters != 0;
+}
+
 /* In builds with assertions, check the leases and claims, and their keys. A client with many of
  * them checks a part, which moves with the number of requests sent. */
 static void check_invariants(const struct redlock__engine *engine)
@@ -297,8 +350,10 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
         struct redlock__lease *lease;
 
         more = dispatch_events(engine, now_ns);
+        if (engine->conns.clusters != 0)
+            more |= dispatch_router_events(engine, now_ns);
         if (redlock__conn_set_has_aux(&engine->conns)) {
-            if (engine->locator.located != 0)
+            if (engine->locator.nodes != 0)
                 dispatch_locator_events(engine, now_ns);
             more |= redlock__replica_wait_dispatch(&engine->replicas, now_ns);
             more |= redlock__waiter_dispatch(&engine->waiter, now_ns);
@@ -307,7 +362,8 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
             redlock__scheduler_run_lease(&engine->scheduler, lease, now_ns);
             more = true;
         }
-    } while (engine->conns.readable != 0 || (more && redlock__conn_set_has_aux(&engine->conns)));
+    } while (engine->conns.readable != 0 || !redlock__list_is_empty(&engine->router.failed) ||
+             (more && has_polled_modules(engine)));
     check_invariants(engine);
 }
 
@@ -315,7 +371,7 @@ void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now
 {
     bool due = run_due_timers(engine, now_ns);
 
-    if (engine->conns.readable != 0 || redlock__conn_set_has_aux(&engine->conns))
+    if (engine->conns.readable != 0 || has_polled_modules(engine))
         run_until_idle(engine, now_ns);
     if (now_ns >= engine->conns.summary.deadline_ns)
         due |= redlock__conn_set_handle_deadline(&engine->conns, now_ns);
@@ -354,6 +410,20 @@ uint32_t redlock__engine_take_dirty(struct redlock__engine *engine)
     return redlock__conn_set_take_dirty(&engine->conns);
 }
 
+uint32_t redlock__engine_take_unsent(struct redlock__engine *engine)
+{
+    return redlock__conn_set_take_unsent(&engine->conns);
+}
+
+/* Return true if a request for a cluster's member awaits a connection or a reply. */
+static bool router_has_pending(const struct redlock__engine *engine)
+{
+    for (uint32_t rest = engine->conns.clusters; rest != 0; rest &= rest - 1)
+        if (redlock__router_pending(&engine->router, redlock__first_node(rest)) > 0)
+            return true;
+    return false;
+}
+
 #ifndef NDEBUG
 /* Sum the pending requests of the main connections, to check the cached total. */
 static uint32_t count_pending_requests(const struct redlock__engine *engine)
@@ -369,7 +439,8 @@ static uint32_t count_pending_requests(const struct redlock__engine *engine)
 bool redlock__engine_has_pending(const struct redlock__engine *engine)
 {
     assert(engine->conns.readable != 0 || engine->conns.pending == count_pending_requests(engine));
-    if (engine->conns.pending > 0 || redlock__locator_has_pending(&engine->locator, false))
+    if (engine->conns.pending > 0 || router_has_pending(engine) ||
+        redlock__locator_has_pending(&engine->locator))
         return true;
     for (uint32_t i = 0; redlock__conn_set_ready(&engine->conns) != engine->conns.all_nodes &&
                          i < engine->conns.node_count;
@@ -395,13 +466,16 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine)
             return true;
         }
     }
-    return redlock__locator_has_pending(&engine->locator, true);
+    return router_has_pending(engine);
 }
 
 /* Give each module its pointers to the modules that it uses. */
 static void connect_modules(struct redlock__engine *engine)
 {
     engine->leases.log = &engine->log;
+
+    engine->router.alarm = &engine->alarm;
+    engine->router.conns = &engine->conns;
 
     engine->locator.alarm = &engine->alarm;
     engine->locator.conns = &engine->conns;
@@ -418,15 +492,18 @@ static void connect_modules(struct redlock__engine *engine)
     engine->provision.monitor = &engine->monitor;
 
     engine->sender.conns = &engine->conns;
+    engine->sender.router = &engine->router;
     engine->sender.monitor = &engine->monitor;
 
     engine->waiter.log = &engine->log;
     engine->waiter.alarm = &engine->alarm;
     engine->waiter.conns = &engine->conns;
+    engine->waiter.router = &engine->router;
     engine->waiter.leases = &engine->leases;
     engine->waiter.monitor = &engine->monitor;
 
     engine->throttle.conns = &engine->conns;
+    engine->throttle.router = &engine->router;
     engine->throttle.leases = &engine->leases;
 
     engine->claims.conns = &engine->conns;
@@ -438,17 +515,18 @@ static void connect_modules(struct redlock__engine *engine)
 
     engine->replicas.alarm = &engine->alarm;
     engine->replicas.conns = &engine->conns;
+    engine->replicas.router = &engine->router;
     engine->replicas.leases = &engine->leases;
     engine->replicas.claims = &engine->claims;
 
     engine->inspector.alarm = &engine->alarm;
     engine->inspector.conns = &engine->conns;
     engine->inspector.leases = &engine->leases;
-    engine->inspector.locator = &engine->locator;
+    engine->inspector.router = &engine->router;
     engine->inspector.monitor = &engine->monitor;
 
     engine->scheduler.conns = &engine->conns;
-    engine->scheduler.locator = &engine->locator;
+    engine->scheduler.router = &engine->router;
     engine->scheduler.leases = &engine->leases;
     engine->scheduler.monitor = &engine->monitor;
     engine->scheduler.sender = &engine->sender;
@@ -495,10 +573,6 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
         return NULL;
     }
     engine->leases.quorum = engine->monitor.membership.quorum;
-    if (config->prefix != NULL &&
-        redlock__hash_tag(config->prefix, strlen(config->prefix), &(size_t){0}) != NULL)
-        redlock__locator_bind_slot(&engine->locator, config->prefix, strlen(config->prefix),
-                                   now_ns);
     return engine;
 }
 
@@ -510,7 +584,6 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__locator_bind_slot(&engine->locator, key, key_len, now_ns);
     rc = redlock__lease_table_add(&engine->leases, key, key_len, config, &lease);
     if (rc != REDLOCK_OK)
         return rc;
@@ -553,7 +626,6 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
 
     redlock__engine_handle_deadline(engine, now_ns);
     imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.membership.max_ttl_ms);
-    redlock__locator_bind_slot(&engine->locator, key, key_len, now_ns);
     rc = redlock__lease_table_add(&engine->leases, key, key_len, &imported, &lease);
     if (rc != REDLOCK_OK)
         return rc;
@@ -767,7 +839,6 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__locator_bind_slot(&engine->locator, key, key_len, now_ns);
     rc = redlock__inspector_add(&engine->inspector, key, key_len, NULL, now_ns, created);
     run_until_idle(engine, now_ns);
     return rc;
@@ -780,7 +851,6 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
     int rc;
 
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__locator_bind_pattern(&engine->locator, pattern, pattern_len, now_ns);
     rc = redlock__inspector_add(&engine->inspector, pattern, pattern_len, scan, now_ns, inspection);
     run_until_idle(engine, now_ns);
     return rc;
@@ -828,6 +898,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns)
 {
     redlock__monitor_describe_node(&engine->monitor, i, health, now_ns);
+    redlock__router_describe_node(&engine->router, i, health);
     redlock__locator_describe_node(&engine->locator, i, health);
     health->can_wake = redlock__waiter_can_wake(&engine->waiter, i, now_ns);
 }

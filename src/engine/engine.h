@@ -43,8 +43,7 @@ struct redlock__engine_config {
     int64_t replica_timeout_ms;
     uint32_t muted_log_levels; /* bit i discards lines of level i */
     uint32_t max_locks;        /* 0 for REDLOCK_MAX_LOCKS */
-    const char *prefix; /* of every key, or NULL; its hash tag selects the slot in a cluster */
-    const char *label;  /* stored in lock values; borrowed, and may be NULL */
+    const char *label;         /* stored in lock values; borrowed, and may be NULL */
     /* Fill `buf` with random bytes. Must not fail. */
     void (*entropy)(void *context, void *buf, size_t len);
     void *entropy_context;
@@ -107,6 +106,9 @@ int64_t redlock__engine_next_deadline(const struct redlock__engine *engine);
 /* Return and clear the mask of nodes with new output. REDLOCK__ALL_DIRTY is set if the I/O driver
  * must check every connection for output and for connect or close requests. */
 uint32_t redlock__engine_take_dirty(struct redlock__engine *engine);
+
+/* Return an auxiliary connection with new output, or REDLOCK__MAX_CONNS if no other has any. */
+uint32_t redlock__engine_take_unsent(struct redlock__engine *engine);
 
 /* Return true if a handshake, or a request other than BLPOP, awaits a reply. */
 bool redlock__engine_has_pending(const struct redlock__engine *engine);

@@ -206,14 +206,18 @@ static bool send_request(struct redlock__inspector *inspector,
                          int64_t deadline_ns, int64_t now_ns)
 {
     struct redlock__tag tag = {.owner = inspection, .command = command};
+    bool sent;
 
     args.key = inspection->key->bytes;
     args.key_len = inspection->key->len;
-    if (redlock__conn_set_request(inspector->conns, redlock__node_bit(node), &tag, &args,
-                                  deadline_ns, now_ns) == 0)
-        return false;
-    inspection->requests++;
-    return true;
+    if (command == REDLOCK__CMD_SCAN)
+        sent = redlock__router_request_shard(
+            inspector->router, node, inspection->scan->nodes[node].shard, &tag, &args, now_ns);
+    else
+        sent = redlock__router_request(inspector->router, redlock__node_bit(node), &tag, &args,
+                                       deadline_ns, now_ns) != 0;
+    inspection->requests += sent;
+    return sent;
 }
 
 /* Queue GET and PTTL for the inspected key on `node`, and mark the node as pending if both were
@@ -257,6 +261,37 @@ static void request_page(struct redlock__inspector *inspector,
         fail_scan(inspection, node, "out of memory, or too many pending requests");
 }
 
+/* Start to scan the node's next shard. Return false if there is none. */
+static bool scan_next_shard(struct redlock__inspector *inspector,
+                            struct redlock__inspection *inspection, uint32_t node, int64_t now_ns)
+{
+    uint32_t shard =
+        redlock__router_next_shard(inspector->router, node, inspection->scan->nodes[node].shard);
+
+    if (shard == 0)
+        return false;
+    inspection->scan->nodes[node].shard = shard;
+    request_page(inspector, inspection, node, now_ns);
+    return true;
+}
+
+/* Start to scan `node` from its beginning. A cluster needs its slot map for that. */
+static void start_scan(struct redlock__inspector *inspector, struct redlock__inspection *inspection,
+                       uint32_t node, int64_t now_ns)
+{
+    const struct redlock__info_error *error = redlock__router_map_error(inspector->router, node);
+    redlock_node_result *result = &inspection->nodes[node];
+
+    inspection->scan->nodes[node].shard = 0;
+    if (error != NULL) {
+        *result = (redlock_node_result){
+            .vote = REDLOCK_VOTE_ERROR, .refusal = error->refusal, .elapsed_us = -1};
+        memcpy(result->text, error->text, sizeof result->text);
+    } else if (!scan_next_shard(inspector, inspection, node, now_ns)) {
+        request_page(inspector, inspection, node, now_ns);
+    }
+}
+
 /* Record the outcome of a scan request, and continue the scan of `node` unless it has ended. */
 static void record_page(struct redlock__inspector *inspector,
                         struct redlock__inspection *inspection, uint32_t node,
@@ -274,6 +309,8 @@ static void record_page(struct redlock__inspector *inspector,
         fail_scan(inspection, node, failure);
     else if (inspection->scan->nodes[node].cursor != 0)
         request_page(inspector, inspection, node, now_ns);
+    else
+        (void)scan_next_shard(inspector, inspection, node, now_ns);
 }
 
 /* Queue the first requests on the connected nodes, and report the others as down. While handshakes
@@ -282,7 +319,7 @@ static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {
     const struct redlock__key *key = inspection->key;
-    uint32_t ready = redlock__conn_set_ready(inspector->conns), misplaced;
+    uint32_t ready = redlock__conn_set_ready(inspector->conns);
     uint32_t unasked = inspection->unasked;
     int64_t deadline_ns = redlock__monitor_handshake_deadline(
         inspector->monitor, ready, inspector->conns->all_nodes, inspection->grace_ns,
@@ -290,6 +327,12 @@ static void start_inspection(struct redlock__inspector *inspector,
 
     if (inspection->started || inspection->abandoned)
         return;
+    if (inspection->scan == NULL &&
+        !redlock__monitor_has_quorum(
+            inspector->monitor,
+            ready & ~redlock__router_connect(inspector->router, key->bytes, key->len, now_ns)) &&
+        redlock__monitor_has_quorum(inspector->monitor, ready))
+        deadline_ns = inspection->start_deadline_ns; /* A cluster's member is connecting. */
     if (now_ns < deadline_ns) {
         redlock__alarm_schedule(inspector->alarm, deadline_ns);
         return;
@@ -300,23 +343,13 @@ static void start_inspection(struct redlock__inspector *inspector,
     /* redlock_verify() must not count a node that was demoted while this client was idle. */
     redlock__monitor_sample_if_overdue(inspector->monitor, now_ns);
     ready = redlock__conn_set_ready(inspector->conns);
-    misplaced = inspection->scan != NULL
-                    ? redlock__locator_unscannable(inspector->locator, key->bytes, key->len)
-                    : redlock__locator_misplaced(inspector->locator, key->bytes, key->len);
-    inspection->misplaced = misplaced != 0;
     for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 
         if (!redlock__has_node(unasked, i))
             continue;
-        if (redlock__has_node(misplaced, i)) {
-            result->vote = REDLOCK_VOTE_ERROR;
-            result->elapsed_us = -1;
-            (void)snprintf(result->text, sizeof result->text, "%s", redlock__misplaced_text);
-            continue;
-        }
         if (redlock__has_node(ready, i) && inspection->scan != NULL) {
-            request_page(inspector, inspection, i, now_ns);
+            start_scan(inspector, inspection, i, now_ns);
             continue;
         }
         if (redlock__has_node(ready, i))
@@ -381,11 +414,10 @@ void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int6
 /* Conclude the result of `node`. If its first request was lost with a stale connection, ask it
  * again once the other nodes have replied. */
 static void finish_node(struct redlock__inspector *inspector,
-                        struct redlock__inspection *inspection, uint32_t node, int64_t now_ns)
+                        struct redlock__inspection *inspection, uint32_t node, bool reconnecting,
+                        int64_t now_ns)
 {
-    if (inspection->nodes[node].vote == REDLOCK_VOTE_DOWN &&
-        redlock__conn_is_reconnecting(inspector->conns->slots[node], now_ns) &&
-        (inspection->scan == NULL || inspection->scan->nodes[node].cursor == 0))
+    if (reconnecting && (inspection->scan == NULL || inspection->scan->nodes[node].cursor == 0))
         inspection->unasked |= redlock__node_bit(node);
     else
         discount_if_ineligible(inspector->monitor, inspection, node);
@@ -411,6 +443,6 @@ void redlock__inspector_handle_event(struct redlock__inspector *inspector, uint3
     else
         record_reply(inspection, node, event->tag.command, &event->reply, now_ns);
     if (redlock__has_node(was_pending & ~inspection->pending, node))
-        finish_node(inspector, inspection, node, now_ns);
+        finish_node(inspector, inspection, node, event->reconnecting, now_ns);
     redlock__inspector_free_if_done(inspector, inspection);
 }

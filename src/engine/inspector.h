@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "conn/conn_set.h"
-#include "engine/locator.h"
+#include "conn/router.h"
 #include "lock/lease_table.h"
 #include "membership/monitor.h"
 #include "proto/scan.h"
@@ -25,7 +25,6 @@ struct redlock__inspection {
     uint32_t unasked;    /* nodes that are yet to be asked, or asked again after a reconnect */
     uint32_t ineligible; /* nodes that could not vote when they replied */
     bool started;        /* the requests have been queued */
-    bool misplaced;      /* a cluster may store the key on another shard */
     bool abandoned;      /* the caller gave it up; freed after the last request */
     int64_t grace_ns;    /* latest start if a quorum is connected */
     int64_t start_deadline_ns; /* latest start otherwise */
@@ -48,7 +47,7 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
 struct redlock__inspector {
     struct redlock__alarm *alarm;
     struct redlock__conn_set *conns;
-    const struct redlock__locator *locator;
+    struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
 

@@ -1,15 +1,15 @@
 /*
- * Finds the primary of a node that is behind Sentinels or is a Redis Cluster. Such a node has one
- * main connection and one vote like any other. The locator only chooses that connection's host, and
- * the I/O layer resolves host names.
+ * Finds the primary of a node that is behind Sentinels. Such a node has one main connection and one
+ * vote like any other. The locator only chooses that connection's host.
  *
- * Both cases work alike. Several "directories", the Sentinels or a few members of the cluster, are
- * asked in parallel, and the answer with the highest configuration epoch wins. They are asked again
- * every second, because an isolated primary never says that it was replaced. See "Sentinel client
- * spec" and the Redis Cluster specification (redis.io).
+ * All Sentinels are asked in parallel, and again every second, because an isolated primary never
+ * says that it was replaced ("Sentinel client spec", redis.io). Their current answers are a vote:
  *
- * A client keeps its locks in one hash slot, that of its prefix or its first key. MOVED changes the
- * main connection's host. ASK repeats one request on a connection to the importing server.
+ * - The address that most Sentinels name wins. The highest configuration epoch breaks a tie, and
+ *   then the order of the list. Earlier answers do not count, because operators reset epochs.
+ * - The client follows a majority of the listed Sentinels at once. Any other winner must lead for
+ *   half the connect timeout, unless the client has no primary and no answer is outstanding.
+ * - Without any answer, the client stays where it is.
  */
 #ifndef REDLOCK__LOCATOR_H
 #define REDLOCK__LOCATOR_H
@@ -24,11 +24,8 @@ struct redlock__locator {
     struct redlock__alarm *alarm;
     struct redlock__conn_set *conns;
 
-    struct redlock__location *locations[REDLOCK_MAX_NODES]; /* NULL for a standalone server */
-    uint32_t located;                                       /* nodes that have a location */
-    uint32_t sharded;                                       /* clusters with several shards */
-    bool has_slot;
-    uint32_t slot;
+    struct redlock__service *services[REDLOCK_MAX_NODES]; /* NULL for a node without Sentinels */
+    uint32_t nodes;                                       /* the nodes that have Sentinels */
 };
 
 /* Start asking the Sentinels of the nodes that have some. Return false if out of memory. */
@@ -37,49 +34,14 @@ bool redlock__locator_init(struct redlock__locator *locator, int64_t now_ns);
 /* Free the locator's memory. Its connections belong to the connection set. */
 void redlock__locator_destroy(struct redlock__locator *locator);
 
-/* Choose the hash slot of `key` for the client, unless it has one. */
-void redlock__locator_bind_slot(struct redlock__locator *locator, const char *key, size_t key_len,
-                                int64_t now_ns);
+/* Process the Sentinels' replies, ask them again if that is due, and move main connections. */
+void redlock__locator_advance(struct redlock__locator *locator, int64_t now_ns);
 
-/* The explanation for a misplaced key. */
-extern const char redlock__misplaced_text[];
-
-/* Return the nodes that cannot store `key`, because it is not in the client's hash slot. */
-uint32_t redlock__locator_misplaced(const struct redlock__locator *locator, const char *key,
-                                    size_t key_len);
-
-/* Choose the hash slot of the keys that match a SCAN pattern, if they share one. */
-void redlock__locator_bind_pattern(struct redlock__locator *locator, const char *pattern,
-                                   size_t len, int64_t now_ns);
-
-/* Return the nodes on which a key that matches the pattern may be outside the client's slot. */
-uint32_t redlock__locator_unscannable(const struct redlock__locator *locator, const char *pattern,
-                                      size_t len);
-
-/* Fill in the topology fields of a node's health. */
+/* Fill in the topology and the Sentinels' answers in a node's health, if it has Sentinels. */
 void redlock__locator_describe_node(const struct redlock__locator *locator, uint32_t node,
                                     redlock_node_health *health);
 
-/* If the node's first handshake has revealed a cluster, close its connection and start locating.
- * After a later one, make its BLPOP and WAIT connections follow to the same server. */
-void redlock__locator_handle_handshake(struct redlock__locator *locator, uint32_t node,
-                                       int64_t now_ns);
-
-/* Follow a redirection in the outcome of a request on the node's main connection. Return true if
- * the request is being repeated, so that the event must be discarded. */
-bool redlock__locator_intercept(struct redlock__locator *locator, uint32_t node,
-                                struct redlock__conn_event *event, int64_t now_ns);
-
-/* Fill `event` with the outcome of a repeated request for `node`, or return false if there is none.
- */
-bool redlock__locator_pull(struct redlock__locator *locator, uint32_t node, int64_t now_ns,
-                           struct redlock__conn_event *event);
-
-/* Process the directories' replies, ask them again if that is due, and move main connections. */
-void redlock__locator_advance(struct redlock__locator *locator, int64_t now_ns);
-
-/* Return true if a directory's reply is outstanding, or with `requests_only` a repeated request's.
- */
-bool redlock__locator_has_pending(const struct redlock__locator *locator, bool requests_only);
+/* Return true if the reply of a Sentinel is outstanding. */
+bool redlock__locator_has_pending(const struct redlock__locator *locator);
 
 #endif

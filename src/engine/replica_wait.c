@@ -23,12 +23,24 @@ static bool slot_is_connected(const struct redlock__replica_slot *slot)
     return slot->aux != NULL && redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY;
 }
 
-/* Return a slot that is connected and not busy, or NULL. */
-static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait *replicas)
+/* Return true if the slot has a connection to the server that has `key`. */
+static bool slot_leads_to(const struct redlock__replica_wait *replicas,
+                          const struct redlock__replica_slot *slot, const struct redlock__key *key)
 {
-    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
-        if (slot_is_connected(&replicas->slots[i]) && !replicas->slots[i].busy)
-            return &replicas->slots[i];
+    return slot->aux != NULL &&
+           redlock__router_leads_to(replicas->router, slot->aux, key->bytes, key->len);
+}
+
+/* Return a slot that is connected to the server of `key` and not busy, or NULL. */
+static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait *replicas,
+                                                    const struct redlock__key *key)
+{
+    for (uint32_t i = 0; i < replicas->slot_count; i++) {
+        struct redlock__replica_slot *slot = &replicas->slots[i];
+
+        if (!slot->busy && slot_is_connected(slot) && slot_leads_to(replicas, slot, key))
+            return slot;
+    }
     return NULL;
 }
 
@@ -41,29 +53,49 @@ static void mark_slot_idle(struct redlock__replica_wait *replicas,
     redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
 }
 
-/* Open another slot if possible, or hasten the reconnect of an idle one. */
-static void open_slot(struct redlock__replica_wait *replicas, int64_t now_ns)
+/* Open another slot for the server of `key` if possible, or hasten the reconnect of an idle one. If
+ * all slots are in use, take an idle one from another shard. */
+static void open_slot(struct redlock__replica_wait *replicas, const struct redlock__key *key,
+                      int64_t now_ns)
 {
-    int64_t wait_ns = redlock__ms_to_ns(replicas->timeout_ms);
-    struct redlock__replica_slot *unused = NULL;
+    struct redlock__replica_slot *unused = NULL, *idle = NULL;
+    uint32_t count = 0;
 
-    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++) {
+    for (uint32_t i = 0; i < replicas->slot_count; i++) {
         struct redlock__replica_slot *slot = &replicas->slots[i];
 
-        if (slot->aux != NULL && !slot->busy && !slot_is_connected(slot)) {
+        if (slot->aux == NULL) {
+            unused = slot;
+        } else if (!slot_leads_to(replicas, slot, key)) {
+            idle = !slot->busy && slot_is_connected(slot) ? slot : idle;
+        } else if (!slot->busy) {
             redlock__conn_reconnect_now(slot->aux->conn, now_ns);
             redlock__conn_set_mark_dirty(replicas->conns);
             return;
+        } else {
+            count++;
         }
-        if (slot->aux == NULL && unused == NULL)
-            unused = slot;
     }
-    if (unused == NULL)
+    if (count >= REDLOCK__REPLICA_SLOTS)
         return;
-    unused->aux = redlock__conn_set_open_aux(replicas->conns, ONLY_NODE, true, wait_ns);
-    replicas->open_failed = unused->aux == NULL;
-    if (unused->aux != NULL)
-        mark_slot_idle(replicas, unused, now_ns);
+    if (unused == NULL && replicas->slot_count < REDLOCK__MAX_REPLICA_SLOTS)
+        unused = &replicas->slots[replicas->slot_count++];
+    if (unused != NULL) {
+        unused->aux = redlock__conn_set_open_aux(replicas->conns, ONLY_NODE, true,
+                                                 redlock__ms_to_ns(replicas->timeout_ms));
+        replicas->open_failed = unused->aux == NULL;
+        idle = unused->aux != NULL ? unused : NULL;
+    }
+    if (idle == NULL)
+        return;
+    redlock__router_aim(replicas->router, idle->aux, key->bytes, key->len, now_ns);
+    mark_slot_idle(replicas, idle, now_ns);
+}
+
+void redlock__replica_wait_destroy(struct redlock__replica_wait *replicas)
+{
+    for (uint32_t i = 0; i < replicas->slot_count; i++)
+        redlock__bytes_free(&replicas->slots[i].redirected.copy);
 }
 
 void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
@@ -78,11 +110,12 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
     bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->backoff.single_attempt;
 
     if (replicas->required == 0 || redlock__conn_set_ready(replicas->conns) == 0 ||
-        find_free_slot(replicas) != NULL || (!can_wait && now_ns >= lease->start_deadline_ns)) {
+        find_free_slot(replicas, lease->key) != NULL ||
+        (!can_wait && now_ns >= lease->start_deadline_ns)) {
         redlock__replica_wait_cancel(replicas, lease);
         return true;
     }
-    open_slot(replicas, now_ns);
+    open_slot(replicas, lease->key, now_ns);
     redlock__list_append(&replicas->queue, &lease->replica_link);
     if (!can_wait)
         redlock__lease_table_recheck_at(replicas->leases, lease->start_deadline_ns);
@@ -97,24 +130,33 @@ static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_
             redlock__queue_next_attempt(lease->key) <= now_ns);
 }
 
-/* Schedule the lease that has waited longest for a WAIT connection. Leases that no longer need one
- * leave the queue. */
-static void schedule_next_lease(struct redlock__replica_wait *replicas, int64_t now_ns)
+/* Schedule the lease that has waited longest for a WAIT connection like `slot`, or else for any.
+ * Leases that no longer need one leave the queue. */
+static void schedule_next_lease(struct redlock__replica_wait *replicas,
+                                const struct redlock__replica_slot *slot, int64_t now_ns)
 {
-    struct redlock__lease *lease;
+    struct redlock__link *at = replicas->queue.first;
 
-    while ((lease = REDLOCK__CONTAINER(replicas->queue.first, struct redlock__lease,
-                                       replica_link)) != NULL &&
-           !is_waiting_for_slot(lease, now_ns))
-        redlock__replica_wait_cancel(replicas, lease);
-    redlock__lease_table_schedule(replicas->leases, lease);
+    while (at != NULL) {
+        struct redlock__lease *lease = REDLOCK__CONTAINER(at, struct redlock__lease, replica_link);
+        struct redlock__link *next = redlock__list_next(&replicas->queue, at);
+
+        if (!is_waiting_for_slot(lease, now_ns))
+            redlock__replica_wait_cancel(replicas, lease);
+        else if (slot_leads_to(replicas, slot, lease->key))
+            break;
+        at = next;
+    }
+    redlock__lease_table_schedule(replicas->leases,
+                                  REDLOCK__CONTAINER(at != NULL ? at : replicas->queue.first,
+                                                     struct redlock__lease, replica_link));
 }
 
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
 {
-    struct redlock__replica_slot *slot = find_free_slot(replicas);
+    struct redlock__replica_slot *slot = find_free_slot(replicas, claim->key);
     struct redlock__tag tag = {.owner = claim, .command = command, .round = round_no};
     struct redlock__value value = redlock__claim_value(claim);
     /* The text makes the extend script write even if the TTL is long enough. */
@@ -137,10 +179,11 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
     return redlock__node_bit(ONLY_NODE);
 }
 
-const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas)
+const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas,
+                                          const struct redlock__key *key)
 {
-    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
-        if (replicas->slots[i].aux != NULL && !replicas->slots[i].busy)
+    for (uint32_t i = 0; i < replicas->slot_count; i++)
+        if (slot_leads_to(replicas, &replicas->slots[i], key) && !replicas->slots[i].busy)
             return redlock__conn_set_down_reason(replicas->slots[i].aux->conn);
     return replicas->open_failed ? "out of memory" : NULL;
 }
@@ -173,6 +216,7 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
                                        .command = slot->command,
                                        .round_no = event->tag.round,
                                        .vote = reply->vote,
+                                       .reconnecting = event->reconnecting,
                                        .refusal = reply->refusal,
                                        .text = reply->text};
 
@@ -226,14 +270,54 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
             (void)snprintf(event->reply.text, sizeof event->reply.text, "out of memory");
         }
     }
-    redlock__claim_ref(claim, 1); /* Keep the claim alive during the calls below. */
     redlock__claim_table_handle_event(replicas->claims, ONLY_NODE, event, now_ns);
-    if (ours && claim->abandoned && event->tag.command == REDLOCK__CMD_SET) {
-        redlock__claim_handle_late_set(claim, ONLY_NODE);
-        redlock__claim_table_send_due_releases(replicas->claims, claim, now_ns);
+}
+
+/* If a cluster has redirected the slot's write in time, keep the write until the connection has
+ * followed, and return true. */
+static bool follow_redirection(struct redlock__replica_wait *replicas,
+                               struct redlock__replica_slot *slot,
+                               const struct redlock__conn_event *event, int64_t now_ns)
+{
+    if (!redlock__router_follow(replicas->router, slot->aux, &event->reply, now_ns) ||
+        event->request == NULL || event->tag.redirections >= REDLOCK__MAX_REDIRECTIONS)
+        return false;
+    slot->redirected = *event->request;
+    slot->redirected.tag.redirections++;
+    slot->redirected.copy = redlock__bytes_copy(&event->request->copy);
+    slot->asking = event->reply.refusal == REDLOCK_REFUSAL_ASK;
+    return slot->redirected.copy.len != 0;
+}
+
+/* Repeat the slot's redirected write once it is connected, or fail the write if that takes too
+ * long. Return false while it waits. */
+static bool repeat_write(struct redlock__replica_wait *replicas, struct redlock__replica_slot *slot,
+                         int64_t now_ns)
+{
+    struct redlock__pending *write = &slot->redirected;
+    struct redlock__conn *conn = slot->aux->conn;
+    struct redlock__conn_event event = {
+        .result = REDLOCK__RESULT_DROPPED, .tag = write->tag, .reply.vote = REDLOCK_VOTE_DOWN};
+    uint32_t i = redlock__conn_set_aux_slot(replicas->conns, slot->aux);
+    bool sent;
+
+    if (!slot_is_connected(slot) && now_ns < write->deadline_ns) {
+        redlock__alarm_schedule(replicas->alarm, write->deadline_ns);
+        return false;
     }
-    redlock__claim_unref(claim);
-    redlock__claim_table_free_if_done(replicas->claims, claim);
+    sent = now_ns < write->deadline_ns &&
+           (!slot->asking || redlock__conn_set_send_asking(replicas->conns, i, now_ns)) &&
+           redlock__conn_set_send(replicas->conns, i, &write->tag, &write->copy, write->deadline_ns,
+                                  now_ns);
+    redlock__bytes_free(&write->copy);
+    if (!sent) {
+        (void)snprintf(event.reply.text, sizeof event.reply.text, "%s",
+                       now_ns >= write->deadline_ns && slot_is_connected(slot)
+                           ? "no time was left to follow a redirection"
+                           : redlock__conn_set_down_reason(conn));
+        handle_write_event(replicas, slot, &event, now_ns);
+    }
+    return true;
 }
 
 /* Return true unless the server has restarted or been promoted between two readings. */
@@ -254,7 +338,7 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
     bool aux_is_newer = main_info->uptime_read_ns < aux_info->uptime_read_ns;
 
     if (redlock__conn_set_ready(replicas->conns) == 0 || !slot_is_connected(slot) ||
-        is_same_data(main_info, aux_info))
+        replicas->conns->clusters != 0 || is_same_data(main_info, aux_info))
         return;
     /* A failed INFO is no evidence of a restart. The main connection repeats it with each sample.
      * A WAIT connection has to reconnect, but may finish its write first. */
@@ -278,16 +362,19 @@ static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
     while (redlock__conn_pull(aux->conn, now_ns, &event)) {
         if (event.tag.command == REDLOCK__CMD_WAIT_REPLICAS)
             handle_wait_event(replicas, slot, &event, now_ns);
-        else
+        else if (event.tag.command != REDLOCK__CMD_ASKING &&
+                 !follow_redirection(replicas, slot, &event, now_ns))
             handle_write_event(replicas, slot, &event, now_ns);
         progress = true;
     }
+    if (slot->redirected.copy.len != 0)
+        progress |= repeat_write(replicas, slot, now_ns);
     drop_stale_connection(replicas, slot, now_ns);
     phase = redlock__conn_phase(aux->conn);
     progress = progress || phase != aux->phase;
     aux->phase = phase;
     if (progress && !slot->busy && slot_is_connected(slot))
-        schedule_next_lease(replicas, now_ns);
+        schedule_next_lease(replicas, slot, now_ns);
     return progress;
 }
 
@@ -295,7 +382,7 @@ bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int6
 {
     bool progress = false;
 
-    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
+    for (uint32_t i = 0; i < replicas->slot_count; i++)
         if (replicas->slots[i].aux != NULL)
             progress |= dispatch_slot_events(replicas, &replicas->slots[i], now_ns);
     return progress;
@@ -303,7 +390,7 @@ bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int6
 
 bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *replicas)
 {
-    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++)
+    for (uint32_t i = 0; i < replicas->slot_count; i++)
         if (replicas->slots[i].busy)
             return true;
     return false;
@@ -311,7 +398,7 @@ bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *repli
 
 void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
-    for (uint32_t i = 0; i < REDLOCK__REPLICA_SLOTS; i++) {
+    for (uint32_t i = 0; i < replicas->slot_count; i++) {
         struct redlock__replica_slot *slot = &replicas->slots[i];
 
         if (slot->aux == NULL || slot->busy)

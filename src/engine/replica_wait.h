@@ -6,6 +6,8 @@
  * runs with its WAIT on an auxiliary connection, and an extend always writes. Leases queue when all
  * slots are busy. Releases use the main connection, so they can overtake a SET and may be repeated
  * (lock/claim.h).
+ *
+ * In a cluster, each connection leads to one shard. It follows a redirection of its write.
  */
 #ifndef REDLOCK__REPLICA_WAIT_H
 #define REDLOCK__REPLICA_WAIT_H
@@ -14,12 +16,14 @@
 #include <stdint.h>
 
 #include "conn/conn_set.h"
+#include "conn/router.h"
 #include "engine/claim_table.h"
 #include "lock/lease_table.h"
 #include "util/alarm.h"
 
 enum {
-    REDLOCK__REPLICA_SLOTS = 8 /* maximum concurrent WAIT commands per client */
+    REDLOCK__REPLICA_SLOTS = 8,     /* maximum concurrent WAIT commands per server */
+    REDLOCK__MAX_REPLICA_SLOTS = 64 /* the same for all shards of a cluster */
 };
 
 /* A replica slot: an auxiliary connection that runs one write and its WAIT at a time. */
@@ -29,11 +33,16 @@ struct redlock__replica_slot {
     enum redlock__command command; /* SET or EXTEND */
     uint32_t round_no;
     int64_t idle_until_ns; /* time at which an idle connection is closed */
+
+    /* A write that a cluster has redirected, while the connection moves to the other member. */
+    struct redlock__pending redirected; /* owns its copy, which is empty if there is none */
+    bool asking;
 };
 
 struct redlock__replica_wait {
     struct redlock__alarm *alarm;
     struct redlock__conn_set *conns;
+    struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__claim_table *claims;
 
@@ -41,8 +50,12 @@ struct redlock__replica_wait {
     int64_t timeout_ms;         /* timeout argument of WAIT */
     struct redlock__list queue; /* leases that wait for a slot */
     bool open_failed;           /* the latest connection could not be allocated */
-    struct redlock__replica_slot slots[REDLOCK__REPLICA_SLOTS];
+    uint32_t slot_count;        /* the later slots have never been used */
+    struct redlock__replica_slot slots[REDLOCK__MAX_REPLICA_SLOTS];
 };
+
+/* Free the module's memory. Its connections belong to the connection set. */
+void redlock__replica_wait_destroy(struct redlock__replica_wait *replicas);
 
 /* Return true if the lease may begin its attempt or extend. Otherwise queue it for a slot. An
  * extend or single attempt waits only until lease->start_deadline_ns. */
@@ -59,9 +72,10 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
 
-/* Return the failure that kept redlock__replica_wait_send() from queuing a request, or NULL if the
- * connections are merely busy. The text is valid until a connection changes. */
-const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas);
+/* Return the failure that kept redlock__replica_wait_send() from queuing a request for `key`, or
+ * NULL if the connections are merely busy. The text is valid until a connection changes. */
+const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas,
+                                          const struct redlock__key *key);
 
 /* Process the events of all slots. Return false if nothing happened. */
 bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int64_t now_ns);

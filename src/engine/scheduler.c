@@ -35,7 +35,7 @@ static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__c
     if (scheduler->replicas->required != 0)
         return redlock__replica_wait_send(scheduler->replicas, claim, REDLOCK__CMD_SET, round_no,
                                           ttl_ms, now_ns);
-    return redlock__fanout_set(scheduler->conns, claim, round_no, nodes, ttl_ms, now_ns);
+    return redlock__fanout_set(scheduler->router, claim, round_no, nodes, ttl_ms, now_ns);
 }
 
 /* Queue an extend on `nodes`, or on a pooled WAIT connection if replicas must acknowledge it.
@@ -84,7 +84,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
 {
-    if (redlock__conn_phase(scheduler->conns->slots[node]) != REDLOCK__CONN_READY)
+    if (!redlock__has_node(redlock__conn_set_ready(scheduler->conns), node))
         return REDLOCK_VOTE_DOWN;
     if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_FENCE_ACQUIRE) &&
         !redlock__has_node(
@@ -97,12 +97,13 @@ static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint
 /* Store in `text` why `command` could not be queued for a connected node. Return false if nothing
  * failed, and the WAIT connections are only busy. */
 static bool describe_send_failure(const struct redlock__scheduler *scheduler,
-                                  enum redlock__command command, char text[REDLOCK_TEXT_LEN])
+                                  const struct redlock__key *key, enum redlock__command command,
+                                  char text[REDLOCK_TEXT_LEN])
 {
     bool waits = uses_wait_connection(scheduler, command);
     /* A connection that stays ready refuses a request only for lack of memory. */
     const char *reason =
-        waits ? redlock__replica_wait_failure(scheduler->replicas) : "out of memory";
+        waits ? redlock__replica_wait_failure(scheduler->replicas, key) : "out of memory";
 
     if (reason != NULL)
         (void)snprintf(text, REDLOCK_TEXT_LEN, "%s%s", waits ? "WAIT connection: " : "", reason);
@@ -131,7 +132,7 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
         vote.vote = unsent_vote(scheduler, node, vote.command);
         vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
         if (vote.vote == REDLOCK_VOTE_SKIPPED && redlock__has_node(targets, node) &&
-            describe_send_failure(scheduler, vote.command, text)) {
+            describe_send_failure(scheduler, lease->key, vote.command, text)) {
             vote.vote = REDLOCK_VOTE_DOWN;
             vote.text = text;
         }
@@ -166,19 +167,6 @@ static bool check_configuration(struct redlock__scheduler *scheduler, struct red
     return false;
 }
 
-/* Fail the acquire and return false if a cluster would store its key on another shard. */
-static bool check_hash_slot(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
-{
-    uint32_t nodes =
-        redlock__locator_misplaced(scheduler->locator, lease->key->bytes, lease->key->len);
-
-    if (nodes == 0)
-        return true;
-    redlock__lease_record_vote(lease, nodes, REDLOCK_VOTE_INELIGIBLE, redlock__misplaced_text, 0);
-    redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
-    return false;
-}
-
 /* End a wait that only a change of credentials or permissions could help. Returns true if so. */
 static bool stop_if_denied(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
@@ -205,7 +193,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     uint32_t voters, sent;
     struct redlock__claim *claim = NULL;
 
-    if (!check_configuration(scheduler, lease) || !check_hash_slot(scheduler, lease))
+    if (!check_configuration(scheduler, lease))
         return;
     if (scheduler->claims->count < scheduler->leases->max_locks)
         claim = redlock__claim_table_add(scheduler->claims, lease, NULL, now_ns);
@@ -360,6 +348,22 @@ static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t voter
     return now_ns >= end_ns;
 }
 
+/* Connect to the cluster members that have the lease's key. Return true while a quorum depends on
+ * those connections, unless the operation has no more time to wait for them. */
+static bool await_members(struct redlock__scheduler *scheduler, const struct redlock__lease *lease,
+                          int64_t now_ns)
+{
+    uint32_t connecting =
+        redlock__router_connect(scheduler->router, lease->key->bytes, lease->key->len, now_ns);
+
+    if (connecting == 0 || now_ns >= lease->start_deadline_ns ||
+        redlock__monitor_has_quorum(scheduler->monitor,
+                                    redlock__conn_set_ready(scheduler->conns) & ~connecting))
+        return false;
+    redlock__lease_table_recheck_at(scheduler->leases, lease->start_deadline_ns);
+    return true;
+}
+
 /* Return true if the lease's release or extend should stop waiting for handshakes. */
 static bool can_start_update(struct redlock__scheduler *scheduler,
                              const struct redlock__lease *lease, bool release, int64_t now_ns)
@@ -387,7 +391,8 @@ static bool try_begin_round(struct redlock__scheduler *scheduler, struct redlock
 
     if ((lease->wants & REDLOCK__WANT_EXTEND) != 0) /* This applies even if the round must wait. */
         redlock__lease_apply_shorter_ttl(lease, scheduler->monitor->membership.drift_ppm, now_ns);
-    if ((!release && !extend) || !can_start_update(scheduler, lease, release, now_ns))
+    if ((!release && !extend) || !can_start_update(scheduler, lease, release, now_ns) ||
+        await_members(scheduler, lease, now_ns))
         return false;
     if (!release && (!redlock__replica_wait_admit(scheduler->replicas, lease, now_ns) ||
                      !redlock__throttle_admit_renewal(scheduler->throttle, lease, now_ns)))
@@ -459,6 +464,7 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
            can_start_round(scheduler,
                            redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled),
                            scheduler->conns->all_nodes, lease->start_deadline_ns, now_ns) &&
+           !await_members(scheduler, lease, now_ns) &&
            redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
 }
 

@@ -9,8 +9,8 @@
 #include <stdint.h>
 
 #include "conn/conn_set.h"
+#include "conn/router.h"
 #include "engine/claim_table.h"
-#include "engine/locator.h"
 #include "engine/replica_wait.h"
 #include "engine/sender.h"
 #include "engine/throttle.h"
@@ -20,7 +20,7 @@
 
 struct redlock__scheduler {
     struct redlock__conn_set *conns;
-    struct redlock__locator *locator;
+    struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
     struct redlock__sender *sender;

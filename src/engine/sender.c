@@ -104,7 +104,7 @@ static uint32_t send_as(const struct request *request, enum redlock__command com
         released = redlock__value_released(redlock__claim_value(claim).text);
         args.texts[0] = released.text;
     }
-    sent = redlock__fanout_send(request->sender->conns, claim, tag, args, nodes,
+    sent = redlock__fanout_send(request->sender->router, claim, tag, args, nodes,
                                 request_deadline(request, nodes), request->now_ns);
     if (request->command == REDLOCK__CMD_RELEASE)
         redlock__claim_release_sent(claim, sent);
@@ -309,7 +309,7 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
             /* A proposal above the highest known token lets lagging nodes catch up. */
             args.numbers[1] = redlock__max(highest, member->epoch.number) + 1;
         }
-        sent |= redlock__fanout_send(sender->conns, claim, tag, args, redlock__node_bit(node),
+        sent |= redlock__fanout_send(sender->router, claim, tag, args, redlock__node_bit(node),
                                      deadline_ns, now_ns);
     }
     return sent;

@@ -9,10 +9,12 @@
 #include <stdint.h>
 
 #include "conn/conn_set.h"
+#include "conn/router.h"
 #include "membership/monitor.h"
 
 struct redlock__sender {
     struct redlock__conn_set *conns;
+    struct redlock__router *router;
     struct redlock__monitor *monitor;
 };
 

@@ -57,7 +57,9 @@ uint32_t redlock__throttle_release_nodes(const struct redlock__throttle *throttl
     uint32_t nodes = redlock__conn_set_ready(throttle->conns);
 
     for (uint32_t i = 0; i < throttle->conns->node_count; i++)
-        if (redlock__conn_pending_count(throttle->conns->slots[i]) >= MAX_BACKLOG)
+        if (redlock__conn_pending_count(throttle->conns->slots[i]) +
+                redlock__router_pending(throttle->router, i) >=
+            MAX_BACKLOG)
             nodes &= ~redlock__node_bit(i);
     return nodes;
 }

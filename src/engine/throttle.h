@@ -13,10 +13,12 @@
 #include <stdint.h>
 
 #include "conn/conn_set.h"
+#include "conn/router.h"
 #include "lock/lease_table.h"
 
 struct redlock__throttle {
     struct redlock__conn_set *conns;
+    struct redlock__router *router;
     struct redlock__lease_table *leases;
 
     struct redlock__timers deferred; /* deferred renewals, ordered by lease expiry */

@@ -56,7 +56,9 @@ void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t n
 {
     const char *id = redlock__conn_server_info(waiter->conns->slots[node])->run_id;
 
-    if (id[0] == '\0')
+    if (redlock__has_node(waiter->conns->clusters, node)) /* Clients reach different members. */
+        id = "cluster";
+    else if (id[0] == '\0')
         id = redlock__conn_address(waiter->conns->slots[node]);
     waiter->hashes[node] = redlock__hash_text(id);
     if (!redlock__conn_supports(waiter->conns->slots[node], REDLOCK__CMD_WAKE_POP))
@@ -98,7 +100,7 @@ static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], 
     bool *logged = permanent ? &waiter->logged_permanent : &waiter->logged_other;
 
     until_ns[node] = redlock__after_ms(now_ns, permanent ? REFUSED_MS : RETRY_MS);
-    if (*logged)
+    if (*logged || reply->refusal == REDLOCK_REFUSAL_MOVED || reply->refusal == REDLOCK_REFUSAL_ASK)
         return;
     *logged = true;
     (void)snprintf(text, sizeof text, "wake-ups failed, so waiters poll: %s",
@@ -127,8 +129,8 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
      * observe whether a blocked client took the element. */
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         tag.command = commands[i];
-        if (redlock__conn_set_request(waiter->conns, redlock__node_bit(node), &tag, &args,
-                                      deadline_ns, now_ns) == 0)
+        if (redlock__router_request(waiter->router, redlock__node_bit(node), &tag, &args,
+                                    deadline_ns, now_ns) == 0)
             return;
     }
     redlock__key_retain(key, 1);
@@ -427,16 +429,22 @@ static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot
 static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                               int64_t now_ns)
 {
-    uint32_t node = find_wakeup_node(waiter, slot->key);
+    const struct redlock__key *key = slot->key;
+    uint32_t node = find_wakeup_node(waiter, key);
     int64_t block_ns = redlock__ms_to_ns(INT64_C(1000) * BLOCK_S);
 
-    if (slot->aux != NULL && slot->aux->node != node)
+    if (slot->aux != NULL &&
+        (slot->aux->node != node ||
+         !redlock__router_leads_to(waiter->router, slot->aux, key->bytes, key->len)))
         close_slot_connection(waiter, slot, now_ns);
     if (node == waiter->conns->node_count || now_ns < waiter->no_block_until_ns[node])
         return;
     if (slot->aux == NULL)
         slot->aux = redlock__conn_set_open_aux(waiter->conns, node, false, block_ns);
-    if (slot->aux != NULL && !slot->blocked && !slot->woken && slot->key->owner == NULL &&
+    if (slot->aux == NULL)
+        return;
+    redlock__router_aim(waiter->router, slot->aux, key->bytes, key->len, now_ns);
+    if (!slot->blocked && !slot->woken && key->owner == NULL &&
         redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY)
         send_blpop(waiter, slot, now_ns);
 }
@@ -507,6 +515,8 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
     bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
     if (replied && event->reply.vote == REDLOCK_VOTE_ERROR) {
+        if (event->reply.refusal == REDLOCK_REFUSAL_MOVED)
+            (void)redlock__router_follow(waiter->router, slot->aux, &event->reply, now_ns);
         suspend_wakeups(waiter, waiter->no_block_until_ns, slot->aux->node, &event->reply, now_ns);
         slot->overdue = true;
     }
@@ -621,7 +631,7 @@ static uint32_t send_pttl(struct redlock__waiter *waiter, const struct redlock__
     struct redlock__args args = {.key = key->bytes, .key_len = key->len};
     int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, lease->ttl_ms, now_ns);
     uint32_t sent =
-        redlock__conn_set_request(waiter->conns, nodes, &tag, &args, deadline_ns, now_ns);
+        redlock__router_request(waiter->router, nodes, &tag, &args, deadline_ns, now_ns);
 
     redlock__key_retain(key, redlock__count_nodes(sent));
     return sent;

@@ -21,6 +21,7 @@
 #include <stdint.h>
 
 #include "conn/conn_set.h"
+#include "conn/router.h"
 #include "lock/lease_table.h"
 #include "membership/monitor.h"
 #include "util/alarm.h"
@@ -59,6 +60,7 @@ struct redlock__waiter {
     struct redlock__log *log;
     struct redlock__alarm *alarm;
     struct redlock__conn_set *conns;
+    struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
 

@@ -160,7 +160,7 @@ void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node)
 {
     assert(claim->abandoned);
     claim->unreleased |= redlock__node_bit(node);
-    claim->in_flight &= ~redlock__node_bit(node);
+    claim->outdated |= claim->in_flight & redlock__node_bit(node);
     claim->retry &= ~redlock__node_bit(node);
 }
 
@@ -224,6 +224,7 @@ void redlock__claim_release_sent(struct redlock__claim *claim, uint32_t nodes)
 {
     assert(claim->abandoned);
     claim->in_flight |= nodes;
+    claim->outdated &= ~nodes;
     claim->retry &= ~nodes;
 }
 
@@ -239,7 +240,7 @@ void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t 
     claim->in_flight &= ~nodes;
     claim->retried |= retry;
     claim->retry |= retry;
-    claim->unreleased &= ~(nodes & ~retry);
+    claim->unreleased &= ~(nodes & ~retry & ~claim->outdated);
     if (retry != 0)
         claim->retry_ns = retry_ns;
 }

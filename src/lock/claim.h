@@ -66,11 +66,12 @@ struct redlock__claim {
     uint32_t set_pending; /* a SET may still arrive, so the key must not be set again */
     uint32_t confirmed;   /* the node reported that it stores this value */
     uint32_t distrusted;  /* the key may come from a snapshot, so extends skip the node */
-    uint32_t reorderable; /* a release would use another connection and may overtake the SET */
+    uint32_t reorderable; /* a release may use another connection and overtake the SET */
 
     /* Used after the claim is abandoned. */
     uint32_t unreleased; /* nodes that have not confirmed the release */
     uint32_t in_flight;  /* nodes with a pending release */
+    uint32_t outdated;   /* nodes whose pending release may have overtaken a successful SET */
     uint32_t retry;      /* nodes that need another release at retry_ns */
     uint32_t retried;    /* nodes for which a retry has ever been scheduled */
     int64_t retry_ns;    /* time of the next retry */
@@ -107,7 +108,7 @@ void redlock__claim_mark_held(struct redlock__claim *claim);
 /* Make extends skip `nodes`, where the key may come from a snapshot. */
 void redlock__claim_distrust(struct redlock__claim *claim, uint32_t nodes);
 
-/* Record that a SET for `nodes` uses another connection than a release would. */
+/* Record that a release may take another connection to `nodes` than the SET does. */
 void redlock__claim_allow_reordering(struct redlock__claim *claim, uint32_t nodes);
 
 /* Return the value that identifies the lock's owner, as the nodes store it. */
@@ -141,7 +142,8 @@ bool redlock__claim_allows_ttl(const struct redlock__claim *claim, int64_t ttl_m
 void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 
-/* Record that an abandoned claim's SET succeeded on `node`, so that another release is due. */
+/* Record that an abandoned claim's SET succeeded on `node`, so that another release is due. A
+ * release that is already pending does not count. */
 void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node);
 
 /* Record that `node` restarted, was flushed or was replaced, so its key is no longer confirmed. If
@@ -171,7 +173,7 @@ uint32_t redlock__claim_due_releases(const struct redlock__claim *claim, int64_t
 void redlock__claim_release_sent(struct redlock__claim *claim, uint32_t nodes);
 
 /* Record the reply of `nodes` to a release, and repeat it at retry_ns if necessary. A `transient`
- * error is always retried. Any other error, or a release that may have overtaken its SET, is
+ * error is always retried. A permanent one, or a release that may have overtaken its SET, is
  * retried once. */
 void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t nodes,
                                          redlock_vote vote, bool transient, int64_t retry_ns);

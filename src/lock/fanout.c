@@ -6,7 +6,7 @@
 #include "lock/key_table.h"
 #include "util/arith.h"
 
-uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__claim *claim,
+uint32_t redlock__fanout_send(struct redlock__router *router, struct redlock__claim *claim,
                               struct redlock__tag tag, struct redlock__args args, uint32_t nodes,
                               int64_t deadline_ns, int64_t now_ns)
 {
@@ -17,19 +17,20 @@ uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__c
     args.key = claim->key->bytes;
     args.key_len = claim->key->len;
     args.value = value.text;
-    sent = redlock__conn_set_request(conns, nodes, &tag, &args, deadline_ns, now_ns);
+    sent = redlock__router_request(router, nodes, &tag, &args, deadline_ns, now_ns);
     redlock__claim_ref(claim, redlock__count_nodes(sent));
     return sent;
 }
 
-uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__claim *claim,
+uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__claim *claim,
                              uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
     struct redlock__tag tag = {.command = REDLOCK__CMD_SET, .round = round_no};
     struct redlock__args args = {.numbers = {ttl_ms}};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(conns, claim->ttl_ms, now_ns);
+    int64_t deadline_ns = redlock__conn_set_node_deadline(router->conns, claim->ttl_ms, now_ns);
 
-    return redlock__fanout_send(conns, claim, tag, args, nodes, deadline_ns, now_ns);
+    redlock__claim_allow_reordering(claim, nodes & router->conns->clusters);
+    return redlock__fanout_send(router, claim, tag, args, nodes, deadline_ns, now_ns);
 }
 
 int64_t redlock__fanout_deadline(const struct redlock__conn_set *conns,

@@ -11,18 +11,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/router.h"
 #include "lock/claim.h"
 
 /* Queue tag.command on `nodes`, with the claim's key and value and the other `args`. Each queued
  * request holds a reference to `claim`. Returns the nodes whose connection accepted it. */
-uint32_t redlock__fanout_send(struct redlock__conn_set *conns, struct redlock__claim *claim,
+uint32_t redlock__fanout_send(struct redlock__router *router, struct redlock__claim *claim,
                               struct redlock__tag tag, struct redlock__args args, uint32_t nodes,
                               int64_t deadline_ns, int64_t now_ns);
 
 /* Queue "SET key value NX PX ttl_ms" like redlock__fanout_send(), with one node timeout for the
  * reply. round_no identifies the attempt, or is 0 for a background SET. */
-uint32_t redlock__fanout_set(struct redlock__conn_set *conns, struct redlock__claim *claim,
+uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__claim *claim,
                              uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns);
 
 /* Return the reply deadline for a lock request: start_ns plus the node timeout for the lock's

@@ -675,7 +675,7 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
     lease->renewal.prompt = false;
     lease->renewal.may_join = lease->claim->confirmed & voters;
     lease->state = REDLOCK__LEASE_RENEWING;
-    /* A node replies in order, so an awaited grant is decided before the node's vote arrives. */
+    /* An awaited grant is decided no later than the node's vote, by count_timely_grant(). */
     begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
 }
 
@@ -849,7 +849,8 @@ static void record_fencing_reply(struct redlock__lease *lease,
 }
 
 /* Count a grant that is read within the node timeout, even after the verdict. The clock is checked
- * here because a paused process reads replies before it sees their timeouts. */
+ * here because a paused process reads replies before it sees their timeouts. In a cluster, the
+ * reply to an extend can overtake the grant, which then counts as late. */
 static void count_timely_grant(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
                                int64_t now_ns)
 {
@@ -858,7 +859,8 @@ static void count_timely_grant(struct redlock__lease *lease, const struct redloc
     if (nodes == 0)
         return;
     lease->awaited &= ~nodes;
-    if (vote->vote == REDLOCK_VOTE_OURS && now_ns <= lease->acquire.grant_timeout_ns) {
+    if (vote->vote == REDLOCK_VOTE_OURS && vote->command != REDLOCK__CMD_EXTEND &&
+        now_ns <= lease->acquire.grant_timeout_ns) {
         lease->counted |= nodes;
     } else if (redlock__lease_has_counted_set(lease) && lease->state == REDLOCK__LEASE_RENEWING &&
                redlock__round_exclude(&lease->round, nodes)) {
@@ -881,7 +883,8 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
         finish_restore(lease, vote->nodes);
     if (vote->vote == REDLOCK_VOTE_OURS && lease->fencing.enabled)
         record_fencing_reply(lease, vote);
-    if (vote->command == REDLOCK__CMD_SET || vote->command == REDLOCK__CMD_FENCE_ACQUIRE)
+    if (vote->command == REDLOCK__CMD_SET || vote->command == REDLOCK__CMD_FENCE_ACQUIRE ||
+        (vote->command == REDLOCK__CMD_EXTEND && vote->vote == REDLOCK_VOTE_OURS))
         count_timely_grant(lease, vote, now_ns);
     if (vote->command == REDLOCK__CMD_EXTEND)
         check_key_loss(lease, vote->nodes, vote->vote, now_ns);

@@ -182,6 +182,21 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
     return reconnected && !member->kept_data;
 }
 
+void redlock__member_join_cluster(struct redlock__member *member,
+                                  const struct redlock__server_info *info, const char *cluster_id)
+{
+    member->handshake_done = true;
+    member->cluster_id = cluster_id;
+    member->info = (struct redlock__server_info){
+        .known = {[REDLOCK__INFO_SERVER] = true, [REDLOCK__INFO_REPLICATION] = true},
+        .mode = REDLOCK__SERVER_CLUSTER,
+        .uptime_s = -1,
+        .replicas = -1,
+        .promotion = REDLOCK__NO_PROMOTION};
+    memcpy(member->info.server, info->server, sizeof info->server);
+    memcpy(member->info.eviction_policy, info->eviction_policy, sizeof info->eviction_policy);
+}
+
 bool redlock__member_handle_reply(struct redlock__member *member,
                                   const struct redlock__membership *membership,
                                   enum redlock__command command,
@@ -373,6 +388,11 @@ static bool check_configuration(const struct redlock__member *member,
     else if (info->replica)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_REPLICA, false, REDLOCK__NEVER,
                                         "a replica of another server; list its primary instead");
+    else if (member->duplicate_of != NULL && member->cluster_id != NULL)
+        *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_DUPLICATE, false, REDLOCK__NEVER,
+                                        "the same cluster as %.64s, which is one node; list "
+                                        "further members in its URI with ?addr=",
+                                        member->duplicate_of->address);
     else if (member->duplicate_of != NULL)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_DUPLICATE, false, REDLOCK__NEVER,
                                         "the same server as %.64s (run id %.12s...)",
@@ -464,18 +484,24 @@ bool redlock__member_plan_marker(const struct redlock__member *member,
 
 /* ---- comparing the nodes ------------------------------------------------ */
 
-/* Flag each connected node that has the run ID of an earlier connected node as its duplicate, so
- * that one server gets one vote. */
+/* Return what identifies the node's server or cluster, or "" if that is unknown. */
+static const char *get_identity(const struct redlock__member *member)
+{
+    return member->cluster_id != NULL ? member->cluster_id : member->info.run_id;
+}
+
+/* Flag each connected node that has the identity of an earlier connected node as its duplicate, so
+ * that one server or cluster gets one vote. */
 static void find_duplicates(const struct redlock__membership *membership,
                             struct redlock__member *members, uint32_t ready)
 {
     for (uint32_t i = 0; i < membership->node_count; i++) {
-        const char *run_id = members[i].info.run_id;
+        const char *id = get_identity(&members[i]);
 
         members[i].duplicate_of = NULL;
         for (uint32_t j = 0; j < i && members[i].duplicate_of == NULL; j++)
-            if (redlock__has_node(ready, i) && redlock__has_node(ready, j) && run_id[0] != '\0' &&
-                strcmp(run_id, members[j].info.run_id) == 0)
+            if (redlock__has_node(ready, i) && redlock__has_node(ready, j) && id[0] != '\0' &&
+                strcmp(id, get_identity(&members[j])) == 0)
                 members[i].duplicate_of = &members[j];
     }
 }

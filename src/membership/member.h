@@ -2,8 +2,8 @@
  * The state of one node, and the rules that decide whether it can vote. This module does no I/O.
  * A run is the lifetime of one server process, identified by the run_id field of INFO.
  *
- * In standard mode, every node votes unless it is a replica, a duplicate, a Sentinel or in cluster
- * mode. A maximum TTL selects strict mode, in which a node also needs a marker (proto/marker.h)
+ * In standard mode, every node votes unless it is a replica, a duplicate or a Sentinel.
+ * A maximum TTL selects strict mode, in which a node also needs a marker (proto/marker.h)
  * that is older than the quarantine. Any lock that the node has lost has then expired.
  *
  * Eligibility is computed from the evidence and the time. The monitor caches the result.
@@ -60,9 +60,11 @@ struct redlock__member {
     int64_t checked_ns;               /* when the last complete strict-mode sample was requested */
 
     /* Identity. */
-    int64_t run_seen_ns;                        /* when this run was first seen */
-    bool run_changed;                           /* the address has led to more than one run */
-    const struct redlock__member *duplicate_of; /* an earlier node with the same run ID, or NULL */
+    int64_t run_seen_ns; /* when this run was first seen */
+    bool run_changed;    /* the address has led to more than one run */
+    const char
+        *cluster_id; /* borrowed; NULL unless the node is a cluster, whose run IDs are ignored */
+    const struct redlock__member *duplicate_of; /* an earlier node with the same ID, or NULL */
 
     /* Replication and durability. */
     char last_promotion[REDLOCK__PROMOTION_LEN]; /* from the last successful read, or "" */
@@ -99,6 +101,11 @@ void redlock__member_init(struct redlock__member *member, const char *address);
 bool redlock__member_handle_handshake(struct redlock__member *member,
                                       const struct redlock__membership *membership,
                                       const struct redlock__server_info *info, int64_t now_ns);
+
+/* Record that the node is a cluster in standard mode. Of one member's `info`, keep only what is
+ * likely to apply to the others. `cluster_id` is borrowed, and may change. */
+void redlock__member_join_cluster(struct redlock__member *member,
+                                  const struct redlock__server_info *info, const char *cluster_id);
 
 /* Store the server info after a reply to the monitoring command `command`. Return true if the node
  * may have lost locks. */

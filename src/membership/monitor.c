@@ -82,6 +82,8 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
     const struct redlock__member *member = &monitor->members[node];
 
     monitor->sampled_ns[node] = now_ns;
+    if (member->cluster_id != NULL) /* One member says nothing about the keys of the others. */
+        return;
     (void)send_request(monitor, node, REDLOCK__CMD_TIME, NULL, now_ns);
     (void)send_request(monitor, node, REDLOCK__CMD_INFO_MEMORY, NULL, now_ns);
     /* In strict mode, a node that has become durable gets the flag with its next marker. */
@@ -365,11 +367,13 @@ static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsui
         uint32_t i = redlock__first_node(unsuitable);
         const struct redlock__member *member = &monitor->members[i], *twin = member->duplicate_of;
 
-        /* A name can briefly lead to another node's server, and a primary can be demoted. Neither
-         * is a mistake in the list. */
+        /* A name can briefly lead to another node's server, a primary can be demoted, and Sentinels
+         * can lag behind. None of these is a mistake in the list. */
         if (twin != NULL && !member->run_changed && !twin->run_changed)
             return true;
-        if (twin == NULL && !(member->info.replica && member->was_primary))
+        if (twin == NULL &&
+            !(member->info.replica &&
+              (member->was_primary || monitor->conns->configs[i].sentinels != NULL)))
             usable &= ~redlock__node_bit(i);
     }
     return !redlock__monitor_has_quorum(monitor, usable);
@@ -438,6 +442,12 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);
     maintain_marker(monitor, node, now_ns);
+}
+
+void redlock__monitor_add_cluster(struct redlock__monitor *monitor, uint32_t node, const char *id)
+{
+    redlock__member_join_cluster(&monitor->members[node],
+                                 redlock__conn_server_info(monitor->conns->slots[node]), id);
 }
 
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
@@ -585,18 +595,14 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
 static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_t node,
                                  int64_t now_ns)
 {
-    switch (redlock__conn_phase(monitor->conns->slots[node])) {
-    case REDLOCK__CONN_READY:
+    const struct redlock__conn *conn = monitor->conns->slots[node];
+
+    if (redlock__has_node(redlock__conn_set_ready(monitor->conns), node))
         return redlock__has_node(monitor->markers_pending & ~monitor->eligible, node);
-    case REDLOCK__CONN_DOWN:
-        /* Wait only for a reconnect that is due, not for the old socket to be closed. */
-        return redlock__has_node(monitor->conns->locating, node) ||
-               redlock__conn_retry_due(monitor->conns->slots[node], now_ns);
-    case REDLOCK__CONN_CONNECTING:
-    case REDLOCK__CONN_HANDSHAKE:
-        break;
-    }
-    return true;
+    /* Wait only for a reconnect that is due, not for the old socket to be closed. */
+    return redlock__conn_phase(conn) != REDLOCK__CONN_DOWN ||
+           redlock__has_node(monitor->conns->locating, node) ||
+           redlock__conn_retry_due(conn, now_ns);
 }
 
 int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monitor, uint32_t voters,
@@ -666,6 +672,7 @@ bool redlock__monitor_is_denied(const struct redlock__monitor *monitor, uint32_t
 {
     const struct redlock__conn *conn = monitor->conns->slots[node];
 
-    return redlock__conn_phase(conn) == REDLOCK__CONN_READY ? monitor->eligibility[node].denied
-                                                            : redlock__conn_login_refused(conn);
+    return redlock__has_node(redlock__conn_set_ready(monitor->conns), node)
+               ? monitor->eligibility[node].denied
+               : redlock__conn_login_refused(conn);
 }

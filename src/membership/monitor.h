@@ -74,6 +74,10 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns);
 void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_t node,
                                        int64_t now_ns);
 
+/* Take the place of redlock__monitor_handle_handshake() for a cluster, which is never sampled. `id`
+ * identifies the cluster and is borrowed. Call redlock__monitor_update() afterwards. */
+void redlock__monitor_add_cluster(struct redlock__monitor *monitor, uint32_t node, const char *id);
+
 /* Process the outcome of a monitoring request. A reply that reveals data loss, misconfiguration or
  * a fast clock may shorten or end leases. */
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,

@@ -96,6 +96,7 @@ struct redlock__io {
     uint32_t registered; /* `changes` at the last complete epoll update */
     /* Bit mask of nodes with new output, plus REDLOCK__ALL_DIRTY if tasks must be checked. */
     uint32_t dirty;
+    uint32_t transport_count; /* later transports are zeroed, and have never been used */
     struct transport transports[REDLOCK__MAX_CONNS];
     struct poll_set poll_sets[REDLOCK__POLLER_COUNT];
     char buffer[READ_BUFFER_SIZE]; /* receives from every socket */
@@ -414,6 +415,8 @@ static void run_tasks(struct redlock__io *io, uint32_t i)
     struct redlock__conn *conn = redlock__engine_conn(io->engine, i);
     int64_t now_ns = redlock__clock_ns();
 
+    while (io->transport_count <= i) /* Untouched transports cost no resident memory. */
+        io->transports[io->transport_count++].fd = -1;
     while (redlock__conn_has_task(conn, now_ns)) {
         enum redlock__conn_task task = redlock__conn_take_task(conn, now_ns);
 
@@ -658,7 +661,7 @@ static void send_to_nodes(struct redlock__io *io, uint32_t nodes)
 static void update_epoll_set(struct redlock__io *io)
 {
     io->registered = io->changes;
-    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
+    for (uint32_t i = 0; i < io->transport_count; i++) {
         struct transport *transport = &io->transports[i];
         uint32_t wanted = wanted_poll_events(transport);
 
@@ -698,6 +701,8 @@ void redlock__io_flush(struct redlock__io *io)
 
         io->dirty &= REDLOCK__ALL_DIRTY;
         send_to_nodes(io, nodes);
+        for (uint32_t i; (i = redlock__engine_take_unsent(io->engine)) < REDLOCK__MAX_CONNS;)
+            send_output(io, i);
         if (io->dirty != 0)
             service_all_connections(io);
     }
@@ -806,8 +811,6 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     created->last_read_ns = redlock__clock_ns();
     created->loop_fd = -1;
     created->dirty = REDLOCK__ALL_DIRTY;
-    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++)
-        created->transports[i].fd = -1;
     for (int i = 0; i < REDLOCK__POLLER_COUNT; i++)
         created->poll_sets[i].notifier = (struct redlock__notifier){.fds = {-1, -1}};
     rc = init_transports(created, settings, error);
@@ -844,7 +847,7 @@ static void close_all_connections(struct redlock__io *io)
         redlock__conn_suspend(conn, REDLOCK__FAILURE_OTHER, REDLOCK_REFUSAL_NONE,
                               "closed by the client", now_ns);
         task = redlock__conn_take_task(conn, now_ns);
-        if (task == REDLOCK__TASK_CLOSE || task == REDLOCK__TASK_ABORT)
+        if (i < io->transport_count && (task == REDLOCK__TASK_CLOSE || task == REDLOCK__TASK_ABORT))
             close_connection(io, &io->transports[i], task == REDLOCK__TASK_ABORT);
     }
 }
@@ -855,7 +858,7 @@ void redlock__io_free(struct redlock__io *io, bool same_process)
         return;
     if (same_process)
         close_all_connections(io);
-    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
+    for (uint32_t i = 0; i < io->transport_count; i++) {
         struct transport *transport = &io->transports[i];
         if (transport->fd >= 0)
             (void)close(transport->fd);

@@ -54,7 +54,7 @@ enum redlock__command {
     REDLOCK__CMD_WAKE_PUSH,
     REDLOCK__CMD_WAKE_EXPIRE,
 
-    /* Finding a primary (engine/locator.h). */
+    /* Finding a primary (engine/locator.h and conn/router.h). */
     REDLOCK__CMD_SENTINEL_EPOCH,
     REDLOCK__CMD_SENTINEL_ADDRESS,
     REDLOCK__CMD_SENTINEL_SERVICES,

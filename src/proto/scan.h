@@ -29,6 +29,7 @@ struct redlock__scan {
     size_t count, capacity;
     struct {
         uint64_t cursor; /* for the next request; 0 at the start and at the end */
+        uint32_t shard;  /* the member of a cluster that is being scanned */
         size_t pages, bytes;
     } nodes[REDLOCK_MAX_NODES];
 };

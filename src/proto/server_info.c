@@ -362,12 +362,7 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
         redlock__copy_printable(error.text, sizeof error.text, reply->str, reply->len);
     if (error.refusal == REDLOCK_REFUSAL_REPLICA)
         memcpy(info->replica_reason, error.text, sizeof info->replica_reason);
-    if (redlock__refusal_rejects_command(error.refusal) && spec->needs != 0) {
-        info->rejected_commands = redlock__server_info_rejected(info, read_ns);
-        if (info->rejected_commands == 0)
-            info->rejected_until_ns = redlock__after_ms(read_ns, REDLOCK__REFUSAL_MS);
-        info->rejected_commands |= spec->needs;
-    }
+    redlock__server_info_record_refusal(info, command, error.refusal, read_ns);
     if (spec->handler != REDLOCK__HANDLER_MONITOR)
         return;
     if (command == REDLOCK__CMD_WRITE_MARKER)
@@ -386,6 +381,18 @@ bool redlock__server_info_should_retry(const struct redlock__server_info *info,
                                        enum redlock__info_kind kind)
 {
     return !info->known[kind] && !redlock__refusal_is_permanent(info->errors[kind].refusal);
+}
+
+void redlock__server_info_record_refusal(struct redlock__server_info *info,
+                                         enum redlock__command command, redlock_refusal refusal,
+                                         int64_t now_ns)
+{
+    if (!redlock__refusal_rejects_command(refusal) || redlock__commands[command].needs == 0)
+        return;
+    info->rejected_commands = redlock__server_info_rejected(info, now_ns);
+    if (info->rejected_commands == 0)
+        info->rejected_until_ns = redlock__after_ms(now_ns, REDLOCK__REFUSAL_MS);
+    info->rejected_commands |= redlock__commands[command].needs;
 }
 
 uint32_t redlock__server_info_rejected(const struct redlock__server_info *info, int64_t now_ns)

@@ -80,6 +80,11 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
 bool redlock__server_info_should_retry(const struct redlock__server_info *info,
                                        enum redlock__info_kind kind);
 
+/* Record that the server answered `command` with `refusal`, if that rejects the command itself. */
+void redlock__server_info_record_refusal(struct redlock__server_info *info,
+                                         enum redlock__command command, redlock_refusal refusal,
+                                         int64_t now_ns);
+
 /* Return the REDLOCK__CAN_* flags of the commands that the server has recently rejected. */
 uint32_t redlock__server_info_rejected(const struct redlock__server_info *info, int64_t now_ns);
 

@@ -11,7 +11,6 @@
 enum {
     FIELD_ADDRESS = 1,
     FIELD_FLAGS = 2,
-    FIELD_EPOCH = 6,
     FIELD_SLOTS = 8
 };
 
@@ -48,6 +47,13 @@ bool redlock__host_parse(const char *text, size_t len, struct redlock__host *hos
 bool redlock__host_equals(const struct redlock__host *a, const struct redlock__host *b)
 {
     return a->port == b->port && strcmp(a->name, b->name) == 0;
+}
+
+const char *redlock__host_format(const struct redlock__host *host, char text[REDLOCK_ADDRESS_LEN])
+{
+    (void)snprintf(text, REDLOCK_ADDRESS_LEN, strchr(host->name, ':') != NULL ? "[%s]:%u" : "%s:%u",
+                   host->name, (unsigned)host->port);
+    return text;
 }
 
 const char *redlock__hash_tag(const char *key, size_t len, size_t *tag_len)
@@ -91,9 +97,11 @@ void redlock__slot_tag(uint32_t slot, char tag[2])
 bool redlock__parse_redirect(const char *error, uint32_t *slot, struct redlock__host *host)
 {
     char *end;
+    unsigned long number = strtoul(error + strcspn(error, " "), &end, 10);
 
-    *slot = (uint32_t)strtoul(error + strcspn(error, " "), &end, 10);
-    return *end == ' ' && redlock__host_parse(end + 1, strlen(end + 1), host);
+    *slot = (uint32_t)number;
+    return number < REDLOCK__HASH_SLOTS && *end == ' ' &&
+           redlock__host_parse(end + 1, strlen(end + 1), host);
 }
 
 /* Return the field `index` places after the one at `text`, or the end of the line. */
@@ -120,66 +128,46 @@ static bool has_flag(const char *flags, const char *flag)
     }
 }
 
-/* Parse "ip:port@bus[,hostname]" into *host. The host name is preferred, as certificates have it.
- */
-static bool parse_node_address(const char *field, struct redlock__host *host)
+bool redlock__next_member(const char **text, struct redlock__member_line *line)
 {
-    const char *name = field + strcspn(field, ", \n");
+    while (**text != '\0') {
+        const char *start = *text, *flags = skip_fields(start, FIELD_FLAGS);
+        const char *address = skip_fields(start, FIELD_ADDRESS); /* ip:port@bus[,hostname] */
+        const char *name = address + strcspn(address, ", \n");
+        size_t id_len = strcspn(start, " \n");
 
-    return redlock__host_parse(field, strcspn(field, "@ \n"), host) &&
-           (*name != ',' || set_name(host, name + 1, strcspn(name + 1, ", \n")));
+        *text += strcspn(start, "\n");
+        *text += **text == '\n';
+        *line = (struct redlock__member_line){.myself = has_flag(flags, "myself"),
+                                              .failing = has_flag(flags, "fail") ||
+                                                         has_flag(flags, "fail?"),
+                                              .ranges = skip_fields(start, FIELD_SLOTS)};
+        if (id_len == 0 || id_len > REDLOCK__MEMBER_ID_LEN || has_flag(flags, "handshake") ||
+            !redlock__host_parse(address, strcspn(address, "@ \n"), &line->ip))
+            continue;
+        memcpy(line->id, start, id_len);
+        line->name = line->ip;
+        if (*name == ',')
+            (void)set_name(&line->name, name + 1, strcspn(name + 1, ", \n"));
+        return true;
+    }
+    return false;
 }
 
-/* Return the number of slots in the ranges at `field`, or 0 if `slot` is not among them. */
-static unsigned long count_slots(const char *field, uint32_t slot)
+bool redlock__next_range(struct redlock__member_line *line, uint32_t *first, uint32_t *last)
 {
-    unsigned long count = 0;
-    bool found = false;
+    unsigned long from, to;
+    char *end;
 
     /* A slot in brackets is migrating, and is also listed in the ranges of its source. */
-    for (; *field >= '0' && *field <= '9'; field = skip_fields(field, 1)) {
-        char *end;
-        unsigned long first = strtoul(field, &end, 10);
-        unsigned long last = *end == '-' ? strtoul(end + 1, NULL, 10) : first;
-
-        found |= first <= slot && slot <= last;
-        count += last - first + 1;
-    }
-    return found ? count : 0;
-}
-
-bool redlock__parse_cluster_nodes(const char *text, const struct redlock__host *source,
-                                  uint32_t slot, struct redlock__cluster_view *view)
-{
-    const char *own_address = NULL; /* set if `source` has the slot */
-    bool found = false;
-
-    view->peer_count = 0;
-    for (const char *line = text; *line != '\0';
-         line += strcspn(line, "\n"), line += *line == '\n') {
-        const char *flags = skip_fields(line, FIELD_FLAGS);
-        unsigned long slots = count_slots(skip_fields(line, FIELD_SLOTS), slot);
-        /* The address that reached a server is better than the one that it announces. */
-        struct redlock__host host = *source;
-
-        if (!has_flag(flags, "myself")) {
-            if (!parse_node_address(skip_fields(line, FIELD_ADDRESS), &host))
-                continue;
-            if (!has_flag(flags, "fail") && view->peer_count < REDLOCK__MAX_PEERS)
-                view->peers[view->peer_count++] = host;
-        }
-        if (slots == 0)
-            continue;
-        found = true;
-        own_address = has_flag(flags, "myself") ? skip_fields(line, FIELD_ADDRESS) : NULL;
-        view->primary = host;
-        view->epoch = strtoll(skip_fields(line, FIELD_EPOCH), NULL, 10);
-        view->serves_all = slots == REDLOCK__HASH_SLOTS;
-    }
-    /* The configured name may cover several members, so a new connection could reach another. */
-    if (own_address != NULL && source->name[0] == '\0' && view->peer_count > 0)
-        (void)parse_node_address(own_address, &view->primary);
-    return found;
+    if (*line->ranges < '0' || *line->ranges > '9')
+        return false;
+    from = strtoul(line->ranges, &end, 10);
+    to = *end == '-' ? strtoul(end + 1, NULL, 10) : from;
+    line->ranges = skip_fields(line->ranges, 1);
+    *first = (uint32_t)from;
+    *last = (uint32_t)to;
+    return from <= to && to < REDLOCK__HASH_SLOTS;
 }
 
 void redlock__list_services(const char *info, char *names, size_t size)

@@ -9,11 +9,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "redlock_monitor.h"
+
 enum {
     REDLOCK__MAX_HOST_LEN = 238, /* so that host, port and database fit into an address text */
     REDLOCK__MAX_SERVICE_LEN = 128,
     REDLOCK__MAX_SENTINELS = 7, /* per node */
-    REDLOCK__MAX_PEERS = 8,
+    REDLOCK__MEMBER_ID_LEN = 40,
     REDLOCK__HASH_SLOTS = 16384
 };
 
@@ -38,6 +40,9 @@ bool redlock__host_parse(const char *text, size_t len, struct redlock__host *hos
 /* Return true if both addresses are spelled the same. */
 bool redlock__host_equals(const struct redlock__host *a, const struct redlock__host *b);
 
+/* Write "name:port" to `text`, with brackets around an IPv6 name, and return `text`. */
+const char *redlock__host_format(const struct redlock__host *host, char text[REDLOCK_ADDRESS_LEN]);
+
 /* Return the key's hash tag, the text in its first braces, and set *tag_len. Return NULL if it has
  * none. */
 const char *redlock__hash_tag(const char *key, size_t len, size_t *tag_len);
@@ -52,19 +57,22 @@ void redlock__slot_tag(uint32_t slot, char tag[2]);
  * to the one that it names. Return false if it is malformed. */
 bool redlock__parse_redirect(const char *error, uint32_t *slot, struct redlock__host *host);
 
-/* What CLUSTER NODES says about one hash slot. */
-struct redlock__cluster_view {
-    struct redlock__host primary;
-    int64_t epoch;   /* the primary's configuration epoch; a newer claim has a higher one */
-    bool serves_all; /* the primary has every slot */
-    uint32_t peer_count;
-    struct redlock__host peers[REDLOCK__MAX_PEERS]; /* some other working nodes */
+/* A line of CLUSTER NODES. */
+struct redlock__member_line {
+    char id[REDLOCK__MEMBER_ID_LEN + 1];
+    struct redlock__host ip;
+    struct redlock__host name; /* the announced host name, or else the same as `ip` */
+    bool myself;
+    bool failing;       /* the server that replied cannot reach it */
+    const char *ranges; /* for redlock__next_range(); points into the reply */
 };
 
-/* Fill *view from the CLUSTER NODES reply of the server `source`. Return false if no node has
- * `slot`. The peers are valid in either case. */
-bool redlock__parse_cluster_nodes(const char *text, const struct redlock__host *source,
-                                  uint32_t slot, struct redlock__cluster_view *view);
+/* Parse the next line at *text that describes a member with an address, and advance *text. Return
+ * false at the end of the reply. */
+bool redlock__next_member(const char **text, struct redlock__member_line *line);
+
+/* Parse the member's next range of hash slots. Return false after the last valid one. */
+bool redlock__next_range(struct redlock__member_line *line, uint32_t *first, uint32_t *last);
 
 /* Write the services in a reply to INFO sentinel to `names`, separated by commas. */
 void redlock__list_services(const char *info, char *names, size_t size);

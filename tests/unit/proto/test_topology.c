@@ -63,7 +63,7 @@ END_TEST
 START_TEST(test_redirections)
 {
     static const char *const malformed[] = {"MOVED ",    "MOVED 1",       "MOVED 1 a",
-                                            "ASK 1 a:0", "ASK 1 a:65536", "ASK 1 a:1x"};
+                                            "ASK 1 a:0", "ASK 1 a:65536", "ASK 1 a:1x", "MOVED 16384 a:1"};
     struct redlock__host host = {"seed", 1};
     uint32_t slot;
 
@@ -84,19 +84,28 @@ START_TEST(test_cluster_nodes)
                                 "c 10.0.0.3:5@6 slave,fail a 0 0 4 disconnected\n"
                                 "d :0@0 master,noaddr - 0 0 6 disconnected 400\n"
                                 "e";
-    struct redlock__host seed = {"seed", 9}, configured = {0};
-    struct redlock__cluster_view view;
+    const char *text = nodes;
+    struct redlock__member_line line;
+    uint32_t first, last;
 
-    ck_assert(redlock__parse_cluster_nodes(nodes, &seed, 99, &view));
-    assert_host(&view.primary, "seed", 9);
-    ck_assert(redlock__parse_cluster_nodes(nodes, &configured, 99, &view));
-    assert_host(&view.primary, "10.0.0.1", 1);
-    ck_assert(redlock__parse_cluster_nodes(nodes, &seed, 100, &view));
-    assert_host(&view.primary, "b.example", 3);
-    ck_assert(view.epoch == 5 && !view.serves_all && view.peer_count == 1);
-    ck_assert(!redlock__parse_cluster_nodes(nodes, &seed, 400, &view));
-    ck_assert(redlock__parse_cluster_nodes("a :1@2 myself - 0 0 1 up 0-16383", &seed, 5, &view));
-    ck_assert(view.serves_all);
+    ck_assert(redlock__next_member(&text, &line) && line.myself && !line.failing);
+    assert_host(&line.name, "10.0.0.1", 1);
+    ck_assert(redlock__next_range(&line, &first, &last) && first == 0 && last == 99);
+    ck_assert(!redlock__next_range(&line, &first, &last));
+
+    ck_assert(redlock__next_member(&text, &line) && !line.myself);
+    ck_assert_str_eq(line.id, "b");
+    assert_host(&line.name, "b.example", 3);
+    assert_host(&line.ip, "10.0.0.2", 3);
+    ck_assert(redlock__next_range(&line, &first, &last) && first == 100 && last == 100);
+    ck_assert(redlock__next_range(&line, &first, &last) && first == 200 && last == 300);
+
+    ck_assert(redlock__next_member(&text, &line) && line.failing);
+    ck_assert(!redlock__next_range(&line, &first, &last));
+    ck_assert(!redlock__next_member(&text, &line));
+
+    text = "a :1@2 myself - 0 0 1 up 0-16384";
+    ck_assert(redlock__next_member(&text, &line) && !redlock__next_range(&line, &first, &last));
 }
 END_TEST
 

@@ -250,8 +250,7 @@ static const char *durable_text(const redlock_node_health *node)
 
 static const char *const topology_names[] = {[REDLOCK_TOPOLOGY_STANDALONE] = "standalone",
                                              [REDLOCK_TOPOLOGY_SENTINEL] = "sentinel",
-                                             [REDLOCK_TOPOLOGY_CLUSTER] = "cluster",
-                                             [REDLOCK_TOPOLOGY_SHARDED] = "sharded"};
+                                             [REDLOCK_TOPOLOGY_CLUSTER] = "cluster"};
 
 static void print_topology(const redlock_node_health *node)
 {
@@ -262,8 +261,7 @@ static void print_topology(const redlock_node_health *node)
         printf("    %" PRIu32 " of %" PRIu32 " Sentinels answer", node->sentinels_answering,
                node->sentinels);
     else
-        printf("    cluster with %s",
-               node->topology == REDLOCK_TOPOLOGY_SHARDED ? "several shards" : "one shard");
+        printf("    cluster with %s", node->shards > 1 ? "several shards" : "one shard");
     printf(", primary %s\n", primary);
 }
 

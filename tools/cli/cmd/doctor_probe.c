@@ -47,7 +47,7 @@ void probe_choose_keys(struct probe *probe, const struct node_status *health)
 {
     probe->key_prefix = "redlock-doctor-";
     for (size_t i = 0; i < health->count; i++)
-        if (health->nodes[i].topology == REDLOCK_TOPOLOGY_SHARDED)
+        if (health->nodes[i].shards > 1)
             probe->key_prefix = "{redlock-doctor}-";
 }
 

@@ -228,13 +228,6 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
 }
 
 /* Return true if the prefix decides the hash slot of every key. */
-static bool has_hash_tag(const char *prefix)
-{
-    const char *open = prefix ? strchr(prefix, '{') : NULL;
-
-    return open && open[1] != '}' && strchr(open, '}');
-}
-
 static void check_topology(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
@@ -248,12 +241,6 @@ static void check_topology(const struct doctor_data *data, size_t i, struct find
                     "check that each Sentinel in the URI is reachable and monitors the service",
                     "only %" PRIu32 " of %" PRIu32 " Sentinels name a primary",
                     node->sentinels_answering, node->sentinels);
-    if (node->topology == REDLOCK_TOPOLOGY_SHARDED && !has_hash_tag(data->args->prefix))
-        add_finding(
-            findings, FINDING_WARNING, "no_hash_tag", i,
-            "add a hash tag to the prefix of every client and doctor, as in --prefix "
-            "'app:{locks}:'" CHANGE_TOGETHER,
-            "only one of the cluster's shards was checked, and your locks may be on others");
 }
 
 static int has_timed_out(const struct doctor_data *data, size_t i)
@@ -322,7 +309,7 @@ static void check_node(const struct doctor_data *data, size_t i, struct findings
     const char *remedy = remedy_for(node->refusal);
 
     if (node->refusal == REDLOCK_REFUSAL_DENIED_COMMAND &&
-        (node->topology == REDLOCK_TOPOLOGY_CLUSTER || node->topology == REDLOCK_TOPOLOGY_SHARDED))
+        node->topology == REDLOCK_TOPOLOGY_CLUSTER)
         remedy = "grant +cluster|nodes +asking";
     if (node->sentinels > 0 && node->sentinels_answering == 0)
         remedy = "check the Sentinels' addresses, the service name, sentinel_user and "

@@ -1,0 +1,777 @@
+/*
+ * Request routing in a Redis Cluster. router.h has the overview.
+ *
+ * Members are referred to by their index in the slot map, whose array moves when it grows.
+ */
+#include "conn/router.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "util/arith.h"
+
+enum {
+    ASK_AGAIN_MS = 1000,
+    ASK_AGAIN_SOON_MS = 100, /* after a failure or a redirection */
+    MAX_MEMBER_CONNS = 128,  /* per client; beyond this, an idle one is closed for each new one */
+    MAX_WAITING = REDLOCK__CONN_MAX_PENDING /* pending requests at which no more may wait */
+};
+
+/* A request that waits for a connection, or has failed to get one. */
+struct request {
+    struct redlock__link link;
+    uint32_t node;
+    struct redlock__tag tag;
+    struct redlock__bytes bytes; /* owned once the request is in a list */
+    int64_t deadline_ns;
+    bool asking;                      /* it follows an ASK */
+    struct redlock__info_error error; /* why it has failed */
+};
+
+struct redlock__cluster {
+    uint32_t node;
+    struct redlock__conn *conn; /* the node's main connection */
+    struct redlock__slot_map map;
+    struct redlock__info_error map_error; /* from the latest query */
+    int64_t asked_ns;                     /* time of that query */
+    bool awaits_map;                      /* it is pending */
+    bool has_answer;                      /* a query has been answered, even if by an error */
+    bool in_trouble;                      /* something has failed or moved since the query */
+    bool changed;                         /* see redlock__router_advance() */
+    bool trusts_seed; /* the main connection has come back to a seed, as no member would do */
+    bool is_balanced; /* the main connection's address has also led to another member */
+    uint32_t
+        last_source; /* the member that the main connection has left; skipped in the first pass */
+    uint32_t next_member; /* the member that the main connection tries next */
+    uint32_t pending;     /* see redlock__router_pending() */
+    int64_t expiry_ns;    /* lower bound for the deadlines of waiting requests */
+};
+
+/* ---- Connections to members ---- */
+
+static uint32_t find_owner(const struct redlock__cluster *cluster, const void *key, size_t key_len)
+{
+    return cluster->map.owners[redlock__key_slot(key, key_len)];
+}
+
+/* Return the address to which the main connection goes. */
+static const struct redlock__host *get_main_address(const struct redlock__cluster *cluster)
+{
+    static const struct redlock__host configured;
+    const struct redlock__host *host = redlock__conn_host(cluster->conn);
+
+    return host != NULL ? host : &configured;
+}
+
+/* Return the address for a new connection to member i. The one that reached it is the best, because
+ * NAT may hide the announced ones. Of those the name comes first, because certificates contain it.
+ */
+static const struct redlock__host *choose_address(const struct redlock__cluster *cluster,
+                                                  uint32_t i)
+{
+    const struct redlock__cluster_member *member = &cluster->map.members[i];
+
+    if (i == REDLOCK__ANY_MEMBER ||
+        (i == cluster->map.source && member->aux == NULL && !cluster->is_balanced))
+        return get_main_address(cluster);
+    return member->uses_ip ? &member->ip : &member->name;
+}
+
+/* Return true if member i has a connection of its own, and no request needs it. */
+static bool is_idle(const struct redlock__cluster *cluster, uint32_t i)
+{
+    const struct redlock__cluster_member *member = &cluster->map.members[i];
+
+    return member->aux != NULL && !redlock__is_linked(&member->aux->readable_link) &&
+           redlock__conn_pending_count(member->aux->conn) == 0 &&
+           redlock__list_is_empty(&member->waiting);
+}
+
+static void close_member(struct redlock__router *router, struct redlock__cluster *cluster,
+                         uint32_t i, int64_t now_ns)
+{
+    redlock__conn_set_close_aux(router->conns, cluster->map.members[i].aux, now_ns);
+    cluster->map.members[i].aux = NULL;
+    router->member_conns--;
+}
+
+/* Return the connection slot for member i, after opening a connection if it has none. Return
+ * REDLOCK__MAX_CONNS if that is impossible. */
+static uint32_t connect_member(struct redlock__router *router, struct redlock__cluster *cluster,
+                               uint32_t i, int64_t now_ns)
+{
+    struct redlock__cluster_member *member = &cluster->map.members[i];
+
+    if (member->aux != NULL)
+        return redlock__conn_set_aux_slot(router->conns, member->aux);
+    if (i == REDLOCK__ANY_MEMBER || i == cluster->map.source)
+        return cluster->node;
+    for (uint32_t k = 1; k < cluster->map.count && router->member_conns >= MAX_MEMBER_CONNS; k++)
+        if (is_idle(cluster, (i + k) % cluster->map.count))
+            close_member(router, cluster, (i + k) % cluster->map.count, now_ns);
+    member->aux = redlock__conn_set_open_member(router->conns, cluster->node, i,
+                                                choose_address(cluster, i), now_ns);
+    if (member->aux == NULL)
+        return REDLOCK__MAX_CONNS;
+    member->phase_changes = 0;
+    router->member_conns++;
+    return redlock__conn_set_aux_slot(router->conns, member->aux);
+}
+
+/* Return true if the connection is not ready, but may be soon. */
+static bool is_connecting(const struct redlock__conn *conn, int64_t now_ns)
+{
+    return redlock__conn_phase(conn) == REDLOCK__CONN_DOWN
+               ? redlock__conn_retry_due(conn, now_ns)
+               : redlock__conn_phase(conn) != REDLOCK__CONN_READY;
+}
+
+/* After a member's name has failed, try its IP address at once. After that has failed too, try the
+ * name again when the backoff has elapsed. */
+static void try_next_address(struct redlock__cluster_member *member, int64_t now_ns)
+{
+    member->uses_ip = !member->uses_ip && !redlock__host_equals(&member->name, &member->ip);
+    if (member->uses_ip)
+        redlock__conn_redirect(member->aux->conn, &member->ip, now_ns);
+    else
+        redlock__conn_change_host(member->aux->conn, &member->name);
+}
+
+/* Have the keys of member i checked if it is connected again after a failure. */
+static void handle_reconnect(struct redlock__cluster *cluster, uint32_t i)
+{
+    if (cluster->map.members[i].suspect)
+        redlock__slot_map_suspect(&cluster->map, i);
+    cluster->map.members[i].suspect = false;
+}
+
+/* Handle a new phase of member i's own connection, if it has changed. */
+static void handle_member_phase(struct redlock__cluster *cluster, uint32_t i, int64_t now_ns)
+{
+    struct redlock__cluster_member *member = &cluster->map.members[i];
+    struct redlock__conn *conn = member->aux->conn;
+    enum redlock__conn_phase phase = redlock__conn_phase(conn), previous = member->aux->phase;
+
+    if (member->phase_changes == redlock__conn_phase_changes(conn))
+        return;
+    member->phase_changes = redlock__conn_phase_changes(conn);
+    member->aux->phase = phase;
+    cluster->changed = true;
+    if (phase == REDLOCK__CONN_READY) {
+        handle_reconnect(cluster, i);
+    } else if (phase == REDLOCK__CONN_DOWN) {
+        cluster->in_trouble = true;
+        if (previous == REDLOCK__CONN_READY)
+            member->suspect = true;
+        else if (!redlock__conn_retry_due(conn, now_ns))
+            try_next_address(member, now_ns);
+    }
+}
+
+/* ---- Requests ---- */
+
+/* Queue a request on the connection in `slot`, after the ASKING that admits it if it needs one. */
+static bool send_request(struct redlock__router *router, struct redlock__cluster *cluster,
+                         uint32_t slot, const struct request *request, int64_t now_ns)
+{
+    uint32_t counts = slot != cluster->node;
+
+    if (request->asking) {
+        if (!redlock__conn_set_send_asking(router->conns, slot, now_ns))
+            return false;
+        cluster->pending += counts;
+    }
+    if (!redlock__conn_set_send(router->conns, slot, &request->tag, &request->bytes,
+                                request->deadline_ns, now_ns))
+        return false;
+    cluster->pending += counts;
+    return true;
+}
+
+static void free_request(struct request *request)
+{
+    redlock__bytes_free(&request->bytes);
+    free(request);
+}
+
+static struct request *pop_request(struct redlock__list *list)
+{
+    return REDLOCK__CONTAINER(redlock__list_pop(list), struct request, link);
+}
+
+/* Make the router report a request as dropped, because `conn` cannot take it. That is NULL if no
+ * connection could be opened. */
+static void fail_request(struct redlock__router *router, struct request *request,
+                         const struct redlock__conn *conn)
+{
+    (void)snprintf(request->error.text, sizeof request->error.text, "%s",
+                   conn != NULL ? redlock__conn_set_down_reason(conn)
+                                : "out of memory, or too many connections");
+    request->error.refusal = conn != NULL ? redlock__conn_last_refusal(conn) : REDLOCK_REFUSAL_NONE;
+    redlock__list_append(&router->failed, &request->link);
+}
+
+/* Send a request to member i, or keep a copy while that member is connecting. If it is down, the
+ * request is reported as dropped. Return false if memory runs out or too many requests wait. */
+static bool submit_request(struct redlock__router *router, struct redlock__cluster *cluster,
+                           uint32_t i, const struct request *request, int64_t now_ns)
+{
+    uint32_t slot = connect_member(router, cluster, i, now_ns);
+    const struct redlock__conn *conn =
+        slot < REDLOCK__MAX_CONNS ? router->conns->slots[slot] : NULL;
+    struct redlock__list *waiting = &cluster->map.members[i].waiting;
+    struct request *copy;
+
+    if (conn != NULL && redlock__conn_phase(conn) == REDLOCK__CONN_READY &&
+        redlock__list_is_empty(waiting))
+        return send_request(router, cluster, slot, request, now_ns);
+    if (cluster->pending >= MAX_WAITING || (copy = malloc(sizeof *copy)) == NULL)
+        return false;
+    *copy = *request;
+    copy->node = cluster->node;
+    copy->bytes = redlock__bytes_copy(&request->bytes);
+    if (copy->bytes.len == 0) {
+        free_request(copy);
+        return false;
+    }
+    cluster->pending++;
+    if (!redlock__list_is_empty(waiting) || (conn != NULL && is_connecting(conn, now_ns))) {
+        redlock__list_append(waiting, &copy->link);
+        cluster->expiry_ns = redlock__min(cluster->expiry_ns, copy->deadline_ns);
+        redlock__alarm_schedule(router->alarm, cluster->expiry_ns);
+    } else {
+        cluster->in_trouble = true;
+        fail_request(router, copy, conn);
+    }
+    return true;
+}
+
+/* Send the requests that wait for member i if it is connected, and fail those that cannot wait. */
+static void flush_member(struct redlock__router *router, struct redlock__cluster *cluster,
+                         uint32_t i, int64_t now_ns)
+{
+    struct redlock__list waiting = cluster->map.members[i].waiting;
+    const struct redlock__conn *conn;
+    struct request *request;
+    uint32_t slot;
+
+    if (redlock__list_is_empty(&waiting))
+        return;
+    slot = connect_member(router, cluster, i, now_ns);
+    conn = slot < REDLOCK__MAX_CONNS ? router->conns->slots[slot] : NULL;
+    cluster->map.members[i].waiting = (struct redlock__list){0};
+    while ((request = pop_request(&waiting)) != NULL) {
+        bool can_go = conn != NULL && now_ns < request->deadline_ns;
+
+        if (can_go && is_connecting(conn, now_ns)) {
+            redlock__list_append(&cluster->map.members[i].waiting, &request->link);
+            cluster->expiry_ns = redlock__min(cluster->expiry_ns, request->deadline_ns);
+        } else if (can_go && send_request(router, cluster, slot, request, now_ns)) {
+            cluster->pending--;
+            free_request(request);
+        } else {
+            fail_request(router, request, conn);
+        }
+    }
+}
+
+uint32_t redlock__router_request(struct redlock__router *router, uint32_t nodes,
+                                 const struct redlock__tag *tag, const struct redlock__args *args,
+                                 int64_t deadline_ns, int64_t now_ns)
+{
+    uint32_t clusters = nodes & router->conns->connected_clusters;
+    uint32_t sent = redlock__conn_set_request(router->conns, nodes & ~router->conns->clusters, tag,
+                                              args, deadline_ns, now_ns);
+
+    if (clusters == 0)
+        return sent;
+    struct request request = {.tag = *tag, .deadline_ns = deadline_ns};
+
+    redlock__encode(&request.bytes, tag->command, args);
+    for (; clusters != 0; clusters &= clusters - 1) {
+        struct redlock__cluster *cluster = router->clusters[redlock__first_node(clusters)];
+
+        if (submit_request(router, cluster, find_owner(cluster, args->key, args->key_len), &request,
+                           now_ns))
+            sent |= redlock__node_bit(cluster->node);
+    }
+    redlock__bytes_free(&request.bytes);
+    return sent;
+}
+
+bool redlock__router_request_shard(struct redlock__router *router, uint32_t node, uint32_t shard,
+                                   const struct redlock__tag *tag, const struct redlock__args *args,
+                                   int64_t now_ns)
+{
+    struct request request = {.tag = *tag, .deadline_ns = REDLOCK__NEVER};
+    bool sent;
+
+    if (router->clusters[node] == NULL)
+        return redlock__conn_set_request(router->conns, redlock__node_bit(node), tag, args,
+                                         REDLOCK__NEVER, now_ns) != 0;
+    redlock__encode(&request.bytes, tag->command, args);
+    sent = submit_request(router, router->clusters[node], shard, &request, now_ns);
+    redlock__bytes_free(&request.bytes);
+    return sent;
+}
+
+uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
+                                 int64_t now_ns)
+{
+    uint32_t connecting = 0;
+
+    for (uint32_t rest = router->conns->connected_clusters; rest != 0; rest &= rest - 1) {
+        struct redlock__cluster *cluster = router->clusters[redlock__first_node(rest)];
+        uint32_t slot = connect_member(router, cluster, find_owner(cluster, key, key_len), now_ns);
+        struct redlock__conn *conn = slot < REDLOCK__MAX_CONNS ? router->conns->slots[slot] : NULL;
+
+        if (conn == NULL || redlock__conn_phase(conn) == REDLOCK__CONN_READY)
+            continue;
+        redlock__conn_reconnect_now(conn, now_ns);
+        redlock__conn_set_mark_dirty(router->conns);
+        connecting |= is_connecting(conn, now_ns) ? redlock__node_bit(cluster->node) : 0;
+    }
+    return connecting;
+}
+
+/* ---- Redirections ---- */
+
+/* If `reply` on `conn` is a redirection, learn from it and return the member that it names.
+ * Otherwise return REDLOCK__ANY_MEMBER. */
+static uint32_t read_redirection(struct redlock__cluster *cluster, const struct redlock__conn *conn,
+                                 const struct redlock__reply *reply)
+{
+    const struct redlock__host *from = redlock__conn_host(conn);
+    struct redlock__host host = from != NULL ? *from : (struct redlock__host){0};
+    uint32_t slot, i;
+
+    if ((reply->refusal != REDLOCK_REFUSAL_MOVED && reply->refusal != REDLOCK_REFUSAL_ASK) ||
+        !redlock__parse_redirect(reply->text, &slot, &host))
+        return REDLOCK__ANY_MEMBER;
+    i = redlock__slot_map_find(&cluster->map, &host);
+    if (reply->refusal == REDLOCK_REFUSAL_MOVED) {
+        redlock__slot_map_assign(&cluster->map, slot, i);
+        cluster->in_trouble = true;
+    }
+    if (i == cluster->map.source && i != REDLOCK__ANY_MEMBER && from != NULL &&
+        redlock__host_equals(from, get_main_address(cluster)))
+        cluster->is_balanced = true;
+    return i;
+}
+
+/* Learn from the outcome of a request on `conn`. Return true if the request needs no further
+ * handling, or is being repeated on another member. */
+static bool intercept_event(struct redlock__router *router, struct redlock__cluster *cluster,
+                            const struct redlock__conn *conn, struct redlock__conn_event *event,
+                            int64_t now_ns)
+{
+    uint32_t i;
+
+    if (event->tag.command == REDLOCK__CMD_ASKING)
+        return true;
+    if (event->reply.vote == REDLOCK_VOTE_TIMEOUT || event->reply.vote == REDLOCK_VOTE_ERROR)
+        cluster->in_trouble |= !redlock__refusal_is_permanent(event->reply.refusal);
+    if (event->reply.vote != REDLOCK_VOTE_ERROR)
+        return false;
+    /* The sender chooses commands by what the main connection knows. */
+    redlock__conn_record_refusal(cluster->conn, event->tag.command, event->reply.refusal, now_ns);
+    i = read_redirection(cluster, conn, &event->reply);
+    if (i == REDLOCK__ANY_MEMBER || event->request == NULL ||
+        event->tag.redirections++ >= REDLOCK__MAX_REDIRECTIONS)
+        return false;
+    return submit_request(router, cluster, i,
+                          &(struct request){.tag = event->tag,
+                                            .bytes = event->request->copy,
+                                            .deadline_ns = event->request->deadline_ns,
+                                            .asking = event->reply.refusal == REDLOCK_REFUSAL_ASK},
+                          now_ns);
+}
+
+bool redlock__router_leads_to(const struct redlock__router *router,
+                              const struct redlock__aux_conn *aux, const void *key, size_t key_len)
+{
+    const struct redlock__cluster *cluster = router->clusters[aux->node];
+    const struct redlock__host *host = redlock__conn_host(aux->conn);
+
+    return cluster == NULL ||
+           (host != NULL &&
+            redlock__host_equals(host, choose_address(cluster, find_owner(cluster, key, key_len))));
+}
+
+void redlock__router_aim(struct redlock__router *router, struct redlock__aux_conn *aux,
+                         const void *key, size_t key_len, int64_t now_ns)
+{
+    const struct redlock__cluster *cluster = router->clusters[aux->node];
+
+    if (redlock__router_leads_to(router, aux, key, key_len))
+        return;
+    redlock__conn_redirect(aux->conn, choose_address(cluster, find_owner(cluster, key, key_len)),
+                           now_ns);
+    redlock__conn_set_mark_dirty(router->conns);
+}
+
+bool redlock__router_follow(struct redlock__router *router, struct redlock__aux_conn *aux,
+                            const struct redlock__reply *reply, int64_t now_ns)
+{
+    struct redlock__cluster *cluster = router->clusters[aux->node];
+    uint32_t i =
+        cluster != NULL ? read_redirection(cluster, aux->conn, reply) : REDLOCK__ANY_MEMBER;
+
+    if (i == REDLOCK__ANY_MEMBER)
+        return false;
+    redlock__conn_redirect(aux->conn, choose_address(cluster, i), now_ns);
+    redlock__conn_set_mark_dirty(router->conns);
+    return true;
+}
+
+/* ---- The main connection ---- */
+
+static bool has_several_members(const struct redlock__cluster *cluster)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 1; i < cluster->map.count; i++)
+        count += cluster->map.members[i].listed;
+    return count > 1;
+}
+
+/* Return the next member that the main connection should try, or REDLOCK__ANY_MEMBER after the
+ * last one. */
+static uint32_t find_next_member(struct redlock__cluster *cluster)
+{
+    while (cluster->next_member < cluster->map.count) {
+        uint32_t i = cluster->next_member++;
+        const struct redlock__cluster_member *member = &cluster->map.members[i];
+
+        if (member->listed && !member->failing && i != cluster->last_source &&
+            i != cluster->map.source)
+            return i;
+    }
+    return REDLOCK__ANY_MEMBER;
+}
+
+/* Move the node's main connection to the next member, or after the last one to the next seed. If
+ * the connection is down, its backoff separates one pass through all of them from the next. */
+static void move_main_connection(struct redlock__router *router, uint32_t node, int64_t now_ns)
+{
+    const struct redlock__conn_config *config = &router->conns->configs[node];
+    struct redlock__cluster *cluster = router->clusters[node];
+    struct redlock__conn *conn = router->conns->slots[node];
+    uint32_t i = cluster != NULL ? find_next_member(cluster) : REDLOCK__ANY_MEMBER;
+    uint32_t *seed = &router->next_seeds[node];
+    struct redlock__host host = {0};
+    bool new_pass = i == REDLOCK__ANY_MEMBER && *seed > config->seed_count;
+
+    if (new_pass) {
+        *seed = 0;
+        if (cluster != NULL) {
+            cluster->next_member = 1;
+            cluster->last_source = REDLOCK__ANY_MEMBER;
+            i = find_next_member(cluster);
+        }
+    }
+    if (i != REDLOCK__ANY_MEMBER)
+        host = *choose_address(cluster, i);
+    else if ((*seed)++ > 0)
+        host = config->seeds[*seed - 2];
+    if (cluster != NULL)
+        cluster->trusts_seed = i == REDLOCK__ANY_MEMBER;
+    if (new_pass && redlock__conn_phase(conn) == REDLOCK__CONN_DOWN)
+        redlock__conn_change_host(conn, &host);
+    else
+        redlock__conn_redirect(conn, &host, now_ns);
+    redlock__conn_set_mark_readable(router->conns, node);
+    redlock__conn_set_mark_dirty(router->conns);
+}
+
+/* Apply a reply to CLUSTER NODES if it is credible, and otherwise ask another server. */
+static void handle_map(struct redlock__router *router, struct redlock__cluster *cluster,
+                       const struct redlock__reply *reply, int64_t now_ns)
+{
+    struct redlock__slot_map *map = &cluster->map;
+    enum redlock__map_quality quality = REDLOCK__MAP_ISOLATED;
+
+    cluster->has_answer = cluster->changed = true;
+    cluster->map_error = (struct redlock__info_error){.refusal = reply->refusal};
+    if (reply->vote == REDLOCK_VOTE_OURS)
+        quality = redlock__slot_map_judge(map, reply->page);
+    else
+        (void)redlock__explain_error(cluster->map_error.text, reply->refusal, reply->text,
+                                     "+cluster|nodes");
+    if (redlock__refusal_is_permanent(reply->refusal))
+        return; /* Redirections alone will fill the map. */
+    /* Every member may have been replaced. Only the configured address can say so. */
+    if (quality == REDLOCK__MAP_FOREIGN && cluster->trusts_seed)
+        quality = REDLOCK__MAP_CREDIBLE;
+    if (quality == REDLOCK__MAP_CREDIBLE ||
+        (reply->vote == REDLOCK_VOTE_OURS && map->id[0] == '\0'))
+        redlock__slot_map_apply(map, reply->page);
+    if (map->members[map->source].aux == NULL)
+        handle_reconnect(cluster, map->source);
+    if (quality == REDLOCK__MAP_CREDIBLE) {
+        cluster->trusts_seed = false;
+        cluster->last_source = map->source;
+        cluster->next_member = 1;
+        router->next_seeds[cluster->node] = 0;
+    } else if (has_several_members(cluster) || quality == REDLOCK__MAP_FOREIGN ||
+               router->conns->configs[cluster->node].seed_count > 0) {
+        cluster->in_trouble = true;
+        move_main_connection(router, cluster->node, now_ns);
+    }
+}
+
+/* Ask for the slot map if that is due. */
+static void refresh_map(struct redlock__router *router, struct redlock__cluster *cluster,
+                        int64_t now_ns)
+{
+    static const struct redlock__tag tag = {.command = REDLOCK__CMD_CLUSTER_NODES};
+    int64_t delay_ms = cluster->in_trouble ? ASK_AGAIN_SOON_MS : ASK_AGAIN_MS, due_ns;
+
+    if (cluster->awaits_map || redlock__conn_phase(cluster->conn) != REDLOCK__CONN_READY)
+        return;
+    if (redlock__refusal_is_permanent(cluster->map_error.refusal))
+        delay_ms = REDLOCK__REFUSAL_MS;
+    due_ns = redlock__after_ms(cluster->asked_ns, delay_ms);
+    if (now_ns >= due_ns) {
+        cluster->awaits_map =
+            redlock__conn_set_request(router->conns, redlock__node_bit(cluster->node), &tag, NULL,
+                                      REDLOCK__NEVER, now_ns) != 0;
+        cluster->asked_ns = now_ns;
+        cluster->in_trouble = false;
+        due_ns = redlock__after_ms(now_ns, ASK_AGAIN_MS);
+    }
+    redlock__alarm_schedule(router->alarm, due_ns);
+}
+
+/* Start routing the requests for `node`. Return false if out of memory. */
+static bool add_cluster(struct redlock__router *router, uint32_t node)
+{
+    struct redlock__cluster *cluster = calloc(1, sizeof *cluster);
+
+    if (cluster == NULL || !redlock__slot_map_init(&cluster->map)) {
+        free(cluster);
+        return false;
+    }
+    cluster->node = node;
+    cluster->conn = router->conns->slots[node];
+    cluster->asked_ns = INT64_MIN;
+    cluster->expiry_ns = REDLOCK__NEVER;
+    cluster->next_member = 1;
+    router->clusters[node] = cluster;
+    return true;
+}
+
+/* Recompute whether the cluster counts as connected. */
+static void update_readiness(struct redlock__router *router, const struct redlock__cluster *cluster)
+{
+    bool ready = redlock__conn_phase(cluster->conn) == REDLOCK__CONN_READY;
+
+    for (uint32_t i = 1; i < cluster->map.count && !ready; i++)
+        ready = cluster->map.members[i].aux != NULL &&
+                redlock__conn_phase(cluster->map.members[i].aux->conn) == REDLOCK__CONN_READY;
+    redlock__conn_set_mark_cluster(router->conns, cluster->node, ready && cluster->has_answer);
+}
+
+/* Give the member that the main connection has left a connection of its own. The only member of a
+ * cluster needs none, because the main connection will return to it. */
+static void handle_lost_source(struct redlock__router *router, struct redlock__cluster *cluster,
+                               int64_t now_ns)
+{
+    uint32_t i = cluster->map.source;
+    struct redlock__cluster_member *source = &cluster->map.members[i];
+
+    source->suspect |= source->aux == NULL;
+    if (!has_several_members(cluster))
+        return;
+    redlock__slot_map_forget_source(&cluster->map);
+    if (source->slot_count > 0)
+        (void)connect_member(router, cluster, i, now_ns);
+}
+
+void redlock__router_handle_phase_change(struct redlock__router *router, uint32_t node,
+                                         int64_t now_ns)
+{
+    const struct redlock__conn_config *config = &router->conns->configs[node];
+    struct redlock__conn *conn = router->conns->slots[node];
+    struct redlock__cluster *cluster;
+
+    /* Strict mode refuses a cluster, which the monitor reports. */
+    if (router->clusters[node] == NULL && redlock__conn_phase(conn) == REDLOCK__CONN_READY) {
+        bool is_cluster = redlock__conn_server_info(conn)->mode == REDLOCK__SERVER_CLUSTER;
+
+        if (!is_cluster && config->seed_count > 0)
+            redlock__conn_suspend(conn, REDLOCK__FAILURE_URI, REDLOCK_REFUSAL_NONE,
+                                  "addr= lists members of a Redis Cluster, but INFO does not show "
+                                  "this server to be one; remove addr=, or grant +info",
+                                  now_ns);
+        else if (is_cluster && !config->strict && !add_cluster(router, node))
+            redlock__conn_fail(conn, "out of memory", now_ns);
+    }
+    cluster = router->clusters[node];
+    if (cluster != NULL && redlock__conn_phase(conn) != REDLOCK__CONN_READY)
+        handle_lost_source(router, cluster, now_ns);
+    if (redlock__conn_phase(conn) == REDLOCK__CONN_DOWN && !redlock__conn_is_suspended(conn) &&
+        redlock__conn_last_failure(conn) != REDLOCK__FAILURE_MOVED &&
+        (cluster != NULL || config->seed_count > 0)) {
+        if (cluster == NULL && redlock__conn_host(conn) == NULL)
+            router->next_seeds[node] = 1; /* The URI's own host has had its turn. */
+        move_main_connection(router, node, now_ns);
+    }
+    if (cluster != NULL) {
+        cluster->changed = cluster->in_trouble = true;
+        update_readiness(router, cluster);
+    }
+}
+
+/* ---- Events ---- */
+
+bool redlock__router_intercept(struct redlock__router *router, uint32_t node,
+                               struct redlock__conn_event *event, int64_t now_ns)
+{
+    struct redlock__cluster *cluster = router->clusters[node];
+
+    if (cluster == NULL)
+        return false;
+    if (event->tag.command != REDLOCK__CMD_CLUSTER_NODES)
+        return intercept_event(router, cluster, cluster->conn, event, now_ns);
+    cluster->awaits_map = false;
+    if (event->result == REDLOCK__RESULT_REPLY)
+        handle_map(router, cluster, &event->reply, now_ns);
+    return true;
+}
+
+bool redlock__router_pull(struct redlock__router *router, int64_t now_ns, uint32_t *node,
+                          struct redlock__conn_event *event)
+{
+    struct redlock__aux_conn *aux;
+    struct request *request;
+
+    while ((aux = redlock__conn_set_readable_member(router->conns)) != NULL) {
+        struct redlock__cluster *cluster = router->clusters[aux->node];
+
+        if (!redlock__conn_pull(aux->conn, now_ns, event)) {
+            redlock__conn_set_mark_drained(router->conns, aux);
+            handle_member_phase(cluster, aux->member, now_ns);
+            continue;
+        }
+        assert(cluster->pending > 0);
+        cluster->pending -= event->result != REDLOCK__RESULT_TIMEOUT;
+        if (!intercept_event(router, cluster, aux->conn, event, now_ns)) {
+            *node = aux->node;
+            return true;
+        }
+    }
+    request = pop_request(&router->failed);
+    if (request == NULL)
+        return false;
+    *node = request->node;
+    *event = (struct redlock__conn_event){
+        .result = REDLOCK__RESULT_DROPPED,
+        .tag = request->tag,
+        .reply = {.vote = REDLOCK_VOTE_DOWN, .refusal = request->error.refusal}};
+    memcpy(event->reply.text, request->error.text, sizeof event->reply.text);
+    router->clusters[*node]->pending--;
+    free_request(request);
+    return true;
+}
+
+/* Return true if member i's own connection should be closed. */
+static bool has_useless_connection(const struct redlock__cluster *cluster, uint32_t i)
+{
+    const struct redlock__cluster_member *member = &cluster->map.members[i];
+    enum redlock__conn_phase phase;
+
+    if (member->aux == NULL || redlock__is_linked(&member->aux->readable_link))
+        return false;
+    phase = redlock__conn_phase(member->aux->conn);
+    if (i == cluster->map.source && phase != REDLOCK__CONN_READY)
+        return true; /* The main connection has reached it first. */
+    /* A member without slots is needed only during a migration, so the client does not reconnect.
+     */
+    return is_idle(cluster, i) &&
+           (!member->listed || (member->slot_count == 0 && phase == REDLOCK__CONN_DOWN));
+}
+
+bool redlock__router_advance(struct redlock__router *router, uint32_t node, int64_t now_ns)
+{
+    struct redlock__cluster *cluster = router->clusters[node];
+    bool changed = cluster->changed;
+
+    cluster->changed = false;
+    if (changed || now_ns >= cluster->expiry_ns) {
+        cluster->expiry_ns = REDLOCK__NEVER;
+        for (uint32_t i = 0; i < cluster->map.count; i++) {
+            if (has_useless_connection(cluster, i))
+                close_member(router, cluster, i, now_ns);
+            flush_member(router, cluster, i, now_ns);
+        }
+        update_readiness(router, cluster);
+    }
+    redlock__alarm_schedule(router->alarm, cluster->expiry_ns);
+    refresh_map(router, cluster, now_ns);
+    return changed;
+}
+
+/* ---- Queries and cleanup ---- */
+
+uint32_t redlock__router_next_shard(const struct redlock__router *router, uint32_t node,
+                                    uint32_t shard)
+{
+    const struct redlock__cluster *cluster = router->clusters[node];
+
+    while (cluster != NULL && ++shard < cluster->map.count)
+        if (cluster->map.members[shard].slot_count > 0)
+            return shard;
+    return 0;
+}
+
+const struct redlock__info_error *redlock__router_map_error(const struct redlock__router *router,
+                                                            uint32_t node)
+{
+    const struct redlock__cluster *cluster = router->clusters[node];
+
+    return cluster != NULL && cluster->map_error.text[0] != '\0' ? &cluster->map_error : NULL;
+}
+
+uint32_t redlock__router_pending(const struct redlock__router *router, uint32_t node)
+{
+    return router->clusters[node] != NULL ? router->clusters[node]->pending : 0;
+}
+
+struct redlock__slot_map *redlock__router_map(const struct redlock__router *router, uint32_t node)
+{
+    return &router->clusters[node]->map;
+}
+
+void redlock__router_describe_node(const struct redlock__router *router, uint32_t node,
+                                   redlock_node_health *health)
+{
+    if (redlock__conn_server_info(router->conns->slots[node])->mode == REDLOCK__SERVER_CLUSTER ||
+        router->clusters[node] != NULL)
+        health->topology = REDLOCK_TOPOLOGY_CLUSTER;
+    for (uint32_t i = 0; (i = redlock__router_next_shard(router, node, i)) != 0;)
+        health->shards++;
+}
+
+static void free_requests(struct redlock__list *list)
+{
+    while (!redlock__list_is_empty(list))
+        free_request(pop_request(list));
+}
+
+void redlock__router_destroy(struct redlock__router *router)
+{
+    free_requests(&router->failed);
+    for (uint32_t node = 0; node < REDLOCK_MAX_NODES; node++) {
+        struct redlock__cluster *cluster = router->clusters[node];
+
+        if (cluster == NULL)
+            continue;
+        for (uint32_t i = 0; i < cluster->map.count; i++)
+            free_requests(&cluster->map.members[i].waiting);
+        redlock__slot_map_destroy(&cluster->map);
+        free(cluster);
+    }
+}

@@ -1,0 +1,112 @@
+/*
+ * Sends each request to the server that has its key. For most nodes that is the main connection.
+ *
+ * A Redis Cluster is one node with one vote, so rounds and quorums know nothing of its shards:
+ *
+ * - The main connection goes to any member. It reads the slot map (slot_map.h) every second, and
+ *   more often after a failure. It moves to the next member, and finally to the seeds, if it fails
+ * or its map is not credible.
+ * - Each other member gets a connection when it is first needed. A request waits for that
+ *   connection, and MOVED and ASK repeat it on another member, both within its original deadline.
+ * - The node counts as connected while any of these connections is. A request for a member that is
+ *   down is reported as dropped.
+ *
+ * Two requests for one key can therefore take different paths, and overtake each other.
+ */
+#ifndef REDLOCK__ROUTER_H
+#define REDLOCK__ROUTER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "conn/conn_set.h"
+#include "conn/slot_map.h"
+#include "util/alarm.h"
+
+struct redlock__router {
+    struct redlock__alarm *alarm;
+    struct redlock__conn_set *conns;
+
+    struct redlock__cluster *clusters[REDLOCK_MAX_NODES]; /* NULL unless the node is a cluster */
+    uint32_t
+        next_seeds[REDLOCK_MAX_NODES]; /* the seed that each node tries next; 0 is the URI's host */
+    struct redlock__list failed;       /* requests that are yet to be reported as dropped */
+    uint32_t member_conns;             /* open connections to members */
+};
+
+/* Free the router's memory. Its connections belong to the connection set. */
+void redlock__router_destroy(struct redlock__router *router);
+
+/* ---- Requests ---- */
+
+/* Like redlock__conn_set_request(), for a command whose keys are in the hash slot of args->key. */
+uint32_t redlock__router_request(struct redlock__router *router, uint32_t nodes,
+                                 const struct redlock__tag *tag, const struct redlock__args *args,
+                                 int64_t deadline_ns, int64_t now_ns);
+
+/* Queue a request without a deadline on one shard of `node`. Return false if that is impossible. */
+bool redlock__router_request_shard(struct redlock__router *router, uint32_t node, uint32_t shard,
+                                   const struct redlock__tag *tag, const struct redlock__args *args,
+                                   int64_t now_ns);
+
+/* Return the first shard of `node` after `shard`, or 0 if there is none. Pass 0 for the first one.
+ * A node that is not a cluster has only shard 0. */
+uint32_t redlock__router_next_shard(const struct redlock__router *router, uint32_t node,
+                                    uint32_t shard);
+
+/* Return why a cluster's shards are not known, or NULL if they are or `node` is not a cluster. */
+const struct redlock__info_error *redlock__router_map_error(const struct redlock__router *router,
+                                                            uint32_t node);
+
+/* Connect to the members that have `key`, and return the nodes on which that is in progress. */
+uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
+                                 int64_t now_ns);
+
+/* Return the number of the node's requests that await a connection or a reply, other than those on
+ * its main connection. */
+uint32_t redlock__router_pending(const struct redlock__router *router, uint32_t node);
+
+/* ---- Auxiliary connections for blocking commands ---- */
+
+/* Return true if `aux` leads to the server that has `key`. */
+bool redlock__router_leads_to(const struct redlock__router *router,
+                              const struct redlock__aux_conn *aux, const void *key, size_t key_len);
+
+/* Make `aux`, which has no pending request, lead to the server that has `key`. */
+void redlock__router_aim(struct redlock__router *router, struct redlock__aux_conn *aux,
+                         const void *key, size_t key_len, int64_t now_ns);
+
+/* If `reply` on `aux` is a redirection, learn from it, reconnect `aux` to the member that it names
+ * and return true. */
+bool redlock__router_follow(struct redlock__router *router, struct redlock__aux_conn *aux,
+                            const struct redlock__reply *reply, int64_t now_ns);
+
+/* ---- Events ---- */
+
+/* Handle a new phase of the node's main connection, whose handshake may have revealed a cluster. */
+void redlock__router_handle_phase_change(struct redlock__router *router, uint32_t node,
+                                         int64_t now_ns);
+
+/* Return true if the router has consumed an event of the node's main connection, because it is a
+ * slot map or a redirection that is being followed. */
+bool redlock__router_intercept(struct redlock__router *router, uint32_t node,
+                               struct redlock__conn_event *event, int64_t now_ns);
+
+/* Fill *node and *event with the next outcome of a request that was not on a main connection, or
+ * return false if there is none. */
+bool redlock__router_pull(struct redlock__router *router, int64_t now_ns, uint32_t *node,
+                          struct redlock__conn_event *event);
+
+/* Run the cluster's timers. Return true if it has read a map, or one of its connections has opened
+ * or closed, since the last call. */
+bool redlock__router_advance(struct redlock__router *router, uint32_t node, int64_t now_ns);
+
+/* Return the slot map of a cluster. */
+struct redlock__slot_map *redlock__router_map(const struct redlock__router *router, uint32_t node);
+
+/* Fill in the topology and the number of shards in a node's health, if it is a cluster. */
+void redlock__router_describe_node(const struct redlock__router *router, uint32_t node,
+                                   redlock_node_health *health);
+
+#endif
