@@ -537,6 +537,12 @@ struct redlock_options {
      * ASCII characters, or "" for no label. The default, NULL, selects "HOST:PID".
      */
     const char *label;
+
+    /**
+     * Password for all Sentinels. The URIs must then have no `sentinel_password`. To replace it
+     * later, call redlock_set_credentials() with REDLOCK_ALL_SENTINELS. Default: NULL.
+     */
+    const char *sentinel_password;
 };
 
 /**
@@ -584,6 +590,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
 /** Selects the nodes whose URI has no password, which are those that use the `password` option. */
 #define REDLOCK_DEFAULT_PASSWORD_NODES (SIZE_MAX - 1)
 
+/** Selects the Sentinels of all nodes, instead of the servers that store the locks. */
+#define REDLOCK_ALL_SENTINELS (SIZE_MAX - 2)
+
 /**
  * Replace the credentials for future connections, for example when an access token is rotated.
  *
@@ -595,8 +604,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
  * Thread-safe. Does not block.
  *
  * @param client   The client.
- * @param node     Index in the node list, starting at 0, REDLOCK_ALL_NODES or
- *                 REDLOCK_DEFAULT_PASSWORD_NODES.
+ * @param node     Index in the node list, starting at 0, REDLOCK_ALL_NODES,
+ *                 REDLOCK_DEFAULT_PASSWORD_NODES or REDLOCK_ALL_SENTINELS.
  * @param user     ACL user name, or NULL to keep the current one. It is copied.
  * @param password The new password, without percent-encoding. It is copied.
  * @param error    Receives the details of a failure. May be NULL.

@@ -320,18 +320,20 @@ static bool strings_equal(const char *a, const char *b)
     return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
 }
 
-/* Replace node i's credentials and wipe the old password. A NULL `user` keeps the current one.
- * Return 0, or ERR_MEMORY with the node unchanged. */
-static int set_credentials_locked(redlock_client *client, uint32_t i, const char *user,
-                                  const char *password)
+/* Replace the credentials of node i, or of its Sentinels, and wipe the old password. A NULL `user`
+ * keeps the current one. Return 0, or ERR_MEMORY with the node unchanged. */
+static int set_credentials_locked(redlock_client *client, uint32_t i, bool of_sentinels,
+                                  const char *user, const char *password)
 {
     struct redlock__endpoint *endpoint = &client->settings->endpoints[i];
-    struct redlock__endpoint previous = {.user = endpoint->user, .password = endpoint->password},
+    char **user_field = of_sentinels ? &endpoint->sentinels->user : &endpoint->user;
+    char **password_field = of_sentinels ? &endpoint->sentinels->password : &endpoint->password;
+    struct redlock__endpoint previous = {.user = *user_field, .password = *password_field},
                              next = {0};
 
     if (user == NULL)
-        user = endpoint->user;
-    if (strings_equal(user, endpoint->user) && strings_equal(password, endpoint->password))
+        user = previous.user;
+    if (strings_equal(user, previous.user) && strings_equal(password, previous.password))
         return 0;
     next.user = user != NULL ? strdup(user) : NULL;
     next.password = strdup(password);
@@ -340,12 +342,22 @@ static int set_credentials_locked(redlock_client *client, uint32_t i, const char
         return REDLOCK_ERR_MEMORY;
     }
     /* Write only these fields, because the others are read without the mutex. */
-    endpoint->user = next.user;
-    endpoint->password = next.password;
-    redlock__engine_set_credentials(client->driver.engine, i, next.user, next.password,
+    *user_field = next.user;
+    *password_field = next.password;
+    redlock__engine_set_credentials(client->driver.engine, i, endpoint->user, endpoint->password,
                                     redlock__clock_ns());
     redlock__endpoint_clear(&previous);
     return 0;
+}
+
+/* Return true if the `node` argument of redlock_set_credentials() covers node i. */
+static bool selects_node(const redlock_client *client, size_t node, uint32_t i)
+{
+    if (node == REDLOCK_ALL_SENTINELS)
+        return client->settings->endpoints[i].sentinels != NULL;
+    if (node == REDLOCK_DEFAULT_PASSWORD_NODES)
+        return !client->settings->endpoints[i].uri_has_password;
+    return node == REDLOCK_ALL_NODES || node == i;
 }
 
 int redlock_set_credentials(redlock_client *client, size_t node, const char *user,
@@ -358,7 +370,7 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
     if (redlock__is_forked(&client->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
     if (node != REDLOCK_ALL_NODES && node != REDLOCK_DEFAULT_PASSWORD_NODES &&
-        node >= client->settings->node_count)
+        node != REDLOCK_ALL_SENTINELS && node >= client->settings->node_count)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "node index %zu is outside the range 0 to %u", node,
                              (unsigned)client->settings->node_count - 1);
@@ -369,10 +381,8 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
                              REDLOCK_MAX_PASSWORD_LEN);
     cancel_state = redlock__enter(&client->driver);
     for (uint32_t i = 0; rc == 0 && i < client->settings->node_count; i++)
-        if (node == REDLOCK_ALL_NODES || node == i ||
-            (node == REDLOCK_DEFAULT_PASSWORD_NODES &&
-             !client->settings->endpoints[i].uri_has_password))
-            rc = set_credentials_locked(client, i, user, password);
+        if (selects_node(client, node, i))
+            rc = set_credentials_locked(client, i, node == REDLOCK_ALL_SENTINELS, user, password);
     redlock__leave(&client->driver, cancel_state);
     return redlock__result(error, rc);
 }

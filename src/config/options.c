@@ -107,6 +107,11 @@ static int check_strings(const redlock_options *options, redlock_error *error)
     if (options->password != NULL && strlen(options->password) > REDLOCK_MAX_PASSWORD_LEN)
         return redlock__fail(error, REDLOCK_ERR_LIMIT, "password may have at most %d bytes",
                              REDLOCK_MAX_PASSWORD_LEN);
+    if (options->sentinel_password != NULL &&
+        strlen(options->sentinel_password) > REDLOCK_MAX_PASSWORD_LEN)
+        return redlock__fail(error, REDLOCK_ERR_LIMIT,
+                             "sentinel_password may have at most %d bytes",
+                             REDLOCK_MAX_PASSWORD_LEN);
     if (strlen(name) > REDLOCK__MAX_CLIENT_NAME_LEN)
         return redlock__fail(error, REDLOCK_ERR_LIMIT, "client_name may have at most %d bytes",
                              REDLOCK__MAX_CLIENT_NAME_LEN);
@@ -118,6 +123,23 @@ static int check_strings(const redlock_options *options, redlock_error *error)
         if (*name <= ' ' || *name > '~')
             return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                                  "client_name must be printable ASCII without spaces");
+    return 0;
+}
+
+/* Give `password`, which may be NULL, to the Sentinels of node i, and check their credentials. */
+static int add_sentinel_password(struct redlock__sentinels *sentinels, uint32_t i,
+                                 const char *password, redlock_error *error)
+{
+    if (password != NULL && sentinels->password != NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "node %u: the Sentinels' password is given both in the URI and as an "
+                             "option; remove one of them",
+                             (unsigned)i + 1);
+    if (password != NULL && (sentinels->password = strdup(password)) == NULL)
+        return REDLOCK_ERR_MEMORY;
+    if (sentinels->user != NULL && sentinels->password == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "node %u: sentinel_user needs sentinel_password", (unsigned)i + 1);
     return 0;
 }
 
@@ -163,6 +185,8 @@ static int add_node(struct redlock__settings *settings, uint32_t i, const char *
                 "nodes %u (%s) and %u (%s) are one server. List each server only once.",
                 (unsigned)j + 1, settings->endpoints[j].address, (unsigned)i + 1,
                 endpoint->address);
+    if (endpoint->sentinels != NULL)
+        return add_sentinel_password(endpoint->sentinels, i, options->sentinel_password, error);
     return 0;
 }
 

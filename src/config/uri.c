@@ -426,8 +426,6 @@ static const char *parse_sentinel(const char *text, struct redlock__endpoint *en
         len = strcspn(++text, "&");
         reason = parse_sentinel_parameter(text, len, endpoint, out_of_memory);
     }
-    if (reason == NULL && sentinels->user != NULL && sentinels->password == NULL)
-        return "sentinel_user needs sentinel_password";
     return reason;
 }
 

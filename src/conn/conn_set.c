@@ -287,14 +287,20 @@ bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t
 void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t i,
                                        const char *user, const char *password, int64_t now_ns)
 {
+    const struct redlock__sentinels *sentinels = conns->configs[i].sentinels;
+
     conns->configs[i].user = user;
     conns->configs[i].password = password;
     redlock__conn_set_credentials(conns->slots[i], user, password, now_ns);
-    for (uint32_t j = 0; j < REDLOCK__MAX_AUX_CONNS; j++)
-        if (conns->aux[j].conn != NULL && conns->aux[j].node == i && !conns->aux[j].to_sentinel) {
-            redlock__conn_set_credentials(conns->aux[j].conn, user, password, now_ns);
-            redlock__conn_set_mark_readable(conns, conns->node_count + j);
-        }
+    for (uint32_t j = 0; j < REDLOCK__MAX_AUX_CONNS; j++) {
+        const struct redlock__aux_conn *aux = &conns->aux[j];
+
+        if (aux->conn == NULL || aux->node != i)
+            continue;
+        redlock__conn_set_credentials(aux->conn, aux->to_sentinel ? sentinels->user : user,
+                                      aux->to_sentinel ? sentinels->password : password, now_ns);
+        redlock__conn_set_mark_readable(conns, conns->node_count + j);
+    }
     redlock__conn_reconnect_now(conns->slots[i], now_ns);
     redlock__conn_set_mark_readable(conns, i);
     conns->dirty |= REDLOCK__ALL_DIRTY;

@@ -157,7 +157,7 @@ bool redlock__conn_set_pull(struct redlock__conn_set *conns, uint32_t i, int64_t
                             struct redlock__conn_event *event);
 
 /* Call redlock__conn_set_credentials() on every connection to node `i`, and reconnect if it is
- * DOWN. */
+ * DOWN. Its Sentinels get the current credentials of their config instead. */
 void redlock__conn_set_set_credentials(struct redlock__conn_set *conns, uint32_t i,
                                        const char *user, const char *password, int64_t now_ns);
 

@@ -7,7 +7,7 @@
 #include "servers.h"
 #include "support.h"
 
-static struct driver driver;
+static struct driver driver, waiter;
 
 #define EXPECT_EXIT(status, ...)                                                                   \
     do {                                                                                           \
@@ -54,12 +54,36 @@ START_TEST(test_ticket_works_through_another_sentinel_or_member)
 }
 END_TEST
 
+START_TEST(test_sentinel_password_file_is_read_again)
+{
+    char uri[128], path[64], replacement[64];
+
+    servers_start_sentinel(0, 1);
+    EXPECT_OK(1, "ACL", "SETUSER", "finder", "on", ">" DRIVER_PASSWORD, "+@all");
+    (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/locks?sentinel_user=finder",
+                   servers_address(1));
+    use_uri(uri);
+    driver_file("wrong\n", path);
+    EXPECT_EXIT(MISCONFIGURED, "acquire", "--sentinel-password-file", path, "k");
+    driver_assert_output(&driver, "--sentinel-password-file");
+
+    START(&waiter, "run", "-vv", "--sentinel-password-file", path, "k", "--", "true");
+    driver_expect(&waiter, "WRONGPASS");
+    ck_assert_int_eq(rename(driver_file(DRIVER_PASSWORD "\n", replacement), path), 0);
+    ck_assert_int_eq(driver_wait(&waiter), 0);
+    driver_expect_secret_kept(&waiter);
+    ck_assert_int_eq(servers_count(0, "auth"), 0);
+    ck_assert_int_eq(remove(path), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cli discovery");
     TCase *tcase = test_add_case(suite, "discovery", NULL, servers_stop);
 
     tcase_add_loop_test(tcase, test_ticket_works_through_another_sentinel_or_member, 0, 2);
+    tcase_add_test(tcase, test_sentinel_password_file_is_read_again);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

@@ -83,6 +83,7 @@ static const struct place {
       {NULL, {REDLOCK_CLI_PATH, "acquire", "k", "-vv", "--prefix", "$"}},
       {NULL, {REDLOCK_CLI_PATH, "show", "--nodes-file", "$"}},
       {NULL, {REDLOCK_CLI_PATH, "show", "--password-file", "$"}},
+      {NULL, {REDLOCK_CLI_PATH, "show", "--sentinel-password-file", "$"}},
       {NULL, {REDLOCK_CLI_PATH, "show", "--node", "rediss://" DOWN, "--cacert", "$"}},
       {NULL, {REDLOCK_CLI_PATH, "show", "--node", "rediss://" DOWN, "--sni", "$"}},
       {"REDLOCK_MAX_TTL", {REDLOCK_CLI_PATH, "show"}},

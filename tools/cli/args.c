@@ -62,6 +62,7 @@ static const struct option_spec options[] = {
     {"node", 0, VALUE_NODE, COMMAND_ALL, 0, 0, 0},
     {"nodes-file", 0, VALUE_TEXT, COMMAND_ALL, AT(nodes_file), 0, 0},
     {"password-file", 0, VALUE_TEXT, COMMAND_ALL, AT(password_file), 0, 0},
+    {"sentinel-password-file", 0, VALUE_TEXT, COMMAND_ALL, AT(sentinel_password_file), 0, 0},
     {"prefix", 0, VALUE_TEXT, COMMAND_ALL, AT(prefix), 0, 0},
     {"quorum", 0, VALUE_NUMBER, COMMAND_ALL, AT(quorum), 1, REDLOCK_MAX_NODES},
     {"node-timeout", 0, VALUE_DURATION, COMMAND_ALL, AT(node_timeout_ms), 1, REDLOCK_MAX_WAIT_MS},
@@ -616,11 +617,15 @@ static int collect_password(const struct parser *parser)
     const char *password = getenv("REDLOCK_PASSWORD");
     char problem[NODES_PROBLEM_LEN];
 
+    if (args->sentinel_password_file != NULL &&
+        nodes_read_password(&args->nodes.sentinel_password, args->sentinel_password_file,
+                            problem) != 0)
+        return usage_error(parser, "--sentinel-password-file: %s", problem);
     if (args->password_file) {
-        if (nodes_read_password(&args->nodes, args->password_file, problem) != 0)
+        if (nodes_read_password(&args->nodes.password, args->password_file, problem) != 0)
             return usage_error(parser, "--password-file: %s", problem);
     } else if (password && *password) {
-        if (nodes_set_password(&args->nodes, password, problem) != 0)
+        if (nodes_set_password(&args->nodes.password, password, problem) != 0)
             return usage_error(parser, "REDLOCK_PASSWORD: %s", problem);
     }
     return CLI_CONTINUE;

@@ -35,7 +35,7 @@ struct cli_args {
     char *shell_argv[4];           /* run -c: the storage for argv */
 
     struct nodes nodes;
-    const char *nodes_file, *password_file, *prefix, *label;
+    const char *nodes_file, *password_file, *sentinel_password_file, *prefix, *label;
     const char *ca_file, *cert_file, *key_file, *server_name; /* TLS */
 
     int64_t ttl_ms, wait_ms, node_timeout_ms, connect_timeout_ms;

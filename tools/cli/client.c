@@ -33,6 +33,7 @@ static int create_handle(struct client *client, bool read_only)
     redlock_options_init(&options);
     options.read_only = read_only;
     options.password = args->nodes.password;
+    options.sentinel_password = args->nodes.sentinel_password;
     options.quorum = (uint32_t)args->quorum;
     options.drift_ppm = (uint32_t)args->drift_ppm;
     options.max_ttl_ms = args->max_ttl_ms;
@@ -59,12 +60,12 @@ static int create_handle(struct client *client, bool read_only)
 /* Return CLI_CONTINUE, or report the failure and return an exit status. */
 static int start_password_reload(struct client *client)
 {
-    if (!client->args->password_file)
+    if (client->args->password_file == NULL && client->args->sentinel_password_file == NULL)
         return CLI_CONTINUE;
     client->password_file = password_file_watch(client->args, client->handle);
     if (client->password_file)
         return CLI_CONTINUE;
-    message_print_always("cannot watch --password-file: %s", strerror(errno));
+    message_print_always("cannot watch the password file: %s", strerror(errno));
     return CLI_INTERNAL;
 }
 

@@ -12,7 +12,7 @@ struct client {
     const struct cli_args *args;
     const char *key; /* the key that messages refer to, or NULL */
     redlock_client *handle;
-    struct password_file *password_file; /* NULL without --password-file */
+    struct password_file *password_file; /* NULL without a password file */
     redlock_cancel_handle *cancel;
     redlock_error error;          /* of the last operation */
     redlock_node_result *results; /* error.nodes */

@@ -220,6 +220,8 @@ static const char common_page[] =
     "      --password-file FILE\n"
     "                           read the password for URIs that have none (default:\n"
     "                           the value of REDLOCK_PASSWORD)\n"
+    "      --sentinel-password-file FILE\n"
+    "                           read the password for the Sentinels\n"
     "      --json               print one JSON object per line (run: to stderr)\n"
     "  -q, --quiet              print only results, usage errors and outages\n"
     "  -v, --verbose            print details; repeat for debug logging\n"

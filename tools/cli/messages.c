@@ -382,7 +382,9 @@ const char *message_auth_failed(const struct client *client)
     node_status_read(client, &health);
     for (size_t i = 0; i < health.count; i++)
         if (health.nodes[i].sentinels > 0 && health.nodes[i].sentinels_answering == 0)
-            return "authentication failed. Check sentinel_user and sentinel_password in the URI.";
+            return "authentication failed. Check sentinel_user and sentinel_password in the URI, "
+                   "or "
+                   "--sentinel-password-file.";
     return "authentication failed. Check the user and password in the node URIs, --password-file "
            "or REDLOCK_PASSWORD.";
 }

@@ -43,6 +43,7 @@ void nodes_clear(struct nodes *nodes)
 {
     free_secret(nodes->list);
     free_secret(nodes->password);
+    free_secret(nodes->sentinel_password);
     nodes_init(nodes);
 }
 
@@ -159,7 +160,7 @@ int nodes_add_file(struct nodes *nodes, const char *path, char problem[NODES_PRO
     return rc;
 }
 
-int nodes_set_password(struct nodes *nodes, const char *password, char problem[NODES_PROBLEM_LEN])
+int nodes_set_password(char **field, const char *password, char problem[NODES_PROBLEM_LEN])
 {
     char *copy;
 
@@ -173,12 +174,12 @@ int nodes_set_password(struct nodes *nodes, const char *password, char problem[N
         snprintf(problem, NODES_PROBLEM_LEN, "out of memory");
         return -1;
     }
-    free_secret(nodes->password);
-    nodes->password = copy;
+    free_secret(*field);
+    *field = copy;
     return 0;
 }
 
-int nodes_read_password(struct nodes *nodes, const char *path, char problem[NODES_PROBLEM_LEN])
+int nodes_read_password(char **field, const char *path, char problem[NODES_PROBLEM_LEN])
 {
     size_t size = 0;
     char *text = read_file(path, &size, problem);
@@ -192,7 +193,7 @@ int nodes_read_password(struct nodes *nodes, const char *path, char problem[NODE
     if (*line == '\0')
         snprintf(problem, NODES_PROBLEM_LEN, "the first line is empty");
     else
-        rc = nodes_set_password(nodes, line, problem);
+        rc = nodes_set_password(field, line, problem);
     wipe(text, size);
     free(text);
     return rc;

@@ -1,4 +1,4 @@
-/* The node URIs and their common password. */
+/* The node URIs and their common passwords. */
 #ifndef CLI_NODES_H
 #define CLI_NODES_H
 
@@ -11,8 +11,9 @@
 
 /* Owns its strings, which may hold passwords: nodes_clear() wipes them. */
 struct nodes {
-    char *list;     /* for redlock_client_new(), or NULL */
-    char *password; /* NULL: none */
+    char *list;              /* for redlock_client_new(), or NULL */
+    char *password;          /* NULL: none */
+    char *sentinel_password; /* NULL: none */
 };
 
 void nodes_init(struct nodes *nodes);
@@ -28,9 +29,10 @@ int nodes_add_file(struct nodes *nodes, const char *path, char problem[NODES_PRO
 /* Add URIs separated by whitespace or commas. Return 0, or -1 and set `problem`. */
 int nodes_add_list(struct nodes *nodes, const char *list, char problem[NODES_PROBLEM_LEN]);
 
-int nodes_set_password(struct nodes *nodes, const char *password, char problem[NODES_PROBLEM_LEN]);
+/* Replace *field, a password of struct nodes. Return 0, or -1 and set `problem`. */
+int nodes_set_password(char **field, const char *password, char problem[NODES_PROBLEM_LEN]);
 
-/* Set the password to the first line of a file. Return 0, or -1 and set `problem`. */
-int nodes_read_password(struct nodes *nodes, const char *path, char problem[NODES_PROBLEM_LEN]);
+/* Do the same with the first line of a file. */
+int nodes_read_password(char **field, const char *path, char problem[NODES_PROBLEM_LEN]);
 
 #endif

@@ -21,35 +21,41 @@ struct password_file {
     redlock_client *client;
     struct self_pipe stop; /* any event ends the thread */
     pthread_t thread;
-    int is_regular; /* at startup; the file may later be missing while it is replaced */
+    /* These are set at startup, because a file may later be missing while it is replaced. */
+    bool is_regular, sentinel_is_regular;
 };
 
-static int is_regular_file(const char *path)
+static bool is_regular_file(const char *path)
 {
     struct stat info;
 
-    return stat(path, &info) == 0 && S_ISREG(info.st_mode);
+    return path != NULL && stat(path, &info) == 0 && S_ISREG(info.st_mode);
 }
 
-/* Give the file's password to the nodes that use it. After any failure the previous password stays
- * in use, because the file may be missing or empty while it is being replaced. */
-static void reload_password(const struct password_file *file)
+/* Give the password in `path`, which may be NULL, to the selected `nodes`. After any failure the
+ * previous password stays in use, because the file may be missing or empty while it is being
+ * replaced. */
+static void reload_password(redlock_client *client, const char *path, size_t nodes)
 {
-    const struct cli_args *args = file->args;
     char problem[NODES_PROBLEM_LEN];
     struct nodes current;
     int rc;
 
     /* A pipe can be read only once. */
-    if (!is_regular_file(args->password_file))
+    if (!is_regular_file(path))
         return;
     nodes_init(&current);
-    if (nodes_read_password(&current, args->password_file, problem) != 0)
+    if (nodes_read_password(&current.password, path, problem) != 0)
         return;
-    rc = redlock_set_credentials(file->client, REDLOCK_DEFAULT_PASSWORD_NODES, NULL,
-                                 current.password, NULL);
+    rc = redlock_set_credentials(client, nodes, NULL, current.password, NULL);
     (void)rc; /* The next poll tries again. */
     nodes_clear(&current);
+}
+
+static void reload_passwords(const struct password_file *file)
+{
+    reload_password(file->client, file->args->password_file, REDLOCK_DEFAULT_PASSWORD_NODES);
+    reload_password(file->client, file->args->sentinel_password_file, REDLOCK_ALL_SENTINELS);
 }
 
 static void *poll_file(void *context)
@@ -58,7 +64,7 @@ static void *poll_file(void *context)
     struct pollfd stop = {.fd = file->stop.read_fd, .events = POLLIN};
 
     while (poll(&stop, 1, POLL_INTERVAL_MS) <= 0)
-        reload_password(file);
+        reload_passwords(file);
     return NULL;
 }
 
@@ -75,7 +81,8 @@ struct password_file *password_file_watch(const struct cli_args *args, redlock_c
     file->args = args;
     file->client = client;
     file->is_regular = is_regular_file(args->password_file);
-    reload_password(file); /* A command may create a client long after it parsed its arguments. */
+    file->sentinel_is_regular = is_regular_file(args->sentinel_password_file);
+    reload_passwords(file); /* A command may create a client long after it parsed its arguments. */
     signals_block(&old);
     error = pthread_create(&file->thread, NULL, poll_file, file);
     signals_unblock(&old);
@@ -92,11 +99,12 @@ int password_file_can_change(const struct password_file *file)
     redlock_node_health nodes[REDLOCK_MAX_NODES];
     size_t count;
 
-    if (!file || !file->is_regular)
+    if (file == NULL)
         return 0;
     count = redlock_health(file->client, nodes, REDLOCK_MAX_NODES);
     for (size_t i = 0; i < count; i++)
-        if (!nodes[i].uri_has_password)
+        if ((file->is_regular && !nodes[i].uri_has_password) ||
+            (file->sentinel_is_regular && nodes[i].sentinels > 0))
             return 1;
     return 0;
 }

@@ -1,4 +1,5 @@
-/* Rereads --password-file in the background, so that long commands survive a password rotation. */
+/* Rereads the password files in the background, so that long commands survive a password rotation.
+ */
 #ifndef CLI_PASSWORD_FILE_H
 #define CLI_PASSWORD_FILE_H
 
@@ -7,8 +8,8 @@
 
 struct password_file;
 
-/* Start passing changes of args->password_file to the client. Both arguments must outlive the
- * result. Return NULL and set errno on failure. */
+/* Start passing changes of --password-file and --sentinel-password-file to the client. Both
+ * arguments must outlive the result. Return NULL and set errno on failure. */
 struct password_file *password_file_watch(const struct cli_args *args, redlock_client *client);
 
 /* Return 1 if `file`, which may be NULL, could still give a node a new password. */

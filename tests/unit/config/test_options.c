@@ -389,6 +389,23 @@ START_TEST(test_password_option_is_for_nodes_without_one)
 }
 END_TEST
 
+START_TEST(test_sentinel_password_has_one_source)
+{
+    redlock_options options = with_nodes("redis+sentinel://a/m?sentinel_user=u,redis://b");
+    struct redlock__settings *settings;
+
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "node 1: sentinel_user needs");
+    options.sentinel_password = "common";
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
+    ck_assert_str_eq(settings->endpoints[0].sentinels->password, "common");
+    ck_assert_ptr_null(settings->endpoints[0].password);
+    ck_assert_ptr_null(settings->endpoints[1].password);
+    redlock__settings_free(settings);
+    uris = "redis+sentinel://a/m?sentinel_password=own";
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "both in the URI and as an option");
+}
+END_TEST
+
 /* Random sequences of URI fragments must not crash, leak or overflow the address. */
 START_TEST(test_random_uris_are_handled_safely)
 {
@@ -867,6 +884,7 @@ static Suite *options_suite(void)
     tcase_add_loop_test(endpoints, test_errors_never_quote_a_password, 0, 13);
     tcase_add_loop_test(endpoints, test_error_names_duplicate_nodes, 0, 7);
     tcase_add_test(endpoints, test_uri_lists_further_members_of_a_cluster);
+    tcase_add_test(endpoints, test_sentinel_password_has_one_source);
     tcase_add_test(endpoints, test_tickets_ignore_the_order_of_sentinels_and_members);
     tcase_add_test(endpoints, test_password_option_is_for_nodes_without_one);
     tcase_add_loop_test(endpoints, test_random_uris_are_handled_safely, 0, 10);

@@ -156,7 +156,6 @@ START_TEST(test_malformed_sentinel_uris)
         {"redis+sentinel://a/s?addr=", "only host:port"},
         {"redis+sentinel://a/s?addr=b:0", "port"},
         {"redis+sentinel://a/s?proxy=1", "unknown"},
-        {"redis+sentinel://a/s?sentinel_user=u", "needs sentinel_password"},
         {"redis+sentinel://a/s?sentinel_password=p&sentinel_password=q", "repeated"},
         {"redis+sentinel://a/s?addr=b&addr=c&addr=d&addr=e&addr=f&addr=g&addr=h", "at most 7"}};
     struct redlock__endpoint endpoint;
