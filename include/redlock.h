@@ -109,13 +109,17 @@ typedef struct redlock_error redlock_error;
  * After a URI with `sentinel_password`, the next one needs its scheme.
  * Append `?proxy=1` for a proxy such as twemproxy, which forwards only commands with a key.
  *
- * A URI may name any member of a Redis Cluster, in standard mode only. With several shards, the
- * client keeps its locks in one hash slot: that of the hash tag in its prefix, or else that of its
- * first key. An acquire in another slot fails with REDLOCK_ERR_MISCONFIGURED.
+ * The client uses the primary that most Sentinels name. Outvoting a wrong Sentinel needs two right
+ * ones that answer within half of `connect_timeout_ms`, so list at least three.
+ *
+ * A `redis://` URI may name any member of a Redis Cluster, and up to 15 more as
+ * `?addr=host[:port]&addr=...`. Any key works, but only in standard mode. The client does not detect
+ * a cluster's clock jumps, and a lock without automatic renewal learns that its key was lost only
+ * when it is extended, verified or released.
  *
  * A Sentinel service or a cluster is one node with one vote. Its replication is asynchronous, so a
- * failover can lose a lock. Only a lock with automatic renewal keeps that node's vote through a
- * failover or slot migration.
+ * failover can lose a lock. Behind Sentinel, only a lock with automatic renewal keeps that node's
+ * vote through a failover.
  *
  * Thread-safe. Reads the TLS files, but does not wait for the network.
  *

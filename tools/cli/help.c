@@ -231,7 +231,7 @@ static const char common_page[] =
     "URI is redis://[user[:password]@]host[:port][/db] or unix:///path[?db=N].\n"
     "Use rediss:// for TLS, and brackets around IPv6 addresses.\n"
     "Behind Sentinel, use redis+sentinel://host[:port]/SERVICE[?addr=host:port&...].\n"
-    "For Redis Cluster, list one member; several shards need a {tag} in --prefix.\n"
+    "For Redis Cluster, use redis://host[:port][?addr=host:port&...] as one node.\n"
     "DUR is a number with the unit ms, s, m or h, such as 500ms, 1.5s or 1m30s.\n";
 
 static const struct {
