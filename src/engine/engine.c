@@ -143,7 +143,7 @@ static void route_event(struct redlock__engine *engine, uint32_t i,
 {
     switch (redlock__commands[event->tag.command].handler) {
     case REDLOCK__HANDLER_CLAIMS:
-        if (!redlock__sender_translate_event(&engine->sender, i, event, now_ns))
+        if (!redlock__sender_translate_event(&engine->sender, i, NULL, event, now_ns))
             redlock__claim_table_handle_event(&engine->claims, i, event, now_ns);
         break;
     case REDLOCK__HANDLER_INSPECTOR:
@@ -517,6 +517,7 @@ static void connect_modules(struct redlock__engine *engine)
     engine->replicas.conns = &engine->conns;
     engine->replicas.router = &engine->router;
     engine->replicas.leases = &engine->leases;
+    engine->replicas.sender = &engine->sender;
     engine->replicas.claims = &engine->claims;
 
     engine->inspector.alarm = &engine->alarm;

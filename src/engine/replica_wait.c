@@ -157,25 +157,27 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
 {
     struct redlock__replica_slot *slot = find_free_slot(replicas, claim->key);
-    struct redlock__tag tag = {.owner = claim, .command = command, .round = round_no};
-    struct redlock__value value = redlock__claim_value(claim);
-    /* The text makes the extend script write even if the TTL is long enough. */
-    struct redlock__args args = {.key = claim->key->bytes,
-                                 .key_len = claim->key->len,
-                                 .value = value.text,
-                                 .texts = {"write"},
-                                 .numbers = {ttl_ms}};
 
-    if (slot == NULL || !redlock__conn_set_request_aux(
-                            replicas->conns, slot->aux, &tag, &args,
-                            redlock__fanout_deadline(replicas->conns, claim, now_ns), now_ns))
+    if (slot == NULL)
         return 0;
+    if (command == REDLOCK__CMD_EXTEND) {
+        if (!redlock__sender_extend_on(replicas->sender, slot->aux, claim, round_no, ttl_ms,
+                                       now_ns))
+            return 0;
+    } else {
+        struct redlock__tag tag = {.command = command, .round = round_no};
+        struct redlock__args args = {.numbers = {ttl_ms}};
+
+        if (redlock__fanout_send_aux(replicas->conns, slot->aux, claim, tag, args,
+                                     redlock__fanout_deadline(replicas->conns, claim, now_ns),
+                                     now_ns) == 0)
+            return 0;
+        /* A release on the main connection may overtake the SET. */
+        redlock__claim_allow_reordering(claim, redlock__node_bit(ONLY_NODE));
+    }
     slot->busy = true;
     slot->command = command;
     slot->round_no = round_no;
-    redlock__claim_ref(claim, 1);
-    if (command == REDLOCK__CMD_SET) /* A release on the main connection may overtake it. */
-        redlock__claim_allow_reordering(claim, redlock__node_bit(ONLY_NODE));
     return redlock__node_bit(ONLY_NODE);
 }
 
@@ -255,13 +257,13 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
                                struct redlock__conn_event *event, int64_t now_ns)
 {
     struct redlock__claim *claim = event->tag.owner;
-    bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
-    bool ours = replied && event->reply.vote == REDLOCK_VOTE_OURS;
 
+    if (redlock__sender_translate_event(replicas->sender, ONLY_NODE, slot->aux, event, now_ns))
+        return; /* The slot stays busy with another command. */
     if (event->result != REDLOCK__RESULT_TIMEOUT)
         mark_slot_idle(replicas, slot, now_ns);
-    if (ours && claim->lease != NULL && !claim->abandoned &&
-        event->result == REDLOCK__RESULT_REPLY) {
+    if (event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_OURS &&
+        claim->lease != NULL && !claim->abandoned) {
         if (send_wait(replicas, slot, claim, now_ns)) {
             slot->busy = true;
             event->tag.round = REDLOCK__NO_ROUND;

@@ -18,6 +18,7 @@
 #include "conn/conn_set.h"
 #include "conn/router.h"
 #include "engine/claim_table.h"
+#include "engine/sender.h"
 #include "lock/lease_table.h"
 #include "util/alarm.h"
 
@@ -45,6 +46,7 @@ struct redlock__replica_wait {
     struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__claim_table *claims;
+    struct redlock__sender *sender;
 
     uint32_t required;          /* replicas that must acknowledge; 0 disables this module */
     int64_t timeout_ms;         /* timeout argument of WAIT */

@@ -274,8 +274,6 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
         ready &= lease->counted & lease->renewal.restoring;
     sent = send_extend(scheduler, lease->claim, lease->round_no, ready, lease->renewal.round_ttl_ms,
                        now_ns);
-    if (sent != 0)
-        redlock__claim_extend_sent(lease->claim, lease->renewal.round_ttl_ms, now_ns);
     report_distrusted(scheduler, lease, now_ns);
     report_unsent(scheduler, lease, ready, sent | lease->claim->distrusted, now_ns);
 }

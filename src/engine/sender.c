@@ -24,12 +24,20 @@
 /* An extend or release, independent of the command that implements it. */
 struct request {
     struct redlock__sender *sender;
+    struct redlock__aux_conn *aux; /* the connection on which WAIT will follow, or NULL */
     struct redlock__claim *claim;
     enum redlock__command command; /* EXTEND or RELEASE */
     uint32_t round_no;
     int64_t ttl_ms; /* for a release, the remainder of the minimum hold, or 0 to delete the key */
     int64_t now_ns;
 };
+
+/* Return what the connection that takes the request knows about `node`. */
+static const struct redlock__server_info *server_info(const struct request *request, uint32_t node)
+{
+    return redlock__conn_server_info(request->aux != NULL ? request->aux->conn
+                                                          : request->sender->conns->slots[node]);
+}
 
 /* Return the REDLOCK__CAN_* flags of the server's compare-and-set commands that can implement the
  * request. An importer does not know the longest TTL that the lock has had. */
@@ -57,8 +65,7 @@ static enum redlock__command native_command(const struct request *request, uint3
  * release that does not check for waiters is native. */
 static enum redlock__command choose_command(const struct request *request, uint32_t node)
 {
-    const struct redlock__server_info *info =
-        redlock__conn_server_info(request->sender->conns->slots[node]);
+    const struct redlock__server_info *info = server_info(request, node);
     uint32_t rejected = redlock__server_info_rejected(info, request->now_ns);
     uint32_t native = native_commands(request, info) & ~rejected;
 
@@ -95,6 +102,7 @@ static uint32_t send_as(const struct request *request, enum redlock__command com
     struct redlock__tag tag = {
         .command = command, .round = request->round_no, .ttl_ms = request->ttl_ms};
     struct redlock__args args = {.numbers = {request->ttl_ms}};
+    int64_t deadline_ns = request_deadline(request, nodes);
     struct redlock__value released;
     uint32_t sent;
 
@@ -104,8 +112,14 @@ static uint32_t send_as(const struct request *request, enum redlock__command com
         released = redlock__value_released(redlock__claim_value(claim).text);
         args.texts[0] = released.text;
     }
-    sent = redlock__fanout_send(request->sender->router, claim, tag, args, nodes,
-                                request_deadline(request, nodes), request->now_ns);
+    if (request->aux == NULL) {
+        sent = redlock__fanout_send(request->sender->router, claim, tag, args, nodes, deadline_ns,
+                                    request->now_ns);
+    } else {
+        args.texts[0] = "write"; /* makes the script write even if the TTL is long enough */
+        sent = redlock__fanout_send_aux(request->sender->conns, request->aux, claim, tag, args,
+                                        deadline_ns, request->now_ns);
+    }
     if (request->command == REDLOCK__CMD_RELEASE)
         redlock__claim_release_sent(claim, sent);
     else if (sent != 0)
@@ -155,8 +169,7 @@ static void append_remedy(const struct request *request, uint32_t native,
 static bool try_fallback(const struct request *request, uint32_t node, bool was_script,
                          struct redlock__reply *reply)
 {
-    const struct redlock__server_info *info =
-        redlock__conn_server_info(request->sender->conns->slots[node]);
+    const struct redlock__server_info *info = server_info(request, node);
     enum redlock__command command = choose_command(request, node);
     uint32_t native = native_commands(request, info);
 
@@ -244,6 +257,22 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
     return sent;
 }
 
+bool redlock__sender_extend_on(struct redlock__sender *sender, struct redlock__aux_conn *aux,
+                               struct redlock__claim *claim, uint32_t round_no, int64_t ttl_ms,
+                               int64_t now_ns)
+{
+    struct request request = {.sender = sender,
+                              .aux = aux,
+                              .claim = claim,
+                              .command = REDLOCK__CMD_EXTEND,
+                              .round_no = round_no,
+                              .ttl_ms = ttl_ms,
+                              .now_ns = now_ns};
+
+    return send_as(&request, choose_command(&request, aux->node), redlock__node_bit(aux->node)) !=
+           0;
+}
+
 /* If the server refused a fencing script, append advice to its error text: the ACL rules to grant,
  * or to enable EVAL. */
 static void append_fencing_remedy(struct redlock__reply *reply)
@@ -258,11 +287,13 @@ static void append_fencing_remedy(struct redlock__reply *reply)
 }
 
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
+                                     struct redlock__aux_conn *aux,
                                      struct redlock__conn_event *event, int64_t now_ns)
 {
     bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
     enum redlock__command command = event->tag.command;
     struct request request = {.sender = sender,
+                              .aux = aux,
                               .claim = event->tag.owner,
                               .round_no = event->tag.round,
                               .ttl_ms = event->tag.ttl_ms,

@@ -25,11 +25,18 @@ uint32_t redlock__sender_send(struct redlock__sender *sender, struct redlock__cl
                               enum redlock__command command, uint32_t round_no, uint32_t nodes,
                               int64_t ttl_ms, int64_t now_ns);
 
+/* Queue an extend on `aux`, in a form that always writes, so that WAIT can follow. Return false if
+ * that failed. The request keeps `claim` alive. */
+bool redlock__sender_extend_on(struct redlock__sender *sender, struct redlock__aux_conn *aux,
+                               struct redlock__claim *claim, uint32_t round_no, int64_t ttl_ms,
+                               int64_t now_ns);
+
 /* Rewrite the outcome of SET IFEQ, DELIFEQ or DELEX as a plain EXTEND or RELEASE event. If the
  * server refused an extend, release or fencing command, try an alternative or append a remedy to
  * the error. Return true if a fallback or follow-up request was queued, in which case the caller
- * must discard the event. */
+ * must discard the event. `aux` is the connection given to redlock__sender_extend_on(), or NULL. */
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
+                                     struct redlock__aux_conn *aux,
                                      struct redlock__conn_event *event, int64_t now_ns);
 
 /* Queue on `nodes` the script that acquires the lock and proposes a fencing token, or the one that

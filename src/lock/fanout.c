@@ -22,6 +22,22 @@ uint32_t redlock__fanout_send(struct redlock__router *router, struct redlock__cl
     return sent;
 }
 
+uint32_t redlock__fanout_send_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
+                                  struct redlock__claim *claim, struct redlock__tag tag,
+                                  struct redlock__args args, int64_t deadline_ns, int64_t now_ns)
+{
+    struct redlock__value value = redlock__claim_value(claim);
+
+    tag.owner = claim;
+    args.key = claim->key->bytes;
+    args.key_len = claim->key->len;
+    args.value = value.text;
+    if (!redlock__conn_set_request_aux(conns, aux, &tag, &args, deadline_ns, now_ns))
+        return 0;
+    redlock__claim_ref(claim, 1);
+    return redlock__node_bit(aux->node);
+}
+
 uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__claim *claim,
                              uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {

@@ -20,6 +20,11 @@ uint32_t redlock__fanout_send(struct redlock__router *router, struct redlock__cl
                               struct redlock__tag tag, struct redlock__args args, uint32_t nodes,
                               int64_t deadline_ns, int64_t now_ns);
 
+/* Do the same on one auxiliary connection. */
+uint32_t redlock__fanout_send_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
+                                  struct redlock__claim *claim, struct redlock__tag tag,
+                                  struct redlock__args args, int64_t deadline_ns, int64_t now_ns);
+
 /* Queue "SET key value NX PX ttl_ms" like redlock__fanout_send(), with one node timeout for the
  * reply. round_no identifies the attempt, or is 0 for a background SET. */
 uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__claim *claim,

@@ -88,6 +88,27 @@ START_TEST(test_renewals_are_native_without_scripts)
 }
 END_TEST
 
+START_TEST(test_replicas_acknowledge_a_native_renewal)
+{
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(12));
+    struct sim_lock *lock;
+    struct sim *sim;
+
+    config.native = sim_server_kind(3);
+    config.replicas = 1;
+    sim = scenario_with(&config);
+    forbid_commands(sim, REDLOCK__CAN_EVAL, _i == 1);
+    lock = scenario_hold_renewed(sim, 0, 900);
+    sim_run(sim, 10 * SIM_S);
+    ck_assert_uint_eq(lock->lost + lock->failing, 0);
+    ck_assert_uint_ge(count_native(sim), 30);
+    sim_set_error(sim, 0, SIM_WAIT, "ERR no acknowledgement");
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(lock->lost, 1);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_shorter_extend_without_scripts_only_shortens_validity)
 {
     struct sim *sim = create_standard(3, 1, 2, 13);
@@ -411,6 +432,7 @@ int main(void)
     TCase *t = test_add_case(suite, "selection", NULL, NULL);
     tcase_add_loop_test(t, test_only_releases_are_native_where_scripts_are_permitted, 0, KINDS);
     tcase_add_test(t, test_renewals_are_native_without_scripts);
+    tcase_add_loop_test(t, test_replicas_acknowledge_a_native_renewal, 0, 2);
     tcase_add_test(t, test_shorter_extend_without_scripts_only_shortens_validity);
 
     t = test_add_case(suite, "refusals", NULL, NULL);

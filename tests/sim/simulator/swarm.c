@@ -93,7 +93,7 @@ static void draw_nodes(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     bool mixed = swarm_chance(swarm, 50);
-    bool needs_scripts = swarm->mode != SWARM_STANDARD || sim->config.replicas != 0;
+    bool needs_scripts = swarm->mode != SWARM_STANDARD;
     uint32_t kind = swarm_pick(swarm, 4), durable_percent = swarm_chance(swarm, 40) ? 80 : 0;
 
     for (uint32_t i = 0; i < sim->config.n; i++) {
