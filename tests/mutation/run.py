@@ -30,9 +30,9 @@ SOURCES = ["src/*/*.[ch]", "src/proto/scripts/*.lua", "tools/cli/cmd/run.c", "to
            "tools/cli/supervisor/*.c", "tools/cli/wait.c"]
 OMITTED = [
     "src/os/tls_none.c",  # only a build without TLS compiles it
-    # The search for a primary, the waiting protocol and the search for a permit are about to be
-    # rewritten. Remove them from this list afterwards.
-    "src/engine/locator.c", "src/engine/waiter.c", "src/api/permit.c",
+    # The waiting protocol and the search for a permit are about to be rewritten. Remove them from
+    # this list afterwards.
+    "src/engine/waiter.c", "src/api/permit.c",
 ]
 TEST_FOLDERS = ["unit", "sim", "integration", "sweep", "cli"]  # cheapest first
 # A file's closest tests are the unit tests of its folder, the programs named after it, and these.
