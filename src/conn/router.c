@@ -305,7 +305,8 @@ bool redlock__router_request_shard(struct redlock__router *router, uint32_t node
                                    const struct redlock__tag *tag, const struct redlock__args *args,
                                    int64_t now_ns)
 {
-    struct request request = {.tag = *tag, .deadline_ns = REDLOCK__NEVER};
+    /* Without ASKING, a script cannot read the keys of a slot that the shard is importing. */
+    struct request request = {.tag = *tag, .deadline_ns = REDLOCK__NEVER, .asking = true};
     bool sent;
 
     if (router->clusters[node] == NULL)

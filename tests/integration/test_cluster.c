@@ -267,6 +267,14 @@ static void detect_failure(int failed)
             AWAIT_WITHIN(SLOW_MS, is_serving(i));
 }
 
+/* Wait until the shard has no keys that match `pattern`. A release is repeated after one node
+ * timeout, so this skips time. The locks need a TTL of REDLOCK_MAX_TTL_MS to outlast that. */
+static void await_cleanups(int shard, const char *pattern)
+{
+    AWAIT_WITHIN(SLOW_MS, (skip_client_time(UNREACHED_MS / 20),
+                           stats_of(client).cleanups == 0 && !stores_key(shard, pattern)));
+}
+
 static void use_other_shards(int failed)
 {
     for (int shard = 0; shard < SHARDS; shard++) {
@@ -297,6 +305,7 @@ START_TEST(test_failed_shard_does_not_affect_the_others)
     servers_start_with(SHARDS, arguments);
     servers_make_cluster(0, SHARDS, 0);
     client = connect_to(servers_uri(SEED));
+    request.ttl_ms = REDLOCK_MAX_TTL_MS;
     use_other_shards(-1);
     for (int i = 0; i < STUCK_LOCKS; i++)
         stuck[i] = start_acquire(client, numbered_key(failed, i), &request);
@@ -322,7 +331,7 @@ START_TEST(test_failed_shard_does_not_affect_the_others)
         servers_restart(failed);
     set_node_timeout("600000", -1);
     assert_rc(await_result(waiter), REDLOCK_OK);
-    AWAIT_WITHIN(SLOW_MS, stats_of(client).cleanups == 0 && !stores_key(failed, "{*"));
+    await_cleanups(failed, "{*");
 }
 END_TEST
 
@@ -357,13 +366,14 @@ START_TEST(test_release_is_repeated_until_the_cluster_is_up)
 
     REQUIRE_VERSION(_i);
     start_and_connect(0);
+    request.ttl_ms = REDLOCK_MAX_TTL_MS;
     lock = acquire_key(client, keys[0], &request);
     EXPECT_OK(0, "CLUSTER", "DELSLOTS", "0");
     AWAIT(!is_serving(0));
     assert_rc(redlock_start_release(lock, NULL, NULL), REDLOCK_OK);
     AWAIT(info_contains(0, "errorstats", "errorstat_CLUSTERDOWN"));
     EXPECT_OK(0, "CLUSTER", "ADDSLOTS", "0");
-    AWAIT_WITHIN(SLOW_MS, !stores_key(0, keys[0]));
+    await_cleanups(0, keys[0]);
 }
 END_TEST
 
@@ -544,6 +554,13 @@ START_TEST(test_list_fails_without_one_shard)
     REQUIRE_VERSION(_i);
     start_and_connect(0);
     (void)acquire_key(client, keys[0], &request);
+    /* The second shard now refuses to read a key that it has. */
+    EXPECT_OK(1, "ACL", "SETUSER", "default", "-asking");
+    slots_begin_migration(slots_of_key(keys[0]), 1, 0, 1);
+    slots_move_keys(slots_of_key(keys[0]), 1, 0, 1);
+    assert_rc(redlock_list(other, NULL, append_key, listed, test_error()), REDLOCK_NO_QUORUM);
+    slots_end_migration(slots_of_key(keys[0]), 1, 0, 1);
+
     servers_kill(2);
     assert_rc(redlock_list(other, NULL, append_key, listed, test_error()), REDLOCK_NO_QUORUM);
     ck_assert_msg(strstr(test_error()->message, servers_address(2)) != NULL, "%.900s",
