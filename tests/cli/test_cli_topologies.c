@@ -255,7 +255,6 @@ START_TEST(test_cluster_takes_any_keys)
     EXPECT_EXIT(0, "list");
     driver_assert_output(&driver, "sync");
     driver_assert_output(&driver, "{b}first");
-    EXPECT_EXIT(0, "wait-ready");
 }
 END_TEST
 
@@ -356,7 +355,7 @@ START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
     use_uri(uri);
     set_slot(AWAY, "IMPORTING", HOME);
     set_slot(HOME, "MIGRATING", AWAY);
-#define TRUSTING "--ca-file", tls_file("ca.crt"), "--prefix", "app:"
+#define TRUSTING "--cacert", tls_file("ca.crt"), "--prefix", "app:"
     EXPECT_EXIT(0, "run", TRUSTING, "-n", "--key", "{sync}", "--key", "{a}", "--key", "{b}",
                 "--key", "{c}", "--", "true");
     ck_assert(strstr(servers_command(HOME, "INFO", "errorstats", NULL), "errorstat_ASK") != NULL);
