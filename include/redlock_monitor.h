@@ -14,9 +14,10 @@ extern "C" {
 #endif
 
 /* Buffer sizes in bytes, including the terminating NUL. */
-#define REDLOCK_RUN_ID_LEN 41 /**< A server's run ID. */
-#define REDLOCK_SERVER_LEN 32 /**< A server's name and version. */
-#define REDLOCK_POLICY_LEN 32 /**< The name of an eviction policy. */
+#define REDLOCK_RUN_ID_LEN 41    /**< A server's run ID. */
+#define REDLOCK_SERVER_LEN 32    /**< A server's name and version. */
+#define REDLOCK_POLICY_LEN 32    /**< The name of an eviction policy. */
+#define REDLOCK_ANSWERS_LEN 1024 /**< The answers of a node's Sentinels. */
 
 /* ---- Per-node results ---------------------------------------------------- */
 
@@ -299,9 +300,11 @@ typedef struct redlock_node_health {
      * disagree. */
     uint32_t sentinels_agreeing;
     /** The Sentinels' answers, as "HOST:PORT names HOST:PORT, ...", truncated to fit. */
-    char sentinel_answers[REDLOCK_TEXT_LEN];
+    char sentinel_answers[REDLOCK_ANSWERS_LEN];
     /** Number of a cluster's primaries that are known to have hash slots. */
     uint32_t shards;
+    /** Number of Sentinels that have neither answered nor failed yet. */
+    uint32_t sentinels_pending;
 } redlock_node_health;
 
 /**
@@ -327,6 +330,22 @@ static inline size_t redlock_health(const redlock_client *client, redlock_node_h
 {
     return redlock_health_sized(client, nodes, count, sizeof *nodes);
 }
+
+/**
+ * Get the address of the cluster member that has a key, according to the last known slot map.
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param client        A client.
+ * @param node          Index in the node list, starting at 0.
+ * @param key           The NUL-terminated key, without the client's prefix.
+ * @param address       Receives the address that the member announces, or "" if the node is not a
+ *                      cluster or the key's shard is not known.
+ * @param address_size  Size of `address` in bytes, at least REDLOCK_ADDRESS_LEN.
+ * @return REDLOCK_OK, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ */
+REDLOCK_API int redlock_find_shard(const redlock_client *client, size_t node, const char *key,
+                                   char *address, size_t address_size);
 
 /** Counters since the client was created. */
 typedef struct redlock_stats {

@@ -282,6 +282,23 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
     return client->settings->node_count;
 }
 
+int redlock_find_shard(const redlock_client *client, size_t node, const char *key, char *address,
+                       size_t address_size)
+{
+    struct redlock__full_key full;
+
+    if (client == NULL || node >= client->settings->node_count || key == NULL || address == NULL ||
+        address_size < REDLOCK_ADDRESS_LEN ||
+        redlock__full_key(client->settings, key, strlen(key), &full, NULL) != 0)
+        return REDLOCK_ERR_ARGUMENT;
+    if (redlock__is_forked(&client->driver))
+        return REDLOCK_ERR_FORKED;
+    (void)pthread_mutex_lock(get_mutex(client));
+    redlock__engine_find_shard(client->driver.engine, (uint32_t)node, full.text, full.len, address);
+    (void)pthread_mutex_unlock(get_mutex(client));
+    return 0;
+}
+
 int redlock_stats_get_sized(const redlock_client *client, redlock_stats *stats, size_t stats_size)
 {
     redlock_stats all;

@@ -904,6 +904,21 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
     health->can_wake = redlock__waiter_can_wake(&engine->waiter, i, now_ns);
 }
 
+void redlock__engine_find_shard(const struct redlock__engine *engine, uint32_t i, const void *key,
+                                size_t key_len, char address[REDLOCK_ADDRESS_LEN])
+{
+    const struct redlock__slot_map *map;
+    uint32_t owner;
+
+    address[0] = '\0';
+    if (!redlock__has_node(engine->conns.clusters, i))
+        return;
+    map = redlock__router_map(&engine->router, i);
+    owner = map->owners[redlock__key_slot(key, key_len)];
+    if (owner != REDLOCK__ANY_MEMBER)
+        (void)redlock__host_format(&map->members[owner].name, address);
+}
+
 bool redlock__engine_detach_pending(const struct redlock__lease *lease)
 {
     return lease->state == REDLOCK__LEASE_RENEWING ||

@@ -235,6 +235,10 @@ void redlock__engine_free_admin(struct redlock__engine *engine, struct redlock__
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns);
 
+/* Write the announced address of the member of cluster i that has `key`, or "" if none is known. */
+void redlock__engine_find_shard(const struct redlock__engine *engine, uint32_t i, const void *key,
+                                size_t key_len, char address[REDLOCK_ADDRESS_LEN]);
+
 /* Fill *stats with the client's counters, preserving its `size` field. */
 void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *stats);
 

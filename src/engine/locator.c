@@ -137,18 +137,19 @@ static const struct sentinel *find_winner(const struct redlock__service *service
     return winner;
 }
 
-/* Return true if every Sentinel has answered or failed. */
-static bool has_all_outcomes(const struct redlock__service *service)
+/* Return the number of Sentinels that have neither answered nor failed. */
+static uint32_t count_pending(const struct redlock__service *service)
 {
+    uint32_t pending = 0;
+
     for (uint32_t i = 0; i < service->config->count; i++) {
         const struct sentinel *sentinel = &service->sentinels[i];
 
-        if (!sentinel->has_answer && sentinel->error[0] == '\0' &&
-            (redlock__conn_phase(sentinel->aux->conn) == REDLOCK__CONN_READY ||
-             redlock__conn_last_failure(sentinel->aux->conn) == REDLOCK__FAILURE_NONE))
-            return false;
+        pending += !sentinel->has_answer && sentinel->error[0] == '\0' &&
+                   (redlock__conn_phase(sentinel->aux->conn) == REDLOCK__CONN_READY ||
+                    redlock__conn_last_failure(sentinel->aux->conn) == REDLOCK__FAILURE_NONE);
     }
-    return true;
+    return pending;
 }
 
 /* Move the main connection to `primary`, which wins the vote, unless it has to lead for longer. */
@@ -169,7 +170,7 @@ static void follow_winner(struct redlock__locator *locator, struct redlock__serv
         service->leader_ns = now_ns;
     service->leader = *primary;
     due_ns = redlock__add_saturating(service->leader_ns, locator->conns->connect_timeout_ns / 2);
-    if (!has_majority && now_ns < due_ns && (has_primary || !has_all_outcomes(service))) {
+    if (!has_majority && now_ns < due_ns && (has_primary || count_pending(service) > 0)) {
         redlock__alarm_schedule(locator->alarm, due_ns);
         return;
     }
@@ -237,7 +238,7 @@ static void advance_service(struct redlock__locator *locator, struct redlock__se
         follow_winner(locator, service, &winner->primary, now_ns);
     else
         service->leader_ns = REDLOCK__NEVER;
-    if (winner == NULL && redlock__conn_is_suspended(service->conn) && has_all_outcomes(service))
+    if (winner == NULL && redlock__conn_is_suspended(service->conn) && count_pending(service) == 0)
         report_failure(locator, service, now_ns);
     for (uint32_t i = 0; i < service->config->count; i++)
         ask_if_due(locator, service, &service->sentinels[i], now_ns);
@@ -300,6 +301,7 @@ void redlock__locator_describe_node(const struct redlock__locator *locator, uint
     primary = redlock__conn_host(service->conn);
     health->topology = REDLOCK_TOPOLOGY_SENTINEL;
     health->sentinels = service->config->count;
+    health->sentinels_pending = count_pending(service);
     if (primary != NULL) {
         (void)redlock__host_format(primary, health->primary);
         health->sentinels_agreeing = count_votes(service, primary);

@@ -77,6 +77,82 @@ START_TEST(test_sentinel_password_file_is_read_again)
 }
 END_TEST
 
+/* The foreign Sentinel answers only after the other two have led doctor to the primary. */
+START_TEST(test_doctor_waits_for_a_sentinel_that_disagrees)
+{
+    char answer[128];
+
+    servers_start(5);
+    servers_make_sentinels(2, 2, 0, 0);
+    servers_make_sentinels(4, 1, 1, 7);
+    use_uri(servers_sentinel_uri());
+    servers_suspend(4);
+    START(&driver, "doctor");
+    AWAIT(servers_count(0, "time") > 0);
+    (void)poll(NULL, 0, 1500); /* A doctor that did not wait would finish meanwhile. */
+    servers_resume(4);
+    ck_assert_msg(driver_wait(&driver) == 1, "%.2000s", driver.out.bytes);
+    driver_assert_output(&driver, "the Sentinels name different primaries");
+    for (int i = 2; i < 5; i++) {
+        (void)snprintf(answer, sizeof answer, "  %s names %s\n", servers_address(i),
+                       servers_address(i == 4));
+        driver_assert_output(&driver, answer);
+    }
+}
+END_TEST
+
+/* Expect doctor to blame only the shard at `address`, for this reason. */
+static void expect_failed_shard(const char *address, const char *reason)
+{
+    char text[128];
+
+    EXPECT_EXIT(1, "doctor");
+    (void)snprintf(text, sizeof text, "cannot lock on shard %s: ", address);
+    driver_assert_output(&driver, text);
+    driver_assert_output(&driver, reason);
+    ck_assert_msg(driver_count(driver.out.bytes, "\nerror") == 1, "%.2000s", driver.out.bytes);
+}
+
+START_TEST(test_doctor_takes_a_lock_on_every_shard)
+{
+    const char *unreachable;
+
+    servers_start_cluster(3, 0);
+    use_uri(servers_uri(0));
+    for (int i = 0; i < 3; i++) {
+        EXPECT_OK(i, "CONFIG", "SET", "maxmemory", "1");
+        expect_failed_shard(servers_address(i), "raise maxmemory");
+        EXPECT_OK(i, "CONFIG", "SET", "maxmemory", "0");
+    }
+    unreachable = servers_refused() + strlen("redis://");
+    EXPECT_OK(2, "CONFIG", "SET", "cluster-announce-port", strchr(unreachable, ':') + 1);
+    AWAIT_WITHIN(DRIVER_TIMEOUT_MS,
+                 strstr(servers_command(0, "CLUSTER", "NODES", NULL), unreachable) != NULL);
+    expect_failed_shard(unreachable, "cluster-announce-port");
+    EXPECT_EXIT(0, "doctor", "--prefix", "{b}"); /* All such keys are on the first shard. */
+    EXPECT_EXIT(NO_QUORUM, "list");
+    driver_assert_output(&driver, unreachable);
+}
+END_TEST
+
+START_TEST(test_further_seed_leads_to_the_cluster)
+{
+    char uri[128];
+
+    servers_start(2);
+    servers_make_cluster(1, 1, 0);
+    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_refused(), servers_address(1));
+    use_uri(uri);
+    EXPECT_EXIT(0, "run", "-n", "k", "--", "true");
+
+    /* Falling back to a standalone server would admit a second owner. */
+    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_refused(), servers_address(0));
+    use_uri(uri);
+    EXPECT_EXIT(MISCONFIGURED, "run", "k", "--", "true");
+    driver_assert_output(&driver, "addr=");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cli discovery");
@@ -84,6 +160,9 @@ int main(void)
 
     tcase_add_loop_test(tcase, test_ticket_works_through_another_sentinel_or_member, 0, 2);
     tcase_add_test(tcase, test_sentinel_password_file_is_read_again);
+    tcase_add_test(tcase, test_doctor_waits_for_a_sentinel_that_disagrees);
+    tcase_add_test(tcase, test_doctor_takes_a_lock_on_every_shard);
+    tcase_add_test(tcase, test_further_seed_leads_to_the_cluster);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

@@ -361,27 +361,27 @@ START_TEST(test_single_sentinel_without_replicas)
 }
 END_TEST
 
-START_TEST(test_cluster_is_checked_on_the_shard_of_the_prefix)
+START_TEST(test_healthy_cluster_gets_only_true_warnings)
 {
     REQUIRE_TIER(TEST_TIER_CI);
     servers_start_cluster(3, 1);
     driver_set_nodes(servers_uris(), 1);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
-    ck_assert_int_eq(count_findings("no_hash_tag"), 1);
+    driver_expect_json(&driver, "{'topology': 'cluster', 'shards': 3}");
     ck_assert_int_eq(count_findings("unsafe_failover"), 1);
-    ck_assert_int_eq(count_findings("single_node") + count_findings("no_wakeups"), 0);
+    ck_assert_int_eq(count_findings("cluster_unchecked"), 1);
+    ck_assert_int_eq(driver_count_json(&driver, "{'level': 'warning'}"), 2);
 
     ck_assert_int_eq(RUN(&driver, "doctor", "--prefix", "{foo}:"), 0);
-    expect_primary("cluster with several shards, primary ", 2);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "hash tag"), 0);
+    driver_assert_output(&driver, "cluster with 3 known shards");
 
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), MISCONFIGURED);
     driver_assert_output(&driver, "do not support Redis Cluster");
     ck_assert_int_eq(driver_count(driver.out.bytes, "redlock init"), 0);
 
     servers_command(0, "ACL", "SETUSER", "default", "-cluster", NULL);
-    ck_assert_int_ne(RUN(&driver, "doctor"), 0);
-    driver_assert_output(&driver, "-> grant +cluster|nodes");
+    ck_assert_int_eq(RUN(&driver, "doctor"), 0);
+    driver_assert_output(&driver, "grant +cluster|nodes");
 }
 END_TEST
 
@@ -415,7 +415,7 @@ int main(void)
     tcase = test_add_case(suite, "topologies", NULL, servers_stop);
     tcase_add_test(tcase, test_sentinel_failover_is_unsafe_unless_every_replica_is_required);
     tcase_add_test(tcase, test_single_sentinel_without_replicas);
-    tcase_add_test(tcase, test_cluster_is_checked_on_the_shard_of_the_prefix);
+    tcase_add_test(tcase, test_healthy_cluster_gets_only_true_warnings);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

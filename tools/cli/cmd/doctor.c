@@ -15,6 +15,7 @@
 #include "cli/cmd/doctor_rules.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "common/clock.h"
 #include "common/duration.h"
 
 #define LATENCY_SAMPLES 7  /* requests for the median latency */
@@ -22,6 +23,7 @@
 #define WAKE_KEYS 16       /* each key tests wake-ups on one node */
 #define WAIT_MS 3000       /* timeout of the waiting client */
 #define BLOCK_DELAY_MS 500 /* time for the waiter to connect and block, excluding latency */
+#define SHARD_TAGS 200000  /* tags to try; enough to find a shard with a single hash slot */
 #define ADDRESSES_SHOWN 3  /* for a finding that several nodes share */
 #define SHOWN_LEN (ADDRESSES_SHOWN * (REDLOCK_ADDRESS_LEN + 2) + 32)
 
@@ -84,6 +86,80 @@ static int acquire_test_lock(struct probe *probe, const char *key, redlock_lock_
             return rc;
         redlock_release(*lock, NULL);
     }
+}
+
+/* Take a test lock on the `shard` of node i that has `key`. Return false, and record the reason, if
+ * that fails. */
+static bool try_shard(struct probe *probe, size_t i, const char *key, const char *shard,
+                      struct shard_results *shards)
+{
+    redlock_node_result results[REDLOCK_MAX_NODES] = {0};
+    redlock_lock_options options;
+    redlock_lock *lock;
+
+    client_lock_options(probe->client, &options);
+    (void)acquire_test_lock(probe, key, &options, results, &lock);
+    redlock_release(lock, NULL);
+    /* Without a result, other nodes have made the attempt fail first. */
+    if (results[i].vote == REDLOCK_VOTE_OURS || results[i].vote == REDLOCK_VOTE_NONE)
+        return true;
+    if (shards->failed < SHARD_FAILURES_MAX) {
+        snprintf(shards->failures[shards->failed].address, REDLOCK_ADDRESS_LEN, "%s", shard);
+        snprintf(shards->failures[shards->failed].text, REDLOCK_TEXT_LEN, "%s",
+                 results[i].text[0] != '\0' ? results[i].text : "no reply in time");
+        shards->failures[shards->failed].refusal = results[i].refusal;
+    }
+    shards->failed++;
+    return false;
+}
+
+/* Take a test lock on each of the `count` shards of node i that the prefix can reach. If one fails,
+ * direct the later tests to one that works, so that their results do not depend on chance. */
+static void try_shards(struct probe *probe, size_t i, uint32_t count, struct shard_results *shards)
+{
+    char(*tried)[REDLOCK_ADDRESS_LEN] = calloc(count, sizeof *tried);
+    struct probe tagged = *probe;
+    char working[PROBE_PREFIX_LEN] = "";
+
+    for (int tag = 0;
+         tried != NULL && tag < SHARD_TAGS && shards->tried < count && probe->signal_number == 0;
+         tag++) {
+        char key[PROBE_KEY_LEN], *shard = tried[shards->tried];
+        uint32_t k = 0;
+
+        snprintf(tagged.key_prefix, sizeof tagged.key_prefix, "redlock-doctor-{%d}-", tag);
+        probe_make_key(&tagged, key);
+        if (redlock_find_shard(probe->client->handle, i, key, shard, sizeof *tried) != REDLOCK_OK ||
+            shard[0] == '\0')
+            continue;
+        while (k < shards->tried && strcmp(tried[k], shard) != 0)
+            k++;
+        if (k < shards->tried)
+            continue;
+        shards->tried++;
+        if (try_shard(probe, i, key, shard, shards))
+            memcpy(working, tagged.key_prefix, sizeof working);
+    }
+    if (shards->failed > 0 && working[0] != '\0')
+        memcpy(probe->key_prefix, working, sizeof working);
+    free(tried);
+}
+
+/* Wait until every Sentinel has answered or failed, because a majority suffices to connect. */
+static void await_sentinels(struct probe *probe, struct node_status *health)
+{
+    const struct client *client = probe->client;
+    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(client->args->connect_timeout_ms +
+                                                     client_reply_timeout_ms(client));
+
+    for (size_t i = 0; i < health->count; i++) {
+        while (health->nodes[i].sentinels_pending > 0 && probe->signal_number == 0 &&
+               clock_now_ns() < end_ns) {
+            probe_sleep(probe, 1);
+            node_status_read(client, health);
+        }
+    }
+    node_status_wait(client, health); /* The last answer may have changed the primary. */
 }
 
 /* Pass a lock on and extend it, as `redlock acquire` and `redlock extend` do. Return the handle
@@ -252,17 +328,27 @@ static const char *const topology_names[] = {[REDLOCK_TOPOLOGY_STANDALONE] = "st
                                              [REDLOCK_TOPOLOGY_SENTINEL] = "sentinel",
                                              [REDLOCK_TOPOLOGY_CLUSTER] = "cluster"};
 
+/* Print the size of a cluster, or what the Sentinels say. */
 static void print_topology(const redlock_node_health *node)
 {
-    char primary[FORMAT_QUOTED_LEN];
+    const char *answer = node->sentinel_answers;
+    char text[FORMAT_QUOTED_LEN];
 
-    format_escape(doctor_primary(node), strlen(doctor_primary(node)), primary);
-    if (node->topology == REDLOCK_TOPOLOGY_SENTINEL)
-        printf("    %" PRIu32 " of %" PRIu32 " Sentinels answer", node->sentinels_answering,
-               node->sentinels);
-    else
-        printf("    cluster with %s", node->shards > 1 ? "several shards" : "one shard");
-    printf(", primary %s\n", primary);
+    if (node->topology == REDLOCK_TOPOLOGY_CLUSTER) {
+        printf("    cluster with %" PRIu32 " known shard%s\n", node->shards,
+               node->shards == 1 ? "" : "s");
+        return;
+    }
+    printf("    %" PRIu32 " of %" PRIu32 " Sentinels answer, primary %s\n",
+           node->sentinels_answering, node->sentinels,
+           node->primary[0] != '\0' ? format_escape(node->primary, strlen(node->primary), text)
+                                    : "unknown");
+    while (doctor_sentinels_disagree(node) && *answer != '\0') {
+        size_t length = strcspn(answer, ",");
+
+        printf("      %s\n", format_escape(answer, length, text));
+        answer += length + strspn(answer + length, ", ");
+    }
 }
 
 static void print_node(const struct doctor_data *data, size_t i, int width)
@@ -272,6 +358,8 @@ static void print_node(const struct doctor_data *data, size_t i, int width)
 
     if (node->state != REDLOCK_NODE_READY) {
         printf("  %-*s  down\n", width, node->address);
+        if (node->sentinels_answering > 0)
+            print_topology(node);
         return;
     }
     if (data->latency_us[i] >= 0)
@@ -392,6 +480,8 @@ static int print_report_json(const struct doctor_data *data, const struct findin
         format_set_text(&entry, "server", health->nodes[i].server);
         format_set_text(&entry, "topology", topology_names[health->nodes[i].topology]);
         format_set_text(&entry, "primary", doctor_primary(&health->nodes[i]));
+        format_set_text(&entry, "sentinel_answers", health->nodes[i].sentinel_answers);
+        format_set(&entry, "shards", json_integer(health->nodes[i].shards));
         format_set(&entry, "durable", json_integer(health->nodes[i].durable));
         format_set(&entry, "replicas", json_integer(health->nodes[i].replicas));
         format_set(&entry, "latency_us", json_integer(data->latency_us[i]));
@@ -460,7 +550,10 @@ int command_doctor(const struct cli_args *args)
         status = probe_begin(&probe, &client);
     if (status == CLI_CONTINUE) {
         node_status_wait(&client, &data.health);
-        probe_choose_keys(&probe, &data.health);
+        await_sentinels(&probe, &data.health);
+        for (size_t i = 0; i < data.health.count; i++)
+            if (data.health.nodes[i].shards > 0 && data.health.nodes[i].can_vote)
+                try_shards(&probe, i, data.health.nodes[i].shards, &data.shards[i]);
         if (args->sample_ms > 0)
             probe_sample(&probe);
         if (probe.signal_number == 0)

@@ -18,6 +18,7 @@ int probe_begin(struct probe *probe, struct client *client)
 {
     probe->client = client;
     probe->signal_number = 0;
+    snprintf(probe->key_prefix, sizeof probe->key_prefix, "redlock-doctor-");
     if (self_pipe_open(&probe->events) != 0) {
         message_print(client->args, "out of file descriptors");
         return CLI_INTERNAL;
@@ -41,14 +42,6 @@ void probe_sleep(struct probe *probe, int64_t ms)
     probe->signal_number = client_sleep(&probe->events, clock_now_ns() + clock_ms_to_ns(ms));
     if (probe->signal_number != 0)
         redlock_cancel(probe->client->cancel);
-}
-
-void probe_choose_keys(struct probe *probe, const struct node_status *health)
-{
-    probe->key_prefix = "redlock-doctor-";
-    for (size_t i = 0; i < health->count; i++)
-        if (health->nodes[i].shards > 1)
-            probe->key_prefix = "{redlock-doctor}-";
 }
 
 void probe_make_key(const struct probe *probe, char key[PROBE_KEY_LEN])

@@ -3,12 +3,12 @@
 #define CLI_CMD_DOCTOR_PROBE_H
 
 #include "cli/client.h"
-#include "cli/node_status.h"
 #include "cli/supervisor/self_pipe.h"
 #include "cli/supervisor/signals.h"
 #include "redlock_monitor.h"
 
-#define PROBE_KEY_LEN 64
+#define PROBE_PREFIX_LEN 32
+#define PROBE_KEY_LEN (PROBE_PREFIX_LEN + 48)
 #define PROBE_TTL_MS 10000
 
 /* A terminating signal ends the probe's waits and cancels its operations. */
@@ -16,8 +16,8 @@ struct probe {
     struct client *client;
     struct signals signals;
     struct self_pipe events;
-    const char *key_prefix;
-    int signal_number; /* the terminating signal, or 0 */
+    char key_prefix[PROBE_PREFIX_LEN]; /* of the test keys; a hash tag selects their shard */
+    int signal_number;                 /* the terminating signal, or 0 */
 };
 
 /* Start catching signals. Return CLI_CONTINUE, or print an error and return an exit status. */
@@ -27,8 +27,6 @@ int probe_end(struct probe *probe);
 
 void probe_sleep(struct probe *probe, int64_t ms);
 
-/* Keep the probe's keys in one hash slot, if one of the nodes needs that. */
-void probe_choose_keys(struct probe *probe, const struct node_status *health);
 /* Build a unique key from the process ID and the time. */
 void probe_make_key(const struct probe *probe, char key[PROBE_KEY_LEN]);
 

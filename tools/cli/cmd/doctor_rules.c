@@ -25,6 +25,10 @@
     "--recover-fencing'"
 /* Clients with different node lists or prefixes do not exclude each other. */
 #define CHANGE_TOGETHER "; first stop all clients and wait for the longest TTL"
+#define REQUIRE_REPLICAS                                                                           \
+    "require every replica with --replicas, which stops locking while one is down, "               \
+    "or use three independent nodes" CHANGE_TOGETHER
+#define LIST_SENTINELS "list at least three Sentinels in the URI, as ?addr=HOST:PORT&addr=HOST:PORT"
 #define ALL_NODES REDLOCK_MAX_NODES
 
 static void add_finding(struct findings *findings, enum finding_level level, const char *id,
@@ -68,6 +72,12 @@ static int is_ready(const struct doctor_data *data, size_t i)
 const char *doctor_primary(const redlock_node_health *node)
 {
     return node->primary[0] != '\0' ? node->primary : node->address;
+}
+
+bool doctor_sentinels_disagree(const redlock_node_health *node)
+{
+    return node->primary[0] != '\0' && node->sentinels_answering > 1 &&
+           node->sentinels_agreeing < node->sentinels_answering;
 }
 
 /* ---- remedies for server errors ------------------------------------------ */
@@ -151,7 +161,7 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
 
     if (node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
         return;
-    if (node->run_id[0] == '\0')
+    if (node->run_id[0] == '\0' && node->topology != REDLOCK_TOPOLOGY_CLUSTER)
         add_finding(findings, FINDING_WARNING, "info_unavailable", i,
                     "if an ACL rule denies INFO, grant +info",
                     "INFO is unavailable or incomplete, so restarts, duplicate nodes and eviction "
@@ -160,7 +170,12 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
         add_finding(findings, FINDING_WARNING, "eviction", i, "set maxmemory-policy noeviction",
                     "maxmemory-policy %s may evict locks when memory is full",
                     node->eviction_policy);
-    if (node->durable < 0)
+    if (node->topology == REDLOCK_TOPOLOGY_CLUSTER)
+        add_finding(findings, FINDING_WARNING, "cluster_unchecked", i,
+                    "check the persistence settings, maxmemory-policy and clock of every member",
+                    "the members of a cluster are not monitored, so a restart or clock jump may "
+                    "lose locks unnoticed");
+    else if (node->durable < 0)
         add_finding(findings, FINDING_WARNING, "durability_unknown", i,
                     "if an ACL rule denies CONFIG, grant +config|get",
                     "the persistence settings cannot be read, so %s", effect);
@@ -212,10 +227,14 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
                         : "use standalone servers without replicas, or accept the risk",
                     "the node has replicas, and a failover can admit two owners of a lock that "
                     "only a bare majority has");
-    else if (required < node->replicas)
+    else if (required == 0 && node->topology == REDLOCK_TOPOLOGY_CLUSTER)
         add_finding(findings, FINDING_WARNING, "unsafe_failover", i,
-                    "require every replica with --replicas, which stops locking while one is down, "
-                    "or use three independent nodes" CHANGE_TOGETHER,
+                    data->health.count > 1
+                        ? "use standalone servers without replicas, or accept the risk"
+                        : REQUIRE_REPLICAS,
+                    "if the shards have replicas, a failover can admit two owners");
+    else if (required < node->replicas)
+        add_finding(findings, FINDING_WARNING, "unsafe_failover", i, REQUIRE_REPLICAS,
                     "a failover can admit two owners, because a lock waits for %" PRId64
                     " of %" PRId64 " replicas",
                     required, (int64_t)node->replicas);
@@ -227,16 +246,20 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
                     "admit two owners");
 }
 
-/* Return true if the prefix decides the hash slot of every key. */
-static void check_topology(const struct doctor_data *data, size_t i, struct findings *findings)
+static void check_sentinels(const redlock_node_health *node, size_t i, struct findings *findings)
 {
-    const redlock_node_health *node = &data->health.nodes[i];
-
+    if (doctor_sentinels_disagree(node))
+        add_finding(findings, FINDING_ERROR, "sentinels_disagree", i,
+                    "unless a failover is in progress, remove Sentinels of another deployment from "
+                    "the URI, and correct outdated ones with SENTINEL REMOVE and SENTINEL MONITOR",
+                    "the Sentinels name different primaries: %s", node->sentinel_answers);
     if (node->sentinels == 1)
-        add_finding(findings, FINDING_WARNING, "single_sentinel", i,
-                    "add the other Sentinels to the URI as ?addr=HOST:PORT&addr=HOST:PORT",
+        add_finding(findings, FINDING_WARNING, "single_sentinel", i, LIST_SENTINELS,
                     "the primary cannot be found while the only listed Sentinel is down");
-    else if (node->sentinels_answering < node->sentinels)
+    else if (node->sentinels == 2)
+        add_finding(findings, FINDING_WARNING, "two_sentinels", i, LIST_SENTINELS,
+                    "with two listed Sentinels, a wrong one cannot be outvoted");
+    if (node->sentinels_answering > 0 && node->sentinels_answering < node->sentinels)
         add_finding(findings, FINDING_WARNING, "sentinel_down", i,
                     "check that each Sentinel in the URI is reachable and monitors the service",
                     "only %" PRIu32 " of %" PRIu32 " Sentinels name a primary",
@@ -303,17 +326,42 @@ static void check_probes(const struct doctor_data *data, size_t i, struct findin
             "wake-up commands are unavailable, so waiting clients poll");
 }
 
+/* Report the shards of cluster i that refused a test lock or could not be reached. */
+static void check_shards(const struct doctor_data *data, size_t i, struct findings *findings)
+{
+    const struct shard_results *shards = &data->shards[i];
+
+    if (shards->tried == 0)
+        add_finding(findings, FINDING_WARNING, "shards_unknown", i,
+                    "if an ACL rule denies CLUSTER NODES, grant +cluster|nodes +asking",
+                    "the cluster named no shards, so they were not checked");
+    for (uint32_t k = 0; k < shards->failed && k < SHARD_FAILURES_MAX; k++) {
+        const char *remedy = remedy_for_probe(data, PROBE_LOCK, shards->failures[k].refusal);
+
+        add_finding(findings, FINDING_ERROR, "shard_failed", i,
+                    remedy != NULL || shards->failures[k].refusal != REDLOCK_REFUSAL_NONE
+                        ? remedy
+                        : "check that the member is running and reachable at that address",
+                    "cannot lock on shard %s: %s", shards->failures[k].address,
+                    shards->failures[k].text);
+    }
+    if (shards->failed > SHARD_FAILURES_MAX)
+        add_finding(findings, FINDING_ERROR, "shard_failed", i, NULL,
+                    "cannot lock on %" PRIu32 " more shards", shards->failed - SHARD_FAILURES_MAX);
+}
+
 static void check_node(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
     const char *remedy = remedy_for(node->refusal);
 
-    if (node->refusal == REDLOCK_REFUSAL_DENIED_COMMAND &&
-        node->topology == REDLOCK_TOPOLOGY_CLUSTER)
-        remedy = "grant +cluster|nodes +asking";
+    if (remedy == NULL && node->sentinels_answering > 0)
+        remedy = "check that the primary is running and reachable at the address that the "
+                 "Sentinels name";
     if (node->sentinels > 0 && node->sentinels_answering == 0)
         remedy = "check the Sentinels' addresses, the service name, sentinel_user and "
-                 "sentinel_password in the URI";
+                 "sentinel_password in the URI, and --sentinel-password-file";
+    check_sentinels(node, i, findings);
     if (!is_ready(data, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
         add_finding(findings, FINDING_ERROR, "unreachable", i,
                     remedy ? remedy : "check the URI, and that the server is running and reachable",
@@ -323,7 +371,8 @@ static void check_node(const struct doctor_data *data, size_t i, struct findings
     check_eligibility(data, i, findings);
     check_durability(data, i, findings);
     check_failover(data, i, findings);
-    check_topology(data, i, findings);
+    if (node->topology == REDLOCK_TOPOLOGY_CLUSTER && node->can_vote)
+        check_shards(data, i, findings);
     check_latency(data, i, findings);
     check_probes(data, i, findings);
 }
@@ -368,7 +417,8 @@ static void check_clock(const struct doctor_data *data, size_t i, int64_t common
     char text[DURATION_TEXT_LEN];
 
     if (node->offset_bound_us < 0) {
-        if (node->eligibility < REDLOCK_ELIGIBILITY_UNREADABLE)
+        if (node->eligibility < REDLOCK_ELIGIBILITY_UNREADABLE &&
+            node->topology != REDLOCK_TOPOLOGY_CLUSTER)
             add_finding(findings, FINDING_WARNING, "clock_unknown", i,
                         "if an ACL rule denies TIME, grant +time",
                         "TIME is unavailable, so clock jumps cannot be detected");

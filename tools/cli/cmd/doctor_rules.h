@@ -6,6 +6,8 @@
 #include "cli/node_status.h"
 #include "redlock_monitor.h"
 
+#define SHARD_FAILURES_MAX 4
+
 /* The operations that doctor tests. */
 enum probe_step {
     PROBE_LOCK,
@@ -15,6 +17,16 @@ enum probe_step {
     PROBE_STEPS
 };
 
+/* The outcome of a test lock on each shard of a cluster. */
+struct shard_results {
+    uint32_t tried, failed;
+    struct {
+        char address[REDLOCK_ADDRESS_LEN];
+        char text[REDLOCK_TEXT_LEN];
+        redlock_refusal refusal;
+    } failures[SHARD_FAILURES_MAX]; /* the first ones */
+};
+
 struct doctor_data {
     const struct cli_args *args;
     struct node_status health;
@@ -22,12 +34,13 @@ struct doctor_data {
     int64_t node_timeout_ms;               /* of the test locks */
     int64_t latency_us[REDLOCK_MAX_NODES]; /* median, or -1 without a reply */
     redlock_node_result results[PROBE_STEPS][REDLOCK_MAX_NODES];
+    struct shard_results shards[REDLOCK_MAX_NODES];
     int tried;                          /* 0 if the test locks were skipped */
     int cannot_wake[REDLOCK_MAX_NODES]; /* the node refused a wake-up command */
 };
 
 #define FINDINGS_MAX 512
-#define FINDING_TEXT_LEN (REDLOCK_TEXT_LEN + 64)
+#define FINDING_TEXT_LEN (REDLOCK_TEXT_LEN + REDLOCK_ADDRESS_LEN + 64)
 
 enum finding_level {
     FINDING_WARNING,
@@ -52,6 +65,9 @@ int64_t doctor_median(int64_t *numbers, size_t count);
 
 /* Return the address of the server that stores the node's locks. */
 const char *doctor_primary(const redlock_node_health *node);
+
+/* Return true if the node's Sentinels name different primaries. */
+bool doctor_sentinels_disagree(const redlock_node_health *node);
 
 /* Return the number of nodes that can vote and, unless it was skipped, granted the test lock. */
 size_t doctor_count_grants(const struct doctor_data *data);
