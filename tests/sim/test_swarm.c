@@ -1,116 +1,22 @@
 /*
- * Runs the swarm (see swarm.h) and reports how many seeds each check applied to.
- *
- * REDLOCK_SIM_SEED is the first seed, and REDLOCK_SIM_SEEDS is the number of seeds. A seed without
- * a number runs alone. REDLOCK_SIM_TRACE=1 prints every fault, call, command and event.
+ * Runs the swarm on standalone servers. swarm.h explains how to select and trace seeds.
  */
-#include <inttypes.h>
-#include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
-#include "scenario.h"
 #include "support.h"
 #include "swarm.h"
 
-enum {
-    DEFAULT_SEEDS = 500,
-    FULL_SEEDS = 100000,
-    PROGRESS_SEEDS = 10000,
-    MAX_FAILURES = 50
-};
-
-struct totals {
-    uint64_t seeds, failures, acquired, extended, faults, replacements;
-    uint64_t applied[SIM_CHECK_COUNT], waived[SIM_CHECK_COUNT];
-};
-
 static const struct swarm_control no_control;
-static char abort_message[64];
-
-/* Name the seed in which an assertion failed. */
-static void on_abort(int signal_number)
-{
-    (void)signal_number;
-    if (write(STDERR_FILENO, abort_message, strlen(abort_message)) < 0)
-        _exit(EXIT_FAILURE);
-}
-
-static uint64_t count_seeds(void)
-{
-    if (getenv("REDLOCK_SIM_SEEDS") != NULL)
-        return scenario_seeds(0);
-    if (getenv("REDLOCK_SIM_SEED") != NULL)
-        return 1;
-    return test_tier() == TEST_TIER_FULL ? FULL_SEEDS : DEFAULT_SEEDS;
-}
-
-static void run_seed(uint64_t seed, struct totals *totals)
-{
-    struct swarm_result result;
-
-    (void)snprintf(abort_message, sizeof abort_message, "seed %" PRIu64 " aborted\n", seed);
-    result = swarm_run(seed, &no_control);
-    if (result.violation[0] != '\0') {
-        fprintf(stderr, "%s\n", result.violation);
-        totals->failures++;
-    }
-    totals->seeds++;
-    totals->acquired += result.acquired;
-    totals->extended += result.extended;
-    totals->faults += result.faults;
-    totals->replacements += result.replacements;
-    for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++) {
-        totals->applied[i] += result.applied >> i & 1;
-        totals->waived[i] += result.waived >> i & 1;
-    }
-}
-
-static void print_totals(const struct totals *totals)
-{
-    fprintf(stderr,
-            "%" PRIu64 " seeds, %" PRIu64 " failed; %" PRIu64 " acquires, %" PRIu64
-            " extends, %" PRIu64 " faults, %" PRIu64 " replacements\n",
-            totals->seeds, totals->failures, totals->acquired, totals->extended, totals->faults,
-            totals->replacements);
-}
 
 START_TEST(test_guarantees_hold_under_random_faults)
 {
-    uint64_t first = scenario_seed(1), count = count_seeds();
-    struct totals totals = {0};
-
-    (void)signal(SIGABRT, on_abort);
-    while (totals.seeds < count && totals.failures < MAX_FAILURES) {
-        if (totals.seeds > 0 && totals.seeds % PROGRESS_SEEDS == 0)
-            print_totals(&totals);
-        run_seed(first + totals.seeds, &totals);
-    }
-    (void)signal(SIGABRT, SIG_DFL);
-    print_totals(&totals);
-    fprintf(stderr, "%-20s %14s %22s\n", "check", "seeds applied", "waived for some locks");
-    for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++)
-        fprintf(stderr, "%-20s %14" PRIu64 " %22" PRIu64 "\n", sim_check_name(1u << i),
-                totals.applied[i], totals.waived[i]);
-    ck_assert_msg(totals.failures == 0, "replay with REDLOCK_SIM_SEED=<seed> REDLOCK_SIM_TRACE=1");
-    for (uint32_t i = 0; i < SIM_CHECK_COUNT && count >= DEFAULT_SEEDS; i++)
-        ck_assert_msg(totals.applied[i] > count / 20, "%s rarely applies", sim_check_name(1u << i));
+    swarm_assert_guarantees(&no_control, SIM_CHECK_ALL & ~SIM_CHECK_FAILOVER);
 }
 END_TEST
 
 START_TEST(test_same_seed_gives_the_same_run)
 {
-    uint64_t previous = 0;
-
-    for (uint64_t seed = 1; seed <= 20; seed++) {
-        uint64_t hash = swarm_run(seed, &no_control).hash;
-
-        ck_assert_uint_eq(swarm_run(seed, &no_control).hash, hash);
-        ck_assert_uint_ne(hash, previous);
-        previous = hash;
-    }
+    swarm_assert_deterministic(&no_control);
 }
 END_TEST
 

@@ -19,25 +19,8 @@
 #include "swarm.h"
 
 enum {
-    DEFAULT_SEEDS = 500,
-    MAX_SEEDS = 200000
+    DEFAULT_SEEDS = 500
 };
-
-/* Assert that some seed violates `check`, and return the first one. */
-static uint64_t assert_violation(uint32_t check, struct swarm_control control)
-{
-    control.checks = check;
-    for (uint64_t seed = 1; seed <= MAX_SEEDS; seed++) {
-        struct swarm_result result = swarm_run(seed, &control);
-
-        if (result.violation[0] != '\0') {
-            fprintf(stderr, "found as expected: %s\n", result.violation);
-            return seed;
-        }
-    }
-    ck_abort_msg("no violation of %s in %d seeds", sim_check_name(check), MAX_SEEDS);
-    return 0;
-}
 
 /* ---- broken library rules ----------------------------------------------- */
 
@@ -180,24 +163,24 @@ bool __wrap_redlock__marker_is_current(const struct redlock__marker *marker, con
 START_TEST(test_finds_a_delete_before_the_reported_deadline)
 {
     defect = FORGETS_REPORTED_DEADLINE;
-    assert_violation(SIM_CHECK_EARLY_DELETE, (struct swarm_control){0});
+    swarm_assert_violation(SIM_CHECK_EARLY_DELETE, (struct swarm_control){0});
 }
 END_TEST
 
 START_TEST(test_finds_a_ticket_revived_by_a_snapshot)
 {
     defect = IMPORTS_RESTORED_KEYS;
-    assert_violation(SIM_CHECK_CONTINUITY,
-                     (struct swarm_control){.mode = SWARM_STANDARD,
-                                            .faults = 1 << SWARM_SNAPSHOT_RESTART,
-                                            .often_detach = true});
+    swarm_assert_violation(SIM_CHECK_CONTINUITY,
+                           (struct swarm_control){.mode = SWARM_STANDARD,
+                                                  .faults = 1 << SWARM_SNAPSHOT_RESTART,
+                                                  .often_detach = true});
 }
 END_TEST
 
 START_TEST(test_finds_an_extend_that_needs_the_fastest_nodes)
 {
     defect = IGNORES_LATE_GRANTS;
-    assert_violation(SIM_CHECK_EXTEND, (struct swarm_control){.faults = 1 << SWARM_REFUSAL});
+    swarm_assert_violation(SIM_CHECK_EXTEND, (struct swarm_control){.faults = 1 << SWARM_REFUSAL});
 }
 END_TEST
 
@@ -207,14 +190,14 @@ START_TEST(test_finds_a_client_that_never_recovers)
         .mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART, .always_fence = true};
 
     defect = NEVER_RESTORES_FENCING;
-    assert_violation(SIM_CHECK_RECOVERY, control);
+    swarm_assert_violation(SIM_CHECK_RECOVERY, control);
 }
 END_TEST
 
 START_TEST(test_finds_a_lock_beyond_its_maximum_hold)
 {
     defect = IGNORES_MAXIMUM_HOLD;
-    assert_violation(SIM_CHECK_TTL_LIMITS, (struct swarm_control){0});
+    swarm_assert_violation(SIM_CHECK_TTL_LIMITS, (struct swarm_control){0});
 }
 END_TEST
 
@@ -223,7 +206,7 @@ START_TEST(test_finds_a_second_owner_after_an_ignored_promotion)
     struct swarm_control control = {.mode = SWARM_STRICT, .faults = 1 << SWARM_FAILBACK};
 
     defect = IGNORES_PROMOTIONS;
-    ck_assert_uint_le(assert_violation(SIM_CHECK_EXCLUSIVE, control), DEFAULT_SEEDS);
+    ck_assert_uint_le(swarm_assert_violation(SIM_CHECK_EXCLUSIVE, control), DEFAULT_SEEDS);
 }
 END_TEST
 
@@ -254,7 +237,7 @@ static const struct {
 START_TEST(test_finds_a_mishandled_restart)
 {
     defect = restart_defects[_i].defect;
-    assert_violation(restart_defects[_i].check, restart_defects[_i].control);
+    swarm_assert_violation(restart_defects[_i].check, restart_defects[_i].control);
 }
 END_TEST
 
@@ -292,7 +275,7 @@ static const struct swarm_control unprotected[] = {
 
 START_TEST(test_finds_a_second_owner_after_unprotected_data_loss)
 {
-    assert_violation(SIM_CHECK_EXCLUSIVE, unprotected[_i]);
+    swarm_assert_violation(SIM_CHECK_EXCLUSIVE, unprotected[_i]);
 }
 END_TEST
 
@@ -301,7 +284,7 @@ START_TEST(test_finds_a_vote_during_the_quarantine)
     struct swarm_control control = {
         .mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART, .trust_restarts = true};
 
-    assert_violation(SIM_CHECK_QUARANTINE, control);
+    swarm_assert_violation(SIM_CHECK_QUARANTINE, control);
 }
 END_TEST
 
@@ -386,7 +369,7 @@ START_TEST(test_finds_tokens_out_of_order_in_a_simpler_scheme)
     control.faults |= 1 << SWARM_EVICTION | 1 << SWARM_DELAY;
     if (!control.crowded)
         control.faults |= 1 << SWARM_MESSAGE;
-    uint64_t seed = assert_violation(SIM_CHECK_FENCING, control);
+    uint64_t seed = swarm_assert_violation(SIM_CHECK_FENCING, control);
 
     /* The scheme is the cause, and not the faults. */
     choose = NULL;

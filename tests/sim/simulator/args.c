@@ -82,7 +82,7 @@ enum sim_command sim_classify(const struct sim_args *args)
         {"SET", SIM_SET},     {"GET", SIM_GET},           {"PTTL", SIM_PTTL},
         {"DEL", SIM_DEL},     {"FLUSHALL", SIM_FLUSHALL}, {"TIME", SIM_TIME},
         {"BLPOP", SIM_BLPOP}, {"LPUSH", SIM_LPUSH},       {"PEXPIRE", SIM_PEXPIRE},
-        {"WAIT", SIM_WAIT},
+        {"WAIT", SIM_WAIT},   {"ASKING", SIM_ASKING},
     };
     if (sim_arg_is_keyword(args, 0, "ZRANGE") && sim_arg_equals(args, 1, REDLOCK__HIGH_WATER_KEY) &&
         args->count == 5)
@@ -100,9 +100,10 @@ enum sim_command sim_classify(const struct sim_args *args)
         args->count == 3)
         return SIM_SETNAME;
     if (sim_arg_is_keyword(args, 0, "INFO") && args->count == 2)
-        return sim_arg_is_keyword(args, 1, "server")   ? SIM_INFO_SERVER
-               : sim_arg_is_keyword(args, 1, "memory") ? SIM_INFO_MEMORY
-                                                       : SIM_INFO_REPLICATION;
+        return sim_arg_is_keyword(args, 1, "server")     ? SIM_INFO_SERVER
+               : sim_arg_is_keyword(args, 1, "sentinel") ? SIM_INFO_SENTINEL
+               : sim_arg_is_keyword(args, 1, "memory")   ? SIM_INFO_MEMORY
+                                                         : SIM_INFO_REPLICATION;
     if (sim_arg_is_keyword(args, 0, "CONFIG") && sim_arg_is_keyword(args, 1, "GET") &&
         args->count == 3)
         return SIM_CONFIG_GET;
@@ -128,7 +129,20 @@ enum sim_command sim_classify(const struct sim_args *args)
         if (sim_arg_equals(args, 1, redlock__release_check_waiters_script) && args->count == 6)
             return SIM_RELEASE;
     }
+    if (sim_arg_is_keyword(args, 0, "CLUSTER") && sim_arg_is_keyword(args, 1, "NODES"))
+        return SIM_CLUSTER_NODES;
+    if (sim_arg_is_keyword(args, 0, "SENTINEL") && sim_arg_is_keyword(args, 1, "MASTER"))
+        return SIM_SENTINEL_MASTER;
+    if (sim_arg_is_keyword(args, 0, "SENTINEL") &&
+        sim_arg_is_keyword(args, 1, "GET-MASTER-ADDR-BY-NAME"))
+        return SIM_SENTINEL_ADDRESS;
     return SIM_UNKNOWN;
+}
+
+bool sim_has_key(enum sim_command command)
+{
+    return (command >= SIM_SET && command <= SIM_RELEASE) ||
+           (command >= SIM_WAITING && command <= SIM_PEXPIRE);
 }
 
 const char *sim_command_name(enum sim_command command)
@@ -160,6 +174,11 @@ const char *sim_command_name(enum sim_command command)
                                         [SIM_LPUSH] = "lpush",
                                         [SIM_PEXPIRE] = "pexpire",
                                         [SIM_WAIT] = "wait",
+                                        [SIM_CLUSTER_NODES] = "cluster-nodes",
+                                        [SIM_ASKING] = "asking",
+                                        [SIM_SENTINEL_MASTER] = "sentinel-master",
+                                        [SIM_SENTINEL_ADDRESS] = "sentinel-address",
+                                        [SIM_INFO_SENTINEL] = "info-sentinel",
                                         [SIM_UNKNOWN] = "unknown",
                                         [SIM_ANY] = "any command"};
     return names[command];

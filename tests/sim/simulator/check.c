@@ -14,7 +14,10 @@
 
 enum {
     SLACK_MS = 2,
-    QUARANTINE_MARGIN_MS = 1000
+    QUARANTINE_MARGIN_MS = 1000,
+    LOOP_PERIOD_MS = 100,
+    MAX_CONNECTS = 40, /* per period, from one client to one host */
+    MAX_REDIRECTS = 60 /* per period, of one request */
 };
 
 const char *sim_check_name(uint32_t check)
@@ -23,7 +26,8 @@ const char *sim_check_name(uint32_t check)
         "mutual-exclusion", "validity",          "cleanup",       "blocking-bounds",
         "events",           "loss-notification", "safe-commands", "no-busy-loop",
         "continuity",       "no-early-delete",   "fencing-order", "extend-availability",
-        "recovery",         "quarantine",        "ttl-limits",    "rolling-restart"};
+        "recovery",         "quarantine",        "ttl-limits",    "rolling-restart",
+        "lossless-failover"};
     return names[__builtin_ctz(check)];
 }
 
@@ -101,7 +105,9 @@ void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at
         return;
     sim->applied |= SIM_CHECK_VALIDITY;
     for (uint32_t i = 0; i < sim->config.n && count < quorum; i++) {
-        struct sim_server *server = sim_server_of(sim, lock->client, i);
+        struct sim_server *server = i == 0 && sim_has_hosts(sim)
+                                        ? &sim->servers[sim_home_of(sim, lock->key, at_ns)]
+                                        : sim_server_of(sim, lock->client, i);
         const struct sim_entry *e =
             sim_server_find(server, sim->config.database, lock->key, key_len, at_ns);
 
@@ -199,6 +205,39 @@ void sim_check_now(struct sim *sim)
     }
 }
 
+/* Count an event, and return how many the current period has had. */
+static uint32_t count_event(const struct sim *sim, struct sim_rate *rate)
+{
+    if (sim->now_ns - rate->since_ns > LOOP_PERIOD_MS * SIM_MS)
+        *rate = (struct sim_rate){.since_ns = sim->now_ns};
+    return ++rate->count;
+}
+
+void sim_check_connect(struct sim *sim, const struct sim_conn *conn)
+{
+    if (count_event(sim, &sim->links[conn->client][conn->node].connects) > MAX_CONNECTS)
+        sim_violate(sim, SIM_CHECK_SPIN, "client %u connects to host %u in a loop", conn->client,
+                    conn->node);
+}
+
+void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
+                        const struct sim_args *args)
+{
+    struct sim_rate *rates = sim->clients[conn->client].redirects;
+    uint32_t hash = 0;
+
+    /* The other commands are the same in every poll, so their rate is the application's choice. */
+    if (command != SIM_SET && command != SIM_EXTEND && command != SIM_RELEASE &&
+        command != SIM_BLPOP)
+        return;
+    for (const char *at = args->data[0];
+         at < args->data[args->count - 1] + args->len[args->count - 1]; at++)
+        hash = hash * 33 + (unsigned char)*at;
+    if (count_event(sim, &rates[hash % SIM_REDIRECT_BUCKETS]) > MAX_REDIRECTS)
+        sim_violate(sim, SIM_CHECK_SPIN, "client %u repeats a redirected %s in a loop",
+                    conn->client, sim_command_name(command));
+}
+
 /* Return true if an existing lock uses `value`. */
 static bool has_owner(struct sim *sim, const char *value)
 {
@@ -210,8 +249,10 @@ static bool has_owner(struct sim *sim, const char *value)
 
 void sim_check_orphans(struct sim *sim)
 {
-    for (uint32_t i = 0; i < sim->config.n; i++) {
+    for (uint32_t i = 0; i < sim->server_count; i++) {
         struct sim_server *server = &sim->servers[i];
+        if (i >= SIM_MEMBER && (server->replica || sim_is_impostor(sim, i)))
+            continue;
         for (size_t k = 0; k < server->entry_count; k++) {
             const struct sim_entry *e = &server->entries[k];
             bool alive = sim_server_find(server, e->database, e->key, e->key_len, sim->now_ns) == e;

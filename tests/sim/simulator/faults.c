@@ -88,7 +88,7 @@ typedef void link_fn(struct sim_link *link, int64_t a, int64_t b);
 static void for_links(struct sim *sim, int client, int node, link_fn *fn, int64_t a, int64_t b)
 {
     for (uint32_t c = 0; c < sim->config.clients; c++)
-        for (uint32_t i = 0; i < sim->config.n; i++)
+        for (uint32_t i = 0; i < sim->server_count; i++)
             if ((client == SIM_ALL || (uint32_t)client == c) &&
                 (node == SIM_ALL || (uint32_t)node == i))
                 fn(&sim->links[c][i], a, b);
@@ -188,7 +188,7 @@ void sim_trigger(struct sim *sim, int client, int node, enum sim_command command
                  enum sim_action action)
 {
     for (uint32_t c = 0; c < sim->config.clients; c++)
-        for (uint32_t i = 0; i < sim->config.n; i++) {
+        for (uint32_t i = 0; i < sim->server_count; i++) {
             if ((client != SIM_ALL && (uint32_t)client != c) ||
                 (node != SIM_ALL && (uint32_t)node != i))
                 continue;
@@ -220,7 +220,7 @@ void sim_heal(struct sim *sim)
     sim_refuse(sim, SIM_ALL, SIM_ALL, false);
     sim_accept_silent(sim, SIM_ALL, SIM_ALL, false);
     sim_deliver(sim, SIM_ALL, SIM_ALL);
-    for (uint32_t i = 0; i < sim->config.n; i++) {
+    for (uint32_t i = 0; i < sim->server_count; i++) {
         sim_set_error(sim, i, SIM_ANY, NULL);
         if (sim->servers[i].down)
             sim_start_server(sim, i, true);

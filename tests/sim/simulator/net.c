@@ -165,6 +165,8 @@ void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link_no)
     struct sim_conn *conn = calloc(1, sizeof(*conn));
     if (conn == NULL)
         abort();
+    if (node == 0 && sim_has_hosts(sim))
+        node = sim_topology_resolve(sim, client, link_no);
     struct sim_link *link = &sim->links[client][node];
     conn->id = ++sim->next_id;
     conn->client = client;
@@ -179,6 +181,8 @@ void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link_no)
     conn->next = sim->conns;
     sim->conns = conn;
     sim->clients[client].conns[link_no] = conn;
+    if (sim_node_of(node) == 0 && sim_has_hosts(sim))
+        sim_check_connect(sim, conn);
     if (!link->black_hole)
         schedule_event(sim, conn, SIM_EV_CONNECT,
                        sim->now_ns + random_latency(sim, conn) + random_latency(sim, conn));
@@ -192,7 +196,7 @@ static void complete_connect(struct sim *sim, struct sim_conn *conn)
         return;
     if (link->hold_up || link->hold_down) /* the TCP handshake is delayed too */
         return;
-    if (conn->server->down || link->refuse) {
+    if (conn->server->down || link->refuse || (conn->node == SIM_NO_HOST && sim_has_hosts(sim))) {
         conn->end_at_client = true;
     } else {
         conn->server_open = true;
@@ -387,8 +391,7 @@ void sim_net_send(struct sim *sim, struct sim_conn *conn, const char *data, size
 
 /* ---- blocked connections ------------------------------------------------ */
 
-/* Reply to a blocked BLPOP and execute the commands queued behind it. */
-static void unblock_conn(struct sim *sim, struct sim_conn *conn, const struct sim_reply *reply)
+void sim_net_unblock(struct sim *sim, struct sim_conn *conn, const struct sim_reply *reply)
 {
     conn->blocked = 0;
     queue_reply(sim, conn, reply, SIM_BLPOP);
@@ -401,7 +404,7 @@ static void on_block_timeout(struct sim *sim, void *context)
     struct sim_reply nil = {.len = 5, .data = "*-1\r\n"};
     for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
         if (conn->server_open && conn->blocked == (uint64_t)(uintptr_t)context) {
-            unblock_conn(sim, conn, &nil);
+            sim_net_unblock(sim, conn, &nil);
             break;
         }
     sim_net_reap(sim);
@@ -432,8 +435,23 @@ static void serve_blocked(struct sim *sim, struct sim_server *server)
         if (first == NULL || !sim_server_pop(server, first->peer.database, first->blocked_on.data,
                                              first->blocked_on.len, sim->now_ns, &reply))
             return;
-        unblock_conn(sim, first, &reply);
+        sim_net_unblock(sim, first, &reply);
     }
+}
+
+/* Let a host answer a command in its role, or else let the server model execute it. */
+static enum sim_command execute(struct sim *sim, struct sim_conn *conn, const struct sim_args *args,
+                                struct sim_reply *reply)
+{
+    if (conn->node >= SIM_MEMBER) {
+        enum sim_command command = sim_classify(args);
+
+        if (sim_topology_answer(sim, conn, command, args, reply)) {
+            conn->server->count[command]++;
+            return command;
+        }
+    }
+    return sim_server_execute(conn->server, &conn->peer, args, sim->now_ns, reply);
 }
 
 void sim_net_serve(struct sim *sim, struct sim_conn *conn)
@@ -441,12 +459,13 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
     struct sim_server *server = conn->server;
     while (conn->server_open && !server->paused && conn->blocked == 0 && conn->at_server.len > 0) {
         struct sim_args args;
-        struct sim_reply reply = {0};
+        struct sim_reply reply;
+        reply.len = 0; /* Clearing the whole buffer would slow the swarm down. */
+        reply.blocks = false;
         size_t used = sim_parse(conn->at_server.data, conn->at_server.len, &args);
         if (used == 0 || used == SIZE_MAX)
             return;
-        enum sim_command command =
-            sim_server_execute(server, &conn->peer, &args, sim->now_ns, &reply);
+        enum sim_command command = execute(sim, conn, &args, &reply);
         sim_hash_event(sim, (uint64_t)command, conn->node, (uint64_t)(unsigned char)reply.data[1]);
         sim_trace_command(sim, conn, &args, &reply);
         if (sim->on_command != NULL)

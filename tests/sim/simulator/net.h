@@ -9,6 +9,9 @@
 /* Execute the commands that the server has received on `conn`. */
 void sim_net_serve(struct sim *sim, struct sim_conn *conn);
 
+/* Reply to a blocked BLPOP and execute the commands queued behind it. */
+void sim_net_unblock(struct sim *sim, struct sim_conn *conn, const struct sim_reply *reply);
+
 /* Close the server's end. The client reads end-of-file after the link latency. */
 void sim_net_end_server_side(struct sim *sim, struct sim_conn *conn);
 

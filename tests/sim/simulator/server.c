@@ -88,6 +88,19 @@ void sim_server_copy_keys(struct sim_server *to, const struct sim_server *from)
     }
 }
 
+void sim_server_move(struct sim_server *from, size_t i, struct sim_server *to)
+{
+    if (to == NULL) {
+        drop_entry(from, i);
+        return;
+    }
+    sim_server_remove(to, from->entries[i].key, from->entries[i].key_len);
+    if (to->entry_count == SIM_MAX_ENTRIES)
+        abort();
+    to->entries[to->entry_count++] = from->entries[i];
+    from->entries[i] = from->entries[--from->entry_count];
+}
+
 void sim_server_expire(struct sim_server *server, int64_t now_ns)
 {
     int64_t wall_ms = sim_server_wall_ms(server, now_ns);
@@ -576,6 +589,11 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
     case SIM_WAIT:
         sim_reply_integer(reply, server->replicas);
         break;
+    case SIM_CLUSTER_NODES:
+    case SIM_ASKING:
+    case SIM_SENTINEL_MASTER:
+    case SIM_SENTINEL_ADDRESS:
+    case SIM_INFO_SENTINEL:
     case SIM_FLUSHALL:
     case SIM_UNKNOWN:
     case SIM_COMMANDS:

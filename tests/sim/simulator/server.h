@@ -45,7 +45,12 @@ enum sim_command {
     SIM_BLPOP,
     SIM_LPUSH,
     SIM_PEXPIRE,
-    SIM_WAIT, /* replicas acknowledge every write immediately */
+    SIM_WAIT,          /* replicas acknowledge every write immediately */
+    SIM_CLUSTER_NODES, /* topology.c answers this and the following commands */
+    SIM_ASKING,
+    SIM_SENTINEL_MASTER,
+    SIM_SENTINEL_ADDRESS,
+    SIM_INFO_SENTINEL,
     SIM_UNKNOWN,
     SIM_COMMANDS,
     SIM_ANY = SIM_COMMANDS
@@ -69,6 +74,9 @@ enum sim_command sim_classify(const struct sim_args *args);
 /* Return the name of a command for traces. */
 const char *sim_command_name(enum sim_command command);
 
+/* Return true if a command has a key in standard mode, which a cluster routes by. */
+bool sim_has_key(enum sim_command command);
+
 /* Return true if argument `i` equals `text`, ignoring case. */
 bool sim_arg_is_keyword(const struct sim_args *args, size_t i, const char *text);
 
@@ -84,7 +92,7 @@ int64_t sim_arg_integer(const struct sim_args *args, size_t i);
 /* Return the REDLOCK__CAN_* capability that a command requires, or 0. */
 uint32_t sim_required_capability(const struct sim_args *args);
 
-/* Return the index of the key argument of an extend or release. */
+/* Return the index of the key argument of a command that has one. */
 size_t sim_key_index(const struct sim_args *args);
 
 /* Return the index of the lock value in an acquire, extend or release. */
@@ -126,6 +134,7 @@ struct sim_server {
     bool evicting;          /* reports an eviction policy, but never evicts */
     bool role_only;         /* INFO replication has no other field */
     bool replica;
+    const char *mode;                 /* reported as redis_mode, or NULL */
     int64_t replicas, second_offset;  /* reported by INFO replication */
     uint32_t replid2;                 /* reported as master_replid2 */
     uint32_t native;                  /* REDLOCK__CAN_* commands that this version has */
@@ -149,6 +158,7 @@ struct sim_peer {
     bool authenticated;
     bool restricted; /* the user may not run CONFIG GET */
     bool late;
+    bool asking; /* the previous command was ASKING */
     uint32_t database;
 };
 
@@ -156,7 +166,7 @@ struct sim_reply {
     size_t len;
     bool blocks; /* BLPOP found no element and blocks for block_ms */
     int64_t block_ms;
-    char data[512];
+    char data[2048];
 };
 
 /* Initialize a server and start it at time 0. `number` must be unique in the simulation. */
@@ -212,6 +222,9 @@ bool sim_server_delete(struct sim_server *server, const char *key);
 
 /* Replace the keys of `to` with copies of the keys of `from`. */
 void sim_server_copy_keys(struct sim_server *to, const struct sim_server *from);
+
+/* Move entry `i` to another server, replacing its key there, or delete it if `to` is NULL. */
+void sim_server_move(struct sim_server *from, size_t i, struct sim_server *to);
 
 /* Delete the keys that have expired. */
 void sim_server_expire(struct sim_server *server, int64_t now_ns);

@@ -28,9 +28,10 @@ void sim_reply_info(const struct sim_server *server, enum sim_command command, i
     sim_server_run_id(server, run_id);
     if (command == SIM_INFO_SERVER)
         (void)snprintf(text, sizeof(text),
-                       "# Server\r\n%srun_id:%s\r\nuptime_in_seconds:%" PRId64 "\r\n",
-                       version_of(server), run_id,
-                       sim_server_wall_ms(server, now_ns) / 1000 - server->started_wall_s);
+                       "# Server\r\n%sredis_mode:%s\r\nrun_id:%s\r\nuptime_in_seconds:%" PRId64
+                       "\r\n",
+                       version_of(server), server->mode != NULL ? server->mode : "standalone",
+                       run_id, sim_server_wall_ms(server, now_ns) / 1000 - server->started_wall_s);
     else if (command == SIM_INFO_MEMORY)
         (void)snprintf(text, sizeof(text),
                        "# Memory\r\nmaxmemory:1048576\r\nmaxmemory_policy:%s\r\n",

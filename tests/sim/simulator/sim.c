@@ -59,6 +59,8 @@ static void make_client(struct sim *sim, uint32_t c)
         node->connect_timeout_ns = config->connect_timeout_ms * SIM_MS;
         node->read_timeout_ns = config->response_timeout_ms * SIM_MS;
         node->seed = sim_random(&sim->random);
+        if (i == 0 && config->topology.sentinels != 0)
+            node->sentinels = &sim->topology.sentinels;
     }
     struct redlock__engine_config engine = {.node_count = config->n,
                                             .nodes = sim->node_configs[c],
@@ -103,7 +105,9 @@ struct sim *sim_new(const struct sim_config *config)
     sim->checks = SIM_CHECK_ALL;
     sim->hash = UINT64_C(14695981039346656037);
     sim->trace = getenv("REDLOCK_SIM_TRACE") != NULL;
-    for (uint32_t i = 0; i < config->n; i++) {
+    sim->server_count =
+        config->topology.sentinels + config->topology.shards != 0 ? SIM_MAX_SERVERS : config->n;
+    for (uint32_t i = 0; i < sim->server_count; i++) {
         sim_server_init(&sim->servers[i], i);
         sim->servers[i].early = config->early;
         sim->servers[i].replicas = config->replicas;
@@ -111,9 +115,11 @@ struct sim *sim_new(const struct sim_config *config)
         sim->servers[i].password = config->password;
         sim->servers[i].wall_ns += sim_between(&sim->random, -SIM_S, SIM_S);
     }
+    if (sim_has_hosts(sim))
+        sim_topology_init(sim);
     for (uint32_t c = 0; c < config->clients; c++) {
         make_client(sim, c);
-        for (uint32_t i = 0; i < config->n; i++) {
+        for (uint32_t i = 0; i < sim->server_count; i++) {
             sim->links[c][i].min_ns = config->latency_min_ns;
             sim->links[c][i].max_ns = config->latency_max_ns;
             sim->links[c][i].slice = config->slice;
@@ -129,7 +135,7 @@ void sim_free(struct sim *sim)
         return;
     sim_clients_free(sim);
     sim_net_free(sim);
-    for (uint32_t i = 0; i < sim->config.n; i++)
+    for (uint32_t i = 0; i < sim->server_count; i++)
         sim_server_destroy(&sim->servers[i]);
     sim_server_destroy(&sim->old_server);
     free(sim->heap.events);
@@ -239,7 +245,8 @@ void sim_trace_command(struct sim *sim, const struct sim_conn *conn, const struc
         sim_buffer_add(&line, " ", 1);
         sim_buffer_add(&line, text, strlen(text));
     }
-    sim_trace(sim, "client %u node %u%s: %.*s%s", conn->client, conn->node,
+    sim_trace(sim, "client %u %s %u%s: %.*s%s", conn->client,
+              conn->node < SIM_MEMBER ? "node" : "host", conn->node,
               conn->server == &sim->old_server ? " (old server)" : "", (int)line.len, line.data,
               conn->client_open ? "" : " (on a closed connection)");
     free(line.data);
@@ -254,9 +261,16 @@ struct sim_server *sim_server_of(struct sim *sim, uint32_t client, uint32_t node
                : &sim->servers[node];
 }
 
+/* Return the server of a node that is responsible for `key`. */
+static struct sim_server *server_for_key(struct sim *sim, uint32_t node, const char *key)
+{
+    return &sim->servers[node == 0 && sim_has_hosts(sim) ? sim_home_of(sim, key, sim->now_ns)
+                                                         : node];
+}
+
 static struct sim_entry *find_entry(struct sim *sim, uint32_t node, const char *key)
 {
-    return sim_server_find(&sim->servers[node], sim->config.database, key, strlen(key),
+    return sim_server_find(server_for_key(sim, node, key), sim->config.database, key, strlen(key),
                            sim->now_ns);
 }
 
@@ -298,12 +312,12 @@ int64_t sim_pttl(struct sim *sim, uint32_t node, const char *key)
 
 void sim_delete_key(struct sim *sim, uint32_t node, const char *key)
 {
-    sim_server_delete(&sim->servers[node], key);
+    sim_server_delete(server_for_key(sim, node, key), key);
 }
 
 void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms)
 {
-    sim_server_set(&sim->servers[node], key, "other-owner", ttl_ms, sim->now_ns);
+    sim_server_set(server_for_key(sim, node, key), key, "other-owner", ttl_ms, sim->now_ns);
 }
 
 uint64_t sim_write_marker(struct sim *sim, uint32_t node, bool durable)
@@ -346,7 +360,7 @@ uint32_t sim_quorum(const struct sim *sim)
 uint64_t sim_count(const struct sim *sim, int node, enum sim_command command)
 {
     uint64_t sum = 0;
-    for (int i = 0; i < (int)sim->config.n; i++)
+    for (int i = 0; i < (int)sim->server_count; i++)
         if (node == SIM_ALL || node == i)
             sum += command == SIM_ANY ? sim->servers[i].commands : sim->servers[i].count[command];
     return sum;

@@ -4,7 +4,8 @@
  * Each client is a real engine (src/engine/engine.h) and each node is a model (server.h). The
  * links between them have latency and can delay or drop traffic and refuse or reset connections.
  * Simulation time counts nanoseconds from 0. Clients and nodes see only their own clocks, which
- * have offsets and rate errors. One seed determines the whole run.
+ * have offsets and rate errors. One seed determines the whole run. Node 0 can be a Sentinel service
+ * or a cluster (topology.h).
  *
  * A test calls sim_acquire() and the related functions as an application would, and advances
  * time with sim_run() or sim_wait(). The checkers (check.c) run around every event, and
@@ -19,10 +20,10 @@
 
 #include "engine/engine.h"
 #include "server.h"
+#include "topology.h"
 
 enum {
     SIM_MAX_CLIENTS = 100,
-    SIM_MAX_NODES = 9,
     SIM_REPLICA_TIMEOUT_MS = 100,
     SIM_ALL = -1
 };
@@ -107,7 +108,8 @@ struct sim_buffer {
 struct sim_conn {
     struct sim_conn *next;
     uint64_t id;
-    uint32_t client, link, node;  /* `link` is the engine's connection index */
+    uint32_t client, link;        /* `link` is the engine's connection index */
+    uint32_t node;                /* the node, or the host of node 0, that it leads to */
     struct sim_server *server;    /* the server that the client lists as `node` */
     uint64_t blocked;             /* arrival order of a blocked BLPOP, or 0 */
     struct sim_buffer blocked_on; /* key of the blocked BLPOP */
@@ -140,7 +142,14 @@ struct sim_trigger {
 };
 
 enum {
-    SIM_MAX_TRIGGERS = 4
+    SIM_MAX_TRIGGERS = 4,
+    SIM_REDIRECT_BUCKETS = 31
+};
+
+/* Counts events in a period, to detect loops. */
+struct sim_rate {
+    int64_t since_ns;
+    uint32_t count;
 };
 
 /* The network path between one client and one node. */
@@ -153,6 +162,7 @@ struct sim_link {
     bool slice;
     bool proxy; /* sent bytes survive an abort and may arrive late */
     struct sim_trigger triggers[SIM_MAX_TRIGGERS];
+    struct sim_rate connects;
 };
 
 /* ---- clients and locks (client.c) --------------------------------------- */
@@ -208,6 +218,7 @@ struct sim_client {
     int64_t spin_ns;
     uint32_t spins;
     bool driving;
+    struct sim_rate redirects[SIM_REDIRECT_BUCKETS]; /* by the hash of a request */
 };
 
 /* ---- simulation (sim.c) ------------------------------------------------- */
@@ -228,6 +239,7 @@ struct sim_config {
     uint32_t native; /* initial native commands; see sim_server_kind() */
     bool slice;
     int64_t lateness_ns;
+    struct sim_topology_config topology;
     uint64_t seed;
 };
 
@@ -239,7 +251,7 @@ enum {
     SIM_CHECK_EVENTS = 16,   /* one DONE per operation, and no event after sim_free_lock() */
     SIM_CHECK_LOST = 32,     /* a loss is final and is reported once, by the deadline */
     SIM_CHECK_WIRE = 64,     /* no command can modify another owner's key */
-    SIM_CHECK_SPIN = 128,    /* the engine never busy-loops */
+    SIM_CHECK_SPIN = 128,    /* no busy loop, and no loop of connects or redirections */
 
     /* These checks need the history of a run, which only the swarm records. */
     SIM_CHECK_CONTINUITY = 256,   /* an extend fails if another client held the lock in between */
@@ -250,8 +262,9 @@ enum {
     SIM_CHECK_QUARANTINE = 8192,  /* no lock counts a quarantined server */
     SIM_CHECK_TTL_LIMITS = 16384, /* no lock outlasts the maximum TTL or its maximum hold time */
     SIM_CHECK_ROLLING = 32768,    /* a renewed lock survives a rolling restart by the guide */
+    SIM_CHECK_FAILOVER = 65536,   /* a renewed lock survives a lossless failover or migration */
 
-    SIM_CHECK_COUNT = 16,
+    SIM_CHECK_COUNT = 17,
     SIM_CHECK_ALL = (1 << SIM_CHECK_COUNT) - 1
 };
 
@@ -262,10 +275,12 @@ struct sim {
     struct sim_heap heap;
     struct sim_random random;
     struct sim_client clients[SIM_MAX_CLIENTS];
-    struct sim_server servers[SIM_MAX_NODES];
+    struct sim_server servers[SIM_MAX_SERVERS]; /* the nodes, and the hosts of node 0 */
+    uint32_t server_count;
+    struct sim_topology topology;
     struct sim_server old_server; /* the server that was replaced last */
     uint32_t replaced_node;       /* its position in the lists that still have it */
-    struct sim_link links[SIM_MAX_CLIENTS][SIM_MAX_NODES];
+    struct sim_link links[SIM_MAX_CLIENTS][SIM_MAX_SERVERS];
     struct sim_conn *conns;
     uint64_t next_id;
     struct sim_lock *locks;
@@ -483,6 +498,18 @@ void sim_heal(struct sim *sim);
 /* Return the server that a client lists at position `node`. */
 struct sim_server *sim_server_of(struct sim *sim, uint32_t client, uint32_t node);
 
+/* Return true if node 0 is a Sentinel service or a cluster. */
+static inline bool sim_has_hosts(const struct sim *sim)
+{
+    return sim->server_count > SIM_MAX_NODES;
+}
+
+/* Return the node that a server belongs to. */
+static inline uint32_t sim_node_of(uint32_t server)
+{
+    return server < SIM_MAX_NODES ? server : 0;
+}
+
 /* Return the value of `key` on a node, or NULL if it is missing. */
 const char *sim_value(struct sim *sim, uint32_t node, const char *key);
 
@@ -543,6 +570,13 @@ void sim_check_before(struct sim *sim, int64_t until_ns);
 
 /* Check all locks at the current time. */
 void sim_check_now(struct sim *sim);
+
+/* Count a connection attempt to a host, and report a loop. */
+void sim_check_connect(struct sim *sim, const struct sim_conn *conn);
+
+/* Count a request that a member has redirected or refused, and report a loop. */
+void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
+                        const struct sim_args *args);
 
 /* Report keys that belong to no lock. Call this after pending releases have completed. */
 void sim_check_orphans(struct sim *sim);

@@ -42,6 +42,8 @@ static void draw_workload(struct swarm *swarm)
     swarm->mode = modes[swarm_pick(swarm, sizeof modes / sizeof modes[0])];
     if (swarm->control->mode != SWARM_ANY_MODE)
         swarm->mode = swarm->control->mode;
+    if (swarm->control->topology != SWARM_STANDALONE)
+        swarm->mode = SWARM_STANDARD;
     swarm->clients = 2 + swarm_pick(swarm, swarm_chance(swarm, 80) ? 2 : 3);
     swarm->worker_count = swarm->clients + swarm_pick(swarm, 3);
     swarm->max_ttl_ms =
@@ -85,6 +87,8 @@ static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
         config.replicas = 1;
     if (swarm->mode != SWARM_STANDARD)
         config.max_ttl_ms = swarm->max_ttl_ms;
+    if (swarm->control->topology != SWARM_STANDALONE)
+        swarm_draw_topology(swarm, &config);
     return config;
 }
 
@@ -185,6 +189,9 @@ static void trace_setup(const struct swarm *swarm)
               "setup: maximum TTL %lld ms; timeouts: node %lld, connect %lld, response %lld ms",
               (long long)swarm->max_ttl_ms, (long long)config->node_timeout_ms,
               (long long)config->connect_timeout_ms, (long long)config->response_timeout_ms);
+    if (sim_has_hosts(sim))
+        sim_trace(sim, "setup: node 0 has %u Sentinels and %u shards; the seed is host %u",
+                  config->topology.sentinels, config->topology.shards, config->topology.seed);
     for (uint32_t i = 0; i < config->n; i++)
         sim_trace(sim, "setup: node %u: appendonly %s, replicas %lld", i,
                   sim->servers[i].durable ? "yes" : "no", (long long)sim->servers[i].replicas);
@@ -274,6 +281,8 @@ static void finish_run(struct swarm *swarm)
 
     sim_trace(sim, "the workload and all faults have ended");
     swarm_stop_workers(swarm);
+    if (sim_has_hosts(sim))
+        swarm_finish_topology(swarm);
     sim_run(sim, SIM_S);
     if (!await_operator(swarm))
         return;
@@ -282,7 +291,7 @@ static void finish_run(struct swarm *swarm)
         swarm_restart_client(swarm, 0);
     check_recovery(swarm);
     check_cleanup(swarm);
-    if (sim->config.n > sim_quorum(sim) && swarm_chance(swarm, 20))
+    if (!sim_has_hosts(sim) && sim->config.n > sim_quorum(sim) && swarm_chance(swarm, 20))
         swarm_check_rolling_restart(swarm);
 }
 
@@ -340,15 +349,18 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
 
     swarm.end_ns = sim->now_ns + ACTIONS * swarm.think_ns / 2 / swarm.worker_count;
     swarm_start_workers(&swarm);
+    if (sim_has_hosts(sim))
+        swarm_start_topology(&swarm);
     swarm_schedule_faults(&swarm);
     while (sim_violation(sim) == NULL && sim_step(sim, swarm.end_ns))
         continue;
-    if (sim_violation(sim) == NULL &&
-        (sim->checks & (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS | SIM_CHECK_ROLLING)) != 0)
+    if (sim_violation(sim) == NULL && (sim->checks & (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS |
+                                                      SIM_CHECK_ROLLING | SIM_CHECK_FAILOVER)) != 0)
         finish_run(&swarm);
 
     memcpy(swarm.result.violation, sim->first_violation, sizeof swarm.result.violation);
     swarm.result.applied = sim->applied;
+    swarm.result.redirections = sim->topology.moved + sim->topology.asked;
     swarm.result.hash = sim->hash;
     destroy_swarm(&swarm);
     return swarm.result;

@@ -4,7 +4,8 @@
  * swarm.c sets up a run and checks the recovery at its end. swarm_workload.c plays the
  * applications, and swarm_operator.c the operator. swarm_faults.c injects faults and records which
  * assumptions of docs/safety.md they break. swarm_history.c and check.c verify every guarantee
- * whose assumptions still hold.
+ * whose assumptions still hold. swarm_topology.c has the faults for runs in which node 0 is a
+ * Sentinel service or a cluster.
  */
 #ifndef SIM_SWARM_H
 #define SIM_SWARM_H
@@ -45,13 +46,44 @@ enum swarm_fault {
     SWARM_MAX_TTL_CHANGE,
     SWARM_REPLACEMENT,
     SWARM_STRAY_CLIENT, /* a client with another quorum or node count asks for a fenced lock */
+    SWARM_STANDALONE_KINDS,
+
+    SWARM_DEAD_HOST = SWARM_STANDALONE_KINDS,
+    SWARM_PLANNED_FAILOVER,
+    SWARM_FAILOVER, /* of a dead or frozen primary whose replica has every write */
+    SWARM_LOSSY_FAILOVER,
+    SWARM_SPLIT, /* the old primary stays up */
+    SWARM_OUTDATED_SENTINEL,
+    SWARM_FOREIGN_SENTINEL,
+    SWARM_EPOCH_RESET,
+    SWARM_MIGRATION, /* finishes, stalls or is aborted */
+    SWARM_CLUSTER_DOWN,
+    SWARM_DEPARTURE, /* a member leaves and joins another cluster */
     SWARM_FAULT_KINDS
 };
 
-/* Settings for negative controls. All fields are zero in a normal run. */
+#define SWARM_BIT(kind) (UINT64_C(1) << (kind))
+
+/* What node 0 is. */
+enum swarm_topology_kind {
+    SWARM_STANDALONE,
+    SWARM_SENTINEL,
+    SWARM_CLUSTER,
+    SWARM_SENTINEL_OR_CLUSTER
+};
+
+enum swarm_choice {
+    SWARM_EITHER,
+    SWARM_ALWAYS,
+    SWARM_NEVER
+};
+
+/* The kind of run, and settings for negative controls, which are zero in a normal run. */
 struct swarm_control {
+    enum swarm_topology_kind topology;
+    enum swarm_choice replicas; /* on a single Sentinel service or cluster */
     enum swarm_mode mode;
-    uint32_t faults; /* mask of (1 << enum swarm_fault), or 0 to draw it */
+    uint64_t faults; /* mask of SWARM_BIT(enum swarm_fault), or 0 to draw it */
     uint32_t checks; /* mask of SIM_CHECK_*, or 0 for all */
     bool always_fence;
     bool crowded; /* four busy clients, three nodes and many faults, which makes races likely */
@@ -67,17 +99,34 @@ struct swarm_result {
     uint32_t applied;    /* checks that had something to verify */
     uint32_t waived;     /* checks for which a fault broke an assumption of at least one lock */
     uint64_t hash;       /* digest of all events */
-    uint64_t acquired, extended, faults, replacements;
+    uint64_t acquired, extended, faults, replacements, redirections;
 };
 
 /* Run one seed. */
 struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control);
+
+/*
+ * Run the seeds of the test tier, print a summary, and assert that none fails and that each of
+ * `checks` has applied to some.
+ *
+ * REDLOCK_SIM_SEED is the first seed, and REDLOCK_SIM_SEEDS is the number of seeds. A seed without
+ * a number runs alone. REDLOCK_SIM_TRACE=1 prints every fault, call, command and event.
+ */
+void swarm_assert_guarantees(const struct swarm_control *control, uint32_t checks);
+
+/* Assert that a seed always gives the same run. */
+void swarm_assert_deterministic(const struct swarm_control *control);
+
+/* Assert that some seed violates `check`, and return the first one. */
+uint64_t swarm_assert_violation(uint32_t check, struct swarm_control control);
 
 /* ---- internal to the swarm ---------------------------------------------- */
 
 enum {
     SWARM_MAX_WORKERS = 6,
     SWARM_MAX_FAULTS = 64,
+    SWARM_MAX_CLIENTS = 4,
+    SWARM_JOB_CLIENT = 1, /* renews locks throughout a run with a Sentinel service or a cluster */
     SWARM_STRICT_MAX_TTL_MS = 4000,
     SWARM_SAMPLE_PERIOD_MS = 1000,
     SWARM_RECONNECT_MS = 4000 /* allows for a timeout, the reconnect backoff and a sample */
@@ -116,6 +165,8 @@ struct swarm_worker {
 struct swarm_injection {
     enum swarm_fault kind;
     uint32_t client, node;
+    uint32_t server;    /* `node`, or one of its hosts */
+    uint32_t range;     /* of a migration, or SIM_RANGES if it did not begin */
     int clients, nodes; /* the affected links: `client` or SIM_ALL, and `node` or SIM_ALL */
     int64_t begin_ns, duration_ns;
     int64_t disturbs_until_ns; /* replies on its links may be late until then; 0 before it begins */
@@ -127,6 +178,14 @@ struct swarm_loss {
     int64_t at_ns;
     int64_t noticed_ns; /* attempts that start after this time must not count the node */
     int64_t max_ttl_ms;
+};
+
+struct swarm_topology {
+    uint32_t changes;               /* failovers, migrations and the like so far */
+    int64_t unsettled_until_ns;     /* until then, a client may be unable to reach a primary */
+    uint32_t misleading;            /* Sentinels and former members that give wrong answers */
+    bool may_stray;                 /* a client has had no way to reject a wrong answer */
+    uint32_t importers[SIM_RANGES]; /* masks of the shards that have imported each range */
 };
 
 struct swarm {
@@ -145,6 +204,7 @@ struct swarm {
     /* swarm_workload.c */
     struct swarm_worker workers[SWARM_MAX_WORKERS];
     uint32_t worker_count;
+    int64_t started_ns[SWARM_MAX_CLIENTS]; /* when each client last started */
     uint32_t fence_percent, detach_percent, exit_percent, release_percent, force_percent;
     struct redlock__ticket ticket;    /* of the lock that was detached last */
     struct swarm_value *ticket_value; /* NULL if there is no ticket */
@@ -175,6 +235,9 @@ struct swarm {
     int64_t disturbed_until_ns[SIM_MAX_CLIENTS][SIM_MAX_NODES];
     uint32_t fencing_lost; /* nodes whose fencing state a fault has invalidated */
     bool clock_set_back;
+
+    /* swarm_topology.c */
+    struct swarm_topology topology;
 
     /* swarm_history.c */
     struct swarm_value *values;
@@ -235,6 +298,38 @@ void swarm_record_replacement(struct swarm *swarm, uint32_t node);
 /* Begin the fault that waits for a node to execute `command`, if any. */
 void swarm_trigger_fault(struct swarm *swarm, const struct sim_conn *conn,
                          enum sim_command command);
+
+/* Draw a Sentinel service or a cluster as node 0, and the options that depend on it. */
+void swarm_draw_topology(struct swarm *swarm, struct sim_config *config);
+
+/* Draw the properties of the hosts and their links, and start the renewing jobs. */
+void swarm_start_topology(struct swarm *swarm);
+
+/* Check that the jobs have survived, and end them. The faults and the workers must have ended. */
+void swarm_finish_topology(struct swarm *swarm);
+
+/* Return a host for a fault, with a bias towards those that clients use. */
+uint32_t swarm_draw_host(struct swarm *swarm);
+
+/* Record that clients may lack a current answer or a working connection until `until_ns`. */
+void swarm_unsettle(struct swarm *swarm, int64_t until_ns);
+
+/* Record that a client has started, and knows only its configuration. */
+void swarm_record_new_client(struct swarm *swarm);
+
+/* Record and check that a superseded or foreign primary has executed a lock command. */
+void swarm_record_impostor(struct swarm *swarm, uint32_t host, struct swarm_value *value);
+
+/* Check the fate of a job's lock. Other locks are ignored. */
+void swarm_check_survival(struct swarm *swarm, const struct sim_lock *lock, bool survived);
+
+/* Begin or end a fault. */
+typedef void swarm_fault_fn(struct swarm *swarm, struct swarm_injection *fault);
+
+swarm_fault_fn swarm_stop_host, swarm_revive_host, swarm_plan_failover, swarm_fail_primary,
+    swarm_begin_split, swarm_end_split, swarm_mislead_sentinel, swarm_correct_sentinel,
+    swarm_reset_epoch, swarm_begin_migration, swarm_end_migration, swarm_begin_cluster_error,
+    swarm_end_cluster_error, swarm_begin_departure, swarm_end_departure;
 
 /* Return the history of a lock value, or NULL if no client has sent it. */
 struct swarm_value *swarm_find_value(struct swarm *swarm, const char *text);

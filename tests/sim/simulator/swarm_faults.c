@@ -212,15 +212,14 @@ static void waive_cleanup(struct swarm *swarm, struct sim_server *server)
 
 /* ---- link and client faults --------------------------------------------- */
 
-typedef void fault_fn(struct swarm *swarm, const struct swarm_injection *fault);
-
 /* Return any kind of command, with a bias towards those that change locks. */
 static enum sim_command draw_command(struct swarm *swarm)
 {
     if (swarm_chance(swarm, 20))
         return SIM_ANY;
     if (swarm_chance(swarm, 40))
-        return (enum sim_command)swarm_pick(swarm, SIM_UNKNOWN);
+        return (enum sim_command)swarm_pick(swarm, sim_has_hosts(swarm->sim) ? SIM_UNKNOWN
+                                                                             : SIM_CLUSTER_NODES);
     if (swarm_chance(swarm, 40))
         return swarm_chance(swarm, 50) ? SIM_EXTEND : SIM_RELEASE;
     if (swarm_chance(swarm, swarm->fence_percent))
@@ -228,60 +227,60 @@ static enum sim_command draw_command(struct swarm *swarm)
     return SIM_SET;
 }
 
-static void reset_links(struct swarm *swarm, const struct swarm_injection *fault)
+static void reset_links(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_cut(swarm->sim, fault->clients, fault->nodes, swarm_chance(swarm, 30));
+    sim_cut(swarm->sim, fault->clients, (int)fault->server, swarm_chance(swarm, 30));
 }
 
-static void begin_refusal(struct swarm *swarm, const struct swarm_injection *fault)
+static void begin_refusal(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_refuse(swarm->sim, fault->clients, fault->nodes, true);
+    sim_refuse(swarm->sim, fault->clients, (int)fault->server, true);
     reset_links(swarm, fault);
 }
 
-static void end_refusal(struct swarm *swarm, const struct swarm_injection *fault)
+static void end_refusal(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_refuse(swarm->sim, fault->clients, fault->nodes, false);
+    sim_refuse(swarm->sim, fault->clients, (int)fault->server, false);
 }
 
-static void begin_delay(struct swarm *swarm, const struct swarm_injection *fault)
+static void begin_delay(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_delay(swarm->sim, fault->clients, fault->nodes,
+    sim_delay(swarm->sim, fault->clients, (int)fault->server,
               (int)swarm_between(swarm, SIM_UP, SIM_BOTH));
 }
 
-static void end_delay(struct swarm *swarm, const struct swarm_injection *fault)
+static void end_delay(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_disarm(swarm->sim, fault->clients, fault->nodes);
-    sim_deliver(swarm->sim, fault->clients, fault->nodes);
+    sim_disarm(swarm->sim, fault->clients, (int)fault->server);
+    sim_deliver(swarm->sim, fault->clients, (int)fault->server);
 }
 
-static void begin_black_hole(struct swarm *swarm, const struct swarm_injection *fault)
+static void begin_black_hole(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_black_hole(swarm->sim, fault->clients, fault->nodes, true);
+    sim_black_hole(swarm->sim, fault->clients, (int)fault->server, true);
 }
 
-static void end_black_hole(struct swarm *swarm, const struct swarm_injection *fault)
+static void end_black_hole(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_black_hole(swarm->sim, fault->clients, fault->nodes, false);
+    sim_black_hole(swarm->sim, fault->clients, (int)fault->server, false);
 }
 
-static void begin_slow_link(struct swarm *swarm, const struct swarm_injection *fault)
+static void begin_slow_link(struct swarm *swarm, struct swarm_injection *fault)
 {
     int64_t latency_ns = swarm_between(swarm, 1, SLOW_LINK_MS) * SIM_MS;
 
-    sim_latency(swarm->sim, fault->clients, fault->nodes, 0, latency_ns);
+    sim_latency(swarm->sim, fault->clients, (int)fault->server, 0, latency_ns);
 }
 
-static void end_slow_link(struct swarm *swarm, const struct swarm_injection *fault)
+static void end_slow_link(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
 
-    sim_latency(sim, fault->clients, fault->nodes, sim->config.latency_min_ns,
+    sim_latency(sim, fault->clients, (int)fault->server, sim->config.latency_min_ns,
                 sim->config.latency_max_ns);
 }
 
-static void disrupt_message(struct swarm *swarm, const struct swarm_injection *fault)
+static void disrupt_message(struct swarm *swarm, struct swarm_injection *fault)
 {
     static const char *const actions[] = {
         "is delayed",         "gets a delayed reply",       "is dropped",           "gets no reply",
@@ -290,29 +289,29 @@ static void disrupt_message(struct swarm *swarm, const struct swarm_injection *f
     enum sim_action action = (enum sim_action)swarm_pick(swarm, SIM_CUT_LATE + 1);
 
     sim_trace(swarm->sim, "fault: %s %s", sim_command_name(command), actions[action]);
-    sim_disarm(swarm->sim, fault->clients, fault->nodes);
-    sim_trigger(swarm->sim, fault->clients, fault->nodes, command,
+    sim_disarm(swarm->sim, fault->clients, (int)fault->server);
+    sim_trigger(swarm->sim, fault->clients, (int)fault->server, command,
                 1 + swarm_pick(swarm, command == SIM_ANY ? 8 : 2), action);
 }
 
-static void pause_client(struct swarm *swarm, const struct swarm_injection *fault)
+static void pause_client(struct swarm *swarm, struct swarm_injection *fault)
 {
     sim_pause_client(swarm->sim, fault->client);
 }
 
-static void resume_client(struct swarm *swarm, const struct swarm_injection *fault)
+static void resume_client(struct swarm *swarm, struct swarm_injection *fault)
 {
     sim_resume_client(swarm->sim, fault->client);
 }
 
-static void crash_client(struct swarm *swarm, const struct swarm_injection *fault)
+static void crash_client(struct swarm *swarm, struct swarm_injection *fault)
 {
     swarm_restart_client(swarm, fault->client);
 }
 
 /* ---- node faults -------------------------------------------------------- */
 
-static void begin_errors(struct swarm *swarm, const struct swarm_injection *fault)
+static void begin_errors(struct swarm *swarm, struct swarm_injection *fault)
 {
     static const char *const errors[] = {"BUSY Redis is busy running a script.",
                                          "LOADING Redis is loading the dataset in memory",
@@ -322,10 +321,10 @@ static void begin_errors(struct swarm *swarm, const struct swarm_injection *faul
                                          "READONLY You can't write against a read only replica.",
                                          "ERR an error that the library does not know"};
     const char *error = errors[swarm_pick(swarm, sizeof errors / sizeof errors[0])];
-    const struct sim_server *server = &swarm->sim->servers[fault->node];
+    const struct sim_server *server = &swarm->sim->servers[fault->server];
 
     do {
-        sim_set_error(swarm->sim, fault->node, draw_command(swarm), error);
+        sim_set_error(swarm->sim, fault->server, draw_command(swarm), error);
     } while (swarm_chance(swarm, 60));
     if (server->error[SIM_INFO_SERVER] == error && strncmp(error, "ERR", 3) == 0) {
         /* "Keys restored from a snapshot": only INFO reveals a restart. */
@@ -346,19 +345,19 @@ static void begin_errors(struct swarm *swarm, const struct swarm_injection *faul
         reset_links(swarm, fault);
 }
 
-static void end_errors(struct swarm *swarm, const struct swarm_injection *fault)
+static void end_errors(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_set_error(swarm->sim, fault->node, SIM_ANY, NULL);
+    sim_set_error(swarm->sim, fault->server, SIM_ANY, NULL);
 }
 
-static void pause_node(struct swarm *swarm, const struct swarm_injection *fault)
+static void pause_node(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_pause_server(swarm->sim, fault->node);
+    sim_pause_server(swarm->sim, fault->server);
 }
 
-static void resume_node(struct swarm *swarm, const struct swarm_injection *fault)
+static void resume_node(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_resume_server(swarm->sim, fault->node);
+    sim_resume_server(swarm->sim, fault->server);
 }
 
 /* Return true if a node keeps every write and cannot be replaced by a replica. */
@@ -367,14 +366,14 @@ static bool is_durable(const struct sim_server *server)
     return server->durable && server->replicas == 0;
 }
 
-static void stop_node(struct swarm *swarm, const struct swarm_injection *fault)
+static void stop_node(struct swarm *swarm, struct swarm_injection *fault)
 {
     sim_stop_server(swarm->sim, fault->node);
     if ((swarm->durable_nodes >> fault->node & 1) == 0)
         swarm->fencing_lost |= UINT32_C(1) << fault->node;
 }
 
-static void start_node(struct swarm *swarm, const struct swarm_injection *fault)
+static void start_node(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
 
@@ -390,7 +389,7 @@ static void start_node(struct swarm *swarm, const struct swarm_injection *fault)
         expect_check(swarm, fault);
 }
 
-static void stop_and_empty_node(struct swarm *swarm, const struct swarm_injection *fault)
+static void stop_and_empty_node(struct swarm *swarm, struct swarm_injection *fault)
 {
     stop_node(swarm, fault);
     record_data_loss(swarm, fault->node, swarm->sim->now_ns);
@@ -429,7 +428,7 @@ static void load_snapshot(struct swarm *swarm, uint32_t node, int64_t noticed_ns
 }
 
 /* Stop a node and load its snapshot. A durable node has no snapshot and keeps its data. */
-static void stop_and_restore_node(struct swarm *swarm, const struct swarm_injection *fault)
+static void stop_and_restore_node(struct swarm *swarm, struct swarm_injection *fault)
 {
     stop_node(swarm, fault);
     if (!is_durable(&swarm->sim->servers[fault->node]))
@@ -440,7 +439,7 @@ static void stop_and_restore_node(struct swarm *swarm, const struct swarm_inject
  * Let a node's replica take over. The old primary may become its replica and return later with the
  * same run ID. Restarting the replica gives it a new run ID and hides the promotion.
  */
-static void promote_replica(struct swarm *swarm, const struct swarm_injection *fault)
+static void promote_replica(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim_server *server = &swarm->sim->servers[fault->node];
     uint32_t old_run = server->run, *former_run = &swarm->former_runs[fault->node];
@@ -469,7 +468,7 @@ static int64_t get_noticed_ns(const struct sim *sim)
 }
 
 /* Fail over and back before any client notices. The server keeps its run ID, but loses data. */
-static void fail_back(struct swarm *swarm, const struct swarm_injection *fault)
+static void fail_back(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
     struct sim_server *server = &sim->servers[fault->node];
@@ -491,7 +490,7 @@ static void fail_back(struct swarm *swarm, const struct swarm_injection *fault)
 }
 
 /* Fail over and back without losing a write, as FAILOVER does. */
-static void switch_over(struct swarm *swarm, const struct swarm_injection *fault)
+static void switch_over(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim_server *server = &swarm->sim->servers[fault->node];
 
@@ -521,7 +520,7 @@ static void take_snapshots(struct sim *sim, void *context)
     sim_at(sim, swarm_between(swarm, 1, 8 * swarm->think_ns), take_snapshots, swarm);
 }
 
-static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
+static void flush_node(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
 
@@ -532,20 +531,20 @@ static void flush_node(struct swarm *swarm, const struct swarm_injection *fault)
 }
 
 /* Delete the lock keys on a node, which breaks assumption A4. */
-static void evict_keys(struct swarm *swarm, const struct swarm_injection *fault)
+static void evict_keys(struct swarm *swarm, struct swarm_injection *fault)
 {
     record_key_loss(swarm, fault->node, INT64_MAX);
     sim_delete_key(swarm->sim, fault->node, "a");
     sim_delete_key(swarm->sim, fault->node, "b");
 }
 
-static void expire_counter(struct swarm *swarm, const struct swarm_injection *fault)
+static void expire_counter(struct swarm *swarm, struct swarm_injection *fault)
 {
     sim_delete_key(swarm->sim, fault->node, "libredlock:fence:{a}");
 }
 
 /* Make a node's clock jump. A forward jump breaks assumption A2. */
-static void jump_clock(struct swarm *swarm, const struct swarm_injection *fault)
+static void jump_clock(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim_server *server = &swarm->sim->servers[fault->node];
     int64_t jump_ms = swarm_between(swarm, 1, swarm_chance(swarm, 80) ? swarm->max_ttl_ms : 300000);
@@ -568,7 +567,7 @@ static void jump_clock(struct swarm *swarm, const struct swarm_injection *fault)
 /* ---- operator and stray client ------------------------------------------ */
 
 /* Repeat init. A deployment script may claim that no lock is held, unless all nodes are empty. */
-static void repeat_init(struct swarm *swarm, const struct swarm_injection *fault)
+static void repeat_init(struct swarm *swarm, struct swarm_injection *fault)
 {
     bool has_state = redlock__count_nodes(swarm->emptied_nodes) < swarm->sim->config.n;
 
@@ -577,7 +576,7 @@ static void repeat_init(struct swarm *swarm, const struct swarm_injection *fault
         swarm_start_init(swarm, has_state && swarm_chance(swarm, 70) ? REDLOCK_ASSUME_NO_LOCKS : 0);
 }
 
-static void change_max_ttl(struct swarm *swarm, const struct swarm_injection *fault)
+static void change_max_ttl(struct swarm *swarm, struct swarm_injection *fault)
 {
     (void)fault;
     if (swarm->mode != SWARM_STANDARD && !swarm->operator_busy)
@@ -585,7 +584,7 @@ static void change_max_ttl(struct swarm *swarm, const struct swarm_injection *fa
 }
 
 /* Replace a node, unless the wait in standard mode would outlast the run. */
-static void replace_server(struct swarm *swarm, const struct swarm_injection *fault)
+static void replace_server(struct swarm *swarm, struct swarm_injection *fault)
 {
     if (swarm->max_ttl_ms <= SWARM_STRICT_MAX_TTL_MS && !swarm->operator_busy)
         swarm_start_replacement(swarm, fault->node);
@@ -593,7 +592,7 @@ static void replace_server(struct swarm *swarm, const struct swarm_injection *fa
 
 void swarm_stop_node(struct swarm *swarm, uint32_t node, bool keep_data)
 {
-    const struct swarm_injection fault = {.node = node};
+    struct swarm_injection fault = {.node = node};
 
     for (uint32_t c = 0; c < swarm->clients; c++)
         swarm->disturbed_until_ns[c][node] = INT64_MAX;
@@ -611,7 +610,7 @@ void swarm_record_replacement(struct swarm *swarm, uint32_t node)
     update_fencing_assumption(swarm);
 }
 
-static void run_stray_client(struct swarm *swarm, const struct swarm_injection *fault)
+static void run_stray_client(struct swarm *swarm, struct swarm_injection *fault)
 {
     (void)fault;
     swarm_run_stray_client(swarm);
@@ -623,13 +622,15 @@ enum scope {
     LINK,
     CLIENT,
     NODE,
+    HOST,   /* one host of node 0 */
+    LAYOUT, /* node 0; a fault that draws its own host, and by itself interrupts no service */
     NO_LINK
 };
 
 static const struct {
     const char *name;
     enum scope scope;
-    fault_fn *begin, *end;
+    swarm_fault_fn *begin, *end;
     bool lasting; /* an idle client may notice the fault at any later time */
 } kinds[SWARM_FAULT_KINDS] = {
     [SWARM_RESET] = {"connection reset", LINK, reset_links, NULL, false},
@@ -658,25 +659,39 @@ static const struct {
     [SWARM_MAX_TTL_CHANGE] = {"new maximum TTL", NO_LINK, change_max_ttl, NULL, false},
     [SWARM_REPLACEMENT] = {"replacement", NO_LINK, replace_server, NULL, false},
     [SWARM_STRAY_CLIENT] = {"stray client", NO_LINK, run_stray_client, NULL, false},
+    [SWARM_DEAD_HOST] = {"dead host", HOST, swarm_stop_host, swarm_revive_host, false},
+    [SWARM_PLANNED_FAILOVER] = {"planned failover", LAYOUT, swarm_plan_failover, NULL, true},
+    [SWARM_FAILOVER] = {"lossless failover", HOST, swarm_fail_primary, swarm_revive_host, true},
+    [SWARM_LOSSY_FAILOVER] = {"lossy failover", HOST, swarm_fail_primary, swarm_revive_host, true},
+    [SWARM_SPLIT] = {"two primaries", HOST, swarm_begin_split, swarm_end_split, true},
+    [SWARM_OUTDATED_SENTINEL] = {"outdated Sentinel", LAYOUT, swarm_mislead_sentinel,
+                                 swarm_correct_sentinel, true},
+    [SWARM_FOREIGN_SENTINEL] = {"foreign Sentinel", LAYOUT, swarm_mislead_sentinel,
+                                swarm_correct_sentinel, true},
+    [SWARM_EPOCH_RESET] = {"epoch reset", LAYOUT, swarm_reset_epoch, NULL, true},
+    [SWARM_MIGRATION] = {"migration", LAYOUT, swarm_begin_migration, swarm_end_migration, true},
+    [SWARM_CLUSTER_DOWN] = {"cluster down", HOST, swarm_begin_cluster_error,
+                            swarm_end_cluster_error, false},
+    [SWARM_DEPARTURE] = {"departure", LAYOUT, swarm_begin_departure, swarm_end_departure, true},
 };
 
 static void trace_fault(struct sim *sim, const char *prefix, const struct swarm_injection *fault)
 {
     const char *name = kinds[fault->kind].name;
 
-    if (kinds[fault->kind].scope == NO_LINK)
+    if (kinds[fault->kind].scope == NO_LINK || kinds[fault->kind].scope == LAYOUT)
         sim_trace(sim, "%s: %s", prefix, name);
     else if (fault->clients == SIM_ALL)
-        sim_trace(sim, "%s: %s, node %u", prefix, name, fault->node);
+        sim_trace(sim, "%s: %s, node %u", prefix, name, fault->server);
     else if (fault->nodes == SIM_ALL)
         sim_trace(sim, "%s: %s, client %u", prefix, name, fault->client);
     else
-        sim_trace(sim, "%s: %s, client %u node %u", prefix, name, fault->client, fault->node);
+        sim_trace(sim, "%s: %s, client %u node %u", prefix, name, fault->client, fault->server);
 }
 
 static void end_fault(struct sim *sim, void *context)
 {
-    const struct swarm_injection *fault = context;
+    struct swarm_injection *fault = context;
 
     trace_fault(sim, "fault ends", fault);
     kinds[fault->kind].end(sim->user, fault);
@@ -694,6 +709,16 @@ static void begin_fault(struct sim *sim, void *context)
         return;
     swarm->result.faults++;
     fault->begin_ns = sim->now_ns;
+    if (kinds[fault->kind].scope == HOST || kinds[fault->kind].scope == LAYOUT)
+        fault->node = 0;
+    if (fault->node != 0 || !sim_has_hosts(sim))
+        fault->server = fault->node;
+    else if (fault->server < SIM_MEMBER || fault->server == SIM_FOREIGN)
+        fault->server = swarm_draw_host(swarm);
+    if (sim_has_hosts(sim) && kinds[fault->kind].scope != LAYOUT)
+        swarm_unsettle(swarm,
+                       end_ns + aftermath_ns +
+                           (sim->config.connect_timeout_ms + 2 * REDLOCK__BACKOFF_CAP_MS) * SIM_MS);
     fault->clients = fault->clients == SIM_ALL ? SIM_ALL : (int)fault->client;
     fault->nodes = fault->nodes == SIM_ALL ? SIM_ALL : (int)fault->node;
     trace_fault(sim, "fault", fault);
@@ -723,7 +748,8 @@ void swarm_trigger_fault(struct swarm *swarm, const struct sim_conn *conn, enum 
     if (fault == NULL || (swarm->armed_command != command && swarm->armed_command != SIM_ANY))
         return;
     swarm->armed = NULL;
-    fault->node = conn->node;
+    fault->node = sim_node_of(conn->node);
+    fault->server = conn->node;
     if (conn->client < swarm->clients)
         fault->client = conn->client;
     sim_at(swarm->sim, 0, begin_fault, fault);
@@ -760,7 +786,7 @@ static void schedule_fault(struct swarm *swarm, enum swarm_fault kind)
         fault.node = swarm_pick(swarm, n);
     }
     fault.kind = kind;
-    fault.clients = scope == NODE ? SIM_ALL : 0;
+    fault.clients = scope == NODE || scope == HOST || scope == LAYOUT ? SIM_ALL : 0;
     fault.nodes = scope == CLIENT ? SIM_ALL : 0;
     for (uint32_t i = 0; i < count; i++) {
         fault.duration_ns = swarm_between(swarm, 0, longest_ns);
@@ -785,20 +811,39 @@ static void partition_clients(struct swarm *swarm)
     }
 }
 
+/* Draw a kind of fault that applies to the run. */
+static enum swarm_fault draw_kind(struct swarm *swarm)
+{
+    static const enum swarm_fault sentinel[] = {SWARM_SPLIT, SWARM_OUTDATED_SENTINEL,
+                                                SWARM_FOREIGN_SENTINEL, SWARM_EPOCH_RESET};
+    static const enum swarm_fault cluster[] = {SWARM_MIGRATION, SWARM_MIGRATION, SWARM_CLUSTER_DOWN,
+                                               SWARM_DEPARTURE};
+
+    if (!sim_has_hosts(swarm->sim))
+        return (enum swarm_fault)swarm_pick(swarm, SWARM_STANDALONE_KINDS);
+    if (swarm_chance(swarm, 35))
+        return (enum swarm_fault)swarm_between(swarm, SWARM_RESET, SWARM_NODE_PAUSE);
+    if (swarm_chance(swarm, 45))
+        return (enum swarm_fault)swarm_between(swarm, SWARM_DEAD_HOST, SWARM_LOSSY_FAILOVER);
+    return (swarm->sim->config.topology.shards != 0 ? cluster : sentinel)[swarm_pick(swarm, 4)];
+}
+
 void swarm_schedule_faults(struct swarm *swarm)
 {
-    uint32_t enabled = swarm->control->faults;
+    uint64_t enabled = swarm->control->faults;
     uint32_t count =
         swarm->control->crowded ? 56 : swarm_pick(swarm, swarm_chance(swarm, 60) ? 12 : 40);
 
     /* A few kinds per seed reach deeper states than all kinds at once. */
-    for (uint32_t left = enabled == 0 ? 1 + swarm_pick(swarm, 8) : 0; left > 0; left--)
-        enabled |= UINT32_C(1) << swarm_pick(swarm, SWARM_FAULT_KINDS);
+    for (uint32_t left = enabled == 0 ? 1 + swarm_pick(swarm, sim_has_hosts(swarm->sim) ? 5 : 8)
+                                      : 0;
+         left > 0; left--)
+        enabled |= SWARM_BIT(draw_kind(swarm));
     swarm->snapshot_percent = swarm_chance(swarm, 60) ? 100 : 20;
     if ((enabled & (1 << SWARM_SNAPSHOT_RESTART | 1 << SWARM_PROMOTION | 1 << SWARM_FAILBACK)) != 0)
         take_snapshots(swarm->sim, swarm);
     while (swarm->injection_count < count) {
-        enum swarm_fault kind = (enum swarm_fault)swarm_pick(swarm, SWARM_FAULT_KINDS);
+        enum swarm_fault kind = draw_kind(swarm);
 
         if ((enabled >> kind & 1) != 0)
             schedule_fault(swarm, kind);

@@ -87,12 +87,16 @@ void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim
     if (!acquires && command != SIM_RELEASE && command != SIM_EXTEND)
         return;
     value = find_or_add_value(sim->user, conn->client, args);
+    if (reply != NULL && conn->node >= SIM_MEMBER && reply->data[0] == '-')
+        return; /* The client may repeat the command on another host. */
+    if (reply != NULL && sim_is_impostor(sim, conn->node))
+        swarm_record_impostor(sim->user, conn->node, value);
     if (acquires && reply == NULL)
         record_contention(sim, value);
     else if (acquires)
-        record_grant(value, conn->node, reply);
+        record_grant(value, sim_node_of(conn->node), reply);
     else if (command == SIM_EXTEND && reply != NULL)
-        value->replied |= UINT32_C(1) << conn->node;
+        value->replied |= UINT32_C(1) << sim_node_of(conn->node);
     else if (command == SIM_RELEASE && reply == NULL)
         check_delete(sim, conn->client, value);
 }
@@ -308,6 +312,8 @@ void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_even
         ((struct swarm_value *)lock->user)->ended = true;
     if (event == REDLOCK_EVENT_LOST && !lease->expired && lock->user != NULL)
         check_needless_loss(swarm, lock);
+    if (event == REDLOCK_EVENT_LOST && sim_has_hosts(swarm->sim))
+        swarm_check_survival(swarm, lock, false);
     if (succeeded && lease->deadline_ns != 0)
         record_success(swarm, lock);
     else if (failed && lock->user != NULL)

@@ -205,6 +205,8 @@ void swarm_restart_client(struct swarm *swarm, uint32_t client)
     for (struct swarm_value *value = swarm->values; value != NULL; value = value->next)
         value->may_remain |= value->client == client && !has_flushed;
     swarm->sim->clients[client].paused = false;
+    swarm->started_ns[client] = swarm->sim->now_ns;
+    swarm_record_new_client(swarm);
     sim_start_client(swarm->sim, client);
 }
 
