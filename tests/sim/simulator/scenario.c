@@ -89,9 +89,15 @@ struct sim_lock *scenario_hold_all(struct sim *sim, int64_t ttl_ms)
 
 struct sim_lock *scenario_hold_renewed(struct sim *sim, uint32_t client, int64_t ttl_ms)
 {
+    return scenario_hold_key(sim, client, "k", ttl_ms);
+}
+
+struct sim_lock *scenario_hold_key(struct sim *sim, uint32_t client, const char *key,
+                                   int64_t ttl_ms)
+{
     struct redlock__lease_config config = sim_lock_config(ttl_ms);
     config.renew = true;
-    struct sim_lock *lock = sim_acquire(sim, client, "k", &config, NULL);
+    struct sim_lock *lock = sim_acquire(sim, client, key, &config, NULL);
     ck_assert_ptr_nonnull(lock);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     return lock;

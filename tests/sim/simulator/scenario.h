@@ -45,6 +45,10 @@ struct sim_lock *scenario_hold_all(struct sim *sim, int64_t ttl_ms);
 /* Acquire "k" with automatic renewal and assert success. */
 struct sim_lock *scenario_hold_renewed(struct sim *sim, uint32_t client, int64_t ttl_ms);
 
+/* Acquire `key` with automatic renewal and assert success. */
+struct sim_lock *scenario_hold_key(struct sim *sim, uint32_t client, const char *key,
+                                   int64_t ttl_ms);
+
 /* Acquire and release "k" with fencing. Return the token, or the negative result of the acquire. */
 int64_t scenario_take_token(struct sim *sim, uint32_t client);
 

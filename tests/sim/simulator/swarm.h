@@ -151,6 +151,7 @@ struct swarm_value {
     bool forced;     /* released by force */
     bool may_remain; /* no client is responsible for deleting the keys */
     bool continuity_waived;
+    bool misplaced; /* a superseded or foreign primary has served it */
 };
 
 /* A thread of an application, which uses one lock at a time. */

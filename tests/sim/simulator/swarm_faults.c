@@ -663,7 +663,7 @@ static const struct {
     [SWARM_PLANNED_FAILOVER] = {"planned failover", LAYOUT, swarm_plan_failover, NULL, true},
     [SWARM_FAILOVER] = {"lossless failover", HOST, swarm_fail_primary, swarm_revive_host, true},
     [SWARM_LOSSY_FAILOVER] = {"lossy failover", HOST, swarm_fail_primary, swarm_revive_host, true},
-    [SWARM_SPLIT] = {"two primaries", HOST, swarm_begin_split, swarm_end_split, true},
+    [SWARM_SPLIT] = {"two primaries", LAYOUT, swarm_begin_split, swarm_end_split, true},
     [SWARM_OUTDATED_SENTINEL] = {"outdated Sentinel", LAYOUT, swarm_mislead_sentinel,
                                  swarm_correct_sentinel, true},
     [SWARM_FOREIGN_SENTINEL] = {"foreign Sentinel", LAYOUT, swarm_mislead_sentinel,

@@ -177,7 +177,7 @@ static void check_continuity(struct swarm *swarm, const struct sim_lock *lock)
         return;
     sim->applied |= SIM_CHECK_CONTINUITY;
     for (const struct swarm_value *other = swarm->values; other != value; other = other->next)
-        if (other->acquired_ns != 0 && other->acquired_ns < extend_ns &&
+        if (other->acquired_ns != 0 && other->acquired_ns < extend_ns && !other->misplaced &&
             other->exposure.started_ns > value->acquired_ns && strcmp(other->key, value->key) == 0)
             sim_violate(sim, SIM_CHECK_CONTINUITY,
                         "client %u extended %s (%.8s) after client %u held it (%.8s)", lock->client,

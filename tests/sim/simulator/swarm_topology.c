@@ -131,13 +131,20 @@ static void waive_differences(struct swarm *swarm, uint32_t a, uint32_t b)
 
 void swarm_record_impostor(struct swarm *swarm, uint32_t host, struct swarm_value *value)
 {
-    if (host == SIM_FOREIGN && !swarm->topology.may_stray)
+    const struct swarm_topology *topology = &swarm->topology;
+
+    if (host != SIM_FOREIGN && !topology->may_stray &&
+        swarm->sim->now_ns > topology->unsettled_until_ns + RECOVERY_MS * SIM_MS)
+        sim_violate(swarm->sim, SIM_CHECK_EXCLUSIVE, "%s (%.8s) is still sent to the old primary",
+                    value->key, value->text);
+    else if (host == SIM_FOREIGN && !topology->may_stray)
         sim_violate(swarm->sim, SIM_CHECK_EXCLUSIVE, "%s (%.8s) is sent to the foreign server",
                     value->key, value->text);
     else if (host == SIM_FOREIGN || swarm->sim->config.replicas == 0) /* A12 */
         waive_lock(swarm, value);
     swarm->damaged_nodes |= 1;
     value->may_remain = true;
+    value->misplaced = value->continuity_waived;
 }
 
 void swarm_check_survival(struct swarm *swarm, const struct sim_lock *lock, bool survived)
@@ -245,9 +252,13 @@ void swarm_revive_host(struct swarm *swarm, struct swarm_injection *fault)
 /* Promote the replica while the old primary keeps serving, which breaks assumption A12. */
 void swarm_begin_split(struct swarm *swarm, struct swarm_injection *fault)
 {
-    uint32_t primary = draw_primary(swarm);
-
-    fault->server = fail_over(swarm, primary, SIM_OLD_STAYS_UP) ? primary : SIM_NO_HOST;
+    fault->server = draw_primary(swarm);
+    if (!fail_over(swarm, fault->server, SIM_OLD_STAYS_UP)) {
+        fault->server = SIM_NO_HOST;
+        return;
+    }
+    /* Only the next query reveals it. */
+    swarm_unsettle(swarm, swarm->topology.unsettled_until_ns + SWARM_SAMPLE_PERIOD_MS * SIM_MS);
 }
 
 void swarm_end_split(struct swarm *swarm, struct swarm_injection *fault)

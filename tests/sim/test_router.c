@@ -1,0 +1,373 @@
+/*
+ * Routing by key in a Redis Cluster.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "scenario.h"
+#include "support.h"
+
+enum {
+    SHARDS = 3,
+    SPARE = SHARDS, /* a shard without slots */
+    SEED = SIM_MEMBER,
+    TTL_MS = 6000,
+    LONG_TTL_MS = 60000,
+    PROMPT_MS = 10 /* a few round trips */
+};
+
+static const char *const keys[SHARDS] = {"b", "c", "a"}; /* one in each shard */
+
+static struct sim_config cluster_config(uint32_t nodes)
+{
+    struct sim_config config = sim_defaults(nodes, 2, scenario_seed(1));
+
+    config.topology.shards = SHARDS;
+    return config;
+}
+
+static struct sim *new_cluster(void)
+{
+    struct sim_config config = cluster_config(1);
+
+    return scenario_with(&config);
+}
+
+static uint32_t range_of(const char *key)
+{
+    return sim_range_of(key, strlen(key));
+}
+
+static void move_key(struct sim *sim, const char *key, uint32_t shard)
+{
+    sim_begin_migration(sim, range_of(key), shard);
+    sim_finish_migration(sim, range_of(key), 0, 0);
+}
+
+/* Assert that client 0 acquires, extends and releases `key` in a few round trips. */
+static void assert_prompt(struct sim *sim, const char *key)
+{
+    int64_t start_ns = sim->now_ns;
+    struct sim_lock *lock = sim_lock_now(sim, 0, key, TTL_MS);
+
+    ck_assert_int_eq(lock->result, REDLOCK_OK);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    ck_assert_int_le(sim->now_ns - start_ns, PROMPT_MS * SIM_MS);
+}
+
+static void hold_jobs(struct sim *sim, struct sim_lock *jobs[SHARDS])
+{
+    for (uint32_t i = 0; i < SHARDS; i++)
+        jobs[i] = scenario_hold_key(sim, 0, keys[i], TTL_MS);
+}
+
+/* Assert that the jobs outlive several TTLs and keep the other client out, and free `sim`. */
+static void assert_survive(struct sim *sim, struct sim_lock *jobs[SHARDS])
+{
+    sim_run(sim, 3 * TTL_MS * SIM_MS);
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        ck_assert(sim_held(sim, jobs[i]));
+        ck_assert_int_eq(sim_try(sim, 1, keys[i], TTL_MS), REDLOCK_BUSY);
+        ck_assert_int_eq(sim_release_now(sim, jobs[i]), REDLOCK_OK);
+    }
+    ck_assert_uint_eq(sim_count(sim, SIM_FOREIGN, SIM_SET), 0);
+    scenario_end(sim);
+}
+
+/* ---- finding a shard ---------------------------------------------------- */
+
+START_TEST(test_any_key_goes_straight_to_its_shard)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+    char key[16];
+
+    config.topology.names = (enum sim_names)(_i % 3);
+    config.topology.seed = SEED + (uint32_t)_i / 3;
+    sim = scenario_with(&config);
+    for (int i = 0; i < 100; i++) {
+        (void)snprintf(key, sizeof key, "job:%d", i);
+        assert_prompt(sim, key);
+    }
+    ck_assert_uint_eq(sim->topology.moved, 0);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_redirections_suffice_when_the_map_is_denied)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *jobs[SHARDS];
+    struct sim *sim;
+
+    config.topology.denies_map = true;
+    sim = scenario_with(&config);
+    hold_jobs(sim, jobs);
+    move_key(sim, "a", SPARE);
+    assert_survive(sim, jobs);
+}
+END_TEST
+
+START_TEST(test_connecting_to_a_shard_does_not_count_against_the_node_timeout)
+{
+    struct sim *sim = new_cluster();
+
+    sim_latency(sim, 0, (int)sim_primary(sim, 2), 8 * SIM_MS, 8 * SIM_MS);
+    ck_assert_int_eq(sim_try(sim, 0, "a", 200), REDLOCK_OK); /* The node timeout is 20 ms. */
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_dead_or_frozen_shard_neither_fails_nor_delays_other_shards)
+{
+    struct sim *sim = new_cluster();
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    uint32_t broken = (uint32_t)_i % SHARDS, host = sim_primary(sim, broken);
+    struct sim_lock *stuck;
+
+    if (_i / SHARDS == 0)
+        sim_stop_server(sim, host);
+    else if (_i / SHARDS == 1)
+        sim_pause_server(sim, host);
+    else
+        sim_black_hole(sim, SIM_ALL, (int)host, true);
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    stuck = sim_acquire(sim, 0, keys[broken], &config, NULL);
+    for (uint32_t i = 0; i < 400; i++) {
+        assert_prompt(sim, keys[(broken + 1 + i % 2) % SHARDS]);
+        sim_run(sim, 20 * SIM_MS);
+    }
+    ck_assert(stuck->running);
+    sim_heal(sim);
+    ck_assert_int_eq(sim_wait(sim, stuck), REDLOCK_OK);
+    scenario_release_and_end(sim, stuck);
+}
+END_TEST
+
+/* ---- changes to the cluster --------------------------------------------- */
+
+START_TEST(test_jobs_survive_a_new_shard)
+{
+    struct sim_config config = cluster_config(_i % 2 == 0 ? 1 : 3);
+    struct sim_lock *jobs[SHARDS];
+    struct sim *sim;
+
+    config.topology.shards = _i < 2 ? 1 : SHARDS;
+    config.quorum = config.n; /* The cluster's vote is needed. */
+    sim = scenario_with(&config);
+    hold_jobs(sim, jobs);
+    sim_begin_migration(sim, range_of("a"), SPARE);
+    sim_run(sim, TTL_MS * SIM_MS);
+    sim_migrate_keys(sim, range_of("a"));
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    ck_assert_uint_gt(sim->topology.asked, 0);
+    sim_finish_migration(sim, range_of("a"), SIM_S, 2 * SIM_S);
+    assert_survive(sim, jobs);
+}
+END_TEST
+
+START_TEST(test_jobs_survive_a_failover)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *jobs[SHARDS];
+    uint32_t shard = (uint32_t)_i % SHARDS;
+
+    hold_jobs(sim, jobs);
+    if (_i / SHARDS == 1)
+        sim_stop_server(sim, sim_primary(sim, shard));
+    if (_i / SHARDS == 2)
+        sim_pause_server(sim, sim_primary(sim, shard));
+    sim_run(sim, SIM_S);
+    sim_fail_over(sim, shard, 0, 500 * SIM_MS);
+    assert_survive(sim, jobs);
+}
+END_TEST
+
+START_TEST(test_job_learns_at_once_that_a_failover_lost_its_key)
+{
+    struct sim *sim = new_cluster();
+    uint32_t shard = (uint32_t)_i;
+    struct sim_lock *job = scenario_hold_key(sim, 0, keys[shard], LONG_TTL_MS);
+
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
+    sim_stop_server(sim, sim_primary(sim, shard));
+    sim_fail_over(sim, shard, SIM_LOSSY, 0);
+    sim_run(sim, 300 * SIM_MS);
+    ck_assert_uint_eq(job->lost, 1);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_clients_stay_when_their_seed_joins_another_cluster)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *jobs[SHARDS];
+    struct sim *sim;
+
+    config.topology.seed = SEED + 1;
+    sim = scenario_with(&config);
+    hold_jobs(sim, jobs);
+    sim_set_departed(sim, SEED + 1, true, SIM_S);
+    sim_run(sim, 3 * SIM_S);
+    sim_stop_server(sim, sim_primary(sim, 2));
+    sim_fail_over(sim, 2, 0, 0);
+    assert_survive(sim, jobs);
+}
+END_TEST
+
+START_TEST(test_members_that_name_each_other_cause_no_loop)
+{
+    struct sim *sim = new_cluster();
+    uint32_t target = sim_primary(sim, SPARE);
+
+    sim_begin_migration(sim, range_of("a"), SPARE);
+    sim->topology.hosts[target].stuck = true;
+    sim_finish_migration(sim, range_of("a"), 0, 0);
+    ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_NO_QUORUM);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_lt(sim->topology.moved, 200);
+    sim->topology.hosts[target].stuck = false;
+    sim_inform(sim, target, 0);
+    assert_prompt(sim, "a");
+    scenario_end(sim);
+}
+END_TEST
+
+/* ---- releases ----------------------------------------------------------- */
+
+START_TEST(test_release_follows_a_redirection)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *lock = sim_lock_now(sim, 0, "a", LONG_TTL_MS);
+
+    sim_begin_migration(sim, range_of("a"), SPARE);
+    sim_migrate_keys(sim, range_of("a"));
+    if (_i == 1)
+        sim_finish_migration(sim, range_of("a"), 0, 0);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
+START_TEST(test_release_is_repeated_until_the_cluster_is_up)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *lock = sim_lock_now(sim, 0, "a", LONG_TTL_MS);
+
+    sim_set_cluster_error(sim, _i == 0 ? "CLUSTERDOWN The cluster is down"
+                                       : "TRYAGAIN Multiple keys request during rehashing of slot");
+    (void)sim_release_now(sim, lock);
+    sim_run(sim, 3 * SIM_S);
+    sim_set_cluster_error(sim, NULL);
+    sim_run(sim, SIM_S);
+    ck_assert_ptr_null(sim_value(sim, 0, "a"));
+    scenario_end(sim);
+}
+END_TEST
+
+/* Start an acquire of "a" on three nodes. Its SET reaches the cluster's previous owner, whose MOVED
+ * is delayed until sim_deliver(). Return when the client knows the new owner. */
+static struct sim_lock *acquire_with_delayed_redirection(struct sim *sim)
+{
+    struct sim_lock *lock;
+
+    assert_prompt(sim, "a");
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    sim_delay(sim, 0, (int)sim_primary(sim, 2), SIM_DOWN);
+    move_key(sim, "a", 1);
+    lock = sim_lock_now(sim, 0, "a", LONG_TTL_MS);
+    ck_assert_int_eq(lock->result, REDLOCK_OK);
+    sim_run(sim, 1100 * SIM_MS);
+    return lock;
+}
+
+START_TEST(test_release_or_extend_that_overtakes_a_redirected_set_leaves_no_key)
+{
+    struct sim_config config = cluster_config(3);
+    struct sim_lock *lock;
+    struct sim *sim;
+
+    config.node_timeout_ms = 1500;
+    sim = scenario_with(&config);
+    lock = acquire_with_delayed_redirection(sim);
+    if (_i != 0)
+        ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    if (_i == 2) {
+        sim_deliver(sim, SIM_ALL, SIM_ALL);
+        sim_run(sim, PROMPT_MS * SIM_MS);
+    }
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
+    sim_run(sim, 300 * SIM_MS);
+    sim_deliver(sim, SIM_ALL, SIM_ALL);
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    ck_assert_uint_eq(sim_key_nodes(sim, "a"), 0);
+    scenario_end(sim);
+}
+END_TEST
+
+/* ---- waiters and replicas ----------------------------------------------- */
+
+START_TEST(test_waiter_blocks_on_the_shard_of_its_key)
+{
+    struct sim *sim = new_cluster();
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *owner = sim_lock_now(sim, 0, "a", LONG_TTL_MS), *waiter;
+
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.retry_base_ms = config.retry_cap_ms = 500;
+    waiter = sim_acquire(sim, 1, "a", &config, NULL);
+    sim_run(sim, 100 * SIM_MS);
+    if (_i == 1)
+        move_key(sim, "a", SPARE);
+    if (_i == 2)
+        sim_fail_over(sim, 2, 0, 0);
+    sim_run(sim, _i == 0 ? 0 : 3 * SIM_S);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 1);
+    ck_assert_int_eq(sim_release_now(sim, owner), REDLOCK_OK);
+    scenario_await_within(sim, waiter, PROMPT_MS * SIM_MS);
+    scenario_release_and_end(sim, waiter);
+}
+END_TEST
+
+START_TEST(test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *jobs[SHARDS];
+    struct sim *sim;
+
+    config.replicas = 1;
+    sim = scenario_with(&config);
+    sim_begin_migration(sim, range_of("c"), SPARE);
+    hold_jobs(sim, jobs);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    sim_finish_migration(sim, range_of("c"), 0, SIM_S);
+    sim_run(sim, TTL_MS * SIM_MS);
+    for (uint32_t shard = 0; shard <= SPARE; shard++)
+        sim_fail_over(sim, shard, SIM_LOSSY, 0);
+    assert_survive(sim, jobs);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("router");
+    TCase *t = test_add_case(suite, "router", NULL, NULL);
+
+    tcase_add_loop_test(t, test_any_key_goes_straight_to_its_shard, 0, 6);
+    tcase_add_test(t, test_redirections_suffice_when_the_map_is_denied);
+    tcase_add_test(t, test_connecting_to_a_shard_does_not_count_against_the_node_timeout);
+    tcase_add_loop_test(t, test_dead_or_frozen_shard_neither_fails_nor_delays_other_shards, 0, 9);
+    tcase_add_loop_test(t, test_jobs_survive_a_new_shard, 0, 4);
+    tcase_add_loop_test(t, test_jobs_survive_a_failover, 0, 9);
+    tcase_add_loop_test(t, test_job_learns_at_once_that_a_failover_lost_its_key, 0, SHARDS);
+    tcase_add_test(t, test_clients_stay_when_their_seed_joins_another_cluster);
+    tcase_add_test(t, test_members_that_name_each_other_cause_no_loop);
+    tcase_add_loop_test(t, test_release_follows_a_redirection, 0, 2);
+    tcase_add_loop_test(t, test_release_is_repeated_until_the_cluster_is_up, 0, 2);
+    tcase_add_loop_test(t, test_release_or_extend_that_overtakes_a_redirected_set_leaves_no_key, 0,
+                        3);
+    tcase_add_loop_test(t, test_waiter_blocks_on_the_shard_of_its_key, 0, 3);
+    tcase_add_test(t, test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover);
+    return test_run_suite(suite);
+}

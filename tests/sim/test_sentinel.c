@@ -1,0 +1,229 @@
+/*
+ * The Sentinel rule: a client uses the address that most Sentinels name now.
+ */
+#include <stdio.h>
+
+#include "scenario.h"
+#include "support.h"
+
+enum {
+    FIRST = SIM_MEMBER, /* the first primary */
+    SECOND,             /* its replica */
+    TTL_MS = 6000,
+    PROMPT_MS = 10, /* a few round trips */
+    VOTE_MS = 500   /* half the connect timeout */
+};
+
+/* Create a service whose two clients have not started to connect. */
+static struct sim *new_service(uint32_t sentinels)
+{
+    struct sim_config config = sim_defaults(1, 2, scenario_seed(1));
+
+    config.topology.sentinels = sentinels;
+    return sim_new(&config);
+}
+
+/* Make a Sentinel's answers arrive after the others'. */
+static void slow_down(struct sim *sim, uint32_t sentinel)
+{
+    sim_latency(sim, SIM_ALL, (int)sentinel, 40 * SIM_MS, 40 * SIM_MS);
+}
+
+static void assert_primary(struct sim *sim, uint32_t client, uint32_t host)
+{
+    redlock_node_health health = scenario_health(sim, client, 0);
+    char expected[32];
+
+    (void)snprintf(expected, sizeof expected, "10.0.0.%u:%u", host, 7000 + host);
+    ck_assert_str_eq(health.primary, expected);
+}
+
+/* Assert that the job outlives several TTLs and keeps the other client out, and free `sim`. */
+static void assert_survives(struct sim *sim, struct sim_lock *job)
+{
+    sim_run(sim, 3 * TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, job));
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_BUSY);
+    ck_assert_uint_eq(sim_count(sim, SIM_FOREIGN, SIM_SET), 0);
+    scenario_release_and_end(sim, job);
+}
+
+START_TEST(test_job_survives_a_failover_that_the_sentinels_report_late)
+{
+    struct sim *sim = new_service(3);
+    struct sim_lock *job = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    if (_i == 1)
+        sim_stop_server(sim, FIRST);
+    if (_i == 2)
+        sim_pause_server(sim, FIRST);
+    sim_fail_over(sim, 0, 0, SIM_S);
+    assert_survives(sim, job);
+}
+END_TEST
+
+START_TEST(test_client_follows_a_failover_after_the_epoch_was_reset)
+{
+    struct sim *sim = new_service(3);
+    struct sim_lock *job = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim_reset_epoch(sim, 2 * SIM_S);
+    sim_run(sim, 3 * SIM_S);
+    /* The old primary gives the client no reason to leave. */
+    sim_fail_over(sim, 0, SIM_OLD_STAYS_UP, 0);
+    sim_run(sim, 1100 * SIM_MS);
+    assert_primary(sim, 0, SECOND);
+    assert_survives(sim, job);
+}
+END_TEST
+
+START_TEST(test_two_sentinels_outvote_a_foreign_one_with_a_higher_epoch)
+{
+    struct sim *sim = new_service(3);
+    struct sim_lock *job = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    sim_mislead(sim, SIM_SENTINEL + (uint32_t)_i, SIM_FOREIGN, 100);
+    assert_survives(sim, job);
+}
+END_TEST
+
+START_TEST(test_new_client_does_not_act_on_an_outdated_first_answer)
+{
+    struct sim *sim = new_service(3);
+
+    sim_fail_over(sim, 0, SIM_OLD_STAYS_UP, 0);
+    sim_mislead(sim, SIM_SENTINEL, FIRST, 1);
+    slow_down(sim, SIM_SENTINEL + 1);
+    slow_down(sim, SIM_SENTINEL + 2);
+    sim_set_other_owner(sim, 0, "k", 0);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_BUSY);
+    ck_assert_uint_eq(sim_count(sim, FIRST, SIM_SET), 0);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_one_dead_or_frozen_sentinel_of_three_delays_nothing)
+{
+    struct sim *sim = new_service(3);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    uint32_t sentinel = SIM_SENTINEL + (uint32_t)_i % 3;
+    struct sim_lock *lock;
+
+    if (_i / 3 == 0)
+        sim_stop_server(sim, sentinel);
+    else if (_i / 3 == 1)
+        sim_pause_server(sim, sentinel);
+    else
+        sim_black_hole(sim, SIM_ALL, (int)sentinel, true);
+    config.renew = true;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    scenario_await_within(sim, lock, PROMPT_MS * SIM_MS);
+
+    /* The client asks every 100 ms while it has no primary. */
+    sim_stop_server(sim, FIRST);
+    sim_fail_over(sim, 0, 0, 0);
+    sim_run(sim, (100 + PROMPT_MS) * SIM_MS);
+    assert_primary(sim, 0, SECOND);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
+START_TEST(test_lone_answer_must_lead_for_half_the_connect_timeout)
+{
+    struct sim *sim = new_service(3);
+    struct sim_lock *lock;
+
+    sim_pause_server(sim, SIM_SENTINEL);
+    sim_pause_server(sim, SIM_SENTINEL + 1);
+    lock = sim_lock_now(sim, 0, "k", TTL_MS);
+    ck_assert_int_eq(lock->result, REDLOCK_OK);
+    ck_assert_int_ge(sim->now_ns, VOTE_MS * SIM_MS);
+    ck_assert_int_le(sim->now_ns, (VOTE_MS + PROMPT_MS) * SIM_MS);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
+START_TEST(test_new_client_acts_at_once_when_the_other_sentinels_have_failed)
+{
+    struct sim *sim = new_service(3);
+
+    sim_stop_server(sim, SIM_SENTINEL);
+    sim_stop_server(sim, SIM_SENTINEL + 1);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_OK);
+    ck_assert_int_le(sim->now_ns, PROMPT_MS * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_tie_goes_to_the_higher_epoch_and_then_to_the_first_listed)
+{
+    struct sim *sim = new_service(2);
+
+    sim_fail_over(sim, 0, SIM_OLD_STAYS_UP, 0);
+    sim_mislead(sim, SIM_SENTINEL, FIRST, 7);
+    sim_mislead(sim, SIM_SENTINEL + 1, SECOND, 8);
+    sim_run(sim, 2 * SIM_S);
+    assert_primary(sim, 0, SECOND);
+
+    /* A running client and a new one agree, whatever they saw earlier. */
+    sim_mislead(sim, SIM_SENTINEL + 1, SECOND, 7);
+    sim_start_client(sim, 1);
+    sim_run(sim, 2 * SIM_S);
+    assert_primary(sim, 0, FIRST);
+    assert_primary(sim, 1, FIRST);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_client_stays_when_no_sentinel_answers)
+{
+    struct sim *sim = new_service(3);
+    struct sim_lock *job = scenario_hold_renewed(sim, 0, TTL_MS);
+
+    scenario_connect(sim);
+    for (uint32_t i = 0; i < 3; i++)
+        sim_stop_server(sim, SIM_SENTINEL + i);
+    sim_run(sim, 3 * SIM_S);
+    sim_cut(sim, SIM_ALL, FIRST, false);
+    assert_survives(sim, job);
+}
+END_TEST
+
+START_TEST(test_waiter_outlasts_sentinels_that_name_a_replica)
+{
+    struct sim *sim = new_service(3);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    for (uint32_t i = 0; i < 3; i++)
+        sim_mislead(sim, SIM_SENTINEL + i, SECOND, 1);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_NO_QUORUM);
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, 5 * SIM_S);
+    ck_assert(lock->running);
+    for (uint32_t i = 0; i < 3; i++)
+        sim_mislead(sim, SIM_SENTINEL + i, FIRST, 2);
+    scenario_await_within(sim, lock, 300 * SIM_MS);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("sentinel");
+    TCase *t = test_add_case(suite, "sentinel", NULL, NULL);
+
+    tcase_add_loop_test(t, test_job_survives_a_failover_that_the_sentinels_report_late, 0, 3);
+    tcase_add_test(t, test_client_follows_a_failover_after_the_epoch_was_reset);
+    tcase_add_loop_test(t, test_two_sentinels_outvote_a_foreign_one_with_a_higher_epoch, 0, 3);
+    tcase_add_test(t, test_new_client_does_not_act_on_an_outdated_first_answer);
+    tcase_add_loop_test(t, test_one_dead_or_frozen_sentinel_of_three_delays_nothing, 0, 9);
+    tcase_add_test(t, test_lone_answer_must_lead_for_half_the_connect_timeout);
+    tcase_add_test(t, test_new_client_acts_at_once_when_the_other_sentinels_have_failed);
+    tcase_add_test(t, test_tie_goes_to_the_higher_epoch_and_then_to_the_first_listed);
+    tcase_add_test(t, test_client_stays_when_no_sentinel_answers);
+    tcase_add_test(t, test_waiter_outlasts_sentinels_that_name_a_replica);
+    return test_run_suite(suite);
+}
