@@ -86,6 +86,7 @@ START_TEST(test_any_key_goes_straight_to_its_shard)
     config.topology.names = (enum sim_names)(_i % 3);
     config.topology.seed = SEED + (uint32_t)_i / 3;
     sim = scenario_with(&config);
+    sim->topology.moved = 0; /* The handshake reads a key. */
     for (int i = 0; i < 100; i++) {
         (void)snprintf(key, sizeof key, "job:%d", i);
         assert_prompt(sim, key);
@@ -349,6 +350,27 @@ START_TEST(test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover)
 }
 END_TEST
 
+START_TEST(test_acknowledged_job_survives_a_stalled_migration_on_a_slow_network)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *job;
+    struct sim *sim;
+
+    /* The timeout allows for a redirection, but not for a new connection as well. */
+    config.latency_min_ns = config.latency_max_ns = 10 * SIM_MS;
+    config.node_timeout_ms = 50;
+    config.replicas = 1;
+    sim = scenario_with(&config);
+    job = scenario_hold_key(sim, 0, "a", TTL_MS);
+    sim_begin_migration(sim, range_of("a"), SPARE);
+    sim_migrate_keys(sim, range_of("a"));
+    sim_run(sim, 10 * TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, job));
+    ck_assert_uint_le(job->failing, 1);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("router");
@@ -369,5 +391,6 @@ int main(void)
                         3);
     tcase_add_loop_test(t, test_waiter_blocks_on_the_shard_of_its_key, 0, 3);
     tcase_add_test(t, test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover);
+    tcase_add_test(t, test_acknowledged_job_survives_a_stalled_migration_on_a_slow_network);
     return test_run_suite(suite);
 }

@@ -40,9 +40,8 @@ START_TEST(test_finds_a_key_that_an_overtaking_release_leaves)
 {
     struct swarm_control control = {.topology = SWARM_CLUSTER,
                                     .replicas = SWARM_NEVER,
-                                    .faults = SWARM_BIT(SWARM_MIGRATION) |
-                                              SWARM_BIT(SWARM_PLANNED_FAILOVER) |
-                                              SWARM_BIT(SWARM_DELAY)};
+                                    .long_ttls = true,
+                                    .faults = SWARM_BIT(SWARM_SLOW_MOVE)};
     struct swarm_result result;
     uint64_t seed;
 

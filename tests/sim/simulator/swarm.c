@@ -53,7 +53,7 @@ static void draw_workload(struct swarm *swarm)
         swarm->worker_count = swarm->clients = 4;
         swarm->think_ns = 5 * SIM_MS;
     }
-    if (swarm->mode == SWARM_STANDARD && swarm_chance(swarm, 35))
+    if (swarm->mode == SWARM_STANDARD && (swarm_chance(swarm, 35) || swarm->control->long_ttls))
         swarm->max_ttl_ms = 60000; /* a key that is not deleted outlives the run */
     if (swarm->mode != SWARM_STANDARD)
         swarm->fence_percent = swarm->control->always_fence ? 100 : 50 * swarm_pick(swarm, 3);
@@ -212,7 +212,7 @@ static void repair_fencing(struct swarm *swarm)
 static bool probe_client(struct swarm *swarm, uint32_t client)
 {
     struct sim *sim = swarm->sim;
-    struct redlock__lease_config config = sim_lock_config(100);
+    struct redlock__lease_config config = sim_lock_config(sim_has_hosts(sim) ? 1000 : 100);
     const char key[] = {'p', (char)('0' + client), '\0'};
     struct sim_lock *lock;
     bool recovered;

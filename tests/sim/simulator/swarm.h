@@ -57,6 +57,7 @@ enum swarm_fault {
     SWARM_FOREIGN_SENTINEL,
     SWARM_EPOCH_RESET,
     SWARM_MIGRATION, /* finishes, stalls or is aborted */
+    SWARM_SLOW_MOVE, /* a range moves at once, and the replies of its previous owner are late */
     SWARM_CLUSTER_DOWN,
     SWARM_DEPARTURE, /* a member leaves and joins another cluster */
     SWARM_FAULT_KINDS
@@ -88,6 +89,7 @@ struct swarm_control {
     bool always_fence;
     bool crowded; /* four busy clients, three nodes and many faults, which makes races likely */
     bool often_detach;
+    bool long_ttls;          /* every key that is not deleted outlives the run */
     bool ignore_assumptions; /* require mutual exclusion after any data loss */
     bool trust_restarts;     /* give a restarted node a backdated marker and epoch 0 */
     bool keep_old_server;    /* do not stop a server that is replaced */
@@ -186,6 +188,7 @@ struct swarm_topology {
     int64_t unsettled_until_ns;     /* until then, a client may be unable to reach a primary */
     uint32_t misleading;            /* Sentinels and former members that give wrong answers */
     bool may_stray;                 /* a client has had no way to reject a wrong answer */
+    uint32_t shadowed;              /* migrating ranges whose source has regained a deleted key */
     uint32_t importers[SIM_RANGES]; /* masks of the shards that have imported each range */
 };
 
@@ -318,8 +321,8 @@ void swarm_unsettle(struct swarm *swarm, int64_t until_ns);
 /* Record that a client has started, and knows only its configuration. */
 void swarm_record_new_client(struct swarm *swarm);
 
-/* Record and check that a superseded or foreign primary has executed a lock command. */
-void swarm_record_impostor(struct swarm *swarm, uint32_t host, struct swarm_value *value);
+/* Record and check that a host has executed a lock command. */
+void swarm_record_host_command(struct swarm *swarm, uint32_t host, struct swarm_value *value);
 
 /* Check the fate of a job's lock. Other locks are ignored. */
 void swarm_check_survival(struct swarm *swarm, const struct sim_lock *lock, bool survived);
@@ -329,8 +332,8 @@ typedef void swarm_fault_fn(struct swarm *swarm, struct swarm_injection *fault);
 
 swarm_fault_fn swarm_stop_host, swarm_revive_host, swarm_plan_failover, swarm_fail_primary,
     swarm_begin_split, swarm_end_split, swarm_mislead_sentinel, swarm_correct_sentinel,
-    swarm_reset_epoch, swarm_begin_migration, swarm_end_migration, swarm_begin_cluster_error,
-    swarm_end_cluster_error, swarm_begin_departure, swarm_end_departure;
+    swarm_reset_epoch, swarm_begin_migration, swarm_end_migration, swarm_begin_slow_move,
+    swarm_begin_cluster_error, swarm_end_cluster_error, swarm_begin_departure, swarm_end_departure;
 
 /* Return the history of a lock value, or NULL if no client has sent it. */
 struct swarm_value *swarm_find_value(struct swarm *swarm, const char *text);

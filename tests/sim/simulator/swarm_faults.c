@@ -670,6 +670,7 @@ static const struct {
                                 swarm_correct_sentinel, true},
     [SWARM_EPOCH_RESET] = {"epoch reset", LAYOUT, swarm_reset_epoch, NULL, true},
     [SWARM_MIGRATION] = {"migration", LAYOUT, swarm_begin_migration, swarm_end_migration, true},
+    [SWARM_SLOW_MOVE] = {"slow move", HOST, swarm_begin_slow_move, NULL, true},
     [SWARM_CLUSTER_DOWN] = {"cluster down", HOST, swarm_begin_cluster_error,
                             swarm_end_cluster_error, false},
     [SWARM_DEPARTURE] = {"departure", LAYOUT, swarm_begin_departure, swarm_end_departure, true},
@@ -816,8 +817,8 @@ static enum swarm_fault draw_kind(struct swarm *swarm)
 {
     static const enum swarm_fault sentinel[] = {SWARM_SPLIT, SWARM_OUTDATED_SENTINEL,
                                                 SWARM_FOREIGN_SENTINEL, SWARM_EPOCH_RESET};
-    static const enum swarm_fault cluster[] = {SWARM_MIGRATION, SWARM_MIGRATION, SWARM_CLUSTER_DOWN,
-                                               SWARM_DEPARTURE};
+    static const enum swarm_fault cluster[] = {SWARM_SLOW_MOVE, SWARM_MIGRATION, SWARM_MIGRATION,
+                                               SWARM_CLUSTER_DOWN, SWARM_DEPARTURE};
 
     if (!sim_has_hosts(swarm->sim))
         return (enum swarm_fault)swarm_pick(swarm, SWARM_STANDALONE_KINDS);
@@ -825,7 +826,9 @@ static enum swarm_fault draw_kind(struct swarm *swarm)
         return (enum swarm_fault)swarm_between(swarm, SWARM_RESET, SWARM_NODE_PAUSE);
     if (swarm_chance(swarm, 45))
         return (enum swarm_fault)swarm_between(swarm, SWARM_DEAD_HOST, SWARM_LOSSY_FAILOVER);
-    return (swarm->sim->config.topology.shards != 0 ? cluster : sentinel)[swarm_pick(swarm, 4)];
+    if (swarm->sim->config.topology.shards != 0)
+        return cluster[swarm_pick(swarm, sizeof cluster / sizeof cluster[0])];
+    return sentinel[swarm_pick(swarm, sizeof sentinel / sizeof sentinel[0])];
 }
 
 void swarm_schedule_faults(struct swarm *swarm)

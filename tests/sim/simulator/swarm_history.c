@@ -89,8 +89,8 @@ void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim
     value = find_or_add_value(sim->user, conn->client, args);
     if (reply != NULL && conn->node >= SIM_MEMBER && reply->data[0] == '-')
         return; /* The client may repeat the command on another host. */
-    if (reply != NULL && sim_is_impostor(sim, conn->node))
-        swarm_record_impostor(sim->user, conn->node, value);
+    if (reply != NULL && conn->node >= SIM_MEMBER)
+        swarm_record_host_command(sim->user, conn->node, value);
     if (acquires && reply == NULL)
         record_contention(sim, value);
     else if (acquires)
@@ -195,6 +195,8 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
      * depends on such replies at its start, and always if its TTL is only a few round trips. */
     bool replies_in_transit = sim->now_ns - value->exposure.started_ns <= round_trip_ns ||
                               lock->lease->ttl_ms * SIM_MS <= 4 * round_trip_ns;
+    uint32_t changed_nodes =
+        swarm->topology.changes != 0; /* A failover can cost node 0 its vote. */
     uint32_t healthy = 0;
 
     /* A ticket names only the grants that arrived before the detach. */
@@ -204,7 +206,7 @@ static void check_extend_availability(struct swarm *swarm, const struct sim_lock
         healthy += (value->granted >> i & 1) != 0 &&
                    swarm->disturbed_until_ns[lock->client][i] < value->exposure.started_ns;
     if (healthy < sim_quorum(sim) ||
-        (replies_in_transit && (value->granted & swarm->damaged_nodes) != 0)) {
+        (replies_in_transit && (value->granted & (swarm->damaged_nodes | changed_nodes)) != 0)) {
         swarm->result.waived |= SIM_CHECK_EXTEND;
         return;
     }

@@ -129,10 +129,44 @@ static void waive_differences(struct swarm *swarm, uint32_t a, uint32_t b)
     }
 }
 
-void swarm_record_impostor(struct swarm *swarm, uint32_t host, struct swarm_value *value)
+/* Waive the locks that the target of a migrating range has. */
+static void waive_imported_keys(struct swarm *swarm, uint32_t range)
+{
+    const struct sim_server *target =
+        &swarm->sim->servers[swarm->sim->topology.truth.targets[range]];
+
+    for (size_t i = 0; i < target->entry_count; i++)
+        if (sim_range_of(target->entries[i].key, target->entries[i].key_len) == range)
+            waive_lock(swarm, swarm_find_value(swarm, target->entries[i].value));
+}
+
+/* Record the deleted keys that a replica will bring back on the source of a migration. They hide
+ * the keys on the target, and replace them when they move. */
+static void record_shadows(struct swarm *swarm, uint32_t primary)
+{
+    struct sim *sim = swarm->sim;
+    const struct sim_server *replica = &sim->servers[sim_partner(primary)];
+
+    for (size_t i = 0; i < replica->entry_count; i++) {
+        const struct sim_entry *entry = &replica->entries[i];
+        uint32_t range = sim_range_of(entry->key, entry->key_len);
+
+        if (sim->topology.truth.owners[range] != primary ||
+            sim_home_of(sim, entry->key, sim->now_ns) == primary)
+            continue;
+        swarm->topology.shadowed |= UINT32_C(1) << range;
+        waive_imported_keys(swarm, range);
+    }
+}
+
+void swarm_record_host_command(struct swarm *swarm, uint32_t host, struct swarm_value *value)
 {
     const struct swarm_topology *topology = &swarm->topology;
 
+    if ((topology->shadowed >> sim_range_of(value->key, strlen(value->key)) & 1) != 0)
+        waive_lock(swarm, value);
+    if (!sim_is_impostor(swarm->sim, host))
+        return;
     if (host != SIM_FOREIGN && !topology->may_stray &&
         swarm->sim->now_ns > topology->unsettled_until_ns + RECOVERY_MS * SIM_MS)
         sim_violate(swarm->sim, SIM_CHECK_EXCLUSIVE, "%s (%.8s) is still sent to the old primary",
@@ -195,6 +229,7 @@ static bool fail_over(struct swarm *swarm, uint32_t primary, unsigned flags)
         swarm->damaged_nodes |= 1;
         waive_differences(swarm, primary, replica);
         waive_differences(swarm, replica, primary);
+        record_shadows(swarm, primary);
     }
     swarm->topology.changes++;
     sim_fail_over(sim, sim_shard_of(primary), flags, draw_lag_ns(swarm));
@@ -324,48 +359,73 @@ static void migrate_keys(struct sim *sim, void *context)
         sim_migrate_keys(sim, fault->range);
 }
 
-void swarm_begin_migration(struct swarm *swarm, struct swarm_injection *fault)
+/* Start to migrate a range and return true, unless it is migrating or `shard` cannot import it. */
+static bool begin_migration(struct swarm *swarm, uint32_t range, uint32_t shard)
 {
     struct sim *sim = swarm->sim;
-    uint32_t range = draw_range(swarm), shard = swarm_pick(swarm, SIM_MAX_SHARDS);
     uint32_t *used = &swarm->topology.importers[range];
 
     /* Redis admits a delayed ASKING from an earlier migration to the same shard, although the
      * source may have the key by then. No client can prevent that, so a shard imports a range once.
      */
-    fault->range = SIM_RANGES;
     if (sim->topology.truth.targets[range] != SIM_NO_HOST || (*used >> shard & 1) != 0 ||
         sim->topology.truth.owners[range] == sim_primary(sim, shard))
-        return;
+        return false;
     *used |= UINT32_C(1) << shard;
-    fault->range = range;
     swarm->topology.changes++;
     swarm_unsettle(swarm, sim->now_ns);
     sim_begin_migration(sim, range, shard);
-    if (swarm_chance(swarm, 60))
-        sim_at(sim, swarm_between(swarm, 0, fault->duration_ns), migrate_keys, fault);
+    return true;
+}
+
+void swarm_begin_migration(struct swarm *swarm, struct swarm_injection *fault)
+{
+    fault->range = draw_range(swarm);
+    if (!begin_migration(swarm, fault->range, swarm_pick(swarm, SIM_MAX_SHARDS)))
+        fault->range = SIM_RANGES;
+    else if (swarm_chance(swarm, 60))
+        sim_at(swarm->sim, swarm_between(swarm, 0, fault->duration_ns), migrate_keys, fault);
 }
 
 /* Finish or abort a migration, or let it stall for the rest of the run. */
 void swarm_end_migration(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
-    const struct sim_server *target;
 
     if (fault->range == SIM_RANGES || swarm_chance(swarm, 15))
         return;
+    swarm->topology.shadowed &= ~(UINT32_C(1) << fault->range);
     if (swarm_chance(swarm, 85)) {
         int64_t lag_ns = draw_lag_ns(swarm);
 
         sim_finish_migration(sim, fault->range, swarm_chance(swarm, 50) ? 0 : lag_ns, lag_ns);
         return;
     }
-    target = &sim->servers[sim->topology.truth.targets[fault->range]];
-    for (size_t i = 0; i < target->entry_count; i++)
-        if (sim_range_of(target->entries[i].key, target->entries[i].key_len) == fault->range)
-            waive_lock(swarm, swarm_find_value(swarm, target->entries[i].value));
+    waive_imported_keys(swarm, fault->range);
     swarm_unsettle(swarm, sim->now_ns);
     sim_abort_migration(sim, fault->range);
+}
+
+static void deliver_replies(struct sim *sim, void *context)
+{
+    const struct swarm_injection *fault = context;
+
+    sim_deliver(sim, SIM_ALL, (int)fault->server);
+}
+
+/* Hold back the redirections of a range's previous owner, so that later requests overtake them. */
+void swarm_begin_slow_move(struct swarm *swarm, struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+    int64_t timeout_ns = sim_node_timeout_ms(sim, swarm->max_ttl_ms) * SIM_MS;
+    uint32_t range = draw_range(swarm), shard = swarm_pick(swarm, SIM_MAX_SHARDS);
+
+    fault->server = sim->topology.truth.owners[range];
+    if (!begin_migration(swarm, range, shard))
+        return;
+    sim_finish_migration(sim, range, 0, 0);
+    sim_delay(sim, SIM_ALL, (int)fault->server, (int)swarm_between(swarm, SIM_UP, SIM_BOTH));
+    sim_at(sim, swarm_between(swarm, 0, timeout_ns), deliver_replies, fault);
 }
 
 void swarm_begin_cluster_error(struct swarm *swarm, struct swarm_injection *fault)
@@ -431,6 +491,8 @@ void swarm_draw_topology(struct swarm *swarm, struct sim_config *config)
         return;
     }
     config->database = 0;
+    if (config->node_timeout_ms != 0) /* A command and its fallback may both be redirected. */
+        config->node_timeout_ms += 4 * config->latency_max_ns / SIM_MS;
     topology->shards = 1 + swarm_pick(swarm, 3);
     topology->seed = SIM_MEMBER + swarm_pick(swarm, 2 * topology->shards);
     topology->names = swarm_chance(swarm, 70) ? SIM_NO_NAMES : SIM_NAMES + swarm_pick(swarm, 2);
