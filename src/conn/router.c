@@ -413,18 +413,15 @@ void redlock__router_aim(struct redlock__router *router, struct redlock__aux_con
     redlock__conn_set_mark_dirty(router->conns);
 }
 
-bool redlock__router_follow(struct redlock__router *router, struct redlock__aux_conn *aux,
-                            const struct redlock__reply *reply, int64_t now_ns)
+const struct redlock__host *redlock__router_learn(struct redlock__router *router,
+                                                  const struct redlock__aux_conn *aux,
+                                                  const struct redlock__reply *reply)
 {
     struct redlock__cluster *cluster = router->clusters[aux->node];
     uint32_t i =
         cluster != NULL ? read_redirection(cluster, aux->conn, reply) : REDLOCK__ANY_MEMBER;
 
-    if (i == REDLOCK__ANY_MEMBER)
-        return false;
-    redlock__conn_redirect(aux->conn, choose_address(cluster, i), now_ns);
-    redlock__conn_set_mark_dirty(router->conns);
-    return true;
+    return i != REDLOCK__ANY_MEMBER ? choose_address(cluster, i) : NULL;
 }
 
 /* ---- The main connection ---- */

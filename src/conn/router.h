@@ -77,10 +77,11 @@ bool redlock__router_leads_to(const struct redlock__router *router,
 void redlock__router_aim(struct redlock__router *router, struct redlock__aux_conn *aux,
                          const void *key, size_t key_len, int64_t now_ns);
 
-/* If `reply` on `aux` is a redirection, learn from it, reconnect `aux` to the member that it names
- * and return true. */
-bool redlock__router_follow(struct redlock__router *router, struct redlock__aux_conn *aux,
-                            const struct redlock__reply *reply, int64_t now_ns);
+/* If `reply` on `aux` is a redirection, learn from it and return the address of the member that it
+ * names, which is valid until the router is next called. Otherwise return NULL. */
+const struct redlock__host *redlock__router_learn(struct redlock__router *router,
+                                                  const struct redlock__aux_conn *aux,
+                                                  const struct redlock__reply *reply);
 
 /* ---- Events ---- */
 

@@ -275,19 +275,49 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
     redlock__claim_table_handle_event(replicas->claims, ONLY_NODE, event, now_ns);
 }
 
+/* Give a busy slot a connection to `host`. Trade it with an idle slot if possible, because a
+ * stalled migration redirects every write, and a new connection may not fit into the node timeout.
+ */
+static void switch_connection(struct redlock__replica_wait *replicas,
+                              struct redlock__replica_slot *slot, const struct redlock__host *host,
+                              int64_t now_ns)
+{
+    struct redlock__aux_conn *aux = slot->aux;
+
+    for (uint32_t i = 0; i < replicas->slot_count; i++) {
+        struct redlock__replica_slot *other = &replicas->slots[i];
+        const struct redlock__host *other_host =
+            !other->busy && slot_is_connected(other) ? redlock__conn_host(other->aux->conn) : NULL;
+
+        if (other_host != NULL && redlock__host_equals(other_host, host)) {
+            slot->aux = other->aux;
+            other->aux = aux;
+            mark_slot_idle(replicas, other, now_ns);
+            schedule_next_lease(replicas, other, now_ns);
+            return;
+        }
+    }
+    redlock__conn_redirect(aux->conn, host, now_ns);
+    redlock__conn_set_mark_dirty(replicas->conns);
+}
+
 /* If a cluster has redirected the slot's write in time, keep the write until the connection has
  * followed, and return true. */
 static bool follow_redirection(struct redlock__replica_wait *replicas,
                                struct redlock__replica_slot *slot,
                                const struct redlock__conn_event *event, int64_t now_ns)
 {
-    if (!redlock__router_follow(replicas->router, slot->aux, &event->reply, now_ns) ||
-        event->request == NULL || event->tag.redirections >= REDLOCK__MAX_REDIRECTIONS)
+    const struct redlock__host *host =
+        redlock__router_learn(replicas->router, slot->aux, &event->reply);
+
+    if (host == NULL || event->request == NULL ||
+        event->tag.redirections >= REDLOCK__MAX_REDIRECTIONS)
         return false;
     slot->redirected = *event->request;
     slot->redirected.tag.redirections++;
     slot->redirected.copy = redlock__bytes_copy(&event->request->copy);
     slot->asking = event->reply.refusal == REDLOCK_REFUSAL_ASK;
+    switch_connection(replicas, slot, host, now_ns);
     return slot->redirected.copy.len != 0;
 }
 
@@ -356,12 +386,11 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
 static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
                                  struct redlock__replica_slot *slot, int64_t now_ns)
 {
-    struct redlock__aux_conn *aux = slot->aux;
     struct redlock__conn_event event;
     enum redlock__conn_phase phase;
     bool progress = false;
 
-    while (redlock__conn_pull(aux->conn, now_ns, &event)) {
+    while (redlock__conn_pull(slot->aux->conn, now_ns, &event)) {
         if (event.tag.command == REDLOCK__CMD_WAIT_REPLICAS)
             handle_wait_event(replicas, slot, &event, now_ns);
         else if (event.tag.command != REDLOCK__CMD_ASKING &&
@@ -372,9 +401,9 @@ static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
     if (slot->redirected.copy.len != 0)
         progress |= repeat_write(replicas, slot, now_ns);
     drop_stale_connection(replicas, slot, now_ns);
-    phase = redlock__conn_phase(aux->conn);
-    progress = progress || phase != aux->phase;
-    aux->phase = phase;
+    phase = redlock__conn_phase(slot->aux->conn);
+    progress = progress || phase != slot->aux->phase;
+    slot->aux->phase = phase;
     if (progress && !slot->busy && slot_is_connected(slot))
         schedule_next_lease(replicas, slot, now_ns);
     return progress;
