@@ -16,7 +16,7 @@ target_link_options(test_sim_swarm_controls PRIVATE
     "LINKER:--wrap=redlock__lease_restore,--wrap=redlock__member_record_clock_jump"
     "LINKER:--wrap=redlock__engine_pull_event"
     "LINKER:--wrap=redlock__monitor_restarted_nodes,--wrap=redlock__marker_is_current")
-target_link_options(test_sim_swarm_topologies PRIVATE "LINKER:--wrap=redlock__claim_handle_late_set")
+target_link_options(test_sim_swarm_topologies PRIVATE "LINKER:--wrap=redlock__claim_allow_reordering")
 # Count how often lease deadlines are handled.
 target_link_options(test_sim_scale PRIVATE "LINKER:--wrap=redlock__lease_handle_deadline")
 # Count the leases that searches visit.

@@ -25,29 +25,31 @@ END_TEST
 
 /* ---- negative controls -------------------------------------------------- */
 
-static bool ignores_late_sets;
+/* Make the library believe that a release cannot overtake a SET. It then neither repeats the
+ * release nor reacts to a late grant. */
+static bool assumes_order;
 
-void __real_redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node);
-void __wrap_redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node);
+void __real_redlock__claim_allow_reordering(struct redlock__claim *claim, uint32_t nodes);
+void __wrap_redlock__claim_allow_reordering(struct redlock__claim *claim, uint32_t nodes);
 
-void __wrap_redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node)
+void __wrap_redlock__claim_allow_reordering(struct redlock__claim *claim, uint32_t nodes)
 {
-    if (!ignores_late_sets)
-        __real_redlock__claim_handle_late_set(claim, node);
+    if (!assumes_order)
+        __real_redlock__claim_allow_reordering(claim, nodes);
 }
 
 START_TEST(test_finds_a_key_that_an_overtaking_release_leaves)
 {
     struct swarm_control control = {.topology = SWARM_CLUSTER,
                                     .replicas = SWARM_NEVER,
-                                    .long_ttls = true,
+                                    .overtaking = true,
                                     .faults = SWARM_BIT(SWARM_SLOW_MOVE)};
     struct swarm_result result;
     uint64_t seed;
 
-    ignores_late_sets = true;
+    assumes_order = true;
     seed = swarm_assert_violation(SIM_CHECK_ORPHANS, control);
-    ignores_late_sets = false;
+    assumes_order = false;
     result = swarm_run(seed, &control);
     ck_assert_str_eq(result.violation, "");
 }

@@ -53,7 +53,7 @@ static void draw_workload(struct swarm *swarm)
         swarm->worker_count = swarm->clients = 4;
         swarm->think_ns = 5 * SIM_MS;
     }
-    if (swarm->mode == SWARM_STANDARD && (swarm_chance(swarm, 35) || swarm->control->long_ttls))
+    if (swarm->mode == SWARM_STANDARD && swarm_chance(swarm, 35))
         swarm->max_ttl_ms = 60000; /* a key that is not deleted outlives the run */
     if (swarm->mode != SWARM_STANDARD)
         swarm->fence_percent = swarm->control->always_fence ? 100 : 50 * swarm_pick(swarm, 3);

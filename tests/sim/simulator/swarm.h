@@ -89,7 +89,7 @@ struct swarm_control {
     bool always_fence;
     bool crowded; /* four busy clients, three nodes and many faults, which makes races likely */
     bool often_detach;
-    bool long_ttls;          /* every key that is not deleted outlives the run */
+    bool overtaking;         /* three nodes, long timeouts, and keys that outlive the run */
     bool ignore_assumptions; /* require mutual exclusion after any data loss */
     bool trust_restarts;     /* give a restarted node a backdated marker and epoch 0 */
     bool keep_old_server;    /* do not stop a server that is replaced */

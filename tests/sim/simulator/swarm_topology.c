@@ -477,8 +477,15 @@ void swarm_draw_topology(struct swarm *swarm, struct sim_config *config)
 {
     static const uint32_t sentinels[] = {1, 2, 3, 3, 3, 3, 3, 5};
     struct sim_topology_config *topology = &config->topology;
+    bool overtaking = swarm->control->overtaking || swarm_chance(swarm, 10);
 
-    config->n = swarm_chance(swarm, 30) ? 3 : 1;
+    if (overtaking) { /* A lock can end while a redirection of its SET is still awaited. */
+        config->node_timeout_ms = swarm_between(swarm, 1000, 2000);
+        config->response_timeout_ms = 2000;
+        swarm->max_ttl_ms = 60000;
+        swarm->think_ns = swarm_between(swarm, 100, 300) * SIM_MS;
+    }
+    config->n = overtaking || swarm_chance(swarm, 25) ? 3 : 1;
     config->quorum = 0;
     config->replicas = config->n == 1 && swarm_chance(swarm, 30);
     if (swarm->control->replicas != SWARM_EITHER)
