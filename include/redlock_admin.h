@@ -74,7 +74,11 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * snapshot, and it includes keys that only a minority of the nodes stores. A script reads the start
  * of each matching string, which counts as an access for LRU and LFU eviction, so pass a pattern on
  * a server that is also a cache. Requires Redis 6.0 or later and the ACL rules
- * `+eval +scan +getrange +pttl`. Keys that the user may not read are skipped.
+ * `+eval +scan +getrange +pttl`. Keys that the user may not read are skipped. The
+ * script declares no key, which some serverless services refuse.
+ *
+ * A cluster's shards are scanned one after another, and the node fails unless all of them succeed.
+ * That also needs `+cluster|nodes +asking`. A lock that migrates during the scan may be omitted.
  *
  * Thread-safe. Blocks for a time proportional to the number of keys on the nodes. A node that stops
  * replying is given up after `response_timeout_ms`, and one whose locks need more than 256 MiB
@@ -89,7 +93,6 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  *                   have lost locks. May be NULL.
  * @return REDLOCK_OK if a quorum of the nodes was scanned and can vote; REDLOCK_NO_QUORUM,
  *         REDLOCK_QUARANTINED or REDLOCK_ERR_AUTH if not, in which case any lock may be held;
- *         REDLOCK_ERR_MISCONFIGURED if the keys can be on several shards of a cluster;
  *         REDLOCK_ERR_ARGUMENT if the pattern is too long; REDLOCK_ERR_STATE or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_list(redlock_client *client, const char *pattern,
