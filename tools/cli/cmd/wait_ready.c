@@ -398,6 +398,12 @@ static int run_wait_ready(struct client *client, const struct self_pipe *events)
     forget_scan(&readiness);
     if (client->args->json)
         return print_json(&readiness, rc, status);
+    for (size_t i = 0; i < readiness.health.count; i++)
+        if (rc == REDLOCK_OK && readiness.health.nodes[i].topology == REDLOCK_TOPOLOGY_CLUSTER)
+            message_print(client->args,
+                          "warning: %s is a cluster, whose health was not checked; run 'redis-cli "
+                          "--cluster check' before you restart one of its members",
+                          readiness.health.nodes[i].address);
     if (rc != REDLOCK_OK)
         message_print(client->args, "%s", describe_result(&readiness, rc));
     else if (!client->args->quiet)
