@@ -113,9 +113,9 @@ typedef struct redlock_error redlock_error;
  * ones that answer within half of `connect_timeout_ms`, so list at least three.
  *
  * A `redis://` URI may name any member of a Redis Cluster, and up to 15 more as
- * `?addr=host[:port]&addr=...`. Any key works, but only in standard mode. The client does not detect
- * a cluster's clock jumps, and a lock without automatic renewal learns that its key was lost only
- * when it is extended, verified or released.
+ * `?addr=host[:port]&addr=...`. Any key works, but only in standard mode. The client does not
+ * detect a cluster's clock jumps, and a lock without automatic renewal learns that its key was lost
+ * only when it is extended, verified or released.
  *
  * A Sentinel service or a cluster is one node with one vote. Its replication is asynchronous, so a
  * failover can lose a lock. Behind Sentinel, only a lock with automatic renewal keeps that node's
@@ -525,7 +525,8 @@ struct redlock_options {
      * Number of replicas that must acknowledge an acquire or extend (WAIT). Otherwise the call
      * returns REDLOCK_NO_QUORUM. Requires a single node. A lock survives a failover only if one of
      * these replicas is promoted. After a slot migration, that holds again only from its next
-     * extend. At most 8 such operations run at once, each on its own connection. Default: 0.
+     * extend. At most 8 such operations run at once per server, each on its own connection.
+     * Default: 0.
      */
     uint32_t replicas;
 
