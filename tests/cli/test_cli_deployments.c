@@ -280,7 +280,7 @@ START_TEST(test_unusable_cluster_is_explained)
                  port_text(SERVICE), port_text(SERVICE_EXTRA), driver_file("", state_path));
     start_service(ARGS("redis-server", config_path));
     EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
-    driver_assert_output(&driver, "no server has hash slot");
+    driver_assert_output(&driver, "CLUSTERDOWN Hash slot not served");
     EXPECT_EXIT(MISCONFIGURED, "init", "--max-ttl", "1m");
     driver_assert_output(&driver, "strict mode and fencing do not support Redis Cluster");
     use_node(SERVICE, "/1");
