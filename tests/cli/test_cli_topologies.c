@@ -368,8 +368,13 @@ START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
     AWAIT(strstr(servers_command(1, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
     EXPECT_EXIT(0, "release", TRUSTING, "{c}", ticket);
     ck_assert_int_eq(driver_wait(&owner), 0);
-    for (int i = 0; i < servers_total(); i++)
-        ck_assert_str_eq(servers_command(i, "ACL", "LOG", NULL), "");
+    for (int i = 0; i < servers_total(); i++) { /* A denied native release gives way to a script. */
+        const char *log = servers_command(i, "ACL", "LOG", NULL);
+
+        ck_assert_msg(driver_count(log, "object\n") == driver_count(log, "object\ndelex\n") +
+                                                           driver_count(log, "object\ndelifeq\n"),
+                      "%.900s", log);
+    }
 }
 END_TEST
 
