@@ -19,8 +19,8 @@ for _ = 1, 10 do
         local value = redis.pcall('GETRANGE', key, '0', ARGV[4])
         if type(value) == 'table' then
             -- SCAN also returns keys that the ACL denies access to. Any other error ends the scan,
-            -- such as a cluster's "Script attempted to access a non local key".
-            if not value.err:find(' access ') or value.err:find(' attempted ') then
+            -- such as that for a key whose slot is on another member of a cluster.
+            if not value.err:find('permissions to access') and not value.err:find('can.t access') then
                 return value
             end
         elseif value:find('^:redlock', 33) and #key <= tonumber(ARGV[3]) then
