@@ -106,7 +106,30 @@ START_TEST(test_redirections_suffice_when_the_map_is_denied)
     sim = scenario_with(&config);
     hold_jobs(sim, jobs);
     move_key(sim, "a", SPARE);
+    if (_i == 1)
+        sim_stop_server(sim, sim_primary(sim, 1));
+    if (_i == 2)
+        sim_pause_server(sim, sim_primary(sim, 1));
+    sim_fail_over(sim, 1, 0, 0);
     assert_survive(sim, jobs);
+}
+END_TEST
+
+START_TEST(test_cluster_is_recognized_after_info_failed_in_the_handshake)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *job;
+    struct sim *sim;
+
+    config.topology.shards = 1;
+    sim = sim_new(&config);
+    sim_set_error(sim, SEED, SIM_INFO_SERVER, "ERR an error that the library does not know");
+    job = scenario_hold_key(sim, 0, "a", TTL_MS);
+    sim_set_error(sim, SEED, SIM_INFO_SERVER, NULL);
+    move_key(sim, "a", SPARE);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, job));
+    scenario_release_and_end(sim, job);
 }
 END_TEST
 
@@ -371,13 +394,37 @@ START_TEST(test_acknowledged_job_survives_a_stalled_migration_on_a_slow_network)
 }
 END_TEST
 
+START_TEST(test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails)
+{
+    struct sim_config config = cluster_config(1);
+    uint32_t target = SIM_MEMBER + 2 * SPARE;
+    struct sim_lock *job;
+    struct sim *sim;
+
+    config.topology.names = SIM_UNRESOLVABLE_NAMES;
+    config.replicas = 1;
+    sim = sim_new(&config);
+    if (_i == 1) /* A redirection introduces the member, and the map its name only later. */
+        sim->topology.hosts[SEED].view.departed = UINT32_C(1) << target;
+    job = scenario_hold_key(sim, 0, "a", TTL_MS);
+    sim_begin_migration(sim, range_of("a"), SPARE);
+    sim_migrate_keys(sim, range_of("a"));
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    sim_finish_migration(sim, range_of("a"), 0, 0);
+    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, job));
+    scenario_release_and_end(sim, job);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("router");
     TCase *t = test_add_case(suite, "router", NULL, NULL);
 
     tcase_add_loop_test(t, test_any_key_goes_straight_to_its_shard, 0, 6);
-    tcase_add_test(t, test_redirections_suffice_when_the_map_is_denied);
+    tcase_add_loop_test(t, test_redirections_suffice_when_the_map_is_denied, 0, 3);
+    tcase_add_test(t, test_cluster_is_recognized_after_info_failed_in_the_handshake);
     tcase_add_test(t, test_connecting_to_a_shard_does_not_count_against_the_node_timeout);
     tcase_add_loop_test(t, test_dead_or_frozen_shard_neither_fails_nor_delays_other_shards, 0, 9);
     tcase_add_loop_test(t, test_jobs_survive_a_new_shard, 0, 4);
@@ -392,5 +439,7 @@ int main(void)
     tcase_add_loop_test(t, test_waiter_blocks_on_the_shard_of_its_key, 0, 3);
     tcase_add_test(t, test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover);
     tcase_add_test(t, test_acknowledged_job_survives_a_stalled_migration_on_a_slow_network);
+    tcase_add_loop_test(t, test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails, 0,
+                        2);
     return test_run_suite(suite);
 }

@@ -206,16 +206,16 @@ void sim_check_now(struct sim *sim)
 }
 
 /* Count an event, and return how many the current period has had. */
-static uint32_t count_event(const struct sim *sim, struct sim_rate *rate)
+static uint32_t count_event(const struct sim *sim, struct sim_rate *rate, uint32_t subject)
 {
-    if (sim->now_ns - rate->since_ns > LOOP_PERIOD_MS * SIM_MS)
-        *rate = (struct sim_rate){.since_ns = sim->now_ns};
+    if (rate->subject != subject || sim->now_ns - rate->since_ns > LOOP_PERIOD_MS * SIM_MS)
+        *rate = (struct sim_rate){.since_ns = sim->now_ns, .subject = subject};
     return ++rate->count;
 }
 
 void sim_check_connect(struct sim *sim, const struct sim_conn *conn)
 {
-    if (count_event(sim, &sim->links[conn->client][conn->node].connects) > MAX_CONNECTS)
+    if (count_event(sim, &sim->links[conn->client][conn->node].connects, 0) > MAX_CONNECTS)
         sim_violate(sim, SIM_CHECK_SPIN, "client %u connects to host %u in a loop", conn->client,
                     conn->node);
 }
@@ -233,7 +233,7 @@ void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_c
     for (const char *at = args->data[0];
          at < args->data[args->count - 1] + args->len[args->count - 1]; at++)
         hash = hash * 33 + (unsigned char)*at;
-    if (count_event(sim, &rates[hash % SIM_REDIRECT_BUCKETS]) > MAX_REDIRECTS)
+    if (count_event(sim, &rates[hash % SIM_REDIRECT_BUCKETS], hash) > MAX_REDIRECTS)
         sim_violate(sim, SIM_CHECK_SPIN, "client %u repeats a redirected %s in a loop",
                     conn->client, sim_command_name(command));
 }

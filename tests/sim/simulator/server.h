@@ -158,7 +158,8 @@ struct sim_peer {
     bool authenticated;
     bool restricted; /* the user may not run CONFIG GET */
     bool late;
-    bool asking; /* the previous command was ASKING */
+    uint32_t promotions; /* of the server, at the latest command with a key */
+    bool asking;         /* the previous command was ASKING */
     uint32_t database;
 };
 

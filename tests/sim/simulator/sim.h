@@ -150,6 +150,7 @@ enum {
 struct sim_rate {
     int64_t since_ns;
     uint32_t count;
+    uint32_t subject; /* distinguishes the requests that share a counter */
 };
 
 /* The network path between one client and one node. */

@@ -261,11 +261,13 @@ static void check_cleanup(struct swarm *swarm)
         if (!value->may_remain && value->granted != 0 &&
             value->exposure.started_ns + value->ttl_ms * SIM_MS > sim->now_ns)
             sim->applied |= SIM_CHECK_ORPHANS;
-        for (uint32_t i = 0; value->may_remain && i < sim->config.n; i++) {
-            const char *stored = sim_value(sim, i, value->key);
+        for (uint32_t i = 0; value->may_remain && i < sim->server_count; i++) {
+            const struct sim_entry *entry =
+                sim_server_find(&sim->servers[i], sim->config.database, value->key,
+                                strlen(value->key), sim->now_ns);
 
-            if (stored != NULL && strcmp(stored, value->text) == 0)
-                sim_delete_key(sim, i, value->key);
+            if (entry != NULL && strcmp(entry->value, value->text) == 0)
+                sim_server_delete(&sim->servers[i], value->key);
         }
     }
     sim_check_orphans(sim);

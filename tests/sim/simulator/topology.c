@@ -188,14 +188,18 @@ static bool answer_as_sentinel(struct sim *sim, uint32_t host, enum sim_command 
     return reply->len != 0;
 }
 
-/* Answer WAIT. A replica acknowledges at once, unless it is down or follows another primary. */
-static void reply_wait(struct sim *sim, uint32_t host, struct sim_reply *reply)
+/* Answer WAIT. A replica acknowledges at once, unless it is down or follows another primary. It
+ * does not acknowledge a write from before a failback. */
+static void reply_wait(struct sim *sim, const struct sim_conn *conn, struct sim_reply *reply)
 {
+    uint32_t host = conn->node;
+
     if (sim->servers[host].replica) {
         append(reply, "-ERR WAIT cannot be used with replica instances.\r\n");
     } else if (host == SIM_FOREIGN) {
         sim_reply_integer(reply, 1);
-    } else if (sim_is_impostor(sim, host) || sim->servers[sim_partner(host)].down) {
+    } else if (sim_is_impostor(sim, host) || sim->servers[sim_partner(host)].down ||
+               conn->peer.promotions != conn->server->promotions) {
         sim_reply_integer(reply, 0);
     } else {
         sim_replicate(sim, sim_shard_of(host));
@@ -211,12 +215,14 @@ bool sim_topology_answer(struct sim *sim, struct sim_conn *conn, enum sim_comman
     bool asking = conn->peer.asking;
 
     conn->peer.asking = false;
+    if (sim_has_key(command))
+        conn->peer.promotions = server->promotions;
     if (server->error[command] != NULL || (server->password != NULL && !conn->peer.authenticated))
         return false;
     if (conn->node >= SIM_SENTINEL)
         return answer_as_sentinel(sim, conn->node, command, reply);
     if (command == SIM_WAIT) {
-        reply_wait(sim, conn->node, reply);
+        reply_wait(sim, conn, reply);
     } else if (!is_cluster(sim)) {
         if (server->replica && sim_has_key(command) && command != SIM_GET && command != SIM_PTTL)
             append(reply, "-READONLY You can't write against a read only replica.\r\n");
