@@ -76,6 +76,8 @@ static const struct redlock__host *choose_address(const struct redlock__cluster 
     if (i == REDLOCK__ANY_MEMBER ||
         (i == cluster->map.source && member->aux == NULL && !cluster->is_balanced))
         return get_main_address(cluster);
+    if (member->aux != NULL && redlock__conn_phase(member->aux->conn) == REDLOCK__CONN_READY)
+        return redlock__conn_host(member->aux->conn);
     return member->uses_ip ? &member->ip : &member->name;
 }
 
@@ -167,6 +169,9 @@ static void handle_member_phase(struct redlock__cluster *cluster, uint32_t i, in
             member->suspect = true;
         else if (!redlock__conn_retry_due(conn, now_ns))
             try_next_address(member, now_ns);
+        /* Without a map, only a redirection by another member can name its successor. */
+        if (redlock__refusal_is_permanent(cluster->map_error.refusal))
+            redlock__slot_map_unassign(&cluster->map, i);
     }
 }
 
@@ -415,13 +420,17 @@ void redlock__router_aim(struct redlock__router *router, struct redlock__aux_con
 
 const struct redlock__host *redlock__router_learn(struct redlock__router *router,
                                                   const struct redlock__aux_conn *aux,
-                                                  const struct redlock__reply *reply)
+                                                  const struct redlock__reply *reply,
+                                                  int64_t now_ns)
 {
     struct redlock__cluster *cluster = router->clusters[aux->node];
     uint32_t i =
         cluster != NULL ? read_redirection(cluster, aux->conn, reply) : REDLOCK__ANY_MEMBER;
 
-    return i != REDLOCK__ANY_MEMBER ? choose_address(cluster, i) : NULL;
+    if (i == REDLOCK__ANY_MEMBER)
+        return NULL;
+    (void)connect_member(router, cluster, i, now_ns); /* That finds out which address works. */
+    return choose_address(cluster, i);
 }
 
 /* ---- The main connection ---- */
@@ -630,8 +639,15 @@ bool redlock__router_intercept(struct redlock__router *router, uint32_t node,
 {
     struct redlock__cluster *cluster = router->clusters[node];
 
-    if (cluster == NULL)
+    if (cluster == NULL) {
+        /* INFO failed in the handshake, so the connection has been taken for a standalone server.
+         */
+        if (event->tag.command == REDLOCK__CMD_INFO_SERVER &&
+            !router->conns->configs[node].strict &&
+            redlock__conn_server_info(router->conns->slots[node])->mode == REDLOCK__SERVER_CLUSTER)
+            redlock__conn_fail(router->conns->slots[node], "INFO now shows a cluster", now_ns);
         return false;
+    }
     if (event->tag.command != REDLOCK__CMD_CLUSTER_NODES)
         return intercept_event(router, cluster, cluster->conn, event, now_ns);
     cluster->awaits_map = false;

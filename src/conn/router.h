@@ -81,7 +81,8 @@ void redlock__router_aim(struct redlock__router *router, struct redlock__aux_con
  * names, which is valid until the router is next called. Otherwise return NULL. */
 const struct redlock__host *redlock__router_learn(struct redlock__router *router,
                                                   const struct redlock__aux_conn *aux,
-                                                  const struct redlock__reply *reply);
+                                                  const struct redlock__reply *reply,
+                                                  int64_t now_ns);
 
 /* ---- Events ---- */
 

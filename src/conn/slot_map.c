@@ -102,6 +102,13 @@ void redlock__slot_map_assign(struct redlock__slot_map *map, uint32_t slot, uint
     map->owners[slot] = (uint16_t)member;
 }
 
+void redlock__slot_map_unassign(struct redlock__slot_map *map, uint32_t member)
+{
+    for (uint32_t slot = 0; map->members[member].slot_count > 0; slot++)
+        if (map->owners[slot] == member)
+            redlock__slot_map_assign(map, slot, REDLOCK__ANY_MEMBER);
+}
+
 void redlock__slot_map_suspect(struct redlock__slot_map *map, uint32_t member)
 {
     for (uint32_t slot = 0; slot < REDLOCK__HASH_SLOTS; slot++)
@@ -184,9 +191,8 @@ void redlock__slot_map_apply(struct redlock__slot_map *map, const char *text)
 
         member->listed = member->seen;
         member->seen = false;
-        for (uint32_t slot = 0; !member->listed && member->slot_count > 0; slot++)
-            if (map->owners[slot] == i)
-                redlock__slot_map_assign(map, slot, REDLOCK__ANY_MEMBER);
+        if (!member->listed)
+            redlock__slot_map_unassign(map, i);
     }
 }
 

@@ -74,6 +74,9 @@ uint32_t redlock__slot_map_find(struct redlock__slot_map *map, const struct redl
 /* Give `slot` to `member`. If it had another known owner, it becomes suspect. */
 void redlock__slot_map_assign(struct redlock__slot_map *map, uint32_t slot, uint32_t member);
 
+/* Forget which slots a member has. */
+void redlock__slot_map_unassign(struct redlock__slot_map *map, uint32_t member);
+
 /* Record that the map's source is no longer connected. */
 void redlock__slot_map_forget_source(struct redlock__slot_map *map);
 

@@ -308,7 +308,7 @@ static bool follow_redirection(struct redlock__replica_wait *replicas,
                                const struct redlock__conn_event *event, int64_t now_ns)
 {
     const struct redlock__host *host =
-        redlock__router_learn(replicas->router, slot->aux, &event->reply);
+        redlock__router_learn(replicas->router, slot->aux, &event->reply, now_ns);
 
     if (host == NULL || event->request == NULL ||
         event->tag.redirections >= REDLOCK__MAX_REDIRECTIONS)

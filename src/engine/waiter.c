@@ -515,7 +515,7 @@ static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wa
     bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
     if (replied && event->reply.vote == REDLOCK_VOTE_ERROR) {
-        (void)redlock__router_learn(waiter->router, slot->aux, &event->reply);
+        (void)redlock__router_learn(waiter->router, slot->aux, &event->reply, now_ns);
         suspend_wakeups(waiter, waiter->no_block_until_ns, slot->aux->node, &event->reply, now_ns);
         slot->overdue = true;
     }
