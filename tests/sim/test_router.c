@@ -409,8 +409,12 @@ START_TEST(test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails
     job = scenario_hold_key(sim, 0, "a", TTL_MS);
     sim_begin_migration(sim, range_of("a"), SPARE);
     sim_migrate_keys(sim, range_of("a"));
-    sim_run(sim, 2 * TTL_MS * SIM_MS);
+    sim_run(sim, _i == 0 ? 2 * TTL_MS * SIM_MS : 0);
     sim_finish_migration(sim, range_of("a"), 0, 0);
+    sim_pause_server(sim, SEED);
+    (void)sim_extend_now(sim, job, 0);
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    sim_resume_server(sim, SEED);
     sim_run(sim, 2 * TTL_MS * SIM_MS);
     ck_assert(sim_held(sim, job));
     scenario_release_and_end(sim, job);
