@@ -421,6 +421,36 @@ START_TEST(test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails
 }
 END_TEST
 
+/* ---- negative controls -------------------------------------------------- */
+
+START_TEST(test_checker_finds_a_loop_of_redirections)
+{
+    static const char request[] = "*3\r\n$5\r\nBLPOP\r\n$1\r\na\r\n$1\r\n1\r\n";
+    struct sim *sim = new_cluster();
+
+    sim_pause_client(sim, 0);
+    for (int i = 0; i < 200; i++) {
+        sim_net_send(sim, sim_conn_of(sim, 0, 0), request, strlen(request));
+        sim_run(sim, 500 * SIM_US);
+    }
+    ck_assert_uint_gt(sim_violations(sim, SIM_CHECK_SPIN), 0);
+    sim_free(sim);
+}
+END_TEST
+
+START_TEST(test_checker_finds_a_loop_of_connects)
+{
+    struct sim *sim = new_cluster();
+
+    for (int i = 0; i < 100; i++) {
+        sim_net_close(sim, sim_conn_of(sim, 0, 0), true);
+        sim_net_connect(sim, 0, 0);
+    }
+    ck_assert_uint_gt(sim_violations(sim, SIM_CHECK_SPIN), 0);
+    sim_free(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("router");
@@ -445,5 +475,7 @@ int main(void)
     tcase_add_test(t, test_acknowledged_job_survives_a_stalled_migration_on_a_slow_network);
     tcase_add_loop_test(t, test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails, 0,
                         2);
+    tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
+    tcase_add_test(t, test_checker_finds_a_loop_of_connects);
     return test_run_suite(suite);
 }

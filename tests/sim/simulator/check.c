@@ -16,8 +16,7 @@ enum {
     SLACK_MS = 2,
     QUARANTINE_MARGIN_MS = 1000,
     LOOP_PERIOD_MS = 100,
-    MAX_CONNECTS = 40, /* per period, from one client to one host */
-    MAX_REDIRECTS = 60 /* per period, of one request */
+    MAX_CONNECTS = 40 /* per period, from one client to one host */
 };
 
 const char *sim_check_name(uint32_t check)
@@ -224,6 +223,9 @@ void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_c
                         const struct sim_args *args)
 {
     struct sim_rate *rates = sim->clients[conn->client].redirects;
+    /* A request may be repeated once per node timeout, and then be redirected again. */
+    int64_t limit =
+        (LOOP_PERIOD_MS / sim_node_timeout_ms(sim, 0) + 2) * (REDLOCK__MAX_REDIRECTIONS + 1);
     uint32_t hash = 0;
 
     /* The other commands are the same in every poll, so their rate is the application's choice. */
@@ -233,7 +235,7 @@ void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_c
     for (const char *at = args->data[0];
          at < args->data[args->count - 1] + args->len[args->count - 1]; at++)
         hash = hash * 33 + (unsigned char)*at;
-    if (count_event(sim, &rates[hash % SIM_REDIRECT_BUCKETS], hash) > MAX_REDIRECTS)
+    if (count_event(sim, &rates[hash % SIM_REDIRECT_BUCKETS], hash) > limit)
         sim_violate(sim, SIM_CHECK_SPIN, "client %u repeats a redirected %s in a loop",
                     conn->client, sim_command_name(command));
 }
