@@ -133,6 +133,35 @@ START_TEST(test_cluster_is_recognized_after_info_failed_in_the_handshake)
 }
 END_TEST
 
+START_TEST(test_new_client_uses_a_further_seed_when_the_first_is_dead)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+
+    config.topology.further_seed = SEED + 3;
+    sim = sim_new(&config);
+    sim_stop_server(sim, SEED);
+    ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_OK);
+    ck_assert_int_le(sim->now_ns, PROMPT_MS * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_client_leaves_a_member_that_sees_most_primaries_failing)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *jobs[SHARDS];
+
+    /* The seed is cut off from the others, and never learns that it was replaced. */
+    hold_jobs(sim, jobs);
+    sim->topology.hosts[SEED].stuck = true;
+    sim->topology.hosts[SEED].isolated = true;
+    sim->topology.hosts[SEED].error = "CLUSTERDOWN The cluster is down";
+    sim_fail_over(sim, 0, SIM_OLD_STAYS_UP, 0);
+    assert_survive(sim, jobs);
+}
+END_TEST
+
 START_TEST(test_connecting_to_a_shard_does_not_count_against_the_node_timeout)
 {
     struct sim *sim = new_cluster();
@@ -459,6 +488,8 @@ int main(void)
     tcase_add_loop_test(t, test_any_key_goes_straight_to_its_shard, 0, 6);
     tcase_add_loop_test(t, test_redirections_suffice_when_the_map_is_denied, 0, 3);
     tcase_add_test(t, test_cluster_is_recognized_after_info_failed_in_the_handshake);
+    tcase_add_test(t, test_new_client_uses_a_further_seed_when_the_first_is_dead);
+    tcase_add_test(t, test_client_leaves_a_member_that_sees_most_primaries_failing);
     tcase_add_test(t, test_connecting_to_a_shard_does_not_count_against_the_node_timeout);
     tcase_add_loop_test(t, test_dead_or_frozen_shard_neither_fails_nor_delays_other_shards, 0, 9);
     tcase_add_loop_test(t, test_jobs_survive_a_new_shard, 0, 4);

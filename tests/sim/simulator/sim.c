@@ -61,6 +61,8 @@ static void make_client(struct sim *sim, uint32_t c)
         node->seed = sim_random(&sim->random);
         if (i == 0 && config->topology.sentinels != 0)
             node->sentinels = &sim->topology.sentinels;
+        node->seeds = &sim->topology.further_seed;
+        node->seed_count = i == 0 && config->topology.further_seed != SIM_NO_HOST;
     }
     struct redlock__engine_config engine = {.node_count = config->n,
                                             .nodes = sim->node_configs[c],

@@ -189,6 +189,7 @@ struct swarm_topology {
     uint32_t misleading;            /* Sentinels and former members that give wrong answers */
     bool may_stray;                 /* a client has had no way to reject a wrong answer */
     uint32_t shadowed;              /* migrating ranges whose source has regained a deleted key */
+    uint32_t retired;               /* mask of the hosts that stay dead or frozen */
     uint32_t importers[SIM_RANGES]; /* masks of the shards that have imported each range */
 };
 

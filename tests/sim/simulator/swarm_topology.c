@@ -84,10 +84,11 @@ static void begin_misleading(struct swarm *swarm)
 
 void swarm_record_new_client(struct swarm *swarm)
 {
-    const struct sim *sim = swarm->sim;
+    const struct sim_topology_config *config = &swarm->sim->config.topology;
+    uint32_t seeds = UINT32_C(1) << config->seed | UINT32_C(1) << config->further_seed;
 
     /* A seed that has joined another cluster is all that a new client knows. */
-    if (is_cluster(swarm) && (sim->topology.truth.departed >> sim->config.topology.seed & 1) != 0)
+    if ((swarm->sim->topology.truth.departed & seeds) != 0)
         swarm->topology.may_stray = true;
 }
 
@@ -223,7 +224,7 @@ static bool fail_over(struct swarm *swarm, uint32_t primary, unsigned flags)
     uint32_t replica = sim_partner(primary);
 
     if (sim_primary(sim, sim_shard_of(primary)) != primary || !sim->servers[replica].replica ||
-        (sim->topology.truth.departed >> replica & 1) != 0)
+        ((sim->topology.truth.departed | swarm->topology.retired) >> replica & 1) != 0)
         return false;
     if ((flags & SIM_LOSSY) != 0) {
         swarm->damaged_nodes |= 1;
@@ -278,6 +279,15 @@ void swarm_revive_host(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
 
+    /* A primary that has been replaced need not return, unless it is the seed or must acknowledge.
+     */
+    if (fault->kind != SWARM_DEAD_HOST && sim->servers[fault->server].replica &&
+        fault->server != sim->config.topology.seed && sim->config.replicas == 0 &&
+        swarm_chance(swarm, 30)) {
+        sim_trace(sim, "fault: host %u does not return", fault->server);
+        swarm->topology.retired |= UINT32_C(1) << fault->server;
+        return;
+    }
     sim->topology.hosts[fault->server].failed = false;
     if (sim->servers[fault->server].down)
         sim_start_server(sim, fault->server, true);
@@ -502,6 +512,8 @@ void swarm_draw_topology(struct swarm *swarm, struct sim_config *config)
         config->node_timeout_ms += 4 * config->latency_max_ns / SIM_MS;
     topology->shards = 1 + swarm_pick(swarm, 3);
     topology->seed = SIM_MEMBER + swarm_pick(swarm, 2 * topology->shards);
+    if (swarm_chance(swarm, 30))
+        topology->further_seed = SIM_MEMBER + swarm_pick(swarm, 2 * SIM_MAX_SHARDS);
     topology->names = swarm_chance(swarm, 70) ? SIM_NO_NAMES : SIM_NAMES + swarm_pick(swarm, 2);
     topology->denies_map = swarm_chance(swarm, 5);
 }

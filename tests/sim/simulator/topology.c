@@ -103,7 +103,8 @@ static void append_member(struct sim *sim, uint32_t host, uint32_t member, struc
     const struct sim_view *view = &sim->topology.hosts[host].view;
     bool foreign = member == SIM_FOREIGN || has_departed(view, member);
     uint32_t primary = foreign ? SIM_FOREIGN : view->primaries[sim_shard_of(member)];
-    bool failed = member != host && sim->topology.hosts[member].failed;
+    bool failed = member != host &&
+                  (sim->topology.hosts[member].failed || sim->topology.hosts[host].isolated);
 
     append(text, "%040x 10.0.0.%u:%u@%u", member, member, BASE_PORT + member,
            BASE_PORT + 10000 + member);
@@ -478,6 +479,7 @@ void sim_topology_init(struct sim *sim)
     assert(config->shards <= SIM_MAX_SHARDS && config->sentinels <= SIM_MAX_SENTINELS);
     if (is_cluster(sim) && config->seed == SIM_NO_HOST)
         config->seed = SIM_MEMBER;
+    topology->further_seed = address_of(config->further_seed);
     (void)snprintf(topology->sentinels.service, sizeof topology->sentinels.service, "locks");
     for (uint32_t i = 0; i < config->sentinels; i++)
         topology->sentinels.hosts[topology->sentinels.count++] = address_of(SIM_SENTINEL + i);

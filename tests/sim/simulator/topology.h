@@ -40,8 +40,9 @@ enum sim_names {
 /* At most one of `sentinels` and `shards` is not 0. If both are, node 0 is a standalone server. */
 struct sim_topology_config {
     uint32_t sentinels;
-    uint32_t shards; /* that have slots at first; the other shards are empty members */
-    uint32_t seed;   /* the member in the URI, or SIM_NO_HOST for SIM_MEMBER */
+    uint32_t shards;       /* that have slots at first; the other shards are empty members */
+    uint32_t seed;         /* the member in the URI, or SIM_NO_HOST for SIM_MEMBER */
+    uint32_t further_seed; /* the member in addr=, or SIM_NO_HOST */
     enum sim_names names;
     bool denies_map; /* the user may not run CLUSTER NODES */
 };
@@ -60,6 +61,7 @@ struct sim_host {
     struct sim_view view; /* a Sentinel without the service has no primary */
     bool stuck;           /* the view does not follow the truth */
     bool failed;          /* CLUSTER NODES flags it */
+    bool isolated;        /* its CLUSTER NODES flags every other member */
     const char *error;    /* refuses every command that has a key, unless NULL */
 };
 
@@ -67,6 +69,7 @@ struct sim_topology {
     struct sim_view truth;
     struct sim_host hosts[SIM_MAX_SERVERS];
     struct redlock__sentinels sentinels;
+    struct redlock__host further_seed;
     uint64_t moved, asked; /* redirections so far */
 };
 
