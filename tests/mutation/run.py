@@ -45,7 +45,8 @@ CLOSE_TESTS = {
     "tools/cli/supervisor/": ["test_cli_cli_run", "test_cli_cli_loss"],
 }
 
-CMAKE_OPTIONS = ["-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_HARNESS=OFF", "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s"]
+CMAKE_OPTIONS = ["-DREDLOCK_WERROR=ON", "-DREDLOCK_BUILD_HARNESS=OFF", "-DCMAKE_EXE_LINKER_FLAGS_DEBUG=-s",
+                 "-DCMAKE_SHARED_LINKER_FLAGS_DEBUG=-s"]
 # A mutant of the supervisor can send SIGKILL to every process that it sees, so each test gets its
 # own PID namespace. The shell reaps orphans there, and the servers' files vanish with it.
 ISOLATE = ["unshare", *(["--map-current-user"] if os.geteuid() != 0 else []), "--pid", "--fork", "--kill-child",
@@ -71,7 +72,7 @@ LUA_STATEMENT = r"\n *((?:redis\.|return |break|\w+(?:\[.*\])? = ).*)"
 # These warnings must not make a mutant invalid.
 C_PRAGMAS = "".join(f'#pragma GCC diagnostic ignored "-W{name}"\n' for name in (
     "parentheses", "implicit-fallthrough", "unused-function", "unused-parameter", "unused-variable",
-    "unused-but-set-parameter", "unused-but-set-variable"))
+    "unused-but-set-parameter", "unused-but-set-variable")) + "#line 1\n"
 
 Mutant = collections.namedtuple("Mutant", "id name path line start end replacement")
 Failure = collections.namedtuple("Failure", "function message")
@@ -186,6 +187,12 @@ class Tree:
             sys.exit(result.stdout + result.stderr)
         return result.returncode == 0
 
+    def build_programs(self, mutants, required=True):
+        """Return the contents of the stripped library and CLI with these mutants, or None if they do not compile."""
+        if self.build(mutants, "redlock", "redlock_cli", required=required):
+            return [(BUILD / name).read_bytes() for name in ("libredlock.so", "tools/redlock")]
+        return None
+
 
 def list_tests(folder):
     """Return the programs of a folder in tests/."""
@@ -231,7 +238,7 @@ class Run:
         self.process.wait()
         with self.log:
             self.log.seek(0)
-            report = re.search(r"[\w.]+:\d+:[FE]:.*", self.log.read())
+            report = re.search(r"[\w.()]+:-?\d+:[EFS]:.*", self.log.read())
         if status is None:
             return f"{self.function} did not finish in {WALL_LIMIT_S} s"
         if status not in (0, 77):
@@ -343,7 +350,7 @@ def main():
     update_copy()
     subprocess.run(["cmake", "--preset", "dev", *CMAKE_OPTIONS], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
     tree = Tree(sample)
-    tree.build([], "redlock_objects", "cli_objects")
+    unmutated = tree.build_programs([])
     tests = [test for folder in TEST_FOLDERS for test in list_tests(folder)]
     totals = collections.Counter()
 
@@ -355,8 +362,11 @@ def main():
 
     remaining = []
     for mutant in sample:
-        if not tree.build([mutant], "redlock_objects", "cli_objects", required=False):
+        programs = tree.build_programs([mutant], required=False)
+        if programs is None:
             report("invalid", mutant)
+        elif programs == unmutated:  # for example in code for another platform
+            report("no effect", mutant)
         elif mutant.id in equivalent:
             remaining.append(mutant)
         else:
@@ -367,8 +377,8 @@ def main():
         for mutant in hunt(tree, group, tests, report):
             report("equivalent" if mutant.id in equivalent else "survived", mutant)
     print(f"{totals['killed']} killed, {totals['equivalent']} equivalent, {totals['survived']} survived "
-          f"({totals['invalid']} more did not compile)")
-    return 1 if totals["survived"] or totals["invalid"] == len(sample) else 0
+          f"({totals['invalid']} more did not compile, and {totals['no effect']} compiled to the same programs)")
+    return 1 if totals["survived"] or totals["killed"] + totals["equivalent"] == 0 else 0
 
 
 if __name__ == "__main__":
