@@ -152,11 +152,12 @@ static void expect_same(const char *shell)
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", shell), 0);
     ck_assert_str_eq(driver.out.bytes, other.out.bytes);
     snprintf(script, sizeof script,
-             "exec 7</dev/null; trap '' HUP USR1; exec %s run k -- sh -c '%s'", REDLOCK_CLI_PATH,
-             shell);
+             "exec 7</dev/null; trap '' TERM HUP USR1; exec %s run k -- sh -c '%s'",
+             REDLOCK_CLI_PATH, shell);
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 0);
-    snprintf(script, sizeof script, "exec 7</dev/null; trap '' HUP USR1; exec sh -c '%s'", shell);
+    snprintf(script, sizeof script, "exec 7</dev/null; trap '' TERM HUP USR1; exec sh -c '%s'",
+             shell);
     driver_start_program(&other, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&other), 0);
     ck_assert_str_eq(driver.out.bytes, other.out.bytes);

@@ -18,6 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/cancel.h"
 #include "api/client.h"
 #include "async.h"
 #include "locking.h"
@@ -348,6 +349,38 @@ START_TEST(test_threads_have_names)
 END_TEST
 
 /* ---- cancelling --------------------------------------------------------- */
+
+static void *register_repeatedly(void *cancel)
+{
+    struct redlock__cancel_target targets[8] = {0};
+
+    for (int round = 0; round < 5000; round++) {
+        for (int i = 0; i < 8; i++) {
+            targets[i].cancel = cancel;
+            redlock__cancel_register(&targets[i]);
+        }
+        for (int i = 0; i < 8; i++)
+            redlock__cancel_unregister(&targets[i]);
+    }
+    return NULL;
+}
+
+/* The locks of different clients share no mutex, so ThreadSanitizer reports a race unless the
+ * handle guards its list. The targets have no client, so a cancellation crashes if one is left. */
+START_TEST(test_clients_share_a_cancel_handle)
+{
+    redlock_cancel_handle *cancel;
+    pthread_t ids[4];
+
+    ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
+    for (int i = 0; i < 4; i++)
+        ck_assert_int_eq(pthread_create(&ids[i], NULL, register_repeatedly, cancel), 0);
+    for (int i = 0; i < 4; i++)
+        ck_assert_int_eq(pthread_join(ids[i], NULL), 0);
+    redlock_cancel(cancel);
+    redlock_cancel_free(cancel);
+}
+END_TEST
 
 START_TEST(test_cancel_wakes_waiters)
 {
@@ -966,6 +999,7 @@ int main(void)
     tcase_add_test(cancels, test_inspect_works_while_another_thread_polls);
     tcase_add_test(cancels, test_cancel_leaves_no_key);
     tcase_add_test(cancels, test_pthread_cancel_is_deferred);
+    tcase_add_test(cancels, test_clients_share_a_cancel_handle);
     tcase_add_test(events, test_renewal_outlives_the_ttl);
     tcase_add_test(events, test_loss_is_reported_by_callback_and_descriptor);
     tcase_add_test(events, test_a_background_thread_that_was_late_sleeps_again);

@@ -221,7 +221,7 @@ START_TEST(test_init_is_bounded_with_slow_nodes)
 }
 END_TEST
 
-static bool refuse_next_pttl;
+static bool refuse_next_pttl, queues_are_full;
 
 bool __real_redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
                                   const struct redlock__bytes *bytes, int64_t deadline_ns,
@@ -230,13 +230,18 @@ bool __wrap_redlock__conn_request(struct redlock__conn *conn, const struct redlo
                                   const struct redlock__bytes *bytes, int64_t deadline_ns,
                                   int64_t now_ns);
 
-/* Refuse one PTTL and leave the connection open, as a failed allocation does. */
+/* Refuse one PTTL and leave the connection open, as a failed allocation does. Or fail the
+ * connection, as a full queue does. */
 bool __wrap_redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
                                   const struct redlock__bytes *bytes, int64_t deadline_ns,
                                   int64_t now_ns)
 {
     if (refuse_next_pttl && tag->command == REDLOCK__CMD_PTTL) {
         refuse_next_pttl = false;
+        return false;
+    }
+    if (queues_are_full) {
+        redlock__conn_fail(conn, "too many pending requests", now_ns);
         return false;
     }
     return __real_redlock__conn_request(conn, tag, bytes, deadline_ns, now_ns);
@@ -260,6 +265,25 @@ START_TEST(test_inspect_completes_if_pttl_cannot_be_queued)
 }
 END_TEST
 
+/* No further event is due on a connection that the engine itself has failed. */
+START_TEST(test_requests_behind_a_full_queue_fail_in_the_same_call)
+{
+    struct sim *sim = new_sim();
+    struct redlock__engine *engine = sim->clients[0].engine;
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *first = sim_acquire(sim, 0, "first", &config, NULL);
+    struct redlock__lease *lease;
+
+    ck_assert_int_eq(first->lease->state, REDLOCK__LEASE_ACQUIRING);
+    queues_are_full = true;
+    ck_assert_int_eq(redlock__engine_acquire(engine, "k", 1, &config, client_clock(sim), &lease),
+                     0);
+    queues_are_full = false;
+    ck_assert_int_ne(first->lease->state, REDLOCK__LEASE_ACQUIRING);
+    finish(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("bounds");
@@ -275,5 +299,6 @@ int main(void)
     tcase_add_test(t, test_inspect_is_bounded_while_nodes_reconnect);
     tcase_add_loop_test(t, test_init_is_bounded_with_slow_nodes, 0, FAULTS);
     tcase_add_test(t, test_inspect_completes_if_pttl_cannot_be_queued);
+    tcase_add_test(t, test_requests_behind_a_full_queue_fail_in_the_same_call);
     return test_run_suite(suite);
 }

@@ -524,8 +524,9 @@ START_TEST(test_statistics_add_up_waits_and_holds)
     (void)sim_wait(sim, sim_acquire(sim, 0, "k", &config, NULL));
     sim_run(sim, 3000 * SIM_MS);
     ck_assert_uint_eq(sim_stats(sim, 0).holds, 0);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 60000), REDLOCK_BUSY); /* ends without a request */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    ck_assert_uint_eq(sim_stats(sim, 0).waits, 2);
+    ck_assert_uint_eq(sim_stats(sim, 0).waits, 3);
     ck_assert_uint_eq(sim_stats(sim, 0).wait_us / 100000, 20);
     ck_assert_uint_eq(sim_stats(sim, 0).holds, 1);
     ck_assert_uint_eq(sim_stats(sim, 0).hold_us / 100000, 50);

@@ -314,6 +314,28 @@ START_TEST(test_waiter_without_pttl_permission_polls_with_attempts)
 }
 END_TEST
 
+/* The client sees the nodes stop, but is paused before it can make another attempt. */
+START_TEST(test_wait_reports_its_last_attempt_and_not_a_later_outage)
+{
+    struct sim *sim = scenario_new(5, 1, 1839);
+    struct redlock__lease_config config = sim_lock_config(10000);
+
+    set_everywhere(sim, 0);
+    config.wait_ms = config.retry_base_ms = config.retry_cap_ms = 5000;
+    struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, 10 * SIM_MS);
+    for (uint32_t i = 0; i < 3; i++)
+        sim_stop_server(sim, i);
+    sim_run(sim, 10 * SIM_MS);
+    sim_pause_client(sim, 0);
+    sim_run(sim, 10 * SIM_S);
+    sim_resume_client(sim, 0);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_BUSY);
+    ck_assert_uint_eq(sim_stats(sim, 0).attempts, 1);
+    scenario_end(sim);
+}
+END_TEST
+
 /* The result of a wait must describe the nodes at its end. */
 START_TEST(test_wait_ends_with_an_attempt)
 {
@@ -419,5 +441,6 @@ int main(void)
     tcase_add_loop_test(t, test_last_two_polls_of_a_wait_are_attempts, 0, 10);
     tcase_add_loop_test(t, test_probe_tracks_the_expiry_of_a_dead_holder, 0, 20);
     tcase_add_loop_test(t, test_waiter_tolerates_keys_that_disappear_and_return, 0, 5);
+    tcase_add_test(t, test_wait_reports_its_last_attempt_and_not_a_later_outage);
     return test_run_suite(suite);
 }
