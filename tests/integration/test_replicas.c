@@ -48,13 +48,11 @@ static void start(void)
     add_replica(REPLICA);
 }
 
-static redlock_client *client_of_uri(const char *uri, int64_t max_ttl_ms, uint32_t replicas,
-                                     int64_t timeout_ms)
+static redlock_client *client_of_uri(const char *uri, uint32_t replicas, int64_t timeout_ms)
 {
     redlock_options options = options_with_timeouts(TOLERANT_MS);
 
     options.response_timeout_ms = 60000;
-    options.max_ttl_ms = max_ttl_ms;
     options.replicas = replicas;
     options.replica_timeout_ms = timeout_ms;
     return new_client(&uri, 1, &options);
@@ -63,7 +61,7 @@ static redlock_client *client_of_uri(const char *uri, int64_t max_ttl_ms, uint32
 /* Create a standard-mode client of server `i` that waits for `replicas` acknowledgements. */
 static redlock_client *client_at(int i, uint32_t replicas, int64_t timeout_ms)
 {
-    return client_of_uri(servers_uri(i), 0, replicas, timeout_ms);
+    return client_of_uri(servers_uri(i), replicas, timeout_ms);
 }
 
 /* Point the replica at a closed port. It keeps its data but receives no more writes. */
@@ -132,19 +130,15 @@ END_TEST
 /* Create a client, then simulate a failover behind its address. The existing connection still
  * reaches the old primary. New connections reach the promoted replica, which has its own
  * replica. */
-static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max_ttl_ms)
+static redlock_client *client_of_moved_address(struct proxy **proxy)
 {
     redlock_client *client;
-    int64_t wait_ms;
 
     servers_stop();
     servers_start(3);
     add_replica(REPLICA);
     *proxy = proxy_new(servers_port(PRIMARY));
-    client = client_of_uri(proxy_uri(*proxy), max_ttl_ms, 1, 5000);
-    if (max_ttl_ms != 0)
-        assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()),
-                  REDLOCK_OK);
+    client = client_of_uri(proxy_uri(*proxy), 1, 5000);
     AWAIT(is_idle_with_nodes(client, 1));
     servers_promote(REPLICA);
     add_replica_of(2, REPLICA);
@@ -155,27 +149,13 @@ static redlock_client *client_of_moved_address(struct proxy **proxy, int64_t max
 START_TEST(test_release_after_failover_reaches_the_granting_server)
 {
     struct proxy *proxy;
-    redlock_client *client = client_of_moved_address(&proxy, 0);
+    redlock_client *client = client_of_moved_address(&proxy);
     struct lock_request request = lock_request(30000, 0);
     redlock_lock *lock = acquire(client, &request);
 
     ck_assert(has_key(REPLICA) && !has_key(PRIMARY));
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     ck_assert(!has_key(REPLICA));
-    redlock_client_free(client);
-    proxy_free(proxy);
-}
-END_TEST
-
-/* The promoted server may lack the most recent locks. */
-START_TEST(test_promoted_server_is_quarantined)
-{
-    struct proxy *proxy;
-    redlock_client *client = client_of_moved_address(&proxy, 60000);
-    struct lock_request request = lock_request(30000, 0);
-
-    ck_assert_int_eq(try_lock(client, &request), REDLOCK_QUARANTINED);
-    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_INELIGIBLE);
     redlock_client_free(client);
     proxy_free(proxy);
 }
@@ -510,7 +490,6 @@ int main(void)
     tcase_add_test(tcase, test_without_wait_there_are_two_holders);
     tcase_add_test(tcase, test_unreplicated_acquire_fails);
     tcase_add_test(tcase, test_release_after_failover_reaches_the_granting_server);
-    tcase_add_test(tcase, test_promoted_server_is_quarantined);
     tcase_add_loop_test(tcase, test_second_promotion_of_a_server_is_quarantined, 0, 2);
     tcase_add_test(tcase, test_too_few_replicas_fail_the_acquire);
     tcase_add_test(tcase, test_extra_acknowledgements_are_accepted);

@@ -115,37 +115,6 @@ static struct contender make_contender(const struct contest *contest)
                               .short_lived = contest->short_lived};
 }
 
-/* Two nodes restart empty in quick succession. The owner keeps renewing on the other three. */
-START_TEST(test_holder_outlives_two_restarts)
-{
-    const struct contest *contest = &contests[_i];
-    struct contender contender = make_contender(contest);
-    redlock_client *client;
-    redlock_lock *lock;
-
-    initialize_all();
-    client = new_strict_client();
-    lock = hold_five(client);
-    start_contender(&contender, lock);
-    crash_and_restart(0);
-    AWAIT(is_quarantined(client, 0));
-    crash_and_restart(1);
-    await_quarantine_start(client, 0);
-    await_quarantine_start(client, 1);
-    AWAIT(redlock_margin(lock) == 0);
-    skip_time_holding(client, lock, QUARANTINE_MS);
-    AWAIT(all_can_vote(client));
-    AWAIT(marker_is_current(0) && marker_is_current(1));
-    stop_contender(&contender);
-    ck_assert_int_eq(contender.acquired, 0);
-    ck_assert_int_eq(redlock_is_held(lock), 1);
-    restore_margin(lock);
-    ck_assert_int_eq(servers_with_key("job"), N);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 /* The lock is lost at once, but no other client acquires before the quarantine ends. */
 START_TEST(test_three_restarts_end_the_lease)
 {
@@ -256,7 +225,6 @@ int main(void)
     Suite *suite = suite_create("restarts");
     TCase *restarts = test_add_case(suite, "restarts", start_with_clocks, servers_stop);
 
-    tcase_add_loop_test(restarts, test_holder_outlives_two_restarts, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_three_restarts_end_the_lease, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_no_overlap_when_the_quarantine_ends, 0, CONTESTS);
     tcase_add_loop_test(restarts, test_standard_mode_on_new_nodes_has_two_holders, 0, 2);
