@@ -23,14 +23,17 @@ if os.environ.get("REDLOCK_TEST_TIER") == "full":
 
 
 def check_cells(report):
+    """Check every cell whose run was conclusive, so that the rerun of another cannot hide a wrong one."""
     for fault in report["comparison"]["faults"]:
-        cells = fault["cells"]
-        assert {name for name in DEPLOYMENTS if cells[name]["outcome"] == "two"} == TWO_OWNERS[fault["name"]], fault
+        assert fault["cells"].keys() == set(DEPLOYMENTS), fault
+        cells = {name: cell for name, cell in fault["cells"].items()
+                 if report["runs"][cell["run"]]["verdict"] != "inconclusive"}
         for name, cell in cells.items():
             run = report["runs"][cell["run"]]
             assert run["scenario"] == f"{fault['name']}-on-{name}", run["scenario"]
+            assert (cell["outcome"] == "two") == (name in TWO_OWNERS[fault["name"]]), fault
             assert cell["outcome"] != "two" or cell["text"] == "Two owners", cell
-        if fault["name"] == "restart-1":
+        if fault["name"] == "restart-1" and cells.keys() >= {"1-fsync", "1-strict"}:
             assert cells["1-fsync"]["outage_ms"] < 10000 < cells["1-strict"]["outage_ms"], cells
 
 
@@ -66,15 +69,14 @@ def main():
                              "--out", out, *options, *TWO_OWNERS, *DEPLOYMENTS],
                             stdout=subprocess.PIPE, text=True)
     print(result.stdout)
+    assert result.returncode in (0, 2), f"exit status {result.returncode}"
+    report = json.loads((out / "report.json").read_text("utf-8"))
+    check_cells(report)
     if result.returncode == 2:
         rerun.queue_report(out / "report.json", [*sys.argv[:3], "--jobs", "1"])
         return
-    assert result.returncode == 0, f"exit status {result.returncode}"
     assert result.stdout.index("Choose five nodes") < result.stdout.index("ALL RESULTS")
     assert "INCOMPLETE" not in result.stdout and "adds one fsync" in " ".join(result.stdout.split())
-
-    report = json.loads((out / "report.json").read_text("utf-8"))
-    check_cells(report)
     check_repairs_are_not_measured(next(out.glob(f"*{next(iter(TWO_OWNERS))}-on-1-fsync.jsonl")))
     check_own_network(report["comparison"]["networks"][0])
     shutil.rmtree(out)

@@ -36,8 +36,12 @@ chmod +x chaos
 check() { # check RESULT RUNS SCENARIO: runs the scenario in a batch with one that passes
     result=passed
     : >started
+    rm -rf "$REDLOCK_TEST_RERUNS"
     "$here/check_scenarios.sh" ./chaos failures default process pass "$3" >output 2>&1 || result=failed
     "$here/rerun.py" >>output 2>&1 || result=failed
+    if [ "$result" = failed ] && [ "$2" -eq 2 ] && "$here/rerun.py" >>output 2>&1; then
+        result='passed under ctest --rerun-failed'
+    fi
     [ "$result $(grep -cx "$3" started) $(grep -cx pass started)" != "$1 $2 1" ] || return 0
     echo "check_rerun: $3 should have $1 after $2 runs, but $result after these:"
     cat started output

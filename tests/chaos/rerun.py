@@ -9,6 +9,8 @@ chaos.reruns, after the tests that use the queue and while no other test runs.
 
 The queue is the directory that REDLOCK_TEST_RERUNS names. A rerun has no queue, so a second
 inconclusive result is a failure. So is the first, in a script that was started without CTest.
+A failure stays in the queue until chaos.reruns_setup empties it, so running only chaos.reruns again,
+as `ctest --rerun-failed` does, reports the same failure.
 """
 import hashlib
 import json
@@ -47,8 +49,10 @@ def run_queue():
     failures = 0
     for entry in sorted(Path(os.environ.pop("REDLOCK_TEST_RERUNS")).glob("*")):
         name, reason, command = json.loads(entry.read_text("utf-8"))
-        entry.unlink()
-        passed = subprocess.run(command, check=False).returncode == 0
+        entry.write_text(json.dumps([name, reason, None]), "utf-8")  # It has had its one rerun.
+        passed = command is not None and subprocess.run(command, check=False).returncode == 0
+        if passed:
+            entry.unlink()
         print(f"rerun: {name} {'passed' if passed else 'failed'} alone, after it was inconclusive: {reason}",
               flush=True)
         failures += not passed
