@@ -219,6 +219,11 @@ class TruncatedTtl(Redlock):
         return node.call("SET", lock.key, lock.value, "NX", "EX", ttl_ms // 1000) == "OK"
 
 
+class TruncatedExtend(Redlock):
+    def extend_key(self, node, lock, ttl_ms):
+        return super().extend_key(node, lock, ttl_ms // 1000 * 1000)
+
+
 class PaddedValidity(Redlock):
     def get_deadline(self, start_ms, ttl_ms):
         return super().get_deadline(start_ms, ttl_ms) + 180

@@ -53,6 +53,7 @@ BUGS = [
     ("clockless", ["late-acquire"], "NX PX 1000"),
     ("stop-at-error", ["minority-errors", "extend-despite-error", "release-despite-error"], "SET job-"),
     ("truncated-ttl", ["validity-precision"], "NX EX 2"),
+    ("truncated-extend", ["extend-validity"], "PTTL job-"),
     ("padded-validity", ["validity-precision"], "PTTL job-"),
     ("validity-from-first-attempt", ["validity-after-retries"], "acquire for 2s"),
 ]
@@ -195,7 +196,9 @@ def main():
             print(f"{result}: {text}", flush=True)
             totals[result] += 1
     print(", ".join(f"{totals[result]} {result}" for result in ("passed", "failed", "skipped")))
-    return 1 if totals["failed"] else 0
+    if totals["failed"]:
+        return 1
+    return 77 if totals["skipped"] == len(cases) else 0  # A rerun that is skipped has not passed.
 
 
 if __name__ == "__main__":
