@@ -473,7 +473,8 @@ static const char *parse_unix(const char *text, size_t len, struct redlock__endp
  * be part of a URI that was split inside its password. */
 static bool is_bare_address(const char *uri)
 {
-    return strchr(uri, ':') != NULL && strstr(uri, ":/") == NULL && strchr(uri, '@') == NULL;
+    return strchr(uri, ':') != NULL && strstr(uri, ":/") == NULL && strstr(uri, "//") == NULL &&
+           strchr(uri, '@') == NULL;
 }
 
 /* Return a static error message for a URI that does not start with a known scheme. */

@@ -115,6 +115,7 @@ static const struct bad {
     {"user:password", "port"},
     {"http://h", "must start with"},
     {"redis:/h", "must start with"},
+    {"redis//h:1", "must start with"},
     {"redis://", "no host"},
     {"redis://:6379", "no host"},
     {"redis://user@", "no host"},
