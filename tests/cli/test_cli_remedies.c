@@ -84,6 +84,9 @@ static const struct remedy remedies[] = {
     /* Permissions. */
     {ACL("-info") DOCTOR, "INFO is unavailable", ACL("+info") DOCTOR},
     {ACL("-set") DOCTOR, "grant ", ACL("+set") DOCTOR},
+    {ACL("-set") "redlock run k true", "Grant the user the command or key", ACL("+set") LOCK},
+    {ACL("resetkeys") "redlock run k true", "Grant the user the command or key",
+     ACL("allkeys") LOCK},
     {ACL("-eval") "redlock acquire --ttl 10m k >$FILE; redlock extend k $(cat $FILE)",
      "grant +eval", ACL("+eval") "redlock extend k $(cat $FILE)"},
     {INIT ACL("-zscore") "redlock acquire --fence --ttl 10m k",
@@ -107,7 +110,7 @@ static const struct remedy remedies[] = {
     {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
      CONFIG("min-replicas-to-write 0") DOCTOR},
     {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
-    {CONFIG("appendfsync no") INIT DOCTOR, "ends all locks, and 'redlock init --recover-fencing'",
+    {CONFIG("appendfsync no") INIT DOCTOR, "one quarantine, and 'redlock init --recover-fencing'",
      CONFIG("appendfsync always") "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1ms; "
                                   "redlock init --recover-fencing; " DOCTOR},
     {CONFIG("appendfsync no") INIT CONFIG("appendfsync always") DOCTOR, "but the marker is not",

@@ -379,6 +379,12 @@ const char *message_auth_failed(const struct client *client)
 {
     struct node_status health;
 
+    for (size_t i = 0; i < client->node_count; i++)
+        if (client->results[i].refusal == REDLOCK_REFUSAL_DENIED_COMMAND ||
+            client->results[i].refusal == REDLOCK_REFUSAL_DENIED_KEY)
+            return "permission denied. Grant the user the command or key that the nodes refuse; "
+                   "see "
+                   "\"Access control\" in docs/operations.md.";
     node_status_read(client, &health);
     for (size_t i = 0; i < health.count; i++)
         if (health.nodes[i].sentinels > 0 && health.nodes[i].sentinels_answering == 0)

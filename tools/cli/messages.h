@@ -8,7 +8,7 @@
 
 #define MESSAGE_LOCK_LEN (FORMAT_QUOTED_LEN + 128)
 
-/* Return the message for REDLOCK_ERR_AUTH, which names the credentials to check. */
+/* Return the message for REDLOCK_ERR_AUTH, which names the credentials or permissions to check. */
 const char *message_auth_failed(const struct client *client);
 
 /* Print "redlock: " and a line, unless --quiet or --json is set. */

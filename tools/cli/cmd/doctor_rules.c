@@ -19,10 +19,11 @@
 #define DURABLE_SETTINGS "set appendonly yes, appendfsync always and no-appendfsync-on-rewrite no"
 #define NEW_MARKERS                                                                                \
     "one node at a time, run 'redis-cli DEL libredlock:marker' and 'redlock wait-ready'"
-/* Without a spare node, the locks end and the other nodes cannot restore the fencing state. */
+/* Without a spare node, the quarantine prevents a quorum, and the other nodes cannot restore the
+ * fencing state. */
 #define NEW_ONLY_MARKER                                                                            \
-    "run 'redis-cli DEL libredlock:marker', which ends all locks, and 'redlock init "              \
-    "--recover-fencing'"
+    "run 'redis-cli DEL libredlock:marker', which stops new locks for one quarantine, and "        \
+    "'redlock init --recover-fencing'"
 /* Clients with different node lists or prefixes do not exclude each other. */
 #define CHANGE_TOGETHER "; first stop all clients and wait for the longest TTL"
 #define REQUIRE_REPLICAS                                                                           \
