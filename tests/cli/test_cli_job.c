@@ -213,10 +213,12 @@ END_TEST
 static const struct {
     const char *script;
     int status;
-} wrappers[] = {{"$WORKER c cg cd; echo done", 128 + SIGTERM},
-                {"trap 'exit 0' TERM; $WORKER c cg cd & wait", 0},
-                {"trap 'exit 1' TERM; $WORKER c cg cd & wait", 1},
-                {"$WORKER c cg cd &", 0}};
+} wrappers[] = {
+    {"$WORKER c cg cd; echo done", 128 + SIGTERM},
+    {"trap 'exit 0' TERM; $WORKER c cg cd & wait", 0},
+    {"trap 'exit 1' TERM; $WORKER c cg cd & wait", 1},
+    {"$WORKER c cg cd &", 0},
+    {"$REDLOCK run --ttl " VIRTUAL_TTL " inner sh -c '$WORKER c cg cd; :'; :", 128 + SIGTERM}};
 
 START_TEST(test_sigterm_reaches_every_process_once)
 {
@@ -367,7 +369,7 @@ static Suite *job_suite(void)
     tcase_add_test(tests, test_daemon_and_its_children_run_on_without_the_lock);
     tcase_add_test(tests, test_background_process_that_becomes_a_daemon_frees_the_lock);
     tcase_add_test(tests, test_daemon_does_not_hide_a_chain_of_short_processes);
-    tcase_add_loop_test(tests, test_sigterm_reaches_every_process_once, 0, 4);
+    tcase_add_loop_test(tests, test_sigterm_reaches_every_process_once, 0, 5);
     tcase_add_test(tests, test_cleanup_after_sigterm_is_not_interrupted);
     tcase_add_loop_test(tests, test_other_shutdowns_send_sigterm_after_the_grace_period, 0, 5);
     tcase_add_test(tests, test_ctrl_c_lets_a_worker_finish_its_cleanup);

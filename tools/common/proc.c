@@ -20,7 +20,7 @@ enum {
 
 int proc_read_stat(pid_t pid, struct proc_stat *status)
 {
-    char path[64], line[1024], *cursor;
+    char path[64], line[1024], *name, *cursor;
     long long fields[FIELD_RSS + 1];
     ssize_t length;
     int fd;
@@ -38,11 +38,13 @@ int proc_read_stat(pid_t pid, struct proc_stat *status)
     line[length] = '\0';
 
     /* The command name may contain spaces, newlines and parentheses. */
-    cursor = strrchr(line, ')');
+    name = strchr(line, '(');
+    cursor = name != NULL ? strrchr(name, ')') : NULL;
     if (cursor == NULL || strlen(cursor) < strlen(") S")) {
         errno = EINVAL;
         return -1;
     }
+    (void)snprintf(status->name, sizeof status->name, "%.*s", (int)(cursor - name - 1), name + 1);
     status->state = cursor[2];
     cursor += strlen(") S");
     for (int i = FIELD_PARENT; i <= FIELD_RSS; i++)

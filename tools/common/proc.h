@@ -7,7 +7,8 @@
 #include <sys/types.h>
 
 struct proc_stat {
-    char state; /* as in proc(5): 'T' is stopped and 'Z' is a zombie */
+    char name[16]; /* of the program, as in /proc/PID/comm */
+    char state;    /* as in proc(5): 'T' is stopped and 'Z' is a zombie */
     pid_t parent, group, session;
     long threads;
     uint64_t start_ticks; /* since boot; distinguishes processes that had the same PID */

@@ -16,6 +16,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -35,6 +36,7 @@ struct process {
     struct proc_stat stat;
     bool descendant;
     bool spared; /* it or one of its ancestors has had the signal */
+    bool nested; /* it belongs to the job of a nested run */
 };
 
 struct processes {
@@ -162,6 +164,9 @@ static void mark_descendants(const struct process_tree *tree, const struct proce
             process->descendant = true;
             process->spared = parent->spared || has_target(signalled, -process->stat.group) ||
                               has_target(signalled, process->pid);
+            process->nested =
+                parent->nested ||
+                (parent->descendant && strcmp(parent->stat.name, PROCESS_TREE_WATCHDOG_NAME) == 0);
             more = true;
         }
     }
@@ -264,7 +269,7 @@ static void signal_tree(const struct process_tree *tree, pid_t leader, int numbe
         const struct process *process = &all.list[i];
 
         if (process->descendant && !process->spared && !is_dead(process) &&
-            process->stat.group != leader)
+            process->stat.group != leader && !(process->nested && number == SIGTERM))
             signal_once(signalled, choose_target(&all, process), number);
     }
     free(all.list);

@@ -8,6 +8,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#define PROCESS_TREE_WATCHDOG_NAME "rlk-watchdog"
+
 enum {
     PROCESS_TREE_MAX_UNRELATED = 64
 };
@@ -39,7 +41,8 @@ enum process_tree_state {
 void process_tree_adopt(struct process_tree *tree);
 
 /* Send SIGTERM and SIGCONT to each process group that has not had them. Spare the descendants of a
- * process that has had them, because they may be doing its cleanup. */
+ * process that has had them, because they may be doing its cleanup. Also spare the job of a nested
+ * run, which passes the signal on. */
 void process_tree_terminate(struct process_tree *tree, pid_t leader);
 
 /* Send SIGKILL to each process group. Repeat the call until the tree is empty. */

@@ -421,7 +421,7 @@ static void run_loop(struct watchdog *watchdog)
 static void set_process_name(void)
 {
 #ifdef __linux__
-    prctl(PR_SET_NAME, "rlk-watchdog");
+    prctl(PR_SET_NAME, PROCESS_TREE_WATCHDOG_NAME);
 #endif
 }
 
