@@ -37,7 +37,8 @@
  * @par Threads
  * Any thread may use a client and its locks. Do not release or detach a lock while another thread
  * uses it, other than its own callback. Only redlock_cancel() is async-signal-safe. The library's
- * threads, named `redlock-io`, `redlock-events` and `redlock-dns`, block all signals.
+ * threads, named `redlock-io`, `redlock-events` and `redlock-dns`, block all signals. Leave 64 KB
+ * of stack for a call, and 32 KB more for a ::redlock_error that is a local variable.
  *
  * @par Blocking
  * "Does not block" means that a function waits neither for the network nor for a callback. Stated
