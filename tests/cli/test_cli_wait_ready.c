@@ -16,7 +16,7 @@ enum {
 
 #define OWNER "0123456789abcdef0123456789abcdef:redlock:owner"
 #define PREVIOUS_OWNER "fedcba9876543210fedcba9876543210:redlock:previous"
-#define OWNERS_NOTICE "waiting 40 m 1 s for owners"
+#define OWNERS_NOTICE "for owners to confirm"
 
 static struct driver driver, other;
 
@@ -202,6 +202,25 @@ START_TEST(test_a_node_that_lacks_a_held_lock_is_not_ready)
 END_TEST
 
 /* The next owner of either key would get only the other two nodes. */
+/* An owner confirms one key in the first second, 16 more in the next, and so on. */
+static const struct {
+    const char *count, *notice;
+} lock_counts[] = {{"1", "waiting 40 m 1 s for owners"},
+                   {"16", "waiting 40 m 2 s for owners"},
+                   {"17", "waiting 40 m 3 s for owners"},
+                   {"5000", "waiting 40 m 5 s for owners"}};
+
+START_TEST(test_owners_of_many_locks_get_more_time)
+{
+    for (int i = 0; i < N; i++)
+        servers_command(i, "EVAL",
+                        "for i = 1, ARGV[1] do redis.call('SET', i, ARGV[2], 'EX', 600) end", "0",
+                        lock_counts[_i].count, OWNER, NULL);
+    ck_assert_int_eq(RUN(&driver, "wait-ready", "--timeout", "0"), NO_QUORUM);
+    driver_assert_output(&driver, lock_counts[_i].notice);
+}
+END_TEST
+
 START_TEST(test_every_leftover_key_is_awaited)
 {
     set_key(0, "a", PREVIOUS_OWNER);
@@ -354,6 +373,7 @@ int main(void)
     tcase_add_loop_test(tests, test_lost_fencing_state_of_most_or_all_nodes_has_a_remedy, N - 1,
                         N + 1);
     tcase_add_loop_test(tests, test_a_node_that_lacks_a_held_lock_is_not_ready, 0, 2);
+    tcase_add_loop_test(tests, test_owners_of_many_locks_get_more_time, 0, 4);
     tcase_add_test(tests, test_every_leftover_key_is_awaited);
     tcase_add_test(tests, test_a_restart_repeats_the_scan);
     tcase_add_test(tests, test_a_refused_scan_is_no_success);

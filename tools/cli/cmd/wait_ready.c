@@ -26,6 +26,7 @@
 #define PROBE_TTL_MS 600000 /* in standard mode; long enough for any node timeout */
 #define RETRY_MS 1250       /* an owner's longest pause before it reconnects or writes again */
 #define RESTORE_ROUNDS 3    /* extend, SET and extend */
+#define RETRY_GROWTH 16     /* an owner retries this many times more locks in each second */
 
 enum obstacle {
     OBSTACLE_NONE,
@@ -49,19 +50,25 @@ struct readiness {
     struct node_status health;
     enum obstacle obstacles[REDLOCK_MAX_NODES];
     bool scanned;                    /* `keys` comes from a scan since all nodes became ready */
+    size_t lock_count;               /* locks in that scan */
     bool out_of_memory;              /* a key could not be added */
     struct awaited_key *keys;        /* owned */
     char key_text[REDLOCK_TEXT_LEN]; /* describes OBSTACLE_KEY */
     int64_t end_ns;                  /* of the owners' time; CLOCK_NEVER if not ready */
 };
 
-/* Return the time that a renewing owner needs to restore and confirm its key on a node that can
- * vote. */
-static int64_t restore_ms(const struct client *client)
+/* Return the time that a renewing owner needs to restore and confirm its keys on a node that can
+ * vote. One owner may hold all the locks, and after a failure it retries only one of them at first.
+ */
+static int64_t restore_ms(const struct readiness *readiness)
 {
+    const struct client *client = readiness->client;
     int64_t node_ms = redlock_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS);
+    int64_t ms = RETRY_MS + client->args->connect_timeout_ms + RESTORE_ROUNDS * node_ms;
 
-    return RETRY_MS + client->args->connect_timeout_ms + RESTORE_ROUNDS * node_ms;
+    for (uint64_t retried = 1; retried < readiness->lock_count; retried *= RETRY_GROWTH)
+        ms += 1000;
+    return ms;
 }
 
 /* Return true if the node answered the read. The test lock reports a missing permission. */
@@ -181,6 +188,7 @@ static void add_key_if_partial(void *context, const char *key, size_t key_len,
     struct readiness *readiness = context;
     struct awaited_key *awaited;
 
+    readiness->lock_count++;
     if (lock->votes == readiness->client->node_count)
         return;
     awaited = malloc(sizeof *awaited + key_len);
@@ -207,6 +215,7 @@ static void forget_scan(struct readiness *readiness)
     while (readiness->keys != NULL)
         drop_first_key(readiness);
     readiness->scanned = false;
+    readiness->lock_count = 0;
 }
 
 /* Collect the locks that are not on every node, and record the nodes that could not be scanned.
@@ -307,11 +316,11 @@ static int check_nodes(struct readiness *readiness)
             readiness->obstacles[i] != before.obstacles[i])
             print_obstacle(readiness, i, "waiting for ");
     if (granted && all_ready(readiness) && readiness->end_ns == CLOCK_NEVER) {
-        readiness->end_ns = clock_now_ns() + clock_ms_to_ns(restore_ms(client));
+        readiness->end_ns = clock_now_ns() + clock_ms_to_ns(restore_ms(readiness));
         message_print(client->args,
                       "all nodes grant locks and have the same ones; waiting %s for owners to "
                       "confirm their keys",
-                      duration_text(restore_ms(client), wait));
+                      duration_text(restore_ms(readiness), wait));
     }
     return client_outage_status(client) == CLI_MISCONFIGURED ? REDLOCK_ERR_AUTH : REDLOCK_OK;
 }
