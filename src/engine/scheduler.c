@@ -64,10 +64,15 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                                enum redlock__command command, redlock_vote vote,
                                char text[REDLOCK_TEXT_LEN])
 {
+    /* Waiting for a quarantine to end would not help without `redlock init`. */
+    bool needs_init = command == REDLOCK__CMD_FENCE_ACQUIRE &&
+                      !scheduler->monitor->membership.initialized &&
+                      scheduler->monitor->eligibility[node].kind == REDLOCK_ELIGIBILITY_QUARANTINED;
+
     if (vote == REDLOCK_VOTE_DOWN)
         return redlock__conn_set_down_reason(scheduler->conns->slots[node]);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
-        return redlock__has_node(scheduler->monitor->eligible, node)
+        return redlock__has_node(scheduler->monitor->eligible, node) || needs_init
                    ? redlock__recovery_explain(scheduler->monitor, node, text)
                    : scheduler->monitor->eligibility[node].text;
     if (command == REDLOCK__CMD_FENCE_COMMIT)
