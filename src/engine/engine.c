@@ -323,8 +323,8 @@ static void check_invariants(const struct redlock__engine *engine)
     uint64_t first = engine->conns.requests * CHECKS_PER_STEP;
 
     for (uint32_t i = 0; i < leases->count && i < CHECKS_PER_STEP; i++) {
-        const struct redlock__lease *lease =
-            redlock__lease_table_at(&engine->leases, (uint32_t)((first + i) % leases->count));
+        const struct redlock__lease *lease = (struct redlock__lease *)redlock__timers_at(
+            leases, (uint32_t)((first + i) % leases->count));
 
         redlock__lease_check(lease, leases);
         redlock__key_check(lease->key);

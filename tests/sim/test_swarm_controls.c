@@ -72,7 +72,7 @@ current_fn __real_redlock__marker_is_current, __wrap_redlock__marker_is_current;
 void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
                                            int64_t now_ns)
 {
-    if (defect == FORGETS_REPORTED_DEADLINE)
+    if (defect == FORGETS_REPORTED_DEADLINE && !redlock__lease_is_held(lease, now_ns))
         lease->promised_ns = redlock__min(lease->promised_ns, now_ns);
     __real_redlock__lease_handle_deadline(lease, random, now_ns);
 }
