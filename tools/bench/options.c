@@ -184,12 +184,6 @@ static int apply_option(struct options *options, int option, const char *word)
     }
 }
 
-bool options_have_thresholds(const struct options *options)
-{
-    return options->nodes == DEFAULT_NODES && options->workers == DEFAULT_WORKERS &&
-           options->rtt_ms == 0;
-}
-
 int options_parse(int argc, char **argv, struct options *options)
 {
     int status = OPTIONS_CONTINUE;

@@ -37,7 +37,11 @@ struct options {
 int options_parse(int argc, char **argv, struct options *options);
 
 /* Return true for the setup in which the thresholds for speed were measured. */
-bool options_have_thresholds(const struct options *options);
+static inline bool options_have_thresholds(const struct options *options)
+{
+    return options->nodes == DEFAULT_NODES && options->workers == DEFAULT_WORKERS &&
+           options->rtt_ms == 0;
+}
 
 /* Free the URIs. */
 void options_clear(struct options *options);
