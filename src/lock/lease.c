@@ -914,7 +914,10 @@ static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t re
         return;
     if (lease->nodes[node].vote == REDLOCK_VOTE_OURS || (lease->round.pending & bit) != 0)
         redlock__lease_record_vote(lease, bit, REDLOCK_VOTE_DOWN,
-                                   "the node restarted or was flushed after the request", now_ns);
+                                   cause == REDLOCK__LOSS_NO_INFO
+                                       ? "the node refused INFO during a reconnect"
+                                       : "the node restarted or was flushed after the request",
+                                   now_ns);
     remove_from_counted_set(lease, removed, cause, now_ns);
     if (redlock__round_vote(&lease->round, bit, REDLOCK_VOTE_DOWN))
         finish_round(lease, random, now_ns);

@@ -233,6 +233,8 @@ START_TEST(test_reconnect_without_info_checks_or_withdraws_the_vote)
     sim_run(sim, 2 * SIM_S);
     ck_assert_int_eq(lock->lease->loss, _i == 0 ? REDLOCK__LOSS_NO_INFO : REDLOCK__LOSS_NONE);
     ck_assert_uint_eq(sim_count(sim, 0, SIM_EXTEND), _i != 0);
+    if (_i == 0)
+        ck_assert_ptr_nonnull(strstr(text_of(lock, 0), "refused INFO"));
     if (_i == 2) {
         sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
         sim_restart_server(sim, 0, false);
