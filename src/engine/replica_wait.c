@@ -104,24 +104,6 @@ void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
     redlock__list_remove(&replicas->queue, &lease->replica_link);
 }
 
-bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
-                                 struct redlock__lease *lease, int64_t now_ns)
-{
-    bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->backoff.single_attempt;
-
-    if (replicas->required == 0 || redlock__conn_set_ready(replicas->conns) == 0 ||
-        find_free_slot(replicas, lease->key) != NULL ||
-        (!can_wait && now_ns >= lease->start_deadline_ns)) {
-        redlock__replica_wait_cancel(replicas, lease);
-        return true;
-    }
-    open_slot(replicas, lease->key, now_ns);
-    redlock__list_append(&replicas->queue, &lease->replica_link);
-    if (!can_wait)
-        redlock__lease_table_recheck_at(replicas->leases, lease->start_deadline_ns);
-    return false;
-}
-
 /* Return true if only the lack of a WAIT connection delays the lease's attempt or extend. */
 static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_ns)
 {
@@ -131,7 +113,7 @@ static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_
 }
 
 /* Schedule the lease that has waited longest for a WAIT connection like `slot`, or else for any.
- * Leases that no longer need one leave the queue. */
+ * `slot` may be NULL. Leases that no longer need one leave the queue. */
 static void schedule_next_lease(struct redlock__replica_wait *replicas,
                                 const struct redlock__replica_slot *slot, int64_t now_ns)
 {
@@ -143,13 +125,33 @@ static void schedule_next_lease(struct redlock__replica_wait *replicas,
 
         if (!is_waiting_for_slot(lease, now_ns))
             redlock__replica_wait_cancel(replicas, lease);
-        else if (slot_leads_to(replicas, slot, lease->key))
+        else if (slot == NULL || slot_leads_to(replicas, slot, lease->key))
             break;
         at = next;
     }
     redlock__lease_table_schedule(replicas->leases,
                                   REDLOCK__CONTAINER(at != NULL ? at : replicas->queue.first,
                                                      struct redlock__lease, replica_link));
+}
+
+bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
+                                 struct redlock__lease *lease, int64_t now_ns)
+{
+    bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->backoff.single_attempt;
+    const struct redlock__replica_slot *slot = find_free_slot(replicas, lease->key);
+
+    if (replicas->required == 0 || redlock__conn_set_ready(replicas->conns) == 0 || slot != NULL ||
+        (!can_wait && now_ns >= lease->start_deadline_ns)) {
+        redlock__replica_wait_cancel(replicas, lease);
+        /* Another slot may be free too, or the next lease may open one. */
+        schedule_next_lease(replicas, slot, now_ns);
+        return true;
+    }
+    open_slot(replicas, lease->key, now_ns);
+    redlock__list_append(&replicas->queue, &lease->replica_link);
+    if (!can_wait)
+        redlock__lease_table_recheck_at(replicas->leases, lease->start_deadline_ns);
+    return false;
 }
 
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,

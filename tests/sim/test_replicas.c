@@ -191,6 +191,37 @@ START_TEST(test_next_user_of_a_wait_connection_is_found_without_a_search)
 }
 END_TEST
 
+/* All attempts are queued while the first connection is still being opened. */
+START_TEST(test_burst_uses_every_wait_connection)
+{
+    enum {
+        LOCKS = 60
+    };
+    struct sim *sim = create_replicated_node(1, 0, 1);
+    struct redlock__lease_config config = sim_lock_config(600000);
+    struct sim_lock *locks[LOCKS];
+    int64_t start_ns = sim->now_ns, serial_ns;
+    char key[16];
+
+    for (int i = 0; i < LOCKS; i++) {
+        snprintf(key, sizeof key, "serial%d", i);
+        ck_assert_int_eq(sim_lock_now(sim, 0, key, 600000)->result, REDLOCK_OK);
+    }
+    serial_ns = sim->now_ns - start_ns;
+    sim_run(sim, 5 * SIM_S); /* The idle connection closes. */
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    start_ns = sim->now_ns;
+    for (int i = 0; i < LOCKS; i++) {
+        snprintf(key, sizeof key, "burst%d", i);
+        locks[i] = sim_acquire(sim, 0, key, &config, NULL);
+    }
+    for (int i = 0; i < LOCKS; i++)
+        ck_assert_int_eq(sim_wait(sim, locks[i]), REDLOCK_OK);
+    ck_assert_int_lt(sim->now_ns - start_ns, serial_ns / 4);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replicas");
@@ -205,5 +236,6 @@ int main(void)
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
     tcase_add_test(t, test_refused_wait_connection_is_reported);
     tcase_add_test(t, test_next_user_of_a_wait_connection_is_found_without_a_search);
+    tcase_add_test(t, test_burst_uses_every_wait_connection);
     return test_run_suite(suite);
 }
