@@ -382,11 +382,13 @@ static int64_t background_deadline_locked(struct redlock__driver *driver)
     return next_read_ns_locked(driver);
 }
 
-/* Poll once on the background thread. Replies end the poll only during asynchronous operations,
- * because blocking callers read their own. */
+/* Poll once on the background thread. Replies end the poll only during asynchronous operations
+ * and while renewals wait for each other, because blocking callers read their own. */
 static void poll_in_background_locked(struct redlock__driver *driver)
 {
-    bool watch_replies = driver->async_count > 0;
+    bool watch_replies =
+        driver->async_count > 0 ||
+        (driver->leader == NULL && redlock__engine_has_replica_backlog(driver->engine));
 
     driver->now_ns = redlock__clock_ns();
     redlock__io_prepare_poll(driver->io, REDLOCK__POLLER_BACKGROUND,

@@ -450,6 +450,11 @@ bool redlock__engine_has_pending(const struct redlock__engine *engine)
     return engine->replicas.required != 0 && redlock__replica_wait_has_pending(&engine->replicas);
 }
 
+bool redlock__engine_has_replica_backlog(const struct redlock__engine *engine)
+{
+    return !redlock__list_is_empty(&engine->replicas.queue);
+}
+
 bool redlock__engine_is_flushing(const struct redlock__engine *engine)
 {
     uint32_t pending = redlock__claim_table_unreleased_nodes(&engine->claims);

@@ -113,6 +113,9 @@ uint32_t redlock__engine_take_unsent(struct redlock__engine *engine);
 /* Return true if a handshake, or a request other than BLPOP, awaits a reply. */
 bool redlock__engine_has_pending(const struct redlock__engine *engine);
 
+/* Return true if leases wait for a WAIT connection, so that a reply left unread delays them. */
+bool redlock__engine_has_replica_backlog(const struct redlock__engine *engine);
+
 /* Return true if closing the connections now would lose work: a connected node has pending
  * requests, or a connecting node needs a release. */
 bool redlock__engine_is_flushing(const struct redlock__engine *engine);
