@@ -178,10 +178,17 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
     bool transient = event->reply.vote == REDLOCK_VOTE_ERROR &&
                      (!permanent ||
                       redlock__monitor_awaits_version(claims->monitor, redlock__first_node(nodes)));
+    int64_t retry_ns = redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns);
+    int64_t late_ns = redlock__add_saturating(
+        claim->last_write_ns, claims->conns->configs[redlock__first_node(nodes)].read_timeout_ns);
 
-    redlock__claim_handle_release_reply(
-        claim, nodes, event->reply.vote, transient,
-        redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns));
+    /* A SET that two releases have overtaken may be as late as a connection can be silent. */
+    if (event->reply.vote != REDLOCK_VOTE_ERROR && now_ns < late_ns &&
+        (nodes & claim->retried & claim->reorderable & claim->set_pending) != 0) {
+        transient = true;
+        retry_ns = redlock__max(retry_ns, late_ns);
+    }
+    redlock__claim_handle_release_reply(claim, nodes, event->reply.vote, transient, retry_ns);
     if (claim->wakeup.check != 0)
         redlock__waiter_handle_release_reply(claims->waiter, claim, nodes, event->reply.waiters,
                                              now_ns);
@@ -242,7 +249,10 @@ static void apply_event_to_claim(struct redlock__claim_table *claims, struct red
         break;
     case REDLOCK__RESULT_DROPPED:
         redlock__claim_handle_disconnect(claim, redlock__first_node(nodes), is_set, event->written);
-        if (claim->abandoned) /* A cluster stays connected while one of its members is down. */
+        /* A cluster stays connected while a member reconnects or is down. */
+        if (claim->abandoned && event->reconnecting)
+            redlock__claim_table_send_due_releases(claims, claim, now_ns);
+        else if (claim->abandoned)
             redlock__claim_table_arm_timer(claims, claim, now_ns);
         break;
     case REDLOCK__RESULT_TIMEOUT:

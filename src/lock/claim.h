@@ -10,7 +10,8 @@
  * A request on a closed connection may still reach the server, for example through a proxy. This
  * has two consequences:
  *
- * - A release may overtake its SET, so that release is repeated after one node timeout.
+ * - A release may overtake its SET, so that release is repeated after one node timeout, and
+ *   again when the read timeout has passed since the SET was sent.
  * - A native extend (SET IFEQ) overwrites the TTL, so a delayed one could undo a later, longer
  *   extend. Sending one therefore "pins" the TTL: no node is ever asked for a longer one.
  *

@@ -113,6 +113,24 @@ START_TEST(test_silent_drop_fails_one_call)
 }
 END_TEST
 
+/* The connection is closed at the timeout, but a proxy still delivers the SET. */
+START_TEST(test_set_that_is_late_by_less_than_the_read_timeout_is_released)
+{
+    struct sim *sim = create_idle(1);
+
+    sim->links[1][0].proxy = true;
+    sim_trigger(sim, 1, 0, SIM_ANY, 1, SIM_DELAY_REQUEST);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_NO_QUORUM);
+    sim_run(sim, 1200 * SIM_MS);
+    sim_deliver(sim, 1, 0);
+    sim_run(sim, 10 * SIM_MS);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 1);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_timeout_keeps_a_connection_that_is_in_use)
 {
     struct sim *sim = create_idle(3);
@@ -139,6 +157,7 @@ int main(void)
     tcase_add_loop_test(t, test_extend_succeeds_after_a_reset, 0, 2);
     tcase_add_loop_test(t, test_inspection_succeeds_after_a_reset, 0, 3);
     tcase_add_loop_test(t, test_silent_drop_fails_one_call, 0, 4);
+    tcase_add_test(t, test_set_that_is_late_by_less_than_the_read_timeout_is_released);
     tcase_add_test(t, test_timeout_keeps_a_connection_that_is_in_use);
     return test_run_suite(suite);
 }
