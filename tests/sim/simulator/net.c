@@ -466,7 +466,8 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
         if (used == 0 || used == SIZE_MAX)
             return;
         enum sim_command command = execute(sim, conn, &args, &reply);
-        sim_hash_event(sim, (uint64_t)command, conn->node, (uint64_t)(unsigned char)reply.data[1]);
+        sim_hash_event(sim, (uint64_t)command, conn->node,
+                       reply.len > 1 ? (uint64_t)(unsigned char)reply.data[1] : 0);
         sim_trace_command(sim, conn, &args, &reply);
         if (sim->on_command != NULL)
             sim->on_command(sim, conn, command, &args, &reply);
