@@ -70,12 +70,15 @@ const char *redlock__hash_tag(const char *key, size_t len, size_t *tag_len)
 uint32_t redlock__key_slot(const char *key, size_t len)
 {
     const char *tag = redlock__hash_tag(key, len, &len);
-    uint32_t crc = 0; /* CRC-16/XMODEM */
+    const unsigned char *bytes = (const unsigned char *)(tag != NULL ? tag : key);
+    uint32_t crc = 0; /* CRC-16/XMODEM, whose polynomial is x^16 + x^12 + x^5 + 1 */
 
+    /* Every request needs a slot, so this divides a whole byte at a time. */
     for (size_t i = 0; i < len; i++) {
-        crc ^= (uint32_t)(unsigned char)(tag != NULL ? tag : key)[i] << 8;
-        for (int bit = 0; bit < 8; bit++)
-            crc = (crc & 0x8000) != 0 ? crc << 1 ^ 0x1021 : crc << 1;
+        uint32_t quotient = crc >> 8 ^ bytes[i];
+
+        quotient ^= quotient >> 4;
+        crc = (crc << 8 ^ quotient << 12 ^ quotient << 5 ^ quotient) & 0xffff;
     }
     return crc % REDLOCK__HASH_SLOTS;
 }
