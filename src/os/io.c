@@ -42,6 +42,8 @@ enum {
     READ_BUFFER_SIZE = 64 * 1024,
     MAX_POLL_MS = 1000,      /* poll's timer stops during suspend, but the lease clock does not */
     USER_TIMEOUT_MS = 60000, /* TCP_USER_TIMEOUT of a client without a maximum TTL */
+    WATCH_AUX_CONNS = 8,     /* auxiliary connections from which epoll is worth a descriptor */
+    WATCH_AFTER_POLLS = 64,  /* and the polls without a change that repay its setup */
     MAX_FLUSH_PASSES = 8,    /* a flush repeats because running tasks can create more work */
     END_OF_STREAM = -1
 };
@@ -78,6 +80,8 @@ struct poll_set {
     enum redlock__poll_scope scope;
     int64_t until_ns, timeout_ns;
     uint32_t changes; /* the I/O layer's `changes` when `fds` was built */
+    uint64_t reuses;  /* polls since `fds` was built */
+    int watch_fd;     /* has `fds` registered, or is -1 */
     struct redlock__notifier notifier;
     uint32_t count;                            /* number of sockets */
     struct pollfd fds[1 + REDLOCK__MAX_CONNS]; /* the notifier, then the sockets */
@@ -442,6 +446,14 @@ static bool is_connecting_or_blocked(const struct redlock__io *io, uint32_t i)
     return transport->state == TRANSPORT_CONNECTING || transport->state == TRANSPORT_TLS_HANDSHAKE;
 }
 
+static void close_watch(struct poll_set *poll_set)
+{
+    if (poll_set->watch_fd >= 0)
+        (void)close(poll_set->watch_fd);
+    poll_set->watch_fd = -1;
+    poll_set->reuses = 0;
+}
+
 void redlock__io_prepare_poll(struct redlock__io *io, enum redlock__poller poller,
                               enum redlock__poll_scope scope, int64_t until_ns, int64_t now_ns)
 {
@@ -456,8 +468,14 @@ void redlock__io_prepare_poll(struct redlock__io *io, enum redlock__poller polle
     poll_set->in_poll = true;
     if (scope == REDLOCK__POLL_ALL && poll_set->scope == scope &&
         poll_set->changes == io->changes &&
-        poll_set->count == redlock__engine_conn_count(io->engine))
-        return; /* The poll set is unchanged. */
+        poll_set->count == redlock__engine_conn_count(io->engine)) {
+        /* The poll set is unchanged. poll() would visit every shard of a cluster for each reply. */
+        if (++poll_set->reuses == WATCH_AFTER_POLLS && poller == REDLOCK__POLLER_LEADER &&
+            poll_set->count >= io->node_count + WATCH_AUX_CONNS)
+            poll_set->watch_fd = redlock__watch_open(poll_set->fds, 1 + poll_set->count);
+        return;
+    }
+    close_watch(poll_set);
     poll_set->scope = scope;
     poll_set->changes = io->changes;
     poll_set->fds[0] = (struct pollfd){.fd = poll_set->notifier.fds[0], .events = POLLIN};
@@ -475,8 +493,10 @@ void redlock__io_prepare_poll(struct redlock__io *io, enum redlock__poller polle
 
 void redlock__io_poll(struct redlock__io *io, enum redlock__poller poller)
 {
-    redlock__poll(io->poll_sets[poller].fds, 1 + io->poll_sets[poller].count,
-                  io->poll_sets[poller].timeout_ns);
+    struct poll_set *poll_set = &io->poll_sets[poller];
+
+    redlock__watch_poll(poll_set->watch_fd, poll_set->fds, 1 + poll_set->count,
+                        poll_set->timeout_ns);
 }
 
 void redlock__io_read_now(struct redlock__io *io)
@@ -811,8 +831,10 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     created->last_read_ns = redlock__clock_ns();
     created->loop_fd = -1;
     created->dirty = REDLOCK__ALL_DIRTY;
-    for (int i = 0; i < REDLOCK__POLLER_COUNT; i++)
+    for (int i = 0; i < REDLOCK__POLLER_COUNT; i++) {
         created->poll_sets[i].notifier = (struct redlock__notifier){.fds = {-1, -1}};
+        created->poll_sets[i].watch_fd = -1;
+    }
     rc = init_transports(created, settings, error);
     if (rc == 0 && settings->tls.enabled)
         rc = redlock__tls_new(&settings->tls, &created->tls, error);
@@ -871,6 +893,7 @@ void redlock__io_free(struct redlock__io *io, bool same_process)
         redlock__tls_free(io->tls);
     for (int i = 0; i < REDLOCK__POLLER_COUNT; i++)
         redlock__notifier_close(&io->poll_sets[i].notifier);
+    close_watch(&io->poll_sets[REDLOCK__POLLER_LEADER]);
     if (io->loop_fd >= 0)
         (void)close(io->loop_fd);
     free(io);

@@ -27,7 +27,8 @@
 
 enum {
     ENTROPY_BLOCK_SIZE = 256, /* maximum size of one getentropy() call */
-    POLL_FAILED_MS = 10       /* sleep after a failed poll, to avoid a busy loop */
+    MAX_WATCH_EVENTS = 64,
+    POLL_FAILED_MS = 10 /* sleep after a failed poll, to avoid a busy loop */
 };
 
 int64_t redlock__clock_ns(void)
@@ -216,6 +217,51 @@ void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns)
     for (unsigned i = 0; rc < 0 && i < count; i++)
         if (!failed || poll(&fds[i], 1, 0) < 0)
             fds[i].revents = 0; /* Clear the result of an earlier call. */
+}
+
+int redlock__watch_open(const struct pollfd *fds, unsigned count)
+{
+#if defined(__linux__)
+    int watch_fd = epoll_create1(EPOLL_CLOEXEC);
+
+    for (unsigned i = 0; watch_fd >= 0 && i < count; i++) {
+        struct epoll_event event = {.events = (uint32_t)fds[i].events, .data.u32 = i};
+
+        if (fds[i].fd >= 0 && epoll_ctl(watch_fd, EPOLL_CTL_ADD, fds[i].fd, &event) != 0) {
+            (void)close(watch_fd);
+            watch_fd = -1;
+        }
+    }
+    return watch_fd;
+#else
+    (void)fds;
+    (void)count;
+    return -1;
+#endif
+}
+
+void redlock__watch_poll(int watch_fd, struct pollfd *fds, unsigned count, int64_t timeout_ns)
+{
+#if defined(__linux__)
+    /* epoll_wait() counts whole milliseconds, so a later call waits for the remainder. */
+    if (watch_fd >= 0 && timeout_ns >= 1000000) {
+        struct epoll_event events[MAX_WATCH_EVENTS];
+        int ready = epoll_wait(watch_fd, events, MAX_WATCH_EVENTS, (int)(timeout_ns / 1000000));
+
+        /* A full array may omit sockets, whose replies would then count as late. */
+        if (ready >= 0 && ready < MAX_WATCH_EVENTS) {
+            for (unsigned i = 0; i < count; i++)
+                fds[i].revents = 0;
+            while (ready-- > 0)
+                fds[events[ready].data.u32].revents = (short)events[ready].events;
+            return;
+        }
+        timeout_ns = 0; /* Some of it has passed. */
+    }
+#else
+    (void)watch_fd;
+#endif
+    redlock__poll(fds, count, timeout_ns);
 }
 
 bool redlock__loop_open(int *loop_fd, int wake_fd)

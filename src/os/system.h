@@ -75,6 +75,14 @@ void redlock__notifier_clear(struct redlock__notifier *notifier);
  * separately. */
 void redlock__poll(struct pollfd *fds, unsigned count, int64_t timeout_ns);
 
+/* Register `fds`, which ask only for POLLIN and POLLOUT, with the kernel. Return a descriptor that
+ * the caller closes when they change, or -1 after a failure or on a system without epoll. */
+int redlock__watch_open(const struct pollfd *fds, unsigned count);
+
+/* Like redlock__poll(), but may return early. With a descriptor from
+ * redlock__watch_open() instead of -1, the cost does not depend on `count`. */
+void redlock__watch_poll(int watch_fd, struct pollfd *fds, unsigned count, int64_t timeout_ns);
+
 /* Create an epoll descriptor that watches `wake_fd`. Return false with errno set on failure. The
  * caller closes *loop_fd unless it is -1, even after a failure. Without epoll, set it to -1 and
  * return true. */

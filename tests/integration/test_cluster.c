@@ -2,6 +2,7 @@
  * Routing by key on real clusters. The client's timeouts are longer than any test, so a call that
  * waits for the wrong server fails its test.
  */
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -401,6 +402,45 @@ START_TEST(test_key_set_spans_shards)
 }
 END_TEST
 
+static int count_descriptors(void)
+{
+    int count = 0;
+
+    for (int fd = 0; fd < 1024; fd++)
+        count += fcntl(fd, F_GETFD) != -1;
+    return count;
+}
+
+/* A caller that polls this many sockets registers them with epoll, and again after a change. */
+START_TEST(test_client_of_many_shards_survives_reconnects_and_closes_its_descriptors)
+{
+    enum {
+        MANY_SHARDS = 10
+    };
+    int descriptors;
+
+    servers_start_cluster(MANY_SHARDS, 0);
+    descriptors = count_descriptors();
+    client = connect_to(servers_uri(SEED));
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    for (int round = 0; round < 2; round++) {
+        for (int i = 0; i < 300; i++) {
+            char key[16];
+
+            (void)snprintf(key, sizeof key, "%d", i);
+            assert_rc(try_key(client, key, &request), REDLOCK_OK);
+        }
+        if (round == 0) {
+            ck_assert_str_ne(servers_command(1, "CLIENT", "KILL", "TYPE", "normal", NULL), "0");
+            AWAIT(strstr(servers_command(1, "CLIENT", "LIST", NULL), "name=libredlock") != NULL);
+        }
+    }
+    redlock_client_free(client);
+    client = NULL;
+    ck_assert_int_eq(count_descriptors(), descriptors);
+}
+END_TEST
+
 static int take_permit(redlock_client *taker, const char *name)
 {
     redlock_lock *permit;
@@ -683,6 +723,8 @@ int main(void)
                         n);
     tcase_add_loop_test(failures, test_release_is_repeated_until_the_cluster_is_up, 0, n);
     tcase_add_loop_test(features, test_key_set_spans_shards, 0, n);
+    tcase_add_test(features,
+                   test_client_of_many_shards_survives_reconnects_and_closes_its_descriptors);
     tcase_add_loop_test(features, test_semaphores_on_every_shard_keep_their_limit, 0, n);
     tcase_add_loop_test(features, test_waiters_queue_on_the_shard_of_their_key, 0, n);
     tcase_add_loop_test(features, test_tickets_work_on_every_shard_and_after_a_migration, 0, n);
