@@ -462,6 +462,8 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
         struct sim_reply reply;
         reply.len = 0; /* Clearing the whole buffer would slow the swarm down. */
         reply.blocks = false;
+        reply.block_ms = 0;
+        memset(reply.data, 0, 2); /* The digest includes the second byte. */
         size_t used = sim_parse(conn->at_server.data, conn->at_server.len, &args);
         if (used == 0 || used == SIZE_MAX)
             return;
