@@ -228,9 +228,8 @@ void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_c
         (LOOP_PERIOD_MS / sim_node_timeout_ms(sim, 0) + 2) * (REDLOCK__MAX_REDIRECTIONS + 1);
     uint32_t hash = 0;
 
-    /* The other commands are the same in every poll, so their rate is the application's choice. */
-    if (command != SIM_SET && command != SIM_EXTEND && command != SIM_RELEASE &&
-        command != SIM_BLPOP)
+    /* The other commands are the same in every poll or renewal, whose rate the caller chooses. */
+    if (command != SIM_SET && command != SIM_RELEASE && command != SIM_BLPOP)
         return;
     for (const char *at = args->data[0];
          at < args->data[args->count - 1] + args->len[args->count - 1]; at++)
