@@ -606,9 +606,15 @@ void redlock__router_handle_phase_change(struct redlock__router *router, uint32_
 
     /* Strict mode refuses a cluster, which the monitor reports. */
     if (router->clusters[node] == NULL && redlock__conn_phase(conn) == REDLOCK__CONN_READY) {
-        bool is_cluster = redlock__conn_server_info(conn)->mode == REDLOCK__SERVER_CLUSTER;
+        const struct redlock__server_info *info = redlock__conn_server_info(conn);
+        bool is_cluster = info->mode == REDLOCK__SERVER_CLUSTER;
 
-        if (!is_cluster && config->seed_count > 0)
+        /* Only an answer or a lasting refusal shows that the URI is wrong. */
+        if (config->seed_count > 0 && !config->proxy &&
+            redlock__server_info_should_retry(info, REDLOCK__INFO_SERVER))
+            redlock__conn_fail(conn, "INFO failed, so it is unknown whether this is a cluster",
+                               now_ns);
+        else if (!is_cluster && config->seed_count > 0)
             redlock__conn_suspend(conn, REDLOCK__FAILURE_URI, REDLOCK_REFUSAL_NONE,
                                   "addr= lists members of a Redis Cluster, but INFO does not show "
                                   "this server to be one; remove addr=, or grant +info",

@@ -147,6 +147,19 @@ START_TEST(test_new_client_uses_a_further_seed_when_the_first_is_dead)
 }
 END_TEST
 
+START_TEST(test_failed_info_does_not_make_further_seeds_a_mistake)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+
+    config.topology.further_seed = SEED + 3;
+    sim = sim_new(&config);
+    sim_set_error(sim, SEED, SIM_INFO_SERVER, "ERR an error that the library does not know");
+    ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_client_leaves_a_member_that_sees_most_primaries_failing)
 {
     struct sim *sim = new_cluster();
@@ -489,6 +502,7 @@ int main(void)
     tcase_add_loop_test(t, test_redirections_suffice_when_the_map_is_denied, 0, 3);
     tcase_add_test(t, test_cluster_is_recognized_after_info_failed_in_the_handshake);
     tcase_add_test(t, test_new_client_uses_a_further_seed_when_the_first_is_dead);
+    tcase_add_test(t, test_failed_info_does_not_make_further_seeds_a_mistake);
     tcase_add_test(t, test_client_leaves_a_member_that_sees_most_primaries_failing);
     tcase_add_test(t, test_connecting_to_a_shard_does_not_count_against_the_node_timeout);
     tcase_add_loop_test(t, test_dead_or_frozen_shard_neither_fails_nor_delays_other_shards, 0, 9);
