@@ -256,6 +256,7 @@ START_TEST(test_an_outage_is_not_a_full_semaphore)
 {
     for (int i = 0; i < 3; i++)
         servers_kill(i);
+    AWAIT(count_ready_nodes(client) == N - 3); /* An attempt that meets a reset is repeated. */
     assert_rc(take_permit(client, "s", PERMITS, locks), REDLOCK_NO_QUORUM);
     ck_assert_uint_eq(stats_of(client).attempts, 1);
 }
