@@ -347,6 +347,7 @@ def main():
     if subprocess.run([*ISOLATE, "true"]).returncode != 0:
         sys.exit("The tests of a mutant need a PID namespace. Run this as root, or allow user namespaces.")
 
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # stops the running tests
     update_copy()
     subprocess.run(["cmake", "--preset", "dev", *CMAKE_OPTIONS], cwd=COPY, stdout=subprocess.DEVNULL, check=True)
     tree = Tree(sample)
