@@ -741,9 +741,13 @@ uint32_t redlock__router_next_shard(const struct redlock__router *router, uint32
 {
     const struct redlock__cluster *cluster = router->clusters[node];
 
-    while (cluster != NULL && ++shard < cluster->map.count)
-        if (cluster->map.members[shard].slot_count > 0)
+    while (cluster != NULL && ++shard < cluster->map.count) {
+        const struct redlock__cluster_member *member = &cluster->map.members[shard];
+
+        /* A new primary stores keys before it owns a slot, and other members do not show that. */
+        if (member->slot_count > 0 || (member->listed && member->primary && !member->failing))
             return shard;
+    }
     return 0;
 }
 
@@ -772,7 +776,7 @@ void redlock__router_describe_node(const struct redlock__router *router, uint32_
         router->clusters[node] != NULL)
         health->topology = REDLOCK_TOPOLOGY_CLUSTER;
     for (uint32_t i = 0; (i = redlock__router_next_shard(router, node, i)) != 0;)
-        health->shards++;
+        health->shards += router->clusters[node]->map.members[i].slot_count > 0;
 }
 
 static void free_requests(struct redlock__list *list)

@@ -51,7 +51,7 @@ bool redlock__router_request_shard(struct redlock__router *router, uint32_t node
                                    int64_t now_ns);
 
 /* Return the first shard of `node` after `shard`, or 0 if there is none. Pass 0 for the first one.
- * A node that is not a cluster has only shard 0. */
+ * That includes working primaries without slots. A node that is not a cluster has only shard 0. */
 uint32_t redlock__router_next_shard(const struct redlock__router *router, uint32_t node,
                                     uint32_t shard);
 

@@ -177,6 +177,7 @@ void redlock__slot_map_apply(struct redlock__slot_map *map, const char *text)
         member->name = line.name;
         member->ip = line.ip;
         member->failing = line.failing;
+        member->primary = line.primary;
         member->seen = true;
         if (line.myself)
             map->source = i;

@@ -26,6 +26,7 @@ struct redlock__cluster_member {
     bool listed;                         /* in the latest map, or named by a redirection since */
     bool seen;                           /* in the map that is being applied */
     bool failing;                        /* the source of the map cannot reach it */
+    bool primary;                        /* with or without slots */
     uint32_t slot_count;
 
     /* The router's state. The entry is reused once it is unlisted, and `aux` and `waiting` are

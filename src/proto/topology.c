@@ -142,6 +142,7 @@ bool redlock__next_member(const char **text, struct redlock__member_line *line)
         *text += strcspn(start, "\n");
         *text += **text == '\n';
         *line = (struct redlock__member_line){.myself = has_flag(flags, "myself"),
+                                              .primary = has_flag(flags, "master"),
                                               .failing = has_flag(flags, "fail") ||
                                                          has_flag(flags, "fail?"),
                                               .ranges = skip_fields(start, FIELD_SLOTS)};

@@ -63,6 +63,7 @@ struct redlock__member_line {
     struct redlock__host ip;
     struct redlock__host name; /* the announced host name, or else the same as `ip` */
     bool myself;
+    bool primary;
     bool failing;       /* the server that replied cannot reach it */
     const char *ranges; /* for redlock__next_range(); points into the reply */
 };

@@ -587,6 +587,24 @@ START_TEST(test_list_and_forced_release_reach_every_shard)
 }
 END_TEST
 
+START_TEST(test_list_includes_a_new_shard_that_imports_its_first_slot)
+{
+    int slot;
+
+    REQUIRE_VERSION(_i);
+    servers_start(2);
+    servers_make_cluster(0, 1, 0);
+    servers_join_cluster(1);
+    client = connect_to(servers_uri(SEED));
+    (void)acquire_key(client, keys[0], &request);
+    slot = slots_of_key(keys[0]);
+    slots_begin_migration(slot, 1, 0, 1);
+    slots_move_keys(slot, 1, 0, 1);
+    other = connect_to(servers_uri(SEED));
+    expect_list(keys[0]);
+}
+END_TEST
+
 START_TEST(test_list_fails_without_one_shard)
 {
     char listed[16] = "";
@@ -730,6 +748,7 @@ int main(void)
     tcase_add_loop_test(features, test_tickets_work_on_every_shard_and_after_a_migration, 0, n);
     tcase_add_loop_test(features, test_replicas_of_the_shard_with_the_key_acknowledge_it, 0, n);
     tcase_add_loop_test(features, test_list_and_forced_release_reach_every_shard, 0, n);
+    tcase_add_loop_test(features, test_list_includes_a_new_shard_that_imports_its_first_slot, 0, n);
     tcase_add_loop_test(features, test_list_fails_without_one_shard, 0, n);
     tcase_add_loop_test(discovery, test_locking_follows_redirects_if_the_slot_map_is_denied, 0, n);
     tcase_add_loop_test(discovery, test_further_seed_replaces_a_dead_one, 0, n);
