@@ -582,7 +582,7 @@ static void update_readiness(struct redlock__router *router, const struct redloc
 }
 
 /* Give the member that the main connection has left a connection of its own. The only member of a
- * cluster needs none, because the main connection will return to it. */
+ * cluster needs none if the URI's host has led to it, because the main connection will return. */
 static void handle_lost_source(struct redlock__router *router, struct redlock__cluster *cluster,
                                int64_t now_ns)
 {
@@ -590,7 +590,7 @@ static void handle_lost_source(struct redlock__router *router, struct redlock__c
     struct redlock__cluster_member *source = &cluster->map.members[i];
 
     source->suspect |= source->aux == NULL;
-    if (!has_several_members(cluster))
+    if (!has_several_members(cluster) && get_main_address(cluster)->port == 0)
         return;
     redlock__slot_map_forget_source(&cluster->map);
     if (source->slot_count > 0)

@@ -660,6 +660,26 @@ START_TEST(test_further_seed_replaces_a_dead_one)
 }
 END_TEST
 
+START_TEST(test_client_returns_to_the_only_member_after_its_seed_has_left)
+{
+    char id[64];
+
+    REQUIRE_VERSION(_i);
+    servers_start(2);
+    servers_make_cluster(0, 1, 0);
+    servers_join_cluster(1);
+    client = connect_to(servers_uri(SEED));
+    assert_rc(try_key(client, keys[0], &request), REDLOCK_OK); /* It has read the slot map. */
+    (void)snprintf(id, sizeof id, "%s", servers_command(SEED, "CLUSTER", "MYID", NULL));
+    servers_kill(SEED);
+    EXPECT_OK(1, "CLUSTER", "FORGET", id);
+    EXPECT_OK(1, "CLUSTER", "ADDSLOTSRANGE", "0", "16383");
+    AWAIT_WITHIN(SLOW_MS, try_key(client, keys[0], &request) == REDLOCK_OK);
+    (void)servers_command(1, "CLIENT", "KILL", "TYPE", "normal", NULL);
+    AWAIT(try_key(client, keys[1], &request) == REDLOCK_OK);
+}
+END_TEST
+
 START_TEST(test_cluster_is_one_node_with_one_vote)
 {
     const char *uris[3];
@@ -752,6 +772,8 @@ int main(void)
     tcase_add_loop_test(features, test_list_fails_without_one_shard, 0, n);
     tcase_add_loop_test(discovery, test_locking_follows_redirects_if_the_slot_map_is_denied, 0, n);
     tcase_add_loop_test(discovery, test_further_seed_replaces_a_dead_one, 0, n);
+    tcase_add_loop_test(discovery, test_client_returns_to_the_only_member_after_its_seed_has_left,
+                        0, n);
     tcase_add_loop_test(discovery, test_cluster_is_one_node_with_one_vote, 0, n);
     tcase_add_loop_test(discovery, test_removed_member_does_not_lead_to_another_cluster, 0, 2 * n);
     return test_run_suite(suite);
