@@ -507,6 +507,9 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
     else
         (void)redlock__explain_error(cluster->map_error.text, reply->refusal, reply->text,
                                      "+cluster|nodes");
+    if (reply->vote == REDLOCK_VOTE_OURS && redlock__has_lost_shard(reply->page))
+        (void)snprintf(cluster->map_error.text, sizeof cluster->map_error.text,
+                       "a shard has no address; see the primary that CLUSTER NODES flags noaddr");
     if (redlock__refusal_is_permanent(reply->refusal))
         return; /* Redirections alone will fill the map. */
     /* Every member may have been replaced. Only the configured address can say so. */

@@ -174,6 +174,19 @@ bool redlock__next_range(struct redlock__member_line *line, uint32_t *first, uin
     return from <= to && to < REDLOCK__HASH_SLOTS;
 }
 
+bool redlock__has_lost_shard(const char *text)
+{
+    while (*text != '\0') {
+        const char *slots = skip_fields(text, FIELD_SLOTS);
+
+        if (has_flag(skip_fields(text, FIELD_FLAGS), "noaddr") && *slots >= '0' && *slots <= '9')
+            return true;
+        text += strcspn(text, "\n");
+        text += *text == '\n';
+    }
+    return false;
+}
+
 void redlock__list_services(const char *info, char *names, size_t size)
 {
     static const char label[] = ":name=";

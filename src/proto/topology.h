@@ -75,6 +75,9 @@ bool redlock__next_member(const char **text, struct redlock__member_line *line);
 /* Parse the member's next range of hash slots. Return false after the last valid one. */
 bool redlock__next_range(struct redlock__member_line *line, uint32_t *first, uint32_t *last);
 
+/* Return true if a reply to CLUSTER NODES has a member with slots but without an address. */
+bool redlock__has_lost_shard(const char *text);
+
 /* Write the services in a reply to INFO sentinel to `names`, separated by commas. */
 void redlock__list_services(const char *info, char *names, size_t size);
 

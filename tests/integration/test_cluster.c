@@ -605,6 +605,21 @@ START_TEST(test_list_includes_a_new_shard_that_imports_its_first_slot)
 }
 END_TEST
 
+START_TEST(test_list_fails_if_a_stranger_has_taken_the_address_of_a_shard)
+{
+    char listed[16] = "";
+
+    REQUIRE_VERSION(_i);
+    servers_start_cluster(SHARDS, 0);
+    EXPECT_OK(2, "CLUSTER", "RESET", "HARD");
+    AWAIT_WITHIN(SLOW_MS,
+                 strstr(servers_command(SEED, "CLUSTER", "NODES", NULL), "noaddr") != NULL);
+    other = connect_to(servers_uri(SEED));
+    assert_rc(redlock_list(other, NULL, append_key, listed, test_error()), REDLOCK_NO_QUORUM);
+    ck_assert_msg(strstr(test_error()->message, "noaddr") != NULL, "%.900s", test_error()->message);
+}
+END_TEST
+
 START_TEST(test_list_fails_without_one_shard)
 {
     char listed[16] = "";
@@ -769,6 +784,8 @@ int main(void)
     tcase_add_loop_test(features, test_replicas_of_the_shard_with_the_key_acknowledge_it, 0, n);
     tcase_add_loop_test(features, test_list_and_forced_release_reach_every_shard, 0, n);
     tcase_add_loop_test(features, test_list_includes_a_new_shard_that_imports_its_first_slot, 0, n);
+    tcase_add_loop_test(features, test_list_fails_if_a_stranger_has_taken_the_address_of_a_shard, 0,
+                        n);
     tcase_add_loop_test(features, test_list_fails_without_one_shard, 0, n);
     tcase_add_loop_test(discovery, test_locking_follows_redirects_if_the_slot_map_is_denied, 0, n);
     tcase_add_loop_test(discovery, test_further_seed_replaces_a_dead_one, 0, n);
