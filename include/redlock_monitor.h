@@ -246,7 +246,7 @@ typedef struct redlock_node_health {
     uint32_t pending;
     /** Number of connections made. */
     uint64_t connects;
-    /** The last connection error, or empty. */
+    /** The last connection error, or empty. A new client tries every seed of a cluster first. */
     char text[REDLOCK_TEXT_LEN];
     /** Whether the node can vote, or why it cannot. */
     redlock_eligibility eligibility;

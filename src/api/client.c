@@ -259,7 +259,6 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
     for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
         const struct redlock__conn *node = redlock__engine_conn(client->driver.engine, i);
         enum redlock__conn_phase phase = redlock__conn_phase(node);
-        enum redlock__conn_failure failure = redlock__conn_last_failure(node);
         redlock_node_health health;
 
         redlock__engine_health(client->driver.engine, i, &health, now_ns);
@@ -271,9 +270,6 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
         health.pending = redlock__conn_pending_count(node);
         health.connects = redlock__conn_connects(node);
         memcpy(health.address, client->settings->endpoints[i].address, sizeof health.address);
-        /* Looking for the primary or following it is not an error. */
-        if (failure != REDLOCK__FAILURE_NONE && failure != REDLOCK__FAILURE_MOVED)
-            (void)snprintf(health.text, sizeof health.text, "%s", redlock__conn_last_error(node));
         if (health.offset_bound_us >= 0)
             health.offset_us -= (wall_ns - now_ns) / 1000;
         redlock__copy_out((char *)nodes + i * node_size, node_size, &health, sizeof health);

@@ -31,7 +31,7 @@ struct redlock__conn {
     struct redlock__conn_config config;
     struct redlock__host host; /* valid if has_host is set */
     bool has_host;
-    bool reached_host; /* the connection has been READY at `host` */
+    bool reached_host; /* a server at `host` has accepted or refused a handshake */
     enum redlock__conn_failure last_failure;
     redlock_refusal last_refusal; /* the server's error behind last_error, if any */
     bool login_refused; /* the last handshake, which used the current credentials, was refused */
@@ -388,10 +388,10 @@ static void append_host(const struct redlock__conn *conn, char text[REDLOCK_TEXT
     if (!conn->has_host || conn->host.port == 0 || conn->config.to_sentinel)
         return;
     if (!conn->reached_host && conn->config.sentinels != NULL)
-        origin = ", which the Sentinels announce; check their \"sentinel monitor\" address and the "
-                 "server's replica-announce-ip and replica-announce-port";
+        origin = ", which the Sentinels announce; if it is up, check their \"sentinel monitor\" "
+                 "address and its replica-announce-ip and replica-announce-port";
     else if (!conn->reached_host && !is_seed(&conn->config, &conn->host))
-        origin = ", which the cluster announces; check that member's cluster-announce-ip and "
+        origin = ", which the cluster announces; if it is up, check its cluster-announce-ip and "
                  "cluster-announce-port";
     (void)snprintf(text + used, REDLOCK_TEXT_LEN - used, " (at %.100s%s)",
                    redlock__host_format(&conn->host, address), origin);
@@ -427,6 +427,7 @@ static void fail_with_server_error(struct redlock__conn *conn, const struct redl
     bool auth = redlock__refusal_is_auth(decoded->refusal);
     bool in_handshake = conn->phase == REDLOCK__CONN_HANDSHAKE;
 
+    conn->reached_host = true;
     fail_connection(conn, now_ns, "%s", decoded->text);
     conn->last_refusal = decoded->refusal;
     if (auth)

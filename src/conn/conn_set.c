@@ -157,6 +157,13 @@ const char *redlock__conn_set_down_reason(const struct redlock__conn *conn)
                                                                 : "no connection yet";
 }
 
+const char *redlock__conn_set_node_reason(const struct redlock__conn_set *conns, uint32_t node)
+{
+    if (redlock__has_node(conns->summary.ready & ~redlock__conn_set_ready(conns), node))
+        return "connected, but no reply to CLUSTER NODES yet";
+    return redlock__conn_set_down_reason(conns->slots[node]);
+}
+
 int64_t redlock__node_timeout_ms(int64_t configured_ms, int64_t ttl_ms)
 {
     return configured_ms > 0 ? configured_ms : redlock__min(redlock__max(ttl_ms / 20, 20), 500);

@@ -102,6 +102,9 @@ bool redlock__conn_set_send_asking(struct redlock__conn_set *conns, uint32_t i, 
 /* Return a borrowed, non-empty text that explains why a connection took no request. */
 const char *redlock__conn_set_down_reason(const struct redlock__conn *conn);
 
+/* The same for a node. A cluster takes no request before it has been asked for its slot map. */
+const char *redlock__conn_set_node_reason(const struct redlock__conn_set *conns, uint32_t node);
+
 /* Return the node timeout: `configured_ms`, or if that is 0 the default for this TTL. */
 int64_t redlock__node_timeout_ms(int64_t configured_ms, int64_t ttl_ms);
 

@@ -473,6 +473,7 @@ static void move_main_connection(struct redlock__router *router, uint32_t node, 
 
     if (new_pass) {
         *seed = 0;
+        router->seeds_failed |= redlock__node_bit(node);
         if (cluster != NULL) {
             cluster->next_member = 1;
             cluster->last_source = REDLOCK__ANY_MEMBER;
@@ -770,6 +771,13 @@ uint32_t redlock__router_pending(const struct redlock__router *router, uint32_t 
 struct redlock__slot_map *redlock__router_map(const struct redlock__router *router, uint32_t node)
 {
     return &router->clusters[node]->map;
+}
+
+bool redlock__router_has_untried_seed(const struct redlock__router *router, uint32_t node)
+{
+    return router->conns->configs[node].seed_count > 0 && router->clusters[node] == NULL &&
+           !redlock__has_node(router->seeds_failed, node) &&
+           !redlock__conn_is_suspended(router->conns->slots[node]);
 }
 
 void redlock__router_describe_node(const struct redlock__router *router, uint32_t node,

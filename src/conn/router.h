@@ -31,6 +31,7 @@ struct redlock__router {
     struct redlock__cluster *clusters[REDLOCK_MAX_NODES]; /* NULL unless the node is a cluster */
     uint32_t
         next_seeds[REDLOCK_MAX_NODES]; /* the seed that each node tries next; 0 is the URI's host */
+    uint32_t seeds_failed;             /* mask of the nodes whose seeds have all had a turn */
     struct redlock__list failed;       /* requests that are yet to be reported as dropped */
     uint32_t member_conns;             /* open connections to members */
 };
@@ -106,6 +107,9 @@ bool redlock__router_advance(struct redlock__router *router, uint32_t node, int6
 
 /* Return the slot map of a cluster. */
 struct redlock__slot_map *redlock__router_map(const struct redlock__router *router, uint32_t node);
+
+/* Return true if the node has not been reached yet, but one of its seeds is still to be tried. */
+bool redlock__router_has_untried_seed(const struct redlock__router *router, uint32_t node);
 
 /* Fill in the topology and the number of shards in a node's health, if it is a cluster. */
 void redlock__router_describe_node(const struct redlock__router *router, uint32_t node,

@@ -810,7 +810,7 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
 
     if (!redlock__has_node(redlock__conn_set_ready(&engine->conns), i)) {
         result.vote = REDLOCK_VOTE_DOWN;
-        reason = redlock__conn_set_down_reason(engine->conns.slots[i]);
+        reason = redlock__conn_set_node_reason(&engine->conns, i);
     } else if (!redlock__has_node(engine->monitor.eligible, i)) {
         result.vote = REDLOCK_VOTE_INELIGIBLE;
         reason = engine->monitor.eligibility[i].text;
@@ -903,7 +903,14 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns)
 {
+    const struct redlock__conn *conn = engine->conns.slots[i];
+    enum redlock__conn_failure failure = redlock__conn_last_failure(conn);
+
     redlock__monitor_describe_node(&engine->monitor, i, health, now_ns);
+    /* Looking for the primary, following it or trying the next seed is not an error. */
+    if (failure != REDLOCK__FAILURE_NONE && failure != REDLOCK__FAILURE_MOVED &&
+        !redlock__router_has_untried_seed(&engine->router, i))
+        (void)snprintf(health->text, sizeof health->text, "%s", redlock__conn_last_error(conn));
     redlock__router_describe_node(&engine->router, i, health);
     redlock__locator_describe_node(&engine->locator, i, health);
     health->can_wake = redlock__waiter_can_wake(&engine->waiter, i, now_ns);

@@ -233,8 +233,8 @@ struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *
 /* End and free an administrative call, whether or not it is complete. */
 void redlock__engine_free_admin(struct redlock__engine *engine, struct redlock__admin_call *call);
 
-/* Overwrite *health with the state of node i, leaving the connection fields zero. The clock offset
- * is relative to the engine's clock, not to the time of day. */
+/* Overwrite *health with the state of node i, leaving the connection fields other than `text` zero.
+ * The clock offset is relative to the engine's clock, not to the time of day. */
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns);
 

@@ -379,7 +379,7 @@ static void start_inspection(struct redlock__inspector *inspector,
         result->vote = REDLOCK_VOTE_DOWN;
         result->elapsed_us = -1;
         (void)snprintf(result->text, sizeof result->text, "%s",
-                       redlock__conn_set_down_reason(inspector->conns->slots[i]));
+                       redlock__conn_set_node_reason(inspector->conns, i));
     }
 }
 

@@ -70,7 +70,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                       scheduler->monitor->eligibility[node].kind == REDLOCK_ELIGIBILITY_QUARANTINED;
 
     if (vote == REDLOCK_VOTE_DOWN)
-        return redlock__conn_set_down_reason(scheduler->conns->slots[node]);
+        return redlock__conn_set_node_reason(scheduler->conns, node);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
         return redlock__has_node(scheduler->monitor->eligible, node) || needs_init
                    ? redlock__recovery_explain(scheduler->monitor, node, text)

@@ -274,6 +274,44 @@ START_TEST(test_error_names_the_announced_address_that_failed)
 }
 END_TEST
 
+START_TEST(test_refused_login_is_not_blamed_on_the_announced_address)
+{
+    start_cluster(3, 0);
+    EXPECT_OK(HOME, "CONFIG", "SET", "requirepass", "secret");
+    EXPECT_EXIT(MISCONFIGURED, "acquire", "-n", "sync");
+    driver_assert_output(&driver, servers_address(HOME));
+    ck_assert_ptr_null(strstr(driver.err.bytes, "cluster-announce"));
+}
+END_TEST
+
+/* The second seed accepts the connection, and answers only when its pause has ended. */
+START_TEST(test_diagnosis_waits_for_the_next_seed)
+{
+    char uri[256];
+
+    start_cluster(3, 0);
+    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_refused(), servers_address(AWAY));
+    use_uri(uri);
+    EXPECT_OK(AWAY, "CLIENT", "PAUSE", "300");
+    EXPECT_EXIT(0, "show", "--connect-timeout", "10m");
+    servers_kill(HOME);
+    EXPECT_OK(AWAY, "CLIENT", "PAUSE", "300");
+    ck_assert_int_ne(RUN(&driver, "doctor", "--connect-timeout", "10m"), 0);
+    driver_assert_output(&driver, "cannot lock on shard");
+}
+END_TEST
+
+START_TEST(test_doctor_blames_no_shard_if_members_are_listed_as_nodes)
+{
+    start_cluster(3, 0);
+    driver_set_nodes(ARGS(servers_uri(0), servers_uri(1), servers_uri(2)), 3);
+    EXPECT_EXIT(MISCONFIGURED, "doctor");
+    driver_assert_output(&driver, "the same cluster as");
+    ck_assert_ptr_null(strstr(driver.out.bytes, "cannot lock on shard"));
+    ck_assert_ptr_null(strstr(driver.out.bytes, "named no shards"));
+}
+END_TEST
+
 START_TEST(test_permits_can_be_taken_and_listed_on_several_shards)
 {
     start_cluster(3, 0);
@@ -460,6 +498,9 @@ int main(void)
     tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
     tcase_add_loop_test(cluster, test_cluster_takes_any_keys, 0, 2);
     tcase_add_test(cluster, test_error_names_the_announced_address_that_failed);
+    tcase_add_test(cluster, test_refused_login_is_not_blamed_on_the_announced_address);
+    tcase_add_test(cluster, test_diagnosis_waits_for_the_next_seed);
+    tcase_add_test(cluster, test_doctor_blames_no_shard_if_members_are_listed_as_nodes);
     tcase_add_test(cluster, test_permits_can_be_taken_and_listed_on_several_shards);
     tcase_add_test(cluster, test_job_runs_from_any_seed_and_survives_cluster_failover);
     tcase_add_test(cluster, test_job_survives_a_crash_of_its_seed_and_primary);

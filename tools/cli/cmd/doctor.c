@@ -270,6 +270,12 @@ static void refresh_health(const struct client *client, struct doctor_data *data
     }
 }
 
+static bool can_lock(const struct doctor_data *data)
+{
+    return !node_status_misconfigured(&data->health, data->quorum) &&
+           node_status_count_voters(&data->health) >= data->quorum;
+}
+
 static void test_nodes(struct probe *probe, struct doctor_data *data)
 {
     const struct client *client = probe->client;
@@ -278,8 +284,7 @@ static void test_nodes(struct probe *probe, struct doctor_data *data)
         data->latency_us[i] = -1;
     measure_latency(probe, data);
     refresh_health(client, data);
-    if (node_status_misconfigured(&data->health, data->quorum) ||
-        node_status_count_voters(&data->health) < data->quorum)
+    if (!can_lock(data))
         return;
     data->tried = 1;
     try_lock(probe, data);
@@ -551,7 +556,7 @@ int command_doctor(const struct cli_args *args)
     if (status == CLI_CONTINUE) {
         node_status_wait(&client, &data.health);
         await_sentinels(&probe, &data.health);
-        for (size_t i = 0; i < data.health.count; i++)
+        for (size_t i = 0; i < data.health.count && can_lock(&data); i++)
             if (data.health.nodes[i].shards > 0 && data.health.nodes[i].can_vote)
                 try_shards(&probe, i, data.health.nodes[i].shards, &data.shards[i]);
         if (args->sample_ms > 0)

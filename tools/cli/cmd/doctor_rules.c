@@ -332,7 +332,7 @@ static void check_shards(const struct doctor_data *data, size_t i, struct findin
 {
     const struct shard_results *shards = &data->shards[i];
 
-    if (shards->tried == 0)
+    if (shards->tried == 0 && data->tried)
         add_finding(findings, FINDING_WARNING, "shards_unknown", i,
                     "if an ACL rule denies CLUSTER NODES, grant +cluster|nodes +asking",
                     "the cluster named no shards, so they were not checked");
