@@ -471,7 +471,8 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine)
             return true;
         }
     }
-    return router_has_pending(engine);
+    /* A SET on a WAIT connection may have been overtaken by its release. */
+    return router_has_pending(engine) || redlock__replica_wait_has_pending(&engine->replicas);
 }
 
 /* Give each module its pointers to the modules that it uses. */

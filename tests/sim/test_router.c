@@ -463,6 +463,26 @@ START_TEST(test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails
 }
 END_TEST
 
+START_TEST(test_closing_client_awaits_a_set_on_a_wait_connection)
+{
+    struct redlock__lease_config options = sim_lock_config(LONG_TTL_MS);
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+
+    config.replicas = 1;
+    sim = scenario_with(&config);
+    assert_prompt(sim, "a");
+    sim_trigger(sim, 0, SIM_ALL, SIM_SET, 1, SIM_DELAY_REQUEST);
+    sim_free_lock(sim, sim_acquire(sim, 0, "a", &options, NULL), false);
+    sim_close_client(sim, 0);
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    sim_deliver(sim, SIM_ALL, SIM_ALL);
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    ck_assert_ptr_null(sim_value(sim, 0, "a"));
+    scenario_end(sim);
+}
+END_TEST
+
 /* ---- negative controls -------------------------------------------------- */
 
 START_TEST(test_checker_finds_a_loop_of_redirections)
@@ -520,6 +540,7 @@ int main(void)
     tcase_add_test(t, test_acknowledged_job_survives_a_stalled_migration_on_a_slow_network);
     tcase_add_loop_test(t, test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails, 0,
                         2);
+    tcase_add_test(t, test_closing_client_awaits_a_set_on_a_wait_connection);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
     return test_run_suite(suite);
