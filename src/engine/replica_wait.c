@@ -289,11 +289,13 @@ static void switch_connection(struct redlock__replica_wait *replicas,
     for (uint32_t i = 0; i < replicas->slot_count; i++) {
         struct redlock__replica_slot *other = &replicas->slots[i];
         const struct redlock__host *other_host =
-            !other->busy && slot_is_connected(other) ? redlock__conn_host(other->aux->conn) : NULL;
+            !other->busy && other->aux != NULL ? redlock__conn_host(other->aux->conn) : NULL;
 
         if (other_host != NULL && redlock__host_equals(other_host, host)) {
             slot->aux = other->aux;
             other->aux = aux;
+            redlock__conn_reconnect_now(slot->aux->conn, now_ns);
+            redlock__conn_set_mark_dirty(replicas->conns);
             mark_slot_idle(replicas, other, now_ns);
             schedule_next_lease(replicas, other, now_ns);
             return;

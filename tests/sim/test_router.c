@@ -483,6 +483,23 @@ START_TEST(test_closing_client_awaits_a_set_on_a_wait_connection)
 }
 END_TEST
 
+START_TEST(test_redirections_to_a_dead_member_do_not_pile_up_wait_connections)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+
+    config.topology.denies_map = true;
+    config.node_timeout_ms = 20;
+    config.replicas = 1;
+    sim = scenario_with(&config);
+    sim_stop_server(sim, sim_primary(sim, 2));
+    for (int i = 0; i < 100; i++)
+        ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_NO_QUORUM);
+    ck_assert_uint_lt(redlock__engine_conn_count(sim->clients[0].engine), 10);
+    scenario_end(sim);
+}
+END_TEST
+
 /* ---- negative controls -------------------------------------------------- */
 
 START_TEST(test_checker_finds_a_loop_of_redirections)
@@ -541,6 +558,7 @@ int main(void)
     tcase_add_loop_test(t, test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails, 0,
                         2);
     tcase_add_test(t, test_closing_client_awaits_a_set_on_a_wait_connection);
+    tcase_add_test(t, test_redirections_to_a_dead_member_do_not_pile_up_wait_connections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
     return test_run_suite(suite);
