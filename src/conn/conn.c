@@ -57,6 +57,7 @@ struct redlock__conn {
     struct redlock__pending answered; /* the request of the latest event */
     int64_t received_ns;              /* time of the last received byte */
 
+    uint64_t attempts;           /* connection attempts so far */
     int64_t connecting_since_ns; /* start of the latest connection attempt */
     bool tls_started;            /* that attempt has reached the TLS handshake */
     int64_t lookup_deadline_ns;  /* REDLOCK__NEVER unless the lookup timer is running */
@@ -233,10 +234,20 @@ static uint32_t count_pending(const struct redlock__conn *conn)
 
 /* ---- deadlines ----------------------------------------------------------- */
 
+/* Return the time that the current connection attempt may take. A new client's first call waits for
+ * one connect timeout, so on its first turn a seed leaves half of that to the next one. */
+static int64_t attempt_timeout(const struct redlock__conn *conn)
+{
+    bool seed_follows = conn->connects == 0 && conn->attempts <= conn->config.seed_count &&
+                        conn->config.node_bit != 0;
+
+    return conn->config.connect_timeout_ns / (seed_follows ? 2 : 1);
+}
+
 /* Return the time by which the connection attempt and its handshake must finish. */
 static int64_t connect_deadline(const struct redlock__conn *conn)
 {
-    return redlock__add_saturating(conn->connecting_since_ns, conn->config.connect_timeout_ns);
+    return redlock__add_saturating(conn->connecting_since_ns, attempt_timeout(conn));
 }
 
 /* Return when to close the connection if no more bytes arrive. */
@@ -319,6 +330,7 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
         schedule_retry(conn, now_ns);
         break;
     case REDLOCK__CONN_CONNECTING:
+        conn->attempts++;
         conn->connecting_since_ns = now_ns;
         conn->tls_started = false;
         conn->lookup_deadline_ns = REDLOCK__NEVER;
@@ -828,7 +840,7 @@ void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns)
         now_ns >= connect_deadline(conn))
         fail_connection(conn, now_ns, "%s within %" PRId64 " ms%s",
                         in_handshake ? "no reply to the handshake" : "no connection",
-                        conn->config.connect_timeout_ns / REDLOCK__MS,
+                        attempt_timeout(conn) / REDLOCK__MS,
                         conn->tls_started && !in_handshake ? ": no reply to the TLS handshake"
                                                            : "");
 }
@@ -853,7 +865,7 @@ enum redlock__conn_task redlock__conn_take_task(struct redlock__conn *conn, int6
 void redlock__conn_start_lookup_timer(struct redlock__conn *conn)
 {
     int64_t wait_ns =
-        redlock__min(REDLOCK__LOOKUP_WAIT_MS * REDLOCK__MS, conn->config.connect_timeout_ns / 2);
+        redlock__min(REDLOCK__LOOKUP_WAIT_MS * REDLOCK__MS, attempt_timeout(conn) / 2);
 
     conn->lookup_deadline_ns = redlock__add_saturating(conn->connecting_since_ns, wait_ns);
     set_deadline(conn, next_deadline(conn));

@@ -675,6 +675,19 @@ START_TEST(test_further_seed_replaces_a_dead_one)
 }
 END_TEST
 
+START_TEST(test_first_call_passes_over_a_frozen_seed)
+{
+    char uri[128];
+
+    servers_start_cluster(SHARDS, 0);
+    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_uri(SEED), servers_address(1));
+    servers_suspend(SEED);
+    options.connect_timeout_ms = 4000;
+    client = connect_to(uri);
+    use_other_shards(SEED);
+}
+END_TEST
+
 START_TEST(test_client_returns_to_the_only_member_after_its_seed_has_left)
 {
     char id[64];
@@ -789,6 +802,7 @@ int main(void)
     tcase_add_loop_test(features, test_list_fails_without_one_shard, 0, n);
     tcase_add_loop_test(discovery, test_locking_follows_redirects_if_the_slot_map_is_denied, 0, n);
     tcase_add_loop_test(discovery, test_further_seed_replaces_a_dead_one, 0, n);
+    tcase_add_test(discovery, test_first_call_passes_over_a_frozen_seed);
     tcase_add_loop_test(discovery, test_client_returns_to_the_only_member_after_its_seed_has_left,
                         0, n);
     tcase_add_loop_test(discovery, test_cluster_is_one_node_with_one_vote, 0, n);

@@ -204,6 +204,29 @@ START_TEST(test_connect_and_handshake_share_one_timeout)
 }
 END_TEST
 
+/* The last seed gets the whole timeout, and so does every later turn, for a slow network. */
+START_TEST(test_first_turn_of_a_seed_leaves_time_for_the_next)
+{
+    static const struct redlock__host seeds[2];
+    static const int64_t timeouts_ms[] = {500, 500, 1000, 1000};
+    struct redlock__conn_config config = default_config;
+
+    config.seeds = seeds;
+    config.seed_count = 2;
+    config.node_bit = 1;
+    teardown();
+    setup_with(&config);
+    for (size_t i = 0; i < sizeof timeouts_ms / sizeof *timeouts_ms; i++) {
+        ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
+        now += MS(timeouts_ms[i]);
+        ck_assert_int_eq(redlock__conn_next_deadline(conn), now);
+        redlock__conn_handle_deadline(conn, now);
+        ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CLOSE);
+        now = redlock__conn_next_deadline(conn);
+    }
+}
+END_TEST
+
 /* ---- server info -------------------------------------------------------- */
 
 START_TEST(test_handshake_records_server_info)
@@ -629,6 +652,7 @@ static Suite *conn_suite(void)
     tcase_add_test(handshake, test_unsolicited_maxclients_error_is_reported);
     tcase_add_test(handshake, test_unsolicited_reply_fails_the_handshake);
     tcase_add_test(handshake, test_connect_and_handshake_share_one_timeout);
+    tcase_add_test(handshake, test_first_turn_of_a_seed_leaves_time_for_the_next);
 
     tcase_add_test(info, test_handshake_records_server_info);
     tcase_add_loop_test(info, test_failed_query_does_not_fail_the_handshake, 0,
