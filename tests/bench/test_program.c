@@ -159,7 +159,7 @@ START_TEST(test_redsync_and_the_library_exclude_each_other_on_every_shard)
     struct lock_request request = lock_request(UNREACHED_MS, 0);
     redlock_lock *locks[KEYS];
     redlock_client *client;
-    char keys[KEYS][8], word[32];
+    char keys[KEYS][16], word[32];
     FILE *replies;
     int fds[2];
     pid_t pid;

@@ -201,7 +201,7 @@ START_TEST(test_burst_uses_every_wait_connection)
     struct redlock__lease_config config = sim_lock_config(600000);
     struct sim_lock *locks[LOCKS];
     int64_t start_ns = sim->now_ns, serial_ns;
-    char key[16];
+    char key[32];
 
     for (int i = 0; i < LOCKS; i++) {
         snprintf(key, sizeof key, "serial%d", i);
