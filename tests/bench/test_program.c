@@ -106,10 +106,10 @@ START_TEST(test_rtt_delays_the_library_and_the_baseline)
 }
 END_TEST
 
-/* Return false after reporting a skip. Compiling takes too long for the lower tiers. */
+/* Return false after reporting a skip. */
 static bool build_redsync(void)
 {
-    if (!test_require_tier(TEST_TIER_FULL))
+    if (!test_require_tier(TEST_TIER_CI)) /* the default tier does not install Go */
         return false;
     if (subprocess_run(&bench, 60000,
                        SUBPROCESS_ARGS("go", "-C", REDSYNC_SOURCE, "mod", "download")) != 0) {
@@ -118,7 +118,8 @@ static bool build_redsync(void)
     }
     subprocess_start(&bench, SUBPROCESS_ARGS("go", "-C", REDSYNC_SOURCE, "build", "-buildvcs=false",
                                              "-o", REDSYNC_PATH));
-    finish_with(0);
+    (void)subprocess_finish(&bench, 360000, false);
+    ck_assert_msg(bench.status == 0, "go build exited with %d: %s", bench.status, bench.errors);
     return true;
 }
 
@@ -126,6 +127,7 @@ START_TEST(test_redsync_runs_the_same_workloads)
 {
     double redsync_us;
 
+    REQUIRE_TIER(TEST_TIER_FULL);
     if (!build_redsync())
         return;
     START("--redsync", REDSYNC_PATH, "--nodes=1", "--workers=2", "redsync-cluster");
@@ -164,9 +166,9 @@ START_TEST(test_redsync_and_the_library_exclude_each_other_on_every_shard)
     int fds[2];
     pid_t pid;
 
+    REQUIRE_VERSION(_i);
     if (!build_redsync())
         return;
-    REQUIRE_VERSION(_i);
     servers_start_cluster(SHARDS, 0);
     options.prefix = "shared:";
     client = new_client(servers_uris(), 1, &options);
@@ -394,7 +396,7 @@ int main(void)
     TCase *tcase = tcase_create("program");
 
     tcase_add_checked_fixture(tcase, NULL, servers_stop);
-    tcase_set_timeout(tcase, 180);
+    tcase_set_timeout(tcase, 480);
     tcase_add_test(tcase, test_all_workloads_run_on_temporary_servers);
     tcase_add_test(tcase, test_rtt_delays_the_library_and_the_baseline);
     tcase_add_test(tcase, test_redsync_runs_the_same_workloads);
