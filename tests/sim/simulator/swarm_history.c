@@ -222,9 +222,12 @@ static void check_needless_loss(struct swarm *swarm, const struct sim_lock *lock
 {
     const struct swarm_value *value = lock->user;
     const struct redlock__lease *lease = lock->lease;
+    /* The second part adds the nodes that have lost a key which the owner had restored. */
+    uint32_t lost_nodes = (value->granted & swarm->damaged_nodes) | value->exposure.lost_nodes |
+                          value->exposure.restarted_nodes;
 
     if (lease->renewal.enabled && !lease->ticket.imported && lock->max_hold_ms == 0 &&
-        (value->granted & swarm->damaged_nodes) == 0 && !value->exposure.released)
+        lost_nodes == 0 && !value->exposure.released)
         sim_violate(swarm->sim, SIM_CHECK_EXTEND,
                     "client %u gives up %s (%.8s), although no node has lost it", lock->client,
                     value->key, value->text);
