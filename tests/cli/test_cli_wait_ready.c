@@ -201,7 +201,16 @@ START_TEST(test_a_node_that_lacks_a_held_lock_is_not_ready)
 }
 END_TEST
 
-/* The next owner of either key would get only the other two nodes. */
+/* The sum of the reconnect backoff, the connect timeout, and three rounds with their pauses. */
+START_TEST(test_owners_get_time_for_the_pauses_between_rounds)
+{
+    ck_assert_int_eq(RUN(&driver, "wait-ready", "--timeout", "0", "--connect-timeout", "10s",
+                         "--node-timeout", "10s"),
+                     NO_QUORUM);
+    driver_assert_output(&driver, "waiting 41.5 s for owners");
+}
+END_TEST
+
 /* An owner confirms one key in the first second, 16 more in the next, and so on. */
 static const struct {
     const char *count, *notice;
@@ -221,6 +230,7 @@ START_TEST(test_owners_of_many_locks_get_more_time)
 }
 END_TEST
 
+/* The next owner of either key would get only the other two nodes. */
 START_TEST(test_every_leftover_key_is_awaited)
 {
     set_key(0, "a", PREVIOUS_OWNER);
@@ -373,6 +383,7 @@ int main(void)
     tcase_add_loop_test(tests, test_lost_fencing_state_of_most_or_all_nodes_has_a_remedy, N - 1,
                         N + 1);
     tcase_add_loop_test(tests, test_a_node_that_lacks_a_held_lock_is_not_ready, 0, 2);
+    tcase_add_test(tests, test_owners_get_time_for_the_pauses_between_rounds);
     tcase_add_loop_test(tests, test_owners_of_many_locks_get_more_time, 0, 4);
     tcase_add_test(tests, test_every_leftover_key_is_awaited);
     tcase_add_test(tests, test_a_restart_repeats_the_scan);

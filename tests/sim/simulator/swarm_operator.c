@@ -214,8 +214,8 @@ static bool can_all_vote(struct sim *sim, void *context)
 static void wait_ready(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
-    int64_t restore_ms =
-        1250 + sim->config.connect_timeout_ms + 3 * sim_node_timeout_ms(sim, swarm->max_ttl_ms);
+    int64_t restore_ms = 1250 + sim->config.connect_timeout_ms +
+                         3 * (100 + sim_node_timeout_ms(sim, swarm->max_ttl_ms));
 
     sim->clients[swarm->clients].lists_old_server = false;
     sim_start_client(sim, swarm->clients);

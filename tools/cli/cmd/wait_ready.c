@@ -26,6 +26,7 @@
 #define PROBE_TTL_MS 600000 /* in standard mode; long enough for any node timeout */
 #define RETRY_MS 1250       /* an owner's longest pause before it reconnects or writes again */
 #define RESTORE_ROUNDS 3    /* extend, SET and extend */
+#define ROUND_PAUSE_MS 100  /* an owner's longest pause before each of them */
 #define RETRY_GROWTH 16     /* an owner retries this many times more locks in each second */
 
 enum obstacle {
@@ -64,7 +65,8 @@ static int64_t restore_ms(const struct readiness *readiness)
 {
     const struct client *client = readiness->client;
     int64_t node_ms = redlock_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS);
-    int64_t ms = RETRY_MS + client->args->connect_timeout_ms + RESTORE_ROUNDS * node_ms;
+    int64_t ms =
+        RETRY_MS + client->args->connect_timeout_ms + RESTORE_ROUNDS * (ROUND_PAUSE_MS + node_ms);
 
     for (uint64_t retried = 1; retried < readiness->lock_count; retried *= RETRY_GROWTH)
         ms += 1000;
