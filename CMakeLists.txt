@@ -99,8 +99,8 @@ add_library(redlock_objects OBJECT
     src/config/tls_options.c
     src/config/uri.c
     src/conn/conn.c
-    src/conn/conn_set.c
     src/conn/pending.c
+    src/conn/pool.c
     src/conn/router.c
     src/conn/slot_map.c
     src/engine/claim_table.c

@@ -94,7 +94,7 @@ static bool is_idle(const struct redlock__cluster *cluster, uint32_t i)
 static void close_member(struct redlock__router *router, struct redlock__cluster *cluster,
                          uint32_t i, int64_t now_ns)
 {
-    redlock__conn_set_close_aux(router->conns, cluster->map.members[i].aux, now_ns);
+    redlock__pool_close_aux(router->pool, cluster->map.members[i].aux, now_ns);
     cluster->map.members[i].aux = NULL;
     router->member_conns--;
 }
@@ -107,19 +107,19 @@ static uint32_t connect_member(struct redlock__router *router, struct redlock__c
     struct redlock__cluster_member *member = &cluster->map.members[i];
 
     if (member->aux != NULL)
-        return redlock__conn_set_aux_slot(router->conns, member->aux);
+        return redlock__pool_aux_slot(router->pool, member->aux);
     if (i == REDLOCK__ANY_MEMBER || i == cluster->map.source)
         return cluster->node;
     for (uint32_t k = 1; k < cluster->map.count && router->member_conns >= MAX_MEMBER_CONNS; k++)
         if (is_idle(cluster, (i + k) % cluster->map.count))
             close_member(router, cluster, (i + k) % cluster->map.count, now_ns);
-    member->aux = redlock__conn_set_open_member(router->conns, cluster->node, i,
-                                                choose_address(cluster, i), now_ns);
+    member->aux = redlock__pool_open_member(router->pool, cluster->node, i,
+                                            choose_address(cluster, i), now_ns);
     if (member->aux == NULL)
         return REDLOCK__MAX_CONNS;
     member->phase_changes = 0;
     router->member_conns++;
-    return redlock__conn_set_aux_slot(router->conns, member->aux);
+    return redlock__pool_aux_slot(router->pool, member->aux);
 }
 
 /* Return true if the connection is not ready, but may be soon. */
@@ -184,12 +184,12 @@ static bool send_request(struct redlock__router *router, struct redlock__cluster
     uint32_t counts = slot != cluster->node;
 
     if (request->asking) {
-        if (!redlock__conn_set_send_asking(router->conns, slot, now_ns))
+        if (!redlock__pool_send_asking(router->pool, slot, now_ns))
             return false;
         cluster->pending += counts;
     }
-    if (!redlock__conn_set_send(router->conns, slot, &request->tag, &request->bytes,
-                                request->deadline_ns, now_ns))
+    if (!redlock__pool_send(router->pool, slot, &request->tag, &request->bytes,
+                            request->deadline_ns, now_ns))
         return false;
     cluster->pending += counts;
     return true;
@@ -212,7 +212,7 @@ static void fail_request(struct redlock__router *router, struct request *request
                          const struct redlock__conn *conn)
 {
     (void)snprintf(request->error.text, sizeof request->error.text, "%s",
-                   conn != NULL ? redlock__conn_set_down_reason(conn)
+                   conn != NULL ? redlock__pool_down_reason(conn)
                                 : "out of memory, or too many connections");
     request->error.refusal = conn != NULL ? redlock__conn_last_refusal(conn) : REDLOCK_REFUSAL_NONE;
     redlock__list_append(&router->failed, &request->link);
@@ -224,8 +224,7 @@ static bool submit_request(struct redlock__router *router, struct redlock__clust
                            uint32_t i, const struct request *request, int64_t now_ns)
 {
     uint32_t slot = connect_member(router, cluster, i, now_ns);
-    const struct redlock__conn *conn =
-        slot < REDLOCK__MAX_CONNS ? router->conns->slots[slot] : NULL;
+    const struct redlock__conn *conn = slot < REDLOCK__MAX_CONNS ? router->pool->slots[slot] : NULL;
     struct redlock__list *waiting = &cluster->map.members[i].waiting;
     struct request *copy;
 
@@ -265,7 +264,7 @@ static void flush_member(struct redlock__router *router, struct redlock__cluster
     if (redlock__list_is_empty(&waiting))
         return;
     slot = connect_member(router, cluster, i, now_ns);
-    conn = slot < REDLOCK__MAX_CONNS ? router->conns->slots[slot] : NULL;
+    conn = slot < REDLOCK__MAX_CONNS ? router->pool->slots[slot] : NULL;
     cluster->map.members[i].waiting = (struct redlock__list){0};
     while ((request = pop_request(&waiting)) != NULL) {
         bool can_go = conn != NULL && now_ns < request->deadline_ns;
@@ -286,9 +285,9 @@ uint32_t redlock__router_request(struct redlock__router *router, uint32_t nodes,
                                  const struct redlock__tag *tag, const struct redlock__args *args,
                                  int64_t deadline_ns, int64_t now_ns)
 {
-    uint32_t clusters = nodes & router->conns->connected_clusters;
-    uint32_t sent = redlock__conn_set_request(router->conns, nodes & ~router->conns->clusters, tag,
-                                              args, deadline_ns, now_ns);
+    uint32_t clusters = nodes & router->pool->connected_clusters;
+    uint32_t sent = redlock__pool_request(router->pool, nodes & ~router->pool->clusters, tag, args,
+                                          deadline_ns, now_ns);
 
     if (clusters == 0)
         return sent;
@@ -315,8 +314,8 @@ bool redlock__router_request_shard(struct redlock__router *router, uint32_t node
     bool sent;
 
     if (router->clusters[node] == NULL)
-        return redlock__conn_set_request(router->conns, redlock__node_bit(node), tag, args,
-                                         REDLOCK__NEVER, now_ns) != 0;
+        return redlock__pool_request(router->pool, redlock__node_bit(node), tag, args,
+                                     REDLOCK__NEVER, now_ns) != 0;
     redlock__encode(&request.bytes, tag->command, args);
     sent = submit_request(router, router->clusters[node], shard, &request, now_ns);
     redlock__bytes_free(&request.bytes);
@@ -328,15 +327,15 @@ uint32_t redlock__router_connect(struct redlock__router *router, const void *key
 {
     uint32_t connecting = 0;
 
-    for (uint32_t rest = router->conns->connected_clusters; rest != 0; rest &= rest - 1) {
+    for (uint32_t rest = router->pool->connected_clusters; rest != 0; rest &= rest - 1) {
         struct redlock__cluster *cluster = router->clusters[redlock__first_node(rest)];
         uint32_t slot = connect_member(router, cluster, find_owner(cluster, key, key_len), now_ns);
-        struct redlock__conn *conn = slot < REDLOCK__MAX_CONNS ? router->conns->slots[slot] : NULL;
+        struct redlock__conn *conn = slot < REDLOCK__MAX_CONNS ? router->pool->slots[slot] : NULL;
 
         if (conn == NULL || redlock__conn_phase(conn) == REDLOCK__CONN_READY)
             continue;
         redlock__conn_reconnect_now(conn, now_ns);
-        redlock__conn_set_mark_dirty(router->conns);
+        redlock__pool_mark_dirty(router->pool);
         connecting |= is_connecting(conn, now_ns) ? redlock__node_bit(cluster->node) : 0;
     }
     return connecting;
@@ -415,7 +414,7 @@ void redlock__router_aim(struct redlock__router *router, struct redlock__aux_con
         return;
     redlock__conn_redirect(aux->conn, choose_address(cluster, find_owner(cluster, key, key_len)),
                            now_ns);
-    redlock__conn_set_mark_dirty(router->conns);
+    redlock__pool_mark_dirty(router->pool);
 }
 
 const struct redlock__host *redlock__router_learn(struct redlock__router *router,
@@ -463,9 +462,9 @@ static uint32_t find_next_member(struct redlock__cluster *cluster)
  * the connection is down, its backoff separates one pass through all of them from the next. */
 static void move_main_connection(struct redlock__router *router, uint32_t node, int64_t now_ns)
 {
-    const struct redlock__conn_config *config = &router->conns->configs[node];
+    const struct redlock__conn_config *config = &router->pool->configs[node];
     struct redlock__cluster *cluster = router->clusters[node];
-    struct redlock__conn *conn = router->conns->slots[node];
+    struct redlock__conn *conn = router->pool->slots[node];
     uint32_t i = cluster != NULL ? find_next_member(cluster) : REDLOCK__ANY_MEMBER;
     uint32_t *seed = &router->next_seeds[node];
     struct redlock__host host = {0};
@@ -490,8 +489,8 @@ static void move_main_connection(struct redlock__router *router, uint32_t node, 
         redlock__conn_change_host(conn, &host);
     else
         redlock__conn_redirect(conn, &host, now_ns);
-    redlock__conn_set_mark_readable(router->conns, node);
-    redlock__conn_set_mark_dirty(router->conns);
+    redlock__pool_mark_readable(router->pool, node);
+    redlock__pool_mark_dirty(router->pool);
 }
 
 /* Apply a reply to CLUSTER NODES if it is credible, and otherwise ask another server. */
@@ -527,7 +526,7 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
         cluster->next_member = 1;
         router->next_seeds[cluster->node] = 0;
     } else if (has_several_members(cluster) || quality == REDLOCK__MAP_FOREIGN ||
-               router->conns->configs[cluster->node].seed_count > 0) {
+               router->pool->configs[cluster->node].seed_count > 0) {
         cluster->in_trouble = true;
         move_main_connection(router, cluster->node, now_ns);
     }
@@ -546,9 +545,8 @@ static void refresh_map(struct redlock__router *router, struct redlock__cluster 
         delay_ms = REDLOCK__REFUSAL_MS;
     due_ns = redlock__after_ms(cluster->asked_ns, delay_ms);
     if (now_ns >= due_ns) {
-        cluster->awaits_map =
-            redlock__conn_set_request(router->conns, redlock__node_bit(cluster->node), &tag, NULL,
-                                      REDLOCK__NEVER, now_ns) != 0;
+        cluster->awaits_map = redlock__pool_request(router->pool, redlock__node_bit(cluster->node),
+                                                    &tag, NULL, REDLOCK__NEVER, now_ns) != 0;
         cluster->asked_ns = now_ns;
         cluster->in_trouble = false;
         due_ns = redlock__after_ms(now_ns, ASK_AGAIN_MS);
@@ -566,7 +564,7 @@ static bool add_cluster(struct redlock__router *router, uint32_t node)
         return false;
     }
     cluster->node = node;
-    cluster->conn = router->conns->slots[node];
+    cluster->conn = router->pool->slots[node];
     cluster->asked_ns = INT64_MIN;
     cluster->expiry_ns = REDLOCK__NEVER;
     cluster->next_member = 1;
@@ -582,7 +580,7 @@ static void update_readiness(struct redlock__router *router, const struct redloc
     for (uint32_t i = 1; i < cluster->map.count && !ready; i++)
         ready = cluster->map.members[i].aux != NULL &&
                 redlock__conn_phase(cluster->map.members[i].aux->conn) == REDLOCK__CONN_READY;
-    redlock__conn_set_mark_cluster(router->conns, cluster->node, ready && cluster->has_answer);
+    redlock__pool_mark_cluster(router->pool, cluster->node, ready && cluster->has_answer);
 }
 
 /* Give the member that the main connection has left a connection of its own. The only member of a
@@ -604,8 +602,8 @@ static void handle_lost_source(struct redlock__router *router, struct redlock__c
 void redlock__router_handle_phase_change(struct redlock__router *router, uint32_t node,
                                          int64_t now_ns)
 {
-    const struct redlock__conn_config *config = &router->conns->configs[node];
-    struct redlock__conn *conn = router->conns->slots[node];
+    const struct redlock__conn_config *config = &router->pool->configs[node];
+    struct redlock__conn *conn = router->pool->slots[node];
     struct redlock__cluster *cluster;
 
     /* Strict mode refuses a cluster, which the monitor reports. */
@@ -652,10 +650,9 @@ bool redlock__router_intercept(struct redlock__router *router, uint32_t node,
     if (cluster == NULL) {
         /* INFO failed in the handshake, so the connection has been taken for a standalone server.
          */
-        if (event->tag.command == REDLOCK__CMD_INFO_SERVER &&
-            !router->conns->configs[node].strict &&
-            redlock__conn_server_info(router->conns->slots[node])->mode == REDLOCK__SERVER_CLUSTER)
-            redlock__conn_fail(router->conns->slots[node], "INFO now shows a cluster", now_ns);
+        if (event->tag.command == REDLOCK__CMD_INFO_SERVER && !router->pool->configs[node].strict &&
+            redlock__conn_server_info(router->pool->slots[node])->mode == REDLOCK__SERVER_CLUSTER)
+            redlock__conn_fail(router->pool->slots[node], "INFO now shows a cluster", now_ns);
         return false;
     }
     if (event->tag.command != REDLOCK__CMD_CLUSTER_NODES)
@@ -672,11 +669,11 @@ bool redlock__router_pull(struct redlock__router *router, int64_t now_ns, uint32
     struct redlock__aux_conn *aux;
     struct request *request;
 
-    while ((aux = redlock__conn_set_readable_member(router->conns)) != NULL) {
+    while ((aux = redlock__pool_readable_member(router->pool)) != NULL) {
         struct redlock__cluster *cluster = router->clusters[aux->node];
 
         if (!redlock__conn_pull(aux->conn, now_ns, event)) {
-            redlock__conn_set_mark_drained(router->conns, aux);
+            redlock__pool_mark_drained(router->pool, aux);
             handle_member_phase(cluster, aux->member, now_ns);
             continue;
         }
@@ -775,15 +772,15 @@ struct redlock__slot_map *redlock__router_map(const struct redlock__router *rout
 
 bool redlock__router_has_untried_seed(const struct redlock__router *router, uint32_t node)
 {
-    return router->conns->configs[node].seed_count > 0 && router->clusters[node] == NULL &&
+    return router->pool->configs[node].seed_count > 0 && router->clusters[node] == NULL &&
            !redlock__has_node(router->seeds_failed, node) &&
-           !redlock__conn_is_suspended(router->conns->slots[node]);
+           !redlock__conn_is_suspended(router->pool->slots[node]);
 }
 
 void redlock__router_describe_node(const struct redlock__router *router, uint32_t node,
                                    redlock_node_health *health)
 {
-    if (redlock__conn_server_info(router->conns->slots[node])->mode == REDLOCK__SERVER_CLUSTER ||
+    if (redlock__conn_server_info(router->pool->slots[node])->mode == REDLOCK__SERVER_CLUSTER ||
         router->clusters[node] != NULL)
         health->topology = REDLOCK_TOPOLOGY_CLUSTER;
     for (uint32_t i = 0; (i = redlock__router_next_shard(router, node, i)) != 0;)

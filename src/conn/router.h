@@ -20,13 +20,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "conn/slot_map.h"
 #include "util/alarm.h"
 
 struct redlock__router {
     struct redlock__alarm *alarm;
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
 
     struct redlock__cluster *clusters[REDLOCK_MAX_NODES]; /* NULL unless the node is a cluster */
     uint32_t
@@ -36,12 +36,12 @@ struct redlock__router {
     uint32_t member_conns;             /* open connections to members */
 };
 
-/* Free the router's memory. Its connections belong to the connection set. */
+/* Free the router's memory. Its connections belong to the pool. */
 void redlock__router_destroy(struct redlock__router *router);
 
 /* ---- Requests ---- */
 
-/* Like redlock__conn_set_request(), for a command whose keys are in the hash slot of args->key. */
+/* Like redlock__pool_request(), for a command whose keys are in the hash slot of args->key. */
 uint32_t redlock__router_request(struct redlock__router *router, uint32_t nodes,
                                  const struct redlock__tag *tag, const struct redlock__args *args,
                                  int64_t deadline_ns, int64_t now_ns);

@@ -38,7 +38,7 @@ struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *cla
     if (!redlock__timers_reserve(&claims->timers, claims->count + 1))
         return NULL;
     if (ticket != NULL)
-        claim = redlock__claim_import(lease, ticket, claims->conns->all_nodes,
+        claim = redlock__claim_import(lease, ticket, claims->pool->all_nodes,
                                       redlock__membership_cleanup_ms(&claims->monitor->membership),
                                       now_ns);
     else
@@ -81,9 +81,9 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
         return;
     }
     due_ns = redlock__claim_next_deadline(claim);
-    if ((redlock__claim_due_releases(claim, now_ns) & redlock__conn_set_ready(claims->conns)) != 0)
-        due_ns = redlock__min(
-            due_ns, redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns));
+    if ((redlock__claim_due_releases(claim, now_ns) & redlock__pool_ready(claims->pool)) != 0)
+        due_ns =
+            redlock__min(due_ns, redlock__pool_node_deadline(claims->pool, claim->ttl_ms, now_ns));
     redlock__timers_set(&claims->timers, &claim->timer, due_ns);
 }
 
@@ -99,7 +99,7 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
     /* An imported lock may come from a client with a higher maximum TTL. */
     int64_t hold_ms = redlock__min(redlock__claim_remaining_hold_ms(claim, now_ns),
                                    claims->monitor->membership.max_ttl_ms);
-    uint32_t wakeup_node = claims->conns->node_count, sent;
+    uint32_t wakeup_node = claims->pool->node_count, sent;
 
     if (nodes == 0)
         return 0;
@@ -108,7 +108,7 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
                                                       round_no != REDLOCK__NO_ROUND, now_ns);
     sent = redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes,
                                 hold_ms, now_ns);
-    if (wakeup_node < claims->conns->node_count && redlock__has_node(sent, wakeup_node))
+    if (wakeup_node < claims->pool->node_count && redlock__has_node(sent, wakeup_node))
         redlock__waiter_send_wakeup(claims->waiter, claim->key, wakeup_node, now_ns);
     return sent;
 }
@@ -178,9 +178,9 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
     bool transient = event->reply.vote == REDLOCK_VOTE_ERROR &&
                      (!permanent ||
                       redlock__monitor_awaits_version(claims->monitor, redlock__first_node(nodes)));
-    int64_t retry_ns = redlock__conn_set_node_deadline(claims->conns, claim->ttl_ms, now_ns);
+    int64_t retry_ns = redlock__pool_node_deadline(claims->pool, claim->ttl_ms, now_ns);
     int64_t late_ns = redlock__add_saturating(
-        claim->last_write_ns, claims->conns->configs[redlock__first_node(nodes)].read_timeout_ns);
+        claim->last_write_ns, claims->pool->configs[redlock__first_node(nodes)].read_timeout_ns);
 
     /* A SET that two releases have overtaken may be as late as a connection can be silent. */
     if (event->reply.vote != REDLOCK_VOTE_ERROR && now_ns < late_ns &&

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "engine/sender.h"
 #include "engine/throttle.h"
 #include "engine/waiter.h"
@@ -16,7 +16,7 @@
 #include "membership/monitor.h"
 
 struct redlock__claim_table {
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
     struct redlock__sender *sender;

@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "conn/router.h"
 #include "engine/claim_table.h"
 #include "engine/inspector.h"
@@ -46,7 +46,7 @@ enum {
 struct redlock__engine {
     struct redlock__log log;
     struct redlock__alarm alarm;
-    struct redlock__conn_set conns;
+    struct redlock__pool pool;
     struct redlock__router router;
     struct redlock__locator locator;
     struct redlock__lease_table leases;
@@ -80,7 +80,7 @@ void redlock__engine_free(struct redlock__engine *engine)
     redlock__lease_table_destroy(&engine->leases);
     redlock__locator_destroy(&engine->locator);
     redlock__router_destroy(&engine->router);
-    redlock__conn_set_destroy(&engine->conns);
+    redlock__pool_destroy(&engine->pool);
     free(engine);
 }
 
@@ -103,19 +103,19 @@ static void resume_calls(struct redlock__engine *engine, int64_t now_ns)
 /* Handle a new phase of node i's connection, and resume the work that waited for it. */
 static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__conn *conn = engine->conns.slots[i];
+    struct redlock__conn *conn = engine->pool.slots[i];
     enum redlock__conn_phase old_phase = engine->phases[i], new_phase = redlock__conn_phase(conn);
 
     engine->phases[i] = new_phase;
-    redlock__conn_set_handle_phase_change(&engine->conns, i);
+    redlock__pool_handle_phase_change(&engine->pool, i);
     engine->changes[i] = redlock__conn_phase_changes(conn);
     if (new_phase != REDLOCK__CONN_READY)
         redlock__monitor_update(&engine->monitor, now_ns);
     if (new_phase == REDLOCK__CONN_READY) {
         redlock__waiter_handle_handshake(&engine->waiter, i);
         if (redlock__has_node(engine->locator.nodes, i)) /* BLPOP and WAIT follow the primary. */
-            redlock__conn_set_reconnect_aux(&engine->conns, i, now_ns);
-        if (redlock__has_node(engine->conns.clusters, i))
+            redlock__pool_reconnect_aux(&engine->pool, i, now_ns);
+        if (redlock__has_node(engine->pool.clusters, i))
             redlock__monitor_add_cluster(&engine->monitor, i,
                                          redlock__router_map(&engine->router, i)->id);
         else
@@ -124,7 +124,7 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
                            engine->logged_errors[i] != 0 ? "connected again" : "connected");
         engine->logged_errors[i] = 0;
         redlock__claim_table_retry_releases(&engine->claims, now_ns);
-    } else if (!redlock__has_node(engine->conns.locating, i) &&
+    } else if (!redlock__has_node(engine->pool.locating, i) &&
                (new_phase == REDLOCK__CONN_DOWN || old_phase == REDLOCK__CONN_READY)) {
         uint64_t hash = redlock__hash_text(redlock__conn_last_error(conn));
 
@@ -169,11 +169,11 @@ static void route_event(struct redlock__engine *engine, uint32_t i,
 /* Route node i's events, then handle any change of phase. Return false if there was neither. */
 static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__conn *conn = engine->conns.slots[i];
+    struct redlock__conn *conn = engine->pool.slots[i];
     struct redlock__conn_event event;
     bool progress = false;
 
-    while (redlock__conn_set_pull(&engine->conns, i, now_ns, &event)) {
+    while (redlock__pool_pull(&engine->pool, i, now_ns, &event)) {
         progress = true;
         if (!redlock__router_intercept(&engine->router, i, &event, now_ns))
             route_event(engine, i, &event, now_ns);
@@ -215,7 +215,7 @@ static bool dispatch_router_events(struct redlock__engine *engine, int64_t now_n
         route_event(engine, node, &event, now_ns);
         progress = true;
     }
-    for (uint32_t rest = engine->conns.clusters; rest != 0; rest &= rest - 1) {
+    for (uint32_t rest = engine->pool.clusters; rest != 0; rest &= rest - 1) {
         node = redlock__first_node(rest);
         if (!redlock__router_advance(&engine->router, node, now_ns))
             continue;
@@ -230,12 +230,12 @@ static bool dispatch_router_events(struct redlock__engine *engine, int64_t now_n
 /* Process the replies of Sentinels. */
 static void dispatch_locator_events(struct redlock__engine *engine, int64_t now_ns)
 {
-    uint32_t locating = engine->conns.locating;
-    uint32_t wrong_uris = redlock__conn_set_wrong_uris(&engine->conns);
+    uint32_t locating = engine->pool.locating;
+    uint32_t wrong_uris = redlock__pool_wrong_uris(&engine->pool);
 
     redlock__locator_advance(&engine->locator, now_ns);
-    if (engine->conns.locating != locating ||
-        redlock__conn_set_wrong_uris(&engine->conns) != wrong_uris) {
+    if (engine->pool.locating != locating ||
+        redlock__pool_wrong_uris(&engine->pool) != wrong_uris) {
         redlock__monitor_update(&engine->monitor, now_ns);
         resume_calls(engine, now_ns);
     }
@@ -243,17 +243,17 @@ static void dispatch_locator_events(struct redlock__engine *engine, int64_t now_
 
 uint32_t redlock__engine_conn_count(const struct redlock__engine *engine)
 {
-    return engine->conns.slot_count;
+    return engine->pool.slot_count;
 }
 
 struct redlock__conn *redlock__engine_conn(const struct redlock__engine *engine, uint32_t i)
 {
-    return engine->conns.slots[i];
+    return engine->pool.slots[i];
 }
 
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine)
 {
-    return engine->conns.slow_nodes;
+    return engine->pool.slow_nodes;
 }
 
 uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine)
@@ -263,7 +263,7 @@ uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine)
 
 uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_t i)
 {
-    return i < engine->conns.node_count ? i : engine->conns.aux[i - engine->conns.node_count].node;
+    return i < engine->pool.node_count ? i : engine->pool.aux[i - engine->pool.node_count].node;
 }
 
 /* Return the earliest timer, excluding the deadlines of connections. */
@@ -276,7 +276,7 @@ static int64_t next_timer(const struct redlock__engine *engine)
 
 int64_t redlock__engine_next_deadline(const struct redlock__engine *engine)
 {
-    return redlock__min(next_timer(engine), engine->conns.summary.deadline_ns);
+    return redlock__min(next_timer(engine), engine->pool.summary.deadline_ns);
 }
 
 /* If a timer is due, run the handlers of all modules except the connections, and return true. */
@@ -300,16 +300,15 @@ static bool dispatch_events(struct redlock__engine *engine, int64_t now_ns)
 {
     bool any = false;
 
-    while (engine->conns.readable != 0)
-        any |=
-            dispatch_node_events(engine, redlock__conn_set_take_readable(&engine->conns), now_ns);
+    while (engine->pool.readable != 0)
+        any |= dispatch_node_events(engine, redlock__pool_take_readable(&engine->pool), now_ns);
     return any;
 }
 
 /* Return true if some module has events that the mask of readable nodes does not announce. */
 static bool has_polled_modules(const struct redlock__engine *engine)
 {
-    return redlock__conn_set_has_aux(&engine->conns) || engine->conns.clusters != 0;
+    return redlock__pool_has_aux(&engine->pool) || engine->pool.clusters != 0;
 }
 
 /* In builds with assertions, check the leases and claims, and their keys. A client with many of
@@ -320,7 +319,7 @@ static void check_invariants(const struct redlock__engine *engine)
     (void)engine;
 #else
     const struct redlock__timers *leases = &engine->leases.timers, *claims = &engine->claims.timers;
-    uint64_t first = engine->conns.requests * CHECKS_PER_STEP;
+    uint64_t first = engine->pool.requests * CHECKS_PER_STEP;
 
     for (uint32_t i = 0; i < leases->count && i < CHECKS_PER_STEP; i++) {
         const struct redlock__lease *lease = (struct redlock__lease *)redlock__timers_at(
@@ -350,9 +349,9 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
         struct redlock__lease *lease;
 
         more = dispatch_events(engine, now_ns);
-        if (engine->conns.clusters != 0)
+        if (engine->pool.clusters != 0)
             more |= dispatch_router_events(engine, now_ns);
-        if (redlock__conn_set_has_aux(&engine->conns)) {
+        if (redlock__pool_has_aux(&engine->pool)) {
             if (engine->locator.nodes != 0)
                 dispatch_locator_events(engine, now_ns);
             more |= redlock__replica_wait_dispatch(&engine->replicas, now_ns);
@@ -362,7 +361,7 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
             redlock__scheduler_run_lease(&engine->scheduler, lease, now_ns);
             more = true;
         }
-    } while (engine->conns.readable != 0 || !redlock__list_is_empty(&engine->router.failed) ||
+    } while (engine->pool.readable != 0 || !redlock__list_is_empty(&engine->router.failed) ||
              (more && has_polled_modules(engine)));
     check_invariants(engine);
 }
@@ -371,10 +370,10 @@ void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now
 {
     bool due = run_due_timers(engine, now_ns);
 
-    if (engine->conns.readable != 0 || has_polled_modules(engine))
+    if (engine->pool.readable != 0 || has_polled_modules(engine))
         run_until_idle(engine, now_ns);
-    if (now_ns >= engine->conns.summary.deadline_ns)
-        due |= redlock__conn_set_handle_deadline(&engine->conns, now_ns);
+    if (now_ns >= engine->pool.summary.deadline_ns)
+        due |= redlock__pool_handle_deadline(&engine->pool, now_ns);
     if (due)
         run_until_idle(engine, now_ns);
 }
@@ -382,9 +381,9 @@ void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__conn_connected(engine->conns.slots[i], now_ns);
-    redlock__conn_set_mark_readable(&engine->conns, i);
-    redlock__conn_set_mark_dirty(&engine->conns);
+    redlock__conn_connected(engine->pool.slots[i], now_ns);
+    redlock__pool_mark_readable(&engine->pool, i);
+    redlock__pool_mark_dirty(&engine->pool);
     run_until_idle(engine, now_ns);
 }
 
@@ -392,33 +391,33 @@ void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, con
                                  int64_t now_ns)
 {
     redlock__engine_handle_deadline(engine, now_ns);
-    redlock__conn_fail(engine->conns.slots[i], text, now_ns);
-    redlock__conn_set_mark_readable(&engine->conns, i);
-    redlock__conn_set_mark_dirty(&engine->conns);
+    redlock__conn_fail(engine->pool.slots[i], text, now_ns);
+    redlock__pool_mark_readable(&engine->pool, i);
+    redlock__pool_mark_dirty(&engine->pool);
     run_until_idle(engine, now_ns);
 }
 
 void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
                              size_t len, int64_t now_ns)
 {
-    redlock__conn_receive(engine->conns.slots[i], data, len, now_ns);
-    redlock__conn_set_mark_readable(&engine->conns, i);
+    redlock__conn_receive(engine->pool.slots[i], data, len, now_ns);
+    redlock__pool_mark_readable(&engine->pool, i);
 }
 
 uint32_t redlock__engine_take_dirty(struct redlock__engine *engine)
 {
-    return redlock__conn_set_take_dirty(&engine->conns);
+    return redlock__pool_take_dirty(&engine->pool);
 }
 
 uint32_t redlock__engine_take_unsent(struct redlock__engine *engine)
 {
-    return redlock__conn_set_take_unsent(&engine->conns);
+    return redlock__pool_take_unsent(&engine->pool);
 }
 
 /* Return true if a request for a cluster's member awaits a connection or a reply. */
 static bool router_has_pending(const struct redlock__engine *engine)
 {
-    for (uint32_t rest = engine->conns.clusters; rest != 0; rest &= rest - 1)
+    for (uint32_t rest = engine->pool.clusters; rest != 0; rest &= rest - 1)
         if (redlock__router_pending(&engine->router, redlock__first_node(rest)) > 0)
             return true;
     return false;
@@ -430,22 +429,22 @@ static uint32_t count_pending_requests(const struct redlock__engine *engine)
 {
     uint32_t pending = 0;
 
-    for (uint32_t i = 0; i < engine->conns.node_count; i++)
-        pending += redlock__conn_pending_count(engine->conns.slots[i]);
+    for (uint32_t i = 0; i < engine->pool.node_count; i++)
+        pending += redlock__conn_pending_count(engine->pool.slots[i]);
     return pending;
 }
 #endif
 
 bool redlock__engine_has_pending(const struct redlock__engine *engine)
 {
-    assert(engine->conns.readable != 0 || engine->conns.pending == count_pending_requests(engine));
-    if (engine->conns.pending > 0 || router_has_pending(engine) ||
+    assert(engine->pool.readable != 0 || engine->pool.pending == count_pending_requests(engine));
+    if (engine->pool.pending > 0 || router_has_pending(engine) ||
         redlock__locator_has_pending(&engine->locator))
         return true;
-    for (uint32_t i = 0; redlock__conn_set_ready(&engine->conns) != engine->conns.all_nodes &&
-                         i < engine->conns.node_count;
+    for (uint32_t i = 0; redlock__pool_ready(&engine->pool) != engine->pool.all_nodes &&
+                         i < engine->pool.node_count;
          i++)
-        if (redlock__conn_awaits_reply(engine->conns.slots[i])) /* A handshake is in progress. */
+        if (redlock__conn_awaits_reply(engine->pool.slots[i])) /* A handshake is in progress. */
             return true;
     return engine->replicas.required != 0 && redlock__replica_wait_has_pending(&engine->replicas);
 }
@@ -459,13 +458,13 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine)
 {
     uint32_t pending = redlock__claim_table_unreleased_nodes(&engine->claims);
 
-    for (uint32_t i = 0; i < engine->conns.node_count; i++) {
-        enum redlock__conn_phase phase = redlock__conn_phase(engine->conns.slots[i]);
+    for (uint32_t i = 0; i < engine->pool.node_count; i++) {
+        enum redlock__conn_phase phase = redlock__conn_phase(engine->pool.slots[i]);
         size_t unsent;
 
-        (void)redlock__conn_output(engine->conns.slots[i], &unsent);
+        (void)redlock__conn_output(engine->pool.slots[i], &unsent);
         if (phase == REDLOCK__CONN_READY) {
-            if (unsent > 0 || redlock__conn_pending_count(engine->conns.slots[i]) > 0)
+            if (unsent > 0 || redlock__conn_pending_count(engine->pool.slots[i]) > 0)
                 return true;
         } else if (phase != REDLOCK__CONN_DOWN && redlock__has_node(pending, i)) {
             return true;
@@ -481,38 +480,38 @@ static void connect_modules(struct redlock__engine *engine)
     engine->leases.log = &engine->log;
 
     engine->router.alarm = &engine->alarm;
-    engine->router.conns = &engine->conns;
+    engine->router.pool = &engine->pool;
 
     engine->locator.alarm = &engine->alarm;
-    engine->locator.conns = &engine->conns;
+    engine->locator.pool = &engine->pool;
 
     engine->monitor.log = &engine->log;
     engine->monitor.alarm = &engine->alarm;
-    engine->monitor.conns = &engine->conns;
+    engine->monitor.pool = &engine->pool;
     engine->monitor.leases = &engine->leases;
 
     engine->recovery.monitor = &engine->monitor;
 
     engine->provision.alarm = &engine->alarm;
-    engine->provision.conns = &engine->conns;
+    engine->provision.pool = &engine->pool;
     engine->provision.monitor = &engine->monitor;
 
-    engine->sender.conns = &engine->conns;
+    engine->sender.pool = &engine->pool;
     engine->sender.router = &engine->router;
     engine->sender.monitor = &engine->monitor;
 
     engine->waiter.log = &engine->log;
     engine->waiter.alarm = &engine->alarm;
-    engine->waiter.conns = &engine->conns;
+    engine->waiter.pool = &engine->pool;
     engine->waiter.router = &engine->router;
     engine->waiter.leases = &engine->leases;
     engine->waiter.monitor = &engine->monitor;
 
-    engine->throttle.conns = &engine->conns;
+    engine->throttle.pool = &engine->pool;
     engine->throttle.router = &engine->router;
     engine->throttle.leases = &engine->leases;
 
-    engine->claims.conns = &engine->conns;
+    engine->claims.pool = &engine->pool;
     engine->claims.leases = &engine->leases;
     engine->claims.monitor = &engine->monitor;
     engine->claims.sender = &engine->sender;
@@ -520,19 +519,19 @@ static void connect_modules(struct redlock__engine *engine)
     engine->claims.throttle = &engine->throttle;
 
     engine->replicas.alarm = &engine->alarm;
-    engine->replicas.conns = &engine->conns;
+    engine->replicas.pool = &engine->pool;
     engine->replicas.router = &engine->router;
     engine->replicas.leases = &engine->leases;
     engine->replicas.sender = &engine->sender;
     engine->replicas.claims = &engine->claims;
 
     engine->inspector.alarm = &engine->alarm;
-    engine->inspector.conns = &engine->conns;
+    engine->inspector.pool = &engine->pool;
     engine->inspector.leases = &engine->leases;
     engine->inspector.router = &engine->router;
     engine->inspector.monitor = &engine->monitor;
 
-    engine->scheduler.conns = &engine->conns;
+    engine->scheduler.pool = &engine->pool;
     engine->scheduler.router = &engine->router;
     engine->scheduler.leases = &engine->leases;
     engine->scheduler.monitor = &engine->monitor;
@@ -572,8 +571,8 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     engine->replicas.timeout_ms = config->replica_timeout_ms;
     engine->scheduler.created_ns = now_ns;
     engine->scheduler.grace_ns = REDLOCK__NEVER;
-    if (!redlock__conn_set_init(&engine->conns, config->nodes, config->node_count,
-                                config->node_timeout_ms, settings.strict) ||
+    if (!redlock__pool_init(&engine->pool, config->nodes, config->node_count,
+                            config->node_timeout_ms, settings.strict) ||
         !redlock__monitor_init(&engine->monitor, &settings) ||
         !redlock__locator_init(&engine->locator, now_ns)) {
         redlock__engine_free(engine);
@@ -655,7 +654,7 @@ void redlock__engine_write_ticket(const struct redlock__engine *engine,
                                        .distrusted = lease->claim->distrusted,
                                        .pinned_ttl_ms = lease->claim->pinned_ttl_ms};
     memcpy(ticket->value, redlock__claim_value(lease->claim).text, sizeof ticket->value);
-    for (uint32_t i = 0; i < engine->conns.node_count; i++)
+    for (uint32_t i = 0; i < engine->pool.node_count; i++)
         ticket->runs[i] = lease->ticket.imported
                               ? lease->ticket.runs[i]
                               : redlock__ticket_run(engine->monitor.members[i].info.run_id,
@@ -751,15 +750,15 @@ void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *
     const struct redlock__claim *claim;
 
     *stats = engine->leases.stats;
-    stats->requests = engine->conns.requests;
-    stats->late_replies = engine->conns.late_replies;
+    stats->requests = engine->pool.requests;
+    stats->late_replies = engine->pool.late_replies;
     stats->locks = engine->leases.count;
     for (uint32_t k = 0; (claim = redlock__claim_table_releasing_at(&engine->claims, k)) != NULL;
          k++)
         stats->cleanups += claim->unreleased != 0;
-    for (uint32_t i = 0; i < engine->conns.node_count; i++) {
-        stats->connects += redlock__conn_connects(engine->conns.slots[i]);
-        stats->disconnects += redlock__conn_disconnects(engine->conns.slots[i]);
+    for (uint32_t i = 0; i < engine->pool.node_count; i++) {
+        stats->connects += redlock__conn_connects(engine->pool.slots[i]);
+        stats->disconnects += redlock__conn_disconnects(engine->pool.slots[i]);
     }
 }
 
@@ -796,7 +795,7 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
         return REDLOCK_OK;
     if (now_ns >= until_ns)
         return REDLOCK_TIMED_OUT;
-    for (uint32_t i = 0; i < engine->conns.node_count; i++)
+    for (uint32_t i = 0; i < engine->pool.node_count; i++)
         allowed += !redlock__monitor_is_denied(&engine->monitor, i);
     if (allowed < engine->monitor.membership.quorum)
         return REDLOCK_ERR_AUTH;
@@ -809,9 +808,9 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
     redlock_node_result result = {.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
     const char *reason = "";
 
-    if (!redlock__has_node(redlock__conn_set_ready(&engine->conns), i)) {
+    if (!redlock__has_node(redlock__pool_ready(&engine->pool), i)) {
         result.vote = REDLOCK_VOTE_DOWN;
-        reason = redlock__conn_set_node_reason(&engine->conns, i);
+        reason = redlock__pool_node_reason(&engine->pool, i);
     } else if (!redlock__has_node(engine->monitor.eligible, i)) {
         result.vote = REDLOCK_VOTE_INELIGIBLE;
         reason = engine->monitor.eligibility[i].text;
@@ -822,8 +821,8 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
 
 bool redlock__engine_auth_failed(const struct redlock__engine *engine, uint32_t i)
 {
-    for (uint32_t slot = 0; slot < engine->conns.slot_count; slot++) {
-        const struct redlock__conn *conn = engine->conns.slots[slot];
+    for (uint32_t slot = 0; slot < engine->pool.slot_count; slot++) {
+        const struct redlock__conn *conn = engine->pool.slots[slot];
 
         if (conn != NULL && redlock__engine_conn_node(engine, slot) == i &&
             redlock__conn_phase(conn) != REDLOCK__CONN_READY &&
@@ -836,7 +835,7 @@ bool redlock__engine_auth_failed(const struct redlock__engine *engine, uint32_t 
 void redlock__engine_set_credentials(struct redlock__engine *engine, uint32_t i, const char *user,
                                      const char *password, int64_t now_ns)
 {
-    redlock__conn_set_set_credentials(&engine->conns, i, user, password, now_ns);
+    redlock__pool_set_credentials(&engine->pool, i, user, password, now_ns);
     run_until_idle(engine, now_ns);
 }
 
@@ -904,7 +903,7 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns)
 {
-    const struct redlock__conn *conn = engine->conns.slots[i];
+    const struct redlock__conn *conn = engine->pool.slots[i];
     enum redlock__conn_failure failure = redlock__conn_last_failure(conn);
 
     redlock__monitor_describe_node(&engine->monitor, i, health, now_ns);
@@ -924,7 +923,7 @@ void redlock__engine_find_shard(const struct redlock__engine *engine, uint32_t i
     uint32_t owner;
 
     address[0] = '\0';
-    if (!redlock__has_node(engine->conns.clusters, i))
+    if (!redlock__has_node(engine->pool.clusters, i))
         return;
     map = redlock__router_map(&engine->router, i);
     owner = map->owners[redlock__key_slot(key, key_len)];

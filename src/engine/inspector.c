@@ -226,8 +226,8 @@ static void query_node(struct redlock__inspector *inspector, struct redlock__ins
                        uint32_t node, int64_t now_ns)
 {
     struct redlock__args args = {0};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(
-        inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns);
+    int64_t deadline_ns = redlock__pool_node_deadline(
+        inspector->pool, inspector->monitor->membership.max_ttl_ms, now_ns);
 
     if (send_request(inspector, inspection, node, REDLOCK__CMD_GET, args, deadline_ns, now_ns) &&
         send_request(inspector, inspection, node, REDLOCK__CMD_PTTL, args, deadline_ns, now_ns))
@@ -271,7 +271,7 @@ static void request_page(struct redlock__inspector *inspector,
                                  .numbers = {REDLOCK_MAX_KEY_LEN, REDLOCK_OWNER_LEN - 1}};
 
     (void)snprintf(cursor, sizeof cursor, "%" PRIu64, inspection->scan->nodes[node].cursor);
-    if (!redlock__conn_supports(inspector->conns->slots[node], REDLOCK__CMD_SCAN))
+    if (!redlock__conn_supports(inspector->pool->slots[node], REDLOCK__CMD_SCAN))
         fail_scan(inspector, inspection, node,
                   "?proxy=1 disables SCAN; connect to the server directly");
     else if (send_request(inspector, inspection, node, REDLOCK__CMD_SCAN, args, REDLOCK__NEVER,
@@ -339,10 +339,10 @@ static void start_inspection(struct redlock__inspector *inspector,
                              struct redlock__inspection *inspection, int64_t now_ns)
 {
     const struct redlock__key *key = inspection->key;
-    uint32_t ready = redlock__conn_set_ready(inspector->conns);
+    uint32_t ready = redlock__pool_ready(inspector->pool);
     uint32_t unasked = inspection->unasked;
     int64_t deadline_ns = redlock__monitor_handshake_deadline(
-        inspector->monitor, ready, inspector->conns->all_nodes, inspection->grace_ns,
+        inspector->monitor, ready, inspector->pool->all_nodes, inspection->grace_ns,
         inspection->start_deadline_ns, now_ns);
 
     if (inspection->started || inspection->abandoned)
@@ -362,8 +362,8 @@ static void start_inspection(struct redlock__inspector *inspector,
     inspection->start_ns = now_ns;
     /* redlock_verify() must not count a node that was demoted while this client was idle. */
     redlock__monitor_sample_if_overdue(inspector->monitor, now_ns);
-    ready = redlock__conn_set_ready(inspector->conns);
-    for (uint32_t i = 0; i < inspector->conns->node_count; i++) {
+    ready = redlock__pool_ready(inspector->pool);
+    for (uint32_t i = 0; i < inspector->pool->node_count; i++) {
         redlock_node_result *result = &inspection->nodes[i];
 
         if (!redlock__has_node(unasked, i))
@@ -379,7 +379,7 @@ static void start_inspection(struct redlock__inspector *inspector,
         result->vote = REDLOCK_VOTE_DOWN;
         result->elapsed_us = -1;
         (void)snprintf(result->text, sizeof result->text, "%s",
-                       redlock__conn_set_node_reason(inspector->conns, i));
+                       redlock__pool_node_reason(inspector->pool, i));
     }
 }
 
@@ -400,7 +400,7 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
     struct redlock__inspection *inspection;
 
     inspection =
-        calloc(1, sizeof *inspection + inspector->conns->node_count * sizeof inspection->nodes[0]);
+        calloc(1, sizeof *inspection + inspector->pool->node_count * sizeof inspection->nodes[0]);
     if (inspection == NULL)
         return REDLOCK_ERR_MEMORY;
     inspection->key = redlock__key_ref(&inspector->leases->keys, key, key_len);
@@ -408,13 +408,13 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
         free(inspection);
         return REDLOCK_ERR_MEMORY;
     }
-    redlock__monitor_reconnect_for_quorum(inspector->monitor, inspector->conns->all_nodes, now_ns);
-    inspection->node_count = inspector->conns->node_count;
-    inspection->unasked = inspector->conns->all_nodes;
+    redlock__monitor_reconnect_for_quorum(inspector->monitor, inspector->pool->all_nodes, now_ns);
+    inspection->node_count = inspector->pool->node_count;
+    inspection->unasked = inspector->pool->all_nodes;
     inspection->start_deadline_ns =
-        redlock__add_saturating(now_ns, inspector->conns->connect_timeout_ns);
-    inspection->grace_ns = redlock__conn_set_node_deadline(
-        inspector->conns, inspector->monitor->membership.max_ttl_ms, now_ns);
+        redlock__add_saturating(now_ns, inspector->pool->connect_timeout_ns);
+    inspection->grace_ns = redlock__pool_node_deadline(
+        inspector->pool, inspector->monitor->membership.max_ttl_ms, now_ns);
     inspection->scan = scan;
     redlock__list_append(&inspector->inspections, &inspection->link);
     start_inspection(inspector, inspection, now_ns);

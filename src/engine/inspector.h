@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "conn/router.h"
 #include "lock/lease_table.h"
 #include "membership/monitor.h"
@@ -46,7 +46,7 @@ int redlock__inspection_verify(struct redlock__inspection *inspection, const cha
 
 struct redlock__inspector {
     struct redlock__alarm *alarm;
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;

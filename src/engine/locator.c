@@ -45,8 +45,8 @@ static void send_query(struct redlock__locator *locator, const struct redlock__s
     struct redlock__tag tag = {.command = command};
     struct redlock__args args = {.texts = {service->config->service}};
 
-    (void)redlock__conn_set_request_aux(locator->conns, sentinel->aux, &tag, &args, REDLOCK__NEVER,
-                                        now_ns);
+    (void)redlock__pool_request_aux(locator->pool, sentinel->aux, &tag, &args, REDLOCK__NEVER,
+                                    now_ns);
 }
 
 /* Ask a Sentinel for the primary, if it is connected and idle and its last answer is old. */
@@ -169,16 +169,16 @@ static void follow_winner(struct redlock__locator *locator, struct redlock__serv
         (has_primary && !redlock__host_equals(&service->leader, primary)))
         service->leader_ns = now_ns;
     service->leader = *primary;
-    due_ns = redlock__add_saturating(service->leader_ns, locator->conns->connect_timeout_ns / 2);
+    due_ns = redlock__add_saturating(service->leader_ns, locator->pool->connect_timeout_ns / 2);
     if (!has_majority && now_ns < due_ns && (has_primary || count_pending(service) > 0)) {
         redlock__alarm_schedule(locator->alarm, due_ns);
         return;
     }
     service->leader_ns = REDLOCK__NEVER;
     redlock__conn_redirect(service->conn, primary, now_ns);
-    redlock__conn_set_mark_locating(locator->conns, service->node, false);
-    redlock__conn_set_mark_readable(locator->conns, service->node);
-    redlock__conn_set_mark_dirty(locator->conns);
+    redlock__pool_mark_locating(locator->pool, service->node, false);
+    redlock__pool_mark_readable(locator->pool, service->node);
+    redlock__pool_mark_dirty(locator->pool);
 }
 
 /* Give calls the best explanation of why no Sentinel has named a first primary. It blames the
@@ -215,7 +215,7 @@ static void report_failure(struct redlock__locator *locator, struct redlock__ser
                           : all_deny       ? REDLOCK__FAILURE_AUTH
                                            : REDLOCK__FAILURE_OTHER,
                           refusal, text, now_ns);
-    redlock__conn_set_mark_locating(locator->conns, service->node, false);
+    redlock__pool_mark_locating(locator->pool, service->node, false);
 }
 
 static void advance_service(struct redlock__locator *locator, struct redlock__service *service,
@@ -254,10 +254,10 @@ void redlock__locator_advance(struct redlock__locator *locator, int64_t now_ns)
 
 bool redlock__locator_init(struct redlock__locator *locator, int64_t now_ns)
 {
-    struct redlock__conn_set *conns = locator->conns;
+    struct redlock__pool *pool = locator->pool;
 
-    for (uint32_t node = 0; node < conns->node_count; node++) {
-        const struct redlock__sentinels *config = conns->configs[node].sentinels;
+    for (uint32_t node = 0; node < pool->node_count; node++) {
+        const struct redlock__sentinels *config = pool->configs[node].sentinels;
         struct redlock__service *service;
 
         if (config == NULL)
@@ -266,19 +266,19 @@ bool redlock__locator_init(struct redlock__locator *locator, int64_t now_ns)
         if (service == NULL)
             return false;
         service->node = node;
-        service->conn = conns->slots[node];
+        service->conn = pool->slots[node];
         service->config = config;
         service->leader_ns = REDLOCK__NEVER;
         for (uint32_t i = 0; i < config->count; i++) {
             service->sentinels[i].aux =
-                redlock__conn_set_open_sentinel(conns, node, &config->hosts[i], now_ns);
+                redlock__pool_open_sentinel(pool, node, &config->hosts[i], now_ns);
             if (service->sentinels[i].aux == NULL)
                 return false;
         }
         locator->nodes |= redlock__node_bit(node);
         redlock__conn_suspend(service->conn, REDLOCK__FAILURE_NONE, REDLOCK_REFUSAL_NONE,
                               "the address of the primary is not known yet", now_ns);
-        redlock__conn_set_mark_locating(conns, node, true);
+        redlock__pool_mark_locating(pool, node, true);
     }
     return true;
 }

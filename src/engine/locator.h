@@ -17,12 +17,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "util/alarm.h"
 
 struct redlock__locator {
     struct redlock__alarm *alarm;
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
 
     struct redlock__service *services[REDLOCK_MAX_NODES]; /* NULL for a node without Sentinels */
     uint32_t nodes;                                       /* the nodes that have Sentinels */
@@ -31,7 +31,7 @@ struct redlock__locator {
 /* Start asking the Sentinels of the nodes that have some. Return false if out of memory. */
 bool redlock__locator_init(struct redlock__locator *locator, int64_t now_ns);
 
-/* Free the locator's memory. Its connections belong to the connection set. */
+/* Free the locator's memory. Its connections belong to the pool. */
 void redlock__locator_destroy(struct redlock__locator *locator);
 
 /* Process the Sentinels' replies, ask them again if that is due, and move main connections. */

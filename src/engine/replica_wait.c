@@ -70,7 +70,7 @@ static void open_slot(struct redlock__replica_wait *replicas, const struct redlo
             idle = !slot->busy && slot_is_connected(slot) ? slot : idle;
         } else if (!slot->busy) {
             redlock__conn_reconnect_now(slot->aux->conn, now_ns);
-            redlock__conn_set_mark_dirty(replicas->conns);
+            redlock__pool_mark_dirty(replicas->pool);
             return;
         } else {
             count++;
@@ -81,8 +81,8 @@ static void open_slot(struct redlock__replica_wait *replicas, const struct redlo
     if (unused == NULL && replicas->slot_count < REDLOCK__MAX_REPLICA_SLOTS)
         unused = &replicas->slots[replicas->slot_count++];
     if (unused != NULL) {
-        unused->aux = redlock__conn_set_open_aux(replicas->conns, ONLY_NODE, true,
-                                                 redlock__ms_to_ns(replicas->timeout_ms));
+        unused->aux = redlock__pool_open_aux(replicas->pool, ONLY_NODE, true,
+                                             redlock__ms_to_ns(replicas->timeout_ms));
         replicas->open_failed = unused->aux == NULL;
         idle = unused->aux != NULL ? unused : NULL;
     }
@@ -140,7 +140,7 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
     bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->backoff.single_attempt;
     const struct redlock__replica_slot *slot = find_free_slot(replicas, lease->key);
 
-    if (replicas->required == 0 || redlock__conn_set_ready(replicas->conns) == 0 || slot != NULL ||
+    if (replicas->required == 0 || redlock__pool_ready(replicas->pool) == 0 || slot != NULL ||
         (!can_wait && now_ns >= lease->start_deadline_ns)) {
         redlock__replica_wait_cancel(replicas, lease);
         /* Another slot may be free too, or the next lease may open one. */
@@ -170,8 +170,8 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
         struct redlock__tag tag = {.command = command, .round = round_no};
         struct redlock__args args = {.numbers = {ttl_ms}};
 
-        if (redlock__fanout_send_aux(replicas->conns, slot->aux, claim, tag, args,
-                                     redlock__fanout_deadline(replicas->conns, claim, now_ns),
+        if (redlock__fanout_send_aux(replicas->pool, slot->aux, claim, tag, args,
+                                     redlock__fanout_deadline(replicas->pool, claim, now_ns),
                                      now_ns) == 0)
             return 0;
         /* A release on the main connection may overtake the SET. */
@@ -188,7 +188,7 @@ const char *redlock__replica_wait_failure(const struct redlock__replica_wait *re
 {
     for (uint32_t i = 0; i < replicas->slot_count; i++)
         if (slot_leads_to(replicas, &replicas->slots[i], key) && !replicas->slots[i].busy)
-            return redlock__conn_set_down_reason(replicas->slots[i].aux->conn);
+            return redlock__pool_down_reason(replicas->slots[i].aux->conn);
     return replicas->open_failed ? "out of memory" : NULL;
 }
 
@@ -199,10 +199,9 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__re
     struct redlock__tag tag = {
         .owner = claim, .command = REDLOCK__CMD_WAIT_REPLICAS, .round = slot->round_no};
     struct redlock__args args = {.numbers = {replicas->required, replicas->timeout_ms}};
-    int64_t until_ns = redlock__after_ms(redlock__fanout_deadline(replicas->conns, claim, now_ns),
+    int64_t until_ns = redlock__after_ms(redlock__fanout_deadline(replicas->pool, claim, now_ns),
                                          replicas->timeout_ms);
-    bool sent =
-        redlock__conn_set_request_aux(replicas->conns, slot->aux, &tag, &args, until_ns, now_ns);
+    bool sent = redlock__pool_request_aux(replicas->pool, slot->aux, &tag, &args, until_ns, now_ns);
 
     if (sent)
         redlock__claim_ref(claim, 1);
@@ -295,14 +294,14 @@ static void switch_connection(struct redlock__replica_wait *replicas,
             slot->aux = other->aux;
             other->aux = aux;
             redlock__conn_reconnect_now(slot->aux->conn, now_ns);
-            redlock__conn_set_mark_dirty(replicas->conns);
+            redlock__pool_mark_dirty(replicas->pool);
             mark_slot_idle(replicas, other, now_ns);
             schedule_next_lease(replicas, other, now_ns);
             return;
         }
     }
     redlock__conn_redirect(aux->conn, host, now_ns);
-    redlock__conn_set_mark_dirty(replicas->conns);
+    redlock__pool_mark_dirty(replicas->pool);
 }
 
 /* If a cluster has redirected the slot's write in time, keep the write until the connection has
@@ -334,7 +333,7 @@ static bool repeat_write(struct redlock__replica_wait *replicas, struct redlock_
     struct redlock__conn *conn = slot->aux->conn;
     struct redlock__conn_event event = {
         .result = REDLOCK__RESULT_DROPPED, .tag = write->tag, .reply.vote = REDLOCK_VOTE_DOWN};
-    uint32_t i = redlock__conn_set_aux_slot(replicas->conns, slot->aux);
+    uint32_t i = redlock__pool_aux_slot(replicas->pool, slot->aux);
     bool sent;
 
     if (!slot_is_connected(slot) && now_ns < write->deadline_ns) {
@@ -342,15 +341,15 @@ static bool repeat_write(struct redlock__replica_wait *replicas, struct redlock_
         return false;
     }
     sent = now_ns < write->deadline_ns &&
-           (!slot->asking || redlock__conn_set_send_asking(replicas->conns, i, now_ns)) &&
-           redlock__conn_set_send(replicas->conns, i, &write->tag, &write->copy, write->deadline_ns,
-                                  now_ns);
+           (!slot->asking || redlock__pool_send_asking(replicas->pool, i, now_ns)) &&
+           redlock__pool_send(replicas->pool, i, &write->tag, &write->copy, write->deadline_ns,
+                              now_ns);
     redlock__bytes_free(&write->copy);
     if (!sent) {
         (void)snprintf(event.reply.text, sizeof event.reply.text, "%s",
                        now_ns >= write->deadline_ns && slot_is_connected(slot)
                            ? "no time was left to follow a redirection"
-                           : redlock__conn_set_down_reason(conn));
+                           : redlock__pool_down_reason(conn));
         handle_write_event(replicas, slot, &event, now_ns);
     }
     return true;
@@ -368,13 +367,13 @@ static bool is_same_data(const struct redlock__server_info *a, const struct redl
 static void drop_stale_connection(struct redlock__replica_wait *replicas,
                                   const struct redlock__replica_slot *slot, int64_t now_ns)
 {
-    struct redlock__conn *main_conn = replicas->conns->slots[ONLY_NODE], *aux = slot->aux->conn;
+    struct redlock__conn *main_conn = replicas->pool->slots[ONLY_NODE], *aux = slot->aux->conn;
     const struct redlock__server_info *main_info = redlock__conn_server_info(main_conn);
     const struct redlock__server_info *aux_info = redlock__conn_server_info(aux);
     bool aux_is_newer = main_info->uptime_read_ns < aux_info->uptime_read_ns;
 
-    if (redlock__conn_set_ready(replicas->conns) == 0 || !slot_is_connected(slot) ||
-        replicas->conns->clusters != 0 || is_same_data(main_info, aux_info))
+    if (redlock__pool_ready(replicas->pool) == 0 || !slot_is_connected(slot) ||
+        replicas->pool->clusters != 0 || is_same_data(main_info, aux_info))
         return;
     /* A failed INFO is no evidence of a restart. The main connection repeats it with each sample.
      * A WAIT connection has to reconnect, but may finish its write first. */
@@ -382,8 +381,8 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
         return;
     redlock__conn_fail(aux_is_newer ? main_conn : aux,
                        "the server at this address restarted or was replaced", now_ns);
-    redlock__conn_set_mark_readable(replicas->conns, ONLY_NODE);
-    redlock__conn_set_mark_dirty(replicas->conns);
+    redlock__pool_mark_readable(replicas->pool, ONLY_NODE);
+    redlock__pool_mark_dirty(replicas->pool);
 }
 
 /* Process a slot's events. Return true after any event or change of phase. */
@@ -439,7 +438,7 @@ void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replica
         if (slot->aux == NULL || slot->busy)
             continue;
         if (now_ns >= slot->idle_until_ns) {
-            redlock__conn_set_close_aux(replicas->conns, slot->aux, now_ns);
+            redlock__pool_close_aux(replicas->pool, slot->aux, now_ns);
             slot->aux = NULL;
         } else {
             redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);

@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "conn/router.h"
 #include "engine/claim_table.h"
 #include "engine/sender.h"
@@ -42,7 +42,7 @@ struct redlock__replica_slot {
 
 struct redlock__replica_wait {
     struct redlock__alarm *alarm;
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__claim_table *claims;
@@ -56,7 +56,7 @@ struct redlock__replica_wait {
     struct redlock__replica_slot slots[REDLOCK__MAX_REPLICA_SLOTS];
 };
 
-/* Free the module's memory. Its connections belong to the connection set. */
+/* Free the module's memory. Its connections belong to the pool. */
 void redlock__replica_wait_destroy(struct redlock__replica_wait *replicas);
 
 /* Return true if the lease may begin its attempt or extend. Otherwise queue it for a slot. An

@@ -70,7 +70,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                       scheduler->monitor->eligibility[node].kind == REDLOCK_ELIGIBILITY_QUARANTINED;
 
     if (vote == REDLOCK_VOTE_DOWN)
-        return redlock__conn_set_node_reason(scheduler->conns, node);
+        return redlock__pool_node_reason(scheduler->pool, node);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
         return redlock__has_node(scheduler->monitor->eligible, node) || needs_init
                    ? redlock__recovery_explain(scheduler->monitor, node, text)
@@ -89,7 +89,7 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
 {
-    if (!redlock__has_node(redlock__conn_set_ready(scheduler->conns), node))
+    if (!redlock__has_node(redlock__pool_ready(scheduler->pool), node))
         return REDLOCK_VOTE_DOWN;
     if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_FENCE_ACQUIRE) &&
         !redlock__has_node(
@@ -121,7 +121,7 @@ static bool describe_send_failure(const struct redlock__scheduler *scheduler,
 static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                           uint32_t targets, uint32_t sent, int64_t now_ns)
 {
-    uint32_t unsent = scheduler->conns->all_nodes & ~sent;
+    uint32_t unsent = scheduler->pool->all_nodes & ~sent;
 
     if (unsent == 0)
         return;
@@ -152,7 +152,7 @@ static void record_unsent_reasons(struct redlock__scheduler *scheduler,
     enum redlock__command command =
         lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET;
 
-    for (uint32_t node = 0; node < scheduler->conns->node_count; node++) {
+    for (uint32_t node = 0; node < scheduler->pool->node_count; node++) {
         redlock_vote vote = unsent_vote(scheduler, node, command);
         char text[REDLOCK_TEXT_LEN];
 
@@ -184,7 +184,7 @@ static bool stop_if_denied(struct redlock__scheduler *scheduler, struct redlock_
                 ? redlock__refusal_is_acl(lease->nodes[i].refusal)
                 : redlock__monitor_is_denied(scheduler->monitor, i))
             denied |= redlock__node_bit(i);
-    if (redlock__monitor_has_quorum(scheduler->monitor, scheduler->conns->all_nodes & ~denied))
+    if (redlock__monitor_has_quorum(scheduler->monitor, scheduler->pool->all_nodes & ~denied))
         return false;
     redlock__lease_stop(lease, REDLOCK_ERR_AUTH);
     return true;
@@ -212,7 +212,7 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
     redlock__queue_take_ownership(lease);
     redlock__lease_begin_attempt(
         lease, claim, redlock__monitor_young_nodes(scheduler->monitor, lease->ttl_ms, now_ns),
-        redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns), now_ns);
+        redlock__pool_node_deadline(scheduler->pool, lease->ttl_ms, now_ns), now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
     voters = redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled);
@@ -274,7 +274,7 @@ static void begin_extend(struct redlock__scheduler *scheduler, struct redlock__l
         redlock__claim_distrust(lease->claim,
                                 redlock__monitor_restarted_nodes(scheduler->monitor, lease));
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
-    ready = redlock__conn_set_ready(scheduler->conns) & ~lease->claim->distrusted;
+    ready = redlock__pool_ready(scheduler->pool) & ~lease->claim->distrusted;
     if (!redlock__monitor_has_quorum(scheduler->monitor, ready & lease->round.counted))
         ready &= lease->counted & lease->renewal.restoring;
     sent = send_extend(scheduler, lease->claim, lease->round_no, ready, lease->renewal.round_ttl_ms,
@@ -295,7 +295,7 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
     redlock__lease_begin_release(lease, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__claim_table_abandon(scheduler->claims, claim);
-    nodes = redlock__claim_due_releases(claim, now_ns) & redlock__conn_set_ready(scheduler->conns);
+    nodes = redlock__claim_due_releases(claim, now_ns) & redlock__pool_ready(scheduler->pool);
     sent =
         redlock__claim_table_send_release(scheduler->claims, claim, lease->round_no, nodes, now_ns);
     redlock__claim_table_arm_timer(scheduler->claims, claim, now_ns);
@@ -324,8 +324,8 @@ static void send_fencing_commit(struct redlock__scheduler *scheduler, struct red
 {
     bool acquiring = lease->state == REDLOCK__LEASE_ACQUIRING;
     uint32_t may_be_ours = acquiring ? lease->claim->written : lease->claim->confirmed;
-    uint32_t nodes = lease->fencing.uncommitted & may_be_ours &
-                     redlock__conn_set_ready(scheduler->conns),
+    uint32_t nodes =
+                 lease->fencing.uncommitted & may_be_ours & redlock__pool_ready(scheduler->pool),
              sent;
 
     if (acquiring)
@@ -361,7 +361,7 @@ static bool await_members(struct redlock__scheduler *scheduler, const struct red
 
     if (connecting == 0 || now_ns >= lease->start_deadline_ns ||
         redlock__monitor_has_quorum(scheduler->monitor,
-                                    redlock__conn_set_ready(scheduler->conns) & ~connecting))
+                                    redlock__pool_ready(scheduler->pool) & ~connecting))
         return false;
     redlock__lease_table_recheck_at(scheduler->leases, lease->start_deadline_ns);
     return true;
@@ -371,9 +371,9 @@ static bool await_members(struct redlock__scheduler *scheduler, const struct red
 static bool can_start_update(struct redlock__scheduler *scheduler,
                              const struct redlock__lease *lease, bool release, int64_t now_ns)
 {
-    uint32_t voters = redlock__conn_set_ready(scheduler->conns);
+    uint32_t voters = redlock__pool_ready(scheduler->pool);
     uint32_t counted =
-        release ? scheduler->conns->all_nodes : redlock__scheduler_extend_nodes(scheduler, lease);
+        release ? scheduler->pool->all_nodes : redlock__scheduler_extend_nodes(scheduler, lease);
 
     /* Wait for a quorum that still has the key, or the release could report a valid imported lock
      * as expired. */
@@ -436,7 +436,7 @@ static bool await_fencing_state(struct redlock__scheduler *scheduler, struct red
                                     redlock__monitor_voters(scheduler->monitor, true)))
         return false;
     if (!lease->reread)
-        redlock__monitor_refresh(scheduler->monitor, scheduler->conns->all_nodes, now_ns, now_ns);
+        redlock__monitor_refresh(scheduler->monitor, scheduler->pool->all_nodes, now_ns, now_ns);
     lease->reread = true;
     if ((redlock__monitor_pending_nodes(scheduler->monitor) & ~scheduler->monitor->fenced) == 0 ||
         now_ns >= lease->start_deadline_ns)
@@ -466,7 +466,7 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
     return !await_fencing_state(scheduler, lease, now_ns) &&
            can_start_round(scheduler,
                            redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled),
-                           scheduler->conns->all_nodes, lease->start_deadline_ns, now_ns) &&
+                           scheduler->pool->all_nodes, lease->start_deadline_ns, now_ns) &&
            !await_members(scheduler, lease, now_ns) &&
            redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
 }
@@ -522,11 +522,11 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
         redlock__max(now_ns - scheduler->created_ns, redlock__ms_to_ns(MIN_GRACE_MS));
 
     if (scheduler->grace_ns == REDLOCK__NEVER &&
-        redlock__monitor_has_quorum(scheduler->monitor, redlock__conn_set_ready(scheduler->conns)))
+        redlock__monitor_has_quorum(scheduler->monitor, redlock__pool_ready(scheduler->pool)))
         scheduler->grace_ns =
             redlock__min(redlock__add_saturating(now_ns, grace_ns),
-                         redlock__conn_set_node_deadline(
-                             scheduler->conns, scheduler->monitor->membership.max_ttl_ms, now_ns));
+                         redlock__pool_node_deadline(
+                             scheduler->pool, scheduler->monitor->membership.max_ttl_ms, now_ns));
 }
 
 /* Record REDLOCK_NO_QUORUM and per-node reasons for an acquire that times out before its first
@@ -550,7 +550,7 @@ static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct re
 static void set_renewal_start_deadline(const struct redlock__scheduler *scheduler,
                                        struct redlock__lease *lease, int64_t now_ns)
 {
-    int64_t start_by_ns = redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns);
+    int64_t start_by_ns = redlock__pool_node_deadline(scheduler->pool, lease->ttl_ms, now_ns);
 
     if (lease->op != REDLOCK__OP_EXTEND || start_by_ns < lease->start_deadline_ns)
         lease->start_deadline_ns = start_by_ns;
@@ -605,12 +605,11 @@ void redlock__scheduler_handle_deadline(struct redlock__scheduler *scheduler, in
 void redlock__scheduler_start_operation(struct redlock__scheduler *scheduler,
                                         struct redlock__lease *lease, int64_t now_ns)
 {
-    int64_t round_end_ns = redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns);
+    int64_t round_end_ns = redlock__pool_node_deadline(scheduler->pool, lease->ttl_ms, now_ns);
     int64_t wait_until_ns = lease->backoff.wait_until_ns;
-    uint32_t nodes = scheduler->conns->all_nodes;
+    uint32_t nodes = scheduler->pool->all_nodes;
 
-    lease->start_deadline_ns =
-        redlock__add_saturating(now_ns, scheduler->conns->connect_timeout_ns);
+    lease->start_deadline_ns = redlock__add_saturating(now_ns, scheduler->pool->connect_timeout_ns);
     if (lease->op == REDLOCK__OP_ACQUIRE) {
         nodes = redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled);
         /* Leave time for one attempt, so that even a short wait gets per-node results. */
@@ -633,8 +632,7 @@ void redlock__scheduler_resume_renewal(struct redlock__scheduler *scheduler, int
 
     if (lease == NULL)
         return;
-    lease->start_deadline_ns =
-        redlock__conn_set_node_deadline(scheduler->conns, lease->ttl_ms, now_ns);
+    lease->start_deadline_ns = redlock__pool_node_deadline(scheduler->pool, lease->ttl_ms, now_ns);
     redlock__lease_table_schedule(scheduler->leases, lease);
 }
 

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "conn/router.h"
 #include "engine/claim_table.h"
 #include "engine/replica_wait.h"
@@ -19,7 +19,7 @@
 #include "membership/monitor.h"
 
 struct redlock__scheduler {
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;

@@ -36,7 +36,7 @@ struct request {
 static const struct redlock__server_info *server_info(const struct request *request, uint32_t node)
 {
     return redlock__conn_server_info(request->aux != NULL ? request->aux->conn
-                                                          : request->sender->conns->slots[node]);
+                                                          : request->sender->pool->slots[node]);
 }
 
 /* Return the REDLOCK__CAN_* flags of the server's compare-and-set commands that can implement the
@@ -90,7 +90,7 @@ static int64_t request_deadline(const struct request *request, uint32_t nodes)
     if (lease != NULL && lease->round_no == request->round_no &&
         (lease->round.pending & nodes) != 0)
         start_ns = lease->round.start_ns;
-    return redlock__fanout_deadline(request->sender->conns, request->claim, start_ns);
+    return redlock__fanout_deadline(request->sender->pool, request->claim, start_ns);
 }
 
 /* Queue the request on `nodes` as `command`, and record it in the claim. Return the nodes on which
@@ -117,7 +117,7 @@ static uint32_t send_as(const struct request *request, enum redlock__command com
                                     request->now_ns);
     } else {
         args.texts[0] = "write"; /* makes the script write even if the TTL is long enough */
-        sent = redlock__fanout_send_aux(request->sender->conns, request->aux, claim, tag, args,
+        sent = redlock__fanout_send_aux(request->sender->pool, request->aux, claim, tag, args,
                                         deadline_ns, request->now_ns);
     }
     if (request->command == REDLOCK__CMD_RELEASE)
@@ -325,7 +325,7 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
 {
     struct redlock__claim *claim = lease->claim;
     struct redlock__tag tag = {.command = command, .round = round_no};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(sender->conns, claim->ttl_ms, now_ns);
+    int64_t deadline_ns = redlock__pool_node_deadline(sender->pool, claim->ttl_ms, now_ns);
     int64_t highest = redlock__key_contention(claim->key)->max_fence;
     uint32_t sent = 0;
 

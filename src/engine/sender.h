@@ -8,12 +8,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "conn/router.h"
 #include "membership/monitor.h"
 
 struct redlock__sender {
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__router *router;
     struct redlock__monitor *monitor;
 };

@@ -30,8 +30,7 @@ static bool has_renewal_capacity(const struct redlock__throttle *throttle)
 bool redlock__throttle_admit_renewal(struct redlock__throttle *throttle,
                                      struct redlock__lease *lease, int64_t now_ns)
 {
-    int64_t round_ns =
-        redlock__conn_set_node_deadline(throttle->conns, lease->ttl_ms, now_ns) - now_ns;
+    int64_t round_ns = redlock__pool_node_deadline(throttle->pool, lease->ttl_ms, now_ns) - now_ns;
     int64_t end_ns = redlock__held_until(lease->deadline_ns, lease->min_validity_ms);
     int64_t last_start_ns = redlock__add_saturating(end_ns, -2 * round_ns);
 
@@ -54,10 +53,10 @@ struct redlock__lease *redlock__throttle_take_next(struct redlock__throttle *thr
 
 uint32_t redlock__throttle_release_nodes(const struct redlock__throttle *throttle)
 {
-    uint32_t nodes = redlock__conn_set_ready(throttle->conns);
+    uint32_t nodes = redlock__pool_ready(throttle->pool);
 
-    for (uint32_t i = 0; i < throttle->conns->node_count; i++)
-        if (redlock__conn_pending_count(throttle->conns->slots[i]) +
+    for (uint32_t i = 0; i < throttle->pool->node_count; i++)
+        if (redlock__conn_pending_count(throttle->pool->slots[i]) +
                 redlock__router_pending(throttle->router, i) >=
             MAX_BACKLOG)
             nodes &= ~redlock__node_bit(i);

@@ -12,12 +12,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "conn/router.h"
 #include "lock/lease_table.h"
 
 struct redlock__throttle {
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__router *router;
     struct redlock__lease_table *leases;
 

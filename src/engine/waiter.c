@@ -54,14 +54,14 @@ static bool slot_is_free(const struct redlock__wait_slot *slot)
 
 void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t node)
 {
-    const char *id = redlock__conn_server_info(waiter->conns->slots[node])->run_id;
+    const char *id = redlock__conn_server_info(waiter->pool->slots[node])->run_id;
 
-    if (redlock__has_node(waiter->conns->clusters, node)) /* Clients reach different members. */
+    if (redlock__has_node(waiter->pool->clusters, node)) /* Clients reach different members. */
         id = "cluster";
     else if (id[0] == '\0')
-        id = redlock__conn_address(waiter->conns->slots[node]);
+        id = redlock__conn_address(waiter->pool->slots[node]);
     waiter->hashes[node] = redlock__hash_text(id);
-    if (!redlock__conn_supports(waiter->conns->slots[node], REDLOCK__CMD_WAKE_POP))
+    if (!redlock__conn_supports(waiter->pool->slots[node], REDLOCK__CMD_WAKE_POP))
         waiter->no_block_until_ns[node] = REDLOCK__NEVER;
 }
 
@@ -70,10 +70,10 @@ void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t n
 static uint32_t highest_ranked_node(const struct redlock__waiter *waiter,
                                     const struct redlock__key *key, uint32_t nodes)
 {
-    uint32_t best = waiter->conns->node_count;
+    uint32_t best = waiter->pool->node_count;
     uint64_t max_weight = 0;
 
-    for (uint32_t i = 0; i < waiter->conns->node_count; i++) {
+    for (uint32_t i = 0; i < waiter->pool->node_count; i++) {
         uint64_t weight = (key->hash ^ waiter->hashes[i]) * UINT64_C(0x9e3779b97f4a7c15);
 
         if (weight >= max_weight && redlock__has_node(nodes, i)) {
@@ -88,7 +88,7 @@ static uint32_t highest_ranked_node(const struct redlock__waiter *waiter,
 static uint32_t find_wakeup_node(const struct redlock__waiter *waiter,
                                  const struct redlock__key *key)
 {
-    return highest_ranked_node(waiter, key, redlock__conn_set_ready(waiter->conns));
+    return highest_ranked_node(waiter, key, redlock__pool_ready(waiter->pool));
 }
 
 /* Suspend pushes or BLPOP on a node by setting until_ns[node]. Waiters poll in the meantime. */
@@ -107,7 +107,7 @@ static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], 
                    redlock__explain_error(error, reply->refusal, reply->text,
                                           "+blpop +lpush +pexpire +del +set on ~libredlock:*"));
     redlock__log_write(waiter->log, REDLOCK_LOG_WARNING,
-                       redlock__conn_address(waiter->conns->slots[node]), text);
+                       redlock__conn_address(waiter->pool->slots[node]), text);
 }
 
 void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock__key *key,
@@ -119,8 +119,8 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
     struct redlock__tag tag = {.owner = key, .self_blocked = slot != NULL && slot->blocked};
     struct redlock__args args = {
         .key = key->bytes, .key_len = key->len, .numbers = {WAKEUP_TTL_MS}};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(
-        waiter->conns, waiter->monitor->membership.max_ttl_ms, now_ns);
+    int64_t deadline_ns =
+        redlock__pool_node_deadline(waiter->pool, waiter->monitor->membership.max_ttl_ms, now_ns);
 
     if (now_ns < waiter->no_push_until_ns[node])
         return;
@@ -231,7 +231,7 @@ static bool can_wake_immediately(const struct redlock__waiter *waiter,
 
     return now_ns < redlock__key_contention(claim->key)->contended_until_ns &&
            redlock__has_node(nodes, node) &&
-           waiter->conns->node_count - redlock__count_nodes(unreleased) >=
+           waiter->pool->node_count - redlock__count_nodes(unreleased) >=
                waiter->monitor->membership.quorum &&
            find_wakeup_node(waiter, claim->key) == node;
 }
@@ -243,15 +243,15 @@ uint32_t redlock__waiter_prepare_release(const struct redlock__waiter *waiter,
     uint32_t node;
 
     if (!claim->was_held || redlock__queue_has_successor(claim->key, claim->lease, now_ns))
-        return waiter->conns->node_count;
-    node = highest_ranked_node(waiter, claim->key,
-                               claim->written & redlock__conn_set_ready(waiter->conns));
-    if (node == waiter->conns->node_count)
-        return waiter->conns->node_count;
+        return waiter->pool->node_count;
+    node =
+        highest_ranked_node(waiter, claim->key, claim->written & redlock__pool_ready(waiter->pool));
+    if (node == waiter->pool->node_count)
+        return waiter->pool->node_count;
     if (in_round && can_wake_immediately(waiter, claim, node, nodes, now_ns))
         return node;
     claim->wakeup.check = redlock__node_bit(node);
-    return waiter->conns->node_count;
+    return waiter->pool->node_count;
 }
 
 void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
@@ -265,8 +265,7 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
              find_wakeup_node(waiter, claim->key) == redlock__first_node(nodes))
         clear_contention(waiter, claim->key, now_ns);
     if (claim->wakeup.due == 0 ||
-        !redlock__monitor_has_quorum(waiter->monitor,
-                                     waiter->conns->all_nodes & ~claim->unreleased))
+        !redlock__monitor_has_quorum(waiter->monitor, waiter->pool->all_nodes & ~claim->unreleased))
         return;
     redlock__waiter_send_wakeup(waiter, claim->key, redlock__first_node(claim->wakeup.due), now_ns);
     claim->wakeup.due = 0;
@@ -301,7 +300,7 @@ static void close_slot_connection(struct redlock__waiter *waiter, struct redlock
                                   int64_t now_ns)
 {
     if (slot->aux != NULL)
-        redlock__conn_set_close_aux(waiter->conns, slot->aux, now_ns);
+        redlock__pool_close_aux(waiter->pool, slot->aux, now_ns);
     slot->aux = NULL;
     slot->blocked = false;
     slot->announce_ns = 0;
@@ -404,16 +403,15 @@ static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_sl
     struct redlock__args args = {
         .key = slot->key->bytes, .key_len = slot->key->len, .numbers = {number}};
 
-    return redlock__conn_set_request_aux(waiter->conns, slot->aux, &tag, &args, deadline_ns,
-                                         now_ns);
+    return redlock__pool_request_aux(waiter->pool, slot->aux, &tag, &args, deadline_ns, now_ns);
 }
 
 /* Queue BLPOP, after refreshing the waiting key if that is due. */
 static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
                        int64_t now_ns)
 {
-    int64_t deadline_ns = redlock__conn_set_node_deadline(
-        waiter->conns, waiter->monitor->membership.max_ttl_ms, now_ns);
+    int64_t deadline_ns =
+        redlock__pool_node_deadline(waiter->pool, waiter->monitor->membership.max_ttl_ms, now_ns);
 
     if (now_ns >= slot->announce_ns) {
         if (!send_on_slot(waiter, slot, REDLOCK__CMD_SET_WAITING, WAITING_TTL_MS, deadline_ns,
@@ -437,10 +435,10 @@ static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wa
         (slot->aux->node != node ||
          !redlock__router_leads_to(waiter->router, slot->aux, key->bytes, key->len)))
         close_slot_connection(waiter, slot, now_ns);
-    if (node == waiter->conns->node_count || now_ns < waiter->no_block_until_ns[node])
+    if (node == waiter->pool->node_count || now_ns < waiter->no_block_until_ns[node])
         return;
     if (slot->aux == NULL)
-        slot->aux = redlock__conn_set_open_aux(waiter->conns, node, false, block_ns);
+        slot->aux = redlock__pool_open_aux(waiter->pool, node, false, block_ns);
     if (slot->aux == NULL)
         return;
     redlock__router_aim(waiter->router, slot->aux, key->bytes, key->len, now_ns);
@@ -468,7 +466,7 @@ static bool joins_queue(const struct redlock__waiter *waiter, const struct redlo
 
     return now_ns < key->contention->contended_until_ns &&
            redlock__queue_head(key)->acquire.last_reason == REDLOCK_PENDING &&
-           node < waiter->conns->node_count && redlock__waiter_can_wake(waiter, node, now_ns);
+           node < waiter->pool->node_count && redlock__waiter_can_wake(waiter, node, now_ns);
 }
 
 void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
@@ -564,7 +562,7 @@ bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns)
     for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++)
         if (waiter->slots[i].aux != NULL)
             progress |= dispatch_slot_events(waiter, &waiter->slots[i], now_ns);
-    redlock__conn_set_reap_aux(waiter->conns, now_ns);
+    redlock__pool_reap_aux(waiter->pool, now_ns);
     return progress;
 }
 
@@ -595,8 +593,8 @@ static bool wait_ends_soon(const struct redlock__lease *lease, int64_t now_ns)
 static uint32_t nth_probe_node(const struct redlock__waiter *waiter, const struct redlock__key *key,
                                uint32_t k)
 {
-    assert(waiter->conns->node_count > 0);
-    return (uint32_t)((key->hash + k) % waiter->conns->node_count);
+    assert(waiter->pool->node_count > 0);
+    return (uint32_t)((key->hash + k) % waiter->pool->node_count);
 }
 
 /* Return the nodes for a PTTL check: just enough that no quorum is possible if all have the key,
@@ -610,10 +608,10 @@ static uint32_t choose_probe_nodes(const struct redlock__waiter *waiter,
     if (count < waiter->monitor->membership.quorum)
         return 0; /* An attempt will report the missing quorum. */
     wanted = count - waiter->monitor->membership.quorum + 1;
-    for (uint32_t k = 0; k < 2 * waiter->conns->node_count && redlock__count_nodes(chosen) < wanted;
+    for (uint32_t k = 0; k < 2 * waiter->pool->node_count && redlock__count_nodes(chosen) < wanted;
          k++) {
         uint32_t i = nth_probe_node(waiter, lease->key, k),
-                 from = k < waiter->conns->node_count ? voters & lease->acquire.busy_nodes : voters;
+                 from = k < waiter->pool->node_count ? voters & lease->acquire.busy_nodes : voters;
 
         chosen |= from & redlock__node_bit(i);
     }
@@ -628,7 +626,7 @@ static uint32_t send_pttl(struct redlock__waiter *waiter, const struct redlock__
     struct redlock__key *key = lease->key;
     struct redlock__tag tag = {.owner = key, .command = REDLOCK__CMD_PROBE, .probe_no = probe_no};
     struct redlock__args args = {.key = key->bytes, .key_len = key->len};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(waiter->conns, lease->ttl_ms, now_ns);
+    int64_t deadline_ns = redlock__pool_node_deadline(waiter->pool, lease->ttl_ms, now_ns);
     uint32_t sent =
         redlock__router_request(waiter->router, nodes, &tag, &args, deadline_ns, now_ns);
 
@@ -687,8 +685,8 @@ static void apply_ttl_hint(struct redlock__waiter *waiter, struct redlock__lease
 void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter,
                                       const struct redlock__lease *lease, int64_t now_ns)
 {
-    (void)send_pttl(waiter, lease,
-                    lease->acquire.busy_nodes & redlock__conn_set_ready(waiter->conns), 0, now_ns);
+    (void)send_pttl(waiter, lease, lease->acquire.busy_nodes & redlock__pool_ready(waiter->pool), 0,
+                    now_ns);
 }
 
 void redlock__waiter_check_lost_wakeup(struct redlock__waiter *waiter,

@@ -20,7 +20,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "conn/router.h"
 #include "lock/lease_table.h"
 #include "membership/monitor.h"
@@ -59,7 +59,7 @@ static inline bool redlock__waiter_needs_update(const struct redlock__key *key)
 struct redlock__waiter {
     struct redlock__log *log;
     struct redlock__alarm *alarm;
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__router *router;
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;

@@ -22,7 +22,7 @@ uint32_t redlock__fanout_send(struct redlock__router *router, struct redlock__cl
     return sent;
 }
 
-uint32_t redlock__fanout_send_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
+uint32_t redlock__fanout_send_aux(struct redlock__pool *pool, struct redlock__aux_conn *aux,
                                   struct redlock__claim *claim, struct redlock__tag tag,
                                   struct redlock__args args, int64_t deadline_ns, int64_t now_ns)
 {
@@ -32,7 +32,7 @@ uint32_t redlock__fanout_send_aux(struct redlock__conn_set *conns, struct redloc
     args.key = claim->key->bytes;
     args.key_len = claim->key->len;
     args.value = value.text;
-    if (!redlock__conn_set_request_aux(conns, aux, &tag, &args, deadline_ns, now_ns))
+    if (!redlock__pool_request_aux(pool, aux, &tag, &args, deadline_ns, now_ns))
         return 0;
     redlock__claim_ref(claim, 1);
     return redlock__node_bit(aux->node);
@@ -43,20 +43,20 @@ uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__cla
 {
     struct redlock__tag tag = {.command = REDLOCK__CMD_SET, .round = round_no};
     struct redlock__args args = {.numbers = {ttl_ms}};
-    int64_t deadline_ns = redlock__conn_set_node_deadline(router->conns, claim->ttl_ms, now_ns);
+    int64_t deadline_ns = redlock__pool_node_deadline(router->pool, claim->ttl_ms, now_ns);
 
-    redlock__claim_allow_reordering(claim, nodes & router->conns->clusters);
+    redlock__claim_allow_reordering(claim, nodes & router->pool->clusters);
     return redlock__fanout_send(router, claim, tag, args, nodes, deadline_ns, now_ns);
 }
 
-int64_t redlock__fanout_deadline(const struct redlock__conn_set *conns,
+int64_t redlock__fanout_deadline(const struct redlock__pool *pool,
                                  const struct redlock__claim *claim, int64_t start_ns)
 {
     const struct redlock__lease *lease = claim->lease;
 
     if (lease == NULL)
-        return redlock__conn_set_node_deadline(conns, claim->ttl_ms, start_ns);
+        return redlock__pool_node_deadline(pool, claim->ttl_ms, start_ns);
     if (lease->op == REDLOCK__OP_EXTEND)
         start_ns = redlock__min(start_ns, lease->start_deadline_ns);
-    return redlock__conn_set_node_deadline(conns, lease->ttl_ms, start_ns);
+    return redlock__pool_node_deadline(pool, lease->ttl_ms, start_ns);
 }

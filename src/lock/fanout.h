@@ -21,7 +21,7 @@ uint32_t redlock__fanout_send(struct redlock__router *router, struct redlock__cl
                               int64_t deadline_ns, int64_t now_ns);
 
 /* Do the same on one auxiliary connection. */
-uint32_t redlock__fanout_send_aux(struct redlock__conn_set *conns, struct redlock__aux_conn *aux,
+uint32_t redlock__fanout_send_aux(struct redlock__pool *pool, struct redlock__aux_conn *aux,
                                   struct redlock__claim *claim, struct redlock__tag tag,
                                   struct redlock__args args, int64_t deadline_ns, int64_t now_ns);
 
@@ -33,7 +33,7 @@ uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__cla
 /* Return the reply deadline for a lock request: start_ns plus the node timeout for the lock's
  * current TTL. If a manual extend begins late, behind a renewal, the timeout counts from the time
  * by which it should have begun. */
-int64_t redlock__fanout_deadline(const struct redlock__conn_set *conns,
+int64_t redlock__fanout_deadline(const struct redlock__pool *pool,
                                  const struct redlock__claim *claim, int64_t start_ns);
 
 #endif

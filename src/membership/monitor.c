@@ -23,16 +23,16 @@ enum {
 bool redlock__monitor_init(struct redlock__monitor *monitor,
                            const struct redlock__membership *settings)
 {
-    assert(settings->node_count == monitor->conns->node_count);
+    assert(settings->node_count == monitor->pool->node_count);
     assert(settings->quorum >= 1 && settings->quorum <= settings->node_count);
     monitor->membership = *settings;
     monitor->next_sample_ns = monitor->next_update_ns = REDLOCK__NEVER;
-    monitor->members = calloc(monitor->conns->node_count, sizeof monitor->members[0]);
-    monitor->eligibility = calloc(monitor->conns->node_count, sizeof monitor->eligibility[0]);
+    monitor->members = calloc(monitor->pool->node_count, sizeof monitor->members[0]);
+    monitor->eligibility = calloc(monitor->pool->node_count, sizeof monitor->eligibility[0]);
     if (monitor->members == NULL || monitor->eligibility == NULL)
         return false;
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
-        redlock__member_init(&monitor->members[i], redlock__conn_address(monitor->conns->slots[i]));
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
+        redlock__member_init(&monitor->members[i], redlock__conn_address(monitor->pool->slots[i]));
         monitor->node_ppm[i] = settings->drift_ppm;
     }
     redlock__membership_update(&monitor->membership, monitor->members, 0);
@@ -54,14 +54,14 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
 {
     struct redlock__tag tag = {.command = command};
     int64_t deadline_ns =
-        redlock__conn_set_node_deadline(monitor->conns, monitor->membership.max_ttl_ms, now_ns);
-    struct redlock__conn *conn = monitor->conns->slots[node];
+        redlock__pool_node_deadline(monitor->pool, monitor->membership.max_ttl_ms, now_ns);
+    struct redlock__conn *conn = monitor->pool->slots[node];
     bool supported =
         redlock__conn_supports(conn, command) &&
         (monitor->membership.strict ||
          !redlock__server_info_is_refused(redlock__conn_server_info(conn), command, now_ns));
-    bool sent = supported && redlock__conn_set_request(monitor->conns, redlock__node_bit(node),
-                                                       &tag, args, deadline_ns, now_ns) != 0;
+    bool sent = supported && redlock__pool_request(monitor->pool, redlock__node_bit(node), &tag,
+                                                   args, deadline_ns, now_ns) != 0;
 
     /* A skipped read could hide a flush or a clock jump. The next handshake reads everything. */
     if (supported && !sent && redlock__conn_phase(conn) == REDLOCK__CONN_READY)
@@ -72,7 +72,7 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
 
 bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uint32_t node)
 {
-    return redlock__conn_supports(monitor->conns->slots[node], REDLOCK__CMD_INFO_SERVER) &&
+    return redlock__conn_supports(monitor->pool->slots[node], REDLOCK__CMD_INFO_SERVER) &&
            redlock__server_info_should_retry(&monitor->members[node].info, REDLOCK__INFO_SERVER);
 }
 
@@ -105,9 +105,9 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
 /* Sample every connected node that has no monitoring request pending or is in `forced`. */
 static void sample_nodes(struct redlock__monitor *monitor, uint32_t forced, int64_t now_ns)
 {
-    uint32_t ready = redlock__conn_set_ready(monitor->conns);
+    uint32_t ready = redlock__pool_ready(monitor->pool);
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++)
         if (redlock__has_node(ready, i) &&
             (monitor->pending_requests[i] == 0 || redlock__has_node(forced, i)))
             sample_node(monitor, i, now_ns);
@@ -118,17 +118,17 @@ void redlock__monitor_refresh(struct redlock__monitor *monitor, uint32_t nodes, 
 {
     uint32_t overdue = 0;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++)
         if (monitor->sampled_ns[i] < since_ns)
             overdue |= redlock__node_bit(i);
     /* An old sample that is still unanswered may have been executed before a flush. */
-    if ((overdue & nodes & redlock__conn_set_ready(monitor->conns)) != 0)
+    if ((overdue & nodes & redlock__pool_ready(monitor->pool)) != 0)
         sample_nodes(monitor, overdue & nodes, now_ns);
 }
 
 void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns)
 {
-    redlock__monitor_refresh(monitor, monitor->conns->all_nodes,
+    redlock__monitor_refresh(monitor, monitor->pool->all_nodes,
                              now_ns - REDLOCK__SAMPLE_PERIOD_MS * REDLOCK__MS + 1, now_ns);
 }
 
@@ -205,7 +205,7 @@ static void restore_keys(struct redlock__monitor *monitor, uint32_t suspect, uin
 static void retry_restores(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
     uint32_t bit = redlock__node_bit(node), count = monitor->leases->count;
-    uint32_t checkable = redlock__conn_set_ready(monitor->conns) & ~monitor->replicas & bit;
+    uint32_t checkable = redlock__pool_ready(monitor->pool) & ~monitor->replicas & bit;
     uint64_t tries = 1 + (uint64_t)monitor->restored[node] * RETRIES_PER_RESTORED_KEY;
     uint64_t first = redlock__random(&monitor->leases->random) >> 1;
 
@@ -288,9 +288,9 @@ static bool is_misconfigured(redlock_eligibility kind)
  * awaits its fencing state. */
 static bool needs_samples(const struct redlock__monitor *monitor)
 {
-    uint32_t ready = redlock__conn_set_ready(monitor->conns);
+    uint32_t ready = redlock__pool_ready(monitor->pool);
 
-    for (uint32_t i = 0; i < monitor->conns->node_count && monitor->membership.strict; i++) {
+    for (uint32_t i = 0; i < monitor->pool->node_count && monitor->membership.strict; i++) {
         const struct redlock__member *member = &monitor->members[i];
 
         if (redlock__has_node(ready, i) &&
@@ -319,7 +319,7 @@ static void withdraw_votes(struct redlock__monitor *monitor, uint32_t nodes, int
 {
     struct redlock__lease *lease;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++)
         for (uint32_t k = 0; redlock__has_node(nodes, i) &&
                              (lease = redlock__lease_table_at(monitor->leases, k)) != NULL;
              k++)
@@ -361,7 +361,7 @@ static void warn_about_eviction(struct redlock__monitor *monitor, uint32_t node)
  * quorum. */
 static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsuitable)
 {
-    uint32_t usable = monitor->conns->all_nodes & ~redlock__conn_set_wrong_uris(monitor->conns);
+    uint32_t usable = monitor->pool->all_nodes & ~redlock__pool_wrong_uris(monitor->pool);
 
     for (; unsuitable != 0; unsuitable &= unsuitable - 1) {
         uint32_t i = redlock__first_node(unsuitable);
@@ -371,9 +371,8 @@ static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsui
          * can lag behind. None of these is a mistake in the list. */
         if (twin != NULL && !member->run_changed && !twin->run_changed)
             return true;
-        if (twin == NULL &&
-            !(member->info.replica &&
-              (member->was_primary || monitor->conns->configs[i].sentinels != NULL)))
+        if (twin == NULL && !(member->info.replica &&
+                              (member->was_primary || monitor->pool->configs[i].sentinels != NULL)))
             usable &= ~redlock__node_bit(i);
     }
     return !redlock__monitor_has_quorum(monitor, usable);
@@ -381,12 +380,12 @@ static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsui
 
 void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
 {
-    uint32_t ready = redlock__conn_set_ready(monitor->conns);
+    uint32_t ready = redlock__pool_ready(monitor->pool);
     uint32_t eligible = 0, fenced = 0, unsuitable = 0, lost_durability = 0, replicas = 0;
 
     redlock__membership_update(&monitor->membership, monitor->members, ready);
     monitor->next_update_ns = REDLOCK__NEVER;
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
         const struct redlock__member *member = &monitor->members[i];
         struct redlock__eligibility eligibility =
             redlock__member_eligibility(member, &monitor->membership, now_ns);
@@ -422,8 +421,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
                                        int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[node];
-    const struct redlock__server_info *info =
-        redlock__conn_server_info(monitor->conns->slots[node]);
+    const struct redlock__server_info *info = redlock__conn_server_info(monitor->pool->slots[node]);
     bool new_run = strcmp(member->info.run_id, info->run_id) != 0;
     bool identified = member->info.run_id[0] != '\0' && info->run_id[0] != '\0';
     enum redlock__loss cause = !new_run     ? REDLOCK__LOSS_DATA
@@ -437,7 +435,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     if (new_run || !identified || (lost && !info->replica))
         restore_keys(monitor, redlock__node_bit(node), 0);
     /* The replies may have waited in the network or in the socket of a paused process. */
-    monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->conns->slots[node]);
+    monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->pool->slots[node]);
     if (info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);
@@ -447,7 +445,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
 void redlock__monitor_add_cluster(struct redlock__monitor *monitor, uint32_t node, const char *id)
 {
     redlock__member_join_cluster(&monitor->members[node],
-                                 redlock__conn_server_info(monitor->conns->slots[node]), id);
+                                 redlock__conn_server_info(monitor->pool->slots[node]), id);
 }
 
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
@@ -455,10 +453,9 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
 {
     struct redlock__member *member = &monitor->members[node];
     enum redlock__command command = event->tag.command;
-    const struct redlock__server_info *info =
-        redlock__conn_server_info(monitor->conns->slots[node]);
+    const struct redlock__server_info *info = redlock__conn_server_info(monitor->pool->slots[node]);
 
-    assert(node < monitor->conns->node_count);
+    assert(node < monitor->pool->node_count);
     if (command == REDLOCK__CMD_WRITE_MARKER)
         monitor->markers_pending &= ~redlock__node_bit(node);
     if (event->result == REDLOCK__RESULT_TIMEOUT)
@@ -503,7 +500,7 @@ void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t 
         monitor->next_sample_ns = REDLOCK__NEVER;
         if (should_keep_sampling(monitor)) {
             sample_nodes(monitor, 0, now_ns);
-            for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+            for (uint32_t i = 0; i < monitor->pool->node_count; i++)
                 retry_restores(monitor, i, now_ns);
             redlock__monitor_schedule_sample(monitor, now_ns);
         }
@@ -568,7 +565,7 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
 
 uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor, bool fence)
 {
-    uint32_t voters = redlock__conn_set_ready(monitor->conns) & monitor->eligible;
+    uint32_t voters = redlock__pool_ready(monitor->pool) & monitor->eligible;
 
     return fence ? voters & monitor->fenced : voters;
 }
@@ -577,17 +574,17 @@ uint32_t redlock__monitor_pending_nodes(const struct redlock__monitor *monitor)
 {
     uint32_t pending = 0;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++)
         if (monitor->pending_requests[i] > 0)
             pending |= redlock__node_bit(i);
-    return pending & redlock__conn_set_ready(monitor->conns);
+    return pending & redlock__pool_ready(monitor->pool);
 }
 
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,
                                            int64_t now_ns)
 {
-    if (!redlock__monitor_has_quorum(monitor, redlock__conn_set_ready(monitor->conns) & nodes))
-        redlock__conn_set_reconnect_now(monitor->conns, now_ns);
+    if (!redlock__monitor_has_quorum(monitor, redlock__pool_ready(monitor->pool) & nodes))
+        redlock__pool_reconnect_now(monitor->pool, now_ns);
 }
 
 /* Return true if the node is connecting, due to reconnect, in its handshake, or cannot vote and is
@@ -595,13 +592,13 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
 static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_t node,
                                  int64_t now_ns)
 {
-    const struct redlock__conn *conn = monitor->conns->slots[node];
+    const struct redlock__conn *conn = monitor->pool->slots[node];
 
-    if (redlock__has_node(redlock__conn_set_ready(monitor->conns), node))
+    if (redlock__has_node(redlock__pool_ready(monitor->pool), node))
         return redlock__has_node(monitor->markers_pending & ~monitor->eligible, node);
     /* Wait only for a reconnect that is due, not for the old socket to be closed. */
     return redlock__conn_phase(conn) != REDLOCK__CONN_DOWN ||
-           redlock__has_node(monitor->conns->locating, node) ||
+           redlock__has_node(monitor->pool->locating, node) ||
            redlock__conn_retry_due(conn, now_ns);
 }
 
@@ -614,12 +611,12 @@ int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monit
 
     if (redlock__monitor_has_quorum(monitor, voters))
         deadline_ns = redlock__min(deadline_ns, grace_ns);
-    for (uint32_t i = 0; i < monitor->conns->node_count && now_ns < deadline_ns; i++) {
+    for (uint32_t i = 0; i < monitor->pool->node_count && now_ns < deadline_ns; i++) {
         if (!handshake_is_pending(monitor, i, now_ns))
             continue;
         pending |= redlock__node_bit(i);
         first_attempt |=
-            redlock__conn_last_failure(monitor->conns->slots[i]) == REDLOCK__FAILURE_NONE;
+            redlock__conn_last_failure(monitor->pool->slots[i]) == REDLOCK__FAILURE_NONE;
     }
     if (first_attempt ||
         (pending != 0 && redlock__monitor_has_quorum(monitor, voters | (pending & counted))))
@@ -635,7 +632,7 @@ void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, ui
         return;
     monitor->long_ttl_warned = true;
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
-                       redlock__conn_address(monitor->conns->slots[node]),
+                       redlock__conn_address(monitor->pool->slots[node]),
                        "another client's TTL is longer than max_ttl_ms, so its lock can outlast "
                        "a quarantine; set the same maximum TTL on every client");
 }
@@ -647,7 +644,7 @@ uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, in
 
     if (monitor->membership.strict)
         return 0;
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++)
         if (redlock__member_is_young(&monitor->members[i], ttl_ms, now_ns))
             young |= redlock__node_bit(i);
     return young;
@@ -658,21 +655,21 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
 {
     uint32_t restarted = 0;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
         const struct redlock__member *member = &monitor->members[i];
         uint32_t run = redlock__ticket_run(member->info.run_id, member->last_promotion);
 
         if (redlock__ticket_run_changed(lease->ticket.runs[i], run) && !member->kept_data)
             restarted |= redlock__node_bit(i);
     }
-    return restarted & redlock__conn_set_ready(monitor->conns);
+    return restarted & redlock__pool_ready(monitor->pool);
 }
 
 bool redlock__monitor_is_denied(const struct redlock__monitor *monitor, uint32_t node)
 {
-    const struct redlock__conn *conn = monitor->conns->slots[node];
+    const struct redlock__conn *conn = monitor->pool->slots[node];
 
-    return redlock__has_node(redlock__conn_set_ready(monitor->conns), node)
+    return redlock__has_node(redlock__pool_ready(monitor->pool), node)
                ? monitor->eligibility[node].denied
                : redlock__conn_login_refused(conn);
 }

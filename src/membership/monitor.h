@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "lock/lease_table.h"
 #include "membership/member.h"
 #include "util/alarm.h"
@@ -25,7 +25,7 @@ struct redlock__monitor {
     /* Owned by the engine. */
     struct redlock__log *log;
     struct redlock__alarm *alarm;
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__lease_table *leases;
 
     struct redlock__membership membership;
@@ -56,7 +56,7 @@ struct redlock__monitor {
 };
 
 /* Allocate the per-node state and copy `settings`. The monitor must be zeroed except for its log,
- * alarm, conns and leases. Return false if memory runs out. Call redlock__monitor_destroy() in
+ * alarm, pool and leases. Return false if memory runs out. Call redlock__monitor_destroy() in
  * either case. */
 bool redlock__monitor_init(struct redlock__monitor *monitor,
                            const struct redlock__membership *settings);

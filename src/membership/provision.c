@@ -39,7 +39,7 @@ static void check_node(const struct redlock__provision *provision, struct redloc
 {
     const struct redlock__eligibility *eligibility = &provision->monitor->eligibility[node];
     redlock_fencing_state fencing = provision->monitor->members[node].fencing;
-    const struct redlock__conn *conn = provision->conns->slots[node];
+    const struct redlock__conn *conn = provision->pool->slots[node];
     bool reconnected = redlock__conn_phase(conn) == REDLOCK__CONN_READY;
     char text[REDLOCK_TEXT_LEN];
 
@@ -47,8 +47,7 @@ static void check_node(const struct redlock__provision *provision, struct redloc
     if (redlock__has_node(call->disconnected, node) &&
         eligibility->kind != REDLOCK_ELIGIBILITY_REPLICA)
         set_result(call, node, REDLOCK_NO_QUORUM, REDLOCK_VOTE_DOWN,
-                   reconnected ? redlock__conn_last_error(conn)
-                               : redlock__conn_set_down_reason(conn));
+                   reconnected ? redlock__conn_last_error(conn) : redlock__pool_down_reason(conn));
     else if (eligibility->kind == REDLOCK_ELIGIBILITY_UNREADABLE)
         set_result(call, node, REDLOCK_NO_QUORUM, REDLOCK_VOTE_ERROR, eligibility->text);
     else if (eligibility->can_vote_at_ns == REDLOCK__NEVER)
@@ -95,7 +94,7 @@ static void report_node(const struct redlock__provision *provision,
 static bool has_same_markers(const struct redlock__provision *provision,
                              const struct redlock__admin_call *call)
 {
-    for (uint32_t i = 0; i < provision->conns->node_count; i++)
+    for (uint32_t i = 0; i < provision->pool->node_count; i++)
         if (call->marker_ids[i] == 0 ||
             provision->monitor->members[i].intact.id != call->marker_ids[i])
             return false;
@@ -109,7 +108,7 @@ static uint64_t derive_group(const struct redlock__provision *provision,
 {
     uint64_t group = 0;
 
-    for (uint32_t i = 0; i < provision->conns->node_count; i++)
+    for (uint32_t i = 0; i < provision->pool->node_count; i++)
         group += call->marker_ids[i];
     return group;
 }
@@ -117,7 +116,7 @@ static uint64_t derive_group(const struct redlock__provision *provision,
 /* Return true if no node has fencing state, other than from an interrupted call for `group`. */
 static bool is_first_initialization(const struct redlock__monitor *monitor, uint64_t group)
 {
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++)
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++)
         if (monitor->members[i].info.epoch_text[0] != '\0' &&
             monitor->members[i].epoch.group != group)
             return false;
@@ -130,7 +129,7 @@ static int64_t choose_base(const struct redlock__monitor *monitor)
 {
     int64_t base = 0;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
         const struct redlock__server_info *info = &monitor->members[i].info;
 
         base = redlock__max(base, redlock__max(info->marker_clock.server_us, info->high_water));
@@ -156,7 +155,7 @@ static void write_epochs(struct redlock__provision *provision, struct redlock__a
         return;
     if (monitor->fenced != 0)
         group = monitor->membership.group;
-    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
+    for (uint32_t i = 0; i < provision->pool->node_count; i++) {
         if (monitor->members[i].fencing != REDLOCK_FENCING_MISSING)
             continue;
         if (base < REDLOCK__FENCE_MAX)
@@ -175,10 +174,10 @@ static void backdate_markers(struct redlock__provision *provision,
 {
     struct redlock__monitor *monitor = provision->monitor;
 
-    if (!call->skip_quarantine || monitor->fenced != provision->conns->all_nodes ||
+    if (!call->skip_quarantine || monitor->fenced != provision->pool->all_nodes ||
         !has_same_markers(provision, call))
         return;
-    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
+    for (uint32_t i = 0; i < provision->pool->node_count; i++) {
         struct redlock__marker marker = monitor->members[i].marker;
 
         marker.since_us = 0;
@@ -190,12 +189,12 @@ static void backdate_markers(struct redlock__provision *provision,
 static bool is_stage_over(struct redlock__provision *provision, struct redlock__admin_call *call,
                           int64_t now_ns)
 {
-    uint32_t ready = redlock__conn_set_ready(provision->conns);
+    uint32_t ready = redlock__pool_ready(provision->pool);
     bool waiting;
 
     if (call->stage == REDLOCK__ADMIN_CONNECTING) {
         waiting = now_ns < redlock__monitor_handshake_deadline(
-                               provision->monitor, ready, provision->conns->all_nodes,
+                               provision->monitor, ready, provision->pool->all_nodes,
                                REDLOCK__NEVER, call->deadline_ns, now_ns);
         call->disconnected = ~ready;
     } else {
@@ -216,19 +215,18 @@ static void start_next_stage(struct redlock__provision *provision, struct redloc
     struct redlock__monitor *monitor = provision->monitor;
     int64_t ttl_ms = monitor->membership.max_ttl_ms;
 
-    call->deadline_ns = redlock__conn_set_node_deadline(provision->conns, ttl_ms, now_ns);
-    call->awaited = provision->conns->all_nodes;
+    call->deadline_ns = redlock__pool_node_deadline(provision->pool, ttl_ms, now_ns);
+    call->awaited = provision->pool->all_nodes;
     switch (call->stage++) {
     case REDLOCK__ADMIN_CONNECTING:
         redlock__monitor_refresh(monitor, call->awaited, REDLOCK__NEVER, now_ns);
         /* The sample may be followed by a write of the marker. */
-        call->deadline_ns =
-            redlock__conn_set_node_deadline(provision->conns, ttl_ms, call->deadline_ns);
+        call->deadline_ns = redlock__pool_node_deadline(provision->pool, ttl_ms, call->deadline_ns);
         break;
     case REDLOCK__ADMIN_READING_MARKERS:
-        for (uint32_t i = 0; i < provision->conns->node_count; i++)
+        for (uint32_t i = 0; i < provision->pool->node_count; i++)
             call->marker_ids[i] = monitor->members[i].intact.id;
-        call->all_voted = monitor->eligible == provision->conns->all_nodes;
+        call->all_voted = monitor->eligible == provision->pool->all_nodes;
         redlock__monitor_refresh(monitor, call->awaited, REDLOCK__NEVER, now_ns);
         break;
     case REDLOCK__ADMIN_READING_EPOCHS:
@@ -238,7 +236,7 @@ static void start_next_stage(struct redlock__provision *provision, struct redloc
         backdate_markers(provision, call, now_ns);
         break;
     case REDLOCK__ADMIN_BACKDATING:
-        for (uint32_t i = 0; i < provision->conns->node_count; i++)
+        for (uint32_t i = 0; i < provision->pool->node_count; i++)
             report_node(provision, call, i, now_ns);
         call->done = true;
         break;
@@ -254,19 +252,19 @@ struct redlock__admin_call *redlock__provision_start(struct redlock__provision *
     *rc = provision->call != NULL ? REDLOCK_ERR_STATE : REDLOCK_ERR_MEMORY;
     if (provision->call != NULL)
         return NULL;
-    call = calloc(1, sizeof *call + provision->conns->node_count * sizeof call->results[0]);
+    call = calloc(1, sizeof *call + provision->pool->node_count * sizeof call->results[0]);
     if (call == NULL)
         return NULL;
-    for (uint32_t i = 0; i < provision->conns->node_count; i++) {
+    for (uint32_t i = 0; i < provision->pool->node_count; i++) {
         call->results[i].elapsed_us = -1;
         memcpy(call->results[i].address, provision->monitor->members[i].address,
                REDLOCK_ADDRESS_LEN);
     }
-    redlock__conn_set_reconnect_now(provision->conns, now_ns);
+    redlock__pool_reconnect_now(provision->pool, now_ns);
     *rc = 0;
     call->flags = flags;
     call->wait_ms = MIN_WAIT_MS;
-    call->deadline_ns = redlock__add_saturating(now_ns, provision->conns->connect_timeout_ns);
+    call->deadline_ns = redlock__add_saturating(now_ns, provision->pool->connect_timeout_ns);
     provision->call = call;
     redlock__monitor_update(provision->monitor, now_ns);
     redlock__provision_advance(provision, now_ns);
@@ -287,7 +285,7 @@ void redlock__provision_advance(struct redlock__provision *provision, int64_t no
 
     while (call != NULL && !call->done && is_stage_over(provision, call, now_ns)) {
         for (uint32_t i = 0;
-             i < provision->conns->node_count && call->stage != REDLOCK__ADMIN_CONNECTING; i++)
+             i < provision->pool->node_count && call->stage != REDLOCK__ADMIN_CONNECTING; i++)
             check_node(provision, call, i);
         if (call->result == REDLOCK_OK)
             start_next_stage(provision, call, now_ns);

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "conn/conn_set.h"
+#include "conn/pool.h"
 #include "membership/monitor.h"
 #include "util/alarm.h"
 
@@ -42,7 +42,7 @@ struct redlock__admin_call {
 /* Runs one call at a time. The engine owns the alarm, the connections and the monitor. */
 struct redlock__provision {
     struct redlock__alarm *alarm;
-    struct redlock__conn_set *conns;
+    struct redlock__pool *pool;
     struct redlock__monitor *monitor;
 
     struct redlock__admin_call *call; /* the running call, or NULL */

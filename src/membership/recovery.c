@@ -13,12 +13,12 @@
 /* Return true if `nodes` shares a node with every quorum. */
 static bool meets_every_quorum(const struct redlock__monitor *monitor, uint32_t nodes)
 {
-    return !redlock__monitor_has_quorum(monitor, monitor->conns->all_nodes & ~nodes);
+    return !redlock__monitor_has_quorum(monitor, monitor->pool->all_nodes & ~nodes);
 }
 
 static bool is_majority(const struct redlock__monitor *monitor, uint32_t nodes)
 {
-    return redlock__count_nodes(nodes) > monitor->conns->node_count / 2;
+    return redlock__count_nodes(nodes) > monitor->pool->node_count / 2;
 }
 
 /* Write the node's fencing state if enough other nodes have been read, and otherwise read them. */
@@ -28,7 +28,7 @@ static void restore_node(struct redlock__recovery *recovery, uint32_t node, int6
     uint32_t sources = redlock__monitor_voters(monitor, true), read = 0;
     int64_t since_ns = recovery->nodes[node].since_ns, number = 0;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
         const struct redlock__member *source = &monitor->members[i];
 
         if (!redlock__has_node(sources, i) || source->checked_ns < since_ns)
@@ -49,7 +49,7 @@ void redlock__recovery_advance(struct redlock__recovery *recovery, int64_t now_n
 {
     const struct redlock__monitor *monitor = recovery->monitor;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count && !monitor->membership.read_only; i++) {
+    for (uint32_t i = 0; i < monitor->pool->node_count && !monitor->membership.read_only; i++) {
         const struct redlock__member *member = &monitor->members[i];
 
         if (!redlock__has_node(redlock__monitor_voters(monitor, false), i) ||
@@ -73,9 +73,9 @@ bool redlock__recovery_is_possible(const struct redlock__monitor *monitor)
 
 bool redlock__recovery_needs_init(const struct redlock__monitor *monitor)
 {
-    uint32_t ready = redlock__conn_set_ready(monitor->conns), foreign = 0, may_have_state = 0;
+    uint32_t ready = redlock__pool_ready(monitor->pool), foreign = 0, may_have_state = 0;
 
-    for (uint32_t i = 0; i < monitor->conns->node_count; i++) {
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
         const struct redlock__member *member = &monitor->members[i];
 
         if (member->fencing == REDLOCK_FENCING_FOREIGN)

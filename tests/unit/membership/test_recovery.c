@@ -261,11 +261,11 @@ START_TEST(test_monitor_accepts_the_longest_node_list)
 {
     static const struct redlock__conn_config configs[REDLOCK_MAX_NODES];
     const struct redlock__membership settings = {.node_count = REDLOCK_MAX_NODES, .quorum = 16};
-    struct redlock__conn_set conns = {0};
+    struct redlock__pool pool = {0};
     struct redlock__alarm alarm = {REDLOCK__NEVER};
-    struct redlock__monitor monitor = {.conns = &conns, .alarm = &alarm};
+    struct redlock__monitor monitor = {.pool = &pool, .alarm = &alarm};
 
-    ck_assert(redlock__conn_set_init(&conns, configs, REDLOCK_MAX_NODES, 0, false));
+    ck_assert(redlock__pool_init(&pool, configs, REDLOCK_MAX_NODES, 0, false));
     ck_assert(redlock__monitor_init(&monitor, &settings));
     redlock__monitor_update(&monitor, 1);
     redlock__monitor_sample_if_overdue(&monitor, 1);
@@ -273,7 +273,7 @@ START_TEST(test_monitor_accepts_the_longest_node_list)
     ck_assert(!redlock__recovery_is_possible(&monitor));
     ck_assert_int_eq(alarm.deadline_ns, REDLOCK__NEVER);
     redlock__monitor_destroy(&monitor);
-    redlock__conn_set_destroy(&conns);
+    redlock__pool_destroy(&pool);
 }
 END_TEST
 
