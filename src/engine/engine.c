@@ -366,7 +366,7 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
     check_invariants(engine);
 }
 
-void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns)
+void redlock__engine_step(struct redlock__engine *engine, int64_t now_ns)
 {
     bool due = run_due_timers(engine, now_ns);
 
@@ -380,7 +380,7 @@ void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now
 
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     redlock__conn_connected(engine->pool.slots[i], now_ns);
     redlock__pool_mark_readable(&engine->pool, i);
     redlock__pool_mark_dirty(&engine->pool);
@@ -390,7 +390,7 @@ void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64
 void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns)
 {
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     redlock__conn_fail(engine->pool.slots[i], text, now_ns);
     redlock__pool_mark_readable(&engine->pool, i);
     redlock__pool_mark_dirty(&engine->pool);
@@ -589,7 +589,7 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     struct redlock__lease *lease;
     int rc;
 
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     rc = redlock__lease_table_add(&engine->leases, key, key_len, config, &lease);
     if (rc != REDLOCK_OK)
         return rc;
@@ -630,7 +630,7 @@ int redlock__engine_import(struct redlock__engine *engine, const void *key, size
     struct redlock__claim *claim;
     int rc;
 
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     imported.ttl_ms = redlock__min(config->ttl_ms, engine->monitor.membership.max_ttl_ms);
     rc = redlock__lease_table_add(&engine->leases, key, key_len, &imported, &lease);
     if (rc != REDLOCK_OK)
@@ -664,7 +664,7 @@ void redlock__engine_write_ticket(const struct redlock__engine *engine,
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
                            int64_t ttl_ms, int64_t now_ns)
 {
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     if (lease->op != REDLOCK__OP_NONE || lease->state == REDLOCK__LEASE_ENDED ||
         lease->state == REDLOCK__LEASE_RELEASING)
         return REDLOCK_ERR_STATE;
@@ -677,7 +677,7 @@ int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease
 int redlock__engine_release(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns)
 {
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     if (lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
     if (lease->state == REDLOCK__LEASE_ENDED || lease->state == REDLOCK__LEASE_RELEASING)
@@ -691,7 +691,7 @@ int redlock__engine_release(struct redlock__engine *engine, struct redlock__leas
 void redlock__engine_stop(struct redlock__engine *engine, struct redlock__lease *lease, int reason,
                           int64_t now_ns)
 {
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     redlock__lease_stop(lease, reason);
     redlock__lease_table_schedule(&engine->leases, lease);
     run_until_idle(engine, now_ns);
@@ -702,7 +702,7 @@ bool redlock__engine_detach(struct redlock__engine *engine, struct redlock__leas
 {
     redlock__lease_start_detach(lease); /* First, so that an overdue renewal does not start. */
     redlock__lease_table_schedule(&engine->leases, lease);
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     run_until_idle(engine, now_ns);
     return !redlock__engine_detach_pending(lease);
 }
@@ -716,14 +716,14 @@ void redlock__engine_begin_shutdown(struct redlock__engine *engine, int64_t now_
         redlock__lease_start_detach(lease);
         redlock__lease_table_schedule(&engine->leases, lease);
     }
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     run_until_idle(engine, now_ns);
 }
 
 void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__lease *lease,
                                 bool leave_keys, int64_t now_ns)
 {
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     if (lease->provisional) /* A call that won one permit was probably first in line for all. */
         redlock__waiter_check_lost_wakeup(&engine->waiter, lease, now_ns);
     if (!leave_keys && lease->op != REDLOCK__OP_NONE)
@@ -844,7 +844,7 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
 {
     int rc;
 
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     rc = redlock__inspector_add(&engine->inspector, key, key_len, NULL, now_ns, created);
     run_until_idle(engine, now_ns);
     return rc;
@@ -856,7 +856,7 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
 {
     int rc;
 
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     rc = redlock__inspector_add(&engine->inspector, pattern, pattern_len, scan, now_ns, inspection);
     run_until_idle(engine, now_ns);
     return rc;
@@ -867,7 +867,7 @@ struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *
 {
     struct redlock__admin_call *call;
 
-    redlock__engine_handle_deadline(engine, now_ns);
+    redlock__engine_step(engine, now_ns);
     call = redlock__provision_start(&engine->provision, flags, now_ns, rc);
     run_until_idle(engine, now_ns);
     return call;

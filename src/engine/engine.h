@@ -8,7 +8,7 @@
  * 1. redlock__engine_acquire() creates a lease and queues it on its key.
  * 2. The scheduler creates a claim and queues a SET on every node that can vote.
  * 3. The driver writes redlock__conn_output() and passes replies to redlock__engine_receive().
- * 4. redlock__engine_handle_deadline() routes each reply to the claim and the lease.
+ * 4. redlock__engine_step() routes each reply to the claim and the lease.
  * 5. The API layer collects the result with redlock__engine_pull_event().
  *
  * Lease deadlines are checked before replies are processed, so a reply that was buffered during a
@@ -91,15 +91,15 @@ void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64
 void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, const char *text,
                                  int64_t now_ns);
 /* Buffer bytes received on connection i. After reading all connections, read the clock again and
- * call redlock__engine_handle_deadline(), which expires leases before it processes replies. */
+ * call redlock__engine_step(), which expires leases before it processes replies. */
 void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
                              size_t len, int64_t now_ns);
 
 /* Run the timers that are due and process buffered replies. Leases expire first, so that a reply
  * cannot revive one. Requests time out last, because their replies may be buffered. */
-void redlock__engine_handle_deadline(struct redlock__engine *engine, int64_t now_ns);
+void redlock__engine_step(struct redlock__engine *engine, int64_t now_ns);
 
-/* Return when redlock__engine_handle_deadline() must next be called, or REDLOCK__NEVER. The time
+/* Return when redlock__engine_step() must next be called, or REDLOCK__NEVER. The time
  * may be early, but is never late. */
 int64_t redlock__engine_next_deadline(const struct redlock__engine *engine);
 

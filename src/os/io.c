@@ -790,7 +790,7 @@ int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller)
     for (uint32_t i = 0; i < poll_set->count; i++)
         handle_poll_events(io, i, current_events(io, poll_set, i, now_ns), status[i], now_ns);
     now_ns = redlock__clock_ns();
-    redlock__engine_handle_deadline(io->engine, now_ns);
+    redlock__engine_step(io->engine, now_ns);
     return now_ns;
 }
 

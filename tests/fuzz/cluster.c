@@ -125,7 +125,7 @@ void cluster_round_trip(struct cluster *cluster)
             redlock__engine_connected(cluster->engine, i, cluster->now_ns);
     }
     cluster->now_ns += NS_PER_MS;
-    redlock__engine_handle_deadline(cluster->engine, cluster->now_ns);
+    redlock__engine_step(cluster->engine, cluster->now_ns);
 }
 
 void cluster_settle(struct cluster *cluster)

@@ -266,7 +266,7 @@ static void run_for(int64_t for_ms)
         world.now_ns = redlock__min(redlock__max(next_ns, world.now_ns + SIM_US), end_ns);
         for (uint32_t i = 0; i < N; i++)
             deliver_replies(i);
-        redlock__engine_handle_deadline(world.engine, world.now_ns);
+        redlock__engine_step(world.engine, world.now_ns);
         drive_engine();
     }
 }
@@ -360,7 +360,7 @@ START_TEST(test_renewal_backlog_after_a_pause_is_throttled)
     create_world(LEASES, 0);
     hold_all(LEASES);
     world.now_ns += pauses_ms[_i] * SIM_MS;
-    redlock__engine_handle_deadline(world.engine, world.now_ns);
+    redlock__engine_step(world.engine, world.now_ns);
     drive_engine();
     ck_assert_uint_le(redlock__conn_pending_count(redlock__engine_conn(world.engine, 0)),
                       LEASES / 10);
@@ -378,7 +378,7 @@ START_TEST(test_mass_expiry_keeps_the_connections_open)
     create_world(LEASES, 0);
     hold_all(LEASES);
     world.now_ns += TTL_MS * SIM_MS;
-    redlock__engine_handle_deadline(world.engine, world.now_ns);
+    redlock__engine_step(world.engine, world.now_ns);
     drive_engine();
     ck_assert_uint_eq(world.lost, LEASES);
     ck_assert_uint_lt(redlock__conn_pending_count(redlock__engine_conn(world.engine, 0)),

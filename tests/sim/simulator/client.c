@@ -313,7 +313,7 @@ void sim_client_readable(struct sim *sim, struct sim_conn *conn)
     report_connect_result(sim, conn);
     deliver_input(sim, conn);
     if (sim->clients[client].engine != NULL)
-        redlock__engine_handle_deadline(sim->clients[client].engine, clock_of(sim, client));
+        redlock__engine_step(sim->clients[client].engine, clock_of(sim, client));
     sim_drive(sim, client);
 }
 
@@ -323,7 +323,7 @@ void sim_client_wake(struct sim *sim, uint32_t client, uint64_t id)
     if (c->engine == NULL || c->paused || c->wake != id)
         return;
     c->wake = 0;
-    redlock__engine_handle_deadline(c->engine, clock_of(sim, client));
+    redlock__engine_step(c->engine, clock_of(sim, client));
     sim_drive(sim, client);
 }
 
@@ -343,7 +343,7 @@ void sim_resume_client(struct sim *sim, uint32_t client)
     c->wake = 0;
     sim_locks_resumed(sim, client);
     if (sim_chance(&c->random, 50))
-        redlock__engine_handle_deadline(c->engine, clock_of(sim, client));
+        redlock__engine_step(c->engine, clock_of(sim, client));
     for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
         struct sim_conn *conn = sim_conn_of(sim, client, i);
         if (conn == NULL)
@@ -351,7 +351,7 @@ void sim_resume_client(struct sim *sim, uint32_t client)
         report_connect_result(sim, conn);
         deliver_input(sim, conn);
     }
-    redlock__engine_handle_deadline(c->engine, clock_of(sim, client));
+    redlock__engine_step(c->engine, clock_of(sim, client));
     sim_drive(sim, client);
 }
 
