@@ -83,6 +83,7 @@ file(GLOB lua_scripts CONFIGURE_DEPENDS src/proto/scripts/*.lua)
 embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 
 add_library(redlock_objects OBJECT
+    src/api/acquire_all.c
     src/api/admin.c
     src/api/batch.c
     src/api/cancel.c
@@ -90,8 +91,7 @@ add_library(redlock_objects OBJECT
     src/api/dispatch.c
     src/api/driver.c
     src/api/handle.c
-    src/api/key_set.c
-    src/api/keys.c
+    src/api/inspect.c
     src/api/lock.c
     src/api/outcome.c
     src/api/permit.c

@@ -38,7 +38,7 @@ TEST_FOLDERS = ["unit", "sim", "integration", "sweep", "cli"]  # cheapest first
 # A file's closest tests are the unit tests of its folder, the programs named after it, and these.
 CLOSE_TESTS = {
     "src/api/": ["test_integration_client", "test_integration_errors"],
-    "src/api/key_set.c": ["test_integration_several_keys"],
+    "src/api/acquire_all.c": ["test_integration_several_keys"],
     "src/engine/": ["test_sim_engine"],
     "src/engine/replica_wait.c": ["test_sim_replicas", "test_integration_replicas"],
     "src/proto/scripts/": ["test_integration_scripts", "test_integration_owners", "test_integration_min_hold"],
