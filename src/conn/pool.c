@@ -1,6 +1,6 @@
 /*
- * Manages a client's main and auxiliary connections. An auxiliary slot is reused only after the
- * driver has closed its socket, so a slot never refers to two connections at once.
+ * Manages a client's main and auxiliary connections. An auxiliary index is reused only after the
+ * driver has closed its socket, so an index never refers to two connections at once.
  */
 #include "conn/pool.h"
 
@@ -13,7 +13,7 @@ bool redlock__pool_init(struct redlock__pool *pool, const struct redlock__conn_c
                         uint32_t count, int64_t node_timeout_ms, bool strict)
 {
     assert(count <= REDLOCK_MAX_NODES);
-    pool->node_count = pool->slot_count = count;
+    pool->node_count = pool->conn_count = count;
     pool->node_timeout_ms = node_timeout_ms;
     pool->dirty = REDLOCK__ALL_DIRTY;
     pool->configs = calloc(count, sizeof pool->configs[0]);
@@ -26,8 +26,8 @@ bool redlock__pool_init(struct redlock__pool *pool, const struct redlock__conn_c
         config->strict = strict;
         config->summary = &pool->summary;
         config->node_bit = redlock__node_bit(i);
-        pool->slots[i] = redlock__conn_new(config);
-        if (pool->slots[i] == NULL)
+        pool->conns[i] = redlock__conn_new(config);
+        if (pool->conns[i] == NULL)
             return false;
         pool->all_nodes |= config->node_bit;
         pool->connect_timeout_ns =
@@ -38,8 +38,8 @@ bool redlock__pool_init(struct redlock__pool *pool, const struct redlock__conn_c
 
 void redlock__pool_destroy(struct redlock__pool *pool)
 {
-    for (uint32_t i = 0; i < pool->slot_count; i++)
-        redlock__conn_free(pool->slots[i]);
+    for (uint32_t i = 0; i < pool->conn_count; i++)
+        redlock__conn_free(pool->conns[i]);
     free(pool->configs);
 }
 
@@ -70,7 +70,7 @@ uint32_t redlock__pool_wrong_uris(const struct redlock__pool *pool)
     uint32_t nodes = 0;
 
     for (uint32_t i = 0; i < pool->node_count; i++)
-        if (redlock__conn_last_failure(pool->slots[i]) == REDLOCK__FAILURE_URI)
+        if (redlock__conn_last_failure(pool->conns[i]) == REDLOCK__FAILURE_URI)
             nodes |= redlock__node_bit(i);
     return nodes & ~redlock__pool_ready(pool);
 }
@@ -78,7 +78,7 @@ uint32_t redlock__pool_wrong_uris(const struct redlock__pool *pool)
 void redlock__pool_reconnect_now(struct redlock__pool *pool, int64_t now_ns)
 {
     for (uint32_t i = 0; i < pool->node_count; i++)
-        redlock__conn_reconnect_now(pool->slots[i], now_ns);
+        redlock__conn_reconnect_now(pool->conns[i], now_ns);
     pool->dirty |= REDLOCK__ALL_DIRTY;
 }
 
@@ -94,7 +94,7 @@ uint32_t redlock__pool_request(struct redlock__pool *pool, uint32_t nodes,
     redlock__encode(&bytes, tag->command, args);
     for (uint32_t i = 0; i < pool->node_count; i++)
         if (redlock__has_node(nodes, i) &&
-            redlock__conn_request(pool->slots[i], tag, &bytes, deadline_ns, now_ns))
+            redlock__conn_request(pool->conns[i], tag, &bytes, deadline_ns, now_ns))
             sent |= redlock__node_bit(i);
     redlock__bytes_free(&bytes);
     pool->dirty |= sent;
@@ -109,7 +109,7 @@ bool redlock__pool_send(struct redlock__pool *pool, uint32_t i, const struct red
 {
     struct redlock__aux_conn *aux = i < pool->node_count ? NULL : &pool->aux[i - pool->node_count];
 
-    if (!redlock__conn_request(pool->slots[i], tag, bytes, deadline_ns, now_ns)) {
+    if (!redlock__conn_request(pool->conns[i], tag, bytes, deadline_ns, now_ns)) {
         redlock__pool_mark_readable(pool, i); /* A full queue fails the connection. */
         pool->dirty |= REDLOCK__ALL_DIRTY;
         return false;
@@ -157,7 +157,7 @@ const char *redlock__pool_node_reason(const struct redlock__pool *pool, uint32_t
 {
     if (redlock__has_node(pool->summary.ready & ~redlock__pool_ready(pool), node))
         return "connected, but no reply to CLUSTER NODES yet";
-    return redlock__pool_down_reason(pool->slots[node]);
+    return redlock__pool_down_reason(pool->conns[node]);
 }
 
 int64_t redlock__node_timeout_ms(int64_t configured_ms, int64_t ttl_ms)
@@ -198,8 +198,8 @@ void redlock__pool_mark_cluster(struct redlock__pool *pool, uint32_t node, bool 
     pool->connected_clusters |= connected ? redlock__node_bit(node) : 0;
 }
 
-uint32_t redlock__pool_aux_slot(const struct redlock__pool *pool,
-                                const struct redlock__aux_conn *aux)
+uint32_t redlock__pool_aux_index(const struct redlock__pool *pool,
+                                 const struct redlock__aux_conn *aux)
 {
     return pool->node_count + (uint32_t)(aux - pool->aux);
 }
@@ -209,7 +209,7 @@ uint32_t redlock__pool_take_unsent(struct redlock__pool *pool)
     const struct redlock__aux_conn *aux = REDLOCK__CONTAINER(redlock__list_pop(&pool->unsent_aux),
                                                              struct redlock__aux_conn, unsent_link);
 
-    return aux != NULL ? redlock__pool_aux_slot(pool, aux) : REDLOCK__MAX_CONNS;
+    return aux != NULL ? redlock__pool_aux_index(pool, aux) : REDLOCK__MAX_CONNS;
 }
 
 uint32_t redlock__pool_take_readable(struct redlock__pool *pool)
@@ -247,7 +247,7 @@ void redlock__pool_handle_phase_change(struct redlock__pool *pool, uint32_t node
 
 bool redlock__pool_has_aux(const struct redlock__pool *pool)
 {
-    return pool->slot_count > pool->node_count;
+    return pool->conn_count > pool->node_count;
 }
 
 bool redlock__pool_handle_deadline(struct redlock__pool *pool, int64_t now_ns)
@@ -255,8 +255,8 @@ bool redlock__pool_handle_deadline(struct redlock__pool *pool, int64_t now_ns)
     bool due = false;
 
     pool->summary.deadline_ns = REDLOCK__NEVER;
-    for (uint32_t i = 0; i < pool->slot_count; i++) {
-        struct redlock__conn *conn = pool->slots[i];
+    for (uint32_t i = 0; i < pool->conn_count; i++) {
+        struct redlock__conn *conn = pool->conns[i];
 
         if (conn == NULL)
             continue;
@@ -275,7 +275,7 @@ bool redlock__pool_handle_deadline(struct redlock__pool *pool, int64_t now_ns)
 bool redlock__pool_pull(struct redlock__pool *pool, uint32_t i, int64_t now_ns,
                         struct redlock__conn_event *event)
 {
-    if (!redlock__conn_pull(pool->slots[i], now_ns, event))
+    if (!redlock__conn_pull(pool->conns[i], now_ns, event))
         return false;
     assert(pool->pending > 0);
     pool->pending -= event->result != REDLOCK__RESULT_TIMEOUT;
@@ -294,7 +294,7 @@ void redlock__pool_set_credentials(struct redlock__pool *pool, uint32_t i, const
 
     pool->configs[i].user = user;
     pool->configs[i].password = password;
-    redlock__conn_set_credentials(pool->slots[i], user, password, now_ns);
+    redlock__conn_set_credentials(pool->conns[i], user, password, now_ns);
     for (uint32_t j = 0; j < REDLOCK__MAX_AUX_CONNS; j++) {
         const struct redlock__aux_conn *aux = &pool->aux[j];
 
@@ -304,22 +304,22 @@ void redlock__pool_set_credentials(struct redlock__pool *pool, uint32_t i, const
                                       aux->to_sentinel ? sentinels->password : password, now_ns);
         redlock__pool_mark_readable(pool, pool->node_count + j);
     }
-    redlock__conn_reconnect_now(pool->slots[i], now_ns);
+    redlock__conn_reconnect_now(pool->conns[i], now_ns);
     redlock__pool_mark_readable(pool, i);
     pool->dirty |= REDLOCK__ALL_DIRTY;
 }
 
 void redlock__pool_reap_aux(struct redlock__pool *pool, int64_t now_ns)
 {
-    for (uint32_t i = pool->node_count; i < pool->slot_count && pool->closing > 0; i++) {
+    for (uint32_t i = pool->node_count; i < pool->conn_count && pool->closing > 0; i++) {
         pool->closing -= reap_if_closed(&pool->aux[i - pool->node_count], now_ns);
-        pool->slots[i] = pool->aux[i - pool->node_count].conn;
+        pool->conns[i] = pool->aux[i - pool->node_count].conn;
     }
-    while (pool->slot_count > pool->node_count && pool->slots[pool->slot_count - 1] == NULL)
-        pool->slot_count--;
+    while (pool->conn_count > pool->node_count && pool->conns[pool->conn_count - 1] == NULL)
+        pool->conn_count--;
 }
 
-/* Start an auxiliary connection in a free slot. Return NULL if there is none, or no memory. */
+/* Start an auxiliary connection in a free index. Return NULL if there is none, or no memory. */
 static struct redlock__aux_conn *open_aux(struct redlock__pool *pool, uint32_t node,
                                           struct redlock__conn_config config)
 {
@@ -335,9 +335,9 @@ static struct redlock__aux_conn *open_aux(struct redlock__pool *pool, uint32_t n
         if (aux->conn == NULL)
             return NULL;
         pool->dirty |= REDLOCK__ALL_DIRTY;
-        pool->slots[pool->node_count + i] = aux->conn;
-        if (pool->slot_count <= pool->node_count + i)
-            pool->slot_count = pool->node_count + i + 1;
+        pool->conns[pool->node_count + i] = aux->conn;
+        if (pool->conn_count <= pool->node_count + i)
+            pool->conn_count = pool->node_count + i + 1;
         return aux;
     }
     return NULL;
@@ -417,5 +417,6 @@ bool redlock__pool_request_aux(struct redlock__pool *pool, struct redlock__aux_c
                                const struct redlock__tag *tag, const struct redlock__args *args,
                                int64_t deadline_ns, int64_t now_ns)
 {
-    return encode_and_send(pool, redlock__pool_aux_slot(pool, aux), tag, args, deadline_ns, now_ns);
+    return encode_and_send(pool, redlock__pool_aux_index(pool, aux), tag, args, deadline_ns,
+                           now_ns);
 }

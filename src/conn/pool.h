@@ -4,7 +4,7 @@
  * Each node has one main connection, which all locks share. Blocking commands (BLPOP and WAIT)
  * would delay the requests behind them, so they use auxiliary connections that are opened on
  * demand. So do Sentinels and the members of a cluster (router.h). The driver addresses both kinds
- * by slot. The slot of a main connection is its node index, and the auxiliary connections follow.
+ * by index. The index of a main connection is its node index, and the auxiliary connections follow.
  */
 #ifndef REDLOCK__POOL_H
 #define REDLOCK__POOL_H
@@ -20,7 +20,7 @@ enum {
 };
 
 struct redlock__aux_conn {
-    struct redlock__conn *conn;     /* NULL if the slot is free */
+    struct redlock__conn *conn;     /* NULL if the index is free */
     uint32_t node;                  /* index of the node */
     enum redlock__conn_phase phase; /* as last seen by the owner */
     bool to_sentinel;               /* it does not use the node's credentials */
@@ -52,8 +52,8 @@ struct redlock__pool {
     uint32_t connected_clusters;           /* those of them that can take requests */
     struct redlock__list readable_members; /* the router's connections that may have events */
     struct redlock__list unsent_aux;       /* auxiliary connections with new output */
-    struct redlock__conn *slots[REDLOCK__MAX_CONNS]; /* main connections, then auxiliary or NULL */
-    uint32_t slot_count;                             /* highest slot in use + 1 */
+    struct redlock__conn *conns[REDLOCK__MAX_CONNS]; /* main connections, then auxiliary or NULL */
+    uint32_t conn_count;                             /* highest index in use + 1 */
     struct redlock__conn_summary summary;
     struct redlock__conn_config *configs; /* one per node, copied by auxiliary connections */
     struct redlock__aux_conn aux[REDLOCK__MAX_AUX_CONNS];
@@ -111,8 +111,8 @@ int64_t redlock__node_timeout_ms(int64_t configured_ms, int64_t ttl_ms);
 int64_t redlock__pool_node_deadline(const struct redlock__pool *pool, int64_t ttl_ms,
                                     int64_t now_ns);
 
-/* Note that slot `i` may have events. Auxiliary slots other than the router's are ignored, because
- * their owners poll them. */
+/* Note that connection `i` may have events. Auxiliary connections other than the router's are
+ * ignored, because their owners poll them. */
 void redlock__pool_mark_readable(struct redlock__pool *pool, uint32_t i);
 
 /* Return the first node that may have events, of which there must be one, and clear its mark. */
@@ -127,13 +127,13 @@ void redlock__pool_mark_drained(struct redlock__pool *pool, struct redlock__aux_
 /* Record that `node` is a cluster, and whether it can take requests. */
 void redlock__pool_mark_cluster(struct redlock__pool *pool, uint32_t node, bool connected);
 
-/* Return the slot of an auxiliary connection with new output and clear its mark, or return
+/* Return the index of an auxiliary connection with new output and clear its mark, or return
  * REDLOCK__MAX_CONNS if there is none. Such output also marks the connection's node as dirty. */
 uint32_t redlock__pool_take_unsent(struct redlock__pool *pool);
 
-/* Return the slot of an auxiliary connection. */
-uint32_t redlock__pool_aux_slot(const struct redlock__pool *pool,
-                                const struct redlock__aux_conn *aux);
+/* Return the index of an auxiliary connection. */
+uint32_t redlock__pool_aux_index(const struct redlock__pool *pool,
+                                 const struct redlock__aux_conn *aux);
 
 /* Make the driver check every connection for output, and for connect or close requests. */
 void redlock__pool_mark_dirty(struct redlock__pool *pool);

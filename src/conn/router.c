@@ -99,7 +99,7 @@ static void close_member(struct redlock__router *router, struct redlock__cluster
     router->member_conns--;
 }
 
-/* Return the connection slot for member i, after opening a connection if it has none. Return
+/* Return the index of the connection to member i, after opening a connection if it has none. Return
  * REDLOCK__MAX_CONNS if that is impossible. */
 static uint32_t connect_member(struct redlock__router *router, struct redlock__cluster *cluster,
                                uint32_t i, int64_t now_ns)
@@ -107,7 +107,7 @@ static uint32_t connect_member(struct redlock__router *router, struct redlock__c
     struct redlock__cluster_member *member = &cluster->map.members[i];
 
     if (member->aux != NULL)
-        return redlock__pool_aux_slot(router->pool, member->aux);
+        return redlock__pool_aux_index(router->pool, member->aux);
     if (i == REDLOCK__ANY_MEMBER || i == cluster->map.source)
         return cluster->node;
     for (uint32_t k = 1; k < cluster->map.count && router->member_conns >= MAX_MEMBER_CONNS; k++)
@@ -119,7 +119,7 @@ static uint32_t connect_member(struct redlock__router *router, struct redlock__c
         return REDLOCK__MAX_CONNS;
     member->phase_changes = 0;
     router->member_conns++;
-    return redlock__pool_aux_slot(router->pool, member->aux);
+    return redlock__pool_aux_index(router->pool, member->aux);
 }
 
 /* Return true if the connection is not ready, but may be soon. */
@@ -177,18 +177,18 @@ static void handle_member_phase(struct redlock__cluster *cluster, uint32_t i, in
 
 /* ---- Requests ---- */
 
-/* Queue a request on the connection in `slot`, after the ASKING that admits it if it needs one. */
+/* Queue a request on the connection at `index`, after the ASKING that admits it if it needs one. */
 static bool send_request(struct redlock__router *router, struct redlock__cluster *cluster,
-                         uint32_t slot, const struct request *request, int64_t now_ns)
+                         uint32_t index, const struct request *request, int64_t now_ns)
 {
-    uint32_t counts = slot != cluster->node;
+    uint32_t counts = index != cluster->node;
 
     if (request->asking) {
-        if (!redlock__pool_send_asking(router->pool, slot, now_ns))
+        if (!redlock__pool_send_asking(router->pool, index, now_ns))
             return false;
         cluster->pending += counts;
     }
-    if (!redlock__pool_send(router->pool, slot, &request->tag, &request->bytes,
+    if (!redlock__pool_send(router->pool, index, &request->tag, &request->bytes,
                             request->deadline_ns, now_ns))
         return false;
     cluster->pending += counts;
@@ -223,14 +223,15 @@ static void fail_request(struct redlock__router *router, struct request *request
 static bool submit_request(struct redlock__router *router, struct redlock__cluster *cluster,
                            uint32_t i, const struct request *request, int64_t now_ns)
 {
-    uint32_t slot = connect_member(router, cluster, i, now_ns);
-    const struct redlock__conn *conn = slot < REDLOCK__MAX_CONNS ? router->pool->slots[slot] : NULL;
+    uint32_t index = connect_member(router, cluster, i, now_ns);
+    const struct redlock__conn *conn =
+        index < REDLOCK__MAX_CONNS ? router->pool->conns[index] : NULL;
     struct redlock__list *waiting = &cluster->map.members[i].waiting;
     struct request *copy;
 
     if (conn != NULL && redlock__conn_phase(conn) == REDLOCK__CONN_READY &&
         redlock__list_is_empty(waiting))
-        return send_request(router, cluster, slot, request, now_ns);
+        return send_request(router, cluster, index, request, now_ns);
     if (cluster->pending >= MAX_WAITING || (copy = malloc(sizeof *copy)) == NULL)
         return false;
     *copy = *request;
@@ -259,12 +260,12 @@ static void flush_member(struct redlock__router *router, struct redlock__cluster
     struct redlock__list waiting = cluster->map.members[i].waiting;
     const struct redlock__conn *conn;
     struct request *request;
-    uint32_t slot;
+    uint32_t index;
 
     if (redlock__list_is_empty(&waiting))
         return;
-    slot = connect_member(router, cluster, i, now_ns);
-    conn = slot < REDLOCK__MAX_CONNS ? router->pool->slots[slot] : NULL;
+    index = connect_member(router, cluster, i, now_ns);
+    conn = index < REDLOCK__MAX_CONNS ? router->pool->conns[index] : NULL;
     cluster->map.members[i].waiting = (struct redlock__list){0};
     while ((request = pop_request(&waiting)) != NULL) {
         bool can_go = conn != NULL && now_ns < request->deadline_ns;
@@ -272,7 +273,7 @@ static void flush_member(struct redlock__router *router, struct redlock__cluster
         if (can_go && is_connecting(conn, now_ns)) {
             redlock__list_append(&cluster->map.members[i].waiting, &request->link);
             cluster->expiry_ns = redlock__min(cluster->expiry_ns, request->deadline_ns);
-        } else if (can_go && send_request(router, cluster, slot, request, now_ns)) {
+        } else if (can_go && send_request(router, cluster, index, request, now_ns)) {
             cluster->pending--;
             free_request(request);
         } else {
@@ -329,8 +330,8 @@ uint32_t redlock__router_connect(struct redlock__router *router, const void *key
 
     for (uint32_t rest = router->pool->connected_clusters; rest != 0; rest &= rest - 1) {
         struct redlock__cluster *cluster = router->clusters[redlock__first_node(rest)];
-        uint32_t slot = connect_member(router, cluster, find_owner(cluster, key, key_len), now_ns);
-        struct redlock__conn *conn = slot < REDLOCK__MAX_CONNS ? router->pool->slots[slot] : NULL;
+        uint32_t index = connect_member(router, cluster, find_owner(cluster, key, key_len), now_ns);
+        struct redlock__conn *conn = index < REDLOCK__MAX_CONNS ? router->pool->conns[index] : NULL;
 
         if (conn == NULL || redlock__conn_phase(conn) == REDLOCK__CONN_READY)
             continue;
@@ -464,7 +465,7 @@ static void move_main_connection(struct redlock__router *router, uint32_t node, 
 {
     const struct redlock__conn_config *config = &router->pool->configs[node];
     struct redlock__cluster *cluster = router->clusters[node];
-    struct redlock__conn *conn = router->pool->slots[node];
+    struct redlock__conn *conn = router->pool->conns[node];
     uint32_t i = cluster != NULL ? find_next_member(cluster) : REDLOCK__ANY_MEMBER;
     uint32_t *seed = &router->next_seeds[node];
     struct redlock__host host = {0};
@@ -564,7 +565,7 @@ static bool add_cluster(struct redlock__router *router, uint32_t node)
         return false;
     }
     cluster->node = node;
-    cluster->conn = router->pool->slots[node];
+    cluster->conn = router->pool->conns[node];
     cluster->asked_ns = INT64_MIN;
     cluster->expiry_ns = REDLOCK__NEVER;
     cluster->next_member = 1;
@@ -603,7 +604,7 @@ void redlock__router_handle_phase_change(struct redlock__router *router, uint32_
                                          int64_t now_ns)
 {
     const struct redlock__conn_config *config = &router->pool->configs[node];
-    struct redlock__conn *conn = router->pool->slots[node];
+    struct redlock__conn *conn = router->pool->conns[node];
     struct redlock__cluster *cluster;
 
     /* Strict mode refuses a cluster, which the monitor reports. */
@@ -651,8 +652,8 @@ bool redlock__router_intercept(struct redlock__router *router, uint32_t node,
         /* INFO failed in the handshake, so the connection has been taken for a standalone server.
          */
         if (event->tag.command == REDLOCK__CMD_INFO_SERVER && !router->pool->configs[node].strict &&
-            redlock__conn_server_info(router->pool->slots[node])->mode == REDLOCK__SERVER_CLUSTER)
-            redlock__conn_fail(router->pool->slots[node], "INFO now shows a cluster", now_ns);
+            redlock__conn_server_info(router->pool->conns[node])->mode == REDLOCK__SERVER_CLUSTER)
+            redlock__conn_fail(router->pool->conns[node], "INFO now shows a cluster", now_ns);
         return false;
     }
     if (event->tag.command != REDLOCK__CMD_CLUSTER_NODES)
@@ -774,13 +775,13 @@ bool redlock__router_has_untried_seed(const struct redlock__router *router, uint
 {
     return router->pool->configs[node].seed_count > 0 && router->clusters[node] == NULL &&
            !redlock__has_node(router->seeds_failed, node) &&
-           !redlock__conn_is_suspended(router->pool->slots[node]);
+           !redlock__conn_is_suspended(router->pool->conns[node]);
 }
 
 void redlock__router_describe_node(const struct redlock__router *router, uint32_t node,
                                    redlock_node_health *health)
 {
-    if (redlock__conn_server_info(router->pool->slots[node])->mode == REDLOCK__SERVER_CLUSTER ||
+    if (redlock__conn_server_info(router->pool->conns[node])->mode == REDLOCK__SERVER_CLUSTER ||
         router->clusters[node] != NULL)
         health->topology = REDLOCK_TOPOLOGY_CLUSTER;
     for (uint32_t i = 0; (i = redlock__router_next_shard(router, node, i)) != 0;)

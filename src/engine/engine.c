@@ -103,7 +103,7 @@ static void resume_calls(struct redlock__engine *engine, int64_t now_ns)
 /* Handle a new phase of node i's connection, and resume the work that waited for it. */
 static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__conn *conn = engine->pool.slots[i];
+    struct redlock__conn *conn = engine->pool.conns[i];
     enum redlock__conn_phase old_phase = engine->phases[i], new_phase = redlock__conn_phase(conn);
 
     engine->phases[i] = new_phase;
@@ -169,7 +169,7 @@ static void route_event(struct redlock__engine *engine, uint32_t i,
 /* Route node i's events, then handle any change of phase. Return false if there was neither. */
 static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
-    struct redlock__conn *conn = engine->pool.slots[i];
+    struct redlock__conn *conn = engine->pool.conns[i];
     struct redlock__conn_event event;
     bool progress = false;
 
@@ -188,7 +188,7 @@ static bool dispatch_node_events(struct redlock__engine *engine, uint32_t i, int
 
 /* Make the renewing leases check their keys if a cluster may have lost them, because a hash slot
  * has moved or a member has reconnected. */
-static void check_suspect_slots(struct redlock__engine *engine, uint32_t node)
+static void recheck_suspect_keys(struct redlock__engine *engine, uint32_t node)
 {
     struct redlock__slot_map *map = redlock__router_map(&engine->router, node);
     struct redlock__lease *lease;
@@ -219,7 +219,7 @@ static bool dispatch_router_events(struct redlock__engine *engine, int64_t now_n
         node = redlock__first_node(rest);
         if (!redlock__router_advance(&engine->router, node, now_ns))
             continue;
-        check_suspect_slots(engine, node);
+        recheck_suspect_keys(engine, node);
         redlock__monitor_update(&engine->monitor, now_ns);
         resume_calls(engine, now_ns);
         progress = true;
@@ -243,12 +243,12 @@ static void dispatch_locator_events(struct redlock__engine *engine, int64_t now_
 
 uint32_t redlock__engine_conn_count(const struct redlock__engine *engine)
 {
-    return engine->pool.slot_count;
+    return engine->pool.conn_count;
 }
 
 struct redlock__conn *redlock__engine_conn(const struct redlock__engine *engine, uint32_t i)
 {
-    return engine->pool.slots[i];
+    return engine->pool.conns[i];
 }
 
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine)
@@ -381,7 +381,7 @@ void redlock__engine_step(struct redlock__engine *engine, int64_t now_ns)
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
 {
     redlock__engine_step(engine, now_ns);
-    redlock__conn_connected(engine->pool.slots[i], now_ns);
+    redlock__conn_connected(engine->pool.conns[i], now_ns);
     redlock__pool_mark_readable(&engine->pool, i);
     redlock__pool_mark_dirty(&engine->pool);
     run_until_idle(engine, now_ns);
@@ -391,7 +391,7 @@ void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, con
                                  int64_t now_ns)
 {
     redlock__engine_step(engine, now_ns);
-    redlock__conn_fail(engine->pool.slots[i], text, now_ns);
+    redlock__conn_fail(engine->pool.conns[i], text, now_ns);
     redlock__pool_mark_readable(&engine->pool, i);
     redlock__pool_mark_dirty(&engine->pool);
     run_until_idle(engine, now_ns);
@@ -400,7 +400,7 @@ void redlock__engine_conn_failed(struct redlock__engine *engine, uint32_t i, con
 void redlock__engine_receive(struct redlock__engine *engine, uint32_t i, const char *data,
                              size_t len, int64_t now_ns)
 {
-    redlock__conn_receive(engine->pool.slots[i], data, len, now_ns);
+    redlock__conn_receive(engine->pool.conns[i], data, len, now_ns);
     redlock__pool_mark_readable(&engine->pool, i);
 }
 
@@ -430,7 +430,7 @@ static uint32_t count_pending_requests(const struct redlock__engine *engine)
     uint32_t pending = 0;
 
     for (uint32_t i = 0; i < engine->pool.node_count; i++)
-        pending += redlock__conn_pending_count(engine->pool.slots[i]);
+        pending += redlock__conn_pending_count(engine->pool.conns[i]);
     return pending;
 }
 #endif
@@ -444,7 +444,7 @@ bool redlock__engine_has_pending(const struct redlock__engine *engine)
     for (uint32_t i = 0; redlock__pool_ready(&engine->pool) != engine->pool.all_nodes &&
                          i < engine->pool.node_count;
          i++)
-        if (redlock__conn_awaits_reply(engine->pool.slots[i])) /* A handshake is in progress. */
+        if (redlock__conn_awaits_reply(engine->pool.conns[i])) /* A handshake is in progress. */
             return true;
     return engine->replicas.required != 0 && redlock__replica_wait_has_pending(&engine->replicas);
 }
@@ -459,12 +459,12 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine)
     uint32_t pending = redlock__claim_table_unreleased_nodes(&engine->claims);
 
     for (uint32_t i = 0; i < engine->pool.node_count; i++) {
-        enum redlock__conn_phase phase = redlock__conn_phase(engine->pool.slots[i]);
+        enum redlock__conn_phase phase = redlock__conn_phase(engine->pool.conns[i]);
         size_t unsent;
 
-        (void)redlock__conn_output(engine->pool.slots[i], &unsent);
+        (void)redlock__conn_output(engine->pool.conns[i], &unsent);
         if (phase == REDLOCK__CONN_READY) {
-            if (unsent > 0 || redlock__conn_pending_count(engine->pool.slots[i]) > 0)
+            if (unsent > 0 || redlock__conn_pending_count(engine->pool.conns[i]) > 0)
                 return true;
         } else if (phase != REDLOCK__CONN_DOWN && redlock__has_node(pending, i)) {
             return true;
@@ -757,8 +757,8 @@ void redlock__engine_stats(const struct redlock__engine *engine, redlock_stats *
          k++)
         stats->cleanups += claim->unreleased != 0;
     for (uint32_t i = 0; i < engine->pool.node_count; i++) {
-        stats->connects += redlock__conn_connects(engine->pool.slots[i]);
-        stats->disconnects += redlock__conn_disconnects(engine->pool.slots[i]);
+        stats->connects += redlock__conn_connects(engine->pool.conns[i]);
+        stats->disconnects += redlock__conn_disconnects(engine->pool.conns[i]);
     }
 }
 
@@ -821,10 +821,10 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
 
 bool redlock__engine_auth_failed(const struct redlock__engine *engine, uint32_t i)
 {
-    for (uint32_t slot = 0; slot < engine->pool.slot_count; slot++) {
-        const struct redlock__conn *conn = engine->pool.slots[slot];
+    for (uint32_t index = 0; index < engine->pool.conn_count; index++) {
+        const struct redlock__conn *conn = engine->pool.conns[index];
 
-        if (conn != NULL && redlock__engine_conn_node(engine, slot) == i &&
+        if (conn != NULL && redlock__engine_conn_node(engine, index) == i &&
             redlock__conn_phase(conn) != REDLOCK__CONN_READY &&
             redlock__conn_last_failure(conn) == REDLOCK__FAILURE_AUTH)
             return true;
@@ -903,7 +903,7 @@ bool redlock__engine_pull_log(struct redlock__engine *engine, int *level,
 void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
                             redlock_node_health *health, int64_t now_ns)
 {
-    const struct redlock__conn *conn = engine->pool.slots[i];
+    const struct redlock__conn *conn = engine->pool.conns[i];
     enum redlock__conn_failure failure = redlock__conn_last_failure(conn);
 
     redlock__monitor_describe_node(&engine->monitor, i, health, now_ns);

@@ -271,7 +271,7 @@ static void request_page(struct redlock__inspector *inspector,
                                  .numbers = {REDLOCK_MAX_KEY_LEN, REDLOCK_OWNER_LEN - 1}};
 
     (void)snprintf(cursor, sizeof cursor, "%" PRIu64, inspection->scan->nodes[node].cursor);
-    if (!redlock__conn_supports(inspector->pool->slots[node], REDLOCK__CMD_SCAN))
+    if (!redlock__conn_supports(inspector->pool->conns[node], REDLOCK__CMD_SCAN))
         fail_scan(inspector, inspection, node,
                   "?proxy=1 disables SCAN; connect to the server directly");
     else if (send_request(inspector, inspection, node, REDLOCK__CMD_SCAN, args, REDLOCK__NEVER,

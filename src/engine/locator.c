@@ -266,7 +266,7 @@ bool redlock__locator_init(struct redlock__locator *locator, int64_t now_ns)
         if (service == NULL)
             return false;
         service->node = node;
-        service->conn = pool->slots[node];
+        service->conn = pool->conns[node];
         service->config = config;
         service->leader_ns = REDLOCK__NEVER;
         for (uint32_t i = 0; i < config->count; i++) {

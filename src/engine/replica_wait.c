@@ -18,68 +18,68 @@ enum {
     ONLY_NODE = 0
 };
 
-static bool slot_is_connected(const struct redlock__replica_slot *slot)
+static bool writer_is_connected(const struct redlock__writer *writer)
 {
-    return slot->aux != NULL && redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY;
+    return writer->aux != NULL && redlock__conn_phase(writer->aux->conn) == REDLOCK__CONN_READY;
 }
 
-/* Return true if the slot has a connection to the server that has `key`. */
-static bool slot_leads_to(const struct redlock__replica_wait *replicas,
-                          const struct redlock__replica_slot *slot, const struct redlock__key *key)
+/* Return true if the writer has a connection to the server that has `key`. */
+static bool writer_leads_to(const struct redlock__replica_wait *replicas,
+                            const struct redlock__writer *writer, const struct redlock__key *key)
 {
-    return slot->aux != NULL &&
-           redlock__router_leads_to(replicas->router, slot->aux, key->bytes, key->len);
+    return writer->aux != NULL &&
+           redlock__router_leads_to(replicas->router, writer->aux, key->bytes, key->len);
 }
 
-/* Return a slot that is connected to the server of `key` and not busy, or NULL. */
-static struct redlock__replica_slot *find_free_slot(struct redlock__replica_wait *replicas,
-                                                    const struct redlock__key *key)
+/* Return a writer that is connected to the server of `key` and not busy, or NULL. */
+static struct redlock__writer *find_free_writer(struct redlock__replica_wait *replicas,
+                                                const struct redlock__key *key)
 {
-    for (uint32_t i = 0; i < replicas->slot_count; i++) {
-        struct redlock__replica_slot *slot = &replicas->slots[i];
+    for (uint32_t i = 0; i < replicas->writer_count; i++) {
+        struct redlock__writer *writer = &replicas->writers[i];
 
-        if (!slot->busy && slot_is_connected(slot) && slot_leads_to(replicas, slot, key))
-            return slot;
+        if (!writer->busy && writer_is_connected(writer) && writer_leads_to(replicas, writer, key))
+            return writer;
     }
     return NULL;
 }
 
-/* Make a slot available, and arm the timer that closes it. */
-static void mark_slot_idle(struct redlock__replica_wait *replicas,
-                           struct redlock__replica_slot *slot, int64_t now_ns)
+/* Make a writer available, and arm the timer that closes it. */
+static void mark_writer_idle(struct redlock__replica_wait *replicas, struct redlock__writer *writer,
+                             int64_t now_ns)
 {
-    slot->busy = false;
-    slot->idle_until_ns = redlock__after_ms(now_ns, IDLE_MS);
-    redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
+    writer->busy = false;
+    writer->idle_until_ns = redlock__after_ms(now_ns, IDLE_MS);
+    redlock__alarm_schedule(replicas->alarm, writer->idle_until_ns);
 }
 
-/* Open another slot for the server of `key` if possible, or hasten the reconnect of an idle one. If
- * all slots are in use, take an idle one from another shard. */
-static void open_slot(struct redlock__replica_wait *replicas, const struct redlock__key *key,
-                      int64_t now_ns)
+/* Open another writer for the server of `key` if possible, or hasten the reconnect of an idle one.
+ * If all writers are in use, take an idle one from another shard. */
+static void open_writer(struct redlock__replica_wait *replicas, const struct redlock__key *key,
+                        int64_t now_ns)
 {
-    struct redlock__replica_slot *unused = NULL, *idle = NULL;
+    struct redlock__writer *unused = NULL, *idle = NULL;
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < replicas->slot_count; i++) {
-        struct redlock__replica_slot *slot = &replicas->slots[i];
+    for (uint32_t i = 0; i < replicas->writer_count; i++) {
+        struct redlock__writer *writer = &replicas->writers[i];
 
-        if (slot->aux == NULL) {
-            unused = slot;
-        } else if (!slot_leads_to(replicas, slot, key)) {
-            idle = !slot->busy && slot_is_connected(slot) ? slot : idle;
-        } else if (!slot->busy) {
-            redlock__conn_reconnect_now(slot->aux->conn, now_ns);
+        if (writer->aux == NULL) {
+            unused = writer;
+        } else if (!writer_leads_to(replicas, writer, key)) {
+            idle = !writer->busy && writer_is_connected(writer) ? writer : idle;
+        } else if (!writer->busy) {
+            redlock__conn_reconnect_now(writer->aux->conn, now_ns);
             redlock__pool_mark_dirty(replicas->pool);
             return;
         } else {
             count++;
         }
     }
-    if (count >= REDLOCK__REPLICA_SLOTS)
+    if (count >= REDLOCK__WRITERS_PER_SERVER)
         return;
-    if (unused == NULL && replicas->slot_count < REDLOCK__MAX_REPLICA_SLOTS)
-        unused = &replicas->slots[replicas->slot_count++];
+    if (unused == NULL && replicas->writer_count < REDLOCK__MAX_WRITERS)
+        unused = &replicas->writers[replicas->writer_count++];
     if (unused != NULL) {
         unused->aux = redlock__pool_open_aux(replicas->pool, ONLY_NODE, true,
                                              redlock__ms_to_ns(replicas->timeout_ms));
@@ -89,13 +89,13 @@ static void open_slot(struct redlock__replica_wait *replicas, const struct redlo
     if (idle == NULL)
         return;
     redlock__router_aim(replicas->router, idle->aux, key->bytes, key->len, now_ns);
-    mark_slot_idle(replicas, idle, now_ns);
+    mark_writer_idle(replicas, idle, now_ns);
 }
 
 void redlock__replica_wait_destroy(struct redlock__replica_wait *replicas)
 {
-    for (uint32_t i = 0; i < replicas->slot_count; i++)
-        redlock__bytes_free(&replicas->slots[i].redirected.copy);
+    for (uint32_t i = 0; i < replicas->writer_count; i++)
+        redlock__bytes_free(&replicas->writers[i].redirected.copy);
 }
 
 void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
@@ -105,17 +105,17 @@ void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
 }
 
 /* Return true if only the lack of a WAIT connection delays the lease's attempt or extend. */
-static bool is_waiting_for_slot(const struct redlock__lease *lease, int64_t now_ns)
+static bool is_waiting_for_writer(const struct redlock__lease *lease, int64_t now_ns)
 {
     return (lease->wants & REDLOCK__WANT_EXTEND) != 0 ||
            (lease->state == REDLOCK__LEASE_WAITING && redlock__queue_head(lease->key) == lease &&
             redlock__queue_next_attempt(lease->key) <= now_ns);
 }
 
-/* Schedule the lease that has waited longest for a WAIT connection like `slot`, or else for any.
- * `slot` may be NULL. Leases that no longer need one leave the queue. */
+/* Schedule the lease that has waited longest for a WAIT connection like `writer`, or else for any.
+ * `writer` may be NULL. Leases that no longer need one leave the queue. */
 static void schedule_next_lease(struct redlock__replica_wait *replicas,
-                                const struct redlock__replica_slot *slot, int64_t now_ns)
+                                const struct redlock__writer *writer, int64_t now_ns)
 {
     struct redlock__link *at = replicas->queue.first;
 
@@ -123,9 +123,9 @@ static void schedule_next_lease(struct redlock__replica_wait *replicas,
         struct redlock__lease *lease = REDLOCK__CONTAINER(at, struct redlock__lease, replica_link);
         struct redlock__link *next = redlock__list_next(&replicas->queue, at);
 
-        if (!is_waiting_for_slot(lease, now_ns))
+        if (!is_waiting_for_writer(lease, now_ns))
             redlock__replica_wait_cancel(replicas, lease);
-        else if (slot == NULL || slot_leads_to(replicas, slot, lease->key))
+        else if (writer == NULL || writer_leads_to(replicas, writer, lease->key))
             break;
         at = next;
     }
@@ -138,16 +138,16 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns)
 {
     bool can_wait = lease->op == REDLOCK__OP_ACQUIRE && !lease->backoff.single_attempt;
-    const struct redlock__replica_slot *slot = find_free_slot(replicas, lease->key);
+    const struct redlock__writer *writer = find_free_writer(replicas, lease->key);
 
-    if (replicas->required == 0 || redlock__pool_ready(replicas->pool) == 0 || slot != NULL ||
+    if (replicas->required == 0 || redlock__pool_ready(replicas->pool) == 0 || writer != NULL ||
         (!can_wait && now_ns >= lease->start_deadline_ns)) {
         redlock__replica_wait_cancel(replicas, lease);
-        /* Another slot may be free too, or the next lease may open one. */
-        schedule_next_lease(replicas, slot, now_ns);
+        /* Another writer may be free too, or the next lease may open one. */
+        schedule_next_lease(replicas, writer, now_ns);
         return true;
     }
-    open_slot(replicas, lease->key, now_ns);
+    open_writer(replicas, lease->key, now_ns);
     redlock__list_append(&replicas->queue, &lease->replica_link);
     if (!can_wait)
         redlock__lease_table_recheck_at(replicas->leases, lease->start_deadline_ns);
@@ -158,50 +158,51 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
                                     uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
 {
-    struct redlock__replica_slot *slot = find_free_slot(replicas, claim->key);
+    struct redlock__writer *writer = find_free_writer(replicas, claim->key);
 
-    if (slot == NULL)
+    if (writer == NULL)
         return 0;
     if (command == REDLOCK__CMD_EXTEND) {
-        if (!redlock__sender_extend_on(replicas->sender, slot->aux, claim, round_no, ttl_ms,
+        if (!redlock__sender_extend_on(replicas->sender, writer->aux, claim, round_no, ttl_ms,
                                        now_ns))
             return 0;
     } else {
         struct redlock__tag tag = {.command = command, .round = round_no};
         struct redlock__args args = {.numbers = {ttl_ms}};
 
-        if (redlock__fanout_send_aux(replicas->pool, slot->aux, claim, tag, args,
+        if (redlock__fanout_send_aux(replicas->pool, writer->aux, claim, tag, args,
                                      redlock__fanout_deadline(replicas->pool, claim, now_ns),
                                      now_ns) == 0)
             return 0;
         /* A release on the main connection may overtake the SET. */
         redlock__claim_allow_reordering(claim, redlock__node_bit(ONLY_NODE));
     }
-    slot->busy = true;
-    slot->command = command;
-    slot->round_no = round_no;
+    writer->busy = true;
+    writer->command = command;
+    writer->round_no = round_no;
     return redlock__node_bit(ONLY_NODE);
 }
 
 const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas,
                                           const struct redlock__key *key)
 {
-    for (uint32_t i = 0; i < replicas->slot_count; i++)
-        if (slot_leads_to(replicas, &replicas->slots[i], key) && !replicas->slots[i].busy)
-            return redlock__pool_down_reason(replicas->slots[i].aux->conn);
+    for (uint32_t i = 0; i < replicas->writer_count; i++)
+        if (writer_leads_to(replicas, &replicas->writers[i], key) && !replicas->writers[i].busy)
+            return redlock__pool_down_reason(replicas->writers[i].aux->conn);
     return replicas->open_failed ? "out of memory" : NULL;
 }
 
-/* Queue WAIT after the slot's write. Return false if it could not be queued. */
-static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__replica_slot *slot,
+/* Queue WAIT after the writer's write. Return false if it could not be queued. */
+static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__writer *writer,
                       struct redlock__claim *claim, int64_t now_ns)
 {
     struct redlock__tag tag = {
-        .owner = claim, .command = REDLOCK__CMD_WAIT_REPLICAS, .round = slot->round_no};
+        .owner = claim, .command = REDLOCK__CMD_WAIT_REPLICAS, .round = writer->round_no};
     struct redlock__args args = {.numbers = {replicas->required, replicas->timeout_ms}};
     int64_t until_ns = redlock__after_ms(redlock__fanout_deadline(replicas->pool, claim, now_ns),
                                          replicas->timeout_ms);
-    bool sent = redlock__pool_request_aux(replicas->pool, slot->aux, &tag, &args, until_ns, now_ns);
+    bool sent =
+        redlock__pool_request_aux(replicas->pool, writer->aux, &tag, &args, until_ns, now_ns);
 
     if (sent)
         redlock__claim_ref(claim, 1);
@@ -210,13 +211,13 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__re
 
 /* Pass the outcome of WAIT to the lease as the node's vote on the preceding write. */
 static void report_wait_vote(struct redlock__replica_wait *replicas,
-                             const struct redlock__replica_slot *slot,
+                             const struct redlock__writer *writer,
                              struct redlock__conn_event *event, int64_t now_ns)
 {
     struct redlock__claim *claim = event->tag.owner;
     struct redlock__reply *reply = &event->reply;
     struct redlock__lease_vote vote = {.nodes = redlock__node_bit(ONLY_NODE),
-                                       .command = slot->command,
+                                       .command = writer->command,
                                        .round_no = event->tag.round,
                                        .vote = reply->vote,
                                        .reconnecting = event->reconnecting,
@@ -236,7 +237,7 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
 
 /* Handle the outcome of WAIT. This may free the claim. */
 static void handle_wait_event(struct redlock__replica_wait *replicas,
-                              struct redlock__replica_slot *slot, struct redlock__conn_event *event,
+                              struct redlock__writer *writer, struct redlock__conn_event *event,
                               int64_t now_ns)
 {
     struct redlock__claim *claim = event->tag.owner;
@@ -244,29 +245,29 @@ static void handle_wait_event(struct redlock__replica_wait *replicas,
 
     if (event->result != REDLOCK__RESULT_TIMEOUT) {
         redlock__claim_unref(claim);
-        mark_slot_idle(replicas, slot, now_ns);
+        mark_writer_idle(replicas, writer, now_ns);
     }
     if (claim->lease != NULL && !already_reported)
-        report_wait_vote(replicas, slot, event, now_ns);
+        report_wait_vote(replicas, writer, event, now_ns);
     redlock__claim_table_free_if_done(replicas->claims, claim);
 }
 
 /* Handle the outcome of a SET or extend. After a timely success, WAIT supplies the vote instead.
  * This may free the claim. */
 static void handle_write_event(struct redlock__replica_wait *replicas,
-                               struct redlock__replica_slot *slot,
-                               struct redlock__conn_event *event, int64_t now_ns)
+                               struct redlock__writer *writer, struct redlock__conn_event *event,
+                               int64_t now_ns)
 {
     struct redlock__claim *claim = event->tag.owner;
 
-    if (redlock__sender_translate_event(replicas->sender, ONLY_NODE, slot->aux, event, now_ns))
-        return; /* The slot stays busy with another command. */
+    if (redlock__sender_translate_event(replicas->sender, ONLY_NODE, writer->aux, event, now_ns))
+        return; /* The writer stays busy with another command. */
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        mark_slot_idle(replicas, slot, now_ns);
+        mark_writer_idle(replicas, writer, now_ns);
     if (event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_OURS &&
         claim->lease != NULL && !claim->abandoned) {
-        if (send_wait(replicas, slot, claim, now_ns)) {
-            slot->busy = true;
+        if (send_wait(replicas, writer, claim, now_ns)) {
+            writer->busy = true;
             event->tag.round = REDLOCK__NO_ROUND;
         } else { /* The write must not count without WAIT. */
             event->reply.vote = REDLOCK_VOTE_DOWN;
@@ -276,26 +277,26 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
     redlock__claim_table_handle_event(replicas->claims, ONLY_NODE, event, now_ns);
 }
 
-/* Give a busy slot a connection to `host`. Trade it with an idle slot if possible, because a
+/* Give a busy writer a connection to `host`. Trade it with an idle writer if possible, because a
  * stalled migration redirects every write, and a new connection may not fit into the node timeout.
  */
 static void switch_connection(struct redlock__replica_wait *replicas,
-                              struct redlock__replica_slot *slot, const struct redlock__host *host,
+                              struct redlock__writer *writer, const struct redlock__host *host,
                               int64_t now_ns)
 {
-    struct redlock__aux_conn *aux = slot->aux;
+    struct redlock__aux_conn *aux = writer->aux;
 
-    for (uint32_t i = 0; i < replicas->slot_count; i++) {
-        struct redlock__replica_slot *other = &replicas->slots[i];
+    for (uint32_t i = 0; i < replicas->writer_count; i++) {
+        struct redlock__writer *other = &replicas->writers[i];
         const struct redlock__host *other_host =
             !other->busy && other->aux != NULL ? redlock__conn_host(other->aux->conn) : NULL;
 
         if (other_host != NULL && redlock__host_equals(other_host, host)) {
-            slot->aux = other->aux;
+            writer->aux = other->aux;
             other->aux = aux;
-            redlock__conn_reconnect_now(slot->aux->conn, now_ns);
+            redlock__conn_reconnect_now(writer->aux->conn, now_ns);
             redlock__pool_mark_dirty(replicas->pool);
-            mark_slot_idle(replicas, other, now_ns);
+            mark_writer_idle(replicas, other, now_ns);
             schedule_next_lease(replicas, other, now_ns);
             return;
         }
@@ -304,53 +305,53 @@ static void switch_connection(struct redlock__replica_wait *replicas,
     redlock__pool_mark_dirty(replicas->pool);
 }
 
-/* If a cluster has redirected the slot's write in time, keep the write until the connection has
+/* If a cluster has redirected the writer's write in time, keep the write until the connection has
  * followed, and return true. */
 static bool follow_redirection(struct redlock__replica_wait *replicas,
-                               struct redlock__replica_slot *slot,
+                               struct redlock__writer *writer,
                                const struct redlock__conn_event *event, int64_t now_ns)
 {
     const struct redlock__host *host =
-        redlock__router_learn(replicas->router, slot->aux, &event->reply, now_ns);
+        redlock__router_learn(replicas->router, writer->aux, &event->reply, now_ns);
 
     if (host == NULL || event->request == NULL ||
         event->tag.redirections >= REDLOCK__MAX_REDIRECTIONS)
         return false;
-    slot->redirected = *event->request;
-    slot->redirected.tag.redirections++;
-    slot->redirected.copy = redlock__bytes_copy(&event->request->copy);
-    slot->asking = event->reply.refusal == REDLOCK_REFUSAL_ASK;
-    switch_connection(replicas, slot, host, now_ns);
-    return slot->redirected.copy.len != 0;
+    writer->redirected = *event->request;
+    writer->redirected.tag.redirections++;
+    writer->redirected.copy = redlock__bytes_copy(&event->request->copy);
+    writer->asking = event->reply.refusal == REDLOCK_REFUSAL_ASK;
+    switch_connection(replicas, writer, host, now_ns);
+    return writer->redirected.copy.len != 0;
 }
 
-/* Repeat the slot's redirected write once it is connected, or fail the write if that takes too
+/* Repeat the writer's redirected write once it is connected, or fail the write if that takes too
  * long. Return false while it waits. */
-static bool repeat_write(struct redlock__replica_wait *replicas, struct redlock__replica_slot *slot,
+static bool repeat_write(struct redlock__replica_wait *replicas, struct redlock__writer *writer,
                          int64_t now_ns)
 {
-    struct redlock__pending *write = &slot->redirected;
-    struct redlock__conn *conn = slot->aux->conn;
+    struct redlock__pending *write = &writer->redirected;
+    struct redlock__conn *conn = writer->aux->conn;
     struct redlock__conn_event event = {
         .result = REDLOCK__RESULT_DROPPED, .tag = write->tag, .reply.vote = REDLOCK_VOTE_DOWN};
-    uint32_t i = redlock__pool_aux_slot(replicas->pool, slot->aux);
+    uint32_t i = redlock__pool_aux_index(replicas->pool, writer->aux);
     bool sent;
 
-    if (!slot_is_connected(slot) && now_ns < write->deadline_ns) {
+    if (!writer_is_connected(writer) && now_ns < write->deadline_ns) {
         redlock__alarm_schedule(replicas->alarm, write->deadline_ns);
         return false;
     }
     sent = now_ns < write->deadline_ns &&
-           (!slot->asking || redlock__pool_send_asking(replicas->pool, i, now_ns)) &&
+           (!writer->asking || redlock__pool_send_asking(replicas->pool, i, now_ns)) &&
            redlock__pool_send(replicas->pool, i, &write->tag, &write->copy, write->deadline_ns,
                               now_ns);
     redlock__bytes_free(&write->copy);
     if (!sent) {
         (void)snprintf(event.reply.text, sizeof event.reply.text, "%s",
-                       now_ns >= write->deadline_ns && slot_is_connected(slot)
+                       now_ns >= write->deadline_ns && writer_is_connected(writer)
                            ? "no time was left to follow a redirection"
                            : redlock__pool_down_reason(conn));
-        handle_write_event(replicas, slot, &event, now_ns);
+        handle_write_event(replicas, writer, &event, now_ns);
     }
     return true;
 }
@@ -365,19 +366,19 @@ static bool is_same_data(const struct redlock__server_info *a, const struct redl
 
 /* If the main connection and a WAIT connection have seen different data, fail the older one. */
 static void drop_stale_connection(struct redlock__replica_wait *replicas,
-                                  const struct redlock__replica_slot *slot, int64_t now_ns)
+                                  const struct redlock__writer *writer, int64_t now_ns)
 {
-    struct redlock__conn *main_conn = replicas->pool->slots[ONLY_NODE], *aux = slot->aux->conn;
+    struct redlock__conn *main_conn = replicas->pool->conns[ONLY_NODE], *aux = writer->aux->conn;
     const struct redlock__server_info *main_info = redlock__conn_server_info(main_conn);
     const struct redlock__server_info *aux_info = redlock__conn_server_info(aux);
     bool aux_is_newer = main_info->uptime_read_ns < aux_info->uptime_read_ns;
 
-    if (redlock__pool_ready(replicas->pool) == 0 || !slot_is_connected(slot) ||
+    if (redlock__pool_ready(replicas->pool) == 0 || !writer_is_connected(writer) ||
         replicas->pool->clusters != 0 || is_same_data(main_info, aux_info))
         return;
     /* A failed INFO is no evidence of a restart. The main connection repeats it with each sample.
      * A WAIT connection has to reconnect, but may finish its write first. */
-    if (main_info->run_id[0] == '\0' || (aux_info->run_id[0] == '\0' && slot->busy))
+    if (main_info->run_id[0] == '\0' || (aux_info->run_id[0] == '\0' && writer->busy))
         return;
     redlock__conn_fail(aux_is_newer ? main_conn : aux,
                        "the server at this address restarted or was replaced", now_ns);
@@ -385,30 +386,30 @@ static void drop_stale_connection(struct redlock__replica_wait *replicas,
     redlock__pool_mark_dirty(replicas->pool);
 }
 
-/* Process a slot's events. Return true after any event or change of phase. */
-static bool dispatch_slot_events(struct redlock__replica_wait *replicas,
-                                 struct redlock__replica_slot *slot, int64_t now_ns)
+/* Process a writer's events. Return true after any event or change of phase. */
+static bool dispatch_writer_events(struct redlock__replica_wait *replicas,
+                                   struct redlock__writer *writer, int64_t now_ns)
 {
     struct redlock__conn_event event;
     enum redlock__conn_phase phase;
     bool progress = false;
 
-    while (redlock__conn_pull(slot->aux->conn, now_ns, &event)) {
+    while (redlock__conn_pull(writer->aux->conn, now_ns, &event)) {
         if (event.tag.command == REDLOCK__CMD_WAIT_REPLICAS)
-            handle_wait_event(replicas, slot, &event, now_ns);
+            handle_wait_event(replicas, writer, &event, now_ns);
         else if (event.tag.command != REDLOCK__CMD_ASKING &&
-                 !follow_redirection(replicas, slot, &event, now_ns))
-            handle_write_event(replicas, slot, &event, now_ns);
+                 !follow_redirection(replicas, writer, &event, now_ns))
+            handle_write_event(replicas, writer, &event, now_ns);
         progress = true;
     }
-    if (slot->redirected.copy.len != 0)
-        progress |= repeat_write(replicas, slot, now_ns);
-    drop_stale_connection(replicas, slot, now_ns);
-    phase = redlock__conn_phase(slot->aux->conn);
-    progress = progress || phase != slot->aux->phase;
-    slot->aux->phase = phase;
-    if (progress && !slot->busy && slot_is_connected(slot))
-        schedule_next_lease(replicas, slot, now_ns);
+    if (writer->redirected.copy.len != 0)
+        progress |= repeat_write(replicas, writer, now_ns);
+    drop_stale_connection(replicas, writer, now_ns);
+    phase = redlock__conn_phase(writer->aux->conn);
+    progress = progress || phase != writer->aux->phase;
+    writer->aux->phase = phase;
+    if (progress && !writer->busy && writer_is_connected(writer))
+        schedule_next_lease(replicas, writer, now_ns);
     return progress;
 }
 
@@ -416,32 +417,32 @@ bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int6
 {
     bool progress = false;
 
-    for (uint32_t i = 0; i < replicas->slot_count; i++)
-        if (replicas->slots[i].aux != NULL)
-            progress |= dispatch_slot_events(replicas, &replicas->slots[i], now_ns);
+    for (uint32_t i = 0; i < replicas->writer_count; i++)
+        if (replicas->writers[i].aux != NULL)
+            progress |= dispatch_writer_events(replicas, &replicas->writers[i], now_ns);
     return progress;
 }
 
 bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *replicas)
 {
-    for (uint32_t i = 0; i < replicas->slot_count; i++)
-        if (replicas->slots[i].busy)
+    for (uint32_t i = 0; i < replicas->writer_count; i++)
+        if (replicas->writers[i].busy)
             return true;
     return false;
 }
 
 void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns)
 {
-    for (uint32_t i = 0; i < replicas->slot_count; i++) {
-        struct redlock__replica_slot *slot = &replicas->slots[i];
+    for (uint32_t i = 0; i < replicas->writer_count; i++) {
+        struct redlock__writer *writer = &replicas->writers[i];
 
-        if (slot->aux == NULL || slot->busy)
+        if (writer->aux == NULL || writer->busy)
             continue;
-        if (now_ns >= slot->idle_until_ns) {
-            redlock__pool_close_aux(replicas->pool, slot->aux, now_ns);
-            slot->aux = NULL;
+        if (now_ns >= writer->idle_until_ns) {
+            redlock__pool_close_aux(replicas->pool, writer->aux, now_ns);
+            writer->aux = NULL;
         } else {
-            redlock__alarm_schedule(replicas->alarm, slot->idle_until_ns);
+            redlock__alarm_schedule(replicas->alarm, writer->idle_until_ns);
         }
     }
 }

@@ -4,8 +4,8 @@
  *
  * WAIT blocks its connection and covers only that connection's writes. Each SET or extend therefore
  * runs with its WAIT on an auxiliary connection, and an extend always writes. Leases queue when all
- * slots are busy. Releases use the main connection, so they can overtake a SET and may be repeated
- * (lock/claim.h).
+ * writers are busy. Releases use the main connection, so they can overtake a SET and may be
+ * repeated (lock/claim.h).
  *
  * In a cluster, each connection leads to one shard. It follows a redirection of its write.
  */
@@ -23,13 +23,13 @@
 #include "util/alarm.h"
 
 enum {
-    REDLOCK__REPLICA_SLOTS = 8,     /* maximum concurrent WAIT commands per server */
-    REDLOCK__MAX_REPLICA_SLOTS = 64 /* the same for all shards of a cluster */
+    REDLOCK__WRITERS_PER_SERVER = 8, /* maximum concurrent WAIT commands per server */
+    REDLOCK__MAX_WRITERS = 64        /* the same for all shards of a cluster */
 };
 
-/* A replica slot: an auxiliary connection that runs one write and its WAIT at a time. */
-struct redlock__replica_slot {
-    struct redlock__aux_conn *aux; /* NULL if the slot is unused */
+/* A writer is an auxiliary connection that runs one write and its WAIT at a time. */
+struct redlock__writer {
+    struct redlock__aux_conn *aux; /* NULL if the writer is unused */
     bool busy;                     /* a write or its WAIT is pending */
     enum redlock__command command; /* SET or EXTEND */
     uint32_t round_no;
@@ -50,16 +50,16 @@ struct redlock__replica_wait {
 
     uint32_t required;          /* replicas that must acknowledge; 0 disables this module */
     int64_t timeout_ms;         /* timeout argument of WAIT */
-    struct redlock__list queue; /* leases that wait for a slot */
+    struct redlock__list queue; /* leases that wait for a writer */
     bool open_failed;           /* the latest connection could not be allocated */
-    uint32_t slot_count;        /* the later slots have never been used */
-    struct redlock__replica_slot slots[REDLOCK__MAX_REPLICA_SLOTS];
+    uint32_t writer_count;      /* the later writers have never been used */
+    struct redlock__writer writers[REDLOCK__MAX_WRITERS];
 };
 
 /* Free the module's memory. Its connections belong to the pool. */
 void redlock__replica_wait_destroy(struct redlock__replica_wait *replicas);
 
-/* Return true if the lease may begin its attempt or extend. Otherwise queue it for a slot. An
+/* Return true if the lease may begin its attempt or extend. Otherwise queue it for a writer. An
  * extend or single attempt waits only until lease->start_deadline_ns. */
 bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
                                  struct redlock__lease *lease, int64_t now_ns);
@@ -68,7 +68,7 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
 void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
                                   struct redlock__lease *lease);
 
-/* Queue a SET or EXTEND on a free slot. WAIT follows if it succeeds. The request keeps `claim`
+/* Queue a SET or EXTEND on a free writer. WAIT follows if it succeeds. The request keeps `claim`
  * alive. Return the single node's mask, or 0 if the request could not be queued. */
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
                                     struct redlock__claim *claim, enum redlock__command command,
@@ -79,13 +79,13 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
 const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas,
                                           const struct redlock__key *key);
 
-/* Process the events of all slots. Return false if nothing happened. */
+/* Process the events of all writers. Return false if nothing happened. */
 bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 /* Return true if any pooled WAIT connection awaits the reply to a write or to WAIT. */
 bool redlock__replica_wait_has_pending(const struct redlock__replica_wait *replicas);
 
-/* Close the slots that have been idle for too long. */
+/* Close the writers that have been idle for too long. */
 void redlock__replica_wait_handle_deadline(struct redlock__replica_wait *replicas, int64_t now_ns);
 
 #endif

@@ -36,7 +36,7 @@ struct request {
 static const struct redlock__server_info *server_info(const struct request *request, uint32_t node)
 {
     return redlock__conn_server_info(request->aux != NULL ? request->aux->conn
-                                                          : request->sender->pool->slots[node]);
+                                                          : request->sender->pool->conns[node]);
 }
 
 /* Return the REDLOCK__CAN_* flags of the server's compare-and-set commands that can implement the

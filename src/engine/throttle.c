@@ -56,7 +56,7 @@ uint32_t redlock__throttle_release_nodes(const struct redlock__throttle *throttl
     uint32_t nodes = redlock__pool_ready(throttle->pool);
 
     for (uint32_t i = 0; i < throttle->pool->node_count; i++)
-        if (redlock__conn_pending_count(throttle->pool->slots[i]) +
+        if (redlock__conn_pending_count(throttle->pool->conns[i]) +
                 redlock__router_pending(throttle->router, i) >=
             MAX_BACKLOG)
             nodes &= ~redlock__node_bit(i);

@@ -1,10 +1,10 @@
 /*
- * Wake-ups and probes. waiter.h describes the protocol. A wait slot passes through these states:
+ * Wake-ups and probes. waiter.h describes the protocol. A listener passes through these states:
  *
  *   free -> connecting -> blocked <-> woken -> idle -> free
  *
  * A wait that ends during BLPOP closes its connection, so that the server gives the next element to
- * another client. Otherwise the idle slot keeps the connection for reuse.
+ * another client. Otherwise the idle listener keeps the connection for reuse.
  *
  * Contention: a key counts as contended for CONTENDED_MS after this client was woken, or after the
  * PEXPIRE behind its push found no list because a blocked client took the element. During that time
@@ -35,7 +35,7 @@ enum {
     WAITING_TTL_MS = 5000, /* TTL of the waiting key */
     ANNOUNCE_MS = 1000,    /* minimum interval between refreshes of the waiting key */
     WAKEUP_TTL_MS = 1000,  /* TTL of a wake-up that no client has taken */
-    IDLE_MS = 3000,        /* how long a slot and its connection outlive the wait */
+    IDLE_MS = 3000,        /* how long a listener and its connection outlive the wait */
     FAIRNESS_PERIOD = 8,   /* without known waiters, one in this many fairness delays is kept */
     FAIRNESS_DIVISOR = 4,  /* a delay that is kept is divided by this */
     CONTENDED_MS = 1000,   /* how long a key counts as contended */
@@ -47,21 +47,21 @@ enum {
 /* Tags the PTTL that looks for a lost wake-up, so that its reply is not taken for a poll's. */
 #define LOST_WAKEUP_PROBE UINT32_MAX
 
-static bool slot_is_free(const struct redlock__wait_slot *slot)
+static bool listener_is_free(const struct redlock__listener *listener)
 {
-    return slot->key == NULL;
+    return listener->key == NULL;
 }
 
 void redlock__waiter_handle_handshake(struct redlock__waiter *waiter, uint32_t node)
 {
-    const char *id = redlock__conn_server_info(waiter->pool->slots[node])->run_id;
+    const char *id = redlock__conn_server_info(waiter->pool->conns[node])->run_id;
 
     if (redlock__has_node(waiter->pool->clusters, node)) /* Clients reach different members. */
         id = "cluster";
     else if (id[0] == '\0')
-        id = redlock__conn_address(waiter->pool->slots[node]);
+        id = redlock__conn_address(waiter->pool->conns[node]);
     waiter->hashes[node] = redlock__hash_text(id);
-    if (!redlock__conn_supports(waiter->pool->slots[node], REDLOCK__CMD_WAKE_POP))
+    if (!redlock__conn_supports(waiter->pool->conns[node], REDLOCK__CMD_WAKE_POP))
         waiter->no_block_until_ns[node] = REDLOCK__NEVER;
 }
 
@@ -107,7 +107,7 @@ static void suspend_wakeups(struct redlock__waiter *waiter, int64_t until_ns[], 
                    redlock__explain_error(error, reply->refusal, reply->text,
                                           "+blpop +lpush +pexpire +del +set on ~libredlock:*"));
     redlock__log_write(waiter->log, REDLOCK_LOG_WARNING,
-                       redlock__conn_address(waiter->pool->slots[node]), text);
+                       redlock__conn_address(waiter->pool->conns[node]), text);
 }
 
 void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock__key *key,
@@ -115,8 +115,8 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
 {
     static const enum redlock__command commands[] = {
         REDLOCK__CMD_WAKE_CLEAR, REDLOCK__CMD_WAKE_PUSH, REDLOCK__CMD_WAKE_EXPIRE};
-    const struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
-    struct redlock__tag tag = {.owner = key, .self_blocked = slot != NULL && slot->blocked};
+    const struct redlock__listener *listener = redlock__key_contention(key)->listener;
+    struct redlock__tag tag = {.owner = key, .self_blocked = listener != NULL && listener->blocked};
     struct redlock__args args = {
         .key = key->bytes, .key_len = key->len, .numbers = {WAKEUP_TTL_MS}};
     int64_t deadline_ns =
@@ -136,18 +136,18 @@ void redlock__waiter_send_wakeup(struct redlock__waiter *waiter, struct redlock_
     redlock__key_retain(key, 1);
 }
 
-/* Assign a free slot to `key`, and take a reference to the key. */
-static void assign_slot(struct redlock__wait_slot *slot, struct redlock__key *key,
-                        struct redlock__contention *contention)
+/* Assign a free listener to `key`, and take a reference to the key. */
+static void assign_listener(struct redlock__listener *listener, struct redlock__key *key,
+                            struct redlock__contention *contention)
 {
-    assert(slot_is_free(slot) && contention->slot == NULL);
-    *slot = (struct redlock__wait_slot){.key = key};
+    assert(listener_is_free(listener) && contention->listener == NULL);
+    *listener = (struct redlock__listener){.key = key};
     redlock__key_retain(key, 1);
-    contention->slot = slot;
+    contention->listener = listener;
 }
 
-/* Assume for CONTENDED_MS that other clients wait for the key. A free slot, if there is one, makes
- * this state outlive the key's leases. */
+/* Assume for CONTENDED_MS that other clients wait for the key. A free listener, if there is one,
+ * makes this state outlive the key's leases. */
 static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *key, int64_t now_ns)
 {
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
@@ -156,15 +156,15 @@ static void mark_contended(struct redlock__waiter *waiter, struct redlock__key *
     if (contention == NULL)
         return;
     contention->contended_until_ns = until_ns;
-    if (contention->slot != NULL)
+    if (contention->listener != NULL)
         return;
-    for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++) {
-        struct redlock__wait_slot *slot = &waiter->slots[i];
+    for (uint32_t i = 0; i < REDLOCK__MAX_LISTENERS; i++) {
+        struct redlock__listener *listener = &waiter->listeners[i];
 
-        if (!slot_is_free(slot))
+        if (!listener_is_free(listener))
             continue;
-        assign_slot(slot, key, contention);
-        slot->idle_until_ns = until_ns;
+        assign_listener(listener, key, contention);
+        listener->idle_until_ns = until_ns;
         redlock__alarm_schedule(waiter->alarm, until_ns);
         return;
     }
@@ -192,8 +192,8 @@ static void clear_contention(struct redlock__waiter *waiter, struct redlock__key
 
     if (key->contention != NULL) {
         key->contention->contended_until_ns = 0;
-        if (key->contention->slot != NULL)
-            key->contention->slot->queued = false;
+        if (key->contention->listener != NULL)
+            key->contention->listener->queued = false;
         redlock__queue_end_delay(key, shorten_fairness_delay(key, now_ns));
     }
     if (head != NULL && head->acquire.last_reason == REDLOCK_PENDING)
@@ -274,9 +274,9 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
 /* Return true if the client can rely on a wake-up instead of frequent polling. */
 static bool expects_wakeup(const struct redlock__key *key)
 {
-    const struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
+    const struct redlock__listener *listener = redlock__key_contention(key)->listener;
 
-    return slot != NULL && slot->queued && slot->blocked;
+    return listener != NULL && listener->queued && listener->blocked;
 }
 
 /* Return true if the client should listen with BLPOP for the key's release. */
@@ -284,7 +284,7 @@ static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
 {
     const struct redlock__contention *contention = redlock__key_contention(key);
     const struct redlock__lease *head = redlock__queue_head(key);
-    bool was_waiting = contention->slot != NULL && contention->slot->waiting;
+    bool was_waiting = contention->listener != NULL && contention->listener->waiting;
 
     if (key->owner != NULL)
         return was_waiting && key->owner->state == REDLOCK__LEASE_ACQUIRING;
@@ -295,95 +295,95 @@ static bool needs_wakeups(const struct redlock__key *key, int64_t now_ns)
             (was_waiting || now_ns < contention->contended_until_ns));
 }
 
-/* Close the slot's connection, if any, which cancels its BLPOP. */
-static void close_slot_connection(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
-                                  int64_t now_ns)
+/* Close the listener's connection, if any, which cancels its BLPOP. */
+static void close_listener_connection(struct redlock__waiter *waiter,
+                                      struct redlock__listener *listener, int64_t now_ns)
 {
-    if (slot->aux != NULL)
-        redlock__pool_close_aux(waiter->pool, slot->aux, now_ns);
-    slot->aux = NULL;
-    slot->blocked = false;
-    slot->announce_ns = 0;
+    if (listener->aux != NULL)
+        redlock__pool_close_aux(waiter->pool, listener->aux, now_ns);
+    listener->aux = NULL;
+    listener->blocked = false;
+    listener->announce_ns = 0;
 }
 
-/* Free an idle slot, with its connection and its reference to the key. */
-static void free_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
-                      int64_t now_ns)
+/* Free an idle listener, with its connection and its reference to the key. */
+static void free_listener(struct redlock__waiter *waiter, struct redlock__listener *listener,
+                          int64_t now_ns)
 {
-    struct redlock__key *key = slot->key;
+    struct redlock__key *key = listener->key;
 
-    assert(!slot->waiting && key->contention->slot == slot);
-    close_slot_connection(waiter, slot, now_ns);
-    *slot = (struct redlock__wait_slot){0};
-    key->contention->slot = NULL;
+    assert(!listener->waiting && key->contention->listener == listener);
+    close_listener_connection(waiter, listener, now_ns);
+    *listener = (struct redlock__listener){0};
+    key->contention->listener = NULL;
     redlock__key_unref(&waiter->leases->keys, key);
 }
 
-/* Assign a slot to the key, evicting the idle slot that expires first if none is free. Return NULL
- * if all slots have waiters or memory runs out. */
-static struct redlock__wait_slot *allocate_slot(struct redlock__waiter *waiter,
-                                                struct redlock__key *key, int64_t now_ns)
+/* Assign a listener to the key, evicting the idle listener that expires first if none is free.
+ * Return NULL if all listeners have waiters or memory runs out. */
+static struct redlock__listener *allocate_listener(struct redlock__waiter *waiter,
+                                                   struct redlock__key *key, int64_t now_ns)
 {
     struct redlock__contention *contention = redlock__key_ensure_contention(key);
-    struct redlock__wait_slot *best = NULL;
+    struct redlock__listener *best = NULL;
 
-    for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++) {
-        struct redlock__wait_slot *slot = &waiter->slots[i];
+    for (uint32_t i = 0; i < REDLOCK__MAX_LISTENERS; i++) {
+        struct redlock__listener *listener = &waiter->listeners[i];
 
-        if (slot_is_free(slot)) {
-            best = slot;
+        if (listener_is_free(listener)) {
+            best = listener;
             break;
         }
-        if (!slot->waiting && (best == NULL || slot->idle_until_ns < best->idle_until_ns))
-            best = slot;
+        if (!listener->waiting && (best == NULL || listener->idle_until_ns < best->idle_until_ns))
+            best = listener;
     }
     if (best == NULL || contention == NULL)
         return NULL;
-    if (!slot_is_free(best))
-        free_slot(waiter, best, now_ns);
-    assign_slot(best, key, contention);
+    if (!listener_is_free(best))
+        free_listener(waiter, best, now_ns);
+    assign_listener(best, key, contention);
     return best;
 }
 
-/* Make a slot idle, and pass an unused wake-up on to another client. */
-static void end_wait(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+/* Make a listener idle, and pass an unused wake-up on to another client. */
+static void end_wait(struct redlock__waiter *waiter, struct redlock__listener *listener,
                      int64_t now_ns)
 {
-    struct redlock__key *key = slot->key;
+    struct redlock__key *key = listener->key;
     bool used = key->owner != NULL && key->owner->state != REDLOCK__LEASE_ACQUIRING;
 
-    if (slot->woken && !used && slot->aux != NULL)
-        redlock__waiter_send_wakeup(waiter, key, slot->aux->node, now_ns);
-    slot->waiting = slot->woken = slot->overdue = false;
-    if (slot->aux != NULL &&
-        (slot->blocked || redlock__conn_phase(slot->aux->conn) != REDLOCK__CONN_READY))
-        close_slot_connection(waiter, slot, now_ns);
-    slot->idle_until_ns = redlock__after_ms(now_ns, IDLE_MS);
-    redlock__alarm_schedule(waiter->alarm, slot->idle_until_ns);
+    if (listener->woken && !used && listener->aux != NULL)
+        redlock__waiter_send_wakeup(waiter, key, listener->aux->node, now_ns);
+    listener->waiting = listener->woken = listener->overdue = false;
+    if (listener->aux != NULL &&
+        (listener->blocked || redlock__conn_phase(listener->aux->conn) != REDLOCK__CONN_READY))
+        close_listener_connection(waiter, listener, now_ns);
+    listener->idle_until_ns = redlock__after_ms(now_ns, IDLE_MS);
+    redlock__alarm_schedule(waiter->alarm, listener->idle_until_ns);
 }
 
 /* Discard any wake-up, and restart the first local waiter's backoff from its shortest delay. */
-static void restart_backoff(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+static void restart_backoff(struct redlock__waiter *waiter, struct redlock__listener *listener,
                             int64_t now_ns)
 {
-    struct redlock__lease *head = redlock__queue_head(slot->key);
+    struct redlock__lease *head = redlock__queue_head(listener->key);
 
-    slot->woken = false;
+    listener->woken = false;
     redlock__backoff_restart(&head->backoff, &waiter->leases->random, now_ns);
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
 /* Act on an unused wake-up, unless a local lease is acquiring or holding the key. */
-static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__listener *listener,
                          int64_t now_ns)
 {
-    struct redlock__key *key = slot->key;
+    struct redlock__key *key = listener->key;
     struct redlock__lease *head = redlock__queue_head(key);
 
-    if (!slot->woken || key->owner != NULL)
+    if (!listener->woken || key->owner != NULL)
         return;
-    if (head->acquire.last_reason == REDLOCK_BUSY && head->round.start_ns >= slot->woken_ns) {
-        restart_backoff(waiter, slot, now_ns);
+    if (head->acquire.last_reason == REDLOCK_BUSY && head->round.start_ns >= listener->woken_ns) {
+        restart_backoff(waiter, listener, now_ns);
         return;
     }
     if (redlock__queue_next_attempt(key) <= now_ns)
@@ -393,67 +393,67 @@ static void apply_wakeup(struct redlock__waiter *waiter, struct redlock__wait_sl
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
-/* Queue a command for the slot's key, with one number, on the slot's connection. Return false if
- * it could not be queued. */
-static bool send_on_slot(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
-                         enum redlock__command command, int64_t number, int64_t deadline_ns,
-                         int64_t now_ns)
+/* Queue a command for the listener's key, with one number, on the listener's connection. Return
+ * false if it could not be queued. */
+static bool send_on_listener(struct redlock__waiter *waiter, struct redlock__listener *listener,
+                             enum redlock__command command, int64_t number, int64_t deadline_ns,
+                             int64_t now_ns)
 {
     struct redlock__tag tag = {.command = command};
     struct redlock__args args = {
-        .key = slot->key->bytes, .key_len = slot->key->len, .numbers = {number}};
+        .key = listener->key->bytes, .key_len = listener->key->len, .numbers = {number}};
 
-    return redlock__pool_request_aux(waiter->pool, slot->aux, &tag, &args, deadline_ns, now_ns);
+    return redlock__pool_request_aux(waiter->pool, listener->aux, &tag, &args, deadline_ns, now_ns);
 }
 
 /* Queue BLPOP, after refreshing the waiting key if that is due. */
-static void send_blpop(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+static void send_blpop(struct redlock__waiter *waiter, struct redlock__listener *listener,
                        int64_t now_ns)
 {
     int64_t deadline_ns =
         redlock__pool_node_deadline(waiter->pool, waiter->monitor->membership.max_ttl_ms, now_ns);
 
-    if (now_ns >= slot->announce_ns) {
-        if (!send_on_slot(waiter, slot, REDLOCK__CMD_SET_WAITING, WAITING_TTL_MS, deadline_ns,
-                          now_ns))
+    if (now_ns >= listener->announce_ns) {
+        if (!send_on_listener(waiter, listener, REDLOCK__CMD_SET_WAITING, WAITING_TTL_MS,
+                              deadline_ns, now_ns))
             return;
-        slot->announce_ns = redlock__after_ms(now_ns, ANNOUNCE_MS);
+        listener->announce_ns = redlock__after_ms(now_ns, ANNOUNCE_MS);
     }
-    slot->blocked =
-        send_on_slot(waiter, slot, REDLOCK__CMD_WAKE_POP, BLOCK_S, REDLOCK__NEVER, now_ns);
+    listener->blocked =
+        send_on_listener(waiter, listener, REDLOCK__CMD_WAKE_POP, BLOCK_S, REDLOCK__NEVER, now_ns);
 }
 
-/* Keep the slot connected to the key's wake-up node, and blocked while it needs a wake-up. */
-static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+/* Keep the listener connected to the key's wake-up node, and blocked while it needs a wake-up. */
+static void listen_for_wakeup(struct redlock__waiter *waiter, struct redlock__listener *listener,
                               int64_t now_ns)
 {
-    const struct redlock__key *key = slot->key;
+    const struct redlock__key *key = listener->key;
     uint32_t node = find_wakeup_node(waiter, key);
     int64_t block_ns = redlock__ms_to_ns(INT64_C(1000) * BLOCK_S);
 
-    if (slot->aux != NULL &&
-        (slot->aux->node != node ||
-         !redlock__router_leads_to(waiter->router, slot->aux, key->bytes, key->len)))
-        close_slot_connection(waiter, slot, now_ns);
+    if (listener->aux != NULL &&
+        (listener->aux->node != node ||
+         !redlock__router_leads_to(waiter->router, listener->aux, key->bytes, key->len)))
+        close_listener_connection(waiter, listener, now_ns);
     if (node == waiter->pool->node_count || now_ns < waiter->no_block_until_ns[node])
         return;
-    if (slot->aux == NULL)
-        slot->aux = redlock__pool_open_aux(waiter->pool, node, false, block_ns);
-    if (slot->aux == NULL)
+    if (listener->aux == NULL)
+        listener->aux = redlock__pool_open_aux(waiter->pool, node, false, block_ns);
+    if (listener->aux == NULL)
         return;
-    redlock__router_aim(waiter->router, slot->aux, key->bytes, key->len, now_ns);
-    if (!slot->blocked && !slot->woken && key->owner == NULL &&
-        redlock__conn_phase(slot->aux->conn) == REDLOCK__CONN_READY)
-        send_blpop(waiter, slot, now_ns);
+    redlock__router_aim(waiter->router, listener->aux, key->bytes, key->len, now_ns);
+    if (!listener->blocked && !listener->woken && key->owner == NULL &&
+        redlock__conn_phase(listener->aux->conn) == REDLOCK__CONN_READY)
+        send_blpop(waiter, listener, now_ns);
 }
 
 /* Poll less often if a wake-up is expected, because polling then only has to cover a lost one. */
-static void slow_polling(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
+static void slow_polling(struct redlock__waiter *waiter, struct redlock__listener *listener,
                          int64_t now_ns)
 {
-    struct redlock__backoff *backoff = &redlock__queue_head(slot->key)->backoff;
+    struct redlock__backoff *backoff = &redlock__queue_head(listener->key)->backoff;
 
-    if (expects_wakeup(slot->key) && backoff->retry_ns > now_ns)
+    if (expects_wakeup(listener->key) && backoff->retry_ns > now_ns)
         redlock__backoff_slow_down(backoff, QUEUED_POLL_MS, &waiter->leases->random, now_ns);
 }
 
@@ -472,24 +472,24 @@ static bool joins_queue(const struct redlock__waiter *waiter, const struct redlo
 void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key *key,
                             int64_t now_ns)
 {
-    struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
+    struct redlock__listener *listener = redlock__key_contention(key)->listener;
 
     if (!needs_wakeups(key, now_ns)) {
-        if (slot != NULL && slot->waiting)
-            end_wait(waiter, slot, now_ns);
+        if (listener != NULL && listener->waiting)
+            end_wait(waiter, listener, now_ns);
         return;
     }
-    if (slot == NULL)
-        slot = allocate_slot(waiter, key, now_ns);
-    if (slot == NULL)
+    if (listener == NULL)
+        listener = allocate_listener(waiter, key, now_ns);
+    if (listener == NULL)
         return;
-    if (!slot->waiting)
-        slot->queued = joins_queue(waiter, key, now_ns);
-    slot->waiting = true;
-    apply_wakeup(waiter, slot, now_ns);
-    listen_for_wakeup(waiter, slot, now_ns);
+    if (!listener->waiting)
+        listener->queued = joins_queue(waiter, key, now_ns);
+    listener->waiting = true;
+    apply_wakeup(waiter, listener, now_ns);
+    listen_for_wakeup(waiter, listener, now_ns);
     if (key->owner == NULL)
-        slow_polling(waiter, slot, now_ns);
+        slow_polling(waiter, listener, now_ns);
 }
 
 void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
@@ -499,48 +499,50 @@ void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
     const struct redlock__contention *contention = redlock__key_contention(key);
 
     if (lease->backoff.single_attempt || now_ns >= contention->contended_until_ns ||
-        contention->slot == NULL || key->owner != NULL || !redlock__list_is_empty(&key->queue))
+        contention->listener == NULL || key->owner != NULL || !redlock__list_is_empty(&key->queue))
         return;
     redlock__backoff_postpone(&lease->backoff, redlock__after_ms(now_ns, lease->backoff.base_ms),
                               now_ns);
     redlock__alarm_schedule(waiter->alarm, lease->backoff.retry_ns);
 }
 
-/* Handle an event on a slot's connection. A wake-up counts even if it arrives late. */
-static void handle_slot_event(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
-                              const struct redlock__conn_event *event, int64_t now_ns)
+/* Handle an event on a listener's connection. A wake-up counts even if it arrives late. */
+static void handle_listener_event(struct redlock__waiter *waiter,
+                                  struct redlock__listener *listener,
+                                  const struct redlock__conn_event *event, int64_t now_ns)
 {
     bool replied = event->result == REDLOCK__RESULT_REPLY || event->result == REDLOCK__RESULT_LATE;
 
     if (replied && event->reply.vote == REDLOCK_VOTE_ERROR) {
-        (void)redlock__router_learn(waiter->router, slot->aux, &event->reply, now_ns);
-        suspend_wakeups(waiter, waiter->no_block_until_ns, slot->aux->node, &event->reply, now_ns);
-        slot->overdue = true;
+        (void)redlock__router_learn(waiter->router, listener->aux, &event->reply, now_ns);
+        suspend_wakeups(waiter, waiter->no_block_until_ns, listener->aux->node, &event->reply,
+                        now_ns);
+        listener->overdue = true;
     }
     if (event->tag.command != REDLOCK__CMD_WAKE_POP || event->result == REDLOCK__RESULT_TIMEOUT)
         return;
     if (replied && event->reply.vote == REDLOCK_VOTE_OURS) {
-        mark_contended(waiter, slot->key, now_ns);
-        slot->woken = true;
-        slot->woken_ns = now_ns;
-    } else if (expects_wakeup(slot->key) && redlock__queue_head(slot->key) != NULL) {
-        restart_backoff(waiter, slot, now_ns);
+        mark_contended(waiter, listener->key, now_ns);
+        listener->woken = true;
+        listener->woken_ns = now_ns;
+    } else if (expects_wakeup(listener->key) && redlock__queue_head(listener->key) != NULL) {
+        restart_backoff(waiter, listener, now_ns);
     }
-    slot->blocked = slot->queued = false;
-    slot->overdue = !slot->woken;
+    listener->blocked = listener->queued = false;
+    listener->overdue = !listener->woken;
 }
 
-/* Process a slot's events. Return true after any event or change of phase. */
-static bool dispatch_slot_events(struct redlock__waiter *waiter, struct redlock__wait_slot *slot,
-                                 int64_t now_ns)
+/* Process a listener's events. Return true after any event or change of phase. */
+static bool dispatch_listener_events(struct redlock__waiter *waiter,
+                                     struct redlock__listener *listener, int64_t now_ns)
 {
-    struct redlock__aux_conn *aux = slot->aux;
+    struct redlock__aux_conn *aux = listener->aux;
     struct redlock__conn_event event;
     enum redlock__conn_phase phase;
     bool progress = false;
 
     while (redlock__conn_pull(aux->conn, now_ns, &event)) {
-        handle_slot_event(waiter, slot, &event, now_ns);
+        handle_listener_event(waiter, listener, &event, now_ns);
         progress = true;
     }
     phase = redlock__conn_phase(aux->conn);
@@ -548,10 +550,10 @@ static bool dispatch_slot_events(struct redlock__waiter *waiter, struct redlock_
     aux->phase = phase;
     if (!progress)
         return false;
-    if (slot->waiting)
-        redlock__waiter_update(waiter, slot->key, now_ns);
+    if (listener->waiting)
+        redlock__waiter_update(waiter, listener->key, now_ns);
     else if (phase != REDLOCK__CONN_READY)
-        close_slot_connection(waiter, slot, now_ns);
+        close_listener_connection(waiter, listener, now_ns);
     return true;
 }
 
@@ -559,24 +561,24 @@ bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns)
 {
     bool progress = false;
 
-    for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++)
-        if (waiter->slots[i].aux != NULL)
-            progress |= dispatch_slot_events(waiter, &waiter->slots[i], now_ns);
+    for (uint32_t i = 0; i < REDLOCK__MAX_LISTENERS; i++)
+        if (waiter->listeners[i].aux != NULL)
+            progress |= dispatch_listener_events(waiter, &waiter->listeners[i], now_ns);
     redlock__pool_reap_aux(waiter->pool, now_ns);
     return progress;
 }
 
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns)
 {
-    for (uint32_t i = 0; i < REDLOCK__WAIT_SLOTS; i++) {
-        struct redlock__wait_slot *slot = &waiter->slots[i];
+    for (uint32_t i = 0; i < REDLOCK__MAX_LISTENERS; i++) {
+        struct redlock__listener *listener = &waiter->listeners[i];
 
-        if (slot_is_free(slot) || slot->waiting)
+        if (listener_is_free(listener) || listener->waiting)
             continue;
-        if (now_ns >= slot->idle_until_ns)
-            free_slot(waiter, slot, now_ns);
+        if (now_ns >= listener->idle_until_ns)
+            free_listener(waiter, listener, now_ns);
         else
-            redlock__alarm_schedule(waiter->alarm, slot->idle_until_ns);
+            redlock__alarm_schedule(waiter->alarm, listener->idle_until_ns);
     }
 }
 
@@ -641,14 +643,14 @@ static bool recheck_missing_key(struct redlock__waiter *waiter, const struct red
                                 uint32_t nodes, const struct redlock__conn_event *event,
                                 int64_t now_ns)
 {
-    struct redlock__wait_slot *slot = head->key->contention->slot;
+    struct redlock__listener *listener = head->key->contention->listener;
 
     if (event->result != REDLOCK__RESULT_REPLY || event->reply.vote != REDLOCK_VOTE_FREE ||
-        !slot->blocked || slot->overdue || (slot->rechecked & nodes) != 0)
+        !listener->blocked || listener->overdue || (listener->rechecked & nodes) != 0)
         return false;
-    slot->rechecked |= nodes;
-    slot->probing |= send_pttl(waiter, head, nodes, slot->probe_no, now_ns);
-    return (slot->probing & nodes) != 0;
+    listener->rechecked |= nodes;
+    listener->probing |= send_pttl(waiter, head, nodes, listener->probe_no, now_ns);
+    return (listener->probing & nodes) != 0;
 }
 
 /* Move the first waiter's retry earlier, and make it a real attempt, if a probe suggests that. */
@@ -665,7 +667,7 @@ static void apply_probe_result(struct redlock__waiter *waiter, struct redlock__l
     else
         redlock__backoff_hasten(&head->backoff, now_ns);
     if (!exists || head->backoff.retry_ns < planned_ns)
-        head->key->contention->slot->maybe_free = true;
+        head->key->contention->listener->maybe_free = true;
     redlock__lease_table_schedule(waiter->leases, head);
 }
 
@@ -692,10 +694,10 @@ void redlock__waiter_request_ttl_hint(struct redlock__waiter *waiter,
 void redlock__waiter_check_lost_wakeup(struct redlock__waiter *waiter,
                                        const struct redlock__lease *lease, int64_t now_ns)
 {
-    const struct redlock__wait_slot *slot = redlock__key_contention(lease->key)->slot;
+    const struct redlock__listener *listener = redlock__key_contention(lease->key)->listener;
 
-    if (slot != NULL && slot->blocked && redlock__queue_head(lease->key) == lease)
-        (void)send_pttl(waiter, lease, redlock__node_bit(slot->aux->node), LOST_WAKEUP_PROBE,
+    if (listener != NULL && listener->blocked && redlock__queue_head(lease->key) == lease)
+        (void)send_pttl(waiter, lease, redlock__node_bit(listener->aux->node), LOST_WAKEUP_PROBE,
                         now_ns);
 }
 
@@ -714,25 +716,25 @@ static bool seems_busy(const struct redlock__lease *lease)
 bool redlock__waiter_probe(struct redlock__waiter *waiter, struct redlock__lease *lease,
                            int64_t now_ns)
 {
-    struct redlock__wait_slot *slot = redlock__key_contention(lease->key)->slot;
+    struct redlock__listener *listener = redlock__key_contention(lease->key)->listener;
     uint32_t nodes;
     bool attempt;
 
-    if (slot == NULL)
+    if (listener == NULL)
         return false;
-    attempt = !slot->waiting || slot->woken || slot->maybe_free || slot->probing != 0 ||
-              !seems_busy(lease) || wait_ends_soon(lease, now_ns);
-    slot->probe_no = ++waiter->probes;
-    slot->probing = 0;
-    slot->maybe_free = false;
-    slot->rechecked = 0;
+    attempt = !listener->waiting || listener->woken || listener->maybe_free ||
+              listener->probing != 0 || !seems_busy(lease) || wait_ends_soon(lease, now_ns);
+    listener->probe_no = ++waiter->probes;
+    listener->probing = 0;
+    listener->maybe_free = false;
+    listener->rechecked = 0;
     if (attempt)
         return false;
     nodes = choose_probe_nodes(waiter, lease);
-    slot->probing = send_pttl(waiter, lease, nodes, slot->probe_no, now_ns);
-    if (nodes == 0 || slot->probing != nodes)
+    listener->probing = send_pttl(waiter, lease, nodes, listener->probe_no, now_ns);
+    if (nodes == 0 || listener->probing != nodes)
         return false;
-    redlock__backoff_prolong(&lease->backoff, slot->blocked, &waiter->leases->random, now_ns);
+    redlock__backoff_prolong(&lease->backoff, listener->blocked, &waiter->leases->random, now_ns);
     return true;
 }
 
@@ -741,7 +743,7 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
 {
     struct redlock__key *key = event->tag.owner;
     struct redlock__lease *head = redlock__queue_head(key);
-    struct redlock__wait_slot *slot = redlock__key_contention(key)->slot;
+    struct redlock__listener *listener = redlock__key_contention(key)->listener;
     uint32_t bit = redlock__node_bit(node);
 
     redlock__monitor_check_other_owner_ttl(waiter->monitor, node, &event->reply);
@@ -752,9 +754,9 @@ void redlock__waiter_handle_probe_event(struct redlock__waiter *waiter, uint32_t
         if (event->result == REDLOCK__RESULT_REPLY && event->reply.vote == REDLOCK_VOTE_FREE &&
             key->owner == NULL && head == NULL)
             redlock__waiter_send_wakeup(waiter, key, node, now_ns);
-    } else if (slot != NULL && slot->probe_no == event->tag.probe_no &&
-               (slot->probing & bit) != 0) {
-        slot->probing &= ~bit;
+    } else if (listener != NULL && listener->probe_no == event->tag.probe_no &&
+               (listener->probing & bit) != 0) {
+        listener->probing &= ~bit;
         if (head != NULL && head->state == REDLOCK__LEASE_WAITING &&
             !recheck_missing_key(waiter, head, bit, event, now_ns))
             apply_probe_result(waiter, head, event, now_ns);

@@ -28,13 +28,13 @@
 #include "util/log.h"
 
 enum {
-    REDLOCK__WAIT_SLOTS = 16 /* keys per client that can receive wake-ups; the rest only poll */
+    REDLOCK__MAX_LISTENERS = 16 /* keys per client that can receive wake-ups; the rest only poll */
 };
 
-/* A wait slot: the BLPOP connection and wake-up state of a key that this client waits for, or
+/* A listener: the BLPOP connection and wake-up state of a key that this client waits for, or
  * recently waited for. */
-struct redlock__wait_slot {
-    struct redlock__key *key;      /* holds a reference; NULL if the slot is free */
+struct redlock__listener {
+    struct redlock__key *key;      /* holds a reference; NULL if the listener is free */
     struct redlock__aux_conn *aux; /* connection for BLPOP, or NULL */
     bool waiting;                  /* a local lease waits for the key */
     bool blocked;                  /* a BLPOP is pending */
@@ -47,13 +47,13 @@ struct redlock__wait_slot {
     uint32_t probe_no;   /* sequence number of the latest probe */
     int64_t woken_ns;    /* arrival time of the wake-up */
     int64_t announce_ns; /* earliest time to refresh the waiting key */
-    int64_t idle_until_ns; /* time at which an idle slot is freed */
+    int64_t idle_until_ns; /* time at which an idle listener is freed */
 };
 
 /* Return true if redlock__waiter_update() may have work to do for the key. */
 static inline bool redlock__waiter_needs_update(const struct redlock__key *key)
 {
-    return !redlock__list_is_empty(&key->queue) || redlock__key_contention(key)->slot != NULL;
+    return !redlock__list_is_empty(&key->queue) || redlock__key_contention(key)->listener != NULL;
 }
 
 struct redlock__waiter {
@@ -64,7 +64,7 @@ struct redlock__waiter {
     struct redlock__lease_table *leases;
     struct redlock__monitor *monitor;
 
-    struct redlock__wait_slot slots[REDLOCK__WAIT_SLOTS];
+    struct redlock__listener listeners[REDLOCK__MAX_LISTENERS];
     uint64_t hashes[REDLOCK_MAX_NODES];           /* hash of each node's identity */
     int64_t no_block_until_ns[REDLOCK_MAX_NODES]; /* end of the backoff after a BLPOP error */
     int64_t no_push_until_ns[REDLOCK_MAX_NODES];  /* end of the backoff after a push error */
@@ -117,7 +117,7 @@ void redlock__waiter_delay_if_contended(struct redlock__waiter *waiter,
  * Return false if there were no events. */
 bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns);
 
-/* Free the slots that have been idle for too long. */
+/* Free the listeners that have been idle for too long. */
 void redlock__waiter_handle_deadline(struct redlock__waiter *waiter, int64_t now_ns);
 
 /* Send PTTL to the nodes that refused the lease's last attempt, to learn when the other owner's key

@@ -25,8 +25,8 @@ struct redlock__contention {
     int64_t not_before_ns; /* end of the fairness delay */
 
     /* Written by engine/waiter.c. */
-    int64_t contended_until_ns;      /* other clients are assumed to be waiting until this time */
-    struct redlock__wait_slot *slot; /* wake-up state (engine/waiter.h), or NULL */
+    int64_t contended_until_ns; /* other clients are assumed to be waiting until this time */
+    struct redlock__listener *listener; /* wake-up state (engine/waiter.h), or NULL */
 
     /* Written by engine/sender.c. */
     int64_t max_fence; /* highest fencing token seen for the key, or 0 */

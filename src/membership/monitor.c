@@ -32,7 +32,7 @@ bool redlock__monitor_init(struct redlock__monitor *monitor,
     if (monitor->members == NULL || monitor->eligibility == NULL)
         return false;
     for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
-        redlock__member_init(&monitor->members[i], redlock__conn_address(monitor->pool->slots[i]));
+        redlock__member_init(&monitor->members[i], redlock__conn_address(monitor->pool->conns[i]));
         monitor->node_ppm[i] = settings->drift_ppm;
     }
     redlock__membership_update(&monitor->membership, monitor->members, 0);
@@ -55,7 +55,7 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
     struct redlock__tag tag = {.command = command};
     int64_t deadline_ns =
         redlock__pool_node_deadline(monitor->pool, monitor->membership.max_ttl_ms, now_ns);
-    struct redlock__conn *conn = monitor->pool->slots[node];
+    struct redlock__conn *conn = monitor->pool->conns[node];
     bool supported =
         redlock__conn_supports(conn, command) &&
         (monitor->membership.strict ||
@@ -72,7 +72,7 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
 
 bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uint32_t node)
 {
-    return redlock__conn_supports(monitor->pool->slots[node], REDLOCK__CMD_INFO_SERVER) &&
+    return redlock__conn_supports(monitor->pool->conns[node], REDLOCK__CMD_INFO_SERVER) &&
            redlock__server_info_should_retry(&monitor->members[node].info, REDLOCK__INFO_SERVER);
 }
 
@@ -421,7 +421,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
                                        int64_t now_ns)
 {
     struct redlock__member *member = &monitor->members[node];
-    const struct redlock__server_info *info = redlock__conn_server_info(monitor->pool->slots[node]);
+    const struct redlock__server_info *info = redlock__conn_server_info(monitor->pool->conns[node]);
     bool new_run = strcmp(member->info.run_id, info->run_id) != 0;
     bool identified = member->info.run_id[0] != '\0' && info->run_id[0] != '\0';
     enum redlock__loss cause = !new_run     ? REDLOCK__LOSS_DATA
@@ -435,7 +435,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     if (new_run || !identified || (lost && !info->replica))
         restore_keys(monitor, redlock__node_bit(node), 0);
     /* The replies may have waited in the network or in the socket of a paused process. */
-    monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->pool->slots[node]);
+    monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->pool->conns[node]);
     if (info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     redlock__monitor_update(monitor, now_ns);
@@ -445,7 +445,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
 void redlock__monitor_add_cluster(struct redlock__monitor *monitor, uint32_t node, const char *id)
 {
     redlock__member_join_cluster(&monitor->members[node],
-                                 redlock__conn_server_info(monitor->pool->slots[node]), id);
+                                 redlock__conn_server_info(monitor->pool->conns[node]), id);
 }
 
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
@@ -453,7 +453,7 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
 {
     struct redlock__member *member = &monitor->members[node];
     enum redlock__command command = event->tag.command;
-    const struct redlock__server_info *info = redlock__conn_server_info(monitor->pool->slots[node]);
+    const struct redlock__server_info *info = redlock__conn_server_info(monitor->pool->conns[node]);
 
     assert(node < monitor->pool->node_count);
     if (command == REDLOCK__CMD_WRITE_MARKER)
@@ -592,7 +592,7 @@ void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uin
 static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_t node,
                                  int64_t now_ns)
 {
-    const struct redlock__conn *conn = monitor->pool->slots[node];
+    const struct redlock__conn *conn = monitor->pool->conns[node];
 
     if (redlock__has_node(redlock__pool_ready(monitor->pool), node))
         return redlock__has_node(monitor->markers_pending & ~monitor->eligible, node);
@@ -616,7 +616,7 @@ int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monit
             continue;
         pending |= redlock__node_bit(i);
         first_attempt |=
-            redlock__conn_last_failure(monitor->pool->slots[i]) == REDLOCK__FAILURE_NONE;
+            redlock__conn_last_failure(monitor->pool->conns[i]) == REDLOCK__FAILURE_NONE;
     }
     if (first_attempt ||
         (pending != 0 && redlock__monitor_has_quorum(monitor, voters | (pending & counted))))
@@ -632,7 +632,7 @@ void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, ui
         return;
     monitor->long_ttl_warned = true;
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
-                       redlock__conn_address(monitor->pool->slots[node]),
+                       redlock__conn_address(monitor->pool->conns[node]),
                        "another client's TTL is longer than max_ttl_ms, so its lock can outlast "
                        "a quarantine; set the same maximum TTL on every client");
 }
@@ -667,7 +667,7 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
 
 bool redlock__monitor_is_denied(const struct redlock__monitor *monitor, uint32_t node)
 {
-    const struct redlock__conn *conn = monitor->pool->slots[node];
+    const struct redlock__conn *conn = monitor->pool->conns[node];
 
     return redlock__has_node(redlock__pool_ready(monitor->pool), node)
                ? monitor->eligibility[node].denied

@@ -39,7 +39,7 @@ static void check_node(const struct redlock__provision *provision, struct redloc
 {
     const struct redlock__eligibility *eligibility = &provision->monitor->eligibility[node];
     redlock_fencing_state fencing = provision->monitor->members[node].fencing;
-    const struct redlock__conn *conn = provision->pool->slots[node];
+    const struct redlock__conn *conn = provision->pool->conns[node];
     bool reconnected = redlock__conn_phase(conn) == REDLOCK__CONN_READY;
     char text[REDLOCK_TEXT_LEN];
 

@@ -9,7 +9,7 @@
 void redlock__log_write(struct redlock__log *log, int level, const char *subject,
                         const char *message)
 {
-    uint32_t slot = (log->first + log->count) % REDLOCK__LOG_LINES;
+    uint32_t index = (log->first + log->count) % REDLOCK__LOG_LINES;
 
     if (!redlock__log_wants(log, level))
         return;
@@ -17,8 +17,8 @@ void redlock__log_write(struct redlock__log *log, int level, const char *subject
         log->first = (log->first + 1) % REDLOCK__LOG_LINES;
     else
         log->count++;
-    log->lines[slot].level = level;
-    (void)snprintf(log->lines[slot].text, sizeof log->lines[slot].text, "%s%s%s",
+    log->lines[index].level = level;
+    (void)snprintf(log->lines[index].text, sizeof log->lines[index].text, "%s%s%s",
                    subject != NULL ? subject : "", subject != NULL ? ": " : "", message);
 }
 

@@ -351,7 +351,7 @@ START_TEST(test_keys_beyond_the_connection_limit_are_polled)
         locks[k] = sim_acquire(sim, 1, key, &config, NULL);
     }
     sim_run(sim, SIM_S);
-    ck_assert_uint_eq(scenario_count_blocked(sim), REDLOCK__WAIT_SLOTS);
+    ck_assert_uint_eq(scenario_count_blocked(sim), REDLOCK__MAX_LISTENERS);
     for (int k = 0; k < KEYS; k++) {
         ck_assert_int_eq(sim_release_now(sim, held[k]), REDLOCK_OK);
         ck_assert_int_eq(sim_wait(sim, locks[k]), REDLOCK_OK);

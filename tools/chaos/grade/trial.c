@@ -68,18 +68,20 @@ void trial_fail(struct trial *trial, enum observation observation, uint32_t node
                 const char *detail)
 {
     const char *finding = doc_get_text(trial->step, "else");
-    const char *slot = strstr(finding, "{}");
+    const char *placeholder = strstr(finding, "{}");
 
     if (observation == OBSERVED_TIMEOUT && trial->stalled)
         trial_give_up(trial, too_slow);
     else if (finding[0] == '\0')
         trial_give_up(trial, "The rule was not tested, because its step \"%s\" went wrong: %s.",
                       doc_get_text(trial->step, "do"), detail);
-    else if (slot == NULL)
+    else if (placeholder == NULL)
         end_trial(trial, "fail", json_string(finding), nodes);
     else
-        end_trial(trial, "fail",
-                  doc_format("%.*s%s%s", (int)(slot - finding), finding, detail, slot + 2), nodes);
+        end_trial(
+            trial, "fail",
+            doc_format("%.*s%s%s", (int)(placeholder - finding), finding, detail, placeholder + 2),
+            nodes);
 }
 
 bool trial_keep_waiting(struct trial *trial, int64_t *remaining_ms)

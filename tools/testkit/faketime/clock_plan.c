@@ -36,7 +36,7 @@ static void publish_settings(struct clock_plan *plan, const struct clock_setting
     uint64_t next = atomic_load_explicit(&plan->sequence, memory_order_relaxed) + 1;
 
     for (int i = 0; i < CLOCK_WORDS; i++)
-        atomic_store_explicit(&plan->slots[next % 2][i], settings->word[i], memory_order_release);
+        atomic_store_explicit(&plan->copies[next % 2][i], settings->word[i], memory_order_release);
     atomic_store_explicit(&plan->sequence, next, memory_order_release);
 }
 

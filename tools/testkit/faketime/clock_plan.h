@@ -7,7 +7,7 @@
  * CLOCK_BOOTTIME each have an offset, which can simulate a suspend. Kernel timeouts, such as those
  * of poll(), are unaffected.
  *
- * A plan has one writer and any number of readers. Readers use the slot selected by `sequence`
+ * A plan has one writer and any number of readers. Readers use the copy selected by `sequence`
  * while the writer fills the other, so a paused or killed writer never blocks them.
  */
 #ifndef TESTKIT_FAKETIME_CLOCK_PLAN_H
@@ -29,7 +29,7 @@ enum {
     CLOCK_STOPPED_PPM = -1000000
 };
 
-/* The fields of a slot. */
+/* The fields of a copy. */
 enum {
     CLOCK_BASE_MONO_NS, /* a reference time on the kernel's CLOCK_MONOTONIC */
     CLOCK_BASE_WALL_NS, /* the wall clock at the reference time */
@@ -46,7 +46,7 @@ struct clock_settings {
 struct clock_plan {
     uint64_t magic;
     _Atomic uint64_t sequence;
-    _Atomic int64_t slots[2][CLOCK_WORDS];
+    _Atomic int64_t copies[2][CLOCK_WORDS];
 };
 
 _Static_assert(sizeof(struct clock_plan) <= CLOCK_PLAN_SIZE, "a plan is one page");
@@ -86,7 +86,7 @@ static inline struct clock_settings clock_plan_settings(const struct clock_plan 
         before = atomic_load_explicit(&plan->sequence, memory_order_acquire);
         for (int i = 0; i < CLOCK_WORDS; i++)
             settings.word[i] =
-                atomic_load_explicit(&plan->slots[before % 2][i], memory_order_acquire);
+                atomic_load_explicit(&plan->copies[before % 2][i], memory_order_acquire);
         after = atomic_load_explicit(&plan->sequence, memory_order_relaxed);
     } while (before != after);
     return settings;
