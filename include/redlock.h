@@ -11,55 +11,84 @@
  * are in redlock_monitor.h, and administration is in redlock_admin.h.
  *
  * @par Guarantee
- * While redlock_is_held() returns 1, no other client can acquire the lock, provided that no node
- * loses the key early, no node's clock jumps, and clock rates stay within the drift allowance.
- * docs/safety.md lists all assumptions.
+ * While redlock_is_held() returns 1, no other client can acquire the lock. This assumes that no
+ * node loses the key early, that no node's clock jumps, and that the clocks of the client and the
+ * nodes run at nearly the same rate (within 1% by default; see `drift_ppm`). docs/safety.md lists
+ * all assumptions.
+ *
+ * @par Deadline and validity
+ * The nodes delete a lock's key when its time to live (TTL) ends. The client stops trusting the
+ * lock slightly earlier, at its deadline, to allow for the duration of the request and for clock
+ * drift. The time until the deadline is called the validity. To hold a lock for longer, extend it
+ * with redlock_extend(), or set the `renew` option to have the library do that in the background.
+ *
+ * @par Standard and strict mode
+ * Standard mode, the default, is the published algorithm and needs no setup. Its weakness is a node
+ * that restarts without its data: that node has forgotten its locks, and can grant them to a second
+ * owner. Strict mode keeps such a node from granting locks until the forgotten ones have expired.
+ * That period is called a quarantine. To select strict mode, set the `max_ttl_ms` option.
  *
  * @par Limits
- * - A lock expires even if its owner is paused, for example by SIGSTOP, swapping or a VM
- *   migration. The library cannot stop your code. Check redlock_is_held() before important steps,
- *   and set `min_validity_ms` to the time that your work needs to stop plus the longest stall.
- * - A write that is in flight when the lock expires still arrives. If two owners could corrupt
- *   data, have the resource check redlock_fencing_token().
- * - A node that restarts without its data can grant a lock twice. Standard mode, the default,
- *   prevents that only in common cases. Strict mode (see `max_ttl_ms`) quarantines the node.
- *   Neither mode can prevent the eviction or deletion of a key.
- * - Servers expire keys by their wall clock, so a forward jump ends a lock early. A client that
- *   holds locks samples the clocks once a second where permitted, and notices a jump only then.
- * - Locks are advisory and not reentrant. Waiters of one client are served in order. Between
- *   clients, the order is best effort.
+ * - A lock expires even if its owner is paused, for example by SIGSTOP, swapping or a VM migration,
+ *   and the library cannot stop your code. Check redlock_is_held() before important steps. To learn
+ *   of an expiry in advance, set the `min_validity_ms` option.
+ * - A write that is in flight when the lock expires still arrives, possibly after the writes of the
+ *   next owner. If that could corrupt data, send a fencing token with each write; see
+ *   redlock_fencing_token().
+ * - If a node evicts a lock's key, or another program deletes it, the lock can get a second owner
+ *   in either mode. Use servers with `maxmemory-policy noeviction`.
+ * - Servers expire keys by their wall clock, so a forward jump of that clock ends a lock early. If
+ *   the server permits the TIME command, the owner notices the jump within about a second, but
+ *   another client can acquire the lock in the meantime.
+ * - Locks are advisory: they exclude only programs that take the same lock.
+ * - Locks are not reentrant. A thread that acquires a key that it already holds finds it busy.
+ * - Waiters of one client are served in order. Between clients, the order is best effort.
  *
  * @par Results
  * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK (0) or a negative
- * ::redlock_result. Any such function may return REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
- * A ::redlock_error receives the details. Other outputs are unchanged after a failure.
+ * ::redlock_result. Any such function may return REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED. To get
+ * a message that explains a failure, pass a ::redlock_error. Other outputs are unchanged after a
+ * failure.
  *
  * @par Threads
- * Any thread may use a client and its locks. Do not release or detach a lock while another thread
- * uses it, other than its own callback. Only redlock_cancel() is async-signal-safe. The library's
- * threads, named `redlock-io`, `redlock-events` and `redlock-dns`, block all signals. Leave 64 KB
- * of stack for a call, and 32 KB more for a ::redlock_error that is a local variable.
+ * Any thread may use a client and its locks, so one client is enough for a process. Releasing or
+ * detaching a lock frees its handle, so do not do that while another thread uses the lock. The
+ * lock's own callback is the exception: the handle stays valid until that callback returns.
+ *
+ * Only redlock_cancel() may be called from a signal handler. The library's threads, named
+ * `redlock-io`, `redlock-events` and `redlock-dns`, block all signals, so they never run your
+ * handlers. If you create threads with small stacks, leave 64 KB for a call, and 32 KB more for a
+ * ::redlock_error that is a local variable.
  *
  * @par Blocking
- * "Does not block" means that a function waits neither for the network nor for a callback. Stated
- * bounds exclude time during which the process is not scheduled. The node timeout is
- * `node_timeout_ms` if set, and otherwise the lock's TTL / 20, limited to 20..500 ms. Calls without
- * a lock use the maximum TTL, or 500 ms in standard mode. With `replicas`, an acquire without a
- * wait, an extend and a detach may take one more node timeout plus `replica_timeout_ms`.
+ * Each function states how long it can block. "Does not block" means that it waits neither for the
+ * network nor for a callback. The bounds exclude time during which the process is not scheduled.
+ *
+ * Most bounds are given in terms of two timeouts. The connect timeout is the `connect_timeout_ms`
+ * option, one second by default. The node timeout is the time allowed for one reply: the
+ * `node_timeout_ms` option if it is set, and otherwise a twentieth of the lock's TTL, but at least
+ * 20 ms and at most 500 ms. Calls that involve no lock compute it from `max_ttl_ms` in strict mode,
+ * and use 500 ms in standard mode.
+ *
+ * The `replicas` option adds a request. With it, an acquire without a wait, an extend and a detach
+ * may take one more node timeout plus `replica_timeout_ms`.
  *
  * @par Units
  * Names end in their unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million). Absolute times use
  * CLOCK_BOOTTIME on Linux, which includes suspend, and CLOCK_MONOTONIC elsewhere.
  *
  * @par Fork
- * A client belongs to the process that created it. In a child, its locks read as not held and calls
- * return REDLOCK_ERR_FORKED. Freeing it there closes the descriptors and sends nothing.
+ * A client belongs to the process that created it, so a child process must create its own after
+ * fork(). In the child, inherited locks read as not held, and calls return REDLOCK_ERR_FORKED.
+ * Freeing the inherited client there closes its descriptors and does not affect the parent's locks.
  *
  * @par Compatibility
- * Later versions may add values to any enum, and append fields to any struct except ::redlock_error
- * and ::redlock_node_result, which have reserved space instead. The library learns the size of your
- * structs from the inline functions in the headers, which call the exported `*_sized` functions.
- * Only bindings for other languages call those directly. No output needs an initializer.
+ * Later versions may add values to any enum, so give your switch statements a default case. They
+ * may also append fields to any struct except ::redlock_error and ::redlock_node_result, which have
+ * reserved space instead. A compiled program keeps working, because the inline functions in the
+ * headers tell the library the size of its structs. They do so by calling the exported `*_sized`
+ * functions, which only bindings for other languages need to call directly. A struct that is only
+ * an output needs no initializer.
  */
 #ifndef REDLOCK_H
 #define REDLOCK_H
@@ -81,7 +110,12 @@ extern "C" {
 
 /* ---- Acquiring and releasing a lock -------------------------------------- */
 
-/** The connections to a set of nodes, with one thread for renewals and one for callbacks. */
+/**
+ * The connections to a set of nodes.
+ *
+ * A client has one background thread for renewals and one for callbacks. Create it once with
+ * redlock_client_new(), and share it between threads and locks.
+ */
 typedef struct redlock_client redlock_client;
 
 /** One acquisition of a lock. Releasing or detaching it frees the handle. */
@@ -95,32 +129,43 @@ typedef struct redlock_error redlock_error;
 /**
  * Create a client and start connecting in the background.
  *
- * A URI has one of these forms:
+ * Each URI names one node, in one of these forms:
  * - `redis://[[user][:password]@]host[:port][/database]`, with an IPv6 host in brackets
  * - `rediss://...`, the same with TLS
  * - `valkey://...` and `valkeys://...`, other names for those two
  * - `host:port`, short for `redis://host:port`
- * - `redis[s]+sentinel://[[user][:password]@]host[:port]/service[/database][?parameters]`, for the
- *   primary that Sentinels name. The user and password are the primary's. The parameters are joined
- *   with `&`: `addr=host[:port]` for each of up to six further Sentinels, `sentinel_user=` and
- *   `sentinel_password=`. The default port is 26379. TLS applies to Sentinels and primary alike.
+ * - `redis[s]+sentinel://[[user][:password]@]host[:port]/service[/database][?parameters]`, for a
+ *   primary that is found through Redis Sentinel
  * - `unix://[[user][:password]@]/path[?db=database]`
  *
  * Percent-encode special characters, including commas and spaces, in the user, password and path.
- * After a URI with `sentinel_password`, the next one needs its scheme.
- * Append `?proxy=1` for a proxy such as twemproxy, which forwards only commands with a key.
+ * If the address belongs to a proxy such as twemproxy, append `?proxy=1`. The client then sends
+ * only commands that have a key, because such a proxy cannot forward others.
  *
- * The client uses the primary that most Sentinels name. Outvoting a wrong Sentinel needs two right
- * ones that answer within half of `connect_timeout_ms`, so list at least three.
+ * In a Sentinel URI, the host is a Sentinel, with 26379 as the default port, and the user and
+ * password are those of the primary. TLS applies to the Sentinels and the primary alike. Join these
+ * parameters with `&`:
+ * - `addr=host[:port]` adds another Sentinel, and may be given up to six times.
+ * - `sentinel_user=` and `sentinel_password=` give the credentials of the Sentinels. If another URI
+ *   follows one with `sentinel_password`, write it with its scheme, so that it cannot be mistaken
+ *   for a part of the password.
  *
- * A `redis://` URI may name any member of a Redis Cluster, and up to 15 more as
- * `?addr=host[:port]&addr=...`. Any key works, but only in standard mode. The client does not
- * detect a cluster's clock jumps, and a lock without automatic renewal learns that its key was lost
- * only when it is extended, verified or released.
+ * List at least three Sentinels. The client uses the primary that most of them name, so two
+ * Sentinels with current information can outvote an outdated one. To do so, they must answer within
+ * half of `connect_timeout_ms`.
  *
- * A Sentinel service or a cluster is one node with one vote. Its replication is asynchronous, so a
- * failover can lose a lock. Behind Sentinel, only a lock with automatic renewal keeps that node's
- * vote through a failover.
+ * For a Redis Cluster, give one `redis://` URI with the address of any member. The client finds the
+ * other members, and sends each key to its shard, so keys need no hash tags. To be able to start
+ * while that member is down, add up to 15 more as `?addr=host[:port]&addr=...`.
+ *
+ * A cluster supports only standard mode, and the client does not detect jumps of its clocks. Set
+ * the `renew` option to learn soon when a shard has lost a key. Without it, the loss shows only
+ * when the lock is extended, verified or released.
+ *
+ * A whole Sentinel service or cluster counts as one node. Its replication is asynchronous, so a
+ * failover can lose a lock and admit a second owner; see the `replicas` option. Behind Sentinel,
+ * set `renew` on locks that should survive a failover. Only those are checked on the new primary,
+ * and any other lock treats its key on that node as lost.
  *
  * Thread-safe. Reads the TLS files, but does not wait for the network.
  *
@@ -141,8 +186,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * Acquire a lock.
  *
  * Sends `SET key value NX PX ttl` with a random value to all nodes in parallel, and succeeds once a
- * quorum has granted it. The lock is valid for the TTL, minus the elapsed time and the drift
- * allowance. After a failure, any keys that were set are deleted in the background.
+ * quorum has granted it. The lock is valid for the TTL, minus the elapsed time and an allowance for
+ * clock drift. After a failure there is nothing to release: the library deletes any keys that were
+ * set in the background.
+ *
+ * By default, the call makes one attempt and the lock is not renewed. Set the `wait_ms` option to
+ * wait for a busy lock, and `renew` for work that may take longer than the TTL.
  *
  * Thread-safe. Blocks for at most `wait_ms`. Without a wait, blocks for at most the connect timeout
  * plus one node timeout. The `fence` option can add a second node timeout, because storing the
@@ -172,18 +221,20 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @retval REDLOCK_OK                   The lock is held.
  * @retval REDLOCK_BUSY                 Another owner holds the lock or is acquiring it.
  * @retval REDLOCK_NO_QUORUM            Too few nodes gave a usable reply.
- * @retval REDLOCK_QUARANTINED          A quorum is possible once a quarantine has ended.
- * @retval REDLOCK_EXPIRED              The quorum replied after the validity was used up.
- * @retval REDLOCK_TIMED_OUT            With a wait, the four failures above are retried, and this
- *                                      replaces them. redlock_error::cause has the last one.
+ * @retval REDLOCK_QUARANTINED          Too many nodes may have lost data recently. Try again when
+ *                                      their quarantine has ended.
+ * @retval REDLOCK_EXPIRED              The nodes replied so late that no validity was left.
+ * @retval REDLOCK_TIMED_OUT            `wait_ms` has passed. A waiting call retries after the four
+ *                                      failures above instead of returning them, and
+ *                                      redlock_error::cause has the last one.
  * @retval REDLOCK_ERR_AUTH             Rejected credentials prevent a quorum. A wait also ends with
  *                                      this result if ACL rules deny the commands that it needs.
  * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
  * @retval REDLOCK_ERR_ARGUMENT         The key is invalid, the TTL leaves no validity, or the TTL
  *                                      or `min_hold_ms` exceeds the maximum TTL.
- * @retval REDLOCK_ERR_MISCONFIGURED    A server is listed twice, replicas or missing databases
- *                                      or Sentinel services rule out a quorum, or `fence` is set
- *                                      and the nodes are not initialized.
+ * @retval REDLOCK_ERR_MISCONFIGURED    A server is listed twice; too many URIs name a replica, or a
+ *                                      database or Sentinel service that does not exist; or `fence`
+ *                                      is set and the nodes are not initialized.
  * @return Otherwise REDLOCK_ERR_STATE, REDLOCK_ERR_UNSUPPORTED, REDLOCK_ERR_LIMIT,
  *         REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM.
  */
@@ -195,33 +246,47 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
 /**
  * Release a lock and free its handle, whatever the result.
  *
- * Deletes the key wherever it still has this lock's value, unless `min_hold_ms` keeps it. Slow
- * nodes are handled in the background. A running asynchronous operation is cancelled. A lock that
- * has expired or been lost must also be released.
+ * Deletes the key from every node on which it still has this lock's value, so another owner's lock
+ * is never affected. If `min_hold_ms` has not passed yet, the key stays until then. The call does
+ * not wait for slow nodes, whose keys are deleted in the background. It cancels a running
+ * asynchronous operation of the lock.
  *
- * Any thread may call this, as the last use of the handle. Blocks for at most one node timeout, or
- * two while connecting. For an imported lock, the bound is the connect timeout plus one node
- * timeout. With `external_loop` it does not block, and redlock_process() sends the requests.
+ * Release a lock even if it has expired or been lost, because that frees the handle. Check the
+ * result if you need to know whether the lock lasted until the end of your work.
+ *
+ * Any thread may call this, but no thread may use the handle afterwards. Blocks for at most one
+ * node timeout, or two while the client is connecting. For a lock from redlock_import(), the bound
+ * is the connect timeout plus one node timeout. With `external_loop` it does not block, and
+ * redlock_process() sends the requests.
  *
  * @param lock   A lock handle. NULL is harmless and returns REDLOCK_ERR_ARGUMENT.
  * @param error  Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK if a quorum still had the lock; REDLOCK_EXPIRED or REDLOCK_LOST if it had
- *         ended; REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH or (with `external_loop`) REDLOCK_PENDING
- *         if that is unknown; REDLOCK_ERR_STATE in the callback of a lock that is
- *         already being released. If an asynchronous acquire failed, its result is repeated.
+ * @retval REDLOCK_OK         A quorum of the nodes still had the lock.
+ * @retval REDLOCK_EXPIRED    The lock had reached its deadline, so another owner may have run.
+ * @retval REDLOCK_LOST       The nodes had lost the key, so another owner may have run.
+ * @retval REDLOCK_NO_QUORUM  Too few nodes replied to confirm the release. Do not repeat the call:
+ *                            the client retries by itself, and the keys expire with their TTL.
+ * @retval REDLOCK_ERR_AUTH   The same, because nodes rejected the credentials or the command.
+ * @retval REDLOCK_PENDING    With `external_loop`, the release has been queued.
+ * @retval REDLOCK_ERR_STATE  A callback tried to release a lock that is already being released.
+ * @return For the handle of a redlock_start_acquire() that failed, the result of that acquire.
  */
 REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 
 /**
  * Finish pending releases, deliver the remaining callbacks and free the client.
  *
- * Release or detach every lock first. Remaining locks are no longer renewed and get no new events.
- * Their handles are freed, but their keys stay until they expire. No other thread may be using the
- * client. Do not call this from a callback, or while holding a mutex that a callback takes. No
- * callback runs after it returns.
+ * Release or detach every lock first. The call frees the handles of any remaining locks and stops
+ * renewing them, but does not delete their keys, so other clients must wait until those expire.
  *
- * A name lookup may outlive the client, so dlclose() must not unload the library. It is linked with
- * `-z nodelete`, which CMake and `pkg-config --static` also give to users of the static library.
+ * No other thread may be using the client. The call waits for the callbacks to finish, so it would
+ * deadlock in a callback, or while you hold a mutex that a callback takes. No callback runs after
+ * it returns.
+ *
+ * A thread that is resolving a host name cannot be interrupted and may outlive the client, so the
+ * library's code must stay loaded. The shared library is linked with `-z nodelete`, which makes
+ * dlclose() keep it. If you link the static library into a plugin, use that flag too. CMake and
+ * `pkg-config --static` add it for you.
  *
  * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
  * timeout (500 ms unless set) for slow nodes.
@@ -259,8 +324,11 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
 /* ---- Results and errors -------------------------------------------------- */
 
 /**
- * Result codes. Those without `ERR` are outcomes, which a correct program must expect. They are all
- * greater than REDLOCK_ERR_ARGUMENT.
+ * The result of a call.
+ *
+ * Codes without `ERR` in their name occur in normal operation, so every program must handle them.
+ * Codes with `ERR` mean that the program, its configuration or the system has a problem. To tell
+ * the two apart, test `rc > REDLOCK_ERR_ARGUMENT`, which is true only for the first kind.
  */
 typedef enum redlock_result {
     REDLOCK_OK = 0,           /**< The call succeeded. */
@@ -284,7 +352,7 @@ typedef enum redlock_result {
     REDLOCK_ERR_AUTH = -28           /**< Credentials or ACL rules prevent a quorum. */
 } redlock_result;
 
-/** One node's response to a request. */
+/** One node's response to a request. A call succeeds if a quorum votes REDLOCK_VOTE_OURS. */
 typedef enum redlock_vote {
     REDLOCK_VOTE_NONE = 0,        /**< The call ended before the node replied. */
     REDLOCK_VOTE_OURS = 1,        /**< The node granted, extended or released this lock. */
@@ -330,7 +398,9 @@ typedef struct redlock_node_result {
     char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
     int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
     char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: as in ::redlock_inspection. */
-    /** The server's error in reply to this request. For a node that is down, see redlock_health().
+    /**
+     * The kind of error with which the server answered this request. If the node is down because it
+     * refused the connection or the login, redlock_health() has that error instead.
      */
     redlock_refusal refusal;
     uint32_t reserved[9]; /**< Zero. Later versions may define these bytes. */
@@ -339,9 +409,10 @@ typedef struct redlock_node_result {
 /**
  * The details of one call.
  *
- * It is only an output, so it needs neither an initializer nor cleanup. Every call that receives it
- * overwrites the results, also on success, and keeps no pointer to it. It can be reused, but not by
- * two threads at once. Its size is about 26 KB, and never more than 32768 bytes.
+ * Declare one and pass its address to a call, and print `message` if the call fails. It needs
+ * neither an initializer nor cleanup. Every call overwrites it, also on success, and keeps no
+ * pointer to it. It can be reused, but not by two threads at once. Its size is about 26 KB, and
+ * never more than 32768 bytes.
  */
 struct redlock_error {
     /** The result of the call. */
@@ -405,9 +476,9 @@ enum {
  * node. An error that repeats is a warning only once. REDLOCK_LOG_INFO adds connections and
  * recoveries, and REDLOCK_LOG_DEBUG adds the votes of every acquire, extend and release.
  *
- * The threading rules of ::redlock_event_fn apply. The first call may come before
- * redlock_client_new() returns. If the callback falls more than 64 lines behind, the oldest lines
- * are dropped.
+ * The function runs on the client's callback thread, under the rules of ::redlock_event_fn. The
+ * first call may come before redlock_client_new() returns. A slow function does not delay locking,
+ * but if it falls far behind, the oldest lines are dropped.
  *
  * @param context  The `log_context` option.
  * @param level    One of the `REDLOCK_LOG_*` levels.
@@ -427,28 +498,39 @@ struct redlock_options {
     const char *password;
 
     /**
-     * Number of nodes that must grant a lock, from a majority up to all. The strict clients of one
-     * database must agree on it. The default, 0, selects a majority.
+     * Number of nodes that must grant a lock, from a majority up to all of them. With a larger
+     * quorum, more nodes can lose a key before a second owner is possible, but fewer may be down.
+     * In strict mode, give all clients of the same database the same value. The default, 0, selects
+     * a majority.
      */
     uint32_t quorum;
 
     /**
-     * A nonzero value turns strict mode on: longer TTLs are refused, and a node that may have lost
-     * its data cannot vote for `max_ttl_ms` + drift + 1 s. That includes a node that no strict
-     * client has used yet; see redlock_initialize_nodes(). The value must cover every TTL that
-     * other strict clients use on these nodes. Strict mode needs INFO, TIME, scripts and write
-     * access to the key `libredlock:marker`. The default, 0, selects standard mode.
+     * The longest TTL that a lock may have. A nonzero value selects strict mode, which keeps locks
+     * exclusive when nodes lose their data. The default, 0, selects standard mode.
+     *
+     * In strict mode, a node that may have lost its data grants no locks until all that it has
+     * forgotten have expired. This quarantine lasts for `max_ttl_ms` plus the drift allowance plus
+     * one second. Choose a value that covers the TTLs of all strict clients on these nodes, or the
+     * quarantine ends too early. Longer TTLs are refused.
+     *
+     * A new node looks like one that has lost its data, so it also starts with a quarantine, unless
+     * redlock_initialize_nodes() skips that. The servers must permit INFO, TIME, scripts and writes
+     * to the key `libredlock:marker`, with which clients detect a loss of data.
      */
     int64_t max_ttl_ms;
 
     /**
-     * Allowance for the difference in clock rate between the client and a node. This share of the
-     * TTL, plus 2 ms, is subtracted from a lock's validity. Default: 10000 (1%).
+     * The drift allowance: how much faster a node's clock may run than the client's. A fast clock
+     * expires keys early, so the client subtracts this share of the TTL, plus 2 ms, from a lock's
+     * validity. For example, the default of 10000 (1%) takes 102 ms from a TTL of 10 s.
      */
     uint32_t drift_ppm;
 
     /**
-     * Time to wait for one node's reply. The default, 0, selects TTL / 20, limited to 20..500 ms.
+     * Time to wait for one node's reply before the node counts as failed for that request. Raise it
+     * if the nodes are far away or the machine is overloaded. The default, 0, selects a twentieth
+     * of the lock's TTL, but at least 20 ms and at most 500 ms.
      */
     int64_t node_timeout_ms;
 
@@ -461,7 +543,10 @@ struct redlock_options {
      */
     int64_t response_timeout_ms;
 
-    /** Text to prepend to every lock key. Default: NULL. */
+    /**
+     * Text to prepend to every lock key, such as "myapp:". Clients exclude each other only if the
+     * resulting keys are equal. Default: NULL.
+     */
     const char *prefix;
 
     /** Name for CLIENT SETNAME. The default, NULL, selects "libredlock". */
@@ -483,25 +568,31 @@ struct redlock_options {
     int external_loop;
 
     /**
-     * Set to 1 to let a node vote in strict mode although its `maxmemory-policy` may evict locks.
-     * Default: 0.
+     * Set to 1 to accept nodes whose `maxmemory-policy` may evict keys. Strict mode otherwise does
+     * not use them, because an evicted lock can get a second owner. Standard mode always uses them,
+     * and logs a warning. Default: 0.
      */
     int allow_eviction;
 
     /**
-     * Set to 1 for a client that only observes the nodes. It never writes to them, so it starts no
-     * quarantine, and calls that would write return REDLOCK_ERR_STATE. Default: 0.
+     * Set to 1 for a client that only observes the nodes, such as a monitoring tool. It never
+     * writes to them, not even the key with which strict mode starts a quarantine. Calls that would
+     * write, such as redlock_acquire(), return REDLOCK_ERR_STATE. Default: 0.
      */
     int read_only;
 
     /**
-     * PEM file of trusted CAs. The default, NULL, selects the system trust store. Certificates are
-     * always verified. A server certificate that is itself in this file is pinned: it needs neither
-     * a trusted issuer nor a name that matches the URI. The TLS options require a `rediss://` node.
+     * PEM file of trusted CAs. The default, NULL, selects the system trust store. This and the
+     * other TLS options require at least one `rediss://` node.
      *
-     * New connections use the current `ca_file`, `cert_file` and `key_file`, so give absolute
-     * paths. While the files are incomplete or do not match, the previous ones stay in use. The
-     * system trust store is loaded once.
+     * Server certificates are always verified. To use a self-signed certificate, put the
+     * certificate itself in this file. It is then accepted without a trusted issuer, and even if
+     * its name does not match the URI.
+     *
+     * To rotate certificates, replace `ca_file`, `cert_file` and `key_file` on disk, and new
+     * connections will use them. Give absolute paths, because the files are read again later. While
+     * they are incomplete or do not match each other, the previous ones stay in use. The system
+     * trust store is loaded only once.
      */
     const char *ca_file;
 
@@ -523,11 +614,18 @@ struct redlock_options {
     uint32_t tls_min;
 
     /**
-     * Number of replicas that must acknowledge an acquire or extend (WAIT). Otherwise the call
-     * returns REDLOCK_NO_QUORUM. Requires a single node. A lock survives a failover only if one of
-     * these replicas is promoted. After a slot migration, that holds again only from its next
-     * extend. At most 8 such operations run at once per server, each on its own connection.
-     * Default: 0.
+     * Number of replicas that must acknowledge each acquire and extend, which the client checks
+     * with WAIT. If too few do, the call returns REDLOCK_NO_QUORUM. The client must have a single
+     * node, which may be a Sentinel service or a cluster. The default, 0, does not wait for
+     * replicas.
+     *
+     * Use this to keep locks through a failover. Require all of the primary's replicas, because a
+     * lock survives only if the promoted replica has acknowledged it. Redis does not wait for
+     * replicas when it migrates a hash slot, so a migrated lock is unprotected until its next
+     * extend.
+     *
+     * WAIT blocks its connection, so the client opens a few more connections to each server.
+     * Further operations wait for a free one.
      */
     uint32_t replicas;
 
@@ -538,9 +636,9 @@ struct redlock_options {
     int64_t replica_timeout_ms;
 
     /**
-     * Text that identifies this client as an owner. It is stored in the value of every lock that
-     * the client acquires; see redlock_owner_label(). Use at most REDLOCK_MAX_LABEL_LEN printable
-     * ASCII characters, or "" for no label. The default, NULL, selects "HOST:PID".
+     * Text that tells an operator who holds a lock. It is stored in the value of every lock that
+     * the client acquires, where redlock_owner_label() finds it. Use at most REDLOCK_MAX_LABEL_LEN
+     * printable ASCII characters, or "" for no label. The default, NULL, selects "HOST:PID".
      */
     const char *label;
 
@@ -569,14 +667,15 @@ static inline void redlock_options_init(redlock_options *options)
 }
 
 /**
- * Wait until a quorum of nodes is connected and can vote.
+ * Wait until enough nodes are connected and able to grant locks.
  *
  * Use this at start-up or in a readiness check. It is optional, because redlock_acquire() waits for
  * connections too. In strict mode it also waits out the quarantine of restarted nodes. It takes no
  * lock, so it does not test write permissions or fencing.
  *
- * It waits only for a quorum, so success does not mean that another node may be restarted. Between
- * restarts, run `redlock wait-ready`.
+ * Do not use it to pace a rolling restart. It succeeds as soon as a quorum is ready, even if
+ * restarting one more node would break that quorum. Run the command `redlock wait-ready` between
+ * restarts instead.
  *
  * Thread-safe. Blocks for at most `timeout_ms`.
  *
@@ -624,7 +723,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client,
 
 /* ---- Cancellation -------------------------------------------------------- */
 
-/** Interrupts the acquires and extends of all locks that have it as their `cancel` option. */
+/**
+ * A way to interrupt waiting calls from another thread or a signal handler.
+ *
+ * Create a handle with redlock_cancel_new(), and set it as the `cancel` option of any number of
+ * locks. redlock_cancel() then interrupts their acquires and extends.
+ */
 typedef struct redlock_cancel_handle redlock_cancel_handle;
 
 /**
@@ -640,9 +744,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **canc
 /**
  * Make all current and future acquires and extends that use this handle return REDLOCK_CANCELLED.
  *
- * The keys of a cancelled acquire are deleted in the background. A held lock stays held and is
- * still renewed, and its release works as usual. A running operation ends shortly after this call,
- * and may succeed in the meantime. The handle cannot be reset. In a forked child, the call does
+ * Use this to shut down a program whose threads may be waiting for locks. A running operation ends
+ * shortly after this call, and may still succeed in the meantime, so check its result as usual. The
+ * keys of a cancelled acquire are deleted in the background.
+ *
+ * A lock that is already held stays held and is still renewed, so you must still release it. The
+ * handle cannot be reset: create a new one for later operations. In a forked child, the call does
  * nothing.
  *
  * Thread-safe and async-signal-safe, also with `external_loop` or during redlock_client_free().
@@ -669,13 +776,15 @@ typedef enum redlock_event {
     REDLOCK_EVENT_NONE = 0,
     /** An asynchronous acquire or extend has ended. Call redlock_poll_result(). */
     REDLOCK_EVENT_DONE = 1,
-    /** Automatic renewal moved the deadline. A slow callback gets one for several renewals. */
+    /** Automatic renewal moved the deadline. Several renewals may be reported as one event. */
     REDLOCK_EVENT_RENEWED = 2,
     /** A renewal failed. It is retried while the lock is valid. */
     REDLOCK_EVENT_RENEWAL_FAILING = 3,
     /**
-     * The lock is no longer held. Raised once, and due `min_validity_ms` before the deadline at the
-     * latest. An overloaded machine delivers it late.
+     * The lock is no longer held: stop the work that it protects, and release it. redlock_loss()
+     * gives the cause. The event is raised once, at the latest `min_validity_ms` before the
+     * deadline. An overloaded machine delivers it late, so also check redlock_is_held() before
+     * important steps.
      */
     REDLOCK_EVENT_LOST = 4,
     /**
@@ -688,21 +797,27 @@ typedef enum redlock_event {
 } redlock_event;
 
 /**
- * Receive the events of a lock, starting after the call that creates the handle has set `*lock`.
+ * Receive the events of a lock, such as its loss.
  *
- * A client's callbacks run one at a time on its callback thread. They may block, and may call any
- * function except redlock_client_free(). A slow callback delays the client's other callbacks, but
- * not renewals, other calls or redlock_event_fd(). If an event recurs before it is delivered, only
- * its latest occurrence is reported. With `external_loop`, callbacks run inside redlock_process()
- * and redlock_client_free(), and must not block.
+ * Set this function as the `on_event` option. The first event comes only after the call that
+ * creates the handle has stored it in `*lock`. If that call fails, there are no events at all.
  *
- * Releasing or detaching a lock discards its undelivered events and never waits for a callback, so
- * one callback may still be starting or running afterwards. REDLOCK_EVENT_CLOSED follows exactly
- * once, possibly before the release returns. A call that returns no handle causes no callback.
+ * A client's callbacks run one at a time on its callback thread, so protect any data that they
+ * share with your threads. They may block, and may call any function except redlock_client_free().
+ * A slow callback delays the client's other callbacks, but not renewals, other calls or
+ * redlock_event_fd(). If an event recurs before it is delivered, it is reported only once. With
+ * `external_loop`, callbacks run inside redlock_process() and redlock_client_free() instead, and
+ * must not block.
  *
- * If another thread releases the lock during the callback, a running redlock_extend() returns
- * REDLOCK_CANCELLED, the lock reads as not held, and further operations return REDLOCK_ERR_STATE. A
- * callback may release its own lock, provided that no other thread uses the handle afterwards.
+ * Do not free `context` just because redlock_release() or redlock_detach() has returned. Those
+ * calls discard the lock's undelivered events, but do not wait for a callback that is starting or
+ * running. Free it on REDLOCK_EVENT_CLOSED, which is always the last event and arrives exactly
+ * once, possibly before the release returns.
+ *
+ * A callback may use its lock even while another thread releases it. The lock then reads as not
+ * held, a running redlock_extend() returns REDLOCK_CANCELLED, and further operations return
+ * REDLOCK_ERR_STATE. A callback may also release its own lock, provided that no other thread uses
+ * the handle afterwards.
  *
  * @param context  The `event_context` option.
  * @param lock     The lock. It stays valid until the callback returns.
@@ -728,25 +843,33 @@ struct redlock_lock_options {
      */
     int64_t retry_cap_ms;
 
-    /** The lock counts as held only while more than this time remains. Default: 0. */
+    /**
+     * A safety margin before the deadline. Once no more than this time remains, redlock_is_held()
+     * returns 0 and REDLOCK_EVENT_LOST is raised, although the nodes still have the key. Set it to
+     * the time that your work needs to stop, plus the longest pause of the process that you expect.
+     * The work then ends before another client can acquire the lock. Default: 0.
+     */
     int64_t min_validity_ms;
 
     /**
-     * Set to 1 to renew the lock in the background, after a third of (TTL - `min_validity_ms`),
-     * or about once a second while a connected node that can vote lacks the key.
-     * Renewals due within min(10 ms, TTL / 64) of each other are batched. Unless the lock is
-     * imported, renewal also checks a restarted node at once, and restores the key as soon as the
-     * node can vote. Default: 0.
+     * Set to 1 to extend the lock in the background until it is released. The TTL then does not
+     * limit your work. It only determines how long others must wait after this process crashes.
+     *
+     * Renewal starts early enough to be retried, but it can fail, for example during an outage.
+     * Check redlock_is_held() or handle REDLOCK_EVENT_LOST. While a quorum still has the key,
+     * renewal also restores it on nodes that have lost it, so the lock can survive a rolling
+     * restart. The key of a lock from redlock_import() is not restored. Default: 0.
      */
     int renew;
 
     /**
-     * Renewal stops and the lock is lost after this total time, which must exceed
-     * `min_validity_ms`. The default, 0, sets no limit.
+     * The longest time for which the lock is held. After it, renewal stops and the lock counts as
+     * lost, so a job that hangs cannot keep the lock forever. It must exceed `min_validity_ms`. The
+     * default, 0, sets no limit.
      */
     int64_t max_hold_ms;
 
-    /** Event callback. Default: NULL. */
+    /** Function that receives the lock's events, such as REDLOCK_EVENT_LOST. Default: NULL. */
     redlock_event_fn *on_event;
 
     /**
@@ -756,8 +879,8 @@ struct redlock_lock_options {
     void *event_context;
 
     /**
-     * Cancel handle, which must stay valid until the lock is released or detached, or its client is
-     * freed. Default: NULL.
+     * Handle with which redlock_cancel() can interrupt the acquire and later extends. It must stay
+     * valid until the lock is released or detached, or its client is freed. Default: NULL.
      */
     redlock_cancel_handle *cancel;
 
@@ -771,13 +894,17 @@ struct redlock_lock_options {
     size_t key_len;
 
     /**
-     * Keep the key for at least this long after the acquire, so that a short scheduled job runs on
-     * only one host. An earlier release does not wait: it sets the key to expire after the
-     * remainder, and until then no client can acquire the lock, including this one. The minimum may
-     * exceed the lock's TTL, but not the maximum TTL of strict mode. It adds no validity, and the
-     * key of an owner that crashes still expires with its TTL. Hosts that start together can split
-     * the vote and all skip the job, so also set a short `wait_ms`, well below the minimum.
-     * Default: 0.
+     * Keep the key for at least this long after the acquire, even if the lock is released earlier.
+     * Use this for a short job that several hosts start on the same schedule. Without it, the first
+     * host could finish before the second one starts, and both would run the job. Default: 0.
+     *
+     * An early release returns at once and leaves the key to expire at the end of this time. Until
+     * then no client can acquire the lock, including this one. The time may exceed the lock's TTL,
+     * but not `max_ttl_ms`. It does not extend the lock: if the owner crashes, the key still
+     * expires with its TTL.
+     *
+     * Also set a short `wait_ms`, well below this time. Hosts that start at the same moment can
+     * each get a minority of the nodes, and without a retry none of them would run the job.
      */
     int64_t min_hold_ms;
 };
@@ -802,12 +929,17 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
 /**
  * Make a held lock expire `ttl_ms` from now.
  *
- * Succeeds if the key is still on a quorum of the nodes that granted the lock in time or joined it
- * in a later extend. A failed extend never creates a key. A TTL below the remaining time lowers the
- * handle's deadline at once, even if the call fails, but does not make the keys expire earlier.
+ * Call this before the deadline if your work needs more time, or set the `renew` option to have it
+ * done for you. It succeeds only if a quorum of the nodes has kept the key without interruption. It
+ * never revives a lock that has ended, because another owner may have held it in between. Acquire
+ * the lock again in that case.
  *
- * On a server that denies scripts, the extend falls back to `SET IFEQ` (Redis 8.4, Valkey 8.1).
- * From then on, the lock cannot be extended beyond the longest TTL that it has had.
+ * If `ttl_ms` is less than the remaining time, the lock's deadline moves earlier at once, even if
+ * the call fails. The keys on the nodes keep their longer TTL.
+ *
+ * Extending normally uses a Lua script. If a server denies scripts, the client uses `SET IFEQ`
+ * instead, which needs Redis 8.4 or Valkey 8.1. From then on, a TTL above the longest that the lock
+ * has had is refused, so on such servers acquire the lock with the longest TTL that you need.
  *
  * Thread-safe, with one operation per lock at a time. Blocks for at most the connect timeout plus
  * one node timeout. Not available with `external_loop`.
@@ -828,18 +960,22 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
 /**
  * Acquire several keys, all or none.
  *
- * Free keys are acquired in parallel batches, so 500 of them take four round trips. While the call
- * waits for a busy key, it holds and renews only those that precede it in byte order, so calls with
- * overlapping sets cannot deadlock. If one of them is lost, the call starts again while `wait_ms`
- * allows. After a failure, all keys are deleted in the background, regardless of `min_hold_ms`, and
- * no callback runs.
+ * Use this instead of a loop over redlock_acquire(). It requests free keys in parallel, and calls
+ * with overlapping sets of keys cannot deadlock, because all of them take the keys in byte order.
+ * On a Redis Cluster, the keys may belong to different shards.
  *
- * Each key has an ordinary handle with its own deadline, fencing token and events. The set is valid
- * only while all of them are held; see redlock_remaining_all_ms(). The validity of an earlier key
- * counts from its last renewal, so it can be well below `ttl_ms` when the call returns.
+ * While the call waits for a busy key, it holds and renews the keys that sort before that one. If
+ * one of them is lost, the call starts again while `wait_ms` allows. After a failure there is
+ * nothing to release: all keys are deleted in the background, regardless of `min_hold_ms`, and no
+ * callback runs.
  *
- * Thread-safe. Blocks for at most `wait_ms`, plus two attempts without a wait per key.
- * Not available with `external_loop`.
+ * Each key gets an ordinary handle with its own deadline, fencing token and events. Your work is
+ * protected only while all of them are held, which redlock_remaining_all_ms() checks. Check it
+ * after a wait too, or set `renew`: a key that was acquired early may have much less than `ttl_ms`
+ * left when the call returns.
+ *
+ * Thread-safe. Blocks for at most `wait_ms`, plus, for each key, twice the bound of a
+ * redlock_acquire() without a wait. Not available with `external_loop`.
  *
  * @param client   A client.
  * @param keys     Distinct keys in any order. They are copied.
@@ -849,8 +985,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  *                 and `max_hold_ms` count from its success. A nonzero `key_len` is the length of
  *                 every key.
  * @param locks    Receives `count` handles in the order of `keys`. The caller must release them.
- * @param error    Receives the details of a failure, and with several keys the one that could not
- *                 be acquired. May be NULL.
+ * @param error    Receives the details of a failure. Its `key_index` identifies the key that could
+ *                 not be acquired. May be NULL.
  * @return A result of redlock_acquire(). REDLOCK_ERR_ARGUMENT if a key is listed twice.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_all(redlock_client *client,
@@ -873,8 +1009,10 @@ REDLOCK_API int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t 
 /**
  * Release several locks and free all of their handles, whatever the result.
  *
- * Up to 512 locks are released in parallel, in one round trip. Thread safety and blocking are as
- * for one redlock_release() per such batch.
+ * This is faster than a loop over redlock_release(), because the requests are sent in parallel.
+ *
+ * Any thread may call this, but no thread may use the handles afterwards. Blocks for at most as
+ * long as one redlock_release() for every 512 locks.
  *
  * @param locks  Lock handles.
  * @param count  Number of handles.
@@ -925,7 +1063,11 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_permit(redlock_client *client, 
 /* ---- State of a lock ----------------------------------------------------- */
 
 /**
- * Check by the local clock whether a lock is valid. To ask the nodes, use redlock_verify().
+ * Check whether a lock is still valid.
+ *
+ * Call this before each step that needs the lock, and stop if it returns 0. It compares the
+ * deadline with the local clock and sends no request, so it is cheap. It does not see a deleted key
+ * until an extend or renewal has noticed that. To ask the nodes, use redlock_verify().
  *
  * Thread-safe. Does not block.
  *
@@ -987,9 +1129,10 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
 /**
  * Check that a quorum of the nodes that granted this lock still stores it.
  *
- * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It only
- * reads the key, and a missing key does not change the handle. The lock can end right after a
- * successful check, so this does not replace a fencing token.
+ * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It changes
+ * neither the keys nor the handle, so act on its result: redlock_is_held() may still return 1 after
+ * this call has returned REDLOCK_LOST. The lock can end right after a successful check, so this
+ * does not replace a fencing token.
  *
  * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
  * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
@@ -1006,14 +1149,17 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redloc
 /**
  * Get the fencing token of a lock that was acquired with the `fence` option.
  *
- * The token is larger than that of every earlier owner of the key, regardless of clocks, unless a
- * majority of the nodes loses its data, a node returns to older data, or an old primary stays up
- * after a failover. docs/safety.md has the full list. Send the token with each write, and have the
- * resource reject a token below the largest that it has seen. See Martin Kleppmann, "How to do
- * distributed locking" (2016).
+ * A fencing token is a number that is larger than that of every earlier owner of the key. Send it
+ * with each write, and have the resource reject a token below the largest that it has seen. An
+ * owner that was paused past its deadline then cannot overwrite the work of its successor. See
+ * Martin Kleppmann, "How to do distributed locking" (2016).
  *
- * Tokens start at the Unix time in microseconds, may have gaps, and never exceed 2^52. A lock keeps
- * its token when it is extended or lost.
+ * The order of the tokens does not depend on clocks. It can break if a majority of the nodes loses
+ * its data, if a node returns to older data, or if an old primary keeps serving clients after a
+ * failover. docs/safety.md has the full list.
+ *
+ * Store tokens as 64-bit integers: they start at the Unix time in microseconds, may have gaps, and
+ * never exceed 2^52. A lock keeps its token when it is extended or lost.
  *
  * Thread-safe. Does not block.
  *
@@ -1041,8 +1187,9 @@ REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owne
 /**
  * Get a descriptor that is readable while the lock has an unread event.
  *
- * The lock owns the descriptor and closes it on release or detach. Poll it and call
- * redlock_next_event(), but do not read or close it.
+ * Use this instead of a callback to learn of a lost lock in your own poll() loop. When the
+ * descriptor is readable, call redlock_next_event(). Do not read or close it: the lock owns it, and
+ * closes it on release or detach.
  *
  * Thread-safe. Does not block.
  *
@@ -1067,13 +1214,17 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
 /**
  * Move a lock to another process: stop renewal, write a ticket and free the handle.
  *
- * The ticket carries the lock's value, its TTL, its fencing token and the nodes that granted it.
- * Only one process may use a detached lock at a time.
+ * A ticket is a string with which another process takes over the lock by calling redlock_import().
+ * It carries the lock's value, its TTL, its fencing token and the nodes that granted it. Give it to
+ * only one process, because each one that imports it can release the lock.
  *
- * The keys stay on the nodes until their TTL ends. After a failure, renewal may remain stopped. The
- * call first waits for a running renewal and for outstanding replies to the acquire, so that the
- * ticket names every node that granted the lock in time. It waits for those grants only while half
- * of the TTL remains.
+ * Nobody renews a detached lock, so the other process must import and extend it before its TTL
+ * ends. If this call fails, you still own the handle and must release it. Its renewal may have
+ * stopped.
+ *
+ * The call first waits for a running renewal, and for nodes that have not answered the acquire yet,
+ * so that the next owner can rely on as many nodes as possible. It stops waiting for those nodes
+ * when half of the TTL is used up.
  *
  * Thread safety is as for redlock_release(). Blocks for at most one node timeout. With
  * `external_loop` it returns REDLOCK_PENDING instead: call it again after redlock_process().
@@ -1091,16 +1242,21 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
 /**
  * Take over a lock from the ticket that redlock_detach() wrote.
  *
- * The handle has the lock's fencing token and TTL, limited to the client's maximum TTL. It is not
- * held or renewed until redlock_extend() succeeds, because only the nodes know the remaining time.
- * A node that has restarted since the detach counts only if it keeps every write across a restart.
+ * Call redlock_extend() next. The lock is neither held nor renewed until that succeeds, because
+ * only the nodes know whether it still exists. If you only want to release the lock, you need not
+ * extend it. The handle has the lock's fencing token, label and TTL. In strict mode, the TTL is
+ * limited to this client's `max_ttl_ms`.
  *
  * This process becomes the only owner: releasing or losing the lock deletes its keys. To pass it
- * on, detach it again and use the new ticket. An imported lock is extended only by script, and its
- * key is never restored on a node that has lost it.
+ * on, detach it again and use the new ticket.
  *
- * The lock keeps its label and the rest of its minimum hold. The time since the detach is deducted
- * from that minimum according to the wall clocks of the two hosts.
+ * An imported lock survives fewer faults than one that this client acquired. Its key is never
+ * restored on a node that has lost it. A node that has restarted since the detach no longer counts
+ * towards its quorum, unless the node syncs every write to disk. The servers must also permit
+ * scripts, or the lock cannot be extended.
+ *
+ * If the lock was acquired with `min_hold_ms`, the rest of that time still applies. It is computed
+ * from the wall clocks of both hosts, so it is only as accurate as they are.
  *
  * Thread-safe. Does not block and sends nothing.
  *
@@ -1126,9 +1282,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
 /**
  * Start redlock_acquire() without waiting for its result.
  *
- * REDLOCK_EVENT_DONE follows, and redlock_poll_result() then has the result. Release the handle
- * even if the acquire fails. A connection is closed at 65536 unanswered requests, so start fewer
- * operations than that at once.
+ * Wait for REDLOCK_EVENT_DONE, through the `on_event` option or redlock_event_fd(), and then get
+ * the result from redlock_poll_result(). Release the handle even if the acquire fails, because that
+ * frees it. Releasing it earlier cancels the acquire.
+ *
+ * Keep fewer than 65536 operations in progress at once. The client closes a connection that has
+ * that many unanswered requests.
  *
  * Thread-safe. Does not block.
  *
@@ -1151,7 +1310,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, c
 /**
  * Start redlock_extend() without waiting for its result.
  *
- * REDLOCK_EVENT_DONE follows, and redlock_poll_result() then has the result.
+ * Wait for REDLOCK_EVENT_DONE, through the `on_event` option or redlock_event_fd(), and then get
+ * the result from redlock_poll_result().
  *
  * Thread-safe, with one operation per lock at a time. Does not block.
  *
@@ -1183,7 +1343,7 @@ typedef void redlock_release_fn(void *context, const redlock_lock *lock, int res
  * The library takes over the handle and frees it when the release has ended. Do not release it
  * again. The lock's cancel handle no longer applies.
  *
- * Any thread may call this, as the last use of the handle. Does not block.
+ * Any thread may call this, but no thread may use the handle afterwards. Does not block.
  *
  * @param lock         A lock handle.
  * @param on_released  Receives the result. May be NULL.
@@ -1236,8 +1396,12 @@ REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
 /**
  * Send requests, read replies, and run timers and one batch of callbacks.
  *
- * Requests are sent only here, but a lock's validity counts from the call that started it. If more
- * callbacks are due, redlock_fd() stays readable and redlock_next_timeout_ms() returns 0.
+ * Call this whenever redlock_fd() is readable or redlock_next_timeout_ms() has passed. With
+ * `external_loop`, no other function sends requests or renews locks. Call it soon after starting an
+ * acquire or extend, because the lock's validity already counts from that start.
+ *
+ * One call may leave callbacks for the next. In that case, redlock_fd() stays readable and
+ * redlock_next_timeout_ms() returns 0, so your loop needs no special handling.
  *
  * One thread at a time. Does not block.
  *

@@ -13,26 +13,38 @@ extern "C" {
 #endif
 
 /**
- * Flag: skip the first quarantine. The caller guarantees that no client holds or is acquiring a
- * lock on these nodes. The flag has no effect if any node has fencing state. It does take effect
- * if all nodes have lost their data, and then gives each held lock a second owner. Use it only for
- * servers that no client has used for locks, and never in code that also runs after a crash.
+ * A flag for redlock_initialize_nodes() that makes new nodes usable at once.
+ *
+ * Strict mode cannot tell a new node from one that has lost its data, so it normally waits for one
+ * quarantine before it uses the node. With this flag, you guarantee that no client holds or is
+ * acquiring a lock on these nodes, and the wait is skipped. The flag has no effect if any node is
+ * already initialized.
+ *
+ * Use it only for servers that no client has used for locks, and never in start-up code that also
+ * runs after a crash. If all nodes have lost their data, they look new, and the flag then lets each
+ * held lock get a second owner.
  */
 #define REDLOCK_ASSUME_NO_LOCKS 1u
 
 /**
- * Flag: restart fencing although too few nodes have kept their state for automatic recovery. The
- * other nodes continue above the Unix time in microseconds and above the highest token on any
- * node. Tokens keep increasing only if no server clock was set back.
+ * A flag for redlock_initialize_nodes() that restarts fencing after too many nodes have lost their
+ * data.
+ *
+ * A node that loses its token counters normally recovers them from a majority of the nodes. If too
+ * few still have theirs, acquires with `fence` fail until you use this flag. Tokens then continue
+ * above the highest one on any node, and above the Unix time in microseconds. Check the servers'
+ * clocks first: if one was set back, new tokens can be lower than earlier ones.
  */
 #define REDLOCK_RECOVER_FENCING 2u
 
 /**
- * Check the nodes, start fencing, and report whether every node can vote and issue fencing tokens.
+ * Prepare the nodes for fencing tokens, and report whether all of them are ready.
  *
- * Strict mode works without this call after one quarantine, but fencing requires it once. The nodes
- * store no settings, so other applications are not affected. The call can be repeated at any time,
- * for example to learn when a restarted or replaced node has recovered.
+ * Call this once before the first acquire with the `fence` option. Strict mode without fencing does
+ * not need it: new nodes become usable by themselves after one quarantine (see `max_ttl_ms`).
+ *
+ * The call stores no settings on the nodes, so other applications are not affected. It can be
+ * repeated at any time, for example to learn when a restarted or replaced node has recovered.
  *
  * Thread-safe, with one call per client at a time. Blocks for at most the connect timeout plus five
  * node timeouts. Not available with `external_loop`.
@@ -68,17 +80,22 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
                              const redlock_inspection *lock);
 
 /**
- * List the keys under the client's prefix whose values have this library's format, in byte order.
+ * List the locks whose keys start with the client's prefix, in byte order.
  *
- * All nodes are scanned in parallel with SCAN, about 1000 keys per request. The result is not a
- * snapshot, and it includes keys that only a minority of the nodes stores. A script reads the start
- * of each matching string, which counts as an access for LRU and LFU eviction, so pass a pattern on
- * a server that is also a cache. Requires Redis 6.0 or later and the ACL rules
- * `+eval +scan +getrange +pttl`. Keys that the user may not read are skipped. The
- * script declares no key, which some serverless services refuse.
+ * The call scans all nodes with SCAN, and recognizes this library's locks by their values. Locks of
+ * other libraries are omitted. The result is not a snapshot, because locks come and go during the
+ * scan. It includes keys that only a minority of the nodes stores, so check the `state` of each.
  *
- * A cluster's shards are scanned one after another, and the node fails unless all of them succeed.
- * That also needs `+cluster|nodes +asking`. A lock that migrates during the scan may be omitted.
+ * On a server that is also a cache, pass a pattern that matches only locks. The scan reads the
+ * start of each matching string, which makes that key look recently used to LRU and LFU eviction.
+ *
+ * The servers need Redis 6.0 or later, and the user needs the ACL rules
+ * `+eval +scan +getrange +pttl`. Keys that the user may not read are skipped. The scan runs in a
+ * script that declares no key, which some serverless services refuse.
+ *
+ * On a Redis Cluster, the call scans every shard, and the whole cluster counts as failed if one
+ * shard does. The user also needs `+cluster|nodes +asking` there. A lock whose hash slot migrates
+ * during the scan may be omitted.
  *
  * Thread-safe. Blocks for a time proportional to the number of keys on the nodes. A node that stops
  * replying is given up after `response_timeout_ms`, and one whose locks need more than 256 MiB
@@ -113,9 +130,10 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
  * This breaks mutual exclusion: the owner is not notified and may run until its deadline. Stop it
  * first, or rely on fencing tokens, which keep increasing.
  *
- * The call reads the key, and then deletes it from every node that still has the same value. A lock
- * that was acquired in between is not affected. A minimum hold does not apply. If the deletion
- * misses a node, the client retries it in the background, even after REDLOCK_NO_QUORUM.
+ * The call reads the key, and then deletes it from every node that still has the same value, so a
+ * lock that was acquired in between is not affected. It deletes the key even if the owner has set
+ * `min_hold_ms`. If a node cannot be reached, the client retries the deletion in the background,
+ * even after the call has returned REDLOCK_NO_QUORUM.
  *
  * Thread-safe. Blocks for at most two connect timeouts plus two node timeouts. Not available with
  * `external_loop`.
@@ -123,8 +141,9 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
  * @param client A client.
  * @param key The key, without the client's prefix.
  * @param key_len Length of a binary key in bytes, or 0 for a C string.
- * @param value The value to delete, which another library's lock requires: printable ASCII, shorter
- *              than REDLOCK_OWNER_LEN. NULL selects the most common value in this library's format.
+ * @param value NULL to delete this library's lock; if the nodes disagree, the most common value is
+ *              chosen. To delete one particular owner's lock, or a lock of another library, pass
+ *              its value, which must be printable ASCII and shorter than REDLOCK_OWNER_LEN.
  * @param[out] released The lock as it was before the deletion. May be NULL.
  * @param[out] error The message and per-node results. May be NULL.
  * @retval REDLOCK_OK The value was deleted, and a quorum confirmed that it is gone.

@@ -3,6 +3,10 @@
  * Monitoring: per-node results, the inspection of a key, node health and statistics.
  *
  * The conventions of redlock.h apply. No function in this header changes a lock.
+ *
+ * A node's reply to a lock request is called its vote. A node "cannot vote" while the client does
+ * not count its replies towards a quorum, for example because it is a replica, or because it is in
+ * quarantine after losing its data. ::redlock_eligibility lists the reasons.
  */
 #ifndef REDLOCK_MONITOR_H
 #define REDLOCK_MONITOR_H
@@ -47,9 +51,13 @@ REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_r
 /**
  * Count how many of the nodes that store a lock can lose the key before the quorum is lost.
  *
- * An unreachable node, and in strict mode one that restarted without the key, counts until its copy
- * would have expired. Check redlock_health() as well to learn whether a renewal can succeed.
- * Renewal raises the margin again when nodes come back.
+ * For example, a lock that is stored on four of five nodes has a margin of 1, because its quorum is
+ * three. At 0, one more node that loses the key ends the lock. Automatic renewal raises the margin
+ * again when nodes come back.
+ *
+ * The margin does not show whether the next renewal can succeed, so check redlock_health() as well.
+ * An unreachable node still counts until its copy of the key would have expired, because it cannot
+ * grant the lock to anyone else before then.
  *
  * Thread-safe. Does not block.
  *
@@ -68,14 +76,20 @@ typedef enum redlock_lock_state {
 } redlock_lock_state;
 
 /**
- * The state of a key, from redlock_inspect() or redlock_list(). If the most common value has no
- * quorum, `remaining_ms` is the time until its last copy expires.
+ * The state of a key, from redlock_inspect() or redlock_list().
+ *
+ * The nodes can store different values at the key, for example while clients compete for it. The
+ * fields describe the most common value. If that value is on fewer nodes than a quorum,
+ * `remaining_ms` is the time until its last copy expires.
  */
 typedef struct redlock_inspection {
     redlock_lock_state state; /**< Whether the lock is held. */
     int64_t remaining_ms;     /**< Time until the quorum expires, or -1 for no TTL. */
     uint32_t votes;           /**< Number of nodes that store the most common value. */
-    /** That value. One that is too long or not printable becomes `#`, a hash, and its start. */
+    /**
+     * The most common value, which identifies the owner; see redlock_owner_label(). A value that is
+     * too long or not printable is replaced with `#`, a hash of the value, and its first bytes.
+     */
     char owner[REDLOCK_OWNER_LEN];
 } redlock_inspection;
 
@@ -92,9 +106,12 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
 /**
  * Look up the owner of a key. The result may be out of date by the time the call returns.
  *
- * A node that cannot vote may have lost the key of an owner that is still running, so it never
- * counts towards REDLOCK_LOCK_FREE. Only strict mode knows which nodes have lost data. In standard
- * mode, a lock that a restart has erased is reported as free.
+ * Use this for display and diagnosis. To get a lock, acquire it without looking first.
+ *
+ * A node that has lost its data may have forgotten an owner that is still running. In strict mode,
+ * such a node cannot vote, and the state is REDLOCK_LOCK_UNKNOWN if the other nodes do not settle
+ * the question. Standard mode does not know which nodes have lost data, so it reports a lock that a
+ * restart has erased as REDLOCK_LOCK_FREE.
  *
  * Thread-safe. Blocks for at most the connect timeout plus one node timeout. Not available with
  * `external_loop`.
@@ -103,10 +120,11 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
  * @param key         The key, without the client's prefix.
  * @param key_len     Length of a binary key in bytes, or 0 for a C string.
  * @param inspection  Receives the summary.
- * @param nodes       Receives one entry per node. Any existing key is REDLOCK_VOTE_OTHER_OWNER. If
- *                    it is not a string, its owner is empty, and without a TTL it is
- *                    REDLOCK_VOTE_ERROR. A node that lacks the key and cannot vote is
- *                    REDLOCK_VOTE_INELIGIBLE. May be NULL.
+ * @param nodes       Receives one entry per node. May be NULL. The vote is REDLOCK_VOTE_OTHER_OWNER
+ *                    if the key exists, even if this client holds the lock. Without the key, it is
+ *                    REDLOCK_VOTE_FREE, or REDLOCK_VOTE_INELIGIBLE if the node cannot vote. A key
+ *                    that is not a string has an empty `owner`, and gives REDLOCK_VOTE_ERROR if it
+ *                    also has no TTL, because it would block the lock forever.
  * @param node_count  Capacity of `nodes`.
  * @param error       Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK, even if no node replied; REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_STATE or
@@ -133,7 +151,10 @@ static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const
 REDLOCK_API const char *redlock_owner_label(const char *owner);
 
 /**
- * Check whether a value belongs to a lock that was released and stays only for its `min_hold_ms`.
+ * Check whether the owner of a key has already released it.
+ *
+ * After an early release, the key of a lock with `min_hold_ms` stays on the nodes until that time
+ * has passed. Use this function to tell such a key from a lock whose owner is still working.
  *
  * Thread-safe. Does not block.
  *
@@ -213,7 +234,11 @@ typedef enum redlock_eligibility {
     REDLOCK_ELIGIBILITY_UNSUPPORTED = 8  /**< It is a Sentinel, or a cluster in strict mode. */
 } redlock_eligibility;
 
-/** Whether a node can issue fencing tokens to this client, once it can vote. */
+/**
+ * Whether a node has the counters that it needs to issue fencing tokens to this client.
+ *
+ * redlock_initialize_nodes() creates them. A node issues tokens only while it can also vote.
+ */
 typedef enum redlock_fencing_state {
     REDLOCK_FENCING_UNKNOWN = 0, /**< Not read, as in standard mode. */
     REDLOCK_FENCING_READY = 1,   /**< Its fencing state is intact. */
@@ -221,12 +246,20 @@ typedef enum redlock_fencing_state {
     REDLOCK_FENCING_FOREIGN = 3  /**< It was initialized with other nodes or another quorum. */
 } redlock_fencing_state;
 
-/** Why a node is not durable. If there are several causes, the first one is reported. */
+/**
+ * Why a node is not durable.
+ *
+ * A durable node keeps every lock across a restart, so strict mode does not quarantine it after
+ * one. That requires `appendonly yes`, `appendfsync always` and `no-appendfsync-on-rewrite no`. It
+ * also requires that the node has never used replication, because a promoted replica may lack
+ * locks. If there are several causes, the first one is reported.
+ */
 typedef enum redlock_volatility {
     REDLOCK_VOLATILITY_NONE = 0,        /**< The node is durable, or its settings are unknown. */
     REDLOCK_VOLATILITY_SETTINGS = 1,    /**< It does not sync every write to disk. */
     REDLOCK_VOLATILITY_REPLICATION = 2, /**< It was promoted, or this client saw it replicate. */
-    REDLOCK_VOLATILITY_MARKER = 3       /**< Its marker records that one of these once applied. */
+    /** One of these applied earlier, and a client recorded that in the key `libredlock:marker`. */
+    REDLOCK_VOLATILITY_MARKER = 3
 } redlock_volatility;
 
 /** How the client finds a node's primary. Every kind of node has one vote. */
@@ -236,7 +269,13 @@ typedef enum redlock_topology {
     REDLOCK_TOPOLOGY_CLUSTER     /**< A Redis Cluster. Each key goes to the shard that has it. */
 } redlock_topology;
 
-/** The client's view of one node. Clocks are sampled while locks are held or a quarantine runs. */
+/**
+ * What the client last learned about one node, from redlock_health().
+ *
+ * For a health check, test that `state` is REDLOCK_NODE_READY and `can_vote` is 1. If not, `text`
+ * or `eligibility_text` gives the reason. The client measures a node's clock only while it uses
+ * locks or waits for a quarantine to end, so the clock fields of an idle client may be out of date.
+ */
 typedef struct redlock_node_health {
     /** The configured address, without credentials. */
     char address[REDLOCK_ADDRESS_LEN];
@@ -246,13 +285,18 @@ typedef struct redlock_node_health {
     uint32_t pending;
     /** Number of connections made. */
     uint64_t connects;
-    /** The last connection error, or empty. A new client tries every seed of a cluster first. */
+    /**
+     * The last connection error, or empty. For a cluster, a new client reports an error only after
+     * it has tried every address in the URI.
+     */
     char text[REDLOCK_TEXT_LEN];
     /** Whether the node can vote, or why it cannot. */
     redlock_eligibility eligibility;
     /** 1 if the node can grant new locks while it is connected. */
     int can_vote;
-    /** Time until it can vote, or -1 if waiting will not help. */
+    /**
+     * Time until the node can vote again, as after a quarantine, or -1 if waiting will not help.
+     */
     int64_t can_vote_in_ms;
     /** An explanation of `eligibility`. */
     char eligibility_text[REDLOCK_TEXT_LEN];
@@ -270,15 +314,15 @@ typedef struct redlock_node_health {
     int can_wake;
     /** The node's wall clock minus the local one. */
     int64_t offset_us;
-    /** Uncertainty of `offset_us`, or -1 if it has not been measured. */
+    /** The largest possible error of `offset_us`, or -1 if the offset has not been measured. */
     int64_t offset_bound_us;
     /** Size of the last clock jump (positive is forward), or 0 for none. */
     int64_t clock_jump_us;
     /** Time since that jump was detected, or -1 for none. */
     int64_t clock_jump_age_ms;
-    /** How much faster the node's clock runs than the local one. */
+    /** How much faster the node's clock runs than the local one. Compare it with `drift_ppm`. */
     int32_t rate_ppm;
-    /** Uncertainty of `rate_ppm`, or -1 if it has not been measured. */
+    /** The largest possible error of `rate_ppm`, or -1 if the rate has not been measured. */
     int32_t rate_bound_ppm;
     /** Whether the node can issue fencing tokens. */
     redlock_fencing_state fencing;
@@ -288,7 +332,7 @@ typedef struct redlock_node_health {
     char primary[REDLOCK_ADDRESS_LEN];
     /** Number of Sentinels in the URI. */
     uint32_t sentinels;
-    /** Number of those that are connected and have named a primary. */
+    /** Number of Sentinels that are connected and have named a primary. */
     uint32_t sentinels_answering;
     /** The server's error that caused the connection error in `text`, if there was one. */
     redlock_refusal refusal;
@@ -296,8 +340,10 @@ typedef struct redlock_node_health {
     redlock_volatility volatility;
     /** 1 if the node's URI has a password, so that the `password` option does not apply to it. */
     int uri_has_password;
-    /** Number of Sentinels that name `primary`. If it is below `sentinels_answering`, they
-     * disagree. */
+    /**
+     * Number of Sentinels that name `primary`. If it is below `sentinels_answering`, the Sentinels
+     * disagree, and `sentinel_answers` shows how.
+     */
     uint32_t sentinels_agreeing;
     /** The Sentinels' answers, as "HOST:PORT names HOST:PORT, ...", truncated to fit. */
     char sentinel_answers[REDLOCK_ANSWERS_LEN];
@@ -332,7 +378,10 @@ static inline size_t redlock_health(const redlock_client *client, redlock_node_h
 }
 
 /**
- * Get the address of the cluster member that has a key, according to the last known slot map.
+ * Get the address of the Redis Cluster member that stores a key.
+ *
+ * Use this to find the server that a slow or failing lock depends on. The answer comes from the
+ * client's copy of the slot map, so it can be out of date just after a failover or a migration.
  *
  * Thread-safe. Does not block.
  *
