@@ -825,6 +825,23 @@ typedef enum redlock_event {
  */
 typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event event);
 
+/**
+ * Receive the reason why a blocking acquire is still waiting.
+ *
+ * The callback runs on the thread of the acquire, after the first failed attempt and whenever a
+ * later attempt fails for another reason. No attempt is made while too few nodes are connected or
+ * can vote, which redlock_health() reports, or while this client has the lock.
+ *
+ * The acquire keeps its place among the waiters. It continues in the background and may be granted
+ * meanwhile, so return promptly. The callback may call any function except redlock_client_free().
+ * To end the wait, call redlock_cancel().
+ *
+ * @param context  The `wait_context` option.
+ * @param reason   The result of the attempt, such as REDLOCK_BUSY or REDLOCK_NO_QUORUM, with the
+ *                 nodes' votes. It stays valid until the callback returns.
+ */
+typedef void redlock_wait_fn(void *context, const redlock_error *reason);
+
 /** Lock options. Call redlock_lock_options_init() before setting any field. */
 struct redlock_lock_options {
     /** Set by redlock_lock_options_init(). */
@@ -907,6 +924,12 @@ struct redlock_lock_options {
      * each get a minority of the nodes, and without a retry none of them would run the job.
      */
     int64_t min_hold_ms;
+
+    /** Callback for the reason of a wait. redlock_start_acquire() ignores it. Default: NULL. */
+    redlock_wait_fn *on_wait;
+
+    /** Argument for `on_wait`. */
+    void *wait_context;
 };
 
 /**

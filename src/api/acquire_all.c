@@ -105,6 +105,7 @@ static int create_member(struct key_set *set, struct set_member *member, int64_t
     (void)redlock__full_key(set->client->settings, member->key, member->len, &request->key, NULL);
     request->config.wait_ms = wait_ms;
     request->blocking = blocking;
+    request->key_index = member->index;
     return redlock__create_lock(set->client, request, &member->lock, error);
 }
 

@@ -188,7 +188,7 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
 {
     const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
     redlock_node_result nodes[REDLOCK_MAX_NODES];
-    bool acquiring = lease != NULL && !lease->was_held;
+    bool acquiring = lease != NULL && !lease->was_held && lease->op != REDLOCK__OP_ACQUIRE;
     struct redlock__outcome outcome = {.code = rc,
                                        .acquiring = acquiring,
                                        .waited = acquiring && lock->waiting,

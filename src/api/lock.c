@@ -51,6 +51,7 @@ int redlock__check_lock_request(redlock_client *client, const char *key, int64_t
     request->config = make_lease_config(ttl_ms, &request->options);
     request->ticket = NULL;
     request->blocking = false;
+    request->key_index = 0;
     return 0;
 }
 
@@ -123,6 +124,56 @@ static int wait_for_operation_locked(redlock_lock *lock)
     return call.result;
 }
 
+/* A blocking acquire that has an `on_wait` callback. */
+struct watched_acquire {
+    const struct redlock__lease *lease;
+    int reported; /* the latest reason that the callback received, or REDLOCK_PENDING */
+};
+
+/* Return true if the acquire has ended or has a new reason to wait. A running attempt has cleared
+ * the votes that explain the reason, so it must end first. */
+static bool has_progress_locked(const void *context)
+{
+    const struct watched_acquire *watched = context;
+    const struct redlock__lease *lease = watched->lease;
+
+    return lease->op == REDLOCK__OP_NONE || (lease->state == REDLOCK__LEASE_WAITING &&
+                                             lease->acquire.last_reason != watched->reported);
+}
+
+/* Call `on_wait` with the mutex released, while another thread polls. Inlining would put the large
+ * error on the stack of every acquire. */
+__attribute__((noinline)) static void
+call_on_wait_locked(const redlock_lock *lock, const struct redlock__lock_request *request)
+{
+    redlock_error reason;
+
+    (void)redlock__report_operation_locked(lock, lock->lease->acquire.last_reason, &reason);
+    reason.key_index = request->key_index;
+    redlock__leave(lock->driver, PTHREAD_CANCEL_DISABLE);
+    request->options.on_wait(request->options.wait_context, &reason);
+    (void)redlock__enter(lock->driver);
+}
+
+/* Block until the acquire of a new handle ends, and return its result. Pass each new reason for the
+ * wait to `on_wait`. No other thread has the handle, so the lease's result stays valid. */
+static int wait_for_acquire_locked(redlock_lock *lock, const struct redlock__lock_request *request)
+{
+    struct watched_acquire watched = {.lease = lock->lease, .reported = REDLOCK_PENDING};
+
+    if (request->options.on_wait == NULL || !lock->waiting)
+        return wait_for_operation_locked(lock);
+    for (;;) {
+        struct redlock__call call = {.condition = has_progress_locked, .context = &watched};
+
+        redlock__wait_locked(lock->driver, &call);
+        if (lock->lease->op == REDLOCK__OP_NONE)
+            return lock->lease->result;
+        watched.reported = lock->lease->acquire.last_reason;
+        call_on_wait_locked(lock, request);
+    }
+}
+
 /* Return the result of the lock's latest operation, and block for it if it is still running. With
  * an external event loop, return PENDING instead of blocking. */
 static int await_result_locked(redlock_lock *lock)
@@ -176,7 +227,7 @@ static int start_lease_locked(redlock_lock *lock, const struct redlock__lock_req
     if (rc != 0)
         return rc;
     if (request->blocking)
-        return wait_for_operation_locked(lock);
+        return wait_for_acquire_locked(lock, request);
     if (request->ticket == NULL)
         continue_async_locked(lock);
     return 0;

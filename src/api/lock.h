@@ -14,6 +14,7 @@ struct redlock__lock_request {
     struct redlock__lease_config config;
     const struct redlock__ticket *ticket; /* NULL unless the lock is imported */
     bool blocking;                        /* wait for the result of the acquire */
+    size_t key_index;                     /* position of the key in redlock_acquire_all() */
     struct redlock__full_key key;
 };
 

@@ -16,7 +16,7 @@
 
 struct redlock__outcome {
     int code;            /* the engine's result */
-    bool acquiring;      /* the operation was an acquire */
+    bool acquiring;      /* the operation was an acquire, and has ended */
     bool waited;         /* the operation was an acquire with a wait */
     const char *summary; /* replaces the generic text of the cause; may be NULL */
     uint32_t node_count;

@@ -630,6 +630,80 @@ START_TEST(test_client_free_finishes_an_asynchronous_release)
 }
 END_TEST
 
+/* ---- the reason for a wait ----------------------------------------------- */
+
+static void set_required_replicas(const char *count)
+{
+    for (int i = 0; i < N; i++)
+        (void)servers_command(i, "CONFIG", "SET", "min-replicas-to-write", count, NULL);
+}
+
+/* Expect an outage and then an owner, and remove each obstacle in turn. */
+static void remove_obstacle(void *context, const redlock_error *reason)
+{
+    int *calls = context, refusals = 0;
+    redlock_inspection found;
+
+    ck_assert_int_eq(reason->code, ++*calls == 1 ? REDLOCK_NO_QUORUM : REDLOCK_BUSY);
+    ck_assert_uint_eq(reason->node_count, N);
+    if (*calls == 1) {
+        long attempts = servers_count_all("set");
+
+        for (int i = 0; i < N; i++)
+            refusals += reason->nodes[i].refusal == REDLOCK_REFUSAL_NO_REPLICAS;
+        ck_assert_int_gt(refusals, N / 2);
+        set_required_replicas("0");
+        AWAIT(servers_count_all("set") > attempts); /* The acquire continues meanwhile. */
+        return;
+    }
+    ck_assert_int_eq(redlock_inspect(client, "job", 0, &found, NULL, 0, NULL), 0);
+    ck_assert_str_eq(found.owner, "other");
+    for (int i = 0; i < N; i++)
+        (void)servers_command(i, "DEL", "job", NULL);
+    AWAIT(servers_with_key("job") > N / 2);
+}
+
+START_TEST(test_on_wait_receives_each_new_reason)
+{
+    struct lock_request request = lock_request(LONG_MS, REDLOCK_WAIT_FOREVER);
+    redlock_lock *lock;
+    int calls = 0;
+
+    for (int i = 0; i < N; i++)
+        (void)servers_command(i, "SET", "job", "other", "EX", "600", NULL);
+    set_required_replicas("1");
+    request.options.on_wait = remove_obstacle;
+    request.options.wait_context = &calls;
+    ck_assert_int_eq(redlock_acquire(client, "job", LONG_MS, &request.options, &lock, NULL), 0);
+    ck_assert_int_eq(calls, 2);
+    ck_assert_int_eq(redlock_release(lock, NULL), 0);
+}
+END_TEST
+
+static void cancel_wait(void *cancel, const redlock_error *reason)
+{
+    ck_assert_int_eq(reason->code, REDLOCK_BUSY);
+    ck_assert_uint_eq(reason->key_index, 1);
+    redlock_cancel(cancel);
+}
+
+START_TEST(test_on_wait_names_the_awaited_key_and_can_cancel)
+{
+    static const char *const keys[] = {"c", "a", "b"};
+    struct lock_request request = lock_request(LONG_MS, REDLOCK_WAIT_FOREVER);
+    redlock_lock *locks[3];
+
+    for (int i = 0; i < N; i++)
+        (void)servers_command(i, "SET", "a", "other", "EX", "600", NULL);
+    ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
+    request.options.on_wait = cancel_wait;
+    request.options.wait_context = request.options.cancel;
+    ck_assert_int_eq(redlock_acquire_all(client, keys, 3, LONG_MS, &request.options, locks, NULL),
+                     REDLOCK_CANCELLED);
+    redlock_cancel_free(request.options.cancel);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("callbacks");
@@ -649,5 +723,7 @@ int main(void)
     tcase_add_test(tcase, test_detach_in_an_external_loop_does_not_wait_for_a_renewal);
     tcase_add_test(tcase, test_process_returns_although_callbacks_keep_raising_events);
     tcase_add_test(tcase, test_process_is_rejected_in_a_log_callback);
+    tcase_add_test(tcase, test_on_wait_receives_each_new_reason);
+    tcase_add_test(tcase, test_on_wait_names_the_awaited_key_and_can_cancel);
     return test_run_suite(suite);
 }
