@@ -233,7 +233,7 @@ START_TEST(test_waiting_run_reports_node_errors)
 {
     for (int i = 0; i < 3; i++)
         servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
-    START(&driver, "run", "k", "--", "sh", "-c", "exit 8");
+    START(&driver, "run", "--wait", _i == 0 ? "forever" : "1h", "k", "--", "sh", "-c", "exit 8");
     driver_expect(&driver, "too few nodes replied (");
     driver_expect(&driver, "NOREPLICAS");
     for (int i = 0; i < 3; i++)
@@ -411,6 +411,10 @@ START_TEST(test_run_stops_waiting_for_a_key_that_never_expires)
         servers_command(i, "SET", "k", "value", NULL);
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "true"), 78);
     driver_assert_output(&driver, "no TTL");
+    ck_assert_int_eq(RUN(&driver, "run", "-q", "--wait", "1h", "k", "--", "true"), 78);
+    ck_assert_int_eq(RUN(&driver, "run", "--key", "a", "--key", "k", "--", "true"), 78);
+    driver_assert_output(&driver, "'k'");
+    ck_assert_int_eq(servers_with_key("a"), 0);
 }
 END_TEST
 
@@ -436,7 +440,7 @@ int main(void)
     tcase_add_test(five, test_three_of_five_killed_is_69_and_lists_each);
     tcase_add_test(five, test_waiting_run_reports_an_outage);
     tcase_add_test(five, test_denied_command_ends_the_wait);
-    tcase_add_test(five, test_waiting_run_reports_node_errors);
+    tcase_add_loop_test(five, test_waiting_run_reports_node_errors, 0, 2);
     tcase_add_test(five, test_waiting_event_includes_node_errors);
     tcase_add_test(five, test_waiting_for_an_outer_run_is_refused);
     tcase_add_test(five, test_show_prints_owner_and_time);

@@ -183,7 +183,7 @@ static const char *find_key_problem(const redlock_node_result *node)
     return NULL;
 }
 
-void client_check_key_data(struct client *client, const redlock_node_result *nodes)
+bool client_is_other_data(const struct client *client, const redlock_node_result *nodes)
 {
     size_t usable = 0, blocked = 0;
 
@@ -193,8 +193,13 @@ void client_check_key_data(struct client *client, const redlock_node_result *nod
         else if (nodes[i].vote == REDLOCK_VOTE_FREE || nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             usable++;
     }
-    client->not_a_lock = usable < client->quorum && usable + blocked >= client->quorum;
-    for (size_t i = 0; client->not_a_lock && i < client->node_count; i++) {
+    return usable < client->quorum && usable + blocked >= client->quorum;
+}
+
+void client_record_other_data(struct client *client, const redlock_node_result *nodes)
+{
+    client->not_a_lock = 1;
+    for (size_t i = 0; i < client->node_count; i++) {
         const char *problem = find_key_problem(&nodes[i]);
         redlock_node_result *result = &client->results[i];
 

@@ -2,6 +2,8 @@
 #ifndef CLI_CLIENT_H
 #define CLI_CLIENT_H
 
+#include <stdbool.h>
+
 #include "cli/args.h"
 #include "cli/supervisor/self_pipe.h"
 #include "redlock_monitor.h"
@@ -57,10 +59,12 @@ void client_await_replies(const struct client *client, const redlock_lock *lock,
 void client_await_grants(struct client *client, redlock_lock *const *locks, size_t count,
                          int64_t timeout_ms);
 
-/* Set client->not_a_lock if the inspected `nodes` show that other data at the key prevents a
- * quorum, and then describe that data in client->results. SET NX cannot tell it from a held lock.
- */
-void client_check_key_data(struct client *client, const redlock_node_result *nodes);
+/* Return true if the inspected `nodes` show that other data at the key prevents a quorum. SET NX
+ * cannot tell such data from a held lock. */
+bool client_is_other_data(const struct client *client, const redlock_node_result *nodes);
+
+/* Set client->not_a_lock, and describe the data of the inspected `nodes` in client->results. */
+void client_record_other_data(struct client *client, const redlock_node_result *nodes);
 
 /* Sleep until until_ns and return 0, or return the number of an earlier terminating signal.
  * Requires signals_catch(). */

@@ -1,6 +1,7 @@
 /*
  * The acquire blocks, so it runs in its own thread. The main thread prints the reason for the wait,
- * and turns signals into a cancellation.
+ * and turns signals into a cancellation. One call covers the whole wait, because a new call would
+ * start at the back of the queue.
  */
 #include "cli/wait.h"
 
@@ -20,11 +21,8 @@
 #include "common/clock.h"
 #include "common/duration.h"
 
-#define FIRST_NOTICE_NS (300 * CLOCK_NS_PER_MS)
-#define MAX_NOTICE_INTERVAL_NS (60000 * CLOCK_NS_PER_MS)
-#define SLICE_MS INT64_C(10000) /* an unlimited wait reports outages between slices */
-#define FIRST_SLICE_MS INT64_C(3000)
-#define OUTAGE_INTERVAL_NS (9000 * CLOCK_NS_PER_MS) /* a little less than a slice */
+#define FIRST_INSPECTION_NS (300 * CLOCK_NS_PER_MS)
+#define MAX_INSPECTION_INTERVAL_NS (10000 * CLOCK_NS_PER_MS)
 #define QUARANTINE_POLL_MS 100
 #define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
 #define STACK_SIZE (1024 * 1024)  /* musl's default of 128 KiB leaves little margin */
@@ -33,14 +31,33 @@
 #define SPLIT_BACKOFF_MS 10 /* doubles with each retry */
 #define REASON_LEN 2048
 
+/* Why the latest attempt failed. */
+struct failure {
+    size_t key_index;
+    bool outage;
+    redlock_node_result nodes[REDLOCK_MAX_NODES];
+};
+
 struct attempt {
     struct client *client;
     const redlock_lock_options *options;
     const struct self_pipe *events;
     redlock_lock **locks;
     pthread_mutex_t mutex;
-    redlock_node_result refusals[REDLOCK_MAX_NODES]; /* of the last slice; guarded by the mutex */
+    struct failure failure; /* guarded by the mutex */
 };
+
+/* Store the reason for the wait, for the main thread. */
+static void record_failure(void *context, const redlock_error *reason)
+{
+    struct attempt *attempt = context;
+
+    pthread_mutex_lock(&attempt->mutex);
+    attempt->failure.key_index = reason->key_index;
+    attempt->failure.outage = client_lacks_quorum(reason->cause);
+    memcpy(attempt->failure.nodes, reason->nodes, reason->node_count * sizeof reason->nodes[0]);
+    pthread_mutex_unlock(&attempt->mutex);
+}
 
 /* Find the owner of `key` after REDLOCK_BUSY, or the other data that blocks it. */
 static void inspect_conflict(struct client *client, const char *key)
@@ -48,19 +65,22 @@ static void inspect_conflict(struct client *client, const char *key)
     redlock_node_result nodes[REDLOCK_MAX_NODES];
 
     client->conflict = (redlock_inspection){0};
-    if (permit_inspect(client, key, &client->conflict, nodes) == REDLOCK_OK)
-        client_check_key_data(client, nodes);
+    if (permit_inspect(client, key, &client->conflict, nodes) == REDLOCK_OK &&
+        client_is_other_data(client, nodes))
+        client_record_other_data(client, nodes);
 }
 
 /* Acquire all keys, and report other data at a key as a misconfiguration. */
-static int acquire_keys(struct attempt *attempt, const redlock_lock_options *options)
+static int acquire_keys(struct attempt *attempt)
 {
     struct client *client = attempt->client;
     const struct cli_args *args = client->args;
-    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(options->wait_ms);
-    redlock_lock_options rest = *options;
+    redlock_lock_options rest = *attempt->options;
+    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(rest.wait_ms);
     int rc;
 
+    rest.on_wait = record_failure;
+    rest.wait_context = attempt;
     /* A refused login ends the library's wait, but the password file may still be corrected. */
     for (;;) {
         if (args->limit > 0)
@@ -69,10 +89,14 @@ static int acquire_keys(struct attempt *attempt, const redlock_lock_options *opt
         else
             rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms,
                                      &rest, attempt->locks, &client->error);
-        rest.wait_ms = (end_ns - clock_now_ns()) / CLOCK_NS_PER_MS - LOGIN_RETRY_MS;
-        if (rc != REDLOCK_ERR_AUTH || rest.wait_ms <= 0 ||
-            !password_file_can_change(client->password_file))
+        if (rc != REDLOCK_ERR_AUTH || !password_file_can_change(client->password_file))
             break;
+        if (rest.wait_ms != REDLOCK_WAIT_FOREVER) {
+            rest.wait_ms = (end_ns - clock_now_ns()) / CLOCK_NS_PER_MS - LOGIN_RETRY_MS;
+            if (rest.wait_ms <= 0)
+                break;
+        }
+        record_failure(attempt, &client->error);
         poll(NULL, 0, LOGIN_RETRY_MS);
     }
     if (rc == REDLOCK_TIMED_OUT) /* The exit status distinguishes an owner from an outage. */
@@ -86,78 +110,23 @@ static int acquire_keys(struct attempt *attempt, const redlock_lock_options *opt
  * vote, and all of them would skip the job unless they tried again. */
 static int acquire_without_wait(struct attempt *attempt)
 {
-    int rc = acquire_keys(attempt, attempt->options);
+    int rc = acquire_keys(attempt);
 
     for (int retry = 0; retry < SPLIT_RETRIES; retry++) {
         if (rc != REDLOCK_BUSY || attempt->client->conflict.state == REDLOCK_LOCK_HELD)
             break;
         /* The microseconds of the clock differ enough between hosts to serve as jitter. */
         poll(NULL, 0, (int)(clock_now_ns() / 1000 % (SPLIT_BACKOFF_MS << retry)));
-        rc = acquire_keys(attempt, attempt->options);
+        rc = acquire_keys(attempt);
     }
     return rc;
-}
-
-/* Return 1 if a later attempt could succeed after this result. */
-static int is_worth_waiting(const struct client *client, int rc)
-{
-    if (rc == REDLOCK_ERR_AUTH)
-        return password_file_can_change(client->password_file);
-    return rc == REDLOCK_BUSY || client_lacks_quorum(rc) || rc == REDLOCK_EXPIRED;
-}
-
-/* Wait without a timeout. The wait runs in slices, because node errors such as OOM are available
- * only after a call has returned. */
-static int acquire_forever(struct attempt *attempt)
-{
-    struct client *client = attempt->client;
-    redlock_lock_options options = *attempt->options;
-    int rc;
-
-    options.wait_ms = FIRST_SLICE_MS;
-    for (;;) {
-        rc = acquire_keys(attempt, &options);
-        if (!is_worth_waiting(client, rc))
-            return rc;
-        if (client_lacks_quorum(rc)) {
-            pthread_mutex_lock(&attempt->mutex);
-            memcpy(attempt->refusals, client->results, sizeof attempt->refusals);
-            pthread_mutex_unlock(&attempt->mutex);
-            self_pipe_post(attempt->events, EVENT_NO_QUORUM, rc, 0);
-        }
-        options.wait_ms = SLICE_MS;
-    }
-}
-
-/* Wait for a limited time. Check the result of a long wait early, in case it cannot succeed. */
-static int acquire_with_timeout(struct attempt *attempt)
-{
-    redlock_lock_options options = *attempt->options;
-
-    if (options.wait_ms > 2 * FIRST_SLICE_MS) {
-        int64_t start_ns = clock_now_ns();
-        int rc;
-
-        options.wait_ms = FIRST_SLICE_MS;
-        rc = acquire_keys(attempt, &options);
-        options.wait_ms = attempt->options->wait_ms - (clock_now_ns() - start_ns) / CLOCK_NS_PER_MS;
-        if (options.wait_ms <= 0 || !is_worth_waiting(attempt->client, rc))
-            return rc;
-    }
-    return acquire_keys(attempt, &options);
 }
 
 static void *attempt_main(void *context)
 {
     struct attempt *attempt = context;
-    int rc;
+    int rc = attempt->options->wait_ms == 0 ? acquire_without_wait(attempt) : acquire_keys(attempt);
 
-    if (attempt->options->wait_ms == REDLOCK_WAIT_FOREVER)
-        rc = acquire_forever(attempt);
-    else if (attempt->options->wait_ms == 0)
-        rc = acquire_without_wait(attempt);
-    else
-        rc = acquire_with_timeout(attempt);
     self_pipe_post_blocking(attempt->events, EVENT_ACQUIRED, rc);
     return NULL;
 }
@@ -221,72 +190,54 @@ enum wait_reason {
     WAIT_OUTAGE
 };
 
-/* The state of the "waiting for" message, which is repeated when an outage begins or ends. */
-struct notice {
-    int64_t at_ns; /* time of the next check */
+/* The main thread's view of the wait. It inspects the key at growing intervals. */
+struct watch {
+    int64_t at_ns; /* time of the next inspection */
     int64_t interval_ns;
-    enum wait_reason last;
-    int64_t outage_ns; /* time of the last outage message */
+    enum wait_reason reported;
+    bool other_data;                              /* the wait was cancelled for this reason */
+    redlock_node_result nodes[REDLOCK_MAX_NODES]; /* of the latest inspection */
 };
 
-/* Report the node errors of the last slice, unless an outage was reported recently. */
-static void report_no_quorum(struct attempt *attempt, struct notice *notice)
+/* Inspect the awaited key. Cancel the wait if the key holds other data. Otherwise report the reason
+ * for the wait if it has changed, and repeat the report of a long outage. */
+static void inspect_awaited_key(struct attempt *attempt, struct watch *watch)
 {
-    redlock_node_result results[REDLOCK_MAX_NODES];
-    redlock_inspection unknown = {.state = REDLOCK_LOCK_UNKNOWN};
+    struct client *client = attempt->client;
+    struct failure failure;
+    redlock_inspection found;
+    enum wait_reason reason;
 
-    if (attempt->client->args->quiet ||
-        (notice->last == WAIT_OUTAGE && clock_now_ns() < notice->outage_ns + OUTAGE_INTERVAL_NS))
-        return;
     pthread_mutex_lock(&attempt->mutex);
-    memcpy(results, attempt->refusals, sizeof results);
+    failure = attempt->failure;
     pthread_mutex_unlock(&attempt->mutex);
-    notice->last = WAIT_OUTAGE;
-    notice->outage_ns = clock_now_ns();
-    report_waiting(attempt->client, &unknown, results);
+    client->key = client->args->keys[failure.key_index];
+    if (permit_inspect(client, client->key, &found, watch->nodes) != REDLOCK_OK)
+        return;
+    if (client_is_other_data(client, watch->nodes)) {
+        watch->other_data = true;
+        redlock_cancel(client->cancel);
+        return;
+    }
+    /* An inspection only reads, so it misses errors such as OOM and READONLY. */
+    if (found.state == REDLOCK_LOCK_FREE && failure.outage) {
+        found = (redlock_inspection){.state = REDLOCK_LOCK_UNKNOWN};
+        memcpy(watch->nodes, failure.nodes, sizeof watch->nodes);
+    }
+    reason = found.state == REDLOCK_LOCK_UNKNOWN ? WAIT_OUTAGE : WAIT_OWNER;
+    if (!client->args->quiet &&
+        (reason != watch->reported ||
+         (reason == WAIT_OUTAGE && watch->interval_ns == MAX_INSPECTION_INTERVAL_NS)))
+        report_waiting(client, &found, watch->nodes);
+    watch->reported = reason;
 }
 
-/* Return a key that the running acquire still needs. It holds the earlier keys in byte order
- * itself, so choose the last key that has an owner. */
-static const char *find_awaited_key(const struct client *client)
+static void schedule_inspection(struct watch *watch)
 {
-    const struct cli_args *args = client->args;
-    const char *last = NULL;
-    redlock_inspection found;
-
-    for (size_t i = 0; args->key_count > 1 && i < args->key_count; i++) {
-        if (last && strcmp(args->keys[i], last) < 0)
-            continue;
-        if (redlock_inspect(client->handle, args->keys[i], 0, &found, NULL, 0, NULL) != REDLOCK_OK)
-            break;
-        if (found.votes > 0)
-            last = args->keys[i];
-    }
-    return last ? last : args->keys[0];
-}
-
-/* Inspect the key, and report the reason for the wait if it has changed. */
-static void check_wait_reason(struct client *client, struct notice *notice)
-{
-    redlock_node_result nodes[REDLOCK_MAX_NODES];
-    redlock_inspection found;
-
-    client->key = find_awaited_key(client);
-    if (permit_inspect(client, client->key, &found, nodes) == REDLOCK_OK) {
-        enum wait_reason reason = found.state == REDLOCK_LOCK_UNKNOWN ? WAIT_OUTAGE : WAIT_OWNER;
-        /* A free key does not prove that an outage is over: the nodes may refuse only writes. */
-        int still_failing = notice->last == WAIT_OUTAGE && found.state == REDLOCK_LOCK_FREE;
-
-        if (reason != notice->last && !still_failing) {
-            notice->last = reason;
-            notice->outage_ns = reason == WAIT_OUTAGE ? clock_now_ns() : 0;
-            report_waiting(client, &found, nodes);
-        }
-    }
-    notice->interval_ns *= 2;
-    if (notice->interval_ns > MAX_NOTICE_INTERVAL_NS)
-        notice->interval_ns = MAX_NOTICE_INTERVAL_NS;
-    notice->at_ns = clock_now_ns() + notice->interval_ns;
+    watch->interval_ns = watch->interval_ns == 0 ? FIRST_INSPECTION_NS : 2 * watch->interval_ns;
+    if (watch->interval_ns > MAX_INSPECTION_INTERVAL_NS)
+        watch->interval_ns = MAX_INSPECTION_INTERVAL_NS;
+    watch->at_ns = clock_now_ns() + watch->interval_ns;
 }
 
 static void on_waiting_signal(struct client *client, int received, int *signal_number)
@@ -300,30 +251,29 @@ static void on_waiting_signal(struct client *client, int received, int *signal_n
 }
 
 /* Handle signals and print progress until the acquiring thread finishes. Return its result. */
-static int await_attempt(struct attempt *attempt, int *signal_number)
+static int await_attempt(struct attempt *attempt, struct watch *watch, int *signal_number)
 {
     struct client *client = attempt->client;
     const struct self_pipe *events = attempt->events;
     struct pollfd fd = {.fd = events->read_fd, .events = POLLIN};
-    struct notice notice = {.at_ns = CLOCK_NEVER, .interval_ns = FIRST_NOTICE_NS};
     struct event event;
 
-    if (attempt->options->wait_ms != 0 && !client->args->quiet)
-        notice.at_ns = clock_now_ns() + FIRST_NOTICE_NS;
+    if (attempt->options->wait_ms != 0)
+        schedule_inspection(watch);
     for (;;) {
         while (self_pipe_next(events, &event)) {
             if (event.kind == EVENT_ACQUIRED)
                 return event.value;
-            if (event.kind == EVENT_NO_QUORUM)
-                report_no_quorum(attempt, &notice);
             if (event.kind == EVENT_SIGNAL)
                 on_waiting_signal(client, event.value, signal_number);
         }
-        if (*signal_number != 0)
-            notice.at_ns = CLOCK_NEVER;
-        else if (clock_now_ns() >= notice.at_ns)
-            check_wait_reason(client, &notice);
-        poll(&fd, 1, clock_poll_timeout(notice.at_ns, clock_now_ns()));
+        if (*signal_number != 0 || watch->other_data) {
+            watch->at_ns = CLOCK_NEVER;
+        } else if (clock_now_ns() >= watch->at_ns) {
+            inspect_awaited_key(attempt, watch);
+            schedule_inspection(watch);
+        }
+        poll(&fd, 1, clock_poll_timeout(watch->at_ns, clock_now_ns()));
     }
 }
 
@@ -394,6 +344,7 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
 {
     struct attempt attempt = {
         .client = client, .options = options, .events = events, .locks = locks};
+    struct watch watch = {.at_ns = CLOCK_NEVER};
     pthread_t thread;
     int rc;
 
@@ -414,9 +365,15 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
         errno = rc;
         return REDLOCK_ERR_SYSTEM;
     }
-    rc = await_attempt(&attempt, signal_number);
+    rc = await_attempt(&attempt, &watch, signal_number);
     pthread_join(thread, NULL);
     pthread_mutex_destroy(&attempt.mutex);
+    if (watch.other_data) {
+        if (rc == REDLOCK_OK) /* The data has just been deleted, but the locks are cancelled. */
+            redlock_release_all(locks, client->args->key_count, NULL);
+        client_record_other_data(client, watch.nodes);
+        return REDLOCK_ERR_MISCONFIGURED;
+    }
     client->key = client->args->keys[client->error.key_index];
     return rc;
 }

@@ -117,10 +117,10 @@ static int show_key(struct client *client)
                          client->node_count, NULL);
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
-    if (found.state == REDLOCK_LOCK_UNKNOWN)
-        client_check_key_data(client, nodes);
-    if (client->not_a_lock)
+    if (found.state == REDLOCK_LOCK_UNKNOWN && client_is_other_data(client, nodes)) {
+        client_record_other_data(client, nodes);
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
+    }
     if (args->json)
         return print_lock_json(client, &found, nodes);
     if (!args->quiet)

@@ -8,7 +8,6 @@
 enum event_kind {
     EVENT_SIGNAL = 1, /* value: its number */
     EVENT_ACQUIRED,   /* value: the result of redlock_acquire() */
-    EVENT_NO_QUORUM,  /* one slice of an unlimited wait had no quorum */
     EVENT_RENEWED,    /* deadline_ns: the new one */
     EVENT_SHORTENED,  /* deadline_ns: the new one */
     EVENT_FAILING,
