@@ -240,10 +240,13 @@ START_TEST(test_sigterm_reaches_every_process_once)
 }
 END_TEST
 
+/* The child reports "ready" itself. Just after the fork, the inherited trap would swallow SIGTERM.
+ */
 START_TEST(test_cleanup_after_sigterm_is_not_interrupted)
 {
     REQUIRE_LINUX("subreapers");
-    start_script("sh -c 'trap \"$WORKER c cg; exit\" TERM; sleep 1000 & echo ready; wait'; :", 0);
+    start_script(
+        "sh -c 'trap \"$WORKER c cg; exit\" TERM; (echo ready; exec sleep 1000) & wait'; :", 0);
     driver_expect(&driver, "ready");
     kill(driver.pid, SIGTERM);
     worker_wait(board, 2);
