@@ -1,7 +1,8 @@
 /**
  * @file
  * Administration: listing and clearing locks, and setting up nodes for strict mode and fencing.
- * Standard mode needs no setup. docs/operations.md describes the procedures.
+ * Standard mode needs no setup. docs/troubleshooting.md and docs/strict-mode.md describe the
+ * procedures.
  */
 #ifndef REDLOCK_ADMIN_H
 #define REDLOCK_ADMIN_H

@@ -185,7 +185,7 @@ static int count_counters(const char *key, long long expected)
     return count;
 }
 
-/* docs/operations.md, Access control. */
+/* The rule from docs/access-control.md. */
 START_TEST(test_documented_permissions_are_sufficient)
 {
     static char uris[N][80];

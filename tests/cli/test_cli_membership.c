@@ -140,7 +140,7 @@ START_TEST(test_init_waits_for_quarantined_nodes)
 }
 END_TEST
 
-/* docs/operations.md, "Changing the maximum TTL", on nodes with new markers. */
+/* "Changing the maximum TTL" in docs/strict-mode.md, on nodes with new markers. */
 START_TEST(test_init_prepares_for_a_longer_maximum_ttl)
 {
     ck_assert_int_eq(RUN(&driver, "acquire", "held"), 69); /* writes the markers */

@@ -272,7 +272,7 @@ START_TEST(test_release_works_without_access_to_internal_keys)
 }
 END_TEST
 
-/* Uses the permissions from docs/operations.md. The backoff is too long for polling to succeed. */
+/* Uses the permissions from docs/access-control.md. The backoff is too long for polling to succeed. */
 START_TEST(test_documented_permissions_allow_wake_ups)
 {
     char uris[N][64];

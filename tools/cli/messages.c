@@ -383,8 +383,7 @@ const char *message_auth_failed(const struct client *client)
         if (client->results[i].refusal == REDLOCK_REFUSAL_DENIED_COMMAND ||
             client->results[i].refusal == REDLOCK_REFUSAL_DENIED_KEY)
             return "permission denied. Grant the user the command or key that the nodes refuse; "
-                   "see "
-                   "\"Access control\" in docs/operations.md.";
+                   "see docs/access-control.md.";
     node_status_read(client, &health);
     for (size_t i = 0; i < health.count; i++)
         if (health.nodes[i].sentinels > 0 && health.nodes[i].sentinels_answering == 0)

@@ -89,7 +89,7 @@ static const char *remedy_for(redlock_refusal refusal)
     switch (refusal) {
     case REDLOCK_REFUSAL_DENIED_COMMAND:
     case REDLOCK_REFUSAL_DENIED_KEY:
-        return "grant the permissions listed under \"Access control\" in docs/operations.md";
+        return "grant the permissions listed in docs/access-control.md";
     case REDLOCK_REFUSAL_UNWANTED_PASSWORD:
         return "the node has no password; remove the password from the URI";
     case REDLOCK_REFUSAL_NEEDS_PASSWORD:
@@ -297,7 +297,7 @@ static const char *remedy_for_probe(const struct doctor_data *data, size_t step,
 {
     if (step == PROBE_LOCK && !data->args->prefix && refusal == REDLOCK_REFUSAL_DENIED_KEY)
         return "pass --prefix if the user is restricted to a key prefix; otherwise grant the "
-               "permissions listed under \"Access control\" in docs/operations.md";
+               "permissions listed in docs/access-control.md";
     return remedy_for(refusal);
 }
 
