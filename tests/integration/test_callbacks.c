@@ -357,28 +357,34 @@ END_TEST
 /* ---- a stalled application thread ---------------------------------------- */
 
 static int stall_pipe[2]; /* the signal handler blocks reading this pipe */
-static atomic_bool in_handler;
+static atomic_bool may_stall;
 
 static void stall_in_handler(int number)
 {
     char byte;
 
     (void)number;
-    atomic_store(&in_handler, true);
-    (void)!read(stall_pipe[0], &byte, 1);
+    if (atomic_exchange(&may_stall, false))
+        (void)!read(stall_pipe[0], &byte, 1);
 }
 
-/* Stop `thread` in the signal handler if it is the driver. Holding the client's mutex ensures that
- * the thread does not own it at that moment. */
+/* Try to stop `thread` in the signal handler if it is the driver. Holding the client's mutex
+ * ensures that the thread does not own it at that moment. The attempt can fail, because
+ * ThreadSanitizer may lose the signal, or defer it until the thread has got the mutex. */
 static bool stop_driver(pthread_t thread)
 {
+    bool stopped = false;
+
     (void)pthread_mutex_lock(&client->driver.mutex);
     if (client->driver.leader != NULL) {
+        atomic_store(&may_stall, true);
         (void)pthread_kill(thread, SIGUSR1);
-        AWAIT(atomic_load(&in_handler));
+        for (int ms = 0; ms < 500 && atomic_load(&may_stall); ms++)
+            (void)poll(NULL, 0, 1);
+        stopped = !atomic_exchange(&may_stall, false);
     }
     (void)pthread_mutex_unlock(&client->driver.mutex);
-    return atomic_load(&in_handler);
+    return stopped;
 }
 
 static void count_event(void *context, redlock_lock *lock, redlock_event event)

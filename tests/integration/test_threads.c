@@ -494,10 +494,21 @@ END_TEST
 
 static redlock_cancel_handle *_Atomic signal_cancel;
 
+/* Cancel only once, so that a later signal cannot make up for a lost cancellation. */
 static void cancel_in_handler(int number)
 {
     (void)number;
-    redlock_cancel(signal_cancel);
+    redlock_cancel(atomic_exchange(&signal_cancel, NULL));
+}
+
+/* Return true if the handler has run, and otherwise signal `thread`. One signal is not enough,
+ * because ThreadSanitizer can lose one that arrives during a thread's first blocking call. */
+static bool signal_unless_handled(pthread_t thread)
+{
+    if (atomic_load(&signal_cancel) == NULL)
+        return true;
+    (void)pthread_kill(thread, SIGUSR1);
+    return false;
 }
 
 /* Register and unregister locks without a pause. Each attempt queues behind a local owner. */
@@ -530,11 +541,11 @@ START_TEST(test_signal_handler_cancels_at_any_moment)
         AWAIT(stats_of(client).locks == 2);
         ck_assert_int_eq(pthread_create(&ids[1], NULL, start_until_cancelled, &waiter), 0);
         (void)poll(NULL, 0, 1);
-        ck_assert_int_eq(pthread_kill(ids[round % 2], SIGUSR1), 0);
+        AWAIT(signal_unless_handled(ids[round % 2]));
         for (int i = 0; i < 2; i++)
             (void)pthread_join(ids[i], NULL);
         ck_assert_int_eq(waiter.rc, REDLOCK_CANCELLED);
-        redlock_cancel_free(signal_cancel);
+        redlock_cancel_free(waiter.request.options.cancel);
     }
     ck_assert_int_eq(redlock_release(lock, NULL), 0);
     redlock_client_free(client);
