@@ -9,9 +9,10 @@ set(CMAKE_LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 include_directories(support ${PROJECT_SOURCE_DIR}/include ${PROJECT_SOURCE_DIR}/src ${PROJECT_SOURCE_DIR}/tools)
 add_compile_definitions(REDLOCK__HAS_TLS=$<BOOL:${REDLOCK_TLS}>)
 
-add_library(test_support OBJECT support/marks.c support/support.c)
+add_library(test_support OBJECT support/marks.c support/support.c support/watchdog.c)
 target_link_libraries(test_support PRIVATE PkgConfig::check)
-target_link_options(test_support INTERFACE "LINKER:--wrap=_mark_point,--wrap=_tcase_add_test")
+target_link_options(test_support INTERFACE
+    "LINKER:--wrap=_mark_point,--wrap=_tcase_add_test,--wrap=tcase_set_timeout")
 
 set(environment
     "CK_DEFAULT_TIMEOUT=60" # timeouts only detect hangs; Check's 4 s is too short under load

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs sample tests with known outcomes under CTest and checks the summary that tools/test.sh
 # would print. Skipped, crashed and missing tests must never count as passed. Also checks that
-# REDLOCK_TEST selects a function.
+# REDLOCK_TEST selects a function, and that a hang is reported with CK_FORK=no.
 set -eu
 
 support=$(cd "$(dirname "$0")/../support" && pwd)
@@ -10,6 +10,9 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 
 cat >sample.c <<'SAMPLE'
+#include <stdlib.h>
+#include <unistd.h>
+
 #include "support.h"
 
 START_TEST(sample)
@@ -24,6 +27,8 @@ END_TEST
 
 START_TEST(sample_too)
 {
+    if (getenv("SAMPLE_HANGS") != NULL)
+        sleep(60);
 }
 END_TEST
 
@@ -32,7 +37,7 @@ int main(void)
     Suite *suite = suite_create("sample");
     TCase *tcase = tcase_create("sample");
 
-    tcase_set_timeout(tcase, 60);
+    tcase_set_timeout(tcase, 200);
     tcase_add_loop_test(tcase, sample, 0, 2);
     tcase_add_loop_test(tcase, sample, 2, 5);
     tcase_add_test(tcase, sample_too);
@@ -41,8 +46,8 @@ int main(void)
 }
 SAMPLE
 # shellcheck disable=SC2046 # pkg-config prints a list of words
-"${CC:-cc}" -I "$support" sample.c "$support/support.c" -o sample -Wl,--wrap=_tcase_add_test \
-    $(pkg-config --cflags --libs check)
+"${CC:-cc}" -I "$support" sample.c "$support/support.c" "$support/watchdog.c" -o sample \
+    -Wl,--wrap=_tcase_add_test,--wrap=tcase_set_timeout $(pkg-config --cflags --libs check)
 
 cat >CTestTestfile.cmake <<TESTS
 add_test(program ./sample)
@@ -80,3 +85,9 @@ REDLOCK_TEST=sample_too ./sample >summary || fail "the selected function failed"
 grep -qx '1 passed, 0 failed, 0 skipped' summary || fail "expected only the selected function to run"
 ! REDLOCK_TEST=sample_ ./sample >summary || fail "a name that matches nothing must fail"
 grep -qx '  sample_too' summary || fail "expected a list of the functions"
+
+status=0
+SAMPLE_HANGS=1 CK_FORK=no CK_TIMEOUT_MULTIPLIER=0.01 ./sample >summary 2>&1 || status=$?
+[ $status = 134 ] || fail "expected the watchdog to abort the program, but its status is $status"
+grep -q 'sample_too (iteration 0) .* 2 s' summary || fail "expected the test that hangs and its timeout"
+grep -q '^sample.c:.*_i != 3' summary || fail "expected the failure before the hang"

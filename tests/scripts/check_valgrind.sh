@@ -9,5 +9,5 @@ require_tier full
 command -v valgrind >/dev/null || skip "Valgrind is not installed"
 
 # The other cases deliberately leave resolver threads blocked.
-CK_FORK=no CK_RUN_CASE=plain exec valgrind --quiet --error-exitcode=9 --leak-check=full \
+CK_FORK=no CK_TIMEOUT_MULTIPLIER=0 CK_RUN_CASE=plain exec valgrind --quiet --error-exitcode=9 --leak-check=full \
     --errors-for-leak-kinds=definite "${REDLOCK_BUILD_DIR:-$root/build/dev}/tests/test_integration_client"

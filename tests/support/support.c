@@ -10,15 +10,24 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "watchdog.h"
+
 static const char *const tier_names[] = {"default", "ci", "full"};
 
 enum {
-    MAX_FUNCTIONS = 256
+    MAX_FUNCTIONS = 256,
+    TIMEOUT_S = 120
 };
 
 /* The program's test functions, including those that REDLOCK_TEST does not select. */
 static const TTest *functions[MAX_FUNCTIONS];
 static int function_count;
+
+/* What Check runs for each of `functions`: the same names and locations, with run_function(). */
+static TTest wrappers[MAX_FUNCTIONS];
+
+static SRunner *runner;
+static double longest_timeout_s = TIMEOUT_S; /* of the program's test cases; 0 means none */
 
 /* In shared memory, because Check runs each case in a child process. */
 static int *skip_count;
@@ -63,7 +72,7 @@ TCase *test_add_case(Suite *suite, const char *name, SFun set_up, SFun tear_down
     TCase *tcase = tcase_create(name);
 
     tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_set_timeout(tcase, 120);
+    tcase_set_timeout(tcase, TIMEOUT_S);
     suite_add_tcase(suite, tcase);
     return tcase;
 }
@@ -75,16 +84,48 @@ static bool is_selected(const TTest *function)
     return name == NULL || strcmp(name, function->name) == 0;
 }
 
-static void remember_function(const TTest *function)
+/* Print the failures since the previous call. Check itself reports them only after the last test.
+ */
+static void print_new_failures(void)
+{
+    static int printed;
+    TestResult **failures = srunner_failures(runner);
+
+    for (; printed < srunner_ntests_failed(runner); printed++)
+        (void)fprintf(stderr, "%s:%d: %s\n", tr_lfile(failures[printed]), tr_lno(failures[printed]),
+                      tr_msg(failures[printed]));
+    free(failures);
+}
+
+/* Run the test function that Check has announced. Without a child process, a hang or a crash ends
+ * the whole program, so first record what is known. */
+static void run_function(int iteration)
+{
+    int i = 0;
+
+    while (strcmp(functions[i]->name, tcase_name()) != 0)
+        i++;
+    if (srunner_fork_status(runner) == CK_NOFORK) {
+        print_new_failures();
+        watchdog_restart(functions[i]->name, iteration);
+    }
+    functions[i]->fn(iteration);
+}
+
+/* Add `function` to the list unless it is there, and return its wrapper. */
+static const TTest *wrap_function(const TTest *function)
 {
     for (int i = 0; i < function_count; i++)
         if (functions[i] == function)
-            return;
+            return &wrappers[i];
     if (function_count == MAX_FUNCTIONS) {
         (void)fprintf(stderr, "A program can have %d test functions. Split it.\n", MAX_FUNCTIONS);
         exit(EXIT_FAILURE);
     }
-    functions[function_count++] = function;
+    functions[function_count] = function;
+    wrappers[function_count] = *function;
+    wrappers[function_count].fn = run_function;
+    return &wrappers[function_count++];
 }
 
 typedef void add_test_fn(TCase *tcase, const TTest *function, int signal_number, int exit_status,
@@ -96,9 +137,21 @@ add_test_fn __real__tcase_add_test, __wrap__tcase_add_test;
 void __wrap__tcase_add_test(TCase *tcase, const TTest *function, int signal_number, int exit_status,
                             int start, int end)
 {
-    remember_function(function);
+    const TTest *wrapper = wrap_function(function);
+
     if (is_selected(function))
-        __real__tcase_add_test(tcase, function, signal_number, exit_status, start, end);
+        __real__tcase_add_test(tcase, wrapper, signal_number, exit_status, start, end);
+}
+
+void __real_tcase_set_timeout(TCase *tcase, double timeout_s);
+void __wrap_tcase_set_timeout(TCase *tcase, double timeout_s);
+
+/* Check has no function that returns a timeout, so the linker redirects the setter here. */
+void __wrap_tcase_set_timeout(TCase *tcase, double timeout_s)
+{
+    if (timeout_s <= 0 || (longest_timeout_s > 0 && timeout_s > longest_timeout_s))
+        longest_timeout_s = timeout_s;
+    __real_tcase_set_timeout(tcase, timeout_s);
 }
 
 static void list_functions(void)
@@ -110,7 +163,7 @@ static void list_functions(void)
 
 int test_run_suite(Suite *suite)
 {
-    SRunner *runner;
+    const char *multiplier = getenv("CK_TIMEOUT_MULTIPLIER");
     int passed, failed, skipped;
 
     skip_count =
@@ -120,7 +173,10 @@ int test_run_suite(Suite *suite)
         return EXIT_FAILURE;
     }
     runner = srunner_create(suite);
+    if (srunner_fork_status(runner) == CK_NOFORK)
+        watchdog_start(longest_timeout_s * (multiplier != NULL ? strtod(multiplier, NULL) : 1));
     srunner_run_all(runner, CK_SILENT);
+    watchdog_stop();
     failed = srunner_ntests_failed(runner);
     skipped = *skip_count;
     passed = srunner_ntests_run(runner) - failed - skipped;

@@ -31,7 +31,8 @@ TCase *test_add_case(Suite *suite, const char *name, SFun set_up, SFun tear_down
 /*
  * Runs and frees the suite, and prints "N passed, N failed, N skipped". Returns the exit status
  * for main(): 1 if a case failed or none matched, 77 if every case was skipped, and 0 otherwise.
- * If REDLOCK_TEST is set, only the test function with that name runs.
+ * If REDLOCK_TEST is set, only the test function with that name runs. With CK_FORK=no, the program
+ * is aborted if a test exceeds the longest timeout of its test cases.
  */
 int test_run_suite(Suite *suite);
 
