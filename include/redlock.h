@@ -13,8 +13,8 @@
  * @par Guarantee
  * While redlock_is_held() returns 1, no other client can acquire the lock. This assumes that no
  * node loses the key early, that no node's clock jumps, and that the clocks of the client and the
- * nodes run at nearly the same rate (within 1% by default; see `drift_ppm`). docs/safety.md lists
- * all assumptions.
+ * nodes run at nearly the same rate (within 1% by default; see `drift_ppm`). docs/safety.md
+ * explains these and the other assumptions.
  *
  * @par Deadline and validity
  * The nodes delete a lock's key when its time to live (TTL) ends. The client stops trusting the
@@ -1179,7 +1179,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redloc
  *
  * The order of the tokens does not depend on clocks. It can break if a majority of the nodes loses
  * its data, if a node returns to older data, or if an old primary keeps serving clients after a
- * failover. docs/safety.md has the full list.
+ * failover. "When tokens can repeat" in docs/protocol.md has the full list.
  *
  * Store tokens as 64-bit integers: they start at the Unix time in microseconds, may have gaps, and
  * never exceed 2^52. A lock keeps its token when it is extended or lost.

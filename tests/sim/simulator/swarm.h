@@ -3,7 +3,7 @@
  *
  * swarm.c sets up a run and checks the recovery at its end. swarm_workload.c plays the
  * applications, and swarm_operator.c the operator. swarm_faults.c injects faults and records which
- * assumptions of docs/safety.md they break. swarm_history.c and check.c verify every guarantee
+ * assumptions of docs/protocol.md they break. swarm_history.c and check.c verify every guarantee
  * whose assumptions still hold. swarm_topology.c has the faults for runs in which node 0 is a
  * Sentinel service or a cluster.
  */

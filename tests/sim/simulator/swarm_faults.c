@@ -1,5 +1,5 @@
 /*
- * The swarm's faults, and the assumptions of docs/safety.md that they break.
+ * The swarm's faults, and the assumptions of docs/protocol.md that they break.
  *
  * A guarantee is waived when a fault is injected, and only for the locks whose keys it affects.
  * The decision never depends on what a client does or notices afterwards.
