@@ -71,13 +71,14 @@ START_TEST(test_all_workloads_run_on_temporary_servers)
 
     REQUIRE_TIER(TEST_TIER_CI);
     ck_assert_int_eq(setenv("TMPDIR", mkdtemp(directory), 1), 0);
-    START("--nodes=3", "--workers=3", "--locks=20", "--ttl=5s");
+    START("--nodes=3", "--workers=3", "--waiters=20", "--locks=20", "--ttl=5s");
     finish_with(0);
     ck_assert_int_eq(unsetenv("TMPDIR"), 0);
     ck_assert_ptr_null(strstr(bench.errors, "skipped"));
     assert_contains(bench.output, "\nfenced: ");
     assert_contains(bench.output, "\ncluster: ");
-    assert_contains(bench.output, "commands per cycle");
+    assert_contains(bench.output, "commands, 20 clients");
+    assert_contains(bench.output, "extra connections");
     assert_contains(bench.output, "locks kept                    20.00      20.00");
     /* This removes the directory only if the run has left nothing but the launcher's lock file. */
     ck_assert_int_eq(subprocess_run(&find, 60000,
@@ -305,15 +306,16 @@ START_TEST(test_check_fails_when_a_threshold_is_missed)
 }
 END_TEST
 
-static const char *const without_thresholds[] = {"--nodes=3", "--workers=15", "--rtt=1ms",
-                                                 "--node=redis://127.0.0.1:1"};
+static const char *const without_thresholds[] = {"--nodes=3", "--workers=15", "--waiters=999",
+                                                 "--rtt=1ms", "--node=redis://127.0.0.1:1"};
 
 START_TEST(test_check_refuses_options_that_switch_thresholds_off)
 {
     START("--check", without_thresholds[_i], "cycle");
     finish_with(64);
-    assert_contains(bench.errors,
-                    "--check has thresholds only for 5 nodes, 16 workers and no --rtt");
+    assert_contains(
+        bench.errors,
+        "--check has thresholds only for 5 nodes, 16 workers, 1000 waiters and no --rtt");
 }
 END_TEST
 

@@ -60,6 +60,17 @@ START_TEST(test_thresholds_apply_to_the_median_ratio)
 }
 END_TEST
 
+START_TEST(test_a_limit_applies_to_the_median_value)
+{
+    results_add(results, "a", (struct sample){"commands", 32, .limit = 32});
+    ck_assert(results_have_threshold(results) && !results_miss_threshold(results));
+    results_add(results, "a", (struct sample){"commands", 90, .limit = 32});
+    ck_assert(results_miss_threshold(results));
+    results_add(results, "a", (struct sample){"commands", 1, .limit = 32});
+    ck_assert(!results_miss_threshold(results));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("results");
@@ -69,6 +80,7 @@ int main(void)
     tcase_add_test(tcase, test_ratios_are_taken_within_each_round);
     tcase_add_test(tcase, test_samples_are_grouped_by_workload_and_metric);
     tcase_add_test(tcase, test_thresholds_apply_to_the_median_ratio);
+    tcase_add_test(tcase, test_a_limit_applies_to_the_median_value);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

@@ -9,7 +9,7 @@
 #include "testkit/uris.h"
 
 enum {
-    URI_SIZE = 4096,
+    STOP_CHECK_MS = 50,
     TIMEOUT_MS = 5000 /* long, so that a stall lengthens one sample instead of ending the run */
 };
 
@@ -37,34 +37,18 @@ void bench_format_key(const struct bench *bench, unsigned index, char key[BENCH_
     (void)snprintf(key, BENCH_KEY_SIZE, BENCH_KEY_PREFIX "%u", bench->id, index);
 }
 
-struct db *bench_link(struct bench *bench, const struct db *servers, struct proxy *proxy,
-                      struct link **links)
+void bench_sleep(const struct bench *bench, int64_t ms)
 {
-    char texts[REDLOCK_MAX_NODES][URI_SIZE], message[REDLOCK_MESSAGE_LEN];
-    const char *uris[REDLOCK_MAX_NODES];
-    struct db_options options = {.kind = DB_EXTERNAL, .uris = uris, .nodes = bench->options.nodes};
-    struct db *linked;
+    int64_t left_ns = clock_ms_to_ns(ms), end_ns = clock_now_ns() + left_ns;
+    int64_t slice_ns = clock_ms_to_ns(STOP_CHECK_MS);
 
-    for (unsigned i = 0; i < options.nodes; i++) {
-        links[i] = proxy != NULL ? db_link(servers, i + 1, proxy, "bench") : NULL;
-        if (links[i] == NULL ||
-            db_uri_via(servers, i + 1, link_port(links[i]), texts[i], URI_SIZE) != 0) {
-            (void)bench_fail(bench, "cannot start a proxy for %s", db_address(servers, i + 1));
-            return NULL;
-        }
-        uris[i] = texts[i];
-    }
-    linked = db_new(&options, message, sizeof message);
-    if (linked == NULL)
-        (void)bench_fail(bench, "%s", message);
-    return linked;
+    for (; left_ns > 0 && !bench_is_stopping(bench); left_ns = end_ns - clock_now_ns())
+        clock_sleep_ns(left_ns < slice_ns ? left_ns : slice_ns);
 }
 
-int64_t bench_cpu_ns(const struct bench *bench)
+int64_t bench_cpu_ns(void)
 {
-    int64_t proxy_ns = bench->proxy != NULL ? proxy_cpu_ns(bench->proxy) : 0;
-
-    return clock_read_ns(CLOCK_PROCESS_CPUTIME_ID) - proxy_ns;
+    return clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
 }
 
 redlock_options bench_client_options(void)

@@ -11,7 +11,6 @@
 
 #include "bench/options.h"
 #include "redlock.h"
-#include "testkit/proxy/proxy.h"
 
 #define BENCH_KEY_PREFIX "redlock-bench:%016" PRIx64 ":" /* takes bench->id */
 
@@ -23,7 +22,6 @@ enum {
 struct bench {
     struct options options;
     struct db *db;        /* the nodes as the workloads reach them, which includes --rtt */
-    struct proxy *proxy;  /* adds the delay of --rtt, or NULL */
     json_t *results;      /* see results.h */
     const char *workload; /* the name of the running workload */
     unsigned round;       /* counted from 0 */
@@ -41,13 +39,11 @@ bool bench_is_stopping(const struct bench *bench);
 /* Write the name of this run's key number `index`. */
 void bench_format_key(const struct bench *bench, unsigned index, char key[BENCH_KEY_SIZE]);
 
-/* Put `proxy` in front of `servers`, and store one link per node. `proxy` may be the NULL of a
- * failed proxy_start(). Return its ports as servers for db_free(), or NULL after bench_fail(). */
-struct db *bench_link(struct bench *bench, const struct db *servers, struct proxy *proxy,
-                      struct link **links);
+/* Sleep for `ms`, or until bench_is_stopping(). Thread-safe. */
+void bench_sleep(const struct bench *bench, int64_t ms);
 
-/* Return the CPU time of this process, without that of the proxy for --rtt. */
-int64_t bench_cpu_ns(const struct bench *bench);
+/* Return the CPU time of this process. */
+int64_t bench_cpu_ns(void);
 
 /* Return the options that all clients of the benchmark share. */
 redlock_options bench_client_options(void);

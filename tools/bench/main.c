@@ -7,9 +7,9 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "bench/network.h"
 #include "bench/results.h"
 #include "bench/workloads.h"
-#include "common/clock.h"
 #include "common/subprocess.h"
 #include "testkit/db/db.h"
 
@@ -35,7 +35,7 @@ static void catch_signals(void)
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
-/* A hundred clients and their proxy need more descriptors than the usual soft limit allows. */
+/* A thousand clients need more descriptors than the usual soft limit allows. */
 static void raise_descriptor_limit(void)
 {
     struct rlimit limit;
@@ -110,37 +110,32 @@ static void run_on_cluster(struct bench *bench, const struct workload *workload,
 static void run_on_servers(struct bench *bench, struct db *servers, const struct workload *workload,
                            json_t *skipped)
 {
+    int64_t rtt_ms = bench->options.rtt_ms != 0 ? bench->options.rtt_ms : workload->default_rtt_ms;
+
     if (workload->needs_cluster) {
         run_on_cluster(bench, workload, skipped);
     } else if (db_reset(servers, PERSIST_NONE) != 0) {
         (void)bench_fail(bench, "%s", db_error(servers));
-    } else if (bench->options.rtt_ms == 0) {
+    } else if (rtt_ms == 0) {
         bench->db = servers;
         run_workload(bench, workload, skipped);
     } else {
-        struct delay one_way = {.base_ns = clock_ms_to_ns(bench->options.rtt_ms) / 2};
-        struct link *links[REDLOCK_MAX_NODES];
+        struct network network = network_start(bench, servers, rtt_ms);
 
-        bench->proxy = proxy_start(bench->id, NULL, NULL);
-        bench->db = bench_link(bench, servers, bench->proxy, links);
-        for (unsigned i = 0; bench->db != NULL && i < bench->options.nodes; i++) {
-            link_delay(links[i], REQUESTS, one_way);
-            link_delay(links[i], REPLIES, one_way);
-        }
+        bench->db = network.db;
         if (bench->db != NULL)
             run_workload(bench, workload, skipped);
-        db_free(bench->db);
-        proxy_stop(bench->proxy);
+        network_stop(&network);
     }
 }
 
 static void print_json(const struct bench *bench, json_t *skipped)
 {
     const struct options *options = &bench->options;
-    json_t *settings =
-        json_pack("{si si si sI sI sI}", "nodes", options->nodes, "shards", options->shards,
-                  "workers", options->workers, "ttl_ms", (json_int_t)options->ttl_ms, "duration_ms",
-                  (json_int_t)options->duration_ms, "rtt_ms", (json_int_t)options->rtt_ms);
+    json_t *settings = json_pack(
+        "{si si si si sI sI sI}", "nodes", options->nodes, "shards", options->shards, "workers",
+        options->workers, "waiters", options->waiters, "ttl_ms", (json_int_t)options->ttl_ms,
+        "duration_ms", (json_int_t)options->duration_ms, "rtt_ms", (json_int_t)options->rtt_ms);
     json_t *document = json_pack("{ss so sb sO sO}", "version", redlock_version(), "settings",
                                  settings, "complete", !bench_is_stopping(bench), "skipped",
                                  skipped, "metrics", bench->results);

@@ -2,9 +2,9 @@
 
 #include <pthread.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "bench/baseline.h"
+#include "bench/network.h"
 #include "bench/redsync.h"
 #include "common/clock.h"
 #include "common/stats.h"
@@ -13,7 +13,6 @@
 enum {
     MAX_SAMPLES = 1 << 22, /* later cycles count for the throughput, but not for percentiles */
     WARM_UP_CYCLES = 3,
-    INFO_TIMEOUT_MS = 5000,
     SLOW_REPLY_MS = 100
 };
 
@@ -98,9 +97,12 @@ static void start_proxy(struct trial *trial)
     struct bench *bench = trial->bench;
     struct delay slow = {.base_ns = SLOW_REPLY_MS * CLOCK_NS_PER_MS};
     struct link *links[REDLOCK_MAX_NODES];
+    int ports[REDLOCK_MAX_NODES];
 
     trial->proxy = proxy_start(bench->id, NULL, NULL);
-    trial->db = bench_link(bench, bench->db, trial->proxy, links);
+    trial->db = network_link(bench, bench->db, trial->proxy, links, ports)
+                    ? network_open(bench, bench->db, ports)
+                    : NULL;
     for (unsigned i = 0; trial->db != NULL && i < (bench->options.nodes - 1) / 2; i++) {
         if (trial->subject->fault == FAULT_UNREACHABLE)
             link_refuse(links[i], true);
@@ -157,7 +159,7 @@ static void prepare_trial(struct trial *trial)
 /* Run the workers for the configured duration. Return the CPU time that this took. */
 static int64_t run_workers(struct trial *trial)
 {
-    int64_t start_cpu_ns = bench_cpu_ns(trial->bench);
+    int64_t start_cpu_ns = bench_cpu_ns();
     unsigned started = 0;
 
     trial->end_ns = clock_now_ns() + clock_ms_to_ns(trial->bench->options.duration_ms);
@@ -172,7 +174,7 @@ static int64_t run_workers(struct trial *trial)
     }
     for (unsigned i = 0; i < started; i++)
         (void)pthread_join(trial->workers[i].thread, NULL);
-    return bench_cpu_ns(trial->bench) - start_cpu_ns;
+    return bench_cpu_ns() - start_cpu_ns;
 }
 
 /* Run the workload in the redsync process and record its cycles. Return its CPU time. */
@@ -200,27 +202,6 @@ static int64_t run_redsync(struct trial *trial)
     }
     redsync_stop(&redsync);
     return cpu_ns;
-}
-
-/* Return the number of commands that all nodes have run, including those inside scripts. */
-static double count_server_commands(struct bench *bench)
-{
-    static const char field[] = "total_commands_processed:";
-    double total = 0;
-
-    for (unsigned node = 1; node <= bench->options.nodes; node++) {
-        redisContext *connection = db_connect(bench->db, node, INFO_TIMEOUT_MS);
-        redisReply *reply = connection != NULL ? redisCommand(connection, "INFO stats") : NULL;
-        const char *line = reply != NULL && reply->str != NULL ? strstr(reply->str, field) : NULL;
-
-        if (line != NULL)
-            total += strtod(line + strlen(field), NULL);
-        else
-            (void)bench_fail(bench, "cannot read INFO stats from %s", db_address(bench->db, node));
-        freeReplyObject(reply);
-        redisFree(connection);
-    }
-    return total;
 }
 
 static struct measurement summarize_trial(struct trial *trial, int64_t cpu_ns)
@@ -277,13 +258,10 @@ static struct measurement measure_on_all_nodes(struct bench *bench, const struct
     if (!subject->redsync)
         prepare_trial(trial);
 
-    double commands = subject->count_commands ? count_server_commands(bench) : 0;
     int64_t cpu_ns = subject->redsync ? run_redsync(trial) : run_workers(trial);
 
     if (!bench_is_stopping(bench))
         measurement = summarize_trial(trial, cpu_ns);
-    if (subject->count_commands)
-        measurement.commands = (count_server_commands(bench) - commands) / (double)trial->cycles;
     free_trial(trial);
     return measurement;
 }

@@ -24,7 +24,6 @@ struct subject {
     bool separate_clients; /* give each thread its own client, as separate processes have */
     bool contended;        /* use one key for all threads, and hold it for 1 ms */
     bool new_keys;         /* use another key for each cycle, as uncontended redsync does */
-    bool count_commands;   /* needs INFO on the nodes */
     bool strict;
     bool fenced; /* needs strict */
     enum fault fault;
@@ -35,7 +34,6 @@ struct measurement {
     double cycles_per_s;
     double cpu_us;                 /* CPU time of the client per cycle */
     double p50_us, p99_us, max_us; /* duration of a cycle, including any wait for the lock */
-    double commands;               /* run by all nodes per cycle, if the subject counts them */
     double fairness; /* Jain's index of the threads' cycle counts: 1 if all are equal */
 };
 

@@ -16,30 +16,22 @@ enum {
 };
 
 static const struct option long_options[] = {
-    {"node", required_argument, NULL, 'u'},
-    {"nodes", required_argument, NULL, 'n'},
-    {"workers", required_argument, NULL, 'w'},
-    {"locks", required_argument, NULL, 'l'},
-    {"rounds", required_argument, NULL, 'r'},
-    {"duration", required_argument, NULL, 'd'},
-    {"ttl", required_argument, NULL, 't'},
-    {"max-ttl", required_argument, NULL, 'm'},
-    {"json", no_argument, NULL, 'j'},
-    {"check", no_argument, NULL, 'c'},
-    {"quiet", no_argument, NULL, 'q'},
-    {"version", no_argument, NULL, 'V'},
-    {"help", no_argument, NULL, 'h'},
-    {"rtt", required_argument, NULL, 'R'},
-    {"redsync", required_argument, NULL, 'g'},
-    {"shards", required_argument, NULL, 's'},
-    {0},
+    {"node", required_argument, NULL, 'u'},     {"nodes", required_argument, NULL, 'n'},
+    {"workers", required_argument, NULL, 'w'},  {"waiters", required_argument, NULL, 'W'},
+    {"locks", required_argument, NULL, 'l'},    {"rounds", required_argument, NULL, 'r'},
+    {"duration", required_argument, NULL, 'd'}, {"ttl", required_argument, NULL, 't'},
+    {"max-ttl", required_argument, NULL, 'm'},  {"json", no_argument, NULL, 'j'},
+    {"check", no_argument, NULL, 'c'},          {"quiet", no_argument, NULL, 'q'},
+    {"version", no_argument, NULL, 'V'},        {"help", no_argument, NULL, 'h'},
+    {"rtt", required_argument, NULL, 'R'},      {"redsync", required_argument, NULL, 'g'},
+    {"shards", required_argument, NULL, 's'},   {0},
 };
 
 static void print_help(void)
 {
     (void)puts("Usage: redlock-bench [OPTION...] [WORKLOAD...]\n"
                "Measure libredlock against a baseline in alternating rounds.\n\n"
-               "Workloads (default: all, which takes about two minutes):");
+               "Workloads (default: all, which takes about three minutes):");
     for (const struct workload *workload = workloads; workload->name != NULL; workload++)
         (void)printf("  %-19s%s\n", workload->name, workload->description);
     (void)puts(
@@ -50,6 +42,7 @@ static void print_help(void)
         "  --rtt TIME       add this much to each node's round trip, through a proxy\n"
         "  --redsync FILE   also compare with redsync, using this redsync-bench program\n"
         "  --workers N      threads, or operations in flight (default: 16)\n"
+        "  --waiters N      clients in waiters, and keys in busy-keys (default: 1000)\n"
         "  --locks N        locks held by the renewal workload (default: 10000)\n"
         "  --ttl TIME       TTL of every lock (default: 10s)\n"
         "  --max-ttl TIME   maximum TTL of your strict clients, for fenced with --node\n"
@@ -57,7 +50,7 @@ static void print_help(void)
         "  --rounds N       rounds per workload (default: 5)\n"
         "  --json           print the results and all samples as JSON\n"
         "  --check          exit with status 1 if a threshold is missed; needs the default\n"
-        "                   numbers of nodes and workers, and no --rtt\n"
+        "                   numbers of nodes, workers and waiters, and no --rtt\n"
         "  -q, --quiet      do not print progress\n"
         "  -h, --help       print this help\n"
         "  --version        print the version\n\n"
@@ -147,6 +140,8 @@ static int apply_option(struct options *options, int option, const char *word)
         return parse_count("--shards", MAX_SHARDS, &options->shards);
     case 'w':
         return parse_count("--workers", MAX_WORKERS, &options->workers);
+    case 'W':
+        return parse_count("--waiters", MAX_WAITERS, &options->waiters);
     case 'l':
         return parse_count("--locks", 1000000, &options->locks);
     case 'r':
@@ -190,6 +185,7 @@ int options_parse(int argc, char **argv, struct options *options)
 
     *options = (struct options){.shards = DEFAULT_SHARDS,
                                 .workers = DEFAULT_WORKERS,
+                                .waiters = DEFAULT_WAITERS,
                                 .locks = 10000,
                                 .rounds = 5,
                                 .duration_ms = 1000,
@@ -217,10 +213,12 @@ int options_parse(int argc, char **argv, struct options *options)
         (options->selected & redsync_workloads()) != 0)
         return usage_error("the redsync workloads need --redsync; see redlock-bench(1)");
     if (status == OPTIONS_CONTINUE && options->check && !options_have_thresholds(options))
-        return usage_error("--check has thresholds only for %d nodes, %d workers and no --rtt, "
-                           "not for %u nodes, %u workers and an added round trip of %d ms",
-                           DEFAULT_NODES, DEFAULT_WORKERS, options->nodes, options->workers,
-                           (int)options->rtt_ms);
+        return usage_error(
+            "--check has thresholds only for %d nodes, %d workers, %d waiters and no "
+            "--rtt, not for %u nodes, %u workers, %u waiters and an added round "
+            "trip of %d ms",
+            DEFAULT_NODES, DEFAULT_WORKERS, DEFAULT_WAITERS, options->nodes, options->workers,
+            options->waiters, (int)options->rtt_ms);
     return status;
 }
 

@@ -12,9 +12,11 @@
 enum {
     DEFAULT_NODES = 5,
     DEFAULT_WORKERS = 16,
+    DEFAULT_WAITERS = 1000,
     DEFAULT_SHARDS = 3,
     MAX_SHARDS = 30,
     MAX_WORKERS = 128,
+    MAX_WAITERS = 2000,
     MAX_ROUNDS = 1000,
     OPTIONS_CONTINUE = -1
 };
@@ -22,7 +24,7 @@ enum {
 struct options {
     char *uris[REDLOCK_MAX_NODES]; /* the user's servers; owned */
     unsigned uri_count;
-    unsigned nodes, shards, workers, locks, rounds;
+    unsigned nodes, shards, workers, waiters, locks, rounds;
     int64_t duration_ms, ttl_ms;
     int64_t rtt_ms;      /* delay that a proxy adds to each round trip, or 0 for no proxy */
     int64_t max_ttl_ms;  /* for strict mode; 0 if it is unknown for the user's servers */
@@ -40,7 +42,7 @@ int options_parse(int argc, char **argv, struct options *options);
 static inline bool options_have_thresholds(const struct options *options)
 {
     return options->nodes == DEFAULT_NODES && options->workers == DEFAULT_WORKERS &&
-           options->rtt_ms == 0;
+           options->waiters == DEFAULT_WAITERS && options->rtt_ms == 0;
 }
 
 /* Free the URIs. */

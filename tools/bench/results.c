@@ -69,6 +69,11 @@ void results_add(json_t *results, const char *workload, struct sample sample)
     if (json_array_append_new(samples, entry) != 0)
         return;
     set_number(metric, "value", summarize_field(samples, "value").median);
+    if (sample.limit != 0) {
+        set_number(metric, "limit", sample.limit);
+        (void)json_object_set_new(metric, "met",
+                                  json_boolean(get_number(metric, "value") <= sample.limit));
+    }
     if (sample.baseline == 0)
         return;
     set_number(entry, "baseline", sample.baseline);
@@ -126,6 +131,8 @@ static void print_metric(const json_t *metric)
         (void)printf("  >= %.2f %s", get_number(metric, "at_least"), verdict);
     if (json_object_get(metric, "at_most") != NULL)
         (void)printf("  <= %.2f %s", get_number(metric, "at_most"), verdict);
+    if (json_object_get(metric, "limit") != NULL)
+        (void)printf("%31s<= %g %s", "", get_number(metric, "limit"), verdict);
     (void)putchar('\n');
 }
 

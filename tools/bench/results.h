@@ -13,6 +13,7 @@ struct sample {
     double value;
     double baseline;          /* 0 if the metric has no baseline */
     double at_least, at_most; /* thresholds for value / baseline, or 0 */
+    double limit;             /* upper threshold for a value without a baseline, or 0 */
 };
 
 /* Add one round's sample of a metric, and update the metric's medians and verdict. */

@@ -1,16 +1,22 @@
 #include "bench/workloads.h"
 
 #include <malloc.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "bench/measure.h"
 #include "bench/results.h"
+#include "bench/waiting.h"
 #include "common/clock.h"
 #include "redlock_admin.h"
 
 enum {
     HELD_TTLS = 3,
-    WAITERS = 100
+    METRIC_SIZE = 40,
+    SEMAPHORE_PERMITS = 64,
+    SEMAPHORE_THREADS = 200,
+    PERMIT_HOLD_MS = 10,
+    HANDOVER_RTT_MS = 10 /* long enough to outweigh the time that the CPUs take */
 };
 
 struct pair {
@@ -38,7 +44,7 @@ static struct pair measure_pair(struct bench *bench, struct subject subject,
 static void record_sample(struct bench *bench, struct sample sample)
 {
     if (!options_have_thresholds(&bench->options))
-        sample.at_least = sample.at_most = 0;
+        sample.at_least = sample.at_most = sample.limit = 0;
     if (!bench_is_stopping(bench))
         results_add(bench->results, bench->workload, sample);
 }
@@ -155,20 +161,110 @@ static void run_one_key_clients(struct bench *bench)
     run_contention(bench, true);
 }
 
+/* Return a crowd of separate clients that is measured for two durations, after as many to settle.
+ */
+static struct crowd make_crowd(const struct bench *bench, unsigned threads, int64_t hold_ms)
+{
+    return (struct crowd){.threads = threads,
+                          .hold_ms = hold_ms,
+                          .settle_ms = 2 * bench->options.duration_ms,
+                          .measure_ms = 2 * bench->options.duration_ms};
+}
+
 static void run_waiters(struct bench *bench)
 {
-    struct subject many = {
-        .threads = WAITERS, .contended = true, .separate_clients = true, .count_commands = true};
-    struct subject few = many;
+    const struct {
+        unsigned clients;
+        double max_commands, min_rate; /* The rate is relative to that of the first crowd. */
+    } sizes[] = {{bench->options.workers, 32, 0},
+                 {(bench->options.waiters + 9) / 10, 32, 0},
+                 {bench->options.waiters, 60, 0.5}};
+    double first_rate = 0;
 
-    few.threads = bench->options.workers;
+    for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
+        struct crowd crowd = make_crowd(bench, sizes[i].clients, 1);
+        struct crowd_measurement result = measure_crowd(bench, &crowd);
+        char metric[METRIC_SIZE];
 
-    struct pair pair = measure_pair(bench, many, few);
+        (void)snprintf(metric, sizeof metric, "commands, %u clients", crowd.threads);
+        record_sample(bench,
+                      (struct sample){metric, result.commands, .limit = sizes[i].max_commands});
+        (void)snprintf(metric, sizeof metric, "cycles/s, %u clients", crowd.threads);
+        record_sample(bench, (struct sample){metric, result.cycles_per_s, first_rate,
+                                             .at_least = sizes[i].min_rate});
+        if (i == 0)
+            first_rate = result.cycles_per_s;
+    }
+}
 
-    record_sample(bench, (struct sample){"commands per cycle", pair.subject.commands,
-                                         pair.baseline.commands, .at_most = 2.5});
-    record_throughput(bench, pair, 0);
-    record_value(bench, "fairness (1 is equal)", pair.subject.fairness);
+/* Clients that are served in order wait for one hold of each other client. The threshold allows two
+ * more, and the run lasts for two turns of every client. */
+static void run_long_holds(struct bench *bench)
+{
+    unsigned clients = bench->options.workers;
+    int64_t hold_ms = (bench->options.duration_ms + 1) / 2;
+    struct crowd crowd = {
+        .threads = clients, .hold_ms = hold_ms, .measure_ms = 2 * hold_ms * clients};
+
+    record_sample(bench,
+                  (struct sample){"longest wait (ms)", measure_crowd(bench, &crowd).longest_wait_ms,
+                                  (double)(hold_ms * (clients - 1)), .at_most = 8.5 / 7.5});
+}
+
+static void run_busy_keys(struct bench *bench)
+{
+    int64_t ms = 3 * bench->options.duration_ms;
+
+    record_sample(bench, (struct sample){"commands per second",
+                                         measure_busy_keys(bench, bench->options.waiters, ms, ms),
+                                         .limit = 30000});
+}
+
+/* The holds grow with the limit, so that the possible rate is the same and no CPU is saturated. */
+static void run_semaphore(struct bench *bench)
+{
+    double most_connections = 0;
+
+    for (unsigned permits = 4; permits <= SEMAPHORE_PERMITS; permits *= 4) {
+        struct crowd crowd =
+            make_crowd(bench, permits + bench->options.workers, PERMIT_HOLD_MS * permits / 4);
+        struct crowd_measurement result;
+        char metric[METRIC_SIZE];
+
+        crowd.permits = permits;
+        result = measure_crowd(bench, &crowd);
+        (void)snprintf(metric, sizeof metric, "commands, %u permits", permits);
+        record_sample(bench, (struct sample){metric, result.commands, .limit = 35});
+        if (result.extra_connections > most_connections)
+            most_connections = result.extra_connections;
+    }
+    record_sample(bench, (struct sample){"extra connections", most_connections, .limit = 1});
+}
+
+static void run_semaphore_threads(struct bench *bench)
+{
+    struct crowd crowd = make_crowd(bench, SEMAPHORE_THREADS, PERMIT_HOLD_MS);
+    unsigned nodes = bench->options.nodes;
+    double rate;
+
+    crowd.permits = SEMAPHORE_PERMITS;
+    crowd.shared_client = true;
+    bench->options.nodes = 1;
+    rate = measure_crowd(bench, &crowd).cycles_per_s;
+    bench->options.nodes = nodes;
+    record_sample(bench,
+                  (struct sample){"cycles per second", rate,
+                                  SEMAPHORE_PERMITS * 1e3 / PERMIT_HOLD_MS, .at_least = 0.5});
+}
+
+/* The threshold lies between two round trips and three. */
+static void run_handover(struct bench *bench)
+{
+    int64_t rtt_ms = bench->options.rtt_ms != 0 ? bench->options.rtt_ms : HANDOVER_RTT_MS;
+
+    record_sample(bench, (struct sample){"round trips",
+                                         measure_handover(bench, false, false) / (double)rtt_ms,
+                                         .limit = 2.5});
 }
 
 static const char *require_minority(struct bench *bench)
@@ -320,12 +416,10 @@ static unsigned acquire_locks(struct bench *bench, redlock_client *client, redlo
 /* Let the client renew its locks for HELD_TTLS. Return the CPU usage in percent of one core. */
 static double hold_locks(const struct bench *bench)
 {
-    int64_t duration_ns = clock_ms_to_ns(HELD_TTLS * bench->options.ttl_ms);
-    int64_t start_ns = clock_now_ns(), start_cpu_ns = bench_cpu_ns(bench);
+    int64_t duration_ms = HELD_TTLS * bench->options.ttl_ms, start_cpu_ns = bench_cpu_ns();
 
-    while (clock_now_ns() - start_ns < duration_ns && !bench_is_stopping(bench))
-        clock_sleep_ns(50 * CLOCK_NS_PER_MS);
-    return 100.0 * (double)(bench_cpu_ns(bench) - start_cpu_ns) / (double)duration_ns;
+    bench_sleep(bench, duration_ms);
+    return 100.0 * (double)(bench_cpu_ns() - start_cpu_ns) / (double)clock_ms_to_ns(duration_ms);
 }
 
 static void run_renewal(struct bench *bench)
@@ -369,7 +463,18 @@ const struct workload workloads[] = {
      .run_round = run_one_key_threads},
     {"one-key-clients", "clients that compete for a key, against one client",
      .run_round = run_one_key_clients},
-    {"waiters", "100 clients that compete for a key, against --workers", .run_round = run_waiters},
+    {"waiters", "up to 1000 clients that compete for a key, against 16", .run_round = run_waiters,
+     .single_round = true},
+    {"long-holds", "clients that hold a key for 500 ms, against strict order",
+     .run_round = run_long_holds, .single_round = true},
+    {"busy-keys", "one client that waits for 1000 keys", .run_round = run_busy_keys,
+     .single_round = true},
+    {"semaphore", "clients that compete for 4 to 64 permits", .run_round = run_semaphore,
+     .single_round = true},
+    {"semaphore-threads", "200 threads and 64 permits on one node, against the ideal",
+     .run_round = run_semaphore_threads, .single_round = true},
+    {"handover", "from a release to the first waiter's acquire", .run_round = run_handover,
+     .default_rtt_ms = HANDOVER_RTT_MS, .single_round = true},
     {"minority-down", "a minority is unreachable, against no fault", .run_round = run_minority_down,
      .prepare = require_minority},
     {"minority-slow", "a minority replies after 100 ms, against no fault",

@@ -19,6 +19,7 @@ struct workload {
     void (*run_round)(struct bench *bench);
     /* Optional. Prepare the servers. Return NULL, or the reason for skipping the workload. */
     const char *(*prepare)(struct bench *bench);
+    int64_t default_rtt_ms; /* applies without --rtt */
     bool single_round, needs_redsync;
     bool needs_cluster; /* runs on a standalone server and a cluster instead of the nodes */
 };

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measure for about three minutes, and rewrite the tables in docs/performance.md."""
+"""Measure for about five minutes, and rewrite the tables in docs/performance.md."""
 import argparse
 import json
 import re
@@ -19,19 +19,23 @@ SHORT = "--duration=500ms redsync-cycle redsync-threads"
 LONG = "--rounds=3 redsync-one-key redsync-eager redsync-handover"
 RUNS = [(0, f"{SHORT} cycle single-node threads event-loop fenced one-key-threads one-key-clients"),
         (0, f"{LONG} renewal"), (0, "minority-down minority-slow minority-slow-raw"),
-        (0, "cluster redsync-cluster"), (2, SHORT), (2, f"{LONG} --ttl=1m"), (2, "minority-slow"), (2, "--rounds=3 --duration=5s waiters")]
+        (0, "cluster redsync-cluster"), (2, SHORT), (2, f"{LONG} --ttl=1m"), (2, "minority-slow"),
+        (0, "waiters long-holds busy-keys semaphore semaphore-threads"), (2, "waiters"), (10, "handover")]
 
 
 def format_number(value):
     return "" if value is None else f"{value:,.{2 if value < 10 else 0}f}"
 
 
-def measure(bench, redsync):
+def measure(bench, redsync, is_selected):
     """Return the metrics of the runs that succeed, by workload, name and round-trip time."""
     results = {}
     for rtt, arguments in RUNS:
-        command = [bench, "--json", "--redsync", redsync, *arguments.split(), *([f"--rtt={rtt}ms"] if rtt else [])]
-        run = subprocess.run(command, stdout=subprocess.PIPE)
+        options = [word for word in arguments.split() if word.startswith("--")] + ([f"--rtt={rtt}ms"] if rtt else [])
+        workloads = [word for word in arguments.split() if word not in options and is_selected(word)]
+        if not workloads:
+            continue
+        run = subprocess.run([bench, "--json", "--redsync", redsync, *options, *workloads], stdout=subprocess.PIPE)
         for metric in json.loads(run.stdout)["metrics"] if run.returncode == 0 else []:
             results[metric["workload"], metric["metric"], rtt] = metric
             if metric.get("met") is False:
@@ -42,14 +46,24 @@ def measure(bench, redsync):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("bench", help="the redlock-bench of a release build")
-    bench, stale = parser.parse_args().bench, []
+    parser.add_argument("workloads", nargs="*", help="rewrite only the rows of these workloads")
+    arguments, stale = parser.parse_args(), []
+    unknown = set(arguments.workloads) - {row[2] for row in ROW.finditer(DOCUMENT.read_text())}
+    if unknown:
+        parser.error(f"the tables have no row for {', '.join(sorted(unknown))}")
+
+    def is_selected(workload):
+        return not arguments.workloads or workload in arguments.workloads
+
     with tempfile.TemporaryDirectory() as directory:
         redsync = f"{directory}/redsync-bench"
         subprocess.run(["go", "-C", ROOT / "tools/bench/redsync", "build", "-buildvcs=false", "-o", redsync], check=True)
-        results = measure(bench, redsync)
+        results = measure(arguments.bench, redsync, is_selected)
 
     def fill(row):
         start, workload, name, rtt = row.groups()
+        if not is_selected(workload):
+            return row[0]
         rtts, fields = ([int(rtt)], ["value", "baseline", "ratio"]) if rtt else ([0, 2], ["value", "baseline"])
         metrics = [results.get((workload, name, rtt)) for rtt in rtts]
         if None in metrics:

@@ -22,7 +22,7 @@
 #include "testkit/proxy/resp_scanner.h"
 
 enum {
-    PROXY_CONNECTIONS_MAX = 4096,         /* further connections are reset */
+    PROXY_CONNECTIONS_MAX = 16384,        /* further connections are reset */
     PROXY_STREAM_BYTES = 8 * 1024 * 1024, /* reading pauses above this size */
     PROXY_EFFECTS_MAX = 8,                /* pending per connection; more cause a reset */
     PROXY_NAMES_MAX = 256                 /* distinct command names that are counted */

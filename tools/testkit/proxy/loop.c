@@ -196,13 +196,6 @@ void *proxy_context(const struct proxy *proxy)
     return proxy->context;
 }
 
-int64_t proxy_cpu_ns(const struct proxy *proxy)
-{
-    clockid_t clock;
-
-    return pthread_getcpuclockid(proxy->thread, &clock) == 0 ? clock_read_ns(clock) : 0;
-}
-
 struct link *proxy_link(struct proxy *proxy, const char *name, int port)
 {
     struct sockaddr_in address = loopback_address(port);

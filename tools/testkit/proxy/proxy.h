@@ -33,8 +33,6 @@ struct proxy *proxy_start(uint64_t seed, proxy_listener *listener, void *context
 void proxy_stop(struct proxy *proxy);
 /* Return the context that was passed to proxy_start(). */
 void *proxy_context(const struct proxy *proxy);
-/* Return the CPU time that the proxy's thread has used. */
-int64_t proxy_cpu_ns(const struct proxy *proxy);
 
 /* Add a link from a free loopback port to `target`. The name is copied. Return the link, which the
  * proxy owns, or NULL with errno set. */
