@@ -102,6 +102,9 @@ for entry in "$root"/*; do
 done
 cd "$work/source"
 
+words=$(wc -w <README.md)
+[ "$words" -le 900 ] || fail "README.md has $words words, but the limit is 900; move details to a guide"
+
 choose_ports
 blocks=$(sed "s/:6379/:$port/" README.md | awk -v prefix="$work/block" '
     /^```/ { inside = !inside; count += inside; next }
