@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.18)
-project(redlock VERSION 0.1.0 DESCRIPTION "Distributed lock over independent Redis or Valkey servers" LANGUAGES C)
+project(redlock VERSION 0.2.0 DESCRIPTION "Distributed lock over independent Redis or Valkey servers" LANGUAGES C)
 
 if(CMAKE_SOURCE_DIR STREQUAL PROJECT_SOURCE_DIR)
     set(top_level ON)
@@ -156,7 +156,7 @@ endif()
 
 # redlock follows BUILD_SHARED_LIBS. redlock_static always links statically.
 add_library(redlock $<TARGET_OBJECTS:redlock_objects>)
-set_target_properties(redlock PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0)
+set_target_properties(redlock PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0.2)
 set(libraries redlock)
 if(BUILD_SHARED_LIBS)
     add_library(redlock_static STATIC $<TARGET_OBJECTS:redlock_objects>)

@@ -1436,9 +1436,9 @@ REDLOCK_API int redlock_process(redlock_client *client);
 /* ---- Version ------------------------------------------------------------- */
 
 #define REDLOCK_VERSION_MAJOR 0
-#define REDLOCK_VERSION_MINOR 1
+#define REDLOCK_VERSION_MINOR 2
 #define REDLOCK_VERSION_PATCH 0
-#define REDLOCK_VERSION_STRING "0.1.0"
+#define REDLOCK_VERSION_STRING "0.2.0"
 
 /** The version of this header for use in `#if`. Version 1.2.3 is 10203. */
 #define REDLOCK_VERSION_NUMBER                                                                     \

@@ -56,7 +56,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     begin_step "shared library by pkg-config"
     $cc -std=c11 $strict "$root/tests/scripts/consumer/main.c" -o "$work/shared" $(pkg-config --cflags --libs redlock)
     expect_version env LD_LIBRARY_PATH="$libdir" "$work/shared"
-    readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.0\]' || fail "the program does not link to libredlock.so.0"
+    readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.0\.2\]' || fail "the program does not link to libredlock.so.0.2"
 
     begin_step "static library by pkg-config --static"
     mkdir "$work/static"
