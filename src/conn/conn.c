@@ -380,13 +380,25 @@ static bool drop_requests(struct redlock__conn *conn)
     return set_in_flight;
 }
 
-/* Return true if `host` is listed in the node's URI. */
-static bool is_seed(const struct redlock__conn_config *config, const struct redlock__host *host)
+/* Write the connection's host and port to `address`, with the URI's host if it has no name. */
+static void format_host(const struct redlock__conn *conn, char address[REDLOCK_ADDRESS_LEN])
 {
-    for (uint32_t i = 0; i < config->seed_count; i++)
-        if (redlock__host_equals(&config->seeds[i], host))
+    const char *configured = conn->config.address, *colon = strrchr(configured, ':');
+
+    if (conn->host.name[0] == '\0' && colon != NULL)
+        (void)snprintf(address, REDLOCK_ADDRESS_LEN, "%.*s:%u", (int)(colon - configured),
+                       configured, (unsigned)conn->host.port);
+    else
+        (void)redlock__host_format(&conn->host, address);
+}
+
+/* Return true if the connection's host, whose text is `address`, is listed in the node's URI. */
+static bool is_seed(const struct redlock__conn *conn, const char *address)
+{
+    for (uint32_t i = 0; i < conn->config.seed_count; i++)
+        if (redlock__host_equals(&conn->config.seeds[i], &conn->host))
             return true;
-    return false;
+    return strcmp(address, conn->config.address) == 0;
 }
 
 /* Append the connection's address to the reason `text`, unless it is the configured one. If it has
@@ -396,17 +408,18 @@ static void append_host(const struct redlock__conn *conn, char text[REDLOCK_TEXT
     char address[REDLOCK_ADDRESS_LEN];
     const char *origin = "";
     size_t used = strlen(text);
+    bool suspect = !conn->reached_host;
 
     if (!conn->has_host || conn->host.port == 0 || conn->config.to_sentinel)
         return;
-    if (!conn->reached_host && conn->config.sentinels != NULL)
+    format_host(conn, address);
+    if (suspect && conn->config.sentinels != NULL)
         origin = ", which the Sentinels announce; if it is up, check their \"sentinel monitor\" "
                  "address and its replica-announce-ip and replica-announce-port";
-    else if (!conn->reached_host && !is_seed(&conn->config, &conn->host))
+    else if (suspect && !is_seed(conn, address))
         origin = ", which the cluster announces; if it is up, check its cluster-announce-ip and "
                  "cluster-announce-port";
-    (void)snprintf(text + used, REDLOCK_TEXT_LEN - used, " (at %.100s%s)",
-                   redlock__host_format(&conn->host, address), origin);
+    (void)snprintf(text + used, REDLOCK_TEXT_LEN - used, " (at %.100s%s)", address, origin);
 }
 
 /* Move to DOWN with a formatted reason, and ask the driver to close the socket. */

@@ -505,6 +505,32 @@ START_TEST(test_replica_is_reconnected_at_a_limited_rate)
 }
 END_TEST
 
+static const struct {
+    struct redlock__host host;
+    const char *start; /* of the error */
+} members[] = {{{"first", 1}, "refused (at first:1)"},
+               {{"", 1}, "refused (at first:1)"},
+               {{"second", 2}, "refused (at second:2)"},
+               {{"first", 2}, "refused (at first:2, which the cluster announces"},
+               {{"", 3}, "refused (at first:3, which the cluster announces"}};
+
+START_TEST(test_only_an_address_outside_the_uri_counts_as_announced)
+{
+    struct redlock__conn_config config = default_config;
+
+    (void)snprintf(config.address, sizeof config.address, "first:1");
+    config.seeds = &(const struct redlock__host){"second", 2};
+    config.seed_count = 1;
+    setup_with(&config);
+    redlock__conn_redirect(conn, &members[_i].host, now);
+    ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
+    redlock__conn_fail(conn, "refused", now);
+    ck_assert_pstr_eq(strstr(redlock__conn_last_error(conn), members[_i].start),
+                      redlock__conn_last_error(conn));
+    teardown();
+}
+END_TEST
+
 static Suite *failures_suite(void)
 {
     Suite *suite = suite_create("conn_failures");
@@ -531,6 +557,8 @@ static Suite *failures_suite(void)
     tcase_add_loop_test(backoffs, test_only_a_successful_reply_shortens_the_backoff, 0, 2);
     tcase_add_test(backoffs, test_reconnect_now_is_rate_limited);
 
+    tcase_add_loop_test(no_fixture, test_only_an_address_outside_the_uri_counts_as_announced, 0,
+                        (int)(sizeof(members) / sizeof(members[0])));
     tcase_add_test(no_fixture, test_jitter_differs_by_seed);
     tcase_add_test(no_fixture, test_any_allocation_may_fail);
     return suite;
