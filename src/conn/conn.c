@@ -31,7 +31,8 @@ struct redlock__conn {
     struct redlock__conn_config config;
     struct redlock__host host; /* valid if has_host is set */
     bool has_host;
-    bool reached_host; /* a server at `host` has accepted or refused a handshake */
+    bool reached_host;    /* a server at `host` has accepted or refused a handshake */
+    bool lacks_resources; /* the latest attempt failed for want of local resources */
     enum redlock__conn_failure last_failure;
     redlock_refusal last_refusal; /* the server's error behind last_error, if any */
     bool login_refused; /* the last handshake, which used the current credentials, was refused */
@@ -332,7 +333,7 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
     case REDLOCK__CONN_CONNECTING:
         conn->attempts++;
         conn->connecting_since_ns = now_ns;
-        conn->tls_started = false;
+        conn->tls_started = conn->lacks_resources = false;
         conn->lookup_deadline_ns = REDLOCK__NEVER;
         break;
     case REDLOCK__CONN_HANDSHAKE:
@@ -408,7 +409,7 @@ static void append_host(const struct redlock__conn *conn, char text[REDLOCK_TEXT
     char address[REDLOCK_ADDRESS_LEN];
     const char *origin = "";
     size_t used = strlen(text);
-    bool suspect = !conn->reached_host;
+    bool suspect = !conn->reached_host && !conn->lacks_resources;
 
     if (!conn->has_host || conn->host.port == 0 || conn->config.to_sentinel)
         return;
@@ -887,6 +888,11 @@ void redlock__conn_start_lookup_timer(struct redlock__conn *conn)
 bool redlock__conn_lookup_is_overdue(const struct redlock__conn *conn)
 {
     return conn->lookup_deadline_ns == REDLOCK__NEVER;
+}
+
+void redlock__conn_record_shortage(struct redlock__conn *conn)
+{
+    conn->lacks_resources = true;
 }
 
 void redlock__conn_tls_started(struct redlock__conn *conn)

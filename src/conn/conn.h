@@ -236,6 +236,10 @@ void redlock__conn_start_lookup_timer(struct redlock__conn *conn);
 /* Return true if the DNS lookup timer has expired or was not started. */
 bool redlock__conn_lookup_is_overdue(const struct redlock__conn *conn);
 
+/* Record that this process lacks the descriptors, threads or memory for the current attempt, so
+ * that its failure is not blamed on the server's address. */
+void redlock__conn_record_shortage(struct redlock__conn *conn);
+
 /* Record that the TLS handshake has begun, so that a connect timeout can name that step. */
 void redlock__conn_tls_started(struct redlock__conn *conn);
 

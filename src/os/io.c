@@ -141,6 +141,8 @@ static void fail_transport(struct redlock__io *io, uint32_t i, const char *prefi
     if (reason == NULL)
         reason = redlock__errno_text(errnum, buffer);
     (void)snprintf(text, sizeof text, "%s%s", prefix, reason);
+    if (errnum == EMFILE || errnum == ENFILE || errnum == ENOMEM || errnum == ENOBUFS)
+        redlock__conn_record_shortage(redlock__engine_conn(io->engine, i));
     set_state(io, &io->transports[i], TRANSPORT_FAILED);
     io->dirty |= REDLOCK__ALL_DIRTY;
     redlock__engine_conn_failed(io->engine, i, text, redlock__clock_ns());
@@ -297,6 +299,7 @@ static void start_connect(struct redlock__io *io, uint32_t i)
         transport->lookup = redlock__lookup_new(
             transport->endpoint, io->poll_sets[REDLOCK__POLLER_BACKGROUND].notifier.fds[1]);
     if (transport->lookup == NULL) {
+        redlock__conn_record_shortage(redlock__engine_conn(io->engine, i));
         finish_resolving(io, i,
                          errno == ENOMEM ? "out of memory" : "cannot start a resolver thread");
         return;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #include "driver.h"
 #include "servers.h"
@@ -284,6 +285,35 @@ START_TEST(test_refused_login_is_not_blamed_on_the_announced_address)
 }
 END_TEST
 
+/* The client connects to a shard when it first needs it. */
+START_TEST(test_lack_of_descriptors_is_not_blamed_on_the_announced_address)
+{
+    struct rlimit before, none;
+    redlock_options options;
+    redlock_error error = {0};
+    redlock_client *client;
+    redlock_lock *lock;
+    int rc;
+
+    start_cluster(3, 0);
+    redlock_options_init(&options);
+    options.node_timeout_ms = options.connect_timeout_ms = 60000;
+    ck_assert_int_eq(redlock_client_new(servers_uri(AWAY), &options, &client, NULL), REDLOCK_OK);
+    ck_assert_int_eq(redlock_acquire(client, "b", 600000, NULL, &lock, NULL), REDLOCK_OK);
+    ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_OK);
+    ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &before), 0);
+    none = (struct rlimit){.rlim_cur = 1, .rlim_max = before.rlim_max};
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &none), 0);
+    rc = redlock_acquire(client, "sync", 600000, NULL, &lock, &error);
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &before), 0);
+    ck_assert_int_eq(rc, REDLOCK_NO_QUORUM);
+    ck_assert_msg(strstr(error.message, "too many open files") != NULL &&
+                      strstr(error.message, "announce") == NULL,
+                  "%.900s", error.message);
+    redlock_client_free(client);
+}
+END_TEST
+
 /* The second seed accepts the connection, and answers only when its pause has ended. */
 START_TEST(test_diagnosis_waits_for_the_next_seed)
 {
@@ -499,6 +529,7 @@ int main(void)
     tcase_add_loop_test(cluster, test_cluster_takes_any_keys, 0, 2);
     tcase_add_test(cluster, test_error_names_the_announced_address_that_failed);
     tcase_add_test(cluster, test_refused_login_is_not_blamed_on_the_announced_address);
+    tcase_add_test(cluster, test_lack_of_descriptors_is_not_blamed_on_the_announced_address);
     tcase_add_test(cluster, test_diagnosis_waits_for_the_next_seed);
     tcase_add_test(cluster, test_doctor_blames_no_shard_if_members_are_listed_as_nodes);
     tcase_add_test(cluster, test_permits_can_be_taken_and_listed_on_several_shards);
