@@ -546,6 +546,10 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
         fail_with_server_error(conn, &event->reply, now_ns);
         return false;
     }
+    /* The node's name is only its first seed or Sentinel. The router parses redirections. */
+    if (event->reply.vote == REDLOCK_VOTE_ERROR && event->reply.refusal != REDLOCK_REFUSAL_MOVED &&
+        event->reply.refusal != REDLOCK_REFUSAL_ASK)
+        append_host(conn, event->reply.text);
     conn->answered = *request;
     event->request = request->timed_out ? NULL : &conn->answered;
     redlock__pending_pop(&conn->queue);

@@ -234,14 +234,10 @@ static void query_node(struct redlock__inspector *inspector, struct redlock__ins
         inspection->pending |= redlock__node_bit(node);
 }
 
-/* Record that the scan of `node` failed, with the shard and with what the scan needs. */
-static void fail_scan(const struct redlock__inspector *inspector,
-                      struct redlock__inspection *inspection, uint32_t node, const char *reason)
+/* Record that the scan of `node` failed, with what the scan needs. */
+static void fail_scan(struct redlock__inspection *inspection, uint32_t node, const char *reason)
 {
     redlock_node_result *result = &inspection->nodes[node];
-    uint32_t shard = inspection->scan->nodes[node].shard;
-    char address[REDLOCK_ADDRESS_LEN];
-    size_t used;
 
     result->vote = REDLOCK_VOTE_ERROR;
     /* A declared key would not help, because such a service then scans only that key's shard. */
@@ -253,12 +249,6 @@ static void fail_scan(const struct redlock__inspector *inspector,
     else
         (void)redlock__explain_error(result->text, result->refusal, reason,
                                      "+eval +scan +getrange +pttl");
-    used = strlen(result->text);
-    if (shard != 0)
-        (void)snprintf(
-            result->text + used, sizeof result->text - used, " (at %.100s)",
-            redlock__host_format(&redlock__router_map(inspector->router, node)->members[shard].name,
-                                 address));
 }
 
 /* Request the next page of a scan and mark `node` as pending, or record why that failed. A page
@@ -272,13 +262,12 @@ static void request_page(struct redlock__inspector *inspector,
 
     (void)snprintf(cursor, sizeof cursor, "%" PRIu64, inspection->scan->nodes[node].cursor);
     if (!redlock__conn_supports(inspector->pool->conns[node], REDLOCK__CMD_SCAN))
-        fail_scan(inspector, inspection, node,
-                  "?proxy=1 disables SCAN; connect to the server directly");
+        fail_scan(inspection, node, "?proxy=1 disables SCAN; connect to the server directly");
     else if (send_request(inspector, inspection, node, REDLOCK__CMD_SCAN, args, REDLOCK__NEVER,
                           now_ns))
         inspection->pending |= redlock__node_bit(node);
     else
-        fail_scan(inspector, inspection, node, "out of memory, or too many pending requests");
+        fail_scan(inspection, node, "out of memory, or too many pending requests");
 }
 
 /* Start to scan the node's next shard. Return false if there is none. */
@@ -326,7 +315,7 @@ static void record_page(struct redlock__inspector *inspector,
     if (reply->vote == REDLOCK_VOTE_OURS)
         failure = redlock__scan_add_page(inspection->scan, node, reply->page, reply->page_len);
     if (failure != NULL)
-        fail_scan(inspector, inspection, node, failure);
+        fail_scan(inspection, node, failure);
     else if (inspection->scan->nodes[node].cursor != 0)
         request_page(inspector, inspection, node, now_ns);
     else

@@ -314,6 +314,23 @@ START_TEST(test_lack_of_descriptors_is_not_blamed_on_the_announced_address)
 }
 END_TEST
 
+/* The first seed is dead. The keys are on the second seed and on another member. */
+START_TEST(test_error_names_the_member_that_replied)
+{
+    char uri[256], text[128];
+
+    start_cluster(3, 0);
+    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_refused(), servers_address(AWAY));
+    use_uri(uri);
+    for (int i = 0; i < 2; i++) {
+        EXPECT_OK(i == 0 ? AWAY : HOME, "CONFIG", "SET", "maxmemory", "1");
+        EXPECT_EXIT(NO_QUORUM, "acquire", "-n", i == 0 ? "b" : "sync");
+        (void)snprintf(text, sizeof text, "(at %s)", servers_address(i == 0 ? AWAY : HOME));
+        driver_assert_output(&driver, text);
+    }
+}
+END_TEST
+
 /* The second seed accepts the connection, and answers only when its pause has ended. */
 START_TEST(test_diagnosis_waits_for_the_next_seed)
 {
@@ -530,6 +547,7 @@ int main(void)
     tcase_add_test(cluster, test_error_names_the_announced_address_that_failed);
     tcase_add_test(cluster, test_refused_login_is_not_blamed_on_the_announced_address);
     tcase_add_test(cluster, test_lack_of_descriptors_is_not_blamed_on_the_announced_address);
+    tcase_add_test(cluster, test_error_names_the_member_that_replied);
     tcase_add_test(cluster, test_diagnosis_waits_for_the_next_seed);
     tcase_add_test(cluster, test_doctor_blames_no_shard_if_members_are_listed_as_nodes);
     tcase_add_test(cluster, test_permits_can_be_taken_and_listed_on_several_shards);
