@@ -19,6 +19,8 @@ enum {
     MAX_WAITING = REDLOCK__CONN_MAX_PENDING /* pending requests at which no more may wait */
 };
 
+#define LOST_SHARD "a shard has no address; see the primary that CLUSTER NODES flags noaddr"
+
 /* A request that waits for a connection, or has failed to get one. */
 struct request {
     struct redlock__link link;
@@ -384,6 +386,8 @@ static bool intercept_event(struct redlock__router *router, struct redlock__clus
     /* The sender chooses commands by what the main connection knows. */
     redlock__conn_record_refusal(cluster->conn, event->tag.command, event->reply.refusal, now_ns);
     i = read_redirection(cluster, conn, &event->reply);
+    if (event->reply.refusal == REDLOCK_REFUSAL_MOVED && strstr(event->reply.text, " :0") != NULL)
+        (void)snprintf(event->reply.text, sizeof event->reply.text, LOST_SHARD);
     if (i == REDLOCK__ANY_MEMBER || event->request == NULL ||
         event->tag.redirections++ >= REDLOCK__MAX_REDIRECTIONS)
         return false;
@@ -509,8 +513,7 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
         (void)redlock__explain_error(cluster->map_error.text, reply->refusal, reply->text,
                                      "+cluster|nodes");
     if (reply->vote == REDLOCK_VOTE_OURS && redlock__has_lost_shard(reply->page))
-        (void)snprintf(cluster->map_error.text, sizeof cluster->map_error.text,
-                       "a shard has no address; see the primary that CLUSTER NODES flags noaddr");
+        (void)snprintf(cluster->map_error.text, sizeof cluster->map_error.text, LOST_SHARD);
     if (redlock__refusal_is_permanent(reply->refusal))
         return; /* Redirections alone will fill the map. */
     /* Every member may have been replaced. Only the configured address can say so. */

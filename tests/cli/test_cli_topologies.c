@@ -331,6 +331,19 @@ START_TEST(test_error_names_the_member_that_replied)
 }
 END_TEST
 
+/* The other members redirect the keys of a member that has been reset to the address ":0". */
+START_TEST(test_error_explains_a_shard_without_an_address)
+{
+    start_cluster(3, 0);
+    EXPECT_OK(HOME, "CLUSTER", "RESET", "HARD");
+    AWAIT_WITHIN(DRIVER_TIMEOUT_MS,
+                 strstr(servers_command(AWAY, "CLUSTER", "NODES", NULL), "noaddr") != NULL);
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    driver_assert_output(&driver, "a shard has no address");
+    ck_assert_ptr_null(strstr(driver.err.bytes, "announce"));
+}
+END_TEST
+
 /* The second seed accepts the connection, and answers only when its pause has ended. */
 START_TEST(test_diagnosis_waits_for_the_next_seed)
 {
@@ -548,6 +561,7 @@ int main(void)
     tcase_add_test(cluster, test_refused_login_is_not_blamed_on_the_announced_address);
     tcase_add_test(cluster, test_lack_of_descriptors_is_not_blamed_on_the_announced_address);
     tcase_add_test(cluster, test_error_names_the_member_that_replied);
+    tcase_add_test(cluster, test_error_explains_a_shard_without_an_address);
     tcase_add_test(cluster, test_diagnosis_waits_for_the_next_seed);
     tcase_add_test(cluster, test_doctor_blames_no_shard_if_members_are_listed_as_nodes);
     tcase_add_test(cluster, test_permits_can_be_taken_and_listed_on_several_shards);
