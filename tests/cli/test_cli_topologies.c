@@ -444,6 +444,8 @@ END_TEST
 
 START_TEST(test_job_survives_a_migration_of_its_slot)
 {
+    char ticket[REDLOCK_TICKET_LEN];
+
     start_cluster(3, 0);
     start_job();
     set_slot(AWAY, "IMPORTING", HOME);
@@ -452,7 +454,10 @@ START_TEST(test_job_survives_a_migration_of_its_slot)
     EXPECT_OK(HOME, "MIGRATE", "127.0.0.1", strchr(servers_address(AWAY), ':') + 1, "sync", "0",
               "10000");
     expect_renewal(AWAY);
-    EXPECT_EXIT(0, "run", "-n", "{sync}new", "--", "true");
+    /* The watchdog of a second job would mislead virtual_time_renew(). */
+    EXPECT_EXIT(0, "acquire", "-n", "--ttl", VIRTUAL_TTL, "{sync}new");
+    driver_copy_ticket(&driver, ticket);
+    EXPECT_EXIT(0, "release", "{sync}new", ticket);
     ck_assert_int_eq(count_keys(AWAY), 1);
     set_slot(AWAY, "NODE", AWAY);
     set_slot(HOME, "NODE", AWAY);
