@@ -1,6 +1,6 @@
 /**
  * @file
- * A header-only C++17 wrapper for redlock.h.
+ * A header-only C++17 wrapper for redlock.h. docs/cpp.md is a guide to it.
  *
  * @code
  * redlock::client client("redis://a,redis://b,redis://c");
@@ -9,16 +9,26 @@
  *     write_report(); // The lock is released when the `if` ends.
  * @endcode
  *
- * Failures throw redlock::error. Thread safety and blocking times are those of the C functions, and
- * native_handle() gives access to the rest of the C API. A lock keeps its client's connections
- * open, so the two may be destroyed in any order. Do not destroy the last of them in a callback.
+ * Failures throw redlock::error. Each function has the thread safety and the blocking time of the C
+ * function that it wraps, and native_handle() gives access to the rest of the C API. Threads may
+ * share a client. Do not move, release or destroy a lock while another thread uses it.
+ *
+ * A lock keeps its client's connections open, so the two may be destroyed in any order. Destroying
+ * the last of them waits for the client's callbacks, so do not do that in a callback.
  */
 #ifndef REDLOCK_HPP
 #define REDLOCK_HPP
 
+#if !defined(__cplusplus) || __cplusplus < 201703L
+#error "redlock.hpp requires C++17 or later. Compile with -std=c++17, or use redlock.h."
+/* Compilers continue after #error and bury it in further errors, but stop at a missing file. */
+#include "stopping because C++17 is required"
+#endif
+
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <stdexcept>
@@ -46,13 +56,17 @@ class error : public std::runtime_error
     {
     }
 
-    /** Get the ::redlock_result. */
+    /** Get the ::redlock_result of the call, such as REDLOCK_BUSY or REDLOCK_TIMED_OUT. */
     int code() const noexcept
     {
         return code_;
     }
 
-    /** Get the result of the last attempt after REDLOCK_TIMED_OUT, and otherwise code(). */
+    /**
+     * Get the reason for the failure. After REDLOCK_TIMED_OUT, this is the result of the last
+     * attempt, which tells a busy lock (REDLOCK_BUSY) from an outage (REDLOCK_NO_QUORUM). Otherwise
+     * it is equal to code().
+     */
     int cause() const noexcept
     {
         return cause_;
@@ -75,9 +89,73 @@ void call(Function function, Arguments... arguments)
         throw error(details.code, details.cause, details.message);
 }
 
+using loss_function = std::function<void(const error &)>;
+
+/**
+ * Passes the losses of one call's locks to their lock_options::on_lost() function.
+ *
+ * The C library may use this object until the last REDLOCK_EVENT_CLOSED, which can follow the
+ * release. The function must not outlive the release, because it may refer to local variables.
+ */
+class loss_watch
+{
+  public:
+    explicit loss_watch(std::shared_ptr<loss_function> function) noexcept
+        : function_(std::move(function))
+    {
+    }
+
+    /** Keep `watch` alive for one more C handle. Call this before any of them is released. */
+    static void add_lock(const std::shared_ptr<loss_watch> &watch) noexcept
+    {
+        watch->self_ = watch;
+        watch->locks_++;
+        watch->open_handles_++;
+    }
+
+    /** Wait for a running call after a release or detach, and drop the function after the last. */
+    void remove_lock() noexcept
+    {
+        std::shared_ptr<loss_function> unused;
+        std::lock_guard guard(running_);
+
+        if (--locks_ == 0)
+            unused = std::move(function_);
+    }
+
+    /** The ::redlock_event_fn, whose context is a loss_watch. */
+    static void on_event(void *context, redlock_lock *handle, redlock_event event) noexcept
+    {
+        auto *watch = static_cast<loss_watch *>(context);
+
+        if (event == REDLOCK_EVENT_LOST)
+            watch->report_loss(handle);
+        else if (event == REDLOCK_EVENT_CLOSED && --watch->open_handles_ == 0)
+            std::exchange(watch->self_, nullptr).reset();
+    }
+
+  private:
+    void report_loss(const redlock_lock *handle)
+    {
+        std::lock_guard guard(running_);
+        auto function = function_; /* The function may release its lock, and so drop itself. */
+        redlock_error details;
+        int result = redlock_loss(handle, &details); /* REDLOCK_ERR_STATE after a release */
+
+        if (result == REDLOCK_LOST || result == REDLOCK_EXPIRED)
+            (*function)(error(details.code, details.cause, details.message));
+    }
+
+    std::recursive_mutex running_; /* guards the next two fields, and is held during a call */
+    std::shared_ptr<loss_function> function_;
+    std::size_t locks_ = 0;
+    std::size_t open_handles_ = 0;
+    std::shared_ptr<loss_watch> self_;
+};
+
 } // namespace detail
 
-/** Client options, initialized to their defaults. */
+/** Client options, initialized to their defaults. ::redlock_options describes the fields. */
 struct client_options : redlock_options {
     client_options() noexcept
     {
@@ -105,28 +183,31 @@ struct lock_options {
         return *this;
     }
 
-    /** Count the lock as held only while more than this time remains. */
+    /** Report the lock as lost this long before it expires, so that your work has time to stop. */
     lock_options &min_validity(milliseconds time) noexcept
     {
         native.min_validity_ms = time.count();
         return *this;
     }
 
-    /** Keep the key for this time after the acquire, even if the lock is released earlier. */
+    /**
+     * Keep the key for this time after the acquire, even if the lock is released earlier. A short
+     * job that several hosts start on the same schedule then runs on only one of them.
+     */
     lock_options &min_hold(milliseconds time) noexcept
     {
         native.min_hold_ms = time.count();
         return *this;
     }
 
-    /** Stop renewing and lose the lock after this time. */
+    /** Stop renewing and lose the lock after this time, so that a hung job cannot keep it. */
     lock_options &max_hold(milliseconds time) noexcept
     {
         native.max_hold_ms = time.count();
         return *this;
     }
 
-    /** Renew the lock in the background. */
+    /** Extend the lock in the background until it is released, so that it can outlast its TTL. */
     lock_options &renew(bool enabled = true) noexcept
     {
         native.renew = enabled;
@@ -140,12 +221,37 @@ struct lock_options {
         return *this;
     }
 
-    /** Obtain a fencing token. */
+    /** Obtain a fencing token; see lock::fencing_token(). Requires strict mode. */
     lock_options &fence(bool enabled = true) noexcept
     {
         native.fence = enabled;
         return *this;
     }
+
+    /**
+     * Call `function` with the cause when the lock expires or is lost, so that it can interrupt
+     * your work. With acquire_all(), it is called for each key that is lost. The call can come
+     * late, so also check lock::is_held() before important steps.
+     *
+     * The function runs on the client's callback thread, possibly before the acquire has returned.
+     * It must not throw. This option replaces `native.on_event`.
+     *
+     * The function never runs for a lock that has been destroyed, released or detached, so it may
+     * refer to variables that were declared before the lock. To ensure that, those operations wait
+     * for a running call. Do not perform them while holding a mutex that the function takes.
+     */
+    lock_options &on_lost(std::function<void(const error &)> function)
+    {
+        on_lost_ = nullptr;
+        if (function)
+            on_lost_ = std::make_shared<detail::loss_function>(std::move(function));
+        return *this;
+    }
+
+  private:
+    friend class client;
+
+    std::shared_ptr<detail::loss_function> on_lost_;
 };
 
 /**
@@ -161,7 +267,8 @@ class [[nodiscard]] lock
     lock() noexcept = default;
 
     lock(lock &&other) noexcept
-        : client_(std::move(other.client_)), handle_(std::exchange(other.handle_, nullptr))
+        : client_(std::move(other.client_)), handle_(std::exchange(other.handle_, nullptr)),
+          watch_(std::move(other.watch_))
     {
     }
 
@@ -172,13 +279,14 @@ class [[nodiscard]] lock
 
         std::swap(client_, previous.client_);
         std::swap(handle_, previous.handle_);
+        std::swap(watch_, previous.watch_);
         return *this;
     }
 
     /** Release the lock and ignore the result. Call release() to learn whether it was lost. */
     ~lock()
     {
-        (void)redlock_release(handle_, nullptr);
+        (void)release_handle(nullptr);
     }
 
     /** Check that the object is not empty. The lock may have ended since; see is_held(). */
@@ -188,7 +296,7 @@ class [[nodiscard]] lock
     }
     explicit operator bool() const && = delete;
 
-    /** Check by the local clock whether the lock is valid. */
+    /** Check that the lock is still valid. It sends no request, so call it before each step. */
     bool is_held() const &noexcept
     {
         return redlock_is_held(handle_) != 0;
@@ -208,7 +316,10 @@ class [[nodiscard]] lock
         return milliseconds(redlock_remaining_ms(handle_));
     }
 
-    /** Get the fencing token. Throws if the lock has none. */
+    /**
+     * Get the number that orders this owner after all earlier ones; see redlock_fencing_token().
+     * Throws unless the lock was acquired with lock_options::fence().
+     */
     std::int64_t fencing_token() const
     {
         std::int64_t token = redlock_fencing_token(handle_);
@@ -219,26 +330,29 @@ class [[nodiscard]] lock
         return token;
     }
 
-    /** Make the lock expire `ttl` from now. Zero reuses the current TTL. */
+    /** Make the lock expire `ttl` from now, or throw. Zero reuses the current TTL. */
     void extend(milliseconds ttl = milliseconds::zero()) &
     {
         detail::call(redlock_extend, handle_, ttl.count());
     }
 
-    /** Throw unless a quorum of the nodes still stores the lock. */
+    /** Ask the nodes, and throw unless a quorum of them still stores the lock. */
     void verify() const &
     {
         detail::call(redlock_verify, handle_);
     }
     void verify() const && = delete;
 
-    /** Release the lock, if any. The object is empty afterwards, even if this throws. */
+    /**
+     * Release the lock, if any. Throws if the lock had already expired or been lost, or if too few
+     * nodes confirmed the release. The object is empty afterwards, even if this throws.
+     */
     void release()
     {
-        auto client = std::move(client_);
+        redlock_error details;
 
-        if (handle_ != nullptr)
-            detail::call(redlock_release, std::exchange(handle_, nullptr));
+        if (handle_ != nullptr && release_handle(&details) != REDLOCK_OK)
+            throw error(details.code, details.cause, details.message);
     }
 
     /** Give up the lock without releasing it, and return the ticket for client::take_over(). */
@@ -247,8 +361,7 @@ class [[nodiscard]] lock
         std::string ticket(REDLOCK_TICKET_LEN, '\0');
 
         detail::call(redlock_detach, handle_, ticket.data(), ticket.size());
-        handle_ = nullptr;
-        client_.reset();
+        clear();
         ticket.resize(ticket.find('\0'));
         return ticket;
     }
@@ -262,13 +375,38 @@ class [[nodiscard]] lock
   private:
     friend class client;
 
-    lock(std::shared_ptr<redlock_client> owner, redlock_lock *handle) noexcept
-        : client_(std::move(owner)), handle_(handle)
+    lock(std::shared_ptr<redlock_client> owner, redlock_lock *handle,
+         std::shared_ptr<detail::loss_watch> watch) noexcept
+        : client_(std::move(owner)), handle_(handle), watch_(std::move(watch))
     {
+        if (watch_)
+            detail::loss_watch::add_lock(watch_);
+    }
+
+    /** Release the C handle, empty this object, and return the result of the release. */
+    int release_handle(redlock_error *details) noexcept
+    {
+        int result = redlock_release(handle_, details);
+
+        if (result == REDLOCK_ERR_FORKED) /* A callback that ran during fork() never ends here. */
+            watch_.reset();
+        clear();
+        return result;
+    }
+
+    /** Empty this object after its C handle has been released or detached. */
+    void clear() noexcept
+    {
+        if (watch_)
+            watch_->remove_lock();
+        watch_.reset();
+        handle_ = nullptr;
+        client_.reset();
     }
 
     std::shared_ptr<redlock_client> client_;
     redlock_lock *handle_ = nullptr;
+    std::shared_ptr<detail::loss_watch> watch_;
 };
 
 /** The connections to a set of nodes. Move-only. */
@@ -287,37 +425,49 @@ class client
     client(client &&) noexcept = default;
     client &operator=(client &&) noexcept = default;
 
-    /** Acquire a lock. Throws after any failure, including another owner. */
+    /**
+     * Acquire a lock that expires after `ttl` unless it is extended; see redlock_acquire(). Throws
+     * after any failure, even if the lock is merely busy. The key may contain any bytes.
+     */
     lock acquire(std::string_view key, milliseconds ttl, lock_options options = {})
     {
         redlock_lock *handle = nullptr;
+        auto watch = watch_loss(options);
 
         detail::call(redlock_acquire, native_handle(), pass_key(key, options), ttl.count(),
                      &options.native, &handle);
-        return lock(handle_, handle);
+        return lock(handle_, handle, watch);
     }
 
-    /** Acquire a lock, or return an empty one if another owner holds it. An outage throws. */
+    /**
+     * Acquire a lock, or return an empty one if another owner still holds it when the wait ends.
+     * Every other failure throws, so an outage is never mistaken for a busy lock.
+     */
     lock try_acquire(std::string_view key, milliseconds ttl, lock_options options = {})
     {
         redlock_error details;
         redlock_lock *handle = nullptr;
+        auto watch = watch_loss(options);
 
         if (redlock_acquire(native_handle(), pass_key(key, options), ttl.count(), &options.native,
                             &handle, &details) == REDLOCK_OK)
-            return lock(handle_, handle);
+            return lock(handle_, handle, watch);
         if (details.cause == REDLOCK_BUSY)
             return lock();
         throw error(details.code, details.cause, details.message);
     }
 
-    /** Acquire all keys and return their locks in the same order, or acquire none and throw. */
+    /**
+     * Acquire all keys and return their locks in the same order, or acquire none and throw. Calls
+     * with overlapping keys cannot deadlock; see redlock_acquire_all().
+     */
     [[nodiscard]] std::vector<lock> acquire_all(const std::vector<std::string> &keys,
                                                 milliseconds ttl, lock_options options = {})
     {
         std::vector<const char *> names;
         std::vector<redlock_lock *> handles(keys.size());
         std::vector<lock> locks(keys.size());
+        auto watch = watch_loss(options);
 
         for (const std::string &key : keys) {
             if (key.find('\0') != std::string::npos)
@@ -329,7 +479,7 @@ class client
         detail::call(redlock_acquire_all, native_handle(), names.data(), names.size(), ttl.count(),
                      &options.native, handles.data());
         for (std::size_t i = 0; i < handles.size(); i++)
-            locks[i] = lock(handle_, handles[i]);
+            locks[i] = lock(handle_, handles[i], watch);
         return locks;
     }
 
@@ -338,10 +488,11 @@ class client
                         lock_options options = {})
     {
         redlock_lock *handle = nullptr;
+        auto watch = watch_loss(options);
 
         detail::call(redlock_acquire_permit, native_handle(), pass_key(name, options), limit,
                      ttl.count(), &options.native, &handle);
-        return lock(handle_, handle);
+        return lock(handle_, handle, watch);
     }
 
     /** Acquire a permit, or return an empty lock if all are in use. An outage throws. */
@@ -350,10 +501,11 @@ class client
     {
         redlock_error details;
         redlock_lock *handle = nullptr;
+        auto watch = watch_loss(options);
 
         if (redlock_acquire_permit(native_handle(), pass_key(name, options), limit, ttl.count(),
                                    &options.native, &handle, &details) == REDLOCK_OK)
-            return lock(handle_, handle);
+            return lock(handle_, handle, watch);
         if (details.cause == REDLOCK_BUSY)
             return lock();
         throw error(details.code, details.cause, details.message);
@@ -367,10 +519,11 @@ class client
     lock take_over(std::string_view key, const std::string &ticket, lock_options options = {})
     {
         redlock_lock *handle = nullptr;
+        auto watch = watch_loss(options);
 
         detail::call(redlock_import, native_handle(), pass_key(key, options), ticket.c_str(),
                      &options.native, &handle);
-        return lock(handle_, handle);
+        return lock(handle_, handle, watch);
     }
 
     /** Get the C handle, which this object still owns. */
@@ -384,6 +537,18 @@ class client
 
     explicit client(std::shared_ptr<redlock_client> handle) noexcept : handle_(std::move(handle))
     {
+    }
+
+    /** Route the events to a new loss_watch and return it, or return null without on_lost(). */
+    static std::shared_ptr<detail::loss_watch> watch_loss(lock_options &options)
+    {
+        if (!options.on_lost_)
+            return nullptr;
+        auto watch = std::make_shared<detail::loss_watch>(std::move(options.on_lost_));
+
+        options.native.on_event = detail::loss_watch::on_event;
+        options.native.event_context = watch.get();
+        return watch;
     }
 
     /** Store the key's length in `options` and return its bytes. Length 0 requires a C string. */
@@ -415,13 +580,19 @@ class client
 class mutex
 {
   public:
-    /** Name a key without locking it. The `wait` and `renew` options are ignored. */
+    /**
+     * Create a mutex for a key, without locking it. The `wait` and `renew` options are ignored,
+     * because each locking function sets its own wait and the lock is always renewed.
+     */
     mutex(const client &nodes, std::string key, milliseconds ttl, lock_options options = {})
         : client_(nodes.handle_), key_(std::move(key)), ttl_(ttl), options_(options.renew())
     {
     }
 
-    /** Wait for the lock, also through an outage. Throws after a cancellation or an error. */
+    /**
+     * Wait until the lock is acquired, even while the nodes are unreachable. Throws if the wait is
+     * cancelled, or after an error that waiting cannot resolve, such as a wrong password.
+     */
     void lock()
     {
         std::unique_lock local(local_);
@@ -474,7 +645,10 @@ class mutex
         local_.unlock();
     }
 
-    /** Get the lock, to check it or read its fencing token. Only its thread may call this. */
+    /**
+     * Get the underlying lock, to check that it is still held or to read its fencing token. Only
+     * the thread that has locked the mutex may call this.
+     */
     const redlock::lock &current() const noexcept
     {
         return current_;

@@ -2,8 +2,13 @@
  * The C++ wrapper.
  */
 #include "redlock.hpp"
+#include "redlock_monitor.h"
 
+#include <atomic>
 #include <check.h>
+#include <cstring>
+#include <future>
+#include <thread>
 #include <type_traits>
 
 extern "C" {
@@ -163,6 +168,132 @@ START_TEST(test_permits_are_locks)
 }
 END_TEST
 
+/* Delete the key of `lock`, and make the library notice that. */
+static void lose(const redlock::lock &lock)
+{
+    char key[64];
+
+    ck_assert_int_gt(redlock_key(lock.native_handle(), key, sizeof key), 0);
+    servers_command(0, "DEL", key, nullptr);
+    ck_assert_int_eq(redlock_extend(lock.native_handle(), 0, nullptr), REDLOCK_LOST);
+}
+
+/* Return the lock that one of the functions that take options has acquired for the key "a". */
+static redlock::lock acquire_with(int function, redlock::client &client,
+                                  const redlock::lock_options &options)
+{
+    switch (function) {
+    case 0:
+        return client.acquire("a", 10min, options);
+    case 1:
+        return client.try_acquire("a", 10min, options);
+    case 2:
+        return client.acquire_permit("a", 2, 10min, options);
+    case 3:
+        return client.try_acquire_permit("a", 2, 10min, options);
+    case 4: /* The other lock is released first, and must not take the callback with it. */
+        return std::move(client.acquire_all({"a", "b"}, 10min, options)[0]);
+    default:
+        auto lock = client.take_over("a", client.acquire("a", 10min).detach(), options);
+
+        lock.extend();
+        return lock;
+    }
+}
+
+START_TEST(test_loss_callback_gets_the_cause)
+{
+    /* Copies of an exception share their text through a counter that ThreadSanitizer cannot see. */
+    std::promise<std::pair<int, std::string>> loss;
+    auto client = make_client();
+    redlock::lock lock;
+
+    lock = acquire_with(_i, client, redlock::lock_options().on_lost([&](const auto &error) {
+        loss.set_value({error.code(), error.what()});
+    }));
+    lose(lock);
+    auto [code, message] = loss.get_future().get();
+
+    ck_assert_int_eq(code, REDLOCK_LOST);
+    ck_assert_ptr_nonnull(strstr(message.c_str(), "the lock 'a"));
+}
+END_TEST
+
+START_TEST(test_loss_callback_serves_every_use_of_a_mutex)
+{
+    std::atomic<int> losses = 0;
+    redlock::mutex mutex(make_client(), "a", 10min,
+                         redlock::lock_options().on_lost([&](const auto &) { losses++; }));
+
+    for (int i = 1; i <= 2; i++) {
+        std::unique_lock guard(mutex);
+
+        lose(mutex.current());
+        AWAIT(losses == i);
+    }
+}
+END_TEST
+
+START_TEST(test_loss_callback_is_destroyed_when_its_lock_ends)
+{
+    auto client = make_client();
+    auto captured = std::make_shared<int>();
+    auto acquire = [&] {
+        return client.try_acquire("a", 10min, redlock::lock_options().on_lost([captured](auto &) {
+            ck_abort_msg("no lock was lost");
+        }));
+    };
+    auto lock = acquire();
+    auto busy = acquire();
+
+    ck_assert(lock && !busy);
+    ck_assert_int_eq(captured.use_count(), 2);
+    lock.release();
+    ck_assert_int_eq(captured.use_count(), 1);
+    lock = acquire();
+    (void)lock.detach();
+    ck_assert_int_eq(captured.use_count(), 1);
+}
+END_TEST
+
+START_TEST(test_release_waits_for_a_running_loss_callback)
+{
+    std::atomic<bool> started = false, finished = false;
+    auto client = make_client();
+    auto lock = client.acquire("a", 10min, redlock::lock_options().on_lost([&](const auto &) {
+        redlock_stats stats;
+
+        started = true;
+        AWAIT(redlock_stats_get(client.native_handle(), &stats) == REDLOCK_OK && stats.locks == 0);
+        std::this_thread::sleep_for(100ms); /* A release that does not wait returns meanwhile. */
+        finished = true;
+    }));
+
+    lose(lock);
+    AWAIT(started);
+    lock = redlock::lock();
+    ck_assert(finished);
+}
+END_TEST
+
+START_TEST(test_loss_callback_may_release_its_lock)
+{
+    std::promise<void> noticed;
+    std::promise<int> released;
+    auto client = make_client();
+    redlock::lock lock;
+
+    lock = client.acquire("a", 10min, redlock::lock_options().on_lost([&](const auto &) {
+        noticed.get_future().wait();
+        released.set_value(catch_code([&] { lock.release(); }));
+    }));
+    lose(lock);
+    noticed.set_value();
+    ck_assert_int_eq(released.get_future().get(), REDLOCK_LOST);
+    ck_assert(!lock);
+}
+END_TEST
+
 int main()
 {
     Suite *suite = suite_create("C++");
@@ -174,5 +305,10 @@ int main()
     tcase_add_test(tcase, test_mutex_works_with_the_standard_guards);
     tcase_add_test(tcase, test_mutex_reports_a_loss_and_a_cancellation);
     tcase_add_test(tcase, test_permits_are_locks);
+    tcase_add_loop_test(tcase, test_loss_callback_gets_the_cause, 0, 6);
+    tcase_add_test(tcase, test_loss_callback_serves_every_use_of_a_mutex);
+    tcase_add_test(tcase, test_loss_callback_is_destroyed_when_its_lock_ends);
+    tcase_add_test(tcase, test_release_waits_for_a_running_loss_callback);
+    tcase_add_test(tcase, test_loss_callback_may_release_its_lock);
     return test_run_suite(suite);
 }

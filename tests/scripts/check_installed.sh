@@ -87,6 +87,12 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     $cxx -std=c++17 $strict "$work/main.cpp" -o "$work/cpp" $(pkg-config --cflags --libs redlock)
     LD_LIBRARY_PATH="$libdir" "$work/cpp" || fail "the C++ program did not run"
 
+    begin_step "header before C++17"
+    printf '#include <redlock.hpp>\nint main() { redlock::client client("a"); }\n' >"$work/old.cpp"
+    ! $cxx -std=c++14 -fsyntax-only "$work/old.cpp" $(pkg-config --cflags redlock) 2>"$work/errors" || fail "it compiled"
+    grep -m1 'error:' "$work/errors" | grep -qF -- -std=c++17 || fail "the first error has no remedy: $(cat "$work/errors")"
+    ! grep 'error:' "$work/errors" | grep -vF C++17 || fail "there are unrelated errors"
+
     begin_step "header as strict C11, included first and twice"
     printf '#include <redlock.h>\n#include <redlock.h>\n' >"$work/header.c"
     $cc -std=c11 $strict -Wstrict-prototypes -Wconversion -fsyntax-only "$work/header.c" $(pkg-config --cflags redlock)
