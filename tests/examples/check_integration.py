@@ -1,7 +1,6 @@
 """The Python binding, the test script and the FetchContent project of docs/integration.md work."""
 
 import os
-import select
 import signal
 
 from fixture import DOCS, Sandbox, build, expect, require_ci_tier, run, shell, wait_until
@@ -41,7 +40,7 @@ with Sandbox() as sandbox:
     program = sandbox.start("python3", "-u", "interrupted.py")
     wait_until(lambda: "blocked_clients:1" in node.command("INFO", "clients"))
     program.send_signal(signal.SIGINT)
-    wait_until(lambda: select.select([program.stdout], [], [], 0)[0])
+    wait_until(program.has_output)
     expect("Ctrl-C ends the wait", program.read_line(), "interrupted")
     run("redlock", "release", "report", ticket)
     program.send("")

@@ -4,7 +4,7 @@ import collections
 import os
 import pathlib
 import re
-import shlex
+import select
 import shutil
 import subprocess
 import sys
@@ -14,7 +14,7 @@ import time
 TESTS = pathlib.Path(__file__).resolve().parent
 DOCS = TESTS.parents[1] / "docs"
 EXAMPLES = DOCS / "examples"
-GUIDES = "".join((DOCS / name).read_text() for name in ["tutorial.md", "integration.md", "examples/README.md"])
+GUIDES = "".join((DOCS / name).read_text() for name in ["tutorial.md", "integration.md", "cpp.md", "examples/README.md"])
 # A code block of a guide is a file if its first line is a comment with the name.
 NAMED_BLOCK = re.compile(r"^```\w+\n((?:/\*|#) (\w+\.\w+)(?: \*/)?\n.*?)^```", re.M | re.S)
 WARNINGS = "-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror"
@@ -99,6 +99,10 @@ class Process(subprocess.Popen):
     def read_line(self):
         return self.stdout.readline().rstrip("\n")
 
+    def has_output(self):
+        """Return True if the pipe has output. It does not see further lines that read_line() has buffered."""
+        return bool(select.select([self.stdout], [], [], 0)[0])
+
     def finish(self):
         """Close the input. Return the exit status and the remaining lines of output."""
         self.stdin.close()
@@ -141,7 +145,7 @@ class Sandbox:
     def __enter__(self):
         self.path = pathlib.Path(tempfile.mkdtemp(prefix="redlock-example-"))
         self.processes = []
-        for file in [*EXAMPLES.glob("*.c"), *EXAMPLES.glob("*.sql")]:
+        for file in [*EXAMPLES.glob("*.c"), *EXAMPLES.glob("*.cpp"), *EXAMPLES.glob("*.sql")]:
             shutil.copyfile(file, self.path / file.name)
         for text, name in NAMED_BLOCK.findall(GUIDES):
             (self.path / name).write_text(text)
@@ -172,7 +176,9 @@ class Sandbox:
 
 def build(name, flags=""):
     """Compile an example in the working directory with the command from its guide."""
-    run_documented(f"cc {name}.c", f"{flags} {shlex.quote(str(TESTS))}/long_timeouts.c -Wl,--wrap=redlock_client_new")
+    command = f"c++ {name}.cpp" if os.path.exists(f"{name}.cpp") else f"cc {name}.c"
+    run("cc", "-c", TESTS / "long_timeouts.c", f"-I{DOCS.parent}/include")
+    run_documented(command, f"{flags} long_timeouts.o -Wl,--wrap=redlock_client_new")
 
 
 def run_control(name, test, control):

@@ -110,7 +110,8 @@ blocks=$(sed "s/:6379/:$port/" README.md | awk -v prefix="$work/block" '
     /^```/ { inside = !inside; count += inside; next }
     inside { print > (prefix count) }
     END { print count }')
-[ "$blocks" -eq 5 ] || fail "README.md has $blocks code blocks, but this test covers 5"
+[ "$blocks" -eq 6 ] || fail "README.md has $blocks code blocks, but the tests cover 6"
+# tests/examples/check_cpp.py covers block 5.
 cp "$work/block3" example.c
 
 # tools/test.sh runs this test, so it can only be asked for its usage.
@@ -135,7 +136,7 @@ fi
 redis-server --port "$port" --bind 127.0.0.1 --save "" --logfile "$work/redis.log" &
 run_block 4 >output
 grep -qx "step 15" output || fail "the example did not work beyond its TTL: $(cat output)"
-run_block 5
+run_block 6
 
 ./example >output 2>error &
 example=$!
