@@ -13,6 +13,7 @@
 #include "util/arith.h"
 
 enum {
+    SPIN_NS = 5000,         /* about the cost of putting a thread to sleep and waking it */
     LATE_REPLY_MS = 10,     /* replies that no caller awaits are read within this time */
     NO_MEMORY_SLEEP_MS = 1, /* polling interval of a follower that cannot allocate a sleeper */
     IDLE_MS = 50,   /* sockets unread for this long are checked for disconnects before use */
@@ -39,6 +40,21 @@ static void post_wakeups_locked(struct redlock__driver *driver)
 {
     while (driver->wakeup_count > 0)
         redlock__semaphore_post(&driver->wakeups[--driver->wakeup_count]->semaphore);
+}
+
+/* Take the client's mutex. One batch of replies wakes many callers, and each needs the mutex for
+ * about a microsecond, so a short spin saves most of them another context switch. */
+static void lock_driver(struct redlock__driver *driver)
+{
+    int64_t until_ns;
+
+    if (pthread_mutex_trylock(&driver->mutex) == 0)
+        return;
+    until_ns = redlock__clock_ns() + SPIN_NS;
+    while (redlock__clock_ns() < until_ns)
+        if (pthread_mutex_trylock(&driver->mutex) == 0)
+            return;
+    (void)pthread_mutex_lock(&driver->mutex);
 }
 
 void redlock__unlock(struct redlock__driver *driver)
@@ -249,7 +265,7 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
                                  driver->now_ns);
         redlock__unlock(driver);
         redlock__io_poll(driver->io, REDLOCK__POLLER_LEADER);
-        (void)pthread_mutex_lock(&driver->mutex);
+        lock_driver(driver);
         driver->now_ns = redlock__io_read(driver->io, REDLOCK__POLLER_LEADER);
         driver->leader_stalled = false;
         if (redlock__batch_expire_timer(&driver->batch, redlock__clock_ns()))
@@ -286,14 +302,14 @@ static void sleep_as_follower_locked(struct redlock__driver *driver, struct redl
     if (call->sleeper == NULL) { /* Out of memory: let the caller check again shortly. */
         (void)pthread_mutex_unlock(&driver->mutex);
         redlock__poll(NULL, 0, redlock__ms_to_ns(NO_MEMORY_SLEEP_MS));
-        (void)pthread_mutex_lock(&driver->mutex);
+        lock_driver(driver);
         driver->now_ns = redlock__clock_ns();
         return;
     }
     redlock__list_append(&driver->followers, &call->link);
     (void)pthread_mutex_unlock(&driver->mutex);
     redlock__semaphore_wait(&call->sleeper->semaphore);
-    (void)pthread_mutex_lock(&driver->mutex);
+    lock_driver(driver);
     driver->now_ns = redlock__clock_ns();
     redlock__list_remove(&driver->followers, &call->link);
     assert(!call->woken || driver->woken > 0);
@@ -329,7 +345,7 @@ int redlock__enter(struct redlock__driver *driver)
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     if (driver->threaded)
         (void)atomic_fetch_add(&driver->arriving, 1);
-    (void)pthread_mutex_lock(&driver->mutex);
+    lock_driver(driver);
     if (driver->threaded)
         (void)atomic_fetch_sub(&driver->arriving, 1);
     driver->now_ns = redlock__clock_ns();
@@ -396,7 +412,7 @@ static void poll_in_background_locked(struct redlock__driver *driver)
                              background_deadline_locked(driver), driver->now_ns);
     redlock__unlock(driver);
     redlock__io_poll(driver->io, REDLOCK__POLLER_BACKGROUND);
-    (void)pthread_mutex_lock(&driver->mutex);
+    lock_driver(driver);
     driver->leader_stalled |=
         driver->leader != NULL &&
         redlock__engine_next_deadline(driver->engine) <=
@@ -414,7 +430,7 @@ static void *run_background(void *argument)
     struct redlock__driver *driver = argument;
 
     redlock__name_thread("redlock-io");
-    (void)pthread_mutex_lock(&driver->mutex);
+    lock_driver(driver);
     while (!driver->stopping) {
         redlock__update_locked(driver);
         poll_in_background_locked(driver);
@@ -430,7 +446,7 @@ int redlock__driver_start(struct redlock__driver *driver)
 
 void redlock__driver_stop(struct redlock__driver *driver)
 {
-    (void)pthread_mutex_lock(&driver->mutex);
+    lock_driver(driver);
     driver->stopping = true;
     redlock__io_wake(driver->io, REDLOCK__POLLER_BACKGROUND);
     (void)pthread_mutex_unlock(&driver->mutex);
