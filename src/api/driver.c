@@ -21,7 +21,7 @@ enum {
     STALL_MS = 20   /* a leader this late may be stopped by a signal handler or a debugger */
 };
 
-/* A follower's semaphore. The driver owns it, because sem_post() may outlast the call. */
+/* A follower's semaphore. The driver owns it, because a post may outlast the call. */
 struct redlock__sleeper {
     struct redlock__link link; /* in the free list */
     struct redlock__semaphore semaphore;
@@ -38,8 +38,8 @@ void redlock__wake_poller_locked(struct redlock__driver *driver, enum redlock__p
 /* Post the queued wakeups now, without releasing the mutex. */
 static void post_wakeups_locked(struct redlock__driver *driver)
 {
-    while (driver->wakeup_count > 0)
-        redlock__semaphore_post(&driver->wakeups[--driver->wakeup_count]->semaphore);
+    redlock__semaphore_post(driver->wakeups, driver->wakeup_count);
+    driver->wakeup_count = 0;
 }
 
 /* Take the client's mutex. One batch of replies wakes many callers, and each needs the mutex for
@@ -59,15 +59,14 @@ static void lock_driver(struct redlock__driver *driver)
 
 void redlock__unlock(struct redlock__driver *driver)
 {
-    struct redlock__sleeper *sleepers[REDLOCK__MAX_WAKEUPS];
+    struct redlock__semaphore *wakeups[REDLOCK__MAX_WAKEUPS];
     uint32_t count = driver->wakeup_count;
 
     for (uint32_t i = 0; i < count; i++)
-        sleepers[i] = driver->wakeups[i];
+        wakeups[i] = driver->wakeups[i];
     driver->wakeup_count = 0;
     (void)pthread_mutex_unlock(&driver->mutex);
-    for (uint32_t i = 0; i < count; i++)
-        redlock__semaphore_post(&sleepers[i]->semaphore);
+    redlock__semaphore_post(wakeups, count);
 }
 
 /* Arrange to wake a sleeping caller once the mutex is released. */
@@ -78,7 +77,7 @@ static void queue_wakeup_locked(struct redlock__driver *driver, struct redlock__
     sleeper->signaled = true;
     if (driver->wakeup_count == REDLOCK__MAX_WAKEUPS)
         post_wakeups_locked(driver);
-    driver->wakeups[driver->wakeup_count++] = sleeper;
+    driver->wakeups[driver->wakeup_count++] = &sleeper->semaphore;
 }
 
 /* Record how long a call took to reach a quorum, unless batching delayed its write. */
@@ -288,8 +287,10 @@ static struct redlock__sleeper *take_sleeper_locked(struct redlock__driver *driv
     if (sleeper != NULL)
         return sleeper;
     sleeper = calloc(1, sizeof *sleeper);
-    if (sleeper != NULL)
-        redlock__semaphore_init(&sleeper->semaphore);
+    if (sleeper == NULL)
+        return NULL;
+    redlock__semaphore_init(&sleeper->semaphore, driver->newest_semaphore);
+    driver->newest_semaphore = &sleeper->semaphore;
     return sleeper;
 }
 

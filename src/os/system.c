@@ -17,6 +17,7 @@
 #include <sys/random.h>
 #elif defined(__linux__)
 #include <sys/epoll.h>
+#include <sys/syscall.h>
 #endif
 
 #if defined(CLOCK_BOOTTIME)
@@ -297,8 +298,10 @@ uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wan
 /* ---- threads, descriptors, errors --------------------------------------- */
 
 #if !defined(__linux__)
-void redlock__semaphore_init(struct redlock__semaphore *semaphore)
+void redlock__semaphore_init(struct redlock__semaphore *semaphore,
+                             const struct redlock__semaphore *previous)
 {
+    (void)previous;
     (void)pthread_mutex_init(&semaphore->mutex, NULL);
     (void)pthread_cond_init(&semaphore->cond, NULL);
     semaphore->posted = false;
@@ -310,12 +313,14 @@ void redlock__semaphore_destroy(struct redlock__semaphore *semaphore)
     (void)pthread_mutex_destroy(&semaphore->mutex);
 }
 
-void redlock__semaphore_post(struct redlock__semaphore *semaphore)
+void redlock__semaphore_post(struct redlock__semaphore *const *semaphores, uint32_t count)
 {
-    (void)pthread_mutex_lock(&semaphore->mutex);
-    semaphore->posted = true;
-    (void)pthread_cond_signal(&semaphore->cond);
-    (void)pthread_mutex_unlock(&semaphore->mutex);
+    for (uint32_t i = 0; i < count; i++) {
+        (void)pthread_mutex_lock(&semaphores[i]->mutex);
+        semaphores[i]->posted = true;
+        (void)pthread_cond_signal(&semaphores[i]->cond);
+        (void)pthread_mutex_unlock(&semaphores[i]->mutex);
+    }
 }
 
 void redlock__semaphore_wait(struct redlock__semaphore *semaphore)
@@ -327,25 +332,56 @@ void redlock__semaphore_wait(struct redlock__semaphore *semaphore)
     (void)pthread_mutex_unlock(&semaphore->mutex);
 }
 #else
-void redlock__semaphore_init(struct redlock__semaphore *semaphore)
+/* Operations of futex(2). The C library does not define them, and musl lacks <linux/futex.h>. */
+enum {
+    WAIT_BITSET_PRIVATE = 137,
+    WAKE_BITSET_PRIVATE = 138
+};
+
+void redlock__semaphore_init(struct redlock__semaphore *semaphore,
+                             const struct redlock__semaphore *previous)
 {
-    (void)sem_init(&semaphore->sem, 0, 0);
+    bool shares = previous != NULL && previous->bit != UINT32_C(1) << 31;
+
+    atomic_init(&semaphore->posted, false);
+    atomic_init(&semaphore->own_futex, 0);
+    semaphore->futex = shares ? previous->futex : &semaphore->own_futex;
+    semaphore->bit = shares ? previous->bit << 1 : 1;
 }
 
 void redlock__semaphore_destroy(struct redlock__semaphore *semaphore)
 {
-    (void)sem_destroy(&semaphore->sem);
+    (void)semaphore;
 }
 
-void redlock__semaphore_post(struct redlock__semaphore *semaphore)
+void redlock__semaphore_post(struct redlock__semaphore *const *semaphores, uint32_t count)
 {
-    (void)sem_post(&semaphore->sem);
+    uint32_t bits = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        atomic_uint *futex = semaphores[i]->futex;
+
+        atomic_store(&semaphores[i]->posted, true);
+        bits |= semaphores[i]->bit;
+        if (i + 1 == count || semaphores[i + 1]->futex != futex) {
+            (void)atomic_fetch_add(futex, 1);
+            (void)syscall(SYS_futex, futex, WAKE_BITSET_PRIVATE, INT32_MAX, NULL, NULL, bits);
+            bits = 0;
+        }
+    }
 }
 
 void redlock__semaphore_wait(struct redlock__semaphore *semaphore)
 {
-    while (sem_wait(&semaphore->sem) != 0 && errno == EINTR)
-        ;
+    for (;;) {
+        /* A post after this load changes the futex, so the kernel will not let the thread sleep. */
+        unsigned seen = atomic_load(semaphore->futex);
+
+        if (atomic_exchange(&semaphore->posted, false))
+            return;
+        (void)syscall(SYS_futex, semaphore->futex, WAIT_BITSET_PRIVATE, seen, NULL, NULL,
+                      semaphore->bit);
+    }
 }
 #endif
 

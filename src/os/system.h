@@ -6,7 +6,7 @@
 
 #include <poll.h>
 #include <pthread.h>
-#include <semaphore.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -94,24 +94,29 @@ uint32_t redlock__loop_change(int loop_fd, int fd, uint32_t before, uint32_t wan
 
 /* ---- threads, descriptors, errors --------------------------------------- */
 
-/* A semaphore for one waiting thread. With glibc, it needs fewer system calls per wakeup than a
- * condition variable. */
+/* A binary semaphore for one waiting thread. On Linux, up to 32 semaphores share a futex, so that
+ * one system call wakes any set of them. */
 struct redlock__semaphore {
-#if !defined(__linux__) /* macOS has no unnamed semaphores. */
+#if !defined(__linux__)
     pthread_mutex_t mutex;
     pthread_cond_t cond;
     bool posted;
 #else
-    sem_t sem;
+    atomic_bool posted;
+    atomic_uint *futex;    /* changes with every post to a semaphore that shares it */
+    uint32_t bit;          /* selects this semaphore among those that share the futex */
+    atomic_uint own_futex; /* used by the first of them */
 #endif
 };
 
-/* Initialize a semaphore with the value 0. */
-void redlock__semaphore_init(struct redlock__semaphore *semaphore);
+/* Initialize a semaphore with the value 0. `previous` is the latest of the semaphores that will be
+ * posted together with this one, or NULL. None of them may be used once one has been destroyed. */
+void redlock__semaphore_init(struct redlock__semaphore *semaphore,
+                             const struct redlock__semaphore *previous);
 /* Destroy a semaphore on which no thread is waiting. */
 void redlock__semaphore_destroy(struct redlock__semaphore *semaphore);
-/* Wake the waiting thread, or let the next wait return at once. */
-void redlock__semaphore_post(struct redlock__semaphore *semaphore);
+/* For each of `count` semaphores, wake the waiting thread or let the next wait return at once. */
+void redlock__semaphore_post(struct redlock__semaphore *const *semaphores, uint32_t count);
 /* Block until the semaphore is posted. Signals do not end the wait. */
 void redlock__semaphore_wait(struct redlock__semaphore *semaphore);
 

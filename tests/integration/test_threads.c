@@ -282,6 +282,60 @@ START_TEST(test_batched_requests_are_always_sent)
 }
 END_TEST
 
+struct sleeper {
+    struct redlock__semaphore semaphore;
+    pthread_t thread;
+    int posts;
+    atomic_int wakeups;
+    atomic_bool stopping;
+};
+
+static void *count_wakeups(void *context)
+{
+    struct sleeper *sleeper = context;
+
+    while (!sleeper->stopping) {
+        redlock__semaphore_wait(&sleeper->semaphore);
+        sleeper->wakeups++;
+    }
+    return NULL;
+}
+
+/* There are more sleepers than can share one futex. */
+START_TEST(test_a_post_wakes_exactly_the_chosen_sleepers)
+{
+    enum {
+        SLEEPERS = 70
+    };
+    struct sleeper sleepers[SLEEPERS] = {0};
+    struct redlock__semaphore *chosen[SLEEPERS];
+
+    for (int i = 0; i < SLEEPERS; i++) {
+        redlock__semaphore_init(&sleepers[i].semaphore, i > 0 ? &sleepers[i - 1].semaphore : NULL);
+        ck_assert_int_eq(pthread_create(&sleepers[i].thread, NULL, count_wakeups, &sleepers[i]), 0);
+    }
+    for (int step = 1; step <= SLEEPERS; step++) {
+        uint32_t count = 0;
+
+        for (int i = step - 1; i < SLEEPERS; i += step) {
+            chosen[count++] = &sleepers[i].semaphore;
+            sleepers[i].posts++;
+        }
+        redlock__semaphore_post(chosen, count);
+        for (int i = 0; i < SLEEPERS; i++)
+            AWAIT(sleepers[i].wakeups == sleepers[i].posts);
+    }
+    for (int i = 0; i < SLEEPERS; i++) {
+        chosen[0] = &sleepers[i].semaphore;
+        sleepers[i].stopping = true;
+        redlock__semaphore_post(chosen, 1);
+        (void)pthread_join(sleepers[i].thread, NULL);
+    }
+    for (int i = 0; i < SLEEPERS; i++)
+        redlock__semaphore_destroy(&sleepers[i].semaphore);
+}
+END_TEST
+
 /* A thread that waits for a held lock expects no replies, so other threads must not defer to it. */
 START_TEST(test_long_waiter_does_not_cause_batching)
 {
@@ -1000,6 +1054,7 @@ int main(void)
     tcase_add_loop_test(contention, test_threads_contend_for_one_key, 0, 5);
     tcase_add_loop_test(contention, test_threads_contend_for_many_keys, 0, 5);
     tcase_add_loop_test(contention, test_batched_requests_are_always_sent, 0, 5);
+    tcase_add_test(contention, test_a_post_wakes_exactly_the_chosen_sleepers);
     tcase_add_test(contention, test_long_waiter_does_not_cause_batching);
     tcase_add_test(contention, test_calls_return_while_servers_fail);
     tcase_add_test(cancels, test_cancel_wakes_waiters);

@@ -9,7 +9,7 @@ redlock_tests(sweep TIMEOUT 3600 LIBRARIES ${hiredis_archive} test_redis ${tls_l
 foreach(function redlock__clock_ns
     malloc calloc realloc strdup strndup free mmap64 munmap getaddrinfo freeaddrinfo
     madvise getentropy pthread_create pthread_sigmask pipe2 epoll_create1 epoll_ctl ppoll
-    poll nanosleep sem_wait sysconf
+    poll nanosleep syscall sysconf
     socket connect getsockname getpeername setsockopt getsockopt send recv write read shutdown close)
     target_link_options(test_sweep_helpers INTERFACE "LINKER:--wrap=${function}")
 endforeach()

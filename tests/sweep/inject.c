@@ -4,7 +4,6 @@
 #include <netdb.h>
 #include <poll.h>
 #include <pthread.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -171,7 +170,8 @@ FALLIBLE(int, epoll_ctl, -1, (int set, int how, int fd, struct epoll_event *even
 FALLIBLE(int, poll, -1, (struct pollfd * fds, nfds_t count, int timeout_ms),
          (fds, count, timeout_ms))
 FALLIBLE(int, nanosleep, -1, (const struct timespec *time, struct timespec *left), (time, left))
-FALLIBLE(int, sem_wait, -1, (sem_t * semaphore), (semaphore))
+FALLIBLE(long, syscall, -1, (long number, long a, long b, long c, long d, long e, long f),
+         (number, a, b, c, d, e, f))
 FALLIBLE(int, socket, -1, (int family, int type, int protocol), (family, type, protocol))
 FALLIBLE(int, connect, -1, (int fd, const void *address, socklen_t len), (fd, address, len))
 FALLIBLE(int, getsockname, -1, (int fd, void *address, socklen_t *len), (fd, address, len))

@@ -66,7 +66,7 @@ static const struct injection injections[] = {
     {"ppoll", ENOMEM, false, NULL},
     {"poll", ENOMEM, false, NULL},
     {"nanosleep", EINTR, false, NULL},
-    {"sem_wait", EINTR, false, NULL},
+    {"syscall", EINTR, false, NULL},
     {"sysconf", EINVAL, false, NULL},
     {"getaddrinfo", ENOMEM, false, "memory"},
     {"socket", EMFILE, true, "too many open files"},
@@ -502,7 +502,7 @@ static bool is_always_called(const char *function, const struct lifecycle *run)
 {
     enum setup setup = run->setup;
 
-    if (strcmp(function, "sem_wait") == 0)
+    if (strcmp(function, "syscall") == 0)
         return setup == SETUP_WAITING;
     if (run->is_brief)
         return strcmp(function, "malloc") == 0;
