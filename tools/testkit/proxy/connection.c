@@ -48,6 +48,7 @@ static void schedule_flush(struct connection *conn, int64_t at)
 {
     if (at < conn->next_at)
         conn->next_at = at;
+    conn_mark_pending_locked(conn);
 }
 
 /* Return the number of contiguous bytes at `*data` that may be sent now. */

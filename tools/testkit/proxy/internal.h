@@ -86,11 +86,13 @@ enum connection_mode {
 
 struct connection {
     struct connection *next;
+    struct connection *next_pending; /* valid while `pending` is set */
     struct link *link;
     uint64_t number; /* on its link, from 1 */
     struct side sides[2];
     struct stream streams[2];
     bool connecting, dead;
+    bool pending; /* in its link's `pending` list */
     enum connection_mode mode;
     struct resp_commands commands;
     struct resp_replies replies;
@@ -130,6 +132,7 @@ struct link {
     struct poll_entry listener;
     int64_t accept_retry_at; /* set after running out of descriptors */
     struct connection *connections;
+    struct connection *pending; /* those with scheduled work, and those that have just died */
 
     struct rng delays[2], resets;
     struct delay delay[2];
@@ -188,6 +191,8 @@ void poll_close_locked(struct proxy *proxy, struct poll_entry *entry, bool reset
 void proxy_set_timer_locked(struct proxy *proxy, int64_t at);
 /* Report the end of a connection and discard its data. An abort first resets both sides. */
 void conn_mark_closed_locked(struct connection *conn, const char *event);
+/* Make the event loop visit the connection, which it does not do for idle ones. */
+void conn_mark_pending_locked(struct connection *conn);
 void conn_abort_locked(struct connection *conn, const char *event);
 void conn_reset_locked(struct connection *conn); /* an abort that counts as a fault */
 

@@ -51,18 +51,27 @@ static void free_closed_connections(struct proxy *proxy, struct link *link)
 static int64_t serve_link(struct proxy *proxy, struct link *link)
 {
     int64_t now = proxy_now(), next = CLOCK_NEVER;
+    bool any_dead = false;
 
     if (link->accept_retry_at > 0)
         link_update_listener_locked(link);
     if (link->accept_retry_at > 0)
         next = link->accept_retry_at;
-    for (struct connection *conn = link->connections; conn != NULL; conn = conn->next) {
+    for (struct connection *conn = link->pending; conn != NULL; conn = conn->next_pending)
         if (conn->next_at <= now)
             conn_flush_locked(conn);
+    for (struct connection **at = &link->pending, *conn; (conn = *at) != NULL;) {
+        any_dead |= conn->dead;
         if (conn->next_at < next)
             next = conn->next_at;
+        conn->pending = !conn->dead && conn->next_at != CLOCK_NEVER;
+        if (conn->pending)
+            at = &conn->next_pending;
+        else
+            *at = conn->next_pending;
     }
-    free_closed_connections(proxy, link);
+    if (any_dead)
+        free_closed_connections(proxy, link);
     return next;
 }
 

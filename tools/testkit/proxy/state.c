@@ -99,12 +99,22 @@ void proxy_report_locked(struct link *link, const char *event, uint64_t n)
         (struct notification){.link = link, .event = event, .n = n};
 }
 
+void conn_mark_pending_locked(struct connection *conn)
+{
+    if (conn->pending)
+        return;
+    conn->pending = true;
+    conn->next_pending = conn->link->pending;
+    conn->link->pending = conn;
+}
+
 void conn_mark_closed_locked(struct connection *conn, const char *event)
 {
     if (conn->dead)
         return;
     conn->dead = true;
     conn->next_at = CLOCK_NEVER;
+    conn_mark_pending_locked(conn);
     conn->link->count.open--;
     for (enum direction direction = REQUESTS; direction <= REPLIES; direction++)
         (void)byte_queue_truncate(&conn->streams[direction].queue,
