@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "api/lock.h"
+#include "api/outcome.h"
 #include "util/error.h"
 
 enum {
@@ -41,19 +42,21 @@ static int compare_members(const void *left, const void *right)
     return order != 0 ? order : (a->len > b->len) - (a->len < b->len);
 }
 
-/* Store the member's index in `error`, start the message with its key, and return `rc`. */
-static int name_failed_key(const struct set_member *member, int rc, redlock_error *error)
+/* Store the member's index in `error`, and return `rc`. */
+static int blame_member(const struct set_member *member, int rc, redlock_error *error)
 {
-    char key[REDLOCK_TEXT_LEN], reason[REDLOCK_MESSAGE_LEN];
-
-    if (error == NULL)
-        return rc;
-    redlock__copy_printable(key, sizeof key, member->key, member->len);
-    memcpy(reason, error->message, sizeof reason);
-    error->message[0] = '\0';
-    redlock__error_append(error, "key \"%s\": %s", key, reason);
-    error->key_index = member->index;
+    if (error != NULL)
+        error->key_index = member->index;
     return rc;
+}
+
+/* Fill `error` with `rc`, the member's key and index, and `reason`. Return `rc`. */
+static int fail_member(const struct set_member *member, int rc, const char *reason,
+                       redlock_error *error)
+{
+    (void)redlock__fail(error, rc, "%s", reason);
+    redlock__name_key(error, "lock", member->key, member->len);
+    return blame_member(member, rc, error);
 }
 
 /* Validate the arguments of redlock_acquire_all(), and fill the request and the sorted members of
@@ -74,14 +77,10 @@ static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl
         set->members[i].index = i;
     }
     qsort(set->members, set->count, sizeof set->members[0], compare_members);
-    for (size_t i = 1; i < set->count; i++) {
-        if (compare_members(&set->members[i - 1], &set->members[i]) == 0) {
-            int rc = redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                                   "it is listed twice. List each key only once.");
-
-            return name_failed_key(&set->members[i], rc, error);
-        }
-    }
+    for (size_t i = 1; i < set->count; i++)
+        if (compare_members(&set->members[i - 1], &set->members[i]) == 0)
+            return fail_member(&set->members[i], REDLOCK_ERR_ARGUMENT,
+                               "it is listed twice. List each key only once.", error);
     config->provisional = true;
     set->wait_until_ns = redlock__clock_ns() + redlock__ms_to_ns(redlock__max(0, config->wait_ms));
     return 0;
@@ -128,7 +127,7 @@ static int wait_for_member(struct key_set *set, size_t i, redlock_error *error)
     /* The earlier keys may have left too little time for one complete attempt. */
     if (rc == REDLOCK_TIMED_OUT && i > 0 && wait_ms != 0)
         rc = create_member(set, member, 0, true, error);
-    return rc != 0 ? name_failed_key(member, rc, error) : 0;
+    return rc != 0 ? blame_member(member, rc, error) : 0;
 }
 
 /* Make one attempt for each member from `first` up to `end`, in parallel. Keep those before the
@@ -166,43 +165,46 @@ static int acquire_members(struct key_set *set, redlock_error *error)
     return 0;
 }
 
-/* If every member is still held, pass all handles to the caller and return true. */
-static bool publish_members(struct key_set *set)
+/* If every member is still held, pass all handles to the caller and return NULL. Otherwise return
+ * the first member that has ended. */
+static const struct set_member *publish_members(struct key_set *set)
 {
     struct redlock__driver *driver = &set->client->driver;
     int cancel_state = redlock__enter(driver);
-    bool held = true;
+    const struct set_member *ended = NULL;
 
     redlock__update_locked(driver);
-    for (size_t i = 0; held && i < set->count; i++)
-        held = redlock__check_held(set->members[i].lock->lease) == 0;
-    for (size_t i = 0; held && i < set->count; i++) {
+    for (size_t i = 0; ended == NULL && i < set->count; i++)
+        if (redlock__check_held(set->members[i].lock->lease) != 0)
+            ended = &set->members[i];
+    for (size_t i = 0; ended == NULL && i < set->count; i++) {
         redlock_lock *lock = set->members[i].lock;
 
         set->locks[set->members[i].index] = lock;
         redlock__confirm_lock_locked(lock, set->request.config.renew);
     }
     redlock__leave(driver, cancel_state);
-    return held;
+    return ended;
 }
 
 /* Acquire all members of a prepared set, starting again if one is lost before the last is granted.
  * Return 0, or a failure after which none is held. */
 static int acquire_set(struct key_set *set, redlock_error *error)
 {
+    const struct set_member *ended = NULL;
     int rc;
 
     do {
         rc = acquire_members(set, error);
-        if (rc == 0 && publish_members(set))
+        if (rc == 0 && (ended = publish_members(set)) == NULL)
             return 0;
         roll_back_members(set, 0);
         if (rc != 0)
             return rc;
     } while (remaining_wait_ms(set) != 0);
-    rc = redlock__fail(
-        error, set->request.options.wait_ms != 0 ? REDLOCK_TIMED_OUT : REDLOCK_EXPIRED,
-        "a key expired or was lost before all keys were acquired. Use a longer TTL or wait.");
+    rc = fail_member(
+        ended, set->request.options.wait_ms != 0 ? REDLOCK_TIMED_OUT : REDLOCK_EXPIRED,
+        "it expired or was lost before all keys were acquired. Use a longer TTL or wait.", error);
     if (error != NULL)
         error->cause = REDLOCK_EXPIRED;
     return rc;

@@ -184,7 +184,9 @@ static bool result_has_votes(int rc)
     return rc > REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED || rc == REDLOCK_ERR_AUTH;
 }
 
-int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error)
+/* Report `rc` with the votes of the lock's latest operation. `summary` may be NULL. */
+static int report_votes_locked(const redlock_lock *lock, int rc, const char *summary,
+                               redlock_error *error)
 {
     const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
     redlock_node_result nodes[REDLOCK_MAX_NODES];
@@ -192,12 +194,10 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
     struct redlock__outcome outcome = {.code = rc,
                                        .acquiring = acquiring,
                                        .waited = acquiring && lock->waiting,
+                                       .summary = summary,
                                        .node_count = lock->settings->node_count,
                                        .nodes = nodes};
-    char summary[REDLOCK__LOG_LEN];
 
-    if (error != NULL && lease != NULL && (rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED))
-        outcome.summary = describe_loss(lock, rc, summary);
     /* The engine checks no other argument. A lost lease may have dropped its claim since then. */
     if (rc == REDLOCK_ERR_ARGUMENT && lock->lease->claim != NULL)
         return redlock__fail(
@@ -209,6 +209,40 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
     for (uint32_t i = 0; i < lock->settings->node_count; i++)
         nodes[i] = redlock__node_result_locked(lock, lease, i);
     return redlock__report_locked(lock->driver, &outcome, error);
+}
+
+void redlock__name_handle_key_locked(const redlock_lock *lock, const char *verb,
+                                     redlock_error *error)
+{
+    size_t skip = lock->settings->prefix_len;
+
+    if (lock->lease != NULL)
+        redlock__name_key(error, verb, lock->lease->key->bytes + skip,
+                          lock->lease->key->len - skip);
+}
+
+/* Return the verb for the operation that failed with `rc`. A release cancels other operations, but
+ * is never cancelled itself. */
+static const char *name_operation(const redlock_lock *lock, int rc)
+{
+    if (lock->phase >= REDLOCK__HANDLE_CLOSING && rc != REDLOCK_CANCELLED)
+        return "release";
+    return lock->lease->was_held || lock->lease->ticket.imported ? "extend" : "lock";
+}
+
+int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error)
+{
+    const struct redlock__lease *lease = lock->lease;
+    char text[REDLOCK__LOG_LEN];
+    const char *loss = NULL;
+    int code;
+
+    if (error != NULL && lease != NULL && (rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED))
+        loss = describe_loss(lock, rc, text);
+    code = report_votes_locked(lock, rc, loss, error);
+    if (rc != REDLOCK_OK && rc != REDLOCK_PENDING && lease != NULL && loss == NULL)
+        redlock__name_handle_key_locked(lock, name_operation(lock, rc), error);
+    return code;
 }
 
 void redlock__log_event_locked(redlock_lock *lock, redlock_event event)
@@ -234,7 +268,7 @@ void redlock__log_event_locked(redlock_lock *lock, redlock_event event)
     if (recovered) {
         redlock__log_write(log, REDLOCK_LOG_INFO, NULL, subject);
     } else {
-        (void)redlock__report_operation_locked(lock, REDLOCK_NO_QUORUM, &error);
+        (void)report_votes_locked(lock, REDLOCK_NO_QUORUM, NULL, &error);
         redlock__log_write(log, REDLOCK_LOG_WARNING, subject, error.message);
     }
 }

@@ -87,8 +87,13 @@ redlock_event redlock__pop_event(struct redlock__events *events);
 redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
                                                 const struct redlock__lease *lease, uint32_t i);
 
-/* Call redlock__report_locked() for `rc`, the result of the lock's latest operation. */
+/* Call redlock__report_locked() for `rc`, the result of the lock's latest operation. The message of
+ * a failure names the key, unless the handle has no lease. */
 int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_error *error);
+
+/* Call redlock__name_key() with the lock's key, unless the handle has no lease. */
+void redlock__name_handle_key_locked(const redlock_lock *lock, const char *verb,
+                                     redlock_error *error);
 
 /* Log a loss, a failed renewal, or the first successful one after that. Ignore other events. */
 void redlock__log_event_locked(redlock_lock *lock, redlock_event event);

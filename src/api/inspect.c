@@ -258,6 +258,7 @@ static int release_target_locked(redlock_client *client,
     (void)redlock__engine_release(driver->engine, lock.lease, driver->now_ns);
     redlock__wait_locked(driver, &(struct redlock__call){.lease = lock.lease, .all_votes = true});
     rc = classify_forced_release(lock.lease, ticket.counted);
+    lock.phase = REDLOCK__HANDLE_CLOSING;
     rc = redlock__report_operation_locked(&lock, rc, error);
     redlock__drop_lease_locked(&lock, false);
     return rc;
@@ -290,6 +291,8 @@ int redlock_force_release_sized(redlock_client *client, const void *key, size_t 
     rc = choose_target_locked(client, inspection, value, &target, error);
     if (rc == 0)
         rc = release_target_locked(client, inspection, &target, error);
+    else
+        redlock__name_key(error, "release", key, key_len != 0 ? key_len : strlen(key));
     if (rc == 0 && released != NULL)
         redlock__copy_out(released, released_size, &target, sizeof target);
     redlock__engine_free_inspection(client->driver.engine, inspection);

@@ -249,6 +249,11 @@ int redlock__create_lock(redlock_client *client, const struct redlock__lock_requ
     rc = start_lease_locked(created, request);
     rc = redlock__report_operation_locked(created, rc, error);
     if (rc != 0) {
+        size_t skip = client->settings->prefix_len;
+
+        if (created->lease == NULL)
+            redlock__name_key(error, request->ticket != NULL ? "import" : "lock",
+                              request->key.text + skip, request->key.len - skip);
         redlock__drop_lease_locked(created, false);
         redlock__close_handle_and_leave(created, cancel_state);
         return rc;
@@ -325,8 +330,10 @@ static int extend_lock(redlock_lock *lock, int64_t ttl_ms, bool wait, redlock_er
     /* The previous operation counts as running until its result has been delivered. Otherwise its
      * DONE event would be attributed to this one. */
     if (lock->phase != REDLOCK__HANDLE_OPEN || lock->async || lock->call != NULL) {
+        rc = redlock__result(error, REDLOCK_ERR_STATE);
+        redlock__name_handle_key_locked(lock, "extend", error);
         redlock__leave(driver, cancel_state);
-        return redlock__result(error, REDLOCK_ERR_STATE);
+        return rc;
     }
     if (ttl_ms != 0 && (rc = redlock__ttl_check(lock->settings, ttl_ms,
                                                 lock->lease->min_validity_ms, error)) != 0) {
@@ -544,12 +551,15 @@ int redlock_detach(redlock_lock *lock, char *ticket, size_t ticket_size, redlock
         return redlock__result(error, rc);
     driver = lock->driver;
     cancel_state = redlock__enter(driver);
-    rc = detach_locked(lock, ticket);
-    if (rc == 0)
+    rc = redlock__result(error, detach_locked(lock, ticket));
+    if (rc == 0) {
         redlock__close_handle_and_leave(lock, cancel_state);
-    else
-        redlock__leave(driver, cancel_state);
-    return redlock__result(error, rc);
+        return rc;
+    }
+    if (rc != REDLOCK_PENDING)
+        redlock__name_handle_key_locked(lock, "detach", error);
+    redlock__leave(driver, cancel_state);
+    return rc;
 }
 
 /* ---- queries ------------------------------------------------------ */
@@ -721,6 +731,8 @@ int redlock_verify(const redlock_lock *lock, redlock_error *error)
         return redlock__fail_blocking(error);
     cancel_state = redlock__enter(driver);
     rc = verify_locked(lock, error);
+    if (rc != 0)
+        redlock__name_handle_key_locked(lock, "verify", error);
     redlock__leave(driver, cancel_state);
     return rc;
 }

@@ -16,6 +16,18 @@ int redlock__fail_blocking(redlock_error *error)
         "redlock_start_*() form if it has one, or a client without external_loop.");
 }
 
+void redlock__name_key(redlock_error *error, const char *verb, const void *key, size_t key_len)
+{
+    char name[REDLOCK_TEXT_LEN], reason[REDLOCK_MESSAGE_LEN];
+
+    if (error == NULL)
+        return;
+    redlock__copy_printable(name, sizeof name, key, key_len);
+    memcpy(reason, error->message, strlen(error->message) + 1);
+    error->message[0] = '\0';
+    redlock__error_append(error, "cannot %s '%s': %s", verb, name, reason);
+}
+
 /* Return true unless node i has failed or may not vote. A node that has not replied or connected
  * yet counts as healthy, because an attempt ends as soon as a quorum is impossible. */
 static bool may_be_healthy(const struct redlock__driver *driver, uint32_t i, redlock_vote vote)
@@ -103,8 +115,9 @@ static void append_advice(const struct redlock__driver *driver,
 {
     switch (cause) {
     case REDLOCK_NO_QUORUM:
-        redlock__error_append(error, " (%" PRIu32 " of %" PRIu32 " required)",
-                              redlock__engine_quorum(driver->engine), outcome->node_count);
+        if (outcome->node_count > 1)
+            redlock__error_append(error, " (%" PRIu32 " of %" PRIu32 " required)",
+                                  redlock__engine_quorum(driver->engine), outcome->node_count);
         break;
     case REDLOCK_QUARANTINED:
         redlock__error_append(error, ". Retry with this client in %" PRId64 " ms",
@@ -157,6 +170,27 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
     }
 }
 
+/* Append the cause to the error message. If the only node has failed, say how, and mention no
+ * quorum. Return true if that has described the node. */
+static bool append_cause(const struct redlock__outcome *outcome, int cause, redlock_error *error)
+{
+    const redlock_node_result *node = &outcome->nodes[0];
+
+    if (outcome->summary != NULL || outcome->node_count > 1 ||
+        (cause != REDLOCK_NO_QUORUM && cause != REDLOCK_QUARANTINED)) {
+        redlock__error_append(
+            error, "%s", outcome->summary != NULL ? outcome->summary : redlock_strerror(cause));
+        return false;
+    }
+    if (node->vote == REDLOCK_VOTE_DOWN)
+        redlock__error_append(error, "cannot reach %s: %s", node->address, describe_vote(node));
+    else if (node->vote == REDLOCK_VOTE_ERROR || node->vote == REDLOCK_VOTE_INELIGIBLE)
+        redlock__error_append(error, "%s: %s", node->address, describe_vote(node));
+    else
+        redlock__error_append(error, "%s did not reply in time", node->address);
+    return true;
+}
+
 int redlock__report_locked(const struct redlock__driver *driver,
                            const struct redlock__outcome *outcome, redlock_error *error)
 {
@@ -165,16 +199,16 @@ int redlock__report_locked(const struct redlock__driver *driver,
 
     if (error == NULL)
         return code;
-    redlock__result(error, code);
-    if (outcome->summary != NULL && code == cause)
-        redlock__fail(error, code, "%s", outcome->summary);
+    redlock__fail(error, code, "%s%s", code != cause ? redlock_strerror(code) : "",
+                  code != cause ? ": " : "");
     error->cause = cause;
-    if (cause != code)
-        redlock__error_append(
-            error, ": %s", outcome->summary != NULL ? outcome->summary : redlock_strerror(cause));
-    append_advice(driver, outcome, cause, error);
-    if (code != REDLOCK_OK)
-        append_nodes(outcome, error);
+    if (code != REDLOCK_OK) {
+        bool has_nodes = append_cause(outcome, cause, error);
+
+        append_advice(driver, outcome, cause, error);
+        if (!has_nodes)
+            append_nodes(outcome, error);
+    }
     for (uint32_t i = 0; i < outcome->node_count; i++)
         redlock__error_add_node(error, &outcome->nodes[i]);
     return code;

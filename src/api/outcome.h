@@ -26,6 +26,9 @@ struct redlock__outcome {
 /* Explain in `error` that a client with external_loop cannot block. Return ERR_STATE. */
 int redlock__fail_blocking(redlock_error *error);
 
+/* Start the message of `error`, unless it is NULL, with "cannot VERB 'KEY': ". */
+void redlock__name_key(redlock_error *error, const char *verb, const void *key, size_t key_len);
+
 /* Return an operation's code for the application: TIMED_OUT if its wait ran out, or else the most
  * specific cause. Fill `error`, which may be NULL, with a message and the per-node results. */
 int redlock__report_locked(const struct redlock__driver *driver,

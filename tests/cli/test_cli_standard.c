@@ -98,6 +98,31 @@ START_TEST(test_release_after_a_loss_deletes_the_key)
 }
 END_TEST
 
+START_TEST(test_messages_about_one_server_mention_no_quorum)
+{
+    char expected[128];
+
+    servers_start(1);
+    driver_set_nodes(servers_uris(), 1);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1h", "--label", "web1", "k"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), BUSY);
+    driver_assert_output(&driver, "'k' is held by web1, ");
+    servers_kill(0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "k"), NO_QUORUM);
+    snprintf(expected, sizeof expected, "cannot lock 'k': cannot reach %s: ", servers_address(0));
+    driver_assert_output(&driver, expected);
+    ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
+    ck_assert_int_eq(RUN(&driver, "show", "k"), NO_QUORUM);
+    driver_assert_output(&driver, "the node did not reply");
+    ck_assert_int_eq(RUN(&driver, "doctor"), NO_QUORUM);
+    driver_assert_output(&driver, "the only node grants no locks");
+    START(&driver, "run", "k", "true");
+    driver_expect(&driver, "waiting for 'k': cannot reach ");
+    servers_restart(0);
+    ck_assert_int_eq(driver_wait(&driver), 0);
+}
+END_TEST
+
 /* ---- without scripts ----------------------------------------------------- */
 
 static void start_three(void)
@@ -177,6 +202,7 @@ int main(void)
     tcase_add_test(tcase, test_proxy_needs_no_handshake);
     tcase_add_test(tcase, test_one_replica_among_five_causes_a_warning);
     tcase_add_test(tcase, test_release_after_a_loss_deletes_the_key);
+    tcase_add_test(tcase, test_messages_about_one_server_mention_no_quorum);
     tcase_add_loop_test(tcase, test_run_renews_natively_without_scripts, 0, 2);
     tcase_add_test(tcase, test_run_refuses_a_lock_that_it_cannot_renew);
     driver_use(REDLOCK_CLI_PATH);

@@ -132,6 +132,57 @@ START_TEST(test_outage_is_not_blamed_on_one_password)
 }
 END_TEST
 
+START_TEST(test_each_failed_operation_names_its_key)
+{
+    redlock_lock *lock;
+
+    options.prefix = "app:";
+    connect_client();
+    ck_assert_int_eq(redlock_acquire(client, "job", TTL_MS, NULL, &lock, &error), 0);
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_BUSY);
+    ASSERT_MESSAGE("cannot lock 'job': the lock is held by another owner");
+    lock_options.wait_ms = 1;
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_TIMED_OUT);
+    ASSERT_MESSAGE("cannot lock 'job': the wait timed out: the lock is held");
+    ck_assert_int_eq(redlock_force_release(client, "other", 0, NULL, NULL, &error),
+                     REDLOCK_EXPIRED);
+    ASSERT_MESSAGE("cannot release 'other': the key does not exist");
+
+    ck_assert_int_eq(redlock_cancel_new(&lock_options.cancel), 0);
+    redlock_cancel(lock_options.cancel);
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_CANCELLED);
+    ASSERT_MESSAGE("cannot lock 'job': the operation was cancelled");
+    redlock_cancel_free(lock_options.cancel);
+
+    for (int i = 0; i < NODES; i++)
+        (void)servers_command(i, "ACL", "SETUSER", "default", "-@all", NULL);
+    ck_assert_int_ne(redlock_extend(lock, 0, &error), 0);
+    ASSERT_MESSAGE("cannot extend 'job': ");
+    ck_assert_int_ne(redlock_verify(lock, &error), 0);
+    ASSERT_MESSAGE("cannot verify 'job': ");
+    ck_assert_int_ne(redlock_release(lock, &error), 0);
+    ASSERT_MESSAGE("cannot release 'job': ");
+}
+END_TEST
+
+START_TEST(test_failure_of_the_only_node_mentions_no_quorum)
+{
+    char expected[256];
+
+    if (_i == 0)
+        servers_kill(0);
+    else
+        (void)servers_command(0, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
+    ck_assert_int_eq(redlock_client_new(servers_uri(0), &options, &client, &error), 0);
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_NO_QUORUM);
+    (void)snprintf(expected, sizeof expected,
+                   "cannot lock 'job': %s%s: ", _i == 0 ? "cannot reach " : "", servers_address(0));
+    ASSERT_MESSAGE(expected);
+    ASSERT_MESSAGE(_i == 0 ? "refused" : "NOREPLICAS");
+    ck_assert_ptr_null(strstr(error.message, "required"));
+}
+END_TEST
+
 START_TEST(test_quarantine_ends_by_waiting)
 {
     options.max_ttl_ms = 1000;
@@ -528,6 +579,8 @@ int main(void)
     tcase_add_loop_test(tcase, test_missing_or_wrong_password, 0, 2);
     tcase_add_test(tcase, test_missing_key_is_explained);
     tcase_add_test(tcase, test_outage_is_not_blamed_on_one_password);
+    tcase_add_test(tcase, test_each_failed_operation_names_its_key);
+    tcase_add_loop_test(tcase, test_failure_of_the_only_node_mentions_no_quorum, 0, 2);
     tcase_add_test(tcase, test_quarantine_ends_by_waiting);
     tcase_add_test(tcase, test_wait_ready_mentions_no_lock_or_lock_option);
     tcase_add_test(tcase, test_ttl_out_of_range);

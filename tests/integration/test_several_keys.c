@@ -136,7 +136,7 @@ START_TEST(test_rollback_ignores_the_minimum_hold_and_runs_no_callback)
     request.options.min_hold_ms = TTL_MS;
     request.options.on_event = count_event;
     assert_rc(acquire_pair(reversed), REDLOCK_BUSY);
-    ck_assert_ptr_nonnull(strstr(test_error()->message, "key \"b\": the lock is held"));
+    ck_assert_ptr_nonnull(strstr(test_error()->message, "cannot lock 'b': the lock is held"));
     ck_assert_uint_eq(test_error()->key_index, 0);
     ck_assert_uint_eq(stats_of(client).acquired, 1);
     assert_rc(acquire_pair(sorted), REDLOCK_BUSY);

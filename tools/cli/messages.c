@@ -181,6 +181,20 @@ static const char *describe_result(const redlock_node_result *result,
     return text;
 }
 
+const char *message_format_failure(const redlock_node_result *node, char text[MESSAGE_FAILURE_LEN])
+{
+    char reason[FORMAT_QUOTED_LEN];
+
+    format_escape(node->text, strlen(node->text), reason);
+    if (node->vote == REDLOCK_VOTE_DOWN)
+        snprintf(text, MESSAGE_FAILURE_LEN, "cannot reach %s: %s", node->address, reason);
+    else if (node->vote == REDLOCK_VOTE_ERROR || node->vote == REDLOCK_VOTE_INELIGIBLE)
+        snprintf(text, MESSAGE_FAILURE_LEN, "%s: %s", node->address, reason);
+    else
+        snprintf(text, MESSAGE_FAILURE_LEN, "%s did not reply in time", node->address);
+    return text;
+}
+
 static void print_nodes(const struct client *client)
 {
     char text[FORMAT_QUOTED_LEN + 32];
@@ -264,13 +278,16 @@ const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN]
 const char *message_format_lock(const struct client *client, const redlock_inspection *found,
                                 char text[MESSAGE_LOCK_LEN])
 {
-    char owner[FORMAT_QUOTED_LEN], left[DURATION_TEXT_LEN];
+    char owner[FORMAT_QUOTED_LEN], nodes[64] = "", left[DURATION_TEXT_LEN];
     int expires = found->remaining_ms >= 0;
 
-    snprintf(
-        text, MESSAGE_LOCK_LEN, "%s %s on %u of %zu nodes, %s%s", message_held_by(found->owner),
-        message_format_owner(found->owner, owner), (unsigned)found->votes, client->node_count,
-        expires ? duration_text(found->remaining_ms, left) : "no expiry", expires ? " left" : "");
+    if (client->node_count > 1)
+        snprintf(nodes, sizeof nodes, " on %u of %zu nodes", (unsigned)found->votes,
+                 client->node_count);
+    snprintf(text, MESSAGE_LOCK_LEN, "%s %s%s, %s%s", message_held_by(found->owner),
+             message_format_owner(found->owner, owner), nodes,
+             expires ? duration_text(found->remaining_ms, left) : "no expiry",
+             expires ? " left" : "");
     return text;
 }
 
@@ -334,17 +351,27 @@ static void report_no_quorum(const struct client *client, const char *key)
 {
     size_t ineligible = message_count_ineligible(client->results, client->node_count);
     size_t quorum = client->quorum;
-    char failures[FAILURES_LEN], left[DURATION_TEXT_LEN];
+    const char *verb =
+        client->args->command == COMMAND_RUN || client->args->command == COMMAND_ACQUIRE
+            ? "lock"
+            : client->args->name;
+    char failures[FAILURES_LEN], reason[MESSAGE_FAILURE_LEN], left[DURATION_TEXT_LEN];
     struct node_status health;
     int64_t ms;
 
-    message_print_always("no quorum for %s: it needs %zu of %zu nodes%s", key, quorum,
-                         client->node_count, count_failures(client, failures));
-    print_nodes(client);
+    if (client->node_count == 1) {
+        message_print_always("cannot %s %s: %s", verb, key,
+                             message_format_failure(&client->results[0], reason));
+    } else {
+        message_print_always("no quorum for %s: it needs %zu of %zu nodes%s", key, quorum,
+                             client->node_count, count_failures(client, failures));
+        print_nodes(client);
+    }
     node_status_read(client, &health);
     ms = ineligible > 0 ? node_status_wait_ms(&health, quorum) : -1;
     if (ms > 0)
-        message_print_always("a quorum can vote in %s", duration_text(ms, left));
+        message_print_always("%s can vote in %s", client->node_count == 1 ? "the node" : "a quorum",
+                             duration_text(ms, left));
 }
 
 static void report_misconfigured(const struct client *client, const char *key)
@@ -365,10 +392,14 @@ static void report_misconfigured(const struct client *client, const char *key)
     report_nodes(client);
 }
 
-/* Print the library's explanation of `rc`. A usage error is printed even with --quiet. */
+/* Print the library's explanation of `rc`. A usage error is printed even with --quiet. Only the
+ * library's checks of the arguments say more than the result does, and they omit the key. */
 static void report_library_error(const struct client *client, const char *key, int rc)
 {
-    const char *reason = client->error.code == rc ? client->error.message : redlock_strerror(rc);
+    bool refused = rc == REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_UNSUPPORTED ||
+                   rc == REDLOCK_ERR_MISCONFIGURED;
+    const char *reason =
+        refused && client->error.code == rc ? client->error.message : redlock_strerror(rc);
     char text[FORMAT_QUOTED_LEN];
 
     if (!client->args->quiet || exit_status_for(client->args, rc) == CLI_USAGE)

@@ -6,7 +6,8 @@
 #include "cli/format.h"
 #include "redlock_monitor.h"
 
-#define MESSAGE_LOCK_LEN (FORMAT_QUOTED_LEN + 128)
+#define MESSAGE_LOCK_LEN (FORMAT_QUOTED_LEN + 192)
+#define MESSAGE_FAILURE_LEN (FORMAT_QUOTED_LEN + REDLOCK_ADDRESS_LEN + 32)
 
 /* Return the message for REDLOCK_ERR_AUTH, which names the credentials or permissions to check. */
 const char *message_auth_failed(const struct client *client);
@@ -61,6 +62,10 @@ void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms);
 void message_add_result(json_t **json, const struct client *client, int rc, int status);
 void message_add_key(json_t **json, const struct client *client);
 void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count);
+
+/* Format the failure of a deployment's only node, such as "cannot reach redis-a:6379: connection
+ * refused". Return `text`. */
+const char *message_format_failure(const redlock_node_result *node, char text[MESSAGE_FAILURE_LEN]);
 
 /* Return the number of nodes that could not vote. */
 size_t message_count_ineligible(const redlock_node_result *results, size_t count);

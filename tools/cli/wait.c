@@ -148,12 +148,17 @@ static void report_owner(const struct client *client, const redlock_inspection *
 /* Print the nodes that failed. The votes of the other nodes are cleared in `results`. */
 static void report_outage(const struct client *client, redlock_node_result *results)
 {
-    char key[FORMAT_QUOTED_LEN], summary[REASON_LEN];
+    char key[FORMAT_QUOTED_LEN], summary[REASON_LEN], failure[MESSAGE_FAILURE_LEN];
 
+    format_quote(client->key, key);
+    if (client->node_count == 1) {
+        message_print(client->args, "waiting for %s: %s", key,
+                      message_format_failure(&results[0], failure));
+        return;
+    }
     for (size_t i = 0; i < client->node_count; i++)
         if (results[i].vote == REDLOCK_VOTE_FREE || results[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             results[i].vote = REDLOCK_VOTE_NONE;
-    format_quote(client->key, key);
     message_summarize_nodes(results, client->node_count, summary, sizeof summary);
     message_print(client->args, "waiting for %s: too few nodes %s (%s)", key,
                   message_count_ineligible(results, client->node_count) > 0 ? "can vote"

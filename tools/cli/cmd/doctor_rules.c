@@ -146,7 +146,8 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
         break;
     case REDLOCK_ELIGIBILITY_DUPLICATE:
         id = "duplicate";
-        advice = "list each server only once";
+        if (node->topology != REDLOCK_TOPOLOGY_CLUSTER) /* That text has its own remedy. */
+            advice = "list each server only once";
         break;
     }
     add_finding(findings, FINDING_ERROR, id, i, advice, "%s", node->eligibility_text);
@@ -485,6 +486,9 @@ static void check_quorum(const struct doctor_data *data, struct findings *findin
     if (node_status_misconfigured(&data->health, needed))
         add_finding(findings, FINDING_ERROR, "misconfigured", ALL_NODES, "fix the errors above",
                     "locks are unavailable because the nodes are misconfigured");
+    else if (granting < needed && n == 1 && ms <= 0)
+        add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
+                    "the only node grants no locks");
     else if (granting < needed && ms > 0)
         add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
                     "%zu of %zu nodes can vote and the quorum is %zu, so locks are unavailable for "

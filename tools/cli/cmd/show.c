@@ -51,7 +51,10 @@ static void print_lock(const struct client *client, const redlock_inspection *fo
     for (size_t i = 0; i < client->node_count; i++)
         keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     format_quote(client->key, key);
-    if (found->state == REDLOCK_LOCK_UNKNOWN)
+    if (found->state == REDLOCK_LOCK_UNKNOWN && client->node_count == 1)
+        printf("%s: unknown, the node did not reply or cannot vote, so an owner may be running\n",
+               key);
+    else if (found->state == REDLOCK_LOCK_UNKNOWN)
         printf("%s: unknown, too few nodes replied and can vote, so an owner may be running\n",
                key);
     else if (found->state == REDLOCK_LOCK_FREE && keys > 0)
