@@ -371,6 +371,7 @@ END_TEST
 START_TEST(test_key_with_other_data_is_not_a_conflict)
 {
     static const char *const causes[] = {"not a string", "no TTL"};
+    static const char *const verdicts[] = {"is not a lock", "or a lock that never expires"};
 
     for (int i = 0; i < N / 2 + 1; i++) {
         if (_i == 0)
@@ -380,7 +381,11 @@ START_TEST(test_key_with_other_data_is_not_a_conflict)
     }
     ck_assert_int_eq(RUN(&driver, "run", "-n", "-E", "0", "k", "--", "true"), 78);
     driver_assert_output(&driver, causes[_i]);
+    driver_assert_output(&driver, verdicts[_i]);
+    ck_assert_int_eq(RUN(&driver, "show", "k"), 78);
+    driver_assert_output(&driver, verdicts[_i]);
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 78);
+    driver_assert_output(&driver, verdicts[_i]);
     driver_assert_output(&driver, causes[_i]);
 
     /* The keys that remain on a minority are harmless. */

@@ -198,12 +198,14 @@ bool client_is_other_data(const struct client *client, const redlock_node_result
 
 void client_record_other_data(struct client *client, const redlock_node_result *nodes)
 {
-    client->not_a_lock = 1;
+    client->key_problem = CLIENT_NOT_A_LOCK;
     for (size_t i = 0; i < client->node_count; i++) {
         const char *problem = find_key_problem(&nodes[i]);
         redlock_node_result *result = &client->results[i];
 
         *result = nodes[i];
+        if (problem && nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER) /* It may be a lock after all. */
+            client->key_problem = "holds other data or a lock that never expires";
         if (problem) {
             result->vote = REDLOCK_VOTE_ERROR;
             snprintf(result->text, sizeof result->text, "%s", problem);

@@ -8,6 +8,7 @@
 #include "cli/supervisor/self_pipe.h"
 #include "redlock_monitor.h"
 
+#define CLIENT_NOT_A_LOCK "holds data that is not a lock"
 #define CLIENT_REPLY_POLL_NS 200000 /* about one round trip in a local network */
 
 struct client {
@@ -20,7 +21,7 @@ struct client {
     redlock_node_result *results; /* error.nodes */
     size_t node_count, quorum;
     redlock_inspection conflict; /* the state of `key` after REDLOCK_BUSY */
-    int not_a_lock;              /* the operation failed because the key holds other data */
+    const char *key_problem;     /* the data at `key` that made the operation fail, or NULL */
     int nested;                  /* redlock_acquire() was not called: an outer run has the lock */
 };
 
@@ -63,7 +64,7 @@ void client_await_grants(struct client *client, redlock_lock *const *locks, size
  * cannot tell such data from a held lock. */
 bool client_is_other_data(const struct client *client, const redlock_node_result *nodes);
 
-/* Set client->not_a_lock, and describe the data of the inspected `nodes` in client->results. */
+/* Set client->key_problem, and describe the data of the inspected `nodes` in client->results. */
 void client_record_other_data(struct client *client, const redlock_node_result *nodes);
 
 /* Sleep until until_ns and return 0, or return the number of an earlier terminating signal.

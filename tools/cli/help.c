@@ -139,7 +139,7 @@ static const char show_page[] =
     "Usage: redlock show [OPTION...] [KEY]\n"
     "Show the owner and remaining time of the lock KEY. With -v or without KEY,\n"
     "show the state of each node.\n"
-    "Exit status with KEY: 0 held, 1 not held, 69 unknown, 78 not a lock.\n"
+    "Exit status with KEY: 0 held, 1 not held, 69 unknown, 78 other data or no TTL.\n"
     "Without KEY: 0 a quorum can vote, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"
     "  redlock show\n"

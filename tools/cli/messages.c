@@ -379,10 +379,9 @@ static void report_misconfigured(const struct client *client, const char *key)
     struct node_status health;
 
     node_status_read(client, &health);
-    if (client->not_a_lock)
-        message_print(client->args,
-                      "the key %s holds data that is not a lock. Choose another key, or a --prefix",
-                      key);
+    if (client->key_problem != NULL)
+        message_print(client->args, "the key %s %s. Choose another key, or a --prefix", key,
+                      client->key_problem);
     else if (client->args->fence &&
              node_status_count_fencing(&health, REDLOCK_FENCING_MISSING) >= client->quorum)
         message_print(client->args, "%s: fencing requires initialized nodes; run 'redlock init'",
@@ -490,10 +489,12 @@ void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)
 
 void message_add_result(json_t **json, const struct client *client, int rc, int status)
 {
+    char problem[REDLOCK_TEXT_LEN];
+
+    if (client->key_problem != NULL)
+        snprintf(problem, sizeof problem, "the key %s", client->key_problem);
     format_set_text(json, "result", message_result_name(rc));
-    format_set_text(json, "text",
-                    client->not_a_lock ? "the key holds data that is not a libredlock lock"
-                                       : redlock_strerror(rc));
+    format_set_text(json, "text", client->key_problem != NULL ? problem : redlock_strerror(rc));
     format_set(json, "status", json_integer(status));
     if (rc == REDLOCK_BUSY && client->conflict.state == REDLOCK_LOCK_HELD)
         message_add_owner(json, client->conflict.owner, client->conflict.remaining_ms);

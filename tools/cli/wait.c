@@ -103,7 +103,7 @@ static int acquire_keys(struct attempt *attempt)
         rc = client->error.cause;
     if (rc == REDLOCK_BUSY)
         inspect_conflict(client, args->keys[client->error.key_index]);
-    return client->not_a_lock ? REDLOCK_ERR_MISCONFIGURED : rc;
+    return client->key_problem != NULL ? REDLOCK_ERR_MISCONFIGURED : rc;
 }
 
 /* Acquire without waiting for an owner. Hosts that start a job at the same instant can split the

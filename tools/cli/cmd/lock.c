@@ -281,7 +281,7 @@ static int report_refused_key(struct client *client, const char *key)
 
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
-    client->not_a_lock = 1;
+    client->key_problem = found.votes == 0 ? CLIENT_NOT_A_LOCK : "is not a libredlock lock";
     if (found.votes == 0 || client->args->json) /* Only a string can be released by its value. */
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
     message_print(
@@ -330,7 +330,7 @@ static int update_locks(struct client *client)
         int status;
 
         client->key = args->keys[i];
-        client->not_a_lock = 0;
+        client->key_problem = NULL;
         memset(client->error.nodes, 0, sizeof client->error.nodes);
         if (args->command == COMMAND_EXTEND)
             status = extend_lock(client, args->tickets[i]);

@@ -120,7 +120,7 @@ static int show_key(struct client *client)
                          client->node_count, NULL);
     if (rc != REDLOCK_OK)
         return command_fail(client, rc);
-    if (found.state == REDLOCK_LOCK_UNKNOWN && client_is_other_data(client, nodes)) {
+    if (client_is_other_data(client, nodes)) {
         client_record_other_data(client, nodes);
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
     }
