@@ -36,6 +36,10 @@ START_TEST(test_a_third_command_waits_for_one_of_two_permits)
     driver_assert_output(&driver, "bob");
     ck_assert_int_eq(RUN(&driver, "run", "-n", "--limit", "2", "s", "true"), BUSY);
     driver_assert_output(&driver, "'s' is at its limit of 2");
+    ck_assert_int_eq(RUN(&driver, "show", "s"), 1);
+    driver_assert_output(&driver, "'s': no lock, but a semaphore of this name is in use");
+    ck_assert_int_eq(RUN(&driver, "show", "--json", "s"), 1);
+    driver_expect_json(&driver, "{'key': 's', 'semaphore': 1}");
 
     START(&driver, "run", "-v", "--limit", "2", "s", "printenv", "REDLOCK_KEY");
     driver_expect(&driver, "every permit is in use");

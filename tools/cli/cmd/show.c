@@ -23,6 +23,19 @@ static int lock_status(const struct client *client, const redlock_inspection *fo
     return found->state == REDLOCK_LOCK_HELD ? CLI_OK : CLI_FREE;
 }
 
+/* Return true if the key, which is not held, names a semaphore whose first permit is. That includes
+ * every full semaphore, whatever its limit. */
+static bool is_busy_semaphore(const struct client *client, const redlock_inspection *found)
+{
+    char key[PERMIT_KEY_LEN];
+    redlock_inspection permit;
+
+    return found->state == REDLOCK_LOCK_FREE && client->args->limit == 0 &&
+           redlock_inspect(client->handle, permit_key(client->args, 1, key), 0, &permit, NULL, 0,
+                           NULL) == REDLOCK_OK &&
+           permit.state == REDLOCK_LOCK_HELD;
+}
+
 static void print_key_state(const redlock_node_result *node)
 {
     char left[DURATION_TEXT_LEN], text[FORMAT_QUOTED_LEN];
@@ -61,6 +74,10 @@ static void print_lock(const struct client *client, const redlock_inspection *fo
         printf("%s: no owner has a quorum, but the key exists on %zu of %zu nodes and may block an "
                "acquire\n",
                key, keys, client->node_count);
+    else if (is_busy_semaphore(client, found))
+        printf("%s: no lock, but a semaphore of this name is in use; pass its --limit to show the "
+               "permits\n",
+               key);
     else if (found->state == REDLOCK_LOCK_FREE)
         printf("%s: free\n", key);
     else
@@ -90,6 +107,8 @@ static int print_lock_json(const struct client *client, const redlock_inspection
     format_set_text(&json, "state", message_state_name(found->state));
     format_set(&json, "status", json_integer(status));
     format_set(&json, "votes", json_integer(found->votes));
+    if (is_busy_semaphore(client, found))
+        format_set(&json, "semaphore", json_integer(1));
     if (found->state == REDLOCK_LOCK_HELD)
         message_add_owner(&json, found->owner, found->remaining_ms);
     for (size_t i = 0; i < client->node_count; i++) {
