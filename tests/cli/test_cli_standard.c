@@ -107,6 +107,9 @@ START_TEST(test_messages_about_one_server_mention_no_quorum)
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1h", "--label", "web1", "k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), BUSY);
     driver_assert_output(&driver, "'k' is held by web1, ");
+    ck_assert_int_eq(RUN(&driver, "list", "--json"), 0);
+    driver_expect_json(&driver, "{'address': '%s', 'result': 'ok'}", servers_address(0));
+    ck_assert_ptr_null(strstr(driver.out.bytes, "\"vote\""));
     servers_kill(0);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), NO_QUORUM);
     snprintf(expected, sizeof expected, "cannot lock 'k': cannot reach %s: ", servers_address(0));

@@ -506,7 +506,9 @@ void message_add_key(json_t **json, const struct client *client)
         format_set_key(json, client->key, strlen(client->key));
 }
 
-void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count)
+/* Add the array of nodes. Each has its vote in `field`, where `success` replaces "ours". */
+static void add_nodes(json_t **json, const redlock_node_result *results, size_t count,
+                      const char *field, const char *success)
 {
     json_t *node_array = json_array();
 
@@ -517,11 +519,23 @@ void message_add_nodes(json_t **json, const redlock_node_result *results, size_t
             continue;
         entry = json_object();
         format_set_text(&entry, "address", results[i].address);
-        format_set_text(&entry, "vote", redlock_vote_name(results[i].vote));
+        format_set_text(&entry, field,
+                        results[i].vote == REDLOCK_VOTE_OURS ? success
+                                                             : redlock_vote_name(results[i].vote));
         if (results[i].elapsed_us >= 0)
             format_set(&entry, "elapsed_us", json_integer(results[i].elapsed_us));
         format_set_text(&entry, "text", results[i].text);
         format_append(&node_array, entry);
     }
     format_set(json, "nodes", node_array);
+}
+
+void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count)
+{
+    add_nodes(json, results, count, "vote", redlock_vote_name(REDLOCK_VOTE_OURS));
+}
+
+void message_add_node_results(json_t **json, const redlock_node_result *results, size_t count)
+{
+    add_nodes(json, results, count, "result", "ok");
 }

@@ -63,6 +63,10 @@ void message_add_result(json_t **json, const struct client *client, int rc, int 
 void message_add_key(json_t **json, const struct client *client);
 void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count);
 
+/* Like message_add_nodes(), for a command that locks nothing: each node has a result, not a vote.
+ */
+void message_add_node_results(json_t **json, const redlock_node_result *results, size_t count);
+
 /* Format the failure of a deployment's only node, such as "cannot reach redis-a:6379: connection
  * refused". Return `text`. */
 const char *message_format_failure(const redlock_node_result *node, char text[MESSAGE_FAILURE_LEN]);

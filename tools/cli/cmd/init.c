@@ -120,7 +120,7 @@ static int print_json(const struct client *client, int rc, int status)
     format_set_text(&json, "text", describe_result(client, rc));
     format_set(&json, "status", json_integer(status));
     format_set(&json, "max_ttl_ms", json_integer(client->args->max_ttl_ms));
-    message_add_nodes(&json, client->results, client->node_count);
+    message_add_node_results(&json, client->results, client->node_count);
     return message_print_json(client->args, json, status);
 }
 

@@ -65,7 +65,7 @@ static int list_as_json(struct client *client)
         format_set(&json, "locks", listing.locks);
     else /* An empty array would say that no lock is held. */
         json_decref(listing.locks);
-    message_add_nodes(&json, client->results, client->node_count);
+    message_add_node_results(&json, client->results, client->node_count);
     return message_print_json(client->args, json, status);
 }
 
