@@ -156,7 +156,7 @@ static void append_remedy(const struct request *request, uint32_t native,
     size_t used = strlen(reply->text), room = sizeof reply->text - used;
 
     if (!redlock__refusal_is_acl(reply->refusal))
-        (void)snprintf(reply->text + used, room, "; enable EVAL on the server");
+        (void)snprintf(reply->text + used, room, "; fencing needs a server that runs EVAL");
     else if (native == 0)
         (void)snprintf(reply->text + used, room, "; grant %s", script);
     else
@@ -274,7 +274,7 @@ bool redlock__sender_extend_on(struct redlock__sender *sender, struct redlock__a
 }
 
 /* If the server refused a fencing script, append advice to its error text: the ACL rules to grant,
- * or to enable EVAL. */
+ * or that it needs EVAL. */
 static void append_fencing_remedy(struct redlock__reply *reply)
 {
     size_t used = strlen(reply->text), room = sizeof reply->text - used;
@@ -283,7 +283,7 @@ static void append_fencing_remedy(struct redlock__reply *reply)
         (void)snprintf(reply->text + used, room,
                        "; grant +eval +get +set +pexpire +zadd +zscore ~libredlock:*");
     else if (redlock__refusal_rejects_command(reply->refusal))
-        (void)snprintf(reply->text + used, room, "; enable EVAL on the server");
+        (void)snprintf(reply->text + used, room, "; fencing needs a server that runs EVAL");
 }
 
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,

@@ -387,7 +387,8 @@ static bool check_configuration(const struct redlock__member *member,
             "%s; to use Redis Cluster, grant +info +cluster|nodes +asking", cluster_error);
     else if (info->replica)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_REPLICA, false, REDLOCK__NEVER,
-                                        "a replica of another server; list its primary instead");
+                                        "a replica of another server; list a server that is not a "
+                                        "replica, such as its primary");
     else if (member->duplicate_of != NULL && member->cluster_id != NULL)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_DUPLICATE, false, REDLOCK__NEVER,
                                         "the same cluster as %.64s, which is one node; list "
@@ -400,8 +401,8 @@ static bool check_configuration(const struct redlock__member *member,
     else if (info->eviction_policy[0] != '\0' && membership->strict && !membership->allow_eviction)
         *eligibility =
             make_eligibility(REDLOCK_ELIGIBILITY_EVICTING, false, REDLOCK__NEVER,
-                             "maxmemory-policy %s may evict locks: set noeviction, or use "
-                             "allow_eviction (--allow-eviction)",
+                             "maxmemory-policy %s may evict locks: disable eviction (on Redis, set "
+                             "noeviction), or use allow_eviction (--allow-eviction)",
                              info->eviction_policy);
     else if (!info->known[REDLOCK__INFO_SERVER])
         *eligibility = check_unreadable(member, membership, REDLOCK__INFO_SERVER, "+info", now_ns);

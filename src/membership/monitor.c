@@ -352,7 +352,8 @@ static void warn_about_eviction(struct redlock__monitor *monitor, uint32_t node)
         return;
     monitor->eviction_warned |= redlock__node_bit(node);
     (void)snprintf(text, sizeof text,
-                   "maxmemory-policy %s may evict locks when memory is full; set noeviction",
+                   "maxmemory-policy %s may evict locks when memory is full; disable eviction (on "
+                   "Redis, set noeviction)",
                    member->info.eviction_policy);
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address, text);
 }

@@ -314,7 +314,7 @@ START_TEST(test_disabled_eval_is_not_blamed_on_permissions)
     use_node(PRIMARY, "");
     ck_assert_int_ne(RUN(&driver, "doctor", "--sample", "1ms"), 0);
     driver_assert_output(&driver, "ERR unknown command");
-    driver_assert_output(&driver, "; enable EVAL");
+    driver_assert_output(&driver, "; fencing needs a server that runs EVAL");
     expect_no_output("grant +");
 
     servers_start(1);

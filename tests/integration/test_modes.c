@@ -83,7 +83,7 @@ START_TEST(test_strict_mode_needs_allow_eviction_or_noeviction)
     (void)servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
     client = new_client(servers_uris(), 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_ERR_MISCONFIGURED);
-    ck_assert_ptr_nonnull(strstr(results[0].text, "set noeviction, or use allow_eviction"));
+    ck_assert_ptr_nonnull(strstr(results[0].text, "set noeviction), or use allow_eviction"));
     redlock_client_free(client);
 
     if (_i == 0)

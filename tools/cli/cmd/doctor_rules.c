@@ -101,7 +101,7 @@ static const char *remedy_for(redlock_refusal refusal)
     case REDLOCK_REFUSAL_OUT_OF_MEMORY:
         return "raise maxmemory, or delete other data";
     case REDLOCK_REFUSAL_REPLICA:
-        return "list the primary instead of its replica";
+        return "list a server that is not a replica, such as its primary";
     case REDLOCK_REFUSAL_NO_REPLICAS:
         return "check that no failover has replaced this primary, and reconnect its replicas; set "
                "min-replicas-to-write 0 only if it never had any";
@@ -169,7 +169,8 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
                     "INFO is unavailable or incomplete, so restarts, duplicate nodes and eviction "
                     "policies may go undetected");
     if (node->eviction_policy[0] != '\0')
-        add_finding(findings, FINDING_WARNING, "eviction", i, "set maxmemory-policy noeviction",
+        add_finding(findings, FINDING_WARNING, "eviction", i,
+                    "disable eviction; on Redis and Valkey, set maxmemory-policy noeviction",
                     "maxmemory-policy %s may evict locks when memory is full",
                     node->eviction_policy);
     if (node->topology == REDLOCK_TOPOLOGY_CLUSTER)
