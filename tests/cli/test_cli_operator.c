@@ -145,6 +145,22 @@ START_TEST(test_forced_release_warns_and_keeps_fencing_state)
 }
 END_TEST
 
+/* The loop passes the output as one argument and as two. */
+START_TEST(test_output_of_a_fenced_acquire_works_as_a_ticket)
+{
+    char script[256];
+    const char *output = _i == 0 ? "\"$t\"" : "$t";
+
+    snprintf(script, sizeof script,
+             "t=$(\"$0\" acquire --ttl " VIRTUAL_TTL " --fence k); \"$0\" extend k %s; "
+             "\"$0\" release k %s",
+             output, output);
+    driver_start_program(&driver, ARGS("/bin/sh", "-ec", script, REDLOCK_CLI_PATH), 0);
+    ck_assert_msg(driver_wait(&driver) == 0, "%.900s", driver.err.bytes);
+    WAIT_UNTIL(servers_with_key("k") == 0);
+}
+END_TEST
+
 START_TEST(test_forced_release_of_other_data_needs_its_value)
 {
     set_on_all_nodes("k", "redsync-value");
@@ -378,6 +394,7 @@ int main(void)
     tcase_add_test(tests, test_hostile_labels_and_keys_are_escaped);
     tcase_add_test(tests, test_list_shows_only_matching_locks);
     tcase_add_test(tests, test_forced_release_warns_and_keeps_fencing_state);
+    tcase_add_loop_test(tests, test_output_of_a_fenced_acquire_works_as_a_ticket, 0, 2);
     tcase_add_test(tests, test_forced_release_of_other_data_needs_its_value);
     tcase_add_test(tests, test_key_of_another_type_is_explained);
     tcase_add_test(tests, test_forced_release_reports_the_rest_of_a_split_vote);

@@ -319,10 +319,27 @@ static int report_extra_operands(const struct parser *parser)
                        parser->command->operands_text);
 }
 
+/* Return true if `text` has the form of a fencing token. */
+static bool is_fence(const char *text)
+{
+    return text[0] != '\0' && text[strspn(text, "0123456789")] == '\0';
+}
+
+/* Add an operand. The fencing token that `acquire --fence` prints after a ticket is dropped,
+ * whether the shell has kept it in the ticket's argument or made it the next one. */
 static int add_operand(struct parser *parser, char *argument)
 {
+    char *newline = strchr(argument, '\n');
+
     if (!parser->command)
         return select_command(parser, argument);
+    if (parser->args->command & WITH_TICKET) {
+        if (is_fence(argument) && parser->operand_count > 0 &&
+            redlock_is_ticket(parser->operands[parser->operand_count - 1]))
+            return CLI_CONTINUE;
+        if (newline != NULL && is_fence(newline + 1) && redlock_is_ticket(argument))
+            *newline = '\0';
+    }
     if (parser->operand_count == MAX_OPERANDS)
         return report_extra_operands(parser);
     parser->operands[parser->operand_count++] = argument;
