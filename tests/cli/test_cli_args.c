@@ -415,6 +415,9 @@ START_TEST(test_help_of_every_command)
         const char *common = strstr(driver.out.bytes, "--node URI");
         ck_assert_ptr_nonnull(common);
         ck_assert_ptr_nonnull(strstr(common, "--drift-ppm N")); /* rare options come last */
+        const char *syntax = strstr(common, "URI is ");
+        ck_assert_ptr_nonnull(syntax);
+        ck_assert_ptr_null(strstr(syntax, "\n      --")); /* no option follows the syntax */
         ck_assert_int_eq(RUN(&driver, names[i], "-h"), 0);
         ck_assert_int_eq(RUN(&driver, "help", names[i]), 0);
         ck_assert_ptr_nonnull(strstr(driver.out.bytes, usage));

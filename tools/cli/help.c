@@ -44,16 +44,24 @@ static const char run_page[] =
     "      --ttl DUR            lifetime of the lock without renewal (default: 10s,\n"
     "                           or --max-ttl if that is shorter)\n"
     "      --min-hold DUR       keep the key at least this long after the acquire,\n"
-    "                           even if the lock is released earlier\n";
-
-static const char run_details_page[] =
+    "                           even if the lock is released earlier\n"
+    "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
+    "      --limit N            let up to N commands with this KEY run at once\n"
+    "      --label TEXT         name of this owner (default: HOST:PID)\n"
+    "      --fence              pass a fencing token to CMD in REDLOCK_FENCE;\n"
+    "                           requires --max-ttl and 'redlock init'\n"
+    "  -c, --command SCRIPT     run SCRIPT with $SHELL -c instead of CMD\n"
+    "      --timeout DUR        same as --wait; both also accept plain seconds\n"
+    "  -x, --exclusive          ignored, because every lock is exclusive\n"
     "\n"
     "Terminating CMD:\n"
     "      --grace DUR          send SIGTERM this long before the lock expires\n"
     "                           (default: TTL / 5)\n"
     "      --kill-after DUR     if the key is lost, send SIGTERM and delay SIGKILL;\n"
     "                           CMD may then overlap the next owner (default: 0)\n"
-    "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
+    "      --max-hold DUR       terminate CMD to limit how long the lock is held\n";
+
+static const char run_details_page[] =
     "\n"
     "If renewal fails, CMD and its descendants get SIGTERM while the lock is still\n"
     "exclusive, and SIGKILL just before it expires. An overloaded machine can do that\n"
@@ -66,17 +74,7 @@ static const char run_details_page[] =
     "period. A SIGTERM to redlock goes once to CMD and its descendants, and the lock\n"
     "is kept until they have exited.\n"
     "\n"
-    "Exit status: that of CMD, 69 no quorum, 73 lock lost, 75 busy, 78 misconfigured.\n"
-    "\n"
-    "Other options of run:\n"
-    "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
-    "      --limit N            let up to N commands with this KEY run at once\n"
-    "      --label TEXT         name of this owner (default: HOST:PID)\n"
-    "      --fence              pass a fencing token to CMD in REDLOCK_FENCE;\n"
-    "                           requires --max-ttl and 'redlock init'\n"
-    "  -c, --command SCRIPT     run SCRIPT with $SHELL -c instead of CMD\n"
-    "      --timeout DUR        same as --wait; both also accept plain seconds\n"
-    "  -x, --exclusive          ignored, because every lock is exclusive\n";
+    "Exit status: that of CMD, 69 no quorum, 73 lock lost, 75 busy, 78 misconfigured.\n";
 
 static const char acquire_page[] =
     "Usage: redlock acquire [OPTION...] KEY\n"
@@ -226,7 +224,9 @@ static const char common_page[] =
     "  -q, --quiet              print only results, usage errors and outages\n"
     "  -v, --verbose            print details; repeat for debug logging\n"
     "  -h, --help               show this help\n"
-    "  -V, --version            show the version\n"
+    "  -V, --version            show the version\n";
+
+static const char syntax_page[] =
     "\n"
     "URI is redis://[user[:password]@]host[:port][/db] or unix:///path[?db=N].\n"
     "Use rediss:// for TLS, and brackets around IPv6 addresses.\n"
@@ -260,9 +260,10 @@ void help_print(FILE *stream, enum cli_command command)
     if (page == general_page)
         return;
     fputs(common_page, stream);
-    if (command == COMMAND_RUN)
-        fputs(run_details_page, stream);
     fputs(client_page, stream);
     if (command != COMMAND_INIT)
         fputs(replicas_page, stream);
+    fputs(syntax_page, stream);
+    if (command == COMMAND_RUN)
+        fputs(run_details_page, stream);
 }
