@@ -160,7 +160,7 @@ static bool all_ready(const struct readiness *readiness)
 
 /* Take a test lock, because a node that can vote may still refuse writes, as with NOREPLICAS or
  * OOM. Record the nodes that do not grant it, and return the library's result. */
-static int check_grants(struct readiness *readiness)
+static int probe_grants(struct readiness *readiness)
 {
     struct client *client = readiness->client;
     int64_t ttl_ms = client->args->max_ttl_ms != 0 ? client->args->max_ttl_ms : PROBE_TTL_MS;
@@ -245,7 +245,7 @@ static int scan_keys(struct readiness *readiness)
 /* Record the nodes that lack a held lock, or have a key that could keep its next owner off them.
  * Each key has to agree only once, because busy nodes never agree on all keys at the same moment.
  * Return REDLOCK_OK unless waiting will not help. */
-static int check_keys(struct readiness *readiness)
+static int compare_keys(struct readiness *readiness)
 {
     struct client *client = readiness->client;
     int rc = readiness->scanned ? REDLOCK_OK : scan_keys(readiness);
@@ -280,7 +280,7 @@ static int check_keys(struct readiness *readiness)
 
 /* Read the state of the nodes, print what has changed and update end_ns. Return the library's
  * result. */
-static int check_nodes(struct readiness *readiness)
+static int poll_nodes(struct readiness *readiness)
 {
     struct client *client = readiness->client;
     struct readiness before = *readiness;
@@ -300,7 +300,7 @@ static int check_nodes(struct readiness *readiness)
         reconnected |= readiness->health.nodes[i].connects != before.health.nodes[i].connects;
     }
     if (all_ready(readiness)) {
-        rc = check_grants(readiness);
+        rc = probe_grants(readiness);
         if (rc == REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED)
             return rc;
         granted = rc == REDLOCK_OK && all_ready(readiness);
@@ -310,7 +310,7 @@ static int check_nodes(struct readiness *readiness)
         readiness->end_ns = CLOCK_NEVER;
     }
     /* A single node always agrees with itself. */
-    rc = granted && client->node_count > 1 ? check_keys(readiness) : REDLOCK_OK;
+    rc = granted && client->node_count > 1 ? compare_keys(readiness) : REDLOCK_OK;
     if (rc != REDLOCK_OK)
         return rc;
     for (size_t i = 0; i < client->node_count; i++)
@@ -338,7 +338,7 @@ static int await_readiness(struct readiness *readiness, const struct self_pipe *
 
     for (;;) {
         int64_t checked_ns = clock_now_ns();
-        int rc = check_nodes(readiness);
+        int rc = poll_nodes(readiness);
 
         if (rc != REDLOCK_OK || checked_ns >= readiness->end_ns)
             return rc;
