@@ -64,6 +64,14 @@ static size_t read_proc_file(const char *name, char text[1024])
     return len;
 }
 
+static const char *three_node_list(void)
+{
+    static char list[256];
+
+    (void)snprintf(list, sizeof list, "%s,%s %s", servers_uri(0), servers_uri(1), servers_uri(2));
+    return list;
+}
+
 START_TEST(test_all_workloads_run_on_temporary_servers)
 {
     char directory[] = "/tmp/redlock-bench-test.XXXXXX";
@@ -259,7 +267,7 @@ START_TEST(test_initialized_servers_serve_plain_and_fenced_workloads)
     ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
                      REDLOCK_OK);
     redlock_client_free(client);
-    START(THREE_NODES, "--max-ttl=1m", "single-node", "fenced");
+    START("--node", three_node_list(), "--max-ttl=1m", "single-node", "fenced");
     finish_with(0);
     assert_contains(bench.output, "\nsingle-node: ");
     assert_contains(bench.output, "\nfenced: ");

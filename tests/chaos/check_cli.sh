@@ -141,6 +141,7 @@ rejects "--duration '0': expected a duration" run no-faults --duration 0
 rejects "expected a program" run no-faults --client ' '
 rejects "remove --mode or --client" run no-faults --client true --mode strict
 rejects "remove --nodes" run no-faults --node redis://127.0.0.1:1 --nodes 3
+rejects "write a comma as %2C" run no-faults --node redis://user:1,2@127.0.0.1:1
 rejects "--image applies to containers" run no-faults --runtime process --image redis
 rejects "--server applies to local processes" run no-faults --image redis --server true
 rejects "--cacert needs" run no-faults --node redis://127.0.0.1:1 --cacert ca.pem
@@ -197,6 +198,8 @@ printed "not a Redis or Valkey server"
 exits 69 harness run --node redis://user:secret@127.0.0.1:1 --out missing short.json
 printed "127.0.0.1:1"
 exits 1 grep -q secret out err
+exits 69 harness run --node "redis://127.0.0.1:1,redis://127.0.0.1:2 redis://127.0.0.1:3" --out missing short.json
+printed "cannot connect to node 1 at 127.0.0.1:1"
 if can_test_docker "missing image"; then
     exits 69 harness run --runtime docker --image registry.invalid/nosuch:1 --out missing short.json
     printed "registry.invalid/nosuch:1.*--image"

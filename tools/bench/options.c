@@ -10,6 +10,7 @@
 #include "bench/workloads.h"
 #include "common/duration.h"
 #include "common/redact.h"
+#include "common/uri_list.h"
 
 enum {
     MAX_DURATION_MINUTES = 10
@@ -95,15 +96,10 @@ static int parse_time(const char *name, int64_t max_minutes, int64_t *ms)
 
 static int add_uri(struct options *options)
 {
-    if (options->uri_count == REDLOCK_MAX_NODES)
-        return usage_error("--node can be given at most %d times", REDLOCK_MAX_NODES);
-    options->uris[options->uri_count] = strdup(optarg);
-    if (options->uris[options->uri_count++] == NULL) {
-        perror("redlock-bench");
-        return EX_UNAVAILABLE;
-    }
+    const char *problem = uri_list_append(optarg, options->uris, &options->uri_count);
+
     memset(optarg, '*', strlen(optarg));
-    return OPTIONS_CONTINUE;
+    return problem != NULL ? usage_error("--node: %s", problem) : OPTIONS_CONTINUE;
 }
 
 static int select_workload(struct options *options, const char *name)

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/duration.h"
 #include "common/redact.h"
+#include "common/uri_list.h"
 
 static const char help[] =
     "usage: redlock-chaos run [OPTION...] SCENARIO...\n"
@@ -283,13 +284,14 @@ static bool extract_uris(struct args *args, int argc, char **argv)
     args->argv[0] = argv[0];
     for (int i = 1; i < argc; i++) {
         const char *uri = strcmp(argv[i - 1], "--node") == 0 ? argv[i] : NULL;
+        const char *problem;
 
         if (strncmp(argv[i], "--node=", strlen("--node=")) == 0)
             uri = argv[i] + strlen("--node=");
-        if (uri != NULL && args->uri_count == SCENARIO_MAX_NODES)
-            return reject("--node can be given at most 31 times");
-        if (uri != NULL)
-            args->uris[args->uri_count++] = check_allocation(strdup(uri));
+        if (uri != NULL && (problem = uri_list_append(uri, args->uris, &args->uri_count)) != NULL) {
+            warnx("--node: %s", problem);
+            return false;
+        }
         if (redact_credentials(argv[i]) && uri == NULL) {
             warnx("'%s': credentials are accepted only in --node", argv[i]);
             return false;
