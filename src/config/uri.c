@@ -605,7 +605,7 @@ static bool takes_parameter(const char *uri, const char *text)
 
 size_t redlock__find_unknown_parameter(const char *uri, const char **name)
 {
-    static const char letters[] = "abcdefghijklmnopqrstuvwxyz_-";
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_-";
     const char *at = strchr(uri, '@') == NULL ? strchr(uri, '?') : NULL;
 
     for (; at != NULL; at = strchr(at, '&')) {

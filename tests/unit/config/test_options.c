@@ -279,7 +279,9 @@ START_TEST(test_unknown_parameter_is_named_unless_a_password_precedes_it)
                                           "redis+sentinel://u:1/p?other=1@h/m",
                                           "redis+sentinel://h/m?sentinel_password=p&other=1",
                                           "redis+sentinel://h/m?sentinel_passwordother="};
+    redlock_options camel_case = with_nodes("redis://h?clientName=1");
 
+    assert_rejected(&camel_case, REDLOCK_ERR_ARGUMENT, "\"clientName\" is unknown");
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         redlock_options options = with_nodes(named[i]);
 
