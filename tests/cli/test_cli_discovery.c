@@ -163,6 +163,7 @@ START_TEST(test_list_names_the_shard_that_refuses_it)
     EXPECT_EXIT(NO_QUORUM, "list");
     (void)snprintf(text, sizeof text, "(at %s); grant +eval", servers_address(1));
     driver_assert_output(&driver, text);
+    ck_assert_msg(strstr(driver.err.bytes, "too few nodes") == NULL, "%.900s", driver.err.bytes);
 }
 END_TEST
 
