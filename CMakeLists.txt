@@ -106,7 +106,9 @@ add_library(redlock_objects OBJECT
     src/engine/claim_table.c
     src/engine/engine.c
     src/engine/inspector.c
+    src/engine/listener.c
     src/engine/locator.c
+    src/engine/probe.c
     src/engine/replica_wait.c
     src/engine/scheduler.c
     src/engine/sender.c
@@ -132,6 +134,7 @@ add_library(redlock_objects OBJECT
     src/proto/command.c
     src/proto/fence.c
     src/proto/marker.c
+    src/proto/permits.c
     src/proto/reader.c
     src/proto/refusal.c
     src/proto/reply.c

@@ -42,7 +42,9 @@
  *   another client can acquire the lock in the meantime.
  * - Locks are advisory: they exclude only programs that take the same lock.
  * - Locks are not reentrant. A thread that acquires a key that it already holds finds it busy.
- * - Waiters of one client are served in order. Between clients, the order is best effort.
+ * - Waiters are served in order of arrival, and all waiters of one client share one place in that
+ *   order. An expiry, a reconnection or a release by another library can change the order, and a
+ *   client keeps its place for at most 16 keys at a time. Never rely on it for correctness.
  *
  * @par Results
  * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK (0) or a negative
@@ -850,13 +852,14 @@ struct redlock_lock_options {
     /** Time to keep trying, or REDLOCK_WAIT_FOREVER. The default, 0, makes one attempt. */
     int64_t wait_ms;
 
-    /** Initial delay between attempts, at least 1. Default: 10. */
+    /** Shortest delay before a wait tries the lock again, at least 1. Default: 10. */
     int64_t retry_base_ms;
 
     /**
-     * The delay grows up to this value, with jitter. Once a minority has granted an attempt, as in
-     * a split vote, the limit is at least 16 round trips or one second, whichever is less. Must be
-     * at least `retry_base_ms`. Default: 150.
+     * The delay grows up to this value, with jitter. It can grow to a second while the client is
+     * queued to be woken by a release, or if competing clients keep splitting the vote. It matters
+     * only when no wake-up comes, as after another library's release. Must be at least
+     * `retry_base_ms`. Default: 150.
      */
     int64_t retry_cap_ms;
 
@@ -1055,15 +1058,14 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  * Each permit is an ordinary lock, with a key such as `export:{permit}:2`; see redlock_key(). The
  * keys share a Redis Cluster hash slot. They do not exclude a lock whose key is `name`.
  *
- * The call tries the permits in turn, starting with a random one. With a wait, it takes whichever
- * is freed first. If it obtains several at once, it releases all but one before it returns,
- * regardless of `min_hold_ms`. A client receives wake-ups for up to 16 keys, with one connection
- * each, and polls for any others.
+ * The call takes any free permit. With a wait, it queues for whichever is freed next, and the
+ * queue works like that for a lock. Without a wait, it does not queue, so it can overtake waiters.
  *
  * The nodes do not store the limit. If clients disagree, the largest limit applies. A fencing token
  * orders only the owners of the same permit.
  *
- * Thread-safe. Blocks for at most `wait_ms`, plus one redlock_acquire() without a wait per permit.
+ * Thread-safe. With a wait, it blocks for at most `wait_ms`. Without one, it usually takes one to
+ * three round trips, and at most as long as `limit` + 2 calls of redlock_acquire().
  * Not available with `external_loop`.
  *
  * @param client   A client.
@@ -1071,12 +1073,12 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  *                 the prefix and the name must not be followed by `}`.
  * @param limit    Number of permits, from 1 to REDLOCK_MAX_PERMITS.
  * @param ttl_ms   The TTL of the permit in milliseconds.
- * @param options  Options, or NULL for one attempt per permit without renewal. They are copied.
+ * @param options  Options, or NULL for no wait and no renewal. They are copied.
  * @param lock     Receives the permit's handle on success. The caller must pass it to
  *                 redlock_release() or redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @return A result of redlock_acquire(). REDLOCK_BUSY means that each permit was held or being
- *         acquired when the call tried it.
+ *         acquired when the call looked at it.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_permit(redlock_client *client, const char *name,
                                                         uint32_t limit, int64_t ttl_ms,

@@ -214,11 +214,15 @@ static int report_votes_locked(const redlock_lock *lock, int rc, const char *sum
 void redlock__name_handle_key_locked(const redlock_lock *lock, const char *verb,
                                      redlock_error *error)
 {
-    size_t skip = lock->settings->prefix_len;
+    const struct redlock__lease *lease = lock->lease;
+    size_t skip = lock->settings->prefix_len, len;
 
-    if (lock->lease != NULL)
-        redlock__name_key(error, verb, lock->lease->key->bytes + skip,
-                          lock->lease->key->len - skip);
+    if (lease == NULL)
+        return;
+    len = lease->key->len;
+    if (lease->semaphore != NULL && !lease->was_held) /* The caller has named only the semaphore. */
+        len = lease->semaphore->len - strlen(REDLOCK_PERMIT_INFIX);
+    redlock__name_key(error, verb, lease->key->bytes + skip, len - skip);
 }
 
 /* Return the verb for the operation that failed with `rc`. A release cancels other operations, but

@@ -27,8 +27,7 @@ struct redlock__tag {
     enum redlock__command command;
     union {
         uint32_t round;    /* a claim's request: its round, or REDLOCK__NO_ROUND */
-        uint32_t probe_no; /* a waiter's PTTL: its probe, or 0 if it is only a hint */
-        bool self_blocked; /* a wake-up: this client's own BLPOP may take it */
+        uint32_t probe_no; /* a probe's request: the number of that probe */
     };
     uint32_t redirections; /* how often a cluster has redirected the request */
     int64_t ttl_ms;        /* the requested TTL, for an extension or a minimum hold */

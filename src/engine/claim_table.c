@@ -61,6 +61,8 @@ void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
     claims->count--;
     redlock__timers_stop(&claims->timers, &claim->timer);
     redlock__key_unref(&claims->leases->keys, claim->key);
+    if (claim->wakeup.key != NULL)
+        redlock__key_unref(&claims->leases->keys, claim->wakeup.key);
     redlock__claim_free(claim);
 }
 
@@ -99,18 +101,9 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
     /* An imported lock may come from a client with a higher maximum TTL. */
     int64_t hold_ms = redlock__min(redlock__claim_remaining_hold_ms(claim, now_ns),
                                    claims->monitor->membership.max_ttl_ms);
-    uint32_t wakeup_node = claims->pool->node_count, sent;
 
-    if (nodes == 0)
-        return 0;
-    if (hold_ms == 0)
-        wakeup_node = redlock__waiter_prepare_release(claims->waiter, claim, nodes,
-                                                      round_no != REDLOCK__NO_ROUND, now_ns);
-    sent = redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes,
+    return redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes,
                                 hold_ms, now_ns);
-    if (wakeup_node < claims->pool->node_count && redlock__has_node(sent, wakeup_node))
-        redlock__waiter_send_wakeup(claims->waiter, claim->key, wakeup_node, now_ns);
-    return sent;
 }
 
 void redlock__claim_table_send_due_releases(struct redlock__claim_table *claims,
@@ -189,9 +182,8 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
         retry_ns = redlock__max(retry_ns, late_ns);
     }
     redlock__claim_handle_release_reply(claim, nodes, event->reply.vote, transient, retry_ns);
-    if (claim->wakeup.check != 0)
-        redlock__waiter_handle_release_reply(claims->waiter, claim, nodes, event->reply.waiters,
-                                             now_ns);
+    if (claim->wakeup.node == nodes)
+        redlock__waiter_handle_release_reply(claims->waiter, claim, &event->reply, now_ns);
 }
 
 /* Record a reply in its claim. */

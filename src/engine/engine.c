@@ -20,6 +20,7 @@
 #include "conn/router.h"
 #include "engine/claim_table.h"
 #include "engine/inspector.h"
+#include "engine/listener.h"
 #include "engine/locator.h"
 #include "engine/replica_wait.h"
 #include "engine/scheduler.h"
@@ -54,6 +55,7 @@ struct redlock__engine {
     struct redlock__recovery recovery;
     struct redlock__provision provision;
     struct redlock__sender sender;
+    struct redlock__listener_table listeners;
     struct redlock__waiter waiter;
     struct redlock__throttle throttle;
     struct redlock__claim_table claims;
@@ -112,7 +114,7 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
     if (new_phase != REDLOCK__CONN_READY)
         redlock__monitor_update(&engine->monitor, now_ns);
     if (new_phase == REDLOCK__CONN_READY) {
-        redlock__waiter_handle_handshake(&engine->waiter, i);
+        redlock__listener_handle_handshake(&engine->listeners, i);
         if (redlock__has_node(engine->locator.nodes, i)) /* BLPOP and WAIT follow the primary. */
             redlock__pool_reconnect_aux(&engine->pool, i, now_ns);
         if (redlock__has_node(engine->pool.clusters, i))
@@ -150,14 +152,14 @@ static void route_event(struct redlock__engine *engine, uint32_t i,
         redlock__inspector_handle_event(&engine->inspector, i, event, now_ns);
         break;
     case REDLOCK__HANDLER_PROBES:
-        redlock__waiter_handle_probe_event(&engine->waiter, i, event, now_ns);
+        redlock__waiter_handle_event(&engine->waiter, i, event, now_ns);
         break;
     case REDLOCK__HANDLER_WAKEUPS:
-        redlock__waiter_handle_push_event(&engine->waiter, i, event, now_ns);
+        redlock__listener_handle_event(&engine->listeners, i, event, now_ns);
         break;
     case REDLOCK__HANDLER_MONITOR:
         if (event->tag.command == REDLOCK__CMD_INFO_SERVER) /* The run ID routes wake-ups. */
-            redlock__waiter_handle_handshake(&engine->waiter, i);
+            redlock__listener_handle_handshake(&engine->listeners, i);
         redlock__monitor_handle_event(&engine->monitor, i, event, now_ns);
         advance_membership(engine, now_ns);
         break;
@@ -286,7 +288,7 @@ static bool run_due_timers(struct redlock__engine *engine, int64_t now_ns)
         return false;
     engine->alarm.deadline_ns = REDLOCK__NEVER;
     redlock__monitor_handle_deadline(&engine->monitor, now_ns);
-    redlock__waiter_handle_deadline(&engine->waiter, now_ns);
+    redlock__listener_handle_deadline(&engine->listeners, now_ns);
     redlock__replica_wait_handle_deadline(&engine->replicas, now_ns);
     redlock__scheduler_handle_deadline(&engine->scheduler, now_ns);
     redlock__claim_table_handle_deadline(&engine->claims, now_ns);
@@ -500,8 +502,13 @@ static void connect_modules(struct redlock__engine *engine)
     engine->sender.router = &engine->router;
     engine->sender.monitor = &engine->monitor;
 
-    engine->waiter.log = &engine->log;
-    engine->waiter.alarm = &engine->alarm;
+    engine->listeners.log = &engine->log;
+    engine->listeners.alarm = &engine->alarm;
+    engine->listeners.pool = &engine->pool;
+    engine->listeners.router = &engine->router;
+    engine->listeners.keys = &engine->leases.keys;
+
+    engine->waiter.listeners = &engine->listeners;
     engine->waiter.pool = &engine->pool;
     engine->waiter.router = &engine->router;
     engine->waiter.leases = &engine->leases;
@@ -595,7 +602,6 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
         return rc;
     redlock__lease_start_acquire(lease, config->wait_ms, now_ns);
     redlock__lease_table_update_times(&engine->leases, lease, false, now_ns);
-    redlock__waiter_delay_if_contended(&engine->waiter, lease, now_ns);
     redlock__scheduler_start_operation(&engine->scheduler, lease, now_ns);
     if (config->wait_ms == 0 &&
         (lease->key->owner != NULL || !redlock__list_is_empty(&lease->key->queue)))
@@ -724,23 +730,17 @@ void redlock__engine_free_lease(struct redlock__engine *engine, struct redlock__
                                 bool leave_keys, int64_t now_ns)
 {
     redlock__engine_step(engine, now_ns);
-    if (lease->provisional) /* A call that won one permit was probably first in line for all. */
-        redlock__waiter_check_lost_wakeup(&engine->waiter, lease, now_ns);
-    if (!leave_keys && lease->op != REDLOCK__OP_NONE)
+    if (lease->op == REDLOCK__OP_ACQUIRE || (!leave_keys && lease->op != REDLOCK__OP_NONE))
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
-    /* Yield first, or the release would take this lease for a successor and wake no client. */
-    redlock__queue_leave(lease);
-    redlock__queue_yield(lease, now_ns);
+    if (!leave_keys)
+        redlock__waiter_prepare_release(&engine->waiter, lease, now_ns);
     redlock__claim_table_drop(&engine->claims, lease, leave_keys, now_ns);
+    redlock__queue_leave(lease);
     redlock__lease_table_schedule(&engine->leases, redlock__queue_head(lease->key));
     redlock__throttle_cancel(&engine->throttle, lease);
     redlock__replica_wait_cancel(&engine->replicas, lease);
     redlock__lease_table_update_times(&engine->leases, lease, true, now_ns);
     redlock__lease_table_remove(&engine->leases, lease);
-    if (redlock__waiter_needs_update(lease->key))
-        redlock__waiter_update(&engine->waiter, lease->key, now_ns);
-    redlock__key_unref(&engine->leases.keys, lease->key);
-    redlock__lease_free(lease);
     redlock__scheduler_resume_renewal(&engine->scheduler, now_ns);
     run_until_idle(engine, now_ns);
 }
@@ -913,7 +913,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
         (void)snprintf(health->text, sizeof health->text, "%s", redlock__conn_last_error(conn));
     redlock__router_describe_node(&engine->router, i, health);
     redlock__locator_describe_node(&engine->locator, i, health);
-    health->can_wake = redlock__waiter_can_wake(&engine->waiter, i, now_ns);
+    health->can_wake = redlock__listener_can_wake(&engine->listeners, i, now_ns);
 }
 
 void redlock__engine_find_shard(const struct redlock__engine *engine, uint32_t i, const void *key,

@@ -392,7 +392,7 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
         calloc(1, sizeof *inspection + inspector->pool->node_count * sizeof inspection->nodes[0]);
     if (inspection == NULL)
         return REDLOCK_ERR_MEMORY;
-    inspection->key = redlock__key_ref(&inspector->leases->keys, key, key_len);
+    inspection->key = redlock__key_ref(&inspector->leases->keys, REDLOCK__KEY_LOCK, key, key_len);
     if (inspection->key == NULL) {
         free(inspection);
         return REDLOCK_ERR_MEMORY;

@@ -105,17 +105,17 @@ void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
 }
 
 /* Return true if only the lack of a WAIT connection delays the lease's attempt or extend. */
-static bool is_waiting_for_writer(const struct redlock__lease *lease, int64_t now_ns)
+static bool is_waiting_for_writer(const struct redlock__lease *lease)
 {
     return (lease->wants & REDLOCK__WANT_EXTEND) != 0 ||
            (lease->state == REDLOCK__LEASE_WAITING && redlock__queue_head(lease->key) == lease &&
-            redlock__queue_next_attempt(lease->key) <= now_ns);
+            lease->key->owner == NULL);
 }
 
 /* Schedule the lease that has waited longest for a WAIT connection like `writer`, or else for any.
  * `writer` may be NULL. Leases that no longer need one leave the queue. */
 static void schedule_next_lease(struct redlock__replica_wait *replicas,
-                                const struct redlock__writer *writer, int64_t now_ns)
+                                const struct redlock__writer *writer)
 {
     struct redlock__link *at = replicas->queue.first;
 
@@ -123,7 +123,7 @@ static void schedule_next_lease(struct redlock__replica_wait *replicas,
         struct redlock__lease *lease = REDLOCK__CONTAINER(at, struct redlock__lease, replica_link);
         struct redlock__link *next = redlock__list_next(&replicas->queue, at);
 
-        if (!is_waiting_for_writer(lease, now_ns))
+        if (!is_waiting_for_writer(lease))
             redlock__replica_wait_cancel(replicas, lease);
         else if (writer == NULL || writer_leads_to(replicas, writer, lease->key))
             break;
@@ -144,7 +144,7 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
         (!can_wait && now_ns >= lease->start_deadline_ns)) {
         redlock__replica_wait_cancel(replicas, lease);
         /* Another writer may be free too, or the next lease may open one. */
-        schedule_next_lease(replicas, writer, now_ns);
+        schedule_next_lease(replicas, writer);
         return true;
     }
     open_writer(replicas, lease->key, now_ns);
@@ -297,7 +297,7 @@ static void switch_connection(struct redlock__replica_wait *replicas,
             redlock__conn_reconnect_now(writer->aux->conn, now_ns);
             redlock__pool_mark_dirty(replicas->pool);
             mark_writer_idle(replicas, other, now_ns);
-            schedule_next_lease(replicas, other, now_ns);
+            schedule_next_lease(replicas, other);
             return;
         }
     }
@@ -409,7 +409,7 @@ static bool dispatch_writer_events(struct redlock__replica_wait *replicas,
     progress = progress || phase != writer->aux->phase;
     writer->aux->phase = phase;
     if (progress && !writer->busy && writer_is_connected(writer))
-        schedule_next_lease(replicas, writer, now_ns);
+        schedule_next_lease(replicas, writer);
     return progress;
 }
 

@@ -200,7 +200,8 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
 
     if (!check_configuration(scheduler, lease))
         return;
-    if (scheduler->claims->count < scheduler->leases->max_locks)
+    if (scheduler->claims->count < scheduler->leases->max_locks &&
+        redlock__waiter_begin_attempt(scheduler->waiter, lease))
         claim = redlock__claim_table_add(scheduler->claims, lease, NULL, now_ns);
     if (claim == NULL) {
         redlock__lease_stop(lease, scheduler->claims->count < scheduler->leases->max_locks
@@ -294,6 +295,7 @@ static void begin_release(struct redlock__scheduler *scheduler, struct redlock__
     assert(claim != NULL && claim->lease == lease);
     redlock__lease_begin_release(lease, now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
+    redlock__waiter_prepare_release(scheduler->waiter, lease, now_ns);
     redlock__claim_table_abandon(scheduler->claims, claim);
     nodes = redlock__claim_due_releases(claim, now_ns) & redlock__pool_ready(scheduler->pool);
     sent =
@@ -415,8 +417,6 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
         return false;
     if (redlock__lease_take_wants(lease, REDLOCK__WANT_ABANDON) != 0)
         redlock__claim_table_drop(scheduler->claims, lease, false, now_ns);
-    else if (redlock__lease_take_wants(lease, REDLOCK__WANT_TTL_HINT) != 0)
-        redlock__waiter_request_ttl_hint(scheduler->waiter, lease, now_ns);
     else if (redlock__lease_take_wants(lease, REDLOCK__WANT_REFILL) != 0)
         refill_missing_keys(scheduler, lease, now_ns);
     else if (redlock__lease_take_wants(lease, REDLOCK__WANT_COMMIT) != 0)
@@ -449,17 +449,11 @@ static bool await_fencing_state(struct redlock__scheduler *scheduler, struct red
 static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                         int64_t now_ns)
 {
-    int64_t due_ns;
-
     if (lease->state != REDLOCK__LEASE_WAITING || lease->wants != 0 ||
-        redlock__queue_head(lease->key) != lease)
+        redlock__queue_head(lease->key) != lease || lease->key->owner != NULL)
         return false;
-    due_ns = redlock__queue_next_attempt(lease->key);
-    if (lease->backoff.single_attempt &&
-        due_ns != REDLOCK__NEVER) /* The blocking bound limits the fairness delay. */
-        due_ns = redlock__min(due_ns, lease->start_deadline_ns);
-    if (due_ns > now_ns) {
-        redlock__lease_table_recheck_at(scheduler->leases, due_ns);
+    if (!redlock__waiter_advance(scheduler->waiter, lease, now_ns)) {
+        redlock__replica_wait_cancel(scheduler->replicas, lease);
         return false;
     }
     /* Reread the fencing state first, because a slow handshake can last until start_deadline_ns. */
@@ -477,8 +471,10 @@ static void update_key_queue(struct redlock__scheduler *scheduler, struct redloc
 {
     struct redlock__lease *head;
 
+    redlock__waiter_end_attempt(scheduler->waiter, lease, now_ns);
     switch (lease->state) {
     case REDLOCK__LEASE_WAITING:
+        redlock__lease_table_deselect_permit(scheduler->leases, lease);
         /* A single attempt that is being repeated has no time to wait behind other leases. */
         redlock__queue_join(lease, lease->acquire.last_reason == REDLOCK_BUSY ||
                                        lease->backoff.single_attempt);
@@ -487,8 +483,6 @@ static void update_key_queue(struct redlock__scheduler *scheduler, struct redloc
     case REDLOCK__LEASE_LOST:
     case REDLOCK__LEASE_ENDED:
         redlock__queue_leave(lease);
-        if (lease->key->owner == lease)
-            redlock__queue_yield(lease, now_ns);
         break;
     case REDLOCK__LEASE_ACQUIRING:
     case REDLOCK__LEASE_HELD:
@@ -499,6 +493,8 @@ static void update_key_queue(struct redlock__scheduler *scheduler, struct redloc
     head = redlock__queue_head(lease->key);
     if (head != lease)
         redlock__lease_table_schedule(scheduler->leases, head);
+    if (lease->key != redlock__queue_key(lease))
+        redlock__lease_table_schedule(scheduler->leases, redlock__queue_head(lease->semaphore));
 }
 
 /* Set the lease's timer to its next deadline or recheck. A blocked lease also runs every
@@ -642,18 +638,18 @@ void redlock__scheduler_run_lease(struct redlock__scheduler *scheduler,
     scheduler->leases->recheck_ns = REDLOCK__NEVER;
     redlock__throttle_cancel(scheduler->throttle, lease);
     for (;;) {
+        enum redlock__lease_state state = lease->state;
+
         redlock__lease_table_update_counters(scheduler->leases, lease);
         if (perform_next_action(scheduler, lease, now_ns) || stop_if_denied(scheduler, lease))
             continue;
         update_key_queue(scheduler, lease, now_ns);
-        if (!may_attempt(scheduler, lease, now_ns))
+        if (may_attempt(scheduler, lease, now_ns))
+            begin_attempt(scheduler, lease, now_ns);
+        else if (lease->state == state)
             break;
-        if (redlock__waiter_probe(scheduler->waiter, lease, now_ns))
-            continue;
-        begin_attempt(scheduler, lease, now_ns);
     }
-    if (redlock__waiter_needs_update(lease->key))
-        redlock__waiter_update(scheduler->waiter, lease->key, now_ns);
+    redlock__waiter_update(scheduler->waiter, redlock__queue_key(lease), now_ns);
     redlock__lease_table_update_times(scheduler->leases, lease, false, now_ns);
     redlock__lease_table_post_events(scheduler->leases, lease);
     if (redlock__lease_has_deadline(lease))

@@ -62,7 +62,7 @@ static enum redlock__command native_command(const struct request *request, uint3
 }
 
 /* Return the command that implements the request on `node`. Where scripts are permitted, only a
- * release that does not check for waiters is native. */
+ * release that wakes no client is native. */
 static enum redlock__command choose_command(const struct request *request, uint32_t node)
 {
     const struct redlock__server_info *info = server_info(request, node);
@@ -73,8 +73,8 @@ static enum redlock__command choose_command(const struct request *request, uint3
         return native_command(request, native);
     if (request->command == REDLOCK__CMD_EXTEND)
         return REDLOCK__CMD_EXTEND;
-    if (request->ttl_ms == 0 && redlock__has_node(request->claim->wakeup.check, node))
-        return REDLOCK__CMD_RELEASE_CHECK_WAITERS;
+    if (request->ttl_ms == 0 && redlock__has_node(request->claim->wakeup.node, node))
+        return REDLOCK__CMD_RELEASE_WAKE;
     if (native != 0)
         return native_command(request, native);
     return request->ttl_ms > 0 ? REDLOCK__CMD_HOLD : REDLOCK__CMD_RELEASE;
@@ -111,6 +111,11 @@ static uint32_t send_as(const struct request *request, enum redlock__command com
     if (command == REDLOCK__CMD_HOLD || command == REDLOCK__CMD_HOLD_NATIVE) {
         released = redlock__value_released(redlock__claim_value(claim).text);
         args.texts[0] = released.text;
+    }
+    if (command == REDLOCK__CMD_RELEASE_WAKE) {
+        args.name_len = claim->wakeup.key->len;
+        args.numbers[0] = claim->wakeup.permit != 0 ? claim->wakeup.permit : -1;
+        args.numbers[1] = claim->wakeup.permit != 0 ? claim->wakeup.limit : -1;
     }
     if (request->aux == NULL) {
         sent = redlock__fanout_send(request->sender->router, claim, tag, args, nodes, deadline_ns,
@@ -326,7 +331,7 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
     struct redlock__claim *claim = lease->claim;
     struct redlock__tag tag = {.command = command, .round = round_no};
     int64_t deadline_ns = redlock__pool_node_deadline(sender->pool, claim->ttl_ms, now_ns);
-    int64_t highest = redlock__key_contention(claim->key)->max_fence;
+    int64_t highest = claim->key->max_fence;
     uint32_t sent = 0;
 
     for (; nodes != 0; nodes &= nodes - 1) {
@@ -349,12 +354,6 @@ uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redl
 void redlock__sender_record_fence(const struct redlock__claim *claim,
                                   const struct redlock__reply *reply)
 {
-    struct redlock__contention *contention;
-
-    if (reply->vote != REDLOCK_VOTE_OURS ||
-        reply->value <= redlock__key_contention(claim->key)->max_fence)
-        return;
-    contention = redlock__key_ensure_contention(claim->key);
-    if (contention != NULL)
-        contention->max_fence = reply->value;
+    if (reply->vote == REDLOCK_VOTE_OURS)
+        claim->key->max_fence = redlock__max(claim->key->max_fence, reply->value);
 }

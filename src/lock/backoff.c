@@ -36,13 +36,13 @@ static int64_t max_delay_ms(const struct redlock__backoff *backoff)
     return delay_ms;
 }
 
-/* Return a random retry delay between min_ms and the current exponential backoff limit. */
-static int64_t draw_delay_ns(const struct redlock__backoff *backoff, int64_t min_ms,
-                             uint64_t *random)
+/* Return a random retry delay between base_ms and the current exponential backoff limit. */
+static int64_t draw_delay_ns(const struct redlock__backoff *backoff, uint64_t *random)
 {
-    int64_t spread = redlock__max(max_delay_ms(backoff) - min_ms, 0) + 1;
+    int64_t spread = redlock__max(max_delay_ms(backoff) - backoff->base_ms, 0) + 1;
 
-    return redlock__ms_to_ns(min_ms + (int64_t)(redlock__random(random) % (uint64_t)spread));
+    return redlock__ms_to_ns(backoff->base_ms +
+                             (int64_t)(redlock__random(random) % (uint64_t)spread));
 }
 
 bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, uint64_t *random,
@@ -53,10 +53,12 @@ bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, 
 
     if (backoff->single_attempt || backoff->wait_until_ns - 2 * slack_ns <= now_ns)
         return false;
-    redlock__backoff_prolong(backoff, false, random, now_ns);
+    if (backoff->tries < MAX_TRIES)
+        backoff->tries++;
+    backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, random));
     /* The failed attempt may have stalled, so its duration is no reason to stop trying. */
     if (backoff->wait_until_ns != REDLOCK__NEVER && final_ns > now_ns)
-        redlock__backoff_hasten(backoff, final_ns);
+        backoff->retry_ns = redlock__min(backoff->retry_ns, final_ns);
     return true;
 }
 
@@ -74,63 +76,4 @@ bool redlock__backoff_repeat(struct redlock__backoff *backoff, int64_t now_ns)
     backoff->tries++;
     backoff->retry_ns = now_ns;
     return true;
-}
-
-void redlock__backoff_prolong(struct redlock__backoff *backoff, bool upper_half, uint64_t *random,
-                              int64_t now_ns)
-{
-    int64_t min_ms = backoff->base_ms;
-
-    if (backoff->tries < MAX_TRIES)
-        backoff->tries++;
-    backoff->slowed = false;
-    if (upper_half)
-        min_ms = redlock__max(min_ms, max_delay_ms(backoff) / 2);
-    backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, min_ms, random));
-}
-
-void redlock__backoff_restart(struct redlock__backoff *backoff, uint64_t *random, int64_t now_ns)
-{
-    backoff->tries = 1;
-    redlock__backoff_hasten(
-        backoff, redlock__add_saturating(now_ns, draw_delay_ns(backoff, backoff->base_ms, random)));
-}
-
-void redlock__backoff_hasten(struct redlock__backoff *backoff, int64_t time_ns)
-{
-    backoff->retry_ns = redlock__min(backoff->retry_ns, time_ns);
-}
-
-void redlock__backoff_postpone(struct redlock__backoff *backoff, int64_t time_ns, int64_t now_ns)
-{
-    if (backoff->wait_until_ns != REDLOCK__NEVER)
-        time_ns =
-            redlock__min(time_ns, backoff->wait_until_ns - (backoff->wait_until_ns - now_ns) / 4);
-    backoff->retry_ns = redlock__max(backoff->retry_ns, time_ns);
-}
-
-void redlock__backoff_slow_down(struct redlock__backoff *backoff, int64_t min_ms, uint64_t *random,
-                                int64_t now_ns)
-{
-    int64_t earliest_ns = redlock__after_ms(now_ns, min_ms), jitter_ns;
-    bool too_early = !backoff->slowed && backoff->retry_ns < earliest_ns;
-
-    backoff->slowed = true;
-    if (!too_early)
-        return;
-    jitter_ns = (int64_t)(redlock__random(random) % (uint64_t)redlock__ms_to_ns(min_ms));
-    redlock__backoff_postpone(backoff, redlock__add_saturating(earliest_ns, jitter_ns), now_ns);
-}
-
-void redlock__backoff_limit_to_ttl(struct redlock__backoff *backoff, int64_t pttl_ms,
-                                   uint64_t *random, int64_t now_ns)
-{
-    int64_t jitter_ms;
-
-    if (pttl_ms == -1)
-        return;
-    jitter_ms = 1 + (int64_t)(redlock__random(random) % (uint64_t)backoff->base_ms);
-    redlock__backoff_hasten(
-        backoff,
-        redlock__after_ms(now_ns, redlock__add_saturating(redlock__max(pttl_ms, 0), jitter_ms)));
 }

@@ -4,6 +4,8 @@
  * Random delays keep competing clients from splitting the vote repeatedly ("Distributed Locks with
  * Redis", section "Retry on Failure"). The upper bound of the delay starts at base_ms and doubles
  * with each attempt, up to cap_ms. `random` is the state of the generator in util/random.h.
+ *
+ * While another client holds the lock, engine/waiter.c polls instead, within the same bounds.
  */
 #ifndef REDLOCK__BACKOFF_H
 #define REDLOCK__BACKOFF_H
@@ -18,7 +20,6 @@ struct redlock__backoff {
     int64_t retry_ns;      /* earliest time of the next attempt */
     uint8_t tries;         /* the exponent */
     bool single_attempt;   /* the acquire does not retry */
-    bool slowed;           /* redlock__backoff_slow_down() has been applied to this delay */
 };
 
 /* Set the bounds of the delay. */
@@ -40,30 +41,5 @@ void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns
 /* Make a single attempt due again at once, and return true. Return false if the acquire has a wait,
  * or has been repeated a few times already. */
 bool redlock__backoff_repeat(struct redlock__backoff *backoff, int64_t now_ns);
-
-/* Double the upper bound and draw a new retry time from now_ns, which may fall after the end of the
- * wait. If `upper_half` is true, the delay is at least half of the bound. */
-void redlock__backoff_prolong(struct redlock__backoff *backoff, bool upper_half, uint64_t *random,
-                              int64_t now_ns);
-
-/* Return to the shortest delays, without postponing the retry. */
-void redlock__backoff_restart(struct redlock__backoff *backoff, uint64_t *random, int64_t now_ns);
-
-/* Retry at time_ns, unless the retry is already earlier. */
-void redlock__backoff_hasten(struct redlock__backoff *backoff, int64_t time_ns);
-
-/* Retry at time_ns or after three quarters of the remaining wait, whichever is first, unless the
- * retry is already later. */
-void redlock__backoff_postpone(struct redlock__backoff *backoff, int64_t time_ns, int64_t now_ns);
-
-/* Make the delay at least min_ms, plus a random part of that. This applies once per delay, because
- * frequent calls would otherwise postpone the retry forever. */
-void redlock__backoff_slow_down(struct redlock__backoff *backoff, int64_t min_ms, uint64_t *random,
-                                int64_t now_ns);
-
-/* Hasten the retry to a random 1 to base_ms milliseconds after another owner's key expires.
- * pttl_ms is the reply to PTTL, so -1 means no expiry and -2 no key. */
-void redlock__backoff_limit_to_ttl(struct redlock__backoff *backoff, int64_t pttl_ms,
-                                   uint64_t *random, int64_t now_ns);
 
 #endif

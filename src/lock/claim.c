@@ -139,6 +139,12 @@ void redlock__claim_mark_held(struct redlock__claim *claim)
     claim->was_held = true;
 }
 
+void redlock__claim_add_nodes(struct redlock__claim *claim, uint32_t nodes)
+{
+    assert(!claim->abandoned);
+    claim->written |= nodes;
+}
+
 void redlock__claim_distrust(struct redlock__claim *claim, uint32_t nodes)
 {
     claim->distrusted |= nodes;

@@ -42,8 +42,9 @@ struct redlock__claim {
 
     /* Written by engine/waiter.c. */
     struct {
-        uint32_t check; /* the node whose release also checks for waiters, as a mask */
-        uint32_t due;   /* the node with a waiter that still needs a wake-up, as a mask */
+        struct redlock__key *key; /* the lock or its semaphore; holds a reference; may be NULL */
+        uint32_t node;            /* the node whose release also wakes a client, as a mask */
+        uint16_t permit, limit;   /* the number of a permit, or 0, and its semaphore's limit */
     } wakeup;
 
     /* Written by lock/claim.c. */
@@ -105,6 +106,9 @@ void redlock__claim_forget_lease(struct redlock__claim *claim);
 
 /* Record that the attempt has succeeded. */
 void redlock__claim_mark_held(struct redlock__claim *claim);
+
+/* Make the release go to `nodes` too, although they may never have been sent the key. */
+void redlock__claim_add_nodes(struct redlock__claim *claim, uint32_t nodes);
 
 /* Make extends skip `nodes`, where the key may come from a snapshot. */
 void redlock__claim_distrust(struct redlock__claim *claim, uint32_t nodes);

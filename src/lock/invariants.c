@@ -77,6 +77,9 @@ void redlock__lease_check(const struct redlock__lease *lease, const struct redlo
 
     /* A lease waits in its key's queue, and then owns the key among this client's leases. */
     assert(waiting == redlock__is_linked(&lease->queue_link));
+    assert(IMPLIES(waiting, lease->key == redlock__queue_key(lease)));
+    assert(IMPLIES(claim != NULL, lease->key->kind == REDLOCK__KEY_LOCK));
+    assert(IMPLIES(lease->attempt.permit != 0, acquiring));
     assert(IMPLIES(acquiring || (held && !lease->ticket.imported), lease->key->owner == lease));
 }
 
@@ -102,7 +105,7 @@ void redlock__key_check(const struct redlock__key *key)
     const struct redlock__lease *owner = key->owner, *head = redlock__queue_head(key);
 
     assert(key->refs > 0 && key->refs >= (uint32_t)(owner != NULL) + (head != NULL));
-    assert(key->handovers < REDLOCK__MAX_HANDOVERS);
+    assert(IMPLIES(key->kind != REDLOCK__KEY_LOCK, owner == NULL));
     assert(head == NULL || (head->key == key && head->state == REDLOCK__LEASE_WAITING));
     assert(owner == NULL || (owner->key == key && !owner->ticket.imported));
     assert(owner == NULL || owner->state == REDLOCK__LEASE_ACQUIRING ||

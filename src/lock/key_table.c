@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "util/arith.h"
 #include "util/hash.h"
 
 enum {
@@ -74,12 +73,12 @@ static bool prepare_insert(struct redlock__key_table *keys)
     return true;
 }
 
-/* Return the entry with these bytes in the chain that starts at `key`, or NULL. */
-static struct redlock__key *find_in_chain(struct redlock__key *key, uint64_t hash,
-                                          const void *bytes, size_t len)
+/* Return the entry of this kind with these bytes in the chain that starts at `key`, or NULL. */
+static struct redlock__key *find_in_chain(struct redlock__key *key, enum redlock__key_kind kind,
+                                          uint64_t hash, const void *bytes, size_t len)
 {
-    while (key != NULL &&
-           (key->hash != hash || key->len != len || memcmp(key->bytes, bytes, len) != 0))
+    while (key != NULL && (key->hash != hash || key->len != len || key->kind != kind ||
+                           memcmp(key->bytes, bytes, len) != 0))
         key = key->next;
     return key;
 }
@@ -87,12 +86,22 @@ static struct redlock__key *find_in_chain(struct redlock__key *key, uint64_t has
 /* Free an entry without unlinking it. */
 static void free_key(struct redlock__key *key)
 {
-    free(key->contention);
+    free(key->wait);
     free(key);
 }
 
-struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, const void *bytes,
-                                      size_t len)
+struct redlock__key *redlock__key_find(const struct redlock__key_table *keys, const void *bytes,
+                                       size_t len)
+{
+    uint64_t hash = redlock__hash_add(REDLOCK__HASH_INIT, bytes, len);
+
+    if (keys->used == 0)
+        return NULL;
+    return find_in_chain(*find_bucket(keys, hash), REDLOCK__KEY_LOCK, hash, bytes, len);
+}
+
+struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, enum redlock__key_kind kind,
+                                      const void *bytes, size_t len)
 {
     uint64_t hash = redlock__hash_add(REDLOCK__HASH_INIT, bytes, len);
     struct redlock__key *key, **bucket;
@@ -100,13 +109,14 @@ struct redlock__key *redlock__key_ref(struct redlock__key_table *keys, const voi
     if (!prepare_insert(keys))
         return NULL;
     bucket = find_bucket(keys, hash);
-    key = find_in_chain(*bucket, hash, bytes, len);
+    key = kind != REDLOCK__KEY_SEARCH ? find_in_chain(*bucket, kind, hash, bytes, len) : NULL;
     if (key == NULL) {
         key = calloc(1, sizeof *key + len);
         if (key == NULL)
             return NULL;
         key->hash = hash;
         key->len = (uint16_t)len;
+        key->kind = (uint8_t)kind;
         memcpy(key->bytes, bytes, len);
         key->next = *bucket;
         *bucket = key;
@@ -148,22 +158,13 @@ void redlock__key_table_destroy(struct redlock__key_table *keys)
     *keys = (struct redlock__key_table){0};
 }
 
-/* ---- Contention ---- */
-
-const struct redlock__contention redlock__no_contention = {0};
-
-struct redlock__contention *redlock__key_ensure_contention(struct redlock__key *key)
-{
-    if (key->contention == NULL)
-        key->contention = calloc(1, sizeof *key->contention);
-    return key->contention;
-}
-
 /* ---- Wait queues ---- */
 
 void redlock__queue_leave(struct redlock__lease *lease)
 {
-    redlock__list_remove(&lease->key->queue, &lease->queue_link);
+    redlock__list_remove(&redlock__queue_key(lease)->queue, &lease->queue_link);
+    if (lease->key->owner == lease)
+        lease->key->owner = NULL;
 }
 
 void redlock__queue_take_ownership(struct redlock__lease *lease)
@@ -171,53 +172,6 @@ void redlock__queue_take_ownership(struct redlock__lease *lease)
     assert(lease->key->owner == NULL);
     redlock__queue_leave(lease);
     lease->key->owner = lease;
-}
-
-/* Block local attempts on the key for the lease's retry_base_ms. Does nothing if out of memory. */
-static void start_fairness_delay(struct redlock__key *key, const struct redlock__lease *lease,
-                                 int64_t now_ns)
-{
-    struct redlock__contention *contention = redlock__key_ensure_contention(key);
-
-    if (contention != NULL)
-        contention->not_before_ns = redlock__after_ms(now_ns, lease->backoff.base_ms);
-}
-
-void redlock__queue_yield(struct redlock__lease *lease, int64_t now_ns)
-{
-    struct redlock__key *key = lease->key;
-
-    if (key->owner != lease)
-        return;
-    key->owner = NULL;
-    if (redlock__list_is_empty(&key->queue)) {
-        key->handovers = 0;
-        if (now_ns < redlock__key_contention(key)->contended_until_ns)
-            start_fairness_delay(key, lease, now_ns); /* Other clients were waiting first. */
-        return;
-    }
-    if (++key->handovers < REDLOCK__MAX_HANDOVERS)
-        return;
-    key->handovers = 0;
-    start_fairness_delay(key, redlock__queue_head(key), now_ns);
-}
-
-void redlock__queue_end_delay(struct redlock__key *key, int64_t end_ns)
-{
-    key->contention->not_before_ns = redlock__min(key->contention->not_before_ns, end_ns);
-}
-
-bool redlock__queue_has_successor(const struct redlock__key *key,
-                                  const struct redlock__lease *lease, int64_t now_ns)
-{
-    const struct redlock__lease *head = redlock__queue_head(key);
-
-    /* The release of an imported lease may delete the local owner's own key. */
-    if (key->owner != NULL && key->owner != lease)
-        return lease == NULL || !lease->ticket.imported;
-    return head != NULL && head != lease && head->backoff.retry_ns <= now_ns &&
-           (key->owner == NULL ? redlock__key_contention(key)->not_before_ns <= now_ns
-                               : key->handovers + 1 < REDLOCK__MAX_HANDOVERS);
 }
 
 void redlock__queue_join(struct redlock__lease *lease, bool at_head)
@@ -240,12 +194,4 @@ bool redlock__queue_inherit_outage(struct redlock__lease *lease)
         return false;
     redlock__lease_report_outage(lease, ahead);
     return true;
-}
-
-int64_t redlock__queue_next_attempt(const struct redlock__key *key)
-{
-    if (key->owner != NULL || redlock__list_is_empty(&key->queue))
-        return REDLOCK__NEVER;
-    return redlock__max(redlock__queue_head(key)->backoff.retry_ns,
-                        redlock__key_contention(key)->not_before_ns);
 }

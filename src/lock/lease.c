@@ -322,6 +322,7 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count, uint32_t quorum,
         return NULL;
     lease->node_count = node_count;
     lease->quorum = quorum;
+    lease->limit = (uint16_t)config->limit;
     lease->user = config->user;
     lease->node_ppm = node_ppm;
     lease->min_validity_ms = config->min_validity_ms;
@@ -520,8 +521,12 @@ static void give_up_acquire(struct redlock__lease *lease, int reason)
 static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t *random,
                              int64_t now_ns)
 {
+    /* Without a wait, a semaphore is busy only when engine/waiter.c finds no other permit. */
+    bool searching = lease->limit != 0 && lease->backoff.single_attempt && reason == REDLOCK_BUSY;
+
     lease->acquire.last_reason = reason;
-    if ((should_repeat(lease, now_ns) && redlock__backoff_repeat(&lease->backoff, now_ns)) ||
+    if (searching ||
+        (should_repeat(lease, now_ns) && redlock__backoff_repeat(&lease->backoff, now_ns)) ||
         redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
         lease->state = REDLOCK__LEASE_WAITING;
     else
@@ -539,8 +544,6 @@ static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *ran
     if (reason == REDLOCK_BUSY && lease->round.ours != 0)
         redlock__backoff_widen(&lease->backoff, now_ns - lease->round.start_ns);
     retry_or_give_up(lease, reason, random, now_ns);
-    if (lease->state == REDLOCK__LEASE_WAITING && lease->acquire.busy_nodes != 0)
-        lease->wants |= REDLOCK__WANT_TTL_HINT;
 }
 
 /* Choose the fencing token and request its commit. Return true if a quorum already has it. */

@@ -98,12 +98,11 @@ enum redlock__loss {
 
 /* Bits of `wants`: actions that the scheduler performs and then clears. */
 enum {
-    REDLOCK__WANT_ABANDON = 1,   /* drop the claim and release its keys */
-    REDLOCK__WANT_EXTEND = 2,    /* begin an extend round */
-    REDLOCK__WANT_RELEASE = 4,   /* begin a release round */
-    REDLOCK__WANT_REFILL = 8,    /* set the key again on the `refill` nodes */
-    REDLOCK__WANT_TTL_HINT = 16, /* read the other owner's TTL from `busy_nodes` */
-    REDLOCK__WANT_COMMIT = 32    /* commit the fencing token on the `uncommitted` nodes */
+    REDLOCK__WANT_ABANDON = 1, /* drop the claim and release its keys */
+    REDLOCK__WANT_EXTEND = 2,  /* begin an extend round */
+    REDLOCK__WANT_RELEASE = 4, /* begin a release round */
+    REDLOCK__WANT_REFILL = 8,  /* set the key again on the `refill` nodes */
+    REDLOCK__WANT_COMMIT = 16  /* commit the fencing token on the `uncommitted` nodes */
 };
 
 /* Bits of `events`. Lower bits are delivered first. */
@@ -123,6 +122,7 @@ struct redlock__lease_config {
     int64_t min_validity_ms; /* the lock is held only while more than this remains */
     int64_t max_hold_ms;     /* limit on the total hold time, or 0 for none */
     int64_t min_hold_ms;     /* a release keeps the key until this time after the acquire */
+    uint32_t limit;          /* the key names a semaphore with this many permits, unless it is 0 */
     bool renew;              /* renew automatically */
     bool fence;              /* obtain a fencing token */
     bool provisional;        /* renew, and apply no hold limits, until redlock__lease_confirm() */
@@ -147,6 +147,7 @@ struct redlock__lease {
     struct redlock__timer timer; /* next run by the scheduler; must be first */
     struct redlock__link work_link, event_link;
     struct redlock__key *key;             /* holds a reference */
+    struct redlock__key *semaphore;       /* holds a reference; NULL unless `limit` is set */
     enum redlock__lease_state last_state; /* as of the last update of the table's counters */
     bool waiting, holding;                /* which of the two is being timed */
     int64_t timed_since_ns;
@@ -157,6 +158,12 @@ struct redlock__lease {
 
     /* Written by lock/key_table.c. */
     struct redlock__link queue_link;
+
+    /* Written by engine/waiter.c. */
+    struct {
+        uint16_t permit; /* its number if the running attempt began during a wait, otherwise 0 */
+        bool woken;      /* a wake-up caused the attempt */
+    } attempt;
 
     /* Written by engine/throttle.c. */
     struct redlock__timer throttle_timer; /* armed while a renewal is deferred */
@@ -172,6 +179,7 @@ struct redlock__lease {
     struct redlock__claim *claim; /* NULL before an attempt and once it is dropped */
     const uint32_t *node_ppm;     /* drift allowance of each node; borrowed */
     uint32_t node_count, quorum;
+    uint16_t limit; /* permits of the semaphore, or 0 for an ordinary lock */
     int64_t min_validity_ms, min_hold_ms, max_hold_ms;
 
     enum redlock__lease_state state;

@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "proto/permits.h"
 #include "util/arith.h"
 
 void redlock__lease_table_destroy(struct redlock__lease_table *leases)
@@ -23,6 +24,7 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
                              const struct redlock__lease_config *config,
                              struct redlock__lease **created)
 {
+    enum redlock__key_kind kind = REDLOCK__KEY_LOCK;
     struct redlock__lease *lease;
 
     if (leases->count >= leases->max_locks)
@@ -32,15 +34,49 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
     lease = redlock__lease_new(leases->node_count, leases->quorum, config, leases->node_ppm);
     if (lease == NULL)
         return REDLOCK_ERR_MEMORY;
-    lease->key = redlock__key_ref(&leases->keys, key, key_len);
+    if (config->limit != 0)
+        kind = config->wait_ms != 0 ? REDLOCK__KEY_SEMAPHORE : REDLOCK__KEY_SEARCH;
+    lease->key = redlock__key_ref(&leases->keys, kind, key, key_len);
     if (lease->key == NULL) {
         redlock__lease_free(lease);
         return REDLOCK_ERR_MEMORY;
+    }
+    if (config->limit != 0) {
+        lease->semaphore = lease->key;
+        redlock__key_retain(lease->semaphore, 1);
     }
     redlock__lease_table_set_timer(leases, lease, REDLOCK__NEVER);
     leases->count++;
     *created = lease;
     return REDLOCK_OK;
+}
+
+bool redlock__lease_table_select_permit(struct redlock__lease_table *leases,
+                                        struct redlock__lease *lease, uint32_t number)
+{
+    char name[REDLOCK__PERMIT_KEY_LEN];
+    size_t len = redlock__permit_key(name, lease->semaphore->bytes, lease->semaphore->len, number);
+    struct redlock__key *key = redlock__key_ref(&leases->keys, REDLOCK__KEY_LOCK, name, len);
+
+    assert(lease->key == lease->semaphore && lease->claim == NULL);
+    if (key == NULL)
+        return false;
+    redlock__key_unref(&leases->keys, lease->key);
+    lease->key = key;
+    return true;
+}
+
+void redlock__lease_table_deselect_permit(struct redlock__lease_table *leases,
+                                          struct redlock__lease *lease)
+{
+    if (lease->key == redlock__queue_key(lease))
+        return;
+    assert(lease->claim == NULL);
+    redlock__queue_leave(lease);
+    redlock__lease_table_schedule(leases, redlock__queue_head(lease->key));
+    redlock__key_unref(&leases->keys, lease->key);
+    lease->key = lease->semaphore;
+    redlock__key_retain(lease->key, 1);
 }
 
 void redlock__lease_table_remove(struct redlock__lease_table *leases, struct redlock__lease *lease)
@@ -52,6 +88,10 @@ void redlock__lease_table_remove(struct redlock__lease_table *leases, struct red
     leases->open_rounds -= redlock__lease_in_round(lease->last_state);
     leases->count--;
     assert(leases->count > 0 || leases->open_rounds == 0);
+    redlock__key_unref(&leases->keys, lease->key);
+    if (lease->semaphore != NULL)
+        redlock__key_unref(&leases->keys, lease->semaphore);
+    redlock__lease_free(lease);
 }
 
 struct redlock__lease *redlock__lease_table_at(const struct redlock__lease_table *leases,

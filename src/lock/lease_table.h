@@ -40,8 +40,17 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
                              const struct redlock__lease_config *config,
                              struct redlock__lease **created);
 
-/* Remove a lease from the table's run queue, event queue, timers and counters. The caller removes
- * it from its key's wait queue, drops its key reference and frees it. */
+/* Make the key of a lease that waits for a semaphore that of the permit with `number`. Returns
+ * false, changing nothing, if out of memory. */
+bool redlock__lease_table_select_permit(struct redlock__lease_table *leases,
+                                        struct redlock__lease *lease, uint32_t number);
+
+/* Undo that after a failed attempt. Does nothing for any other lease. */
+void redlock__lease_table_deselect_permit(struct redlock__lease_table *leases,
+                                          struct redlock__lease *lease);
+
+/* Remove a lease from the table and free it. It must have no claim, and must have left its key's
+ * queue. */
 void redlock__lease_table_remove(struct redlock__lease_table *leases, struct redlock__lease *lease);
 
 /* Return the lease at `index` in the timer heap, or NULL after the last one. Changing a timer

@@ -26,7 +26,7 @@ enum {
 
 const char redlock__extend_script[] = REDLOCK__LUA_EXTEND;
 const char redlock__release_script[] = REDLOCK__LUA_RELEASE;
-const char redlock__release_check_waiters_script[] = REDLOCK__LUA_RELEASE_CHECK_WAITERS;
+const char redlock__release_wake_script[] = REDLOCK__LUA_RELEASE_WAKE;
 const char redlock__release_hold_script[] = REDLOCK__LUA_RELEASE_HOLD;
 const char redlock__scan_script[] = REDLOCK__LUA_SCAN;
 const char redlock__marker_script[] = REDLOCK__LUA_MARKER;
@@ -38,8 +38,9 @@ const char redlock__fence_recover_script[] = REDLOCK__LUA_FENCE_RECOVER;
 static const char KEY[] = "key", VALUE[] = "value", TEXT[] = "text", NUMBER[] = "number";
 
 /* Placeholders for the keys that are derived from the lock's key, which replaces the asterisk.
- * The first two are in the hash slot of the lock's key. */
+ * All but the counter are in the hash slot of the lock's key. */
 static const char WAITING_KEY[] = "libredlock:waiting:*", WAKE_KEY[] = "libredlock:wake:*",
+                  TURN_KEY[] = "libredlock:turn:*", KEY_SUFFIX[] = "*",
                   COUNTER_KEY[] = "libredlock:fence:{*}";
 
 /* clang-format off */
@@ -78,9 +79,9 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .words = {"SET", KEY, VALUE, "IFEQ", VALUE, "GET", "PX", NUMBER},
         .decoder = REDLOCK__DECODE_VALUE, .handler = REDLOCK__HANDLER_CLAIMS,
         .needs = REDLOCK__CAN_SET_IFEQ},
-    [REDLOCK__CMD_RELEASE_CHECK_WAITERS] = {
-        .words = {"EVAL", redlock__release_check_waiters_script, "1", KEY, VALUE,
-                  WAITING_KEY},
+    [REDLOCK__CMD_RELEASE_WAKE] = {
+        .words = {"EVAL", redlock__release_wake_script, "1", KEY, VALUE,
+                  KEY_SUFFIX, NUMBER, NUMBER},
         .decoder = REDLOCK__DECODE_RELEASE, .handler = REDLOCK__HANDLER_CLAIMS,
         .needs = REDLOCK__CAN_EVAL},
     [REDLOCK__CMD_DELIFEQ] = {
@@ -121,17 +122,26 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
     [REDLOCK__CMD_PROBE] = {
         .words = {"PTTL", KEY},
         .decoder = REDLOCK__DECODE_TTL, .handler = REDLOCK__HANDLER_PROBES},
+    [REDLOCK__CMD_PROBE_TURN] = {
+        .words = {"PTTL", TURN_KEY},
+        .decoder = REDLOCK__DECODE_TTL, .handler = REDLOCK__HANDLER_PROBES},
+    [REDLOCK__CMD_PROBE_PERMITS] = {
+        .words = {"MGET", KEY},
+        .decoder = REDLOCK__DECODE_PRESENT, .handler = REDLOCK__HANDLER_PROBES},
+    [REDLOCK__CMD_PROBE_PERMIT_TURNS] = {
+        .words = {"MGET", TURN_KEY},
+        .decoder = REDLOCK__DECODE_PRESENT, .handler = REDLOCK__HANDLER_PROBES},
+    [REDLOCK__CMD_PROBE_WAKEUP] = {
+        .words = {"PTTL", WAKE_KEY},
+        .decoder = REDLOCK__DECODE_TTL, .handler = REDLOCK__HANDLER_PROBES},
     [REDLOCK__CMD_SET_WAITING] = {
         .words = {"SET", WAITING_KEY, "1", "PX", NUMBER},
-        .decoder = REDLOCK__DECODE_OK, .handler = REDLOCK__HANDLER_CONN},
+        .decoder = REDLOCK__DECODE_OK, .handler = REDLOCK__HANDLER_WAKEUPS},
     [REDLOCK__CMD_WAKE_POP] = {
-        .words = {"BLPOP", WAKE_KEY, NUMBER},
+        .words = {"BLPOP", WAKE_KEY, "0"},
         .decoder = REDLOCK__DECODE_POPPED, .handler = REDLOCK__HANDLER_CONN, .direct_only = true},
-    [REDLOCK__CMD_WAKE_CLEAR] = {
-        .words = {"DEL", WAKE_KEY},
-        .decoder = REDLOCK__DECODE_INTEGER, .handler = REDLOCK__HANDLER_WAKEUPS},
     [REDLOCK__CMD_WAKE_PUSH] = {
-        .words = {"LPUSH", WAKE_KEY, "1"},
+        .words = {"LPUSH", WAKE_KEY, NUMBER},
         .decoder = REDLOCK__DECODE_INTEGER, .handler = REDLOCK__HANDLER_WAKEUPS},
     [REDLOCK__CMD_WAKE_EXPIRE] = {
         .words = {"PEXPIRE", WAKE_KEY, NUMBER},
@@ -255,13 +265,38 @@ static void add_derived_key(struct argv *argv, const char *pattern, const void *
     add_bytes(argv, name, used + key_len + strlen(suffix));
 }
 
+/* Encode a command whose one argument is a semaphore's name, or is derived from it, with that
+ * argument once for each of `count` permits. Return the length, or -1 if out of memory. */
+static long long format_for_permits(char **data, const struct argv *argv, uint32_t count)
+{
+    const char *values[1 + REDLOCK_MAX_PERMITS] = {argv->values[0]};
+    size_t lengths[1 + REDLOCK_MAX_PERMITS] = {argv->lengths[0]};
+    size_t name_len = argv->lengths[1], size = name_len + MAX_NUMBER_LEN;
+    char *keys = malloc(count * size);
+    long long len;
+
+    assert(argv->count == 2 && count <= REDLOCK_MAX_PERMITS);
+    if (keys == NULL)
+        return -1;
+    for (uint32_t number = 1; number <= count; number++) {
+        char *key = memcpy(keys + (number - 1) * size, argv->values[1], name_len);
+
+        values[number] = key;
+        lengths[number] =
+            name_len + (size_t)snprintf(key + name_len, MAX_NUMBER_LEN, "%" PRIu32, number);
+    }
+    len = redisFormatCommandArgv(data, (int)count + 1, values, lengths);
+    free(keys);
+    return len;
+}
+
 struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redlock__command command,
                                        const struct redlock__args *args)
 {
     const char *const *words = redlock__commands[command].words;
     size_t texts = 0, numbers = 0;
     struct argv argv;
-    char *data;
+    char *data = NULL;
     long long len;
 
     argv.count = 0;
@@ -274,12 +309,17 @@ struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redloc
             add_text(&argv, args->texts[texts++]);
         else if (words[i] == NUMBER)
             add_number(&argv, args->numbers[numbers++]);
-        else if (words[i] == WAITING_KEY || words[i] == WAKE_KEY || words[i] == COUNTER_KEY)
-            add_derived_key(&argv, words[i], args->key, args->key_len);
+        else if (words[i] == WAITING_KEY || words[i] == WAKE_KEY || words[i] == TURN_KEY ||
+                 words[i] == KEY_SUFFIX || words[i] == COUNTER_KEY)
+            add_derived_key(&argv, words[i], args->key,
+                            args->name_len != 0 ? args->name_len : args->key_len);
         else
             add_text(&argv, words[i]);
     }
-    len = redisFormatCommandArgv(&data, argv.count, argv.values, argv.lengths);
+    if (args != NULL && args->permits != 0)
+        len = format_for_permits(&data, &argv, args->permits);
+    else
+        len = redisFormatCommandArgv(&data, argv.count, argv.values, argv.lengths);
     *bytes = (struct redlock__bytes){0};
     if (len > 0)
         *bytes = (struct redlock__bytes){.data = data, .len = (size_t)len};

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "proto/permits.h"
 #include "proto/refusal.h"
 #include "redlock_monitor.h"
 
@@ -32,7 +33,7 @@ enum redlock__command {
 
     /* Other ways to extend or release, which engine/sender.c reports as EXTEND and RELEASE. */
     REDLOCK__CMD_EXTEND_NATIVE,
-    REDLOCK__CMD_RELEASE_CHECK_WAITERS,
+    REDLOCK__CMD_RELEASE_WAKE,
     REDLOCK__CMD_DELIFEQ,
     REDLOCK__CMD_DELEX,
     REDLOCK__CMD_HOLD, /* release, but keep the key for the rest of the minimum hold */
@@ -48,9 +49,12 @@ enum redlock__command {
 
     /* Waiting for a lock (engine/waiter.h). */
     REDLOCK__CMD_PROBE,
+    REDLOCK__CMD_PROBE_TURN,
+    REDLOCK__CMD_PROBE_PERMITS,
+    REDLOCK__CMD_PROBE_PERMIT_TURNS,
+    REDLOCK__CMD_PROBE_WAKEUP,
     REDLOCK__CMD_SET_WAITING,
     REDLOCK__CMD_WAKE_POP,
-    REDLOCK__CMD_WAKE_CLEAR,
     REDLOCK__CMD_WAKE_PUSH,
     REDLOCK__CMD_WAKE_EXPIRE,
 
@@ -83,13 +87,14 @@ enum redlock__decoder {
     REDLOCK__DECODE_SET_IFEQ, /* +OK: OURS; nil: FREE, or the key has another owner */
     REDLOCK__DECODE_DELETED,  /* 1: OURS; 0: FREE, or the key has another owner */
     REDLOCK__DECODE_EXTEND,   /* 1: OURS; 0: FREE; -1: OTHER_OWNER */
-    REDLOCK__DECODE_RELEASE,  /* the same, plus 3 if a client is waiting */
+    REDLOCK__DECODE_RELEASE,  /* the same, plus 3 or 6 for a wake-up */
     REDLOCK__DECODE_PROPOSAL, /* a fencing token: OURS; -1: OTHER_OWNER */
     REDLOCK__DECODE_COMMIT,   /* 1: OURS; 0 or -1: FREE */
     REDLOCK__DECODE_TTL,      /* -2: FREE; any other integer: OTHER_OWNER */
     REDLOCK__DECODE_VALUE,    /* nil: FREE; a string: OTHER_OWNER, until the caller compares it */
     REDLOCK__DECODE_PAGE,     /* a string: OURS */
-    REDLOCK__DECODE_POPPED,   /* an array: OURS; nil: FREE */
+    REDLOCK__DECODE_POPPED,   /* a wake-up: OURS, with its permit as the value; nil: FREE */
+    REDLOCK__DECODE_PRESENT,  /* an array: OURS, with the positions of its strings in `present` */
     REDLOCK__DECODE_ADDRESS,  /* a host and a port: OURS, with "host:port" as the text; nil: FREE */
     REDLOCK__DECODE_EPOCH,    /* fields and their values: OURS, with config-epoch as the value */
     REDLOCK__DECODE_INTEGER,  /* an integer: OURS */
@@ -149,6 +154,8 @@ extern const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS];
 struct redlock__args {
     const void *key; /* binary */
     size_t key_len;
+    size_t name_len;   /* if not 0, keys are derived from only this many bytes of `key` */
+    uint32_t permits;  /* if not 0, `key` is a semaphore, and is repeated for each of its permits */
     const char *value; /* identifies the lock's owner */
     const char *texts[REDLOCK__MAX_TEXTS];
     int64_t numbers[REDLOCK__MAX_NUMBERS];
@@ -179,7 +186,7 @@ enum {
 /* The scripts in src/proto/scripts/, without comments and indentation. */
 extern const char redlock__extend_script[];
 extern const char redlock__release_script[];
-extern const char redlock__release_check_waiters_script[];
+extern const char redlock__release_wake_script[];
 extern const char redlock__release_hold_script[];
 extern const char redlock__scan_script[];
 extern const char redlock__marker_script[];
@@ -187,21 +194,22 @@ extern const char redlock__fence_acquire_script[];
 extern const char redlock__fence_commit_script[];
 extern const char redlock__fence_recover_script[];
 
-/* Whether a release found another client waiting for the lock. */
-enum redlock__waiter_report {
-    REDLOCK__WAITERS_UNKNOWN, /* the command does not report waiters */
-    REDLOCK__WAITERS_NONE,
-    REDLOCK__WAITERS_PRESENT
+/* What a release did for waiting clients. */
+enum redlock__wakeup {
+    REDLOCK__WAKEUP_NONE, /* no client waits, or the command cannot wake one */
+    REDLOCK__WAKEUP_PUSHED,
+    REDLOCK__WAKEUP_FAILED
 };
 
 /* A decoded reply. */
 struct redlock__reply {
-    redlock_vote vote;                   /* OURS, FREE, OTHER_OWNER or ERROR */
-    redlock_refusal refusal;             /* NONE unless the server sent an error */
-    int64_t value;                       /* the reply, if it is an expected integer */
-    enum redlock__waiter_report waiters; /* set by the release scripts */
-    char text[REDLOCK_TEXT_LEN];         /* error, or the value from redlock__copy_value() */
-    const char *page;                    /* a long string; points into the hiredis reply */
+    redlock_vote vote;               /* OURS, FREE, OTHER_OWNER or ERROR */
+    redlock_refusal refusal;         /* NONE unless the server sent an error */
+    int64_t value;                   /* the reply, if it is an expected integer */
+    enum redlock__wakeup wakeup;     /* set by release_wake.lua */
+    struct redlock__permits present; /* the keys that MGET has found, counting from 1 */
+    char text[REDLOCK_TEXT_LEN];     /* error, or the value from redlock__copy_value() */
+    const char *page;                /* a long string; points into the hiredis reply */
     size_t page_len;
 };
 

@@ -10,8 +10,8 @@
 #include "util/error.h"
 
 enum {
-    MAX_ELEMENTS = 64,
-    MAX_STRING = 512 * 1024 * 1024, /* the default of proto-max-bulk-len */
+    MAX_ELEMENTS = REDLOCK_MAX_PERMITS, /* MGET of a semaphore is the longest array */
+    MAX_STRING = 512 * 1024 * 1024,     /* the default of proto-max-bulk-len */
     TRUNCATED_LEN = 1024
 };
 

@@ -95,9 +95,10 @@ static redlock_vote decode_nullable(const struct redisReply *reply, int type, re
 static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redisReply *reply,
                                 redlock_refusal refusal)
 {
-    static const redlock_vote release[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
-                                           REDLOCK_VOTE_OURS,        REDLOCK_VOTE_OTHER_OWNER,
-                                           REDLOCK_VOTE_FREE,        REDLOCK_VOTE_OURS};
+    static const redlock_vote release[] = {
+        REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS,
+        REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS,
+        REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
     static const redlock_vote extend[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
                                           REDLOCK_VOTE_OURS};
     static const redlock_vote commit[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
@@ -128,6 +129,8 @@ static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redi
         return decode_nullable(reply, REDIS_REPLY_STRING, REDLOCK_VOTE_OTHER_OWNER);
     case REDLOCK__DECODE_PAGE:
         return reply->type == REDIS_REPLY_STRING ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
+    case REDLOCK__DECODE_PRESENT:
+        return reply->type == REDIS_REPLY_ARRAY ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
     case REDLOCK__DECODE_POPPED:
     case REDLOCK__DECODE_ADDRESS:
     case REDLOCK__DECODE_EPOCH:
@@ -256,7 +259,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
     decoded->value = 0;
     decoded->page = NULL;
     decoded->page_len = 0;
-    decoded->waiters = REDLOCK__WAITERS_UNKNOWN;
+    decoded->wakeup = REDLOCK__WAKEUP_NONE;
     decoded->text[0] = '\0';
     if (reply == NULL) {
         (void)snprintf(decoded->text, sizeof(decoded->text), "no reply");
@@ -272,7 +275,16 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         decoded->page = reply->str;
         decoded->page_len = reply->len;
     } else if (decoder == REDLOCK__DECODE_RELEASE) {
-        decoded->waiters = reply->integer > 1 ? REDLOCK__WAITERS_PRESENT : REDLOCK__WAITERS_NONE;
+        decoded->wakeup = (enum redlock__wakeup)((reply->integer + 1) / 3);
+    } else if (decoder == REDLOCK__DECODE_POPPED && decoded->vote == REDLOCK_VOTE_OURS) {
+        decoded->value = strtoll(element_text(reply, 1), NULL, 10);
+        if (decoded->value < 1 || decoded->value > REDLOCK_MAX_PERMITS)
+            decoded->value = 1;
+    } else if (decoder == REDLOCK__DECODE_PRESENT) {
+        decoded->present = (struct redlock__permits){0};
+        for (uint32_t i = 0; i < reply->elements && i < REDLOCK_MAX_PERMITS; i++)
+            if (reply->element[i]->type == REDIS_REPLY_STRING)
+                redlock__permits_add(&decoded->present, i + 1);
     } else if (decoder == REDLOCK__DECODE_ADDRESS && reply->elements > 0) {
         (void)snprintf(decoded->text, sizeof decoded->text, "%s:%s", element_text(reply, 0),
                        element_text(reply, 1));

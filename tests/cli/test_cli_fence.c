@@ -195,9 +195,9 @@ START_TEST(test_documented_permissions_are_sufficient)
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
                                          "~libredlock:wake:{app:*", "~libredlock:waiting:{app:*",
-                                         "~libredlock:fence:{app:*", "~libredlock:marker",
-                                         "~libredlock:epoch", "~libredlock:unused", PERMISSIONS,
-                                         NULL),
+                                         "~libredlock:turn:{app:*", "~libredlock:fence:{app:*",
+                                         "~libredlock:marker", "~libredlock:epoch",
+                                         "~libredlock:unused", PERMISSIONS, NULL),
                          "OK");
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:secret@127.0.0.1:%d",
                        servers_port(i));

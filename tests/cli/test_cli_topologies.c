@@ -479,8 +479,8 @@ START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
     for (int i = 0; i < servers_total(); i++)
         EXPECT_OK(i, "ACL", "SETUSER", "locks", "on", ">password", "~app:*", "~libredlock:*",
                   "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire",
-                  "+time", "+blpop", "+lpush", "+client|setname", "+cluster|nodes", "+asking",
-                  "+scan", "+getrange");
+                  "+time", "+blpop", "+lpush", "+ltrim", "+mget", "+client|setname",
+                  "+cluster|nodes", "+asking", "+scan", "+getrange");
     (void)snprintf(uri, sizeof uri, "rediss://locks:password@%s",
                    tls_uri(AWAY) + strlen("rediss://"));
     use_uri(uri);

@@ -49,14 +49,13 @@ static bool is_type_error(const char *reply)
 static const char *run_as_owner(const char *script)
 {
     return COMMAND("EVAL", script, "1", "lock", "ours",
-                   script == redlock__release_check_waiters_script ? "libredlock:waiting:{lock}"
-                                                                   : HOUR_MS);
+                   script == redlock__release_wake_script ? "{lock}" : HOUR_MS);
 }
 
 START_TEST(test_only_the_owner_can_extend_or_release)
 {
     const char *const scripts[] = {redlock__extend_script, redlock__release_script,
-                                   redlock__release_check_waiters_script};
+                                   redlock__release_wake_script};
 
     for (size_t i = 0; i < LENGTH(scripts); i++) {
         COMMAND("FLUSHALL");
@@ -101,18 +100,61 @@ START_TEST(test_extend_never_shortens_the_ttl)
 }
 END_TEST
 
-START_TEST(test_release_reports_a_waiter)
+START_TEST(test_release_reports_a_wake_up)
 {
     COMMAND("SET", "libredlock:waiting:{lock}", "1");
-    ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "3");
+    ck_assert_str_eq(run_as_owner(redlock__release_wake_script), "3");
     COMMAND("SET", "lock", "theirs");
-    ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "2");
+    ck_assert_str_eq(run_as_owner(redlock__release_wake_script), "2");
     COMMAND("SET", "lock", "ours");
-    ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "4");
+    ck_assert_str_eq(run_as_owner(redlock__release_wake_script), "4");
 
     set_wrong_type("libredlock:waiting:{lock}");
     COMMAND("SET", "lock", "ours");
-    ck_assert_str_eq(run_as_owner(redlock__release_check_waiters_script), "1");
+    ck_assert_str_eq(run_as_owner(redlock__release_wake_script), "1");
+}
+END_TEST
+
+/* The expiries are too short to observe, so the script runs against a server that ignores them. */
+START_TEST(test_release_of_a_permit_keeps_one_wake_up_per_permit)
+{
+    static const char *const permits[] = {"1", "2", "3"};
+    char script[2048] =
+        "local server = redis "
+        "local redis = {call = server.call, pcall = function(name, key, value, ...) "
+        "if name == 'SET' then return server.pcall(name, key, table.concat({...}, ' ')) end "
+        "if name == 'PEXPIRE' then server.call('SET', 'ttl', value) return 1 end "
+        "if value == nil then return server.pcall(name, key) end "
+        "return server.pcall(name, key, value, ...) end} ";
+
+    strncat(script, redlock__release_wake_script, sizeof script - strlen(script) - 1);
+    COMMAND("SET", "libredlock:waiting:s:", "1");
+    for (size_t i = 0; i < LENGTH(permits); i++)
+        ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "s:", permits[i], "2"), "3");
+    ck_assert_str_eq(COMMAND("GET", "libredlock:turn:s:2"), "PX 250");
+    ck_assert_str_eq(COMMAND("GET", "ttl"), "1000");
+    ck_assert_str_eq(COMMAND("LPOP", "libredlock:wake:s:"), "3");
+    ck_assert_str_eq(COMMAND("LPOP", "libredlock:wake:s:"), "2");
+    ck_assert_str_eq(COMMAND("EXISTS", "libredlock:wake:s:"), "0");
+
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "s:"), "3");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "s:"), "3");
+    ck_assert_str_eq(COMMAND("LLEN", "libredlock:wake:s:"), "1");
+}
+END_TEST
+
+/* No list may be left that would grow, or never expire. */
+START_TEST(test_release_succeeds_and_reports_a_denied_wake_up)
+{
+    static const char *const denied[] = {"-lpush", "-pexpire", "-ltrim", "-set"};
+
+    COMMAND("SET", "libredlock:waiting:{lock}", "1");
+    COMMAND("LPUSH", "libredlock:wake:{lock}", "1");
+    COMMAND("SET", "lock", "ours");
+    COMMAND("ACL", "SETUSER", "default", denied[_i]);
+    ck_assert_str_eq(run_as_owner(redlock__release_wake_script), "7");
+    ck_assert_str_eq(COMMAND("EXISTS", "lock"), "0");
+    ck_assert_int_ne(read_ttl_ms("libredlock:wake:{lock}"), -1);
 }
 END_TEST
 
@@ -372,7 +414,9 @@ int main(void)
 
     tcase_add_test(tcase, test_only_the_owner_can_extend_or_release);
     tcase_add_test(tcase, test_extend_never_shortens_the_ttl);
-    tcase_add_test(tcase, test_release_reports_a_waiter);
+    tcase_add_test(tcase, test_release_reports_a_wake_up);
+    tcase_add_test(tcase, test_release_of_a_permit_keeps_one_wake_up_per_permit);
+    tcase_add_loop_test(tcase, test_release_succeeds_and_reports_a_denied_wake_up, 0, 4);
     tcase_add_test(tcase, test_scan_stops_at_the_end_of_the_keyspace);
     tcase_add_test(tcase, test_acquire_proposes_a_token_above_the_counter);
     tcase_add_test(tcase, test_failed_acquire_writes_nothing);

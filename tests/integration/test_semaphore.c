@@ -16,7 +16,7 @@
 #include "support.h"
 
 enum {
-    WAKE_PERMITS = 16, /* the most that receive wake-ups */
+    MANY_PERMITS = 64,
     PROCESSES = 12,
     PERMITS = 3,
     TURNS = 5, /* of each process, under each fault */
@@ -33,7 +33,7 @@ struct waiter {
 
 static redlock_client *client;
 static struct lock_request request;
-static redlock_lock *locks[WAKE_PERMITS];
+static redlock_lock *locks[MANY_PERMITS];
 
 static redlock_client *connect_client(void)
 {
@@ -102,7 +102,7 @@ static void rely_on_wakeups(void)
     request.options.retry_base_ms = request.options.retry_cap_ms = LONG_TTL_MS;
 }
 
-/* Start a thread that waits with a new client, and return once it is queued for every permit. */
+/* Start a thread that waits with a new client, and return once it is queued. */
 static void start_waiter(struct waiter *waiter, uint32_t limit)
 {
     long blocked = count_blocked();
@@ -111,7 +111,7 @@ static void start_waiter(struct waiter *waiter, uint32_t limit)
     waiter->limit = limit;
     waiter->rc = REDLOCK_PENDING;
     ck_assert_int_eq(pthread_create(&waiter->thread, NULL, run_waiter, waiter), 0);
-    AWAIT(count_blocked() == blocked + limit);
+    AWAIT(count_blocked() == blocked + 1);
 }
 
 static void expect_result(struct waiter *waiter, int rc)
@@ -153,6 +153,7 @@ START_TEST(test_the_largest_limit_applies)
 
     take_all_permits(2);
     assert_rc(take_permit(other, "s", 2, &locks[2]), REDLOCK_BUSY);
+    ck_assert_ptr_nonnull(strstr(test_error()->message, "cannot lock 's': "));
     assert_rc(take_permit(other, "s", 3, &locks[2]), REDLOCK_OK);
     ck_assert_int_gt(redlock_key(locks[2], key, sizeof key), 0);
     ck_assert_str_eq(key, "s:{permit}:3");
@@ -271,14 +272,25 @@ static void occupy_permits(const char *limit)
         limit, NULL));
 }
 
-START_TEST(test_without_a_wait_each_permit_is_tried_once)
+START_TEST(test_without_a_wait_one_probe_covers_all_permits)
 {
     occupy_permits("256");
     assert_rc(take_permit(client, "s", REDLOCK_MAX_PERMITS, locks), REDLOCK_BUSY);
-    ck_assert_uint_eq(stats_of(client).attempts, REDLOCK_MAX_PERMITS);
+    ck_assert_uint_eq(stats_of(client).attempts, 1);
     ck_assert_uint_eq(stats_of(client).locks, 0);
     servers_command(0, "DEL", "s:{permit}:256", NULL);
     assert_rc(take_permit(client, "s", REDLOCK_MAX_PERMITS, locks), REDLOCK_OK);
+    ck_assert_uint_le(stats_of(client).attempts, 3);
+}
+END_TEST
+
+START_TEST(test_without_mget_each_permit_is_attempted)
+{
+    occupy_permits("64");
+    servers_command(0, "ACL", "SETUSER", "default", "-mget", NULL);
+    assert_rc(take_permit(client, "s", 64, locks), REDLOCK_BUSY);
+    servers_command(0, "DEL", "s:{permit}:64", NULL);
+    assert_rc(take_permit(client, "s", 64, locks), REDLOCK_OK);
 }
 END_TEST
 
@@ -302,7 +314,7 @@ START_TEST(test_a_waiter_finds_a_permit_that_is_freed_without_a_wake_up)
     occupy_permits("20");
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
     ck_assert_int_eq(pthread_create(&waiter.thread, NULL, run_waiter, &waiter), 0);
-    AWAIT(stats_of(client).attempts >= waiter.limit && count_blocked() == WAKE_PERMITS);
+    AWAIT(count_blocked() == 1);
     servers_command(0, "DEL", "s:{permit}:20", NULL);
     expect_result(&waiter, REDLOCK_OK);
 }
@@ -328,21 +340,21 @@ START_TEST(test_waiters_take_freed_permits_in_order_without_polling)
 {
     struct waiter waiters[2];
 
-    take_all_permits(WAKE_PERMITS);
+    take_all_permits(MANY_PERMITS);
     rely_on_wakeups();
     for (int i = 0; i < 2; i++)
-        start_waiter(&waiters[i], WAKE_PERMITS);
+        start_waiter(&waiters[i], MANY_PERMITS);
     for (int i = 0; i < 2; i++) {
         assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
         expect_result(&waiters[i], REDLOCK_OK);
-        ck_assert_uint_eq(stats_of(waiters[i].client).attempts, WAKE_PERMITS + 1);
-        AWAIT(count_blocked() == (i == 0 ? WAKE_PERMITS : 0));
+        ck_assert_uint_eq(stats_of(waiters[i].client).attempts, 2);
+        AWAIT(count_blocked() == 1 - i);
         redlock_client_free(waiters[i].client);
     }
 }
 END_TEST
 
-START_TEST(test_a_waiter_keeps_one_permit_and_passes_on_the_others)
+START_TEST(test_permits_that_are_freed_together_reach_different_waiters)
 {
     struct waiter waiters[PERMITS];
 
@@ -351,7 +363,7 @@ START_TEST(test_a_waiter_keeps_one_permit_and_passes_on_the_others)
     request.options.min_hold_ms = UNREACHED_MS;
     for (int i = 0; i < PERMITS; i++)
         start_waiter(&waiters[i], PERMITS);
-    for (int i = 0; i < PERMITS; i++) /* The first waiter is ahead in every queue. */
+    for (int i = 0; i < PERMITS; i++)
         assert_rc(redlock_start_release(locks[i], NULL, NULL), REDLOCK_OK);
     for (int i = 0; i < PERMITS; i++)
         expect_result(&waiters[i], REDLOCK_OK);
@@ -517,8 +529,9 @@ int main(void)
     tcase_set_timeout(wakeups, 300);
     tcase_add_test(wakeups, test_a_wait_can_be_cancelled);
     tcase_add_test(wakeups, test_waiters_take_freed_permits_in_order_without_polling);
-    tcase_add_test(wakeups, test_a_waiter_keeps_one_permit_and_passes_on_the_others);
-    tcase_add_test(wakeups, test_without_a_wait_each_permit_is_tried_once);
+    tcase_add_test(wakeups, test_permits_that_are_freed_together_reach_different_waiters);
+    tcase_add_test(wakeups, test_without_a_wait_one_probe_covers_all_permits);
+    tcase_add_test(wakeups, test_without_mget_each_permit_is_attempted);
     tcase_add_test(wakeups, test_the_wait_covers_all_permits_together);
     tcase_add_test(wakeups, test_a_waiter_finds_a_permit_that_is_freed_without_a_wake_up);
     return test_run_suite(suite);

@@ -21,7 +21,6 @@
 
 enum {
     PROCESSES = 16,
-    BLPOP_TIMEOUT_MS = 3000,
     ROUNDS = 40
 };
 
@@ -178,8 +177,6 @@ static void wait_for_one_turn(int self)
 /* With several nodes, a wake-up can overtake the release. With one node, the order is exact. */
 START_TEST(test_sixteen_processes_are_woken_in_order)
 {
-    int64_t start_ms = servers_now_ms();
-
     (void)servers_command(0, "SET", "job", "other", NULL);
     for (int k = 0; k < PROCESSES; k++) {
         char blocked[32];
@@ -194,8 +191,6 @@ START_TEST(test_sixteen_processes_are_woken_in_order)
     (void)servers_command(0, "DEL", "job", NULL);
     (void)servers_command(0, "LPUSH", "libredlock:wake:{job}", "1", NULL);
     await_children(PROCESSES);
-    if (servers_count(0, "blpop") > PROCESSES && servers_now_ms() - start_ms >= BLPOP_TIMEOUT_MS)
-        SKIP("the machine was so slow that a BLPOP timed out, which changes the order");
     ck_assert_int_eq(shared->overtaken, 0);
     ck_assert_int_eq(shared->failed, PROCESSES); /* one attempt each before joining the queue */
 }
@@ -272,7 +267,8 @@ START_TEST(test_release_works_without_access_to_internal_keys)
 }
 END_TEST
 
-/* Uses the permissions from docs/access-control.md. The backoff is too long for polling to succeed. */
+/* Uses the permissions from docs/access-control.md. The backoff is too long for polling to succeed.
+ */
 START_TEST(test_documented_permissions_allow_wake_ups)
 {
     char uris[N][64];
@@ -286,7 +282,8 @@ START_TEST(test_documented_permissions_allow_wake_ups)
     for (int i = 0; i < N; i++) {
         (void)servers_command(i, "ACL", "SETUSER", "locks", "on", ">pw", "~job", "~libredlock:*",
                               "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del",
-                              "+pexpire", "+time", "+blpop", "+lpush", "+client|setname", NULL);
+                              "+pexpire", "+time", "+blpop", "+lpush", "+ltrim", "+mget",
+                              "+client|setname", NULL);
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:pw@127.0.0.1:%d", servers_port(i));
         list[i] = uris[i];
     }
@@ -326,12 +323,13 @@ START_TEST(test_waiting_costs_little)
     AWAIT(servers_count_all("blpop") >= 1);
     (void)redlock_stats_get(other, &before);
     cpu = cpu_ms();
-    AWAIT(servers_count_all("blpop") >= 3); /* about six seconds */
+    AWAIT(servers_count_all("pttl") >= 3 * 16); /* about six seconds */
     cpu = cpu_ms() - cpu;
     (void)redlock_stats_get(other, &after);
-    printf("waiting through two renewals: %lu requests to %d nodes, %ld ms of CPU\n",
+    printf("waiting through 16 polls: %lu requests to %d nodes, %ld ms of CPU\n",
            (unsigned long)(after.requests - before.requests), N, (long)cpu);
     ck_assert_uint_le(after.requests - before.requests, 600);
+    ck_assert_int_eq(servers_count_all("blpop"), 1);
     ck_assert_int_le(cpu, 3000); /* includes the test's own polling */
     ck_assert_uint_eq(after.locks, 1);
     ck_assert_uint_le(after.cleanups, 2);

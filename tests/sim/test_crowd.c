@@ -68,25 +68,17 @@ static void end_crowd(struct sim *sim)
     sim_free(sim);
 }
 
-/* Count as a server does, which includes the GET and DEL inside a release script. */
-static uint64_t count_commands(const struct sim *sim)
-{
-    uint64_t total = 2 * sim_count(sim, SIM_ALL, SIM_RELEASE);
-
-    for (int command = 0; command < SIM_COMMANDS; command++)
-        total += sim_count(sim, SIM_ALL, (enum sim_command)command);
-    return total;
-}
-
 /* With jitter, a turn takes long enough to come that the queued clients poll. */
-START_TEST(test_acquisition_among_a_hundred_clients_costs_at_most_fifty_commands)
+START_TEST(test_acquisition_among_a_hundred_clients_costs_at_most_32_commands)
 {
     struct sim *sim = start_crowd(100, SIM_MS, _i * SIM_MS, 1);
-    uint64_t commands = count_commands(sim);
+    uint64_t commands;
 
+    sim_run(sim, SIM_S); /* The clients begin with an attempt each. */
+    commands = scenario_count_commands(sim);
     acquisitions = 0;
     sim_run(sim, 5 * SIM_S);
-    ck_assert_uint_le((count_commands(sim) - commands) / acquisitions, 50);
+    ck_assert_uint_le((scenario_count_commands(sim) - commands) / acquisitions, 32);
     if (_i == 0)
         ck_assert_uint_ge(acquisitions, 5 * CYCLES_PER_S - 5);
     end_crowd(sim);
@@ -118,7 +110,7 @@ static bool key_was_acquired(struct sim *sim, void *context)
     return acquisitions > 0;
 }
 
-/* The other library sends no wake-up, and all clients but the one that it overtook rarely poll. */
+/* The other library overtakes a client that was woken, and sends no wake-up itself. */
 START_TEST(test_handover_from_another_library_takes_one_ordinary_poll)
 {
     struct sim *sim = start_crowd(4, SIM_MS, 0, (uint64_t)_i);
@@ -131,12 +123,12 @@ START_TEST(test_handover_from_another_library_takes_one_ordinary_poll)
     for (uint32_t i = 0; i < NODES; i++)
         sim_delete_key(sim, i, "k");
     acquisitions = 0;
-    ck_assert(sim_run_until(sim, key_was_acquired, NULL, 160 * SIM_MS));
+    ck_assert(sim_run_until(sim, key_was_acquired, NULL, SCENARIO_POLL_NS));
     end_crowd(sim);
 }
 END_TEST
 
-/* Polls slow down only after a split vote. Here a poll and an attempt take 70 ms each. */
+/* The two probes of a poll, and an attempt, take 70 ms each. */
 START_TEST(test_distant_waiter_keeps_polling_for_another_library)
 {
     struct sim *sim = start_crowd(1, 35 * SIM_MS, 0, (uint64_t)_i);
@@ -147,7 +139,7 @@ START_TEST(test_distant_waiter_keeps_polling_for_another_library)
     for (uint32_t i = 0; i < NODES; i++)
         sim_delete_key(sim, i, "k");
     acquisitions = 0;
-    ck_assert(sim_run_until(sim, key_was_acquired, NULL, (150 + 2 * 70) * SIM_MS));
+    ck_assert(sim_run_until(sim, key_was_acquired, NULL, SCENARIO_POLL_NS + 7 * 35 * SIM_MS));
     end_crowd(sim);
 }
 END_TEST
@@ -157,8 +149,8 @@ int main(void)
     Suite *suite = suite_create("crowd");
     TCase *tcase = test_add_case(suite, "one key", NULL, NULL);
 
-    tcase_add_loop_test(
-        tcase, test_acquisition_among_a_hundred_clients_costs_at_most_fifty_commands, 0, 2);
+    tcase_add_loop_test(tcase, test_acquisition_among_a_hundred_clients_costs_at_most_32_commands,
+                        0, 2);
     tcase_add_loop_test(tcase, test_handover_from_another_library_takes_one_ordinary_poll, 0, 20);
     tcase_add_loop_test(tcase, test_distant_clients_do_not_keep_splitting_the_vote, 0, 3);
     tcase_add_loop_test(tcase, test_distant_waiter_keeps_polling_for_another_library, 0, 5);

@@ -1,8 +1,7 @@
 /*
- * Handover of a contended lock. An owner that knows of waiters sends the wake-up together with
- * the release. Early and unnecessary wake-ups must be cheap.
+ * Handover of a contended lock. The release itself pushes the wake-up, and its client then
+ * queues behind the others. Early and unnecessary wake-ups must be cheap.
  */
-#include "engine/waiter.h"
 #include "lock/validity.h"
 #include "scenario.h"
 #include "support.h"
@@ -95,7 +94,7 @@ START_TEST(test_wake_up_is_sent_with_the_release)
 {
     struct queue queue = queue_new(1900 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
-    uint64_t pushed = sim_count(sim, (int)queue.node, SIM_LPUSH);
+    uint64_t pushed = scenario_count_wakeups(sim);
     for (int i = 0; i < 5; i++)
         sim_trigger(sim, 0, i, SIM_RELEASE, 1, SIM_DELAY_REPLY);
     ck_assert_int_eq(sim_release(sim, queue.held), REDLOCK_OK);
@@ -105,7 +104,7 @@ START_TEST(test_wake_up_is_sent_with_the_release)
     ck_assert_int_eq(sim_wait(sim, queue.held), REDLOCK_OK);
     sim_free_lock(sim, queue.held, false);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, (int)queue.node, SIM_LPUSH), pushed + 1); /* one wake-up */
+    ck_assert_uint_eq(scenario_count_wakeups(sim), pushed + 1);
     ck_assert(queue.locks[2]->running);
     queue_end(&queue);
 }
@@ -147,25 +146,24 @@ START_TEST(test_wake_up_that_overtakes_the_release_is_not_lost)
 }
 END_TEST
 
-/* A client that queued without an attempt polls after 500 to 1000 ms, and only with probes. */
-START_TEST(test_waiter_that_expects_a_wake_up_rarely_probes)
+/* The other clients have long backoffs, so the probes are those of client 0. */
+START_TEST(test_client_that_woke_another_queues_without_an_attempt_and_rarely_polls)
 {
     struct queue queue = queue_new(2010 + (uint64_t)_i, SHORT_DELAY_MS);
     struct sim *sim = queue.sim;
+    uint64_t attempts = sim_stats(sim, 0).attempts, probes;
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     queue.locks[0] = start_waiter(sim, 0, 10, 150);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
-    uint64_t attempts = sim_stats(sim, 0).attempts, probes = sim_count(sim, SIM_ALL, SIM_PTTL);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_uint_eq(scenario_count_blocked(sim), WAITERS);
+    probes = sim_count(sim, SIM_ALL, SIM_PTTL);
     sim_run(sim, 490 * SIM_MS);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), probes);
-    sim_run(sim, 520 * SIM_MS);
-    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 3);
-    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 6);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 1 + 3 * 3);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 1 + 3 * 9);
     ck_assert_uint_eq(sim_stats(sim, 0).attempts, attempts);
-    sim_run(sim, 2500 * SIM_MS); /* Its BLPOP times out, and it polls at the usual rate again. */
-    probes = sim_stats(sim, 0).requests;
-    sim_run(sim, 460 * SIM_MS);
-    ck_assert_uint_ge(sim_stats(sim, 0).requests, probes + 9);
     queue_leave(&queue, 0);
     ck_assert_int_eq(sim_release_now(sim, queue.locks[1]), REDLOCK_OK);
     queue_serve(&queue, 2);
@@ -182,17 +180,12 @@ START_TEST(test_waiter_without_wake_ups_keeps_a_short_backoff)
     for (uint32_t i = 0; i < 5; i++)
         sim_set_error(sim, i, SIM_BLPOP, "NOPERM no permissions to run it");
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
-    int64_t since_ns = sim->now_ns;
     queue.locks[0] = start_waiter(sim, 0, 10, 600);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
-    while (queue.locks[0]->lease->acquire.last_reason != REDLOCK_BUSY &&
-           sim->now_ns < since_ns + SIM_S)
-        sim_run(sim, SIM_MS);
-    ck_assert_int_le(sim->now_ns - since_ns, 700 * SIM_MS);
     sim_run(sim, 5 * SIM_MS);
     uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
-    sim_run(sim, 150 * SIM_MS); /* backoffs of 20, 40 and 80 ms */
-    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 6);
+    sim_run(sim, 170 * SIM_MS); /* delays of at most 20, 20, 40 and 80 ms */
+    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 4 * 3);
     for (uint32_t k = 0; k <= WAITERS; k++)
         if (k != 1)
             queue_leave(&queue, k);
@@ -296,55 +289,7 @@ START_TEST(test_unused_wake_up_cancels_the_fairness_delay)
 }
 END_TEST
 
-/*
- * The lock was acquired while the waiters' node was unreachable. The other nodes report no
- * waiters, which must neither cause a wake-up nor mark the key as uncontended.
- */
-START_TEST(test_contention_is_kept_if_the_wake_node_never_granted)
-{
-    struct queue queue = queue_new(2100 + (uint64_t)_i, SHORT_DELAY_MS);
-    struct sim *sim = queue.sim;
-    ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
-    sim_run(sim, 2 * SIM_MS);
-    queue.locks[0] = start_waiter(sim, 0, 10, 20);
-    sim_refuse(sim, 0, (int)queue.node, true);
-    sim_cut(sim, 0, (int)queue.node, false);
-    for (uint32_t k = 1; k <= WAITERS; k++) {
-        ck_assert_int_eq(sim_wait(sim, queue.locks[k]), REDLOCK_OK);
-        ck_assert_int_eq(sim_release_now(sim, queue.locks[k]), REDLOCK_OK);
-    }
-    ck_assert_int_eq(sim_wait(sim, queue.locks[0]), REDLOCK_OK);
-    for (uint32_t k = 1; k <= WAITERS; k++)
-        queue.locks[k] = start_waiter(sim, k, 3000, 6000);
-    sim_refuse(sim, 0, (int)queue.node, false);
-    for (int ms = 0; ms < 500 && sim_conn_of(sim, 0, queue.node) == NULL; ms++)
-        sim_run(sim, SIM_MS);
-    sim_run(sim, 5 * SIM_MS);
-    ck_assert_ptr_nonnull(sim_conn_of(sim, 0, queue.node));
-    for (uint32_t i = 0; i < 5; i++)
-        if (i != queue.node) /* delete the waiting keys of client 0 */
-            sim_delete_key(sim, i, "libredlock:waiting:{k}");
-    ck_assert_uint_eq(sim_lock_nodes(sim, queue.locks[0]) >> queue.node & 1, 0);
-    ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:{k}"), UINT32_C(1) << queue.node);
-    uint64_t pushed = sim_count(sim, SIM_ALL, SIM_LPUSH);
-    ck_assert_int_eq(sim_release_now(sim, queue.locks[0]), REDLOCK_OK);
-    sim_run(sim, 3 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_LPUSH), pushed);
-    queue.locks[0] = start_waiter(sim, 0, 3000, 6000); /* the fairness delay still applies */
-    sim_run(sim, 20 * SIM_MS);
-    ck_assert_int_eq(queue.locks[0]->lease->acquire.last_reason, REDLOCK_PENDING);
-    ck_assert(queue.locks[0]->running);
-    for (uint32_t k = 0; k <= WAITERS; k++)
-        queue_leave(&queue, k);
-    sim_run(sim, 10 * SIM_S);
-    scenario_end(sim);
-}
-END_TEST
-
-/*
- * A client yields the key after eight local handovers. If it knows of no other waiter, it yields
- * an eighth as often and for a quarter of the time.
- */
+/* A client pauses after 64 local handovers, for a quarter of retry_base_ms. */
 START_TEST(test_uncontended_fairness_delays_are_rare_and_short)
 {
     enum {
@@ -368,32 +313,7 @@ START_TEST(test_uncontended_fairness_delays_are_rare_and_short)
 }
 END_TEST
 
-/* The lock does not become free until the release reaches a quorum. */
-START_TEST(test_no_wake_up_is_sent_without_a_release_quorum)
-{
-    struct queue queue = queue_new(1980 + (uint64_t)_i, LONG_DELAY_MS);
-    struct sim *sim = queue.sim;
-    uint64_t pushed = sim_count(sim, (int)queue.node, SIM_LPUSH);
-    for (uint32_t i = 0, cuts = 0; i < 5 && cuts < 3; i++)
-        if (i != queue.node) {
-            sim_refuse(sim, 0, (int)i, true);
-            sim_cut(sim, 0, (int)i, false);
-            cuts++;
-        }
-    sim_run(sim, SIM_MS);
-    ck_assert_int_eq(sim_release(sim, queue.held), REDLOCK_OK);
-    sim_run(sim, 20 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, (int)queue.node, SIM_LPUSH), pushed);
-    sim_refuse(sim, 0, SIM_ALL, false);
-    int64_t since_ns = sim->now_ns; /* the wake-up follows the reconnect */
-    ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
-    ck_assert_int_le(sim->now_ns - since_ns, 3 * SIM_S);
-    sim_free_lock(sim, queue.held, false);
-    queue_end(&queue);
-}
-END_TEST
-
-START_TEST(test_waiting_key_is_refreshed_once_per_second)
+START_TEST(test_waiting_key_is_not_refreshed_at_every_turn)
 {
     struct queue queue = queue_new(2000 + (uint64_t)_i, LONG_DELAY_MS);
     struct sim *sim = queue.sim;
@@ -411,7 +331,7 @@ START_TEST(test_waiting_key_is_refreshed_once_per_second)
         ck_assert_int_gt(sim_pttl(sim, queue.node, "libredlock:waiting:{k}"), 3000);
     }
     ck_assert_uint_ge(sim_count(sim, (int)queue.node, SIM_BLPOP) - pops, turns);
-    ck_assert_uint_le(sim_count(sim, (int)queue.node, SIM_WAITING) - refreshes, 5 * (1 + WAITERS));
+    ck_assert_uint_le(sim_count(sim, (int)queue.node, SIM_WAITING) - refreshes, 2 * (1 + WAITERS));
     ck_assert_uint_ge(turns, 600);
     queue.locks[queue.held->client] = NULL;
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
@@ -430,14 +350,13 @@ int main(void)
     TCase *t = test_add_case(suite, "queue", NULL, NULL);
     tcase_add_loop_test(t, test_wake_up_is_sent_with_the_release, 0, 20);
     tcase_add_loop_test(t, test_wake_up_that_overtakes_the_release_is_not_lost, 0, 20);
-    tcase_add_loop_test(t, test_waiter_that_expects_a_wake_up_rarely_probes, 0, 20);
+    tcase_add_loop_test(t, test_client_that_woke_another_queues_without_an_attempt_and_rarely_polls,
+                        0, 20);
     tcase_add_loop_test(t, test_waiter_without_wake_ups_keeps_a_short_backoff, 0, 10);
     tcase_add_loop_test(t, test_fairness_delay_respects_the_wait_deadline, 0, 10);
     tcase_add_loop_test(t, test_unused_wake_up_leaves_no_keys, 0, 20);
     tcase_add_loop_test(t, test_unused_wake_up_cancels_the_fairness_delay, 0, 20);
-    tcase_add_loop_test(t, test_contention_is_kept_if_the_wake_node_never_granted, 0, 10);
     tcase_add_loop_test(t, test_uncontended_fairness_delays_are_rare_and_short, 0, 10);
-    tcase_add_loop_test(t, test_no_wake_up_is_sent_without_a_release_quorum, 0, 10);
-    tcase_add_loop_test(t, test_waiting_key_is_refreshed_once_per_second, 0, 5);
+    tcase_add_loop_test(t, test_waiting_key_is_not_refreshed_at_every_turn, 0, 5);
     return test_run_suite(suite);
 }

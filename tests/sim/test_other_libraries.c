@@ -4,13 +4,12 @@
  */
 #include "scenario.h"
 #include "support.h"
+#include "util/arith.h"
 
 enum {
     NODES = 5,
     TTL_MS = 60000,
-    RUNS = 100,
-    /* redsync retries after a uniform delay D of 50 to 250 ms. Its mean wait is E[D^2] / 2E[D]. */
-    REDSYNC_MEAN_HANDOVER_MS = 86
+    RUNS = 100
 };
 
 /* Create a simulation in which another library holds "k". Timers fire up to 2 ms late. */
@@ -56,18 +55,18 @@ static int64_t measure_handover(uint64_t seed, const struct redlock__lease_confi
     return delay_ns;
 }
 
-START_TEST(test_handover_is_as_quick_as_with_redsync)
+/* A release is noticed within the longest backoff or half of the wait, and within a second. */
+START_TEST(test_handover_delay_grows_with_the_wait_up_to_a_second)
 {
     struct redlock__lease_config config = default_wait(REDLOCK_WAIT_FOREVER);
-    int64_t total_ns = 0;
 
-    for (int run = 0; run < RUNS; run++) {
-        int64_t delay_ns = measure_handover((uint64_t)run, &config, 3000 + 7 * run);
+    for (int64_t run = 0; run < RUNS; run++) {
+        int64_t hold_ms = 5 + run * run;
+        int64_t poll_ms = redlock__max(config.retry_cap_ms, redlock__min(hold_ms / 2, 1000));
 
-        ck_assert_int_lt(delay_ns, 160 * SIM_MS);
-        total_ns += delay_ns;
+        ck_assert_int_lt(measure_handover((uint64_t)run, &config, hold_ms),
+                         (poll_ms + 10) * SIM_MS);
     }
-    ck_assert_int_lt(total_ns / RUNS, REDSYNC_MEAN_HANDOVER_MS * SIM_MS);
 }
 END_TEST
 
@@ -94,7 +93,7 @@ int main(void)
     Suite *suite = suite_create("other_libraries");
     TCase *tcase = test_add_case(suite, "waiting", NULL, NULL);
 
-    tcase_add_test(tcase, test_handover_is_as_quick_as_with_redsync);
+    tcase_add_test(tcase, test_handover_delay_grows_with_the_wait_up_to_a_second);
     tcase_add_test(tcase, test_final_attempt_survives_a_late_timer);
     tcase_add_test(tcase, test_final_attempt_cuts_a_long_backoff_short);
     return test_run_suite(suite);

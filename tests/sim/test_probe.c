@@ -74,7 +74,7 @@ START_TEST(test_next_probe_finds_any_free_quorum)
     struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 100);
     sim_run(sim, 2 * SIM_S);
     delete_on_nodes(sim, mask);
-    scenario_await_within(sim, lock, 105 * SIM_MS);
+    scenario_await_within(sim, lock, SCENARIO_POLL_NS);
     scenario_release_and_end(sim, lock);
 }
 END_TEST
@@ -92,7 +92,7 @@ START_TEST(test_free_minority_causes_at_most_one_attempt)
     ck_assert(lock->running);
     ck_assert_uint_le(sim_stats(sim, 0).attempts, attempts + 1);
     delete_on_nodes(sim, UINT32_MAX);
-    scenario_await_within(sim, lock, 105 * SIM_MS);
+    scenario_await_within(sim, lock, SCENARIO_POLL_NS);
     scenario_release_and_end(sim, lock);
 }
 END_TEST
@@ -114,7 +114,8 @@ START_TEST(test_unresponsive_minority_does_not_block_the_waiter)
         else
             sim_pause_server(sim, i);
     }
-    scenario_await_within(sim, lock, (stopped ? 110 : 610) * SIM_MS); /* allows a node timeout */
+    scenario_await_within(sim, lock,
+                          SCENARIO_POLL_NS + (stopped ? 0 : 500 * SIM_MS)); /* a timeout */
     sim_heal(sim);
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 30 * SIM_S);
@@ -123,7 +124,7 @@ START_TEST(test_unresponsive_minority_does_not_block_the_waiter)
 END_TEST
 
 /*
- * An unanswered probe must be followed by an attempt. Otherwise each new probe would discard the
+ * A probe must be answered before the next one starts. Otherwise each new probe would discard the
  * replies to the previous one, and the waiter would never make progress.
  */
 START_TEST(test_replies_slower_than_the_backoff_do_not_block_the_waiter)
@@ -134,7 +135,7 @@ START_TEST(test_replies_slower_than_the_backoff_do_not_block_the_waiter)
     struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 100);
     sim_run(sim, 5 * SIM_S);
     delete_on_nodes(sim, UINT32_MAX);
-    scenario_await_within(sim, lock, 1500 * SIM_MS); /* two attempts and a backoff */
+    scenario_await_within(sim, lock, SCENARIO_POLL_NS + 7 * 160 * SIM_MS); /* and 3.5 round trips */
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 2 * SIM_S);
     scenario_end(sim);
@@ -219,7 +220,7 @@ START_TEST(test_no_probe_is_sent_without_a_quorum)
         sim_refuse(sim, 0, (int)((uint32_t)_i + k) % 5, true);
         sim_cut(sim, 0, (int)((uint32_t)_i + k) % 5, false);
     }
-    sim_run(sim, 300 * SIM_MS);
+    sim_run(sim, SCENARIO_POLL_NS);
     uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
     sim_run(sim, 2 * SIM_S);
     ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_NO_QUORUM);
@@ -243,39 +244,27 @@ START_TEST(test_woken_waiter_skips_the_probe)
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_uint_eq(sim_stats(sim, 1).attempts, attempts + 1);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), probes);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 1); /* the owner's question */
     scenario_release_and_end(sim, lock);
 }
 END_TEST
 
-/*
- * A waiter makes an attempt at the expiry that a probe reported. It probes once more only if its
- * backoff happens to end at almost the same time.
- */
-START_TEST(test_waiter_skips_the_probe_at_the_known_expiry)
+/* Every poll finds the key about to expire, but the owner renews it in time. */
+START_TEST(test_waiter_makes_no_attempt_at_an_expiry_that_was_postponed)
 {
-    uint32_t probed = 0, runs = 20;
-    for (uint32_t k = 0; k < runs; k++) {
-        struct sim *sim = scenario_new(5, 1, 1980 + k);
-        set_everywhere(sim, 0);
-        struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 2000);
-        sim_run(sim, 20 * SIM_S + k * 100 * SIM_MS);
-        uint64_t attempts = sim_stats(sim, 0).attempts;
-        set_everywhere(sim, 4500);
-        sim_run(sim, 4499 * SIM_MS);
-        uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
-        ck_assert(lock->running);
-        ck_assert_uint_eq(sim_stats(sim, 0).attempts, attempts);
-        ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-        ck_assert_uint_eq(sim_stats(sim, 0).attempts, attempts + 1);
-        probed += sim_count(sim, SIM_ALL, SIM_PTTL) != probes;
-        scenario_release_and_end(sim, lock);
-    }
-    ck_assert_uint_le(probed, runs / 4);
+    struct sim *sim = scenario_new(5, 2, 1980);
+    struct sim_lock *held = scenario_hold_renewed(sim, 0, 600);
+    sim_run(sim, 5 * SIM_MS);
+    struct sim_lock *lock = start_waiter(sim, 1, REDLOCK_WAIT_FOREVER, 2000);
+    sim_run(sim, 20 * SIM_S);
+    ck_assert_uint_eq(sim_stats(sim, 1).attempts, 1);
+    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
-/* With wake-ups, the backoff comes from the upper half of its range instead of the whole range. */
+/* The delay is 75 to 150 ms without wake-ups, and 500 to 1000 ms with them. */
 START_TEST(test_waiter_without_wake_ups_probes_more_often)
 {
     struct sim *sim = scenario_new(5, 1, 2000 + (uint64_t)_i);
@@ -283,13 +272,13 @@ START_TEST(test_waiter_without_wake_ups_probes_more_often)
         sim_set_error(sim, i, SIM_BLPOP,
                       "NOPERM this user has no permissions to run the 'blpop' command");
     set_everywhere(sim, 0);
-    struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 1000);
+    struct sim_lock *lock = start_waiter(sim, 0, REDLOCK_WAIT_FOREVER, 150);
     sim_run(sim, 10 * SIM_S);
     uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
     sim_run(sim, 200 * SIM_S);
     probes = (sim_count(sim, SIM_ALL, SIM_PTTL) - probes) / 3;
-    ck_assert_uint_ge(probes, _i == 0 ? 340 : 230); /* the means are 396 and 267 */
-    ck_assert_uint_le(probes, _i == 0 ? 460 : 310);
+    ck_assert_uint_ge(probes, _i == 0 ? 1700 : 250); /* the means are 1770 and 267 */
+    ck_assert_uint_le(probes, _i == 0 ? 1840 : 285);
     delete_on_nodes(sim, UINT32_MAX);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     scenario_release_and_end(sim, lock);
@@ -307,7 +296,7 @@ START_TEST(test_waiter_without_pttl_permission_polls_with_attempts)
     sim_run(sim, 2 * SIM_S);
     uint64_t attempts = sim_stats(sim, 0).attempts;
     sim_run(sim, 10 * SIM_S);
-    ck_assert_uint_ge(sim_stats(sim, 0).attempts, attempts + 100);
+    ck_assert_uint_ge(sim_stats(sim, 0).attempts, attempts + 10);
     delete_on_nodes(sim, UINT32_MAX);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     scenario_release_and_end(sim, lock);
@@ -416,7 +405,7 @@ START_TEST(test_waiter_tolerates_keys_that_disappear_and_return)
     }
     ck_assert(lock->running);
     delete_on_nodes(sim, UINT32_MAX);
-    scenario_await_within(sim, lock, 105 * SIM_MS);
+    scenario_await_within(sim, lock, SCENARIO_POLL_NS);
     scenario_release_and_end(sim, lock);
 }
 END_TEST
@@ -434,7 +423,7 @@ int main(void)
     tcase_add_test(t, test_probes_for_different_keys_are_spread_over_the_nodes);
     tcase_add_loop_test(t, test_no_probe_is_sent_without_a_quorum, 0, 5);
     tcase_add_loop_test(t, test_woken_waiter_skips_the_probe, 0, 10);
-    tcase_add_test(t, test_waiter_skips_the_probe_at_the_known_expiry);
+    tcase_add_test(t, test_waiter_makes_no_attempt_at_an_expiry_that_was_postponed);
     tcase_add_loop_test(t, test_waiter_without_wake_ups_probes_more_often, 0, 2);
     tcase_add_test(t, test_waiter_without_pttl_permission_polls_with_attempts);
     tcase_add_loop_test(t, test_wait_ends_with_an_attempt, 0, 10);

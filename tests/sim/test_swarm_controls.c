@@ -381,6 +381,12 @@ START_TEST(test_finds_tokens_out_of_order_in_a_simpler_scheme)
 }
 END_TEST
 
+START_TEST(test_finds_waiters_out_of_order)
+{
+    (void)swarm_assert_violation(SIM_CHECK_ORDER, (struct swarm_control){.no_wakeups = true});
+}
+END_TEST
+
 static void restore_library(void)
 {
     defect = NO_DEFECT;
@@ -406,6 +412,7 @@ int main(void)
                         (int)(sizeof restart_defects / sizeof restart_defects[0]));
     tcase_add_loop_test(t, test_broken_invariant_aborts_in_the_same_step, CORRUPTS_A_LEASE,
                         CORRUPTS_A_KEY + 1);
+    tcase_add_test(t, test_finds_waiters_out_of_order);
     tcase_add_test(t, test_finds_a_vote_during_the_quarantine);
     tcase_add_loop_test(t, test_finds_a_second_owner_after_unprotected_data_loss, 0,
                         (int)(sizeof unprotected / sizeof unprotected[0]));

@@ -115,7 +115,7 @@ START_TEST(test_local_handovers_yield_to_another_client)
             ck_assert_int_eq(sim_release_now(sim, locks[turns]), REDLOCK_OK);
     }
     ck_assert_int_eq(other->result, REDLOCK_OK);
-    ck_assert_int_le(turns, 3 * 8 + 1); /* within the first three fairness delays */
+    ck_assert_int_le(turns, 2); /* The first owner cannot know of it before its release. */
     ck_assert_int_eq(sim_release_now(sim, other), REDLOCK_OK);
     for (; turns < WAITERS; turns++) {
         ck_assert_int_eq(sim_wait(sim, locks[turns]), REDLOCK_OK);
@@ -159,9 +159,8 @@ START_TEST(test_first_waiter_stays_first_after_busy)
     struct sim_lock *first = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
     struct sim_lock *second = start_waiter(sim, 0, "k", REDLOCK_WAIT_FOREVER);
     for (int k = 0; k < 20; k++) { /* probes find a free node, but the attempts fail */
-        sim_run(sim, 100 * SIM_MS);
         sim_delete_key(sim, (uint32_t)k % 5, "k");
-        sim_run(sim, 100 * SIM_MS);
+        sim_run(sim, SCENARIO_POLL_NS);
         sim_set_other_owner(sim, (uint32_t)k % 5, "k", 0);
     }
     ck_assert_uint_gt(sim_stats(sim, 0).busy, 3);

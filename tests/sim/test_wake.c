@@ -2,7 +2,7 @@
  * Wake-ups between clients. Waiters are woken promptly and in order, and pass on a wake-up that
  * they no longer need. If wake-ups fail, waiters still acquire the lock by polling.
  */
-#include "engine/waiter.h"
+#include "engine/listener.h"
 #include "lock/validity.h"
 #include "proto/server_info.h"
 #include "scenario.h"
@@ -51,7 +51,7 @@ START_TEST(test_waiters_of_many_clients_are_served_in_order)
         sim_run(sim, 2 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, locks[k]), REDLOCK_OK);
     }
-    sim_run(sim, 10 * SIM_S); /* the wake-up keys expire */
+    sim_run(sim, 11 * SIM_S); /* the wake-up keys expire */
     ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:waiting:{k}"), 0);
     ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:{k}"), 0);
     ck_assert_uint_eq(scenario_count_blocked(sim), 0);
@@ -119,7 +119,7 @@ START_TEST(test_waiters_move_when_the_wake_node_fails)
 }
 END_TEST
 
-static const enum sim_command refused[] = {SIM_WAITING, SIM_BLPOP, SIM_LPUSH, SIM_PEXPIRE, SIM_DEL};
+static const enum sim_command refused[] = {SIM_WAITING, SIM_BLPOP, SIM_LPUSH, SIM_PEXPIRE};
 
 START_TEST(test_waiter_polls_without_wake_up_permissions)
 {
@@ -131,7 +131,8 @@ START_TEST(test_waiter_polls_without_wake_up_permissions)
         struct sim_lock *lock = start_waiter(sim, 1);
         sim_run(sim, 300 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-        scenario_await_within(sim, lock, 150 * SIM_MS);
+        /* A waiter that can block does not know that the owner cannot wake it. */
+        scenario_await_within(sim, lock, _i < 2 ? 150 * SIM_MS : SCENARIO_POLL_NS);
         ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
         sim_run(sim, 5 * SIM_MS);
     }
@@ -140,68 +141,31 @@ START_TEST(test_waiter_polls_without_wake_up_permissions)
 }
 END_TEST
 
-/* The preferred wake node is unreachable during the acquire, and only the holder reconnects. */
-START_TEST(test_waiter_check_skips_a_node_that_never_granted)
+/* The wake-up node does not vote for the owner, which is strict, but is connected to it. */
+START_TEST(test_release_wakes_on_a_node_that_never_had_the_key)
 {
-    struct sim *sim = scenario_new(5, 2, 1560 + (uint64_t)_i);
-    struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
-    sim_run(sim, 100 * SIM_MS);
-    uint32_t first = scenario_wake_node(sim);
-    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    for (int client = 0; client < 2; client++) {
-        sim_refuse(sim, client, (int)first, true);
-        sim_cut(sim, client, (int)first, false);
-    }
-    (void)sim_server_delete(&sim->servers[first], "libredlock:waiting:{k}");
-    sim_run(sim, 5 * SIM_S);
-    held = sim_lock_now(sim, 0, "k", 30000);
-    lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
-    sim_refuse(sim, 0, (int)first, false);
-    sim_run(sim, 6 * SIM_S);
-    ck_assert_ptr_nonnull(sim_conn_of(sim, 0, first));
-    ck_assert_uint_ne(scenario_wake_node(sim), first);
-    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-    scenario_await_within(sim, lock, 20 * SIM_MS);
-    scenario_release_and_end(sim, lock);
-}
-END_TEST
+    struct sim *sim = scenario_initialized(sim_defaults(5, 2, 1560 + (uint64_t)_i), 30000, false);
+    uint32_t node = (uint32_t)_i % 5;
 
-/*
- * A native release cannot check for waiters, so the client infers them from the wake-up that it
- * pushes. If it cannot push either, it must still treat the key as contended.
- */
-START_TEST(test_contention_is_kept_if_waiters_cannot_be_checked)
-{
-    struct sim_config config = sim_defaults(5, 2, scenario_seed(1480 + (uint64_t)_i / 3));
-    bool scripts = _i % 3 == 0, pushes = _i % 3 == 1;
-    config.native = sim_server_kind(3);
-    struct sim *sim = scenario_with(&config);
-    struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
-    sim_run(sim, 100 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK); /* client 0 has seen contention */
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    held = sim_lock_now(sim, 0, "k", 30000);
-    for (uint32_t i = 0; i < 5; i++) {
-        sim->servers[i].forbidden = scripts ? 0 : REDLOCK__CAN_EVAL;
-        for (int k = 0; k < 2 && !scripts && !pushes; k++)
-            sim_set_error(sim, i, k == 0 ? SIM_LPUSH : SIM_PEXPIRE,
-                          "NOPERM no permissions to run it");
-        (void)sim_server_delete(&sim->servers[i], "libredlock:waiting:{k}");
-        (void)sim_server_delete(&sim->servers[i], "libredlock:wake:{k}"); /* left by client 1 */
+    sim_restart_server(sim, node, false);
+    sim_run(sim, 3 * SIM_S);
+    for (char name = 'a'; name < 'q'; name++) { /* The node carries the wake-ups of some keys. */
+        struct redlock__lease_config config = sim_lock_config(30000);
+        const char key[] = {name, '\0'};
+        struct sim_lock *held = sim_lock_now(sim, 0, key, 30000), *lock;
+
+        config.wait_ms = REDLOCK_WAIT_FOREVER;
+        config.retry_base_ms = config.retry_cap_ms = 3000;
+        lock = sim_acquire(sim, 1, key, &config, NULL);
+        sim_run(sim, 20 * SIM_MS);
+        ck_assert(!sim_node_has_lock(sim, node, held));
+        ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
+        scenario_await_within(sim, lock, 20 * SIM_MS);
+        ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     }
-    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    lock = start_slow_waiter(sim, 0, REDLOCK_WAIT_FOREVER);
-    sim_run(sim, 100 * SIM_MS);
-    ck_assert_int_eq(lock->running, !scripts && !pushes); /* the fairness delay */
-    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
-    scenario_release_and_end(sim, lock);
+    ck_assert_uint_gt(sim->servers[node].wakeups, 0);
+    sim_run(sim, 20 * SIM_MS);
+    scenario_end(sim);
 }
 END_TEST
 
@@ -231,30 +195,19 @@ START_TEST(test_unneeded_wake_up_is_passed_on)
 }
 END_TEST
 
-/* A provisional waiter is freed just before its wake-up arrives, or once it holds the lock. */
-START_TEST(test_freed_waiter_wakes_the_next)
+/* A provisional lock is freed instead of being released. */
+START_TEST(test_freed_lock_wakes_the_next_waiter)
 {
-    struct sim *sim = scenario_new(5, 3, 1700 + (uint64_t)_i);
-    struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
+    struct sim *sim = scenario_new(5, 2, 1700 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(30000);
-    config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_base_ms = config.retry_cap_ms = 3000;
     config.provisional = true;
-    struct sim_lock *first = sim_acquire(sim, 1, "k", &config, NULL);
+    struct sim_lock *held = sim_acquire(sim, 0, "k", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, held), REDLOCK_OK);
+    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
     sim_run(sim, 50 * SIM_MS);
-    struct sim_lock *second = start_slow_waiter(sim, 2, REDLOCK_WAIT_FOREVER);
-    sim_run(sim, 50 * SIM_MS);
-    ck_assert_int_eq(sim_release(sim, held), REDLOCK_OK);
-    while (scenario_count_blocked(sim) == 2)
-        ck_assert(sim_step(sim, sim->now_ns + SIM_S));
-    if (_i % 2 == 0)
-        ck_assert_int_eq(sim_wait(sim, first), REDLOCK_OK);
-    sim_free_lock(sim, first, false);
-    scenario_await_within(sim, second, 20 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, second), REDLOCK_OK);
     sim_free_lock(sim, held, false);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
+    scenario_await_within(sim, lock, 20 * SIM_MS);
+    scenario_release_and_end(sim, lock);
 }
 END_TEST
 
@@ -277,32 +230,6 @@ START_TEST(test_timed_out_waiter_consumes_no_wake_up)
 }
 END_TEST
 
-/* An earlier wake-up would only cause a failed attempt. */
-START_TEST(test_wake_up_waits_until_a_quorum_is_free)
-{
-    struct sim *sim = scenario_new(5, 2, 1580 + (uint64_t)_i);
-    struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
-    sim_run(sim, 50 * SIM_MS);
-    uint32_t node = scenario_wake_node(sim);
-    for (uint32_t i = 0, holds = 0; i < 5 && holds < 3; i++)
-        if (i != node) {
-            sim_trigger(sim, 0, (int)i, SIM_RELEASE, 1, SIM_DELAY_REQUEST);
-            holds++;
-        }
-    ck_assert_int_eq(sim_release(sim, held), REDLOCK_OK);
-    sim_run(sim, 10 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, (int)node, SIM_RELEASE), 2); /* holder and failed attempt */
-    ck_assert_uint_eq(sim_count(sim, (int)node, SIM_LPUSH), 0);
-    sim_deliver(sim, 0, SIM_ALL);
-    scenario_await_within(sim, lock, 10 * SIM_MS);
-    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-    sim_free_lock(sim, held, false);
-    sim_run(sim, 20 * SIM_MS);
-    scenario_end(sim);
-}
-END_TEST
-
 START_TEST(test_release_without_a_wake_up_is_found_by_polling)
 {
     struct sim *sim = scenario_new(5, 1, 1530 + (uint64_t)_i);
@@ -312,7 +239,7 @@ START_TEST(test_release_without_a_wake_up_is_found_by_polling)
     sim_run(sim, SIM_S);
     for (uint32_t i = 0; i < 5; i++)
         sim_delete_key(sim, i, "k");
-    scenario_await_within(sim, lock, 110 * SIM_MS);
+    scenario_await_within(sim, lock, 510 * SIM_MS);
     scenario_release_and_end(sim, lock);
 }
 END_TEST
@@ -326,10 +253,10 @@ START_TEST(test_blocked_waiter_sends_few_commands)
     uint32_t node = scenario_wake_node(sim);
     uint64_t blocks = sim_count(sim, SIM_ALL, SIM_BLPOP);
     sim_run(sim, 30 * SIM_S);
-    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 11);
-    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_BLPOP) - blocks, 9);
-    ck_assert_int_gt(sim_pttl(sim, node, "libredlock:waiting:{k}"), 1500); /* refreshed in time */
-    ck_assert_uint_eq(sim_count(sim, (int)node, SIM_LPUSH), 0);
+    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_BLPOP), blocks);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_WAITING), 9);
+    ck_assert_int_gt(sim_pttl(sim, node, "libredlock:waiting:{k}"), 6000); /* refreshed in time */
+    ck_assert_uint_eq(scenario_count_wakeups(sim), 0);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     scenario_release_and_end(sim, lock);
@@ -339,19 +266,24 @@ END_TEST
 START_TEST(test_keys_beyond_the_connection_limit_are_polled)
 {
     enum {
-        KEYS = 24
+        KEYS = 100
     };
     struct sim *sim = scenario_new(5, 2, 1560);
     struct sim_lock *held[KEYS], *locks[KEYS];
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.retry_cap_ms = 150;
     for (int k = 0; k < KEYS; k++) {
-        char key[8] = {'n', (char)('a' + k)};
+        char key[8] = {(char)('a' + k / 26), (char)('a' + k % 26)};
         held[k] = sim_lock_now(sim, 0, key, 30000);
         locks[k] = sim_acquire(sim, 1, key, &config, NULL);
     }
     sim_run(sim, SIM_S);
     ck_assert_uint_eq(scenario_count_blocked(sim), REDLOCK__MAX_LISTENERS);
+    uint64_t attempts = sim_stats(sim, 1).attempts, commands = scenario_count_commands(sim);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_uint_eq(sim_stats(sim, 1).attempts, attempts);
+    ck_assert_uint_le(scenario_count_commands(sim) - commands, 2 * 30 * KEYS);
     for (int k = 0; k < KEYS; k++) {
         ck_assert_int_eq(sim_release_now(sim, held[k]), REDLOCK_OK);
         ck_assert_int_eq(sim_wait(sim, locks[k]), REDLOCK_OK);
@@ -459,17 +391,15 @@ int main(void)
     tcase_add_loop_test(t, test_waiters_of_many_clients_are_served_in_order, 0, 20);
     tcase_add_test(t, test_uncontended_cycle_sends_two_commands_per_node);
     tcase_add_loop_test(t, test_unneeded_wake_up_is_passed_on, 0, 20);
-    tcase_add_loop_test(t, test_freed_waiter_wakes_the_next, 0, 20);
+    tcase_add_loop_test(t, test_freed_lock_wakes_the_next_waiter, 0, 20);
     tcase_add_loop_test(t, test_timed_out_waiter_consumes_no_wake_up, 0, 20);
-    tcase_add_loop_test(t, test_wake_up_waits_until_a_quorum_is_free, 0, 10);
     tcase_add_test(t, test_blocked_waiter_sends_few_commands);
     tcase_add_test(t, test_keys_beyond_the_connection_limit_are_polled);
 
     t = test_add_case(suite, "polling", NULL, NULL);
     tcase_add_loop_test(t, test_lost_wake_up_costs_one_backoff, 0, 10);
     tcase_add_loop_test(t, test_waiters_move_when_the_wake_node_fails, 0, 20);
-    tcase_add_loop_test(t, test_waiter_check_skips_a_node_that_never_granted, 0, 10);
-    tcase_add_loop_test(t, test_contention_is_kept_if_waiters_cannot_be_checked, 0, 9);
+    tcase_add_loop_test(t, test_release_wakes_on_a_node_that_never_had_the_key, 0, 10);
     tcase_add_loop_test(t, test_waiter_polls_without_wake_up_permissions, 0,
                         (int)(sizeof(refused) / sizeof(refused[0])));
     tcase_add_loop_test(t, test_release_without_a_wake_up_is_found_by_polling, 0, 10);

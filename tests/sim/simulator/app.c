@@ -2,6 +2,7 @@
  * The simulated application. Each struct sim_lock records the results and events of one lock
  * handle, which the checkers compare with the state of the nodes.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -64,6 +65,9 @@ void sim_locks_update(struct sim *sim, uint32_t client)
             if (lock->awaits_done)
                 sim_violate(sim, SIM_CHECK_EVENTS, "a result without DONE");
         }
+        if (lock->lease->limit != 0) /* Each attempt may choose another permit. */
+            (void)snprintf(lock->key, sizeof lock->key, "%.*s", (int)lock->lease->key->len,
+                           lock->lease->key->bytes);
         if (lock->lease->deadline_ns != 0)
             lock->deadline_ns = lock->lease->deadline_ns;
     }
@@ -115,10 +119,13 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
         return NULL;
     struct sim_lock *lock = lock_new(sim, client, key, config, lease);
     lock->waits = config->wait_ms != 0;
+    /* A search for a permit makes one attempt, one probe, and at most one attempt per permit. */
+    int64_t rounds = config->limit != 0 ? config->limit + 2 : 1;
     track_operation(sim, lock,
                     config->wait_ms == REDLOCK_WAIT_FOREVER ? -1
-                    : config->wait_ms > 0                   ? config->wait_ms
-                                          : blocking_bound_ms(sim, config->ttl_ms, config->fence));
+                    : config->wait_ms > 0
+                        ? config->wait_ms
+                        : rounds * blocking_bound_ms(sim, config->ttl_ms, config->fence));
     sim_drive(sim, client);
     return lock;
 }

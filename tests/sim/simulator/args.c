@@ -82,7 +82,7 @@ enum sim_command sim_classify(const struct sim_args *args)
         {"SET", SIM_SET},     {"GET", SIM_GET},           {"PTTL", SIM_PTTL},
         {"DEL", SIM_DEL},     {"FLUSHALL", SIM_FLUSHALL}, {"TIME", SIM_TIME},
         {"BLPOP", SIM_BLPOP}, {"LPUSH", SIM_LPUSH},       {"PEXPIRE", SIM_PEXPIRE},
-        {"WAIT", SIM_WAIT},   {"ASKING", SIM_ASKING},
+        {"WAIT", SIM_WAIT},   {"ASKING", SIM_ASKING},     {"MGET", SIM_MGET},
     };
     if (sim_arg_is_keyword(args, 0, "ZRANGE") && sim_arg_equals(args, 1, REDLOCK__HIGH_WATER_KEY) &&
         args->count == 5)
@@ -126,7 +126,8 @@ enum sim_command sim_classify(const struct sim_args *args)
             return SIM_RELEASE;
         if (sim_arg_equals(args, 1, redlock__release_script) && args->count == 5)
             return SIM_RELEASE;
-        if (sim_arg_equals(args, 1, redlock__release_check_waiters_script) && args->count == 6)
+        if (sim_arg_equals(args, 1, redlock__release_wake_script) &&
+            (args->count == 6 || args->count == 8))
             return SIM_RELEASE;
     }
     if (sim_arg_is_keyword(args, 0, "CLUSTER") && sim_arg_is_keyword(args, 1, "NODES"))
@@ -154,6 +155,7 @@ const char *sim_command_name(enum sim_command command)
                                         [SIM_SET] = "set",
                                         [SIM_GET] = "get",
                                         [SIM_PTTL] = "pttl",
+                                        [SIM_MGET] = "mget",
                                         [SIM_DEL] = "del",
                                         [SIM_EXTEND] = "extend",
                                         [SIM_RELEASE] = "release",

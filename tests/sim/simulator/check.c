@@ -21,12 +21,24 @@ enum {
 
 const char *sim_check_name(uint32_t check)
 {
-    static const char *const names[SIM_CHECK_COUNT] = {
-        "mutual-exclusion", "validity",          "cleanup",       "blocking-bounds",
-        "events",           "loss-notification", "safe-commands", "no-busy-loop",
-        "continuity",       "no-early-delete",   "fencing-order", "extend-availability",
-        "recovery",         "quarantine",        "ttl-limits",    "rolling-restart",
-        "lossless-failover"};
+    static const char *const names[SIM_CHECK_COUNT] = {"mutual-exclusion",
+                                                       "validity",
+                                                       "cleanup",
+                                                       "blocking-bounds",
+                                                       "events",
+                                                       "loss-notification",
+                                                       "safe-commands",
+                                                       "no-busy-loop",
+                                                       "continuity",
+                                                       "no-early-delete",
+                                                       "fencing-order",
+                                                       "extend-availability",
+                                                       "recovery",
+                                                       "quarantine",
+                                                       "ttl-limits",
+                                                       "rolling-restart",
+                                                       "lossless-failover",
+                                                       "waiter-order"};
     return names[__builtin_ctz(check)];
 }
 

@@ -398,26 +398,12 @@ void sim_net_unblock(struct sim *sim, struct sim_conn *conn, const struct sim_re
     sim_net_serve(sim, conn);
 }
 
-/* Reply with nil to the BLPOP whose ID is `context`, if it is still blocked. */
-static void on_block_timeout(struct sim *sim, void *context)
-{
-    struct sim_reply nil = {.len = 5, .data = "*-1\r\n"};
-    for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
-        if (conn->server_open && conn->blocked == (uint64_t)(uintptr_t)context) {
-            sim_net_unblock(sim, conn, &nil);
-            break;
-        }
-    sim_net_reap(sim);
-}
-
-/* Block a connection in BLPOP for at most `for_ms`. */
-static void block_conn(struct sim *sim, struct sim_conn *conn, const struct sim_args *args,
-                       int64_t for_ms)
+/* Block a connection in BLPOP. */
+static void block_conn(struct sim *sim, struct sim_conn *conn, const struct sim_args *args)
 {
     conn->blocked = ++sim->next_id;
     conn->blocked_on.len = 0;
     sim_buffer_add(&conn->blocked_on, args->data[1], args->len[1]);
-    sim_at(sim, for_ms * SIM_MS, on_block_timeout, (void *)(uintptr_t)conn->blocked);
 }
 
 /* Give list elements to blocked connections, longest-waiting first. */
@@ -462,7 +448,6 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
         struct sim_reply reply;
         reply.len = 0; /* Clearing the whole buffer would slow the swarm down. */
         reply.blocks = false;
-        reply.block_ms = 0;
         memset(reply.data, 0, 2); /* The digest includes the second byte. */
         size_t used = sim_parse(conn->at_server.data, conn->at_server.len, &args);
         if (used == 0 || used == SIZE_MAX)
@@ -477,11 +462,11 @@ void sim_net_serve(struct sim *sim, struct sim_conn *conn)
         if (server->violation != NULL)
             sim_violate(sim, SIM_CHECK_WIRE, "client %u: %s", conn->client, server->violation);
         if (reply.blocks)
-            block_conn(sim, conn, &args, reply.block_ms);
+            block_conn(sim, conn, &args);
         sim_buffer_drop(&conn->at_server, used);
         if (!reply.blocks)
             queue_reply(sim, conn, &reply, command);
-        if (command == SIM_LPUSH)
+        if (command == SIM_LPUSH || command == SIM_RELEASE)
             serve_blocked(sim, server);
     }
 }

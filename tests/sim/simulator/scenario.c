@@ -218,3 +218,21 @@ uint32_t scenario_count_blocked(const struct sim *sim)
         count += conn->blocked != 0 && conn->server_open && conn->client_open;
     return count;
 }
+
+uint64_t scenario_count_commands(const struct sim *sim)
+{
+    uint64_t count = sim_count(sim, SIM_ALL, SIM_ANY);
+
+    for (uint32_t i = 0; i < sim->server_count; i++)
+        count += sim->servers[i].script_commands;
+    return count;
+}
+
+uint64_t scenario_count_wakeups(const struct sim *sim)
+{
+    uint64_t count = 0;
+
+    for (uint32_t i = 0; i < sim->server_count; i++)
+        count += sim->servers[i].wakeups;
+    return count;
+}

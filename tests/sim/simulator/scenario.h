@@ -12,6 +12,9 @@
 #include "proto/marker.h"
 #include "sim.h"
 
+/* The longest time in which a blocked waiter finds a free lock by polling, on a fast network. */
+#define SCENARIO_POLL_NS (1010 * SIM_MS)
+
 /* Return REDLOCK_SIM_SEED if it is set, else `otherwise`. */
 uint64_t scenario_seed(uint64_t otherwise);
 
@@ -78,5 +81,11 @@ uint32_t scenario_wake_node(struct sim *sim);
 
 /* Return the number of open connections that are blocked on a server. */
 uint32_t scenario_count_blocked(const struct sim *sim);
+
+/* Return the number of lock commands that the nodes have run, including those inside scripts. */
+uint64_t scenario_count_commands(const struct sim *sim);
+
+/* Return the number of wake-ups that release scripts have pushed. */
+uint64_t scenario_count_wakeups(const struct sim *sim);
 
 #endif

@@ -353,14 +353,61 @@ static void execute_native(struct sim_server *server, struct sim_peer *peer,
 
 /* ---- scripted extend and release ---------------------------------------- */
 
-/* Return the release script's reply: `status`, plus 3 if it checks for waiters and finds any. */
+/* Replace `key` with a string that expires after ttl_ms. */
+static void set_flag(struct sim_server *server, uint32_t database, const char *key, size_t key_len,
+                     int64_t ttl_ms, int64_t now_ns)
+{
+    sim_server_remove(server, key, key_len);
+    sim_server_add(server, database, key, key_len, "1", 1, now_ns)->when_ms =
+        sim_server_wall_ms(server, now_ns) + ttl_ms;
+}
+
+/* Push a permit's number onto a list, keep at most `limit` elements, and return the list. */
+static struct sim_entry *push_permit(struct sim_server *server, uint32_t database, const char *key,
+                                     size_t key_len, int64_t number, int64_t limit, int64_t now_ns)
+{
+    struct sim_entry *e = sim_server_find(server, database, key, key_len, now_ns);
+    char permits[REDLOCK_MAX_PERMITS + 1];
+
+    if (e == NULL)
+        e = sim_server_add(server, database, key, key_len, "", 0, now_ns);
+    (void)snprintf(permits, (size_t)limit + 1, "%c%s", (int)number, e->value);
+    free(e->value);
+    e->value = copy_bytes(permits, strlen(permits));
+    e->other_type = true;
+    return e;
+}
+
+/* Return the release script's reply: `status`, plus 3 if it wakes a client or 6 if that fails. */
 static int64_t release_result(struct sim_server *server, struct sim_peer *peer,
                               const struct sim_args *args, int64_t status, int64_t now_ns)
 {
-    if (!sim_arg_equals(args, 1, redlock__release_check_waiters_script) ||
-        server->error[SIM_WAITING] != NULL ||
-        sim_server_find(server, peer->database, args->data[5], args->len[5], now_ns) == NULL)
+    bool is_permit = args->count == 8;
+    char key[128];
+    size_t len;
+
+    if (!sim_arg_equals(args, 1, redlock__release_wake_script) ||
+        server->error[SIM_WAITING] != NULL)
         return status;
+    server->script_commands++;
+    len = (size_t)snprintf(key, sizeof key, "libredlock:waiting:%.*s", (int)args->len[5],
+                           args->data[5]);
+    if (sim_server_find(server, peer->database, key, len, now_ns) == NULL)
+        return status;
+    len = (size_t)snprintf(key, sizeof key, "libredlock:turn:%.*s%.*s", (int)args->len[5],
+                           args->data[5], is_permit ? (int)args->len[6] : 0,
+                           is_permit ? args->data[6] : "");
+    if (!server->no_turns)
+        set_flag(server, peer->database, key, len, 250, now_ns);
+    if (server->error[SIM_LPUSH] != NULL || server->error[SIM_PEXPIRE] != NULL)
+        return status + 6;
+    len =
+        (size_t)snprintf(key, sizeof key, "libredlock:wake:%.*s", (int)args->len[5], args->data[5]);
+    push_permit(server, peer->database, key, len, is_permit ? sim_arg_integer(args, 6) : 1,
+                is_permit ? sim_arg_integer(args, 7) : 1, now_ns)
+        ->when_ms = sim_server_wall_ms(server, now_ns) + 1000;
+    server->script_commands += 3;
+    server->wakeups++;
     return status + 3;
 }
 
@@ -374,6 +421,7 @@ static void execute_script(struct sim_server *server, struct sim_peer *peer,
     if (command == SIM_EXTEND)
         server->last_extend = e == NULL ? 0 : sim_arg_equals(args, 4, e->value) ? 1 : -1;
     bool release = command == SIM_RELEASE;
+    server->script_commands += 1 + (uint64_t)(e != NULL && sim_arg_equals(args, 4, e->value));
     if (e == NULL) {
         sim_reply_integer(reply, release ? release_result(server, peer, args, 0, now_ns) : 0);
         return;
@@ -428,19 +476,37 @@ static void execute_read(struct sim_server *server, struct sim_peer *peer, enum 
     }
 }
 
+/* Execute MGET. The reply abbreviates the values, which the library ignores. */
+static void execute_mget(struct sim_server *server, struct sim_peer *peer,
+                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
+{
+    reply->len = (size_t)snprintf(reply->data, sizeof(reply->data), "*%zu\r\n", args->count - 1);
+    for (size_t i = 1; i < args->count; i++) {
+        const struct sim_entry *e =
+            sim_server_find(server, peer->database, args->data[i], args->len[i], now_ns);
+
+        reply->len += (size_t)snprintf(reply->data + reply->len, sizeof(reply->data) - reply->len,
+                                       e == NULL || e->other_type ? "$-1\r\n" : "$1\r\nv\r\n");
+    }
+}
+
 /* ---- wake-ups ----------------------------------------------------------- */
 
 bool sim_server_pop(struct sim_server *server, uint32_t database, const char *key, size_t key_len,
                     int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *e = sim_server_find(server, database, key, key_len, now_ns);
+    char number[8];
 
-    if (e == NULL || e->elements == 0)
+    if (e == NULL || !e->other_type || e->sorted)
         return false;
-    if (--e->elements == 0)
+    (void)snprintf(number, sizeof number, "%d", e->value[0]);
+    memmove(e->value, e->value + 1, strlen(e->value));
+    if (e->value[0] == '\0')
         drop_entry(server, (size_t)(e - server->entries));
-    reply->len = (size_t)snprintf(reply->data, sizeof(reply->data),
-                                  "*2\r\n$%zu\r\n%.*s\r\n$1\r\n1\r\n", key_len, (int)key_len, key);
+    reply->len =
+        (size_t)snprintf(reply->data, sizeof(reply->data), "*2\r\n$%zu\r\n%.*s\r\n$%zu\r\n%s\r\n",
+                         key_len, (int)key_len, key, strlen(number), number);
     return true;
 }
 
@@ -457,23 +523,19 @@ static void execute_wake(struct sim_server *server, struct sim_peer *peer, enum 
     if (command == SIM_BLPOP &&
         !sim_server_pop(server, peer->database, args->data[1], args->len[1], now_ns, reply)) {
         reply->blocks = true;
-        reply->block_ms = sim_arg_integer(args, 2) * 1000;
+        if (sim_arg_integer(args, 2) != 0)
+            server->violation = "a BLPOP whose timeout would cost its place in the queue";
     } else if (command == SIM_LPUSH) {
-        if (e == NULL)
-            e = sim_server_add(server, peer->database, args->data[1], args->len[1], "", 0, now_ns);
-        e->other_type = true;
-        sim_reply_integer(reply, ++e->elements);
+        e = push_permit(server, peer->database, args->data[1], args->len[1],
+                        sim_arg_integer(args, 2), REDLOCK_MAX_PERMITS, now_ns);
+        sim_reply_integer(reply, (int64_t)strlen(e->value));
     } else if (command == SIM_PEXPIRE) {
         if (e != NULL)
             e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 2);
         sim_reply_integer(reply, e != NULL);
-    } else if (command == SIM_DEL) {
-        sim_server_remove(server, args->data[1], args->len[1]);
-        sim_reply_integer(reply, e != NULL);
     } else if (command == SIM_WAITING) {
-        sim_server_remove(server, args->data[1], args->len[1]);
-        e = sim_server_add(server, peer->database, args->data[1], args->len[1], "1", 1, now_ns);
-        e->when_ms = sim_server_wall_ms(server, now_ns) + sim_arg_integer(args, 4);
+        set_flag(server, peer->database, args->data[1], args->len[1], sim_arg_integer(args, 4),
+                 now_ns);
         reply_line(reply, "+OK");
     }
 }
@@ -548,6 +610,9 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
     case SIM_PTTL:
         execute_read(server, peer, command, args, now_ns, reply);
         break;
+    case SIM_MGET:
+        execute_mget(server, peer, args, now_ns, reply);
+        break;
     case SIM_EXTEND:
     case SIM_RELEASE:
         execute_extend_or_release(server, peer, command, args, now_ns, reply);
@@ -579,7 +644,6 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
     case SIM_COMMIT:
         sim_execute_commit(server, peer, args, now_ns, reply);
         break;
-    case SIM_DEL:
     case SIM_WAITING:
     case SIM_BLPOP:
     case SIM_LPUSH:
@@ -594,6 +658,7 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
     case SIM_SENTINEL_MASTER:
     case SIM_SENTINEL_ADDRESS:
     case SIM_INFO_SENTINEL:
+    case SIM_DEL:
     case SIM_FLUSHALL:
     case SIM_UNKNOWN:
     case SIM_COMMANDS:

@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 enum {
-    SIM_MAX_ARGS = 16,
+    SIM_MAX_ARGS = 72, /* MGET of 64 permits */
     SIM_MAX_ENTRIES = 256
 };
 
@@ -26,6 +26,7 @@ enum sim_command {
     SIM_SET,
     SIM_GET,
     SIM_PTTL,
+    SIM_MGET,
     SIM_DEL,
     SIM_EXTEND,
     SIM_RELEASE,
@@ -102,14 +103,13 @@ struct sim_entry {
     char *key, *value; /* keys are binary; values are NUL-terminated */
     size_t key_len;
     uint32_t database;
-    int64_t when_ms;   /* expiry by the wall clock, or INT64_MAX */
-    bool other_type;   /* a list or sorted set: GET fails with WRONGTYPE */
-    bool sorted;       /* a sorted set whose only member is `value` */
-    int64_t score;     /* score of the sorted set's member */
-    uint32_t elements; /* length of the list */
-    bool set_by_test;  /* written by the test instead of a client */
-    bool late;         /* written on a connection that the client had closed */
-    bool refused;      /* a release of this key got an error reply */
+    int64_t when_ms;  /* expiry by the wall clock, or INT64_MAX */
+    bool other_type;  /* a sorted set, or a list whose elements are the bytes of `value` */
+    bool sorted;      /* a sorted set whose only member is `value` */
+    int64_t score;    /* score of the sorted set's member */
+    bool set_by_test; /* written by the test instead of a client */
+    bool late;        /* written on a connection that the client had closed */
+    bool refused;     /* a release of this key got an error reply */
 };
 
 enum sim_commit_mode {
@@ -125,7 +125,10 @@ struct sim_server {
     int64_t rate_ppm;
     bool early;
     bool paused, down;
-    uint32_t number, run; /* these form the run ID */
+    bool no_turns;            /* negative control: releases set no turn key */
+    uint64_t wakeups;         /* pushed by the release script */
+    uint64_t script_commands; /* run inside the extend and release scripts */
+    uint32_t number, run;     /* these form the run ID */
     uint32_t starts, promotions;
     int64_t stopped_ns;     /* when it last closed all connections, or 0 */
     int64_t started_wall_s; /* start time, for the uptime in INFO */
@@ -165,8 +168,7 @@ struct sim_peer {
 
 struct sim_reply {
     size_t len;
-    bool blocks; /* BLPOP found no element and blocks for block_ms */
-    int64_t block_ms;
+    bool blocks; /* BLPOP found no element */
     char data[2048];
 };
 

@@ -264,8 +264,9 @@ enum {
     SIM_CHECK_TTL_LIMITS = 16384, /* no lock outlasts the maximum TTL or its maximum hold time */
     SIM_CHECK_ROLLING = 32768,    /* a renewed lock survives a rolling restart by the guide */
     SIM_CHECK_FAILOVER = 65536,   /* a renewed lock survives a lossless failover or migration */
+    SIM_CHECK_ORDER = 131072,     /* waiters get a lock in the order of their arrival */
 
-    SIM_CHECK_COUNT = 17,
+    SIM_CHECK_COUNT = 18,
     SIM_CHECK_ALL = (1 << SIM_CHECK_COUNT) - 1
 };
 

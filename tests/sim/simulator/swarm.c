@@ -293,6 +293,8 @@ static void finish_run(struct swarm *swarm)
         swarm_restart_client(swarm, 0);
     check_recovery(swarm);
     check_cleanup(swarm);
+    if (swarm_chance(swarm, 25))
+        swarm_check_order(swarm);
     if (!sim_has_hosts(sim) && sim->config.n > sim_quorum(sim) && swarm_chance(swarm, 20))
         swarm_check_rolling_restart(swarm);
 }
@@ -356,8 +358,9 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
     swarm_schedule_faults(&swarm);
     while (sim_violation(sim) == NULL && sim_step(sim, swarm.end_ns))
         continue;
-    if (sim_violation(sim) == NULL && (sim->checks & (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS |
-                                                      SIM_CHECK_ROLLING | SIM_CHECK_FAILOVER)) != 0)
+    if (sim_violation(sim) == NULL &&
+        (sim->checks & (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS | SIM_CHECK_ROLLING |
+                        SIM_CHECK_FAILOVER | SIM_CHECK_ORDER)) != 0)
         finish_run(&swarm);
 
     memcpy(swarm.result.violation, sim->first_violation, sizeof swarm.result.violation);

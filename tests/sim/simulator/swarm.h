@@ -92,6 +92,7 @@ struct swarm_control {
     bool overtaking;         /* three nodes, long timeouts, and keys that outlive the run */
     bool ignore_assumptions; /* require mutual exclusion after any data loss */
     bool trust_restarts;     /* give a restarted node a backdated marker and epoch 0 */
+    bool no_wakeups;         /* releases wake no client, so that waiters race */
     bool keep_old_server;    /* do not stop a server that is replaced */
     enum sim_commit_mode commit_mode;
 };
@@ -123,6 +124,8 @@ void swarm_assert_deterministic(const struct swarm_control *control);
 uint64_t swarm_assert_violation(uint32_t check, struct swarm_control control);
 
 /* ---- internal to the swarm ---------------------------------------------- */
+
+#define SWARM_SEMAPHORE "s" REDLOCK_PERMIT_INFIX
 
 enum {
     SWARM_MAX_WORKERS = 6,
@@ -210,7 +213,8 @@ struct swarm {
     struct swarm_worker workers[SWARM_MAX_WORKERS];
     uint32_t worker_count;
     int64_t started_ns[SWARM_MAX_CLIENTS]; /* when each client last started */
-    uint32_t fence_percent, detach_percent, exit_percent, release_percent, force_percent;
+    uint32_t fence_percent, detach_percent, exit_percent, release_percent, force_percent,
+        permit_percent;
     struct redlock__ticket ticket;    /* of the lock that was detached last */
     struct swarm_value *ticket_value; /* NULL if there is no ticket */
     uint32_t ticket_list;             /* identifies the node list for which it is valid */
@@ -351,5 +355,10 @@ void swarm_record_deadline(struct swarm *swarm, struct sim_lock *lock);
 
 /* Record that the application is about to release a lock. */
 void swarm_record_release(struct swarm *swarm, const struct sim_lock *lock);
+
+/* ---- swarm_order.c ------------------------------------------------------ */
+
+/* Check that the clients, which have recovered from the faults, are served in order of arrival. */
+void swarm_check_order(struct swarm *swarm);
 
 #endif

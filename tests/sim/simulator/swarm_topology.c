@@ -188,7 +188,7 @@ void swarm_check_survival(struct swarm *swarm, const struct sim_lock *lock, bool
     const struct swarm_value *value = lock->user;
 
     if (value == NULL || lock->client != SWARM_JOB_CLIENT || strcmp(lock->key, "a") == 0 ||
-        strcmp(lock->key, "b") == 0)
+        strcmp(lock->key, "b") == 0 || strstr(lock->key, REDLOCK_PERMIT_INFIX) != NULL)
         return;
     if (!survived && (value->exposure.lost_nodes != 0 || swarm->topology.may_stray ||
                       sim->now_ns < swarm->topology.unsettled_until_ns + RECOVERY_MS * SIM_MS)) {

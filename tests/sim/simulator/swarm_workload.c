@@ -69,7 +69,12 @@ static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
     if (!imports) {
         worker->renews = config.renew;
         config.provisional = swarm_chance(swarm, 10);
-        worker->lock = sim_acquire(swarm->sim, worker->client, swarm_chance(swarm, 85) ? "a" : "b",
+        if (swarm_chance(swarm, swarm->permit_percent))
+            config.limit = swarm_chance(swarm, 90) ? 2 : 3;
+        worker->lock = sim_acquire(swarm->sim, worker->client,
+                                   config.limit != 0         ? SWARM_SEMAPHORE
+                                   : swarm_chance(swarm, 85) ? "a"
+                                                             : "b",
                                    &config, NULL);
         return;
     }
@@ -293,6 +298,7 @@ void swarm_start_workers(struct swarm *swarm)
     swarm->detach_percent = swarm_chance(swarm, 40) ? 25 : 0;
     swarm->exit_percent = swarm_chance(swarm, 25) ? 40 : 0;
     swarm->force_percent = swarm_chance(swarm, 10) ? 15 : 0;
+    swarm->permit_percent = !swarm->control->crowded && swarm_chance(swarm, 20) ? 80 : 0;
     swarm->release_percent = 5 + swarm_pick(swarm, 50);
     if (swarm->control->often_detach)
         swarm->detach_percent = swarm->release_percent = 50;

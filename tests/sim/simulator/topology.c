@@ -225,7 +225,8 @@ bool sim_topology_answer(struct sim *sim, struct sim_conn *conn, enum sim_comman
     if (command == SIM_WAIT) {
         reply_wait(sim, conn, reply);
     } else if (!is_cluster(sim)) {
-        if (server->replica && sim_has_key(command) && command != SIM_GET && command != SIM_PTTL)
+        if (server->replica && sim_has_key(command) && command != SIM_GET && command != SIM_PTTL &&
+            command != SIM_MGET)
             append(reply, "-READONLY You can't write against a read only replica.\r\n");
     } else if (command == SIM_CLUSTER_NODES) {
         reply_cluster_nodes(sim, conn->node, reply);

@@ -95,7 +95,7 @@ static const struct {
     {"\n", "D1wprotocol error: a reply starts with byte 0x0a;"},
     {"*1\r\n*1\r\n+OK\r\n", "D1wprotocol error: a long or nested array;"},
     {"*2\r\n+OK\r\n*0\r\n", "D1wprotocol error: a long or nested array;"},
-    {"*65\r\n", "D1wprotocol error: a long or nested array;"},
+    {"*257\r\n", "D1wprotocol error: a long or nested array;"},
     {"*1000000\r\n", "D1wprotocol error: a long or nested array;"},
     {"*1\r\n*1000000\r\n", "D1wprotocol error: a long or nested array;"},
     {"*x\r\n", "D1wprotocol error: Bad multi-bulk length;"},
@@ -148,8 +148,8 @@ START_TEST(test_long_array_is_rejected_before_allocation)
     static const struct {
         const char *bytes;
         enum redlock__conn_phase phase;
-    } arrays[] = {{"*64\r\n", REDLOCK__CONN_READY}, /* the longest allowed */
-                  {"*65\r\n", REDLOCK__CONN_DOWN},
+    } arrays[] = {{"*256\r\n", REDLOCK__CONN_READY}, /* the longest allowed */
+                  {"*257\r\n", REDLOCK__CONN_DOWN},
                   {"*1000000\r\n", REDLOCK__CONN_DOWN},
                   {"*1\r\n*1000000\r\n", REDLOCK__CONN_DOWN}};
     make_ready();

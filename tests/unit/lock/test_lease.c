@@ -206,7 +206,7 @@ START_TEST(test_wait_timeout_during_a_retry_reports_the_complete_attempt)
 }
 END_TEST
 
-START_TEST(test_ttl_hint_shortens_the_backoff)
+START_TEST(test_failed_attempt_records_the_nodes_with_another_owner)
 {
     config.wait_ms = 500;
     start_acquire();
@@ -214,17 +214,8 @@ START_TEST(test_ttl_hint_shortens_the_backoff)
     replies("oxx", 1);
     ck_assert_int_eq(lease->state, REDLOCK__LEASE_ACQUIRING); /* nodes 0, 3 and 4 may still win */
     replies("...x", 1);
-    ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON | REDLOCK__WANT_TTL_HINT);
+    ck_assert_uint_eq(take_wants(), REDLOCK__WANT_ABANDON);
     ck_assert_uint_eq(lease->acquire.busy_nodes, 0xe);
-    redlock__backoff_postpone(&lease->backoff, at(100), at(2));
-    redlock__backoff_limit_to_ttl(&lease->backoff, 30, &random_state, at(2));
-    ck_assert_int_le(lease->backoff.retry_ns, at(2 + 30 + 10));
-    ck_assert_int_ge(lease->backoff.retry_ns, at(2 + 30));
-    /* A hint never postpones the retry, and a key without a TTL changes nothing. */
-    redlock__backoff_limit_to_ttl(&lease->backoff, 5000, &random_state, at(2));
-    ck_assert_int_le(lease->backoff.retry_ns, at(42));
-    redlock__backoff_limit_to_ttl(&lease->backoff, -1, &random_state, at(2));
-    ck_assert_int_ge(lease->backoff.retry_ns, at(32));
 }
 END_TEST
 
@@ -370,7 +361,7 @@ static void add_acquiring(TCase *t)
     tcase_add_loop_test(t, test_wait_timeout_reports_the_last_reason, 0, 2);
     tcase_add_test(t, test_wait_timeout_aborts_the_attempt);
     tcase_add_test(t, test_wait_timeout_during_a_retry_reports_the_complete_attempt);
-    tcase_add_test(t, test_ttl_hint_shortens_the_backoff);
+    tcase_add_test(t, test_failed_attempt_records_the_nodes_with_another_owner);
     tcase_add_loop_test(t, test_cancelled_acquire_abandons_its_claim, 0, 2);
     tcase_add_test(t, test_replies_to_an_earlier_round_do_not_vote);
 }

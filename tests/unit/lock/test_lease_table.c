@@ -93,7 +93,6 @@ START_TEST(test_removal_keeps_the_order_of_the_other_leases)
     for (int i = 0; i < LEASES - 1; i++)
         enqueue(leases[i]);
     redlock__lease_table_remove(&table, leases[_i]);
-    redlock__lease_free(leases[_i]);
     enqueue(leases[LEASES - 1]);
     for (int i = 0; i < LEASES; i++)
         if (i != _i)

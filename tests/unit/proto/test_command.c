@@ -41,8 +41,7 @@ static const struct {
     [REDLOCK__CMD_EXTEND] = {"EVAL %s 1 k v 7 a", redlock__extend_script},
     [REDLOCK__CMD_RELEASE] = {"EVAL %s 1 k v", redlock__release_script},
     [REDLOCK__CMD_EXTEND_NATIVE] = {"SET k v IFEQ v GET PX 7", NULL},
-    [REDLOCK__CMD_RELEASE_CHECK_WAITERS] = {"EVAL %s 1 k v libredlock:waiting:{k}",
-                                            redlock__release_check_waiters_script},
+    [REDLOCK__CMD_RELEASE_WAKE] = {"EVAL %s 1 k v {k} 7 8", redlock__release_wake_script},
     [REDLOCK__CMD_DELIFEQ] = {"DELIFEQ k v", NULL},
     [REDLOCK__CMD_DELEX] = {"DELEX k IFEQ v", NULL},
     [REDLOCK__CMD_HOLD] = {"EVAL %s 1 k v a 7", redlock__release_hold_script},
@@ -53,10 +52,13 @@ static const struct {
     [REDLOCK__CMD_PTTL] = {"PTTL k", NULL},
     [REDLOCK__CMD_SCAN] = {"EVAL %s 0 a k 7 8", redlock__scan_script},
     [REDLOCK__CMD_PROBE] = {"PTTL k", NULL},
+    [REDLOCK__CMD_PROBE_TURN] = {"PTTL libredlock:turn:{k}", NULL},
+    [REDLOCK__CMD_PROBE_PERMITS] = {"MGET k", NULL},
+    [REDLOCK__CMD_PROBE_PERMIT_TURNS] = {"MGET libredlock:turn:{k}", NULL},
+    [REDLOCK__CMD_PROBE_WAKEUP] = {"PTTL libredlock:wake:{k}", NULL},
     [REDLOCK__CMD_SET_WAITING] = {"SET libredlock:waiting:{k} 1 PX 7", NULL},
-    [REDLOCK__CMD_WAKE_POP] = {"BLPOP libredlock:wake:{k} 7", NULL},
-    [REDLOCK__CMD_WAKE_CLEAR] = {"DEL libredlock:wake:{k}", NULL},
-    [REDLOCK__CMD_WAKE_PUSH] = {"LPUSH libredlock:wake:{k} 1", NULL},
+    [REDLOCK__CMD_WAKE_POP] = {"BLPOP libredlock:wake:{k} 0", NULL},
+    [REDLOCK__CMD_WAKE_PUSH] = {"LPUSH libredlock:wake:{k} 7", NULL},
     [REDLOCK__CMD_WAKE_EXPIRE] = {"PEXPIRE libredlock:wake:{k} 7", NULL},
     [REDLOCK__CMD_SENTINEL_EPOCH] = {"SENTINEL MASTER a", NULL},
     [REDLOCK__CMD_SENTINEL_ADDRESS] = {"SENTINEL GET-MASTER-ADDR-BY-NAME a", NULL},
@@ -149,7 +151,7 @@ START_TEST(test_extend_and_release_scripts_never_call_set)
 {
     ck_assert_ptr_null(strstr(redlock__extend_script, "SET"));
     ck_assert_ptr_null(strstr(redlock__release_script, "SET"));
-    ck_assert_ptr_null(strstr(redlock__release_check_waiters_script, "SET"));
+    ck_assert_ptr_null(strstr(redlock__release_wake_script, "'SET', KEYS"));
 }
 END_TEST
 
@@ -159,8 +161,7 @@ START_TEST(test_embedding_strips_comments_and_indentation)
                      "local owner = redis.call('GET', KEYS[1]) "
                      "if owner == ARGV[1] then return redis.call('DEL', KEYS[1]) end "
                      "return owner and -1 or 0");
-    ck_assert_ptr_nonnull(
-        strstr(redlock__release_check_waiters_script, "end if redis.pcall('GET', ARGV[2])"));
+    ck_assert_ptr_nonnull(strstr(redlock__release_wake_script, "end local try = redis.pcall if"));
 }
 END_TEST
 
@@ -243,11 +244,13 @@ static const struct {
     {REDLOCK__CMD_RELEASE, ":4\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_RELEASE, ":3\r\n", REDLOCK_VOTE_FREE, 0, ""},
     {REDLOCK__CMD_RELEASE, ":2\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
-    {REDLOCK__CMD_RELEASE, ":5\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 5"},
+    {REDLOCK__CMD_RELEASE, ":8\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 8"},
     {REDLOCK__CMD_RELEASE, ":-2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -2"},
     {REDLOCK__CMD_SET_WAITING, "+OK\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_SET_WAITING, "$-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type nil"},
-    {REDLOCK__CMD_WAKE_POP, "*2\r\n$1\r\nw\r\n$1\r\n1\r\n", REDLOCK_VOTE_OURS, 0, ""},
+    {REDLOCK__CMD_WAKE_POP, "*2\r\n$1\r\nw\r\n$3\r\n256\r\n", REDLOCK_VOTE_OURS, 256, ""},
+    {REDLOCK__CMD_WAKE_POP, "*2\r\n$1\r\nw\r\n$3\r\n257\r\n", REDLOCK_VOTE_OURS, 1, ""},
+    {REDLOCK__CMD_WAKE_POP, "*2\r\n$1\r\nw\r\n$1\r\nx\r\n", REDLOCK_VOTE_OURS, 1, ""},
     {REDLOCK__CMD_WAKE_POP, "*-1\r\n", REDLOCK_VOTE_FREE, 0, ""},
     {REDLOCK__CMD_WAKE_POP, "-NOPERM no\r\n", REDLOCK_VOTE_ERROR, 0, "NOPERM no"},
     {REDLOCK__CMD_WAKE_PUSH, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
@@ -322,26 +325,28 @@ START_TEST(test_replies_decode_to_the_expected_votes)
 }
 END_TEST
 
-START_TEST(test_only_release_scripts_report_waiters)
+START_TEST(test_only_release_scripts_report_wake_ups)
 {
     static const struct {
         enum redlock__command command;
         const char *wire;
-        enum redlock__waiter_report waits;
+        enum redlock__wakeup wakeup;
     } cases[] = {
-        {REDLOCK__CMD_RELEASE, ":1\r\n", REDLOCK__WAITERS_NONE},
-        {REDLOCK__CMD_RELEASE, ":0\r\n", REDLOCK__WAITERS_NONE},
-        {REDLOCK__CMD_RELEASE, ":-1\r\n", REDLOCK__WAITERS_NONE},
-        {REDLOCK__CMD_RELEASE, ":2\r\n", REDLOCK__WAITERS_PRESENT},
-        {REDLOCK__CMD_RELEASE, ":3\r\n", REDLOCK__WAITERS_PRESENT},
-        {REDLOCK__CMD_RELEASE, ":4\r\n", REDLOCK__WAITERS_PRESENT},
-        {REDLOCK__CMD_RELEASE, "-NOPERM no right\r\n", REDLOCK__WAITERS_UNKNOWN},
-        {REDLOCK__CMD_DELEX, ":1\r\n", REDLOCK__WAITERS_UNKNOWN},
-        {REDLOCK__CMD_DELIFEQ, ":0\r\n", REDLOCK__WAITERS_UNKNOWN},
-        {REDLOCK__CMD_CHECK_OWNER, "$-1\r\n", REDLOCK__WAITERS_UNKNOWN},
+        {REDLOCK__CMD_RELEASE, ":1\r\n", REDLOCK__WAKEUP_NONE},
+        {REDLOCK__CMD_RELEASE, ":0\r\n", REDLOCK__WAKEUP_NONE},
+        {REDLOCK__CMD_RELEASE, ":-1\r\n", REDLOCK__WAKEUP_NONE},
+        {REDLOCK__CMD_RELEASE, ":2\r\n", REDLOCK__WAKEUP_PUSHED},
+        {REDLOCK__CMD_RELEASE, ":3\r\n", REDLOCK__WAKEUP_PUSHED},
+        {REDLOCK__CMD_RELEASE, ":4\r\n", REDLOCK__WAKEUP_PUSHED},
+        {REDLOCK__CMD_RELEASE, ":5\r\n", REDLOCK__WAKEUP_FAILED},
+        {REDLOCK__CMD_RELEASE, ":7\r\n", REDLOCK__WAKEUP_FAILED},
+        {REDLOCK__CMD_RELEASE, "-NOPERM no right\r\n", REDLOCK__WAKEUP_NONE},
+        {REDLOCK__CMD_DELEX, ":1\r\n", REDLOCK__WAKEUP_NONE},
+        {REDLOCK__CMD_DELIFEQ, ":0\r\n", REDLOCK__WAKEUP_NONE},
+        {REDLOCK__CMD_CHECK_OWNER, "$-1\r\n", REDLOCK__WAKEUP_NONE},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
-        ck_assert_int_eq(decode(cases[i].command, cases[i].wire).waiters, cases[i].waits);
+        ck_assert_int_eq(decode(cases[i].command, cases[i].wire).wakeup, cases[i].wakeup);
 }
 END_TEST
 
@@ -570,7 +575,7 @@ static Suite *command_suite(void)
 
     tcase_add_loop_test(replies, test_replies_decode_to_the_expected_votes, 0,
                         (int)(sizeof(reply_cases) / sizeof(reply_cases[0])));
-    tcase_add_test(replies, test_only_release_scripts_report_waiters);
+    tcase_add_test(replies, test_only_release_scripts_report_wake_ups);
     tcase_add_loop_test(replies, test_error_keeps_its_text_and_is_never_a_vote, 0,
                         (int)(sizeof(errors) / sizeof(errors[0])));
     tcase_add_test(replies, test_info_queries_fail_only_on_fatal_errors);

@@ -50,7 +50,7 @@ START_TEST(test_wake_key_is_in_the_slot_of_its_lock)
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         struct redlock__args args = {.key = keys[i], .key_len = strlen(keys[i])};
         struct redlock__bytes bytes;
-        const char *name = strstr(redlock__encode(&bytes, REDLOCK__CMD_WAKE_CLEAR, &args)->data,
+        const char *name = strstr(redlock__encode(&bytes, REDLOCK__CMD_PROBE_WAKEUP, &args)->data,
                                   "libredlock:wake:");
         size_t len = bytes.len - (size_t)(name - bytes.data) - strlen("\r\n");
 

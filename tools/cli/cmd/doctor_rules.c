@@ -323,10 +323,10 @@ static void check_probes(const struct doctor_data *data, size_t i, struct findin
                     "scripts are unavailable: 'redlock run' works, but 'redlock extend', 'redlock "
                     "list', strict mode and extending to a longer TTL do not");
     if (data->cannot_wake[i] && data->results[PROBE_LOCK][i].vote == REDLOCK_VOTE_OURS)
-        add_finding(
-            findings, FINDING_WARNING, "no_wakeups", i,
-            "if an ACL rule denies them, grant +blpop +lpush +pexpire +del +set on ~libredlock:*",
-            "wake-up commands are unavailable, so waiting clients poll");
+        add_finding(findings, FINDING_WARNING, "no_wakeups", i,
+                    "if an ACL rule denies them, grant +blpop +lpush +ltrim +pexpire +del +set on "
+                    "~libredlock:*",
+                    "wake-up commands are unavailable, so waiting clients poll");
 }
 
 /* Report the shards of cluster i that refused a test lock or could not be reached. */

@@ -1,0 +1,347 @@
+/*
+ * Listeners, and the choice of the wake-up node.
+ *
+ * BLPOP has no timeout, because a repeated one would join the back of the queue. TCP keepalive
+ * stops a firewall from forgetting the silent connection, and detects its loss.
+ */
+#include "engine/listener.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+#include "util/arith.h"
+#include "util/hash.h"
+
+enum {
+    WAITING_TTL_MS = 10000, /* TTL of the waiting key */
+    ANNOUNCE_MS = 4000,     /* interval between its refreshes */
+    WAKEUP_TTL_MS = 1000,   /* TTL of a wake-up that no client has taken, as in release_wake.lua */
+    IDLE_MS = 3000,         /* how long a listener and its connection outlive the wait */
+    REFUSED_MS = 10000,     /* backoff after a permanent error */
+    RETRY_MS = 1000         /* backoff after any other error */
+};
+
+#define WAKEUP_PERMISSIONS "+blpop +lpush +ltrim +pexpire +del +set on ~libredlock:*"
+
+/* ---- Nodes ---- */
+
+void redlock__listener_handle_handshake(struct redlock__listener_table *table, uint32_t node)
+{
+    const struct redlock__conn *conn = table->pool->conns[node];
+    const char *id = redlock__conn_server_info(conn)->run_id;
+
+    if (redlock__has_node(table->pool->clusters, node)) /* Clients reach different members. */
+        id = "cluster";
+    else if (id[0] == '\0')
+        id = redlock__conn_address(conn);
+    table->hashes[node] = redlock__hash_text(id);
+    if (!redlock__conn_supports(conn, REDLOCK__CMD_WAKE_POP))
+        table->refused_until_ns[node] = REDLOCK__NEVER;
+}
+
+uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
+                              const struct redlock__key *key)
+{
+    uint32_t best = table->pool->node_count;
+    uint64_t max_weight = 0;
+
+    for (uint32_t rest = redlock__pool_ready(table->pool); rest != 0; rest &= rest - 1) {
+        uint32_t node = redlock__first_node(rest);
+        uint64_t weight = (key->hash ^ table->hashes[node]) * UINT64_C(0x9e3779b97f4a7c15);
+
+        if (weight >= max_weight) {
+            best = node;
+            max_weight = weight;
+        }
+    }
+    return best;
+}
+
+bool redlock__listener_can_wake(const struct redlock__listener_table *table, uint32_t node,
+                                int64_t now_ns)
+{
+    return now_ns >= table->refused_until_ns[node] && now_ns >= table->no_push_until_ns[node];
+}
+
+/* Log why wake-ups fail on `node`, unless *logged shows that this was done before. */
+static void log_failure(struct redlock__listener_table *table, uint32_t node, bool *logged,
+                        const char *reason)
+{
+    char text[2 * REDLOCK_TEXT_LEN];
+
+    if (*logged)
+        return;
+    *logged = true;
+    (void)snprintf(text, sizeof text, "wake-ups failed, so waiters poll: %s", reason);
+    redlock__log_write(table->log, REDLOCK_LOG_WARNING,
+                       redlock__conn_address(table->pool->conns[node]), text);
+}
+
+void redlock__listener_handle_failed_push(struct redlock__listener_table *table, uint32_t node,
+                                          int64_t now_ns)
+{
+    table->no_push_until_ns[node] = redlock__after_ms(now_ns, REFUSED_MS);
+    log_failure(table, node, &table->logged_permanent,
+                "a command in the release script was refused; if an ACL rule denies it, "
+                "grant " WAKEUP_PERMISSIONS);
+}
+
+/* Log an error of `node`. After a permanent one, stop listening there for a while. */
+static void handle_error(struct redlock__listener_table *table, uint32_t node,
+                         const struct redlock__reply *reply, int64_t now_ns)
+{
+    bool permanent = redlock__refusal_is_permanent(reply->refusal);
+    char text[REDLOCK_TEXT_LEN];
+
+    if (reply->refusal == REDLOCK_REFUSAL_MOVED || reply->refusal == REDLOCK_REFUSAL_ASK)
+        return;
+    if (permanent)
+        table->refused_until_ns[node] =
+            redlock__max(table->refused_until_ns[node], redlock__after_ms(now_ns, REFUSED_MS));
+    log_failure(table, node, permanent ? &table->logged_permanent : &table->logged_other,
+                redlock__explain_error(text, reply->refusal, reply->text, WAKEUP_PERMISSIONS));
+}
+
+void redlock__listener_handle_event(struct redlock__listener_table *table, uint32_t node,
+                                    const struct redlock__conn_event *event, int64_t now_ns)
+{
+    if (event->reply.vote == REDLOCK_VOTE_ERROR)
+        handle_error(table, node, &event->reply, now_ns);
+}
+
+/* Queue a command with one number on the main connection to the key's wake-up node, if it has one.
+ */
+static void send_command(struct redlock__listener_table *table, const struct redlock__key *key,
+                         enum redlock__command command, int64_t number, int64_t now_ns)
+{
+    struct redlock__tag tag = {.command = command};
+    struct redlock__args args = {.key = key->bytes, .key_len = key->len, .numbers = {number}};
+    uint32_t node = redlock__wakeup_node(table, key);
+    int64_t deadline_ns = redlock__pool_node_deadline(table->pool, WAITING_TTL_MS, now_ns);
+
+    if (node < table->pool->node_count)
+        (void)redlock__router_request(table->router, redlock__node_bit(node), &tag, &args,
+                                      deadline_ns, now_ns);
+}
+
+void redlock__listener_pass_on(struct redlock__listener_table *table,
+                               const struct redlock__key *key, uint32_t number, int64_t now_ns)
+{
+    send_command(table, key, REDLOCK__CMD_WAKE_PUSH, number, now_ns);
+    send_command(table, key, REDLOCK__CMD_WAKE_EXPIRE, WAKEUP_TTL_MS, now_ns);
+}
+
+/* ---- Listeners ---- */
+
+/* Return the index of the key's listener, or REDLOCK__MAX_LISTENERS if it has none. */
+static uint32_t find_listener(const struct redlock__listener_table *table,
+                              const struct redlock__key *key)
+{
+    uint32_t i = 0;
+
+    while (i < REDLOCK__MAX_LISTENERS && table->entries[i].key != key)
+        i++;
+    return i;
+}
+
+enum redlock__listener_state redlock__listener_state(const struct redlock__listener_table *table,
+                                                     const struct redlock__key *key)
+{
+    uint32_t i = find_listener(table, key);
+
+    return i < REDLOCK__MAX_LISTENERS ? table->entries[i].state : REDLOCK__LISTENER_FREE;
+}
+
+/* Close the listener's connection, if any, which gives up its place in the queue. */
+static void disconnect(struct redlock__listener_table *table, struct redlock__listener *listener,
+                       int64_t now_ns)
+{
+    if (listener->aux != NULL)
+        redlock__pool_close_aux(table->pool, listener->aux, now_ns);
+    listener->aux = NULL;
+    listener->pops = 0;
+}
+
+static void make_idle(struct redlock__listener_table *table, struct redlock__listener *listener,
+                      int64_t now_ns)
+{
+    listener->state = REDLOCK__LISTENER_IDLE;
+    listener->idle_until_ns = redlock__after_ms(now_ns, IDLE_MS);
+    redlock__alarm_schedule(table->alarm, listener->idle_until_ns);
+}
+
+/* Free an idle listener, with its connection and its reference to the key. */
+static void free_listener(struct redlock__listener_table *table, struct redlock__listener *listener,
+                          int64_t now_ns)
+{
+    assert(listener->state == REDLOCK__LISTENER_IDLE);
+    disconnect(table, listener, now_ns);
+    redlock__key_unref(table->keys, listener->key);
+    *listener = (struct redlock__listener){0};
+}
+
+/* Return the key's listener. If it has none, assign a free one, or else the one that has been idle
+ * longest. Return NULL if all are in use. */
+static struct redlock__listener *assign_listener(struct redlock__listener_table *table,
+                                                 struct redlock__key *key, int64_t now_ns)
+{
+    struct redlock__listener *best = NULL;
+
+    for (uint32_t i = 0; i < REDLOCK__MAX_LISTENERS; i++) {
+        struct redlock__listener *listener = &table->entries[i];
+
+        if (listener->key == key)
+            return listener;
+        if (listener->state <= REDLOCK__LISTENER_IDLE &&
+            (best == NULL || listener->idle_until_ns < best->idle_until_ns))
+            best = listener;
+    }
+    if (best == NULL)
+        return NULL;
+    if (best->state == REDLOCK__LISTENER_IDLE)
+        free_listener(table, best, now_ns);
+    best->key = key;
+    redlock__key_retain(key, 1);
+    make_idle(table, best, now_ns);
+    return best;
+}
+
+void redlock__listener_reserve(struct redlock__listener_table *table, struct redlock__key *key,
+                               int64_t now_ns)
+{
+    struct redlock__listener *listener = assign_listener(table, key, now_ns);
+
+    if (listener != NULL && listener->state == REDLOCK__LISTENER_IDLE)
+        make_idle(table, listener, now_ns);
+}
+
+/* Refresh the waiting key if that is due. Releases push wake-ups only while it exists. */
+static void announce_wait(struct redlock__listener_table *table, struct redlock__listener *listener,
+                          int64_t now_ns)
+{
+    if (now_ns >= listener->announce_ns) {
+        send_command(table, listener->key, REDLOCK__CMD_SET_WAITING, WAITING_TTL_MS, now_ns);
+        listener->announce_ns = redlock__after_ms(now_ns, ANNOUNCE_MS);
+    }
+    redlock__alarm_schedule(table->alarm, listener->announce_ns);
+}
+
+/* Give the listener a connection to the server that has the key's wake-ups. Return true if that
+ * connection is ready, or is being made for the first time. */
+static bool connect_listener(struct redlock__listener_table *table,
+                             struct redlock__listener *listener, int64_t now_ns)
+{
+    const struct redlock__key *key = listener->key;
+    uint32_t node = redlock__wakeup_node(table, key);
+    bool usable = node < table->pool->node_count && now_ns >= table->refused_until_ns[node];
+    enum redlock__conn_failure failure;
+
+    if (listener->aux == NULL || listener->aux->node != node)
+        listener->announce_ns = listener->retry_ns = 0;
+    if (listener->aux != NULL &&
+        (!usable || listener->aux->node != node ||
+         !redlock__router_leads_to(table->router, listener->aux, key->bytes, key->len)))
+        disconnect(table, listener, now_ns);
+    if (usable && listener->aux == NULL)
+        listener->aux = redlock__pool_open_aux(table->pool, node, false, REDLOCK__NEVER);
+    if (listener->aux == NULL)
+        return false;
+    redlock__router_aim(table->router, listener->aux, key->bytes, key->len, now_ns);
+    failure = redlock__conn_last_failure(listener->aux->conn);
+    return redlock__conn_phase(listener->aux->conn) == REDLOCK__CONN_READY ||
+           failure == REDLOCK__FAILURE_NONE || failure == REDLOCK__FAILURE_MOVED;
+}
+
+void redlock__listener_listen(struct redlock__listener_table *table, struct redlock__key *key,
+                              uint32_t pops, int64_t now_ns)
+{
+    static const struct redlock__tag tag = {.command = REDLOCK__CMD_WAKE_POP};
+    struct redlock__listener *listener = assign_listener(table, key, now_ns);
+    struct redlock__args args = {.key = key->bytes, .key_len = key->len};
+
+    if (listener == NULL)
+        return;
+    if (!connect_listener(table, listener, now_ns) || now_ns < listener->retry_ns) {
+        listener->state = REDLOCK__LISTENER_FAILING;
+        return;
+    }
+    announce_wait(table, listener, now_ns);
+    while (
+        listener->pops < pops && redlock__conn_phase(listener->aux->conn) == REDLOCK__CONN_READY &&
+        redlock__pool_request_aux(table->pool, listener->aux, &tag, &args, REDLOCK__NEVER, now_ns))
+        listener->pops++;
+    listener->state = listener->pops > 0 ? REDLOCK__LISTENER_BLOCKED : REDLOCK__LISTENER_READY;
+}
+
+void redlock__listener_stop(struct redlock__listener_table *table, const struct redlock__key *key,
+                            int64_t now_ns)
+{
+    uint32_t i = find_listener(table, key);
+    struct redlock__listener *listener = &table->entries[i];
+
+    if (i == REDLOCK__MAX_LISTENERS)
+        return;
+    if (listener->aux != NULL &&
+        (listener->pops > 0 || redlock__conn_phase(listener->aux->conn) != REDLOCK__CONN_READY))
+        disconnect(table, listener, now_ns);
+    make_idle(table, listener, now_ns);
+}
+
+/* Handle the outcome of a BLPOP. If it is a wake-up, add the permit that it names to `woken`. */
+static void handle_pop(struct redlock__listener_table *table, struct redlock__listener *listener,
+                       const struct redlock__reply *reply, struct redlock__permits *woken,
+                       int64_t now_ns)
+{
+    assert(listener->pops > 0);
+    if (--listener->pops == 0 && listener->state == REDLOCK__LISTENER_BLOCKED)
+        listener->state = REDLOCK__LISTENER_READY;
+    if (reply->vote == REDLOCK_VOTE_OURS) {
+        redlock__permits_add(woken,
+                             listener->key->kind == REDLOCK__KEY_LOCK ? 1 : (uint32_t)reply->value);
+        return;
+    }
+    listener->announce_ns = 0; /* The next server may not have the waiting key. */
+    if (reply->vote != REDLOCK_VOTE_DOWN)
+        listener->retry_ns = redlock__after_ms(now_ns, RETRY_MS);
+    if (reply->vote == REDLOCK_VOTE_ERROR) {
+        (void)redlock__router_learn(table->router, listener->aux, reply, now_ns);
+        handle_error(table, listener->aux->node, reply, now_ns);
+    }
+}
+
+bool redlock__listener_pull(struct redlock__listener_table *table,
+                            struct redlock__listener *listener, struct redlock__permits *woken,
+                            int64_t now_ns)
+{
+    struct redlock__aux_conn *aux = listener->aux;
+    struct redlock__conn_event event;
+    enum redlock__conn_phase phase;
+    bool progress = false;
+
+    if (aux == NULL)
+        return false;
+    while (redlock__conn_pull(aux->conn, now_ns, &event)) {
+        handle_pop(table, listener, &event.reply, woken, now_ns);
+        progress = true;
+    }
+    phase = redlock__conn_phase(aux->conn);
+    progress = progress || phase != aux->phase;
+    aux->phase = phase;
+    if (listener->state == REDLOCK__LISTENER_IDLE && phase != REDLOCK__CONN_READY)
+        disconnect(table, listener, now_ns);
+    return progress;
+}
+
+void redlock__listener_handle_deadline(struct redlock__listener_table *table, int64_t now_ns)
+{
+    for (uint32_t i = 0; i < REDLOCK__MAX_LISTENERS; i++) {
+        struct redlock__listener *listener = &table->entries[i];
+
+        if (listener->state >= REDLOCK__LISTENER_READY)
+            announce_wait(table, listener, now_ns);
+        else if (listener->state == REDLOCK__LISTENER_IDLE && now_ns >= listener->idle_until_ns)
+            free_listener(table, listener, now_ns);
+        else if (listener->state == REDLOCK__LISTENER_IDLE)
+            redlock__alarm_schedule(table->alarm, listener->idle_until_ns);
+    }
+}

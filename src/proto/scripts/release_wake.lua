@@ -1,0 +1,34 @@
+-- Deletes a lock if the caller owns it, and wakes the client that has waited longest for it.
+--
+-- KEYS[1]  lock key
+-- ARGV[1]  the owner's random value
+-- ARGV[2]  suffix of the waiting, turn and wake-up keys, which puts them in the lock's hash slot
+-- ARGV[3]  only for a permit: its number
+-- ARGV[4]  only for a permit: the limit of its semaphore
+--
+-- Returns the result of release.lua, plus 3 if it pushed a wake-up, or plus 6 if that failed.
+
+local owner = redis.call('GET', KEYS[1])
+local result = owner and -1 or 0
+if owner == ARGV[1] then
+    result = redis.call('DEL', KEYS[1])
+end
+
+-- The other keys are undeclared and used with pcall, so that a user without access to them can
+-- still release. A cluster would also refuse a script with several keys while their slot migrates.
+local try = redis.pcall
+if try('GET', 'libredlock:waiting:' .. ARGV[2]) ~= '1' then
+    return result
+end
+local list, limit = 'libredlock:wake:' .. ARGV[2], tonumber(ARGV[4] or 1)
+local ok = try('SET', 'libredlock:turn:' .. ARGV[2] .. (ARGV[3] or ''), 1, 'PX', 250).ok
+local length = tonumber(try('LPUSH', list, ARGV[3] or 1))
+
+-- A wake-up waits for a second, because its client may be about to block. The list keeps no more
+-- of them than there are locks to acquire.
+if not length or try('PEXPIRE', list, 1000) ~= 1
+    or length > limit and try('LTRIM', list, 0, limit - 1).err then
+    try('DEL', list)
+    ok = false
+end
+return result + (ok and 3 or 6)
