@@ -72,8 +72,9 @@
  * 20 ms and at most 500 ms. Calls that involve no lock compute it from `max_ttl_ms` in strict mode,
  * and use 500 ms in standard mode.
  *
- * The `replicas` option adds a request. With it, an acquire without a wait, an extend and a detach
- * may take one more node timeout plus `replica_timeout_ms`.
+ * If you set the `replicas` option, the client also waits for the replicas to acknowledge a write.
+ * Add one node timeout and `replica_timeout_ms` to the stated bound of an extend, a detach, or an
+ * acquire whose `wait_ms` is 0.
  *
  * @par Units
  * Names end in their unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million). Absolute times use

@@ -252,7 +252,7 @@ typedef enum redlock_fencing_state {
  * A durable node keeps every lock across a restart, so strict mode does not quarantine it after
  * one. That requires `appendonly yes`, `appendfsync always` and `no-appendfsync-on-rewrite no`. It
  * also requires that the node has never used replication, because a promoted replica may lack
- * locks. If there are several causes, the first one is reported.
+ * locks. A node that is not durable for several reasons reports the first one in the list below.
  */
 typedef enum redlock_volatility {
     REDLOCK_VOLATILITY_NONE = 0,        /**< The node is durable, or its settings are unknown. */
