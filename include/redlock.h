@@ -1057,7 +1057,8 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  * Acquire one of the `limit` permits of a semaphore.
  *
  * Each permit is an ordinary lock, with a key such as `export:{permit}:2`; see redlock_key(). The
- * keys share a Redis Cluster hash slot. They do not exclude a lock whose key is `name`.
+ * keys share a Redis Cluster hash slot. A lock whose key is `name` itself is unrelated, so holding
+ * it does not keep anyone from getting a permit.
  *
  * The call takes any free permit. With a wait, it queues for whichever is freed next, and the
  * queue works like that for a lock. Without a wait, it does not queue, so it can overtake waiters.

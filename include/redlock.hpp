@@ -512,9 +512,9 @@ class client
     }
 
     /**
-     * Become the only owner of a detached lock; see redlock_import(). It is not held until
-     * lock::extend() succeeds. Destroying the result releases the lock, so call lock::detach() to
-     * pass it on.
+     * Become the only owner of a detached lock; see redlock_import(). Call lock::extend() before
+     * you rely on the lock, because it counts as held only once the nodes have confirmed it.
+     * Destroying the result releases the lock, so call lock::detach() to pass it on.
      */
     lock take_over(std::string_view key, const std::string &ticket, lock_options options = {})
     {
