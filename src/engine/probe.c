@@ -92,6 +92,14 @@ void redlock__probe_cancel(struct redlock__probe *probe)
     probe->pending = 0;
 }
 
+/* Return true if a turn key lasts longer than a turn, as it does after its node's clock has been
+ * set back. It would keep the waiters from a free lock. */
+static bool is_outdated_turn(const struct redlock__conn_event *event)
+{
+    return event->tag.command == REDLOCK__CMD_PROBE_TURN &&
+           (event->reply.value < 0 || event->reply.value > REDLOCK__TURN_MS);
+}
+
 bool redlock__probe_handle_event(struct redlock__probe *probe, uint32_t node,
                                  const struct redlock__conn_event *event, int64_t now_ns)
 {
@@ -104,7 +112,7 @@ bool redlock__probe_handle_event(struct redlock__probe *probe, uint32_t node,
         for (uint32_t number = 1; number <= probe->limit; number++)
             if (redlock__permits_has(&reply->present, number))
                 probe->holders[number - 1]++;
-    } else if (reply->vote == REDLOCK_VOTE_OTHER_OWNER) { /* PTTL */
+    } else if (reply->vote == REDLOCK_VOTE_OTHER_OWNER && !is_outdated_turn(event)) { /* PTTL */
         probe->holders[0]++;
         if (reply->value >= 0)
             probe->expiry_ns =

@@ -17,6 +17,10 @@
 #include "membership/monitor.h"
 #include "proto/permits.h"
 
+enum {
+    REDLOCK__TURN_MS = 250 /* TTL of a turn key, as in release_wake.lua */
+};
+
 /* One probe at a time, for one key or semaphore. Each request holds a reference to that key. */
 struct redlock__probe {
     uint32_t number;  /* identifies the replies to the latest probe */

@@ -22,7 +22,6 @@
 #include "util/random.h"
 
 enum {
-    TURN_MS = 250,        /* TTL of a turn key, as in release_wake.lua */
     MAX_POLL_MS = 1000,   /* longest delay of a blocked waiter, unless its backoff is longer */
     CONTENDED_MS = 1000,  /* for this long, a client whose wake-up was taken assumes a queue */
     YIELD_DIVISOR = 8,    /* a yield without signs of waiters lasts this fraction of the hold */
@@ -136,7 +135,7 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
 
     if (patient && wait->moving && listener >= REDLOCK__LISTENER_READY) {
         min_ms = redlock__max(min_ms, MAX_POLL_MS / 2);
-        max_ms = redlock__max(max_ms, MAX_POLL_MS - TURN_MS);
+        max_ms = redlock__max(max_ms, MAX_POLL_MS - REDLOCK__TURN_MS);
     } else if (patient && listener == REDLOCK__LISTENER_BLOCKED) {
         min_ms = redlock__max(min_ms, redlock__min(waited_ms, 2 * MAX_POLL_MS) / 4);
         max_ms = redlock__max(max_ms, redlock__min(waited_ms, 2 * MAX_POLL_MS) / 2);
@@ -620,7 +619,7 @@ static void handle_wakeups(struct redlock__wait *wait, const struct redlock__per
     redlock__permits_add_all(&wait->candidates, woken);
     redlock__permits_add_all(&wait->unused, woken);
     redlock__permits_add_all(&wait->own_turns, woken);
-    wait->turn_until_ns = redlock__after_ms(now_ns, TURN_MS);
+    wait->turn_until_ns = redlock__after_ms(now_ns, REDLOCK__TURN_MS);
 }
 
 bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns)

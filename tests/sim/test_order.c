@@ -253,6 +253,22 @@ START_TEST(test_fault_delays_the_next_owner_by_about_a_second)
 }
 END_TEST
 
+START_TEST(test_turn_key_that_outlasts_a_turn_is_ignored)
+{
+    struct sim *sim = scenario_new(NODES, 1, 1);
+    struct sim_lock *lock;
+
+    crowd.limit = 0;
+    for (uint32_t i = 0; i < NODES; i++) {
+        sim_set_other_owner(sim, i, "k", 3000);
+        sim_set_other_owner(sim, i, "libredlock:turn:{k}", _i * 3600000);
+    }
+    lock = start_acquire(sim, 0, REDLOCK_WAIT_FOREVER);
+    scenario_await_within(sim, lock, 3020 * SIM_MS);
+    end_crowd(sim);
+}
+END_TEST
+
 /* ---- semaphores --------------------------------------------------------- */
 
 static const struct {
@@ -417,6 +433,7 @@ int main(void)
     tcase_add_loop_test(t, test_wake_ups_that_overtake_the_release_cost_one_short_backoff, 0, 4);
     tcase_add_loop_test(t, test_first_handover_takes_two_round_trips, 0, 2);
     tcase_add_loop_test(t, test_fault_delays_the_next_owner_by_about_a_second, 0, 10 * FAULTS);
+    tcase_add_loop_test(t, test_turn_key_that_outlasts_a_turn_is_ignored, 0, 2);
 
     t = test_add_case(suite, "semaphores", NULL, NULL);
     tcase_add_loop_test(t, test_a_permit_costs_at_most_35_commands_and_few_permits_are_idle, 0,
