@@ -60,7 +60,7 @@ uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
 bool redlock__listener_can_wake(const struct redlock__listener_table *table, uint32_t node,
                                 int64_t now_ns)
 {
-    return now_ns >= table->refused_until_ns[node] && now_ns >= table->no_push_until_ns[node];
+    return now_ns >= table->refused_until_ns[node] && now_ns >= table->failing_until_ns[node];
 }
 
 /* Log why wake-ups fail on `node`, unless *logged shows that this was done before. */
@@ -80,13 +80,14 @@ static void log_failure(struct redlock__listener_table *table, uint32_t node, bo
 void redlock__listener_handle_failed_push(struct redlock__listener_table *table, uint32_t node,
                                           int64_t now_ns)
 {
-    table->no_push_until_ns[node] = redlock__after_ms(now_ns, REFUSED_MS);
+    table->failing_until_ns[node] = redlock__after_ms(now_ns, REFUSED_MS);
     log_failure(table, node, &table->logged_permanent,
                 "a command in the release script was refused; if an ACL rule denies it, "
                 "grant " WAKEUP_PERMISSIONS);
 }
 
-/* Log an error of `node`. After a permanent one, stop listening there for a while. */
+/* Log an error of `node`. After a permanent one, stop listening there for a while, unless it
+ * concerns only one key. */
 static void handle_error(struct redlock__listener_table *table, uint32_t node,
                          const struct redlock__reply *reply, int64_t now_ns)
 {
@@ -95,7 +96,9 @@ static void handle_error(struct redlock__listener_table *table, uint32_t node,
 
     if (reply->refusal == REDLOCK_REFUSAL_MOVED || reply->refusal == REDLOCK_REFUSAL_ASK)
         return;
-    if (permanent)
+    if (reply->refusal == REDLOCK_REFUSAL_DENIED_KEY)
+        table->failing_until_ns[node] = redlock__after_ms(now_ns, REFUSED_MS);
+    else if (permanent)
         table->refused_until_ns[node] =
             redlock__max(table->refused_until_ns[node], redlock__after_ms(now_ns, REFUSED_MS));
     log_failure(table, node, permanent ? &table->logged_permanent : &table->logged_other,
@@ -302,7 +305,8 @@ static void handle_pop(struct redlock__listener_table *table, struct redlock__li
     }
     listener->announce_ns = 0; /* The next server may not have the waiting key. */
     if (reply->vote != REDLOCK_VOTE_DOWN)
-        listener->retry_ns = redlock__after_ms(now_ns, RETRY_MS);
+        listener->retry_ns = redlock__after_ms(
+            now_ns, redlock__refusal_is_permanent(reply->refusal) ? REFUSED_MS : RETRY_MS);
     if (reply->vote == REDLOCK_VOTE_ERROR) {
         (void)redlock__router_learn(table->router, listener->aux, reply, now_ns);
         handle_error(table, listener->aux->node, reply, now_ns);

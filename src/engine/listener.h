@@ -37,7 +37,7 @@ struct redlock__listener {
     struct redlock__aux_conn *aux; /* may be NULL */
     uint32_t pops;                 /* pending BLPOPs */
     int64_t announce_ns;           /* when to refresh the waiting key */
-    int64_t retry_ns;              /* earliest time for BLPOP after a passing error */
+    int64_t retry_ns;              /* earliest time for BLPOP after an error */
     int64_t idle_until_ns;         /* when an idle listener is freed */
 };
 
@@ -51,7 +51,7 @@ struct redlock__listener_table {
     struct redlock__listener entries[REDLOCK__MAX_LISTENERS];
     uint64_t hashes[REDLOCK_MAX_NODES];          /* hash of each node's identity */
     int64_t refused_until_ns[REDLOCK_MAX_NODES]; /* no listener uses the node before this time */
-    int64_t no_push_until_ns[REDLOCK_MAX_NODES]; /* a failed push is reported until this time */
+    int64_t failing_until_ns[REDLOCK_MAX_NODES]; /* until then, it is reported as unable to wake */
     bool logged_permanent, logged_other;         /* kinds of error already logged */
 };
 

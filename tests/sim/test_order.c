@@ -269,6 +269,28 @@ START_TEST(test_turn_key_that_outlasts_a_turn_is_ignored)
 }
 END_TEST
 
+START_TEST(test_denied_key_costs_no_place_in_the_queue_of_another)
+{
+    struct sim *sim = scenario_new(1, 1, 1);
+
+    sim_set_other_owner(sim, 0, "k", 0);
+    sim_set_other_owner(sim, 0, "s:{permit}:1", 0);
+    crowd.limit = 0;
+    (void)start_acquire(sim, 0, REDLOCK_WAIT_FOREVER);
+    sim_run(sim, SIM_S);
+    sim_set_error(
+        sim, 0, SIM_BLPOP,
+        "NOPERM this user has no permissions to access one of the keys used as arguments");
+    crowd.limit = 1;
+    (void)start_acquire(sim, 0, REDLOCK_WAIT_FOREVER);
+    sim_run(sim, 5 * SIM_S);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 1);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_BLPOP), 2);
+    ck_assert_int_eq(scenario_health(sim, 0, 0).can_wake, 0);
+    end_crowd(sim);
+}
+END_TEST
+
 /* ---- semaphores --------------------------------------------------------- */
 
 static const struct {
@@ -434,6 +456,7 @@ int main(void)
     tcase_add_loop_test(t, test_first_handover_takes_two_round_trips, 0, 2);
     tcase_add_loop_test(t, test_fault_delays_the_next_owner_by_about_a_second, 0, 10 * FAULTS);
     tcase_add_loop_test(t, test_turn_key_that_outlasts_a_turn_is_ignored, 0, 2);
+    tcase_add_test(t, test_denied_key_costs_no_place_in_the_queue_of_another);
 
     t = test_add_case(suite, "semaphores", NULL, NULL);
     tcase_add_loop_test(t, test_a_permit_costs_at_most_35_commands_and_few_permits_are_idle, 0,
