@@ -832,8 +832,10 @@ typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event e
  * Receive the reason why a blocking acquire is still waiting.
  *
  * The callback runs on the thread of the acquire, after the first failed attempt and whenever a
- * later attempt fails for another reason. No attempt is made while too few nodes are connected or
- * can vote, which redlock_health() reports, or while this client has the lock.
+ * later attempt fails for another reason. It is therefore not called for a wait that makes no
+ * attempt: while too few nodes are connected or can vote, which redlock_health() reports, while
+ * this client has the lock or already waits for it, or just after it has passed the lock to another
+ * waiter.
  *
  * The acquire keeps its place among the waiters. It continues in the background and may be granted
  * meanwhile, so return promptly. The callback may call any function except redlock_client_free().
@@ -1063,8 +1065,9 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  * The call takes any free permit. With a wait, it queues for whichever is freed next, and the
  * queue works like that for a lock. Without a wait, it does not queue, so it can overtake waiters.
  *
- * The nodes do not store the limit. If clients disagree, the largest limit applies. A fencing token
- * orders only the owners of the same permit.
+ * The nodes do not store the limit, so give every call the same one. If calls disagree, the number
+ * of owners can reach the largest limit, and a waiter can be held up behind one with a smaller
+ * limit. A fencing token orders only the owners of the same permit.
  *
  * Thread-safe. With a wait, it blocks for at most `wait_ms`. Without one, it usually takes one to
  * three round trips, and at most as long as `limit` + 2 calls of redlock_acquire().
