@@ -28,20 +28,24 @@ BUILD = COPY / "build/dev"
 
 SOURCES = ["src/*/*.[ch]", "src/proto/scripts/*.lua", "tools/cli/cmd/run.c", "tools/cli/cmd/wait_ready.c",
            "tools/cli/supervisor/*.c", "tools/cli/wait.c"]
-OMITTED = [
-    "src/os/tls_none.c",  # only a build without TLS compiles it
-    # The waiting protocol and the search for a permit are about to be rewritten. Remove them from
-    # this list afterwards.
-    "src/engine/waiter.c", "src/api/permit.c",
-]
+OMITTED = ["src/os/tls_none.c"]  # only a build without TLS compiles it
 TEST_FOLDERS = ["unit", "sim", "integration", "sweep", "cli"]  # cheapest first
+WAITING_TESTS = ["test_sim_order", "test_sim_wake", "test_sim_handover", "test_sim_probe", "test_sim_waiting",
+                 "test_sim_crowd"]
 # A file's closest tests are the unit tests of its folder, the programs named after it, and these.
 CLOSE_TESTS = {
     "src/api/": ["test_integration_client", "test_integration_errors"],
     "src/api/acquire_all.c": ["test_integration_several_keys"],
+    "src/api/permit.c": ["test_integration_semaphore"],
     "src/engine/": ["test_sim_engine"],
+    "src/engine/listener.c": WAITING_TESTS,
+    "src/engine/locator.c": ["test_sim_sentinel"],
+    "src/engine/probe.c": WAITING_TESTS,
     "src/engine/replica_wait.c": ["test_sim_replicas", "test_integration_replicas"],
+    "src/engine/waiter.c": WAITING_TESTS,
+    "src/proto/permits.c": ["test_sim_probe", "test_integration_semaphore"],
     "src/proto/scripts/": ["test_integration_scripts", "test_integration_owners", "test_integration_min_hold"],
+    "src/proto/scripts/release_wake.lua": ["test_integration_wake"],
     "tools/cli/supervisor/": ["test_cli_cli_run", "test_cli_cli_loss"],
 }
 
