@@ -105,6 +105,38 @@ START_TEST(test_waiting_connections_use_the_new_credentials)
 }
 END_TEST
 
+/* Return the node on which a client is blocked in BLPOP, or -1. */
+static int find_wakeup_node(void)
+{
+    for (int i = 0; i < N; i++)
+        if (is_logged_in(i, "cmd=blpop"))
+            return i;
+    return -1;
+}
+
+START_TEST(test_blocked_connection_reconnects_with_the_new_credentials)
+{
+    struct lock_request request = lock_request(60000, REDLOCK_WAIT_FOREVER);
+    redlock_lock *lock;
+    int node;
+
+    for (int i = 0; i < N; i++) {
+        set_user(i, "alice", ">first");
+        set_user(i, "bob", ">second");
+        ck_assert_str_eq(servers_command(i, "SET", "job", "other", NULL), "OK");
+    }
+    /* The main connections stay logged in as the default user, so only the listener is killed. */
+    assert_rc(redlock_set_credentials(client, REDLOCK_ALL_NODES, "alice", "first", NULL),
+              REDLOCK_OK);
+    lock = start_acquire(client, "job", &request);
+    AWAIT((node = find_wakeup_node()) >= 0);
+    assert_rc(redlock_set_credentials(client, (size_t)node, "bob", "second", NULL), REDLOCK_OK);
+    ck_assert_str_eq(servers_command(node, "CLIENT", "KILL", "USER", "alice", NULL), "1");
+    AWAIT(is_logged_in(node, "user=bob"));
+    (void)redlock_release(lock, NULL);
+}
+END_TEST
+
 START_TEST(test_invalid_arguments)
 {
     static char too_long[REDLOCK_MAX_PASSWORD_LEN + 2];
@@ -126,6 +158,7 @@ int main(void)
     tcase_add_test(tests, test_lock_survives_rotation);
     tcase_add_test(tests, test_each_node_has_its_own_credentials);
     tcase_add_test(tests, test_waiting_connections_use_the_new_credentials);
+    tcase_add_test(tests, test_blocked_connection_reconnects_with_the_new_credentials);
     tcase_add_test(tests, test_invalid_arguments);
     return test_run_suite(suite);
 }
