@@ -32,6 +32,7 @@ enum {
     OPENSSL_SAMPLE_STEP = 151,
     SERVER_PAUSE_US = 8000, /* each check of the server opens a connection */
     HANG_S = 60,
+    PERMITS = 2,
     MAX_DESCRIPTOR = 128
 };
 
@@ -40,9 +41,11 @@ enum setup {
     SETUP_EXTERNAL_LOOP, /* asynchronous calls, and new credentials */
     SETUP_FENCED,        /* strict mode, a fencing token and a callback */
     SETUP_HANDOVER,      /* several keys, detach and import, listing and a forced release */
+    SETUP_PERMIT,        /* the last free permit of a semaphore, without a wait */
     SETUP_TLS,           /* a server that asks for an optional client certificate */
     SETUP_RENEWAL,       /* automatic renewal, and an event descriptor */
     SETUP_WAITING,       /* a second client that polls and blocks, and a cancel handle */
+    SETUP_PERMIT_WAIT,   /* like SETUP_WAITING, for a permit */
     SETUP_REPLICA,       /* the replicas option */
     SETUP_QUORUM,        /* like SETUP_FENCED, with three nodes */
     SETUP_INITIALIZE,    /* the initialization of two nodes */
@@ -92,6 +95,7 @@ struct lifecycle {
     bool is_brief; /* only single failures, and only once a client is connected */
     char uri[128], key[32], second_key[32];
     int listed_locks;
+    bool was_refused;            /* an acquire found no free permit */
     _Atomic redlock_event event; /* the latest one */
     redlock_options options;
     redlock_error error; /* of the first call that failed */
@@ -127,6 +131,26 @@ static bool create_client(struct lifecycle *run, redlock_client **client)
         (void)usleep(PAUSE_US);
     inject_pause(false);
     return created;
+}
+
+static bool has_waiter(const struct lifecycle *run)
+{
+    return run->setup == SETUP_WAITING || run->setup == SETUP_PERMIT_WAIT;
+}
+
+static bool uses_permits(const struct lifecycle *run)
+{
+    return run->setup == SETUP_PERMIT || run->setup == SETUP_PERMIT_WAIT;
+}
+
+/* Acquire the run's lock, or the one permit of its semaphore that prepare_run() left free. */
+static int acquire_one(redlock_client *client, const struct lifecycle *run,
+                       const redlock_lock_options *options, redlock_lock **lock,
+                       redlock_error *error)
+{
+    if (uses_permits(run))
+        return redlock_acquire_permit(client, run->key, PERMITS, TTL_MS, options, lock, error);
+    return redlock_acquire(client, run->key, TTL_MS, options, lock, error);
 }
 
 static int run_loop_until_done(redlock_client *client, const redlock_lock *lock,
@@ -172,6 +196,20 @@ static void use_lock(redlock_client *client, struct lifecycle *run)
     bool extended = redlock_extend(lock, 0, &run->error) == REDLOCK_OK;
 
     (void)redlock_release(lock, extended ? &run->error : NULL);
+}
+
+/* The second acquire finds no free permit, so it probes whichever permit it tries first. */
+static void exhaust_permits(redlock_client *client, struct lifecycle *run)
+{
+    redlock_lock *lock, *second;
+
+    if (acquire_one(client, run, NULL, &lock, &run->error) != REDLOCK_OK)
+        return;
+
+    int rc = acquire_one(client, run, NULL, &second, &run->error);
+
+    run->was_refused = rc == REDLOCK_BUSY;
+    (void)redlock_release(lock, run->was_refused ? &run->error : NULL);
 }
 
 static void count_lock(void *context, const char *key, size_t key_len,
@@ -248,16 +286,20 @@ static void renew_lock(redlock_client *client, struct lifecycle *run)
 }
 
 /* Return true if a waiter is blocked in BLPOP and has polled since the counts were reset. */
-static bool has_blocked_and_polled(void)
+static bool has_blocked_and_polled(const struct lifecycle *run)
 {
     const char *info = servers_command(0, "INFO", "clients", "commandstats", NULL);
 
-    return strstr(info, "blocked_clients:1") != NULL && strstr(info, "cmdstat_pttl") != NULL &&
+    if (strstr(info, "blocked_clients:1") == NULL)
+        return false;
+    if (uses_permits(run))
+        return strstr(info, "cmdstat_mget") != NULL;
+    return strstr(info, "cmdstat_pttl") != NULL &&
            strstr(info, "cmdstat_pttl:calls=1,") == NULL; /* the first follows the attempt */
 }
 
 struct waiter {
-    const char *key;
+    const struct lifecycle *run;
     redlock_client *client;
     redlock_lock_options options;
     redlock_error error;
@@ -269,8 +311,8 @@ static void *run_waiter(void *context)
     struct waiter *waiter = context;
     redlock_lock *lock;
 
-    if (redlock_acquire(waiter->client, waiter->key, TTL_MS, &waiter->options, &lock,
-                        &waiter->error) == REDLOCK_OK)
+    if (acquire_one(waiter->client, waiter->run, &waiter->options, &lock, &waiter->error) ==
+        REDLOCK_OK)
         (void)redlock_release(lock, &waiter->error);
     waiter->done = true;
     return NULL;
@@ -284,7 +326,7 @@ static void release_to_waiter(redlock_lock *held, struct waiter *waiter, struct 
 
     inject_exempt_thread(true);
     ck_assert_int_eq(pthread_create(&thread, NULL, run_waiter, waiter), 0);
-    while (!waiter->done && !inject_is_persisting() && !has_blocked_and_polled())
+    while (!waiter->done && !inject_is_persisting() && !has_blocked_and_polled(run))
         (void)usleep(SERVER_PAUSE_US);
     inject_exempt_thread(false);
     /* The waiter's thread polls the sockets, so this call sleeps on a semaphore. */
@@ -302,7 +344,7 @@ static void release_to_waiter(redlock_lock *held, struct waiter *waiter, struct 
 
 static void wait_for_lock(redlock_client *owner, struct lifecycle *run)
 {
-    struct waiter waiter = {.key = run->key, .error = REDLOCK_ERROR_INIT};
+    struct waiter waiter = {.run = run, .error = REDLOCK_ERROR_INIT};
     redlock_error *error = &run->error;
     redlock_lock *held;
 
@@ -310,7 +352,7 @@ static void wait_for_lock(redlock_client *owner, struct lifecycle *run)
     waiter.options.wait_ms = REDLOCK_WAIT_FOREVER;
     waiter.options.retry_base_ms = 1;
     if (report_code(run, redlock_cancel_new(&waiter.options.cancel)) &&
-        redlock_acquire(owner, run->key, TTL_MS, NULL, &held, error) == REDLOCK_OK &&
+        acquire_one(owner, run, NULL, &held, error) == REDLOCK_OK &&
         create_client(run, &waiter.client))
         release_to_waiter(held, &waiter, run);
     redlock_client_free(waiter.client);
@@ -330,7 +372,9 @@ static void run_lifecycle(struct lifecycle *run)
         hand_over_lock(client, run);
     else if (run->setup == SETUP_RENEWAL)
         renew_lock(client, run);
-    else if (run->setup == SETUP_WAITING)
+    else if (run->setup == SETUP_PERMIT)
+        exhaust_permits(client, run);
+    else if (has_waiter(run))
         wait_for_lock(client, run);
     else if (run->setup == SETUP_INITIALIZE)
         run->error.code =
@@ -388,6 +432,15 @@ static void start_servers(struct lifecycle *run)
     }
 }
 
+/* Return the key of a permit of the run's semaphore. The text is valid until the next call. */
+static const char *permit_key(const struct lifecycle *run, int number)
+{
+    static char key[64];
+
+    (void)snprintf(key, sizeof key, "%s" REDLOCK_PERMIT_INFIX "%d", run->key, number);
+    return key;
+}
+
 /* Undo the effects of the previous run, and choose new keys. */
 static void prepare_run(struct lifecycle *run)
 {
@@ -395,7 +448,9 @@ static void prepare_run(struct lifecycle *run)
 
     (void)snprintf(run->key, sizeof run->key, "key-%u", key_number++);
     (void)snprintf(run->second_key, sizeof run->second_key, "key-%u", key_number++);
-    if (run->setup == SETUP_WAITING)
+    if (uses_permits(run))
+        ck_assert_str_eq(servers_command(0, "SET", permit_key(run, 1), "other", NULL), "OK");
+    if (has_waiter(run) || uses_permits(run))
         servers_reset_counts();
     for (int i = 0; run->setup >= SETUP_INITIALIZE && i < run->node_count; i++)
         ck_assert_str_eq(servers_command(i, "FLUSHALL", NULL), "OK");
@@ -432,6 +487,10 @@ static bool has_succeeded(const struct lifecycle *run)
         return true;
     case SETUP_HANDOVER:
         return run->listed_locks == 1 && servers_with_key(run->key) == 0;
+    case SETUP_PERMIT:
+        return run->was_refused && servers_with_key(permit_key(run, PERMITS)) == 0;
+    case SETUP_PERMIT_WAIT:
+        return servers_with_key(permit_key(run, PERMITS)) == 0;
     case SETUP_INITIALIZE:
     case SETUP_RECOVER:
         return fenced_epoch(0) > 0 && fenced_epoch(1) > 0;
@@ -451,7 +510,7 @@ static bool is_accurate(const struct lifecycle *run, const struct injection *inj
     case REDLOCK_OK:
         return has_succeeded(run);
     case REDLOCK_CANCELLED:
-        return run->setup == SETUP_WAITING && injection->persistent;
+        return has_waiter(run) && injection->persistent;
     case REDLOCK_ERR_MEMORY:
     case REDLOCK_ERR_SYSTEM:
     case REDLOCK_NO_QUORUM:
@@ -493,6 +552,9 @@ static long sweep_function(struct lifecycle *run, const struct injection *inject
                       leaked_blocks, leaked_descriptors, run->error.code, run->error.message);
         if (!injected) {
             ck_assert_int_eq(run->error.code, REDLOCK_OK);
+            if (uses_permits(run))
+                ck_assert_ptr_nonnull(
+                    strstr(servers_command(0, "INFO", "commandstats", NULL), "cmdstat_mget"));
             return (call - 1) / step;
         }
     }
@@ -503,7 +565,7 @@ static bool is_always_called(const char *function, const struct lifecycle *run)
     enum setup setup = run->setup;
 
     if (strcmp(function, "syscall") == 0)
-        return setup == SETUP_WAITING;
+        return has_waiter(run);
     if (run->is_brief)
         return strcmp(function, "malloc") == 0;
     if (strstr(function, "epoll") != NULL)
