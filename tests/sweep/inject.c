@@ -155,6 +155,18 @@ WRAPPER(void, freeaddrinfo, (struct addrinfo * list))
     __real_freeaddrinfo(list);
 }
 
+/* The library uses syscall() only for futexes. A signal can interrupt a wait, but not a wake. */
+WRAPPER(long, syscall, (long number, long futex, long operation, long a, long b, long c, long d))
+{
+    enum {
+        WAKE_BITSET_PRIVATE = 138
+    };
+
+    if ((int)operation != WAKE_BITSET_PRIVATE && must_fail("syscall"))
+        return -1;
+    return __real_syscall(number, futex, operation, a, b, c, d);
+}
+
 FALLIBLE(int, madvise, -1, (void *at, size_t len, int advice), (at, len, advice))
 FALLIBLE(int, getentropy, -1, (void *data, size_t len), (data, len))
 FALLIBLE(int, pthread_create, errno,
@@ -170,8 +182,6 @@ FALLIBLE(int, epoll_ctl, -1, (int set, int how, int fd, struct epoll_event *even
 FALLIBLE(int, poll, -1, (struct pollfd * fds, nfds_t count, int timeout_ms),
          (fds, count, timeout_ms))
 FALLIBLE(int, nanosleep, -1, (const struct timespec *time, struct timespec *left), (time, left))
-FALLIBLE(long, syscall, -1, (long number, long a, long b, long c, long d, long e, long f),
-         (number, a, b, c, d, e, f))
 FALLIBLE(int, socket, -1, (int family, int type, int protocol), (family, type, protocol))
 FALLIBLE(int, connect, -1, (int fd, const void *address, socklen_t len), (fd, address, len))
 FALLIBLE(int, getsockname, -1, (int fd, void *address, socklen_t *len), (fd, address, len))
