@@ -443,11 +443,14 @@ bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lea
 bool redlock__waiter_begin_attempt(struct redlock__waiter *waiter, struct redlock__lease *lease)
 {
     struct redlock__wait *wait = lease->key->wait;
-    uint32_t number = lease->limit != 0 ? wait->chosen : 1;
+    uint32_t number;
 
+    if (wait == NULL) /* No other client has been seen. A semaphore always has a wait. */
+        return true;
+    number = lease->limit != 0 ? wait->chosen : 1;
     if (lease->limit != 0 && !redlock__lease_table_select_permit(waiter->leases, lease, number))
         return false;
-    if (wait == NULL || wait->state == WAIT_IDLE)
+    if (wait->state == WAIT_IDLE)
         return true;
     wait->attempts++;
     lease->attempt.permit = (uint16_t)number;

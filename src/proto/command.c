@@ -275,7 +275,7 @@ static long long format_for_permits(char **data, const struct argv *argv, uint32
     char *keys = malloc(count * size);
     long long len;
 
-    assert(argv->count == 2 && count <= REDLOCK_MAX_PERMITS);
+    assert(count <= REDLOCK_MAX_PERMITS);
     if (keys == NULL)
         return -1;
     for (uint32_t number = 1; number <= count; number++) {
@@ -316,7 +316,7 @@ struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redloc
         else
             add_text(&argv, words[i]);
     }
-    if (args != NULL && args->permits != 0)
+    if (argv.count == 2 && args != NULL && args->permits != 0)
         len = format_for_permits(&data, &argv, args->permits);
     else
         len = redisFormatCommandArgv(&data, argv.count, argv.values, argv.lengths);
