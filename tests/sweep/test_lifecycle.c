@@ -42,6 +42,7 @@ enum setup {
     SETUP_FENCED,        /* strict mode, a fencing token and a callback */
     SETUP_HANDOVER,      /* several keys, detach and import, listing and a forced release */
     SETUP_PERMIT,        /* the last free permit of a semaphore, without a wait */
+    SETUP_SENTINEL,      /* like SETUP_STANDARD, with a primary that a Sentinel names */
     SETUP_TLS,           /* a server that asks for an optional client certificate */
     SETUP_RENEWAL,       /* automatic renewal, and an event descriptor */
     SETUP_WAITING,       /* a second client that polls and blocks, and a cancel handle */
@@ -415,6 +416,11 @@ static void start_servers(struct lifecycle *run)
         tls_servers_use(0, "server", "optional");
         run->options.ca_file = tls_file("ca.crt");
         (void)snprintf(run->uri, sizeof run->uri, "%s", tls_uri(0));
+        return;
+    }
+    if (run->setup == SETUP_SENTINEL) {
+        servers_start_sentinel(0, 1);
+        (void)snprintf(run->uri, sizeof run->uri, "%s", servers_sentinel_uri());
         return;
     }
     servers_start(run->node_count + (run->setup == SETUP_REPLICA));
