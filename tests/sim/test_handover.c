@@ -221,6 +221,84 @@ START_TEST(test_fairness_delay_respects_the_wait_deadline)
 }
 END_TEST
 
+/* Client 0 still assumes that others are queued, but they have finished. */
+START_TEST(test_single_attempt_takes_a_free_lock_just_after_a_handover)
+{
+    struct queue queue = queue_new(2160, SHORT_DELAY_MS);
+    struct sim *sim = queue.sim;
+    ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
+    queue_serve(&queue, 1);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 30000), REDLOCK_OK);
+    sim_run(sim, 10 * SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The release leaves the keys in place, so an attempt could only fail. */
+START_TEST(test_permit_in_its_minimum_hold_is_not_offered_to_a_local_waiter)
+{
+    struct sim *sim = scenario_new(5, 1, 2170);
+    struct redlock__lease_config config = sim_lock_config(30000);
+    config.limit = 1;
+    config.min_hold_ms = 1000;
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    struct sim_lock *held = sim_acquire(sim, 0, "s:{permit}:", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, held), REDLOCK_OK);
+    struct sim_lock *lock = sim_acquire(sim, 0, "s:{permit}:", &config, NULL);
+    sim_run(sim, 100 * SIM_MS);
+    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
+    sim_run(sim, 800 * SIM_MS);
+    ck_assert_uint_eq(sim_stats(sim, 0).attempts, 1);
+    scenario_await_within(sim, lock, 100 * SIM_MS + SCENARIO_POLL_NS);
+    sim_free(sim);
+}
+END_TEST
+
+/* Make every poll see a handover to another client: a turn key, and no owner. */
+static void run_with_turn_keys(struct sim *sim, int64_t duration_ms)
+{
+    for (int64_t ms = 0; ms < duration_ms; ms += 100) {
+        for (uint32_t i = 0; i < 5; i++)
+            sim_set_other_owner(sim, i, "libredlock:turn:{k}", 200);
+        sim_run(sim, 100 * SIM_MS);
+    }
+}
+
+START_TEST(test_poll_is_one_command_while_the_lock_changes_hands)
+{
+    struct sim *sim = scenario_new(5, 1, 2190);
+    for (uint32_t i = 0; i < 5; i++)
+        sim_set_other_owner(sim, i, "k", SHORT_DELAY_MS);
+    struct sim_lock *lock = start_waiter(sim, 0, 10, 150);
+    run_with_turn_keys(sim, 1000);
+    uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
+    run_with_turn_keys(sim, 10000);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 20); /* 500 ms or more apart */
+    ck_assert_uint_eq(sim_stats(sim, 0).attempts, 1);
+    scenario_await_within(sim, lock, SCENARIO_POLL_NS);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
+START_TEST(test_blpop_is_retried_once_a_second_after_a_temporary_error)
+{
+    struct sim *sim = scenario_new(5, 1, 2180);
+    for (uint32_t i = 0; i < 5; i++) {
+        sim_set_other_owner(sim, i, "k", 0);
+        sim_set_error(sim, i, SIM_BLPOP, "OOM command not allowed when used memory > 'maxmemory'");
+    }
+    (void)start_waiter(sim, 0, 10, 150);
+    sim_run(sim, 3 * SIM_S);
+    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_BLPOP), 2);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_BLPOP), 3);
+    sim_heal(sim);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 1);
+    sim_free(sim);
+}
+END_TEST
+
 /* The waiters have left. The unused wake-up expires, or costs the next waiter one attempt. */
 START_TEST(test_unused_wake_up_leaves_no_keys)
 {
@@ -289,6 +367,25 @@ START_TEST(test_unused_wake_up_cancels_the_fairness_delay)
 }
 END_TEST
 
+/* The release wakes nobody, so the client has no reason to yield. */
+START_TEST(test_release_without_a_connection_causes_no_fairness_delay)
+{
+    struct sim *sim = scenario_new(5, 1, 2200);
+    struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
+    sim_run(sim, 8 * SIM_S);
+    sim_refuse(sim, 0, SIM_ALL, true);
+    sim_cut(sim, 0, SIM_ALL, false);
+    sim_run(sim, 10 * SIM_MS);
+    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_NO_QUORUM);
+    struct sim_lock *lock = start_waiter(sim, 0, 10, 150);
+    sim_run(sim, 5 * SIM_MS);
+    ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_NO_QUORUM);
+    sim_heal(sim);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
 /* A client pauses after 64 local handovers, for a quarter of retry_base_ms. */
 START_TEST(test_uncontended_fairness_delays_are_rare_and_short)
 {
@@ -354,8 +451,13 @@ int main(void)
                         0, 20);
     tcase_add_loop_test(t, test_waiter_without_wake_ups_keeps_a_short_backoff, 0, 10);
     tcase_add_loop_test(t, test_fairness_delay_respects_the_wait_deadline, 0, 10);
+    tcase_add_test(t, test_single_attempt_takes_a_free_lock_just_after_a_handover);
+    tcase_add_test(t, test_permit_in_its_minimum_hold_is_not_offered_to_a_local_waiter);
+    tcase_add_test(t, test_poll_is_one_command_while_the_lock_changes_hands);
+    tcase_add_test(t, test_blpop_is_retried_once_a_second_after_a_temporary_error);
     tcase_add_loop_test(t, test_unused_wake_up_leaves_no_keys, 0, 20);
     tcase_add_loop_test(t, test_unused_wake_up_cancels_the_fairness_delay, 0, 20);
+    tcase_add_test(t, test_release_without_a_connection_causes_no_fairness_delay);
     tcase_add_loop_test(t, test_uncontended_fairness_delays_are_rare_and_short, 0, 10);
     tcase_add_loop_test(t, test_waiting_key_is_not_refreshed_at_every_turn, 0, 5);
     return test_run_suite(suite);
