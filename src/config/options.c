@@ -459,13 +459,10 @@ int redlock__full_key(const struct redlock__settings *settings, const void *key,
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "the key has %zu bytes; it must have from 1 to %zu", key_len,
                              REDLOCK_MAX_KEY_LEN - prefix_len);
-    full->text = key;
     full->len = prefix_len + key_len;
-    if (prefix_len != 0) {
-        memcpy(full->buffer, settings->prefix, prefix_len);
-        memcpy(full->buffer + prefix_len, key, key_len);
-        full->text = full->buffer;
-    }
+    if (prefix_len != 0)
+        memcpy(full->text, settings->prefix, prefix_len);
+    memcpy(full->text + prefix_len, key, key_len);
     if (is_reserved(key, key_len) || is_reserved(full->text, full->len))
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "the key must not start with \"%s\"",
                              reserved);

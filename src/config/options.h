@@ -67,12 +67,11 @@ int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
 
 /* A key as stored on the nodes, including the client's prefix. */
 struct redlock__full_key {
-    const char *text; /* points to the caller's key, or to `buffer` */
     size_t len;
-    char buffer[REDLOCK_MAX_KEY_LEN];
+    char text[REDLOCK_MAX_KEY_LEN]; /* not NUL-terminated */
 };
 
-/* Set `full` to the client's prefix followed by `key`; without a prefix it borrows `key`. Return 0,
+/* Set `full` to the client's prefix followed by a copy of `key`. Return 0,
  * or ERR_ARGUMENT, explained in `error`, if the key is empty, too long or reserved. */
 int redlock__full_key(const struct redlock__settings *settings, const void *key, size_t key_len,
                       struct redlock__full_key *full, redlock_error *error);

@@ -135,6 +135,25 @@ START_TEST(test_invalid_semaphores_send_nothing)
 }
 END_TEST
 
+START_TEST(test_the_longest_name_with_the_most_permits)
+{
+    static char name[REDLOCK_MAX_KEY_LEN], key[REDLOCK_MAX_KEY_LEN + 1];
+    size_t len = REDLOCK_MAX_KEY_LEN - strlen(REDLOCK_PERMIT_INFIX "256");
+    redlock_client *other = connect_client();
+
+    memset(name, 'x', len);
+    assert_rc(take_permit(client, name, 1, locks), REDLOCK_OK);
+    ck_assert_int_gt(redlock_key(locks[0], key, sizeof key), 0);
+    ck_assert_mem_eq(key, name, len);
+    ck_assert_str_eq(key + len, REDLOCK_PERMIT_INFIX "1");
+    assert_rc(take_permit(other, name, 1, locks), REDLOCK_BUSY);
+    for (int i = 1; i < REDLOCK_MAX_PERMITS; i++)
+        assert_rc(take_permit(client, name, REDLOCK_MAX_PERMITS, locks), REDLOCK_OK);
+    assert_rc(take_permit(other, name, REDLOCK_MAX_PERMITS, locks), REDLOCK_BUSY);
+    redlock_client_free(other);
+}
+END_TEST
+
 START_TEST(test_a_free_permit_takes_one_attempt_and_is_an_ordinary_lock)
 {
     request.options.wait_ms = _i == 0 ? 0 : REDLOCK_WAIT_FOREVER;
@@ -527,6 +546,7 @@ int main(void)
     tcase_add_test(tcase, test_the_first_permit_is_random);
 
     tcase_set_timeout(wakeups, 300);
+    tcase_add_test(wakeups, test_the_longest_name_with_the_most_permits);
     tcase_add_test(wakeups, test_a_wait_can_be_cancelled);
     tcase_add_test(wakeups, test_waiters_take_freed_permits_in_order_without_polling);
     tcase_add_test(wakeups, test_permits_that_are_freed_together_reach_different_waiters);

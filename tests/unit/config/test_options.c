@@ -756,7 +756,7 @@ START_TEST(test_full_key)
 
     ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
     ck_assert_int_eq(redlock__full_key(settings, key, sizeof key - 1, &full, &error), 0);
-    ck_assert_ptr_eq(full.text, key);
+    ck_assert_mem_eq(full.text, key, full.len);
     ck_assert_uint_eq(full.len, sizeof key - 1);
     ck_assert_int_eq(redlock__full_key(settings, key, sizeof key, &full, &error),
                      REDLOCK_ERR_ARGUMENT);
