@@ -84,6 +84,16 @@ START_TEST(test_a_nested_run_fails_only_if_the_outer_runs_have_every_permit)
 }
 END_TEST
 
+START_TEST(test_other_data_at_a_permit_is_not_blamed_on_the_name)
+{
+    servers_command(0, "LPUSH", "s:{permit}:1", "x", NULL);
+    ck_assert_int_eq(RUN(&driver, "run", "-n", "--limit", "1", "s", "true"), 78);
+    driver_assert_output(&driver, "a permit of 's' holds data that is not a lock");
+    ck_assert_int_eq(RUN(&driver, "show", "--limit", "1", "s"), 78);
+    driver_assert_output(&driver, "'s:{permit}:1'");
+}
+END_TEST
+
 START_TEST(test_a_limit_needs_one_key)
 {
     ck_assert_int_eq(RUN(&driver, "show", "--limit", "2"), USAGE);
@@ -98,6 +108,7 @@ int main(void)
     TCase *tests = test_add_case(suite, "limit", set_up, virtual_time_tear_down);
 
     tcase_add_test(tests, test_a_third_command_waits_for_one_of_two_permits);
+    tcase_add_test(tests, test_other_data_at_a_permit_is_not_blamed_on_the_name);
     tcase_add_test(tests, test_a_nested_run_fails_only_if_the_outer_runs_have_every_permit);
     tcase_add_test(tests, test_a_limit_needs_one_key);
     tcase_add_test(tests, test_a_permit_is_renewed_and_its_loss_ends_the_command);

@@ -379,7 +379,13 @@ static void report_misconfigured(const struct client *client, const char *key)
     struct node_status health;
 
     node_status_read(client, &health);
-    if (client->key_problem != NULL)
+    if (client->key_problem != NULL && client->args->limit > 0 &&
+        client->args->command == COMMAND_RUN)
+        message_print(client->args,
+                      "a permit of %s %s. Choose another name, or find the permit with 'redlock "
+                      "show --limit'",
+                      key, client->key_problem);
+    else if (client->key_problem != NULL)
         message_print(client->args, "the key %s %s. Choose another key, or a --prefix", key,
                       client->key_problem);
     else if (client->args->fence &&
