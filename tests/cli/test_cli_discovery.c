@@ -77,6 +77,23 @@ START_TEST(test_sentinel_password_file_is_read_again)
 }
 END_TEST
 
+START_TEST(test_sentinel_password_file_is_no_reason_to_wait_for_the_primary)
+{
+    char uri[128], path[64];
+
+    servers_start_sentinel(0, 1);
+    EXPECT_OK(1, "ACL", "SETUSER", "finder", "on", ">" DRIVER_PASSWORD, "+@all");
+    EXPECT_OK(0, "CONFIG", "SET", "requirepass", "other");
+    (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/locks?sentinel_user=finder",
+                   servers_address(1));
+    use_uri(uri);
+    driver_file(DRIVER_PASSWORD "\n", path);
+    EXPECT_EXIT(MISCONFIGURED, "run", "--sentinel-password-file", path, "k", "--", "true");
+    driver_assert_output(&driver, " --password-file");
+    ck_assert_int_eq(remove(path), 0);
+}
+END_TEST
+
 /* The foreign Sentinel answers only after the other two have led doctor to the primary. */
 START_TEST(test_doctor_waits_for_a_sentinel_that_disagrees)
 {
@@ -192,6 +209,7 @@ int main(void)
 
     tcase_add_loop_test(tcase, test_ticket_works_through_another_sentinel_or_member, 0, 2);
     tcase_add_test(tcase, test_sentinel_password_file_is_read_again);
+    tcase_add_test(tcase, test_sentinel_password_file_is_no_reason_to_wait_for_the_primary);
     tcase_add_test(tcase, test_doctor_waits_for_a_sentinel_that_disagrees);
     tcase_add_test(tcase, test_doctor_takes_a_lock_on_every_shard);
     tcase_add_test(tcase, test_further_seed_leads_to_the_cluster);

@@ -104,7 +104,8 @@ int password_file_can_change(const struct password_file *file)
     count = redlock_health(file->client, nodes, REDLOCK_MAX_NODES);
     for (size_t i = 0; i < count; i++)
         if ((file->is_regular && !nodes[i].uri_has_password) ||
-            (file->sentinel_is_regular && nodes[i].sentinels > 0))
+            (file->sentinel_is_regular && nodes[i].sentinels > 0 &&
+             nodes[i].sentinels_answering == 0))
             return 1;
     return 0;
 }

@@ -12,7 +12,8 @@ struct password_file;
  * arguments must outlive the result. Return NULL and set errno on failure. */
 struct password_file *password_file_watch(const struct cli_args *args, redlock_client *client);
 
-/* Return 1 if `file`, which may be NULL, could still give a node a new password. */
+/* Return 1 if `file`, which may be NULL, could still give a node a new password. That of the
+ * Sentinels cannot help once they answer. */
 int password_file_can_change(const struct password_file *file);
 
 /* Stop watching and free `file`, which may be NULL. */

@@ -83,13 +83,17 @@ static int acquire_keys(struct attempt *attempt)
     rest.wait_context = attempt;
     /* A refused login ends the library's wait, but the password file may still be corrected. */
     for (;;) {
+        /* The Sentinels may accept a new password just after the call has failed. */
+        bool could_change = password_file_can_change(client->password_file);
+
         if (args->limit > 0)
             rc = redlock_acquire_permit(client->handle, args->keys[0], (uint32_t)args->limit,
                                         args->ttl_ms, &rest, attempt->locks, &client->error);
         else
             rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms,
                                      &rest, attempt->locks, &client->error);
-        if (rc != REDLOCK_ERR_AUTH || !password_file_can_change(client->password_file))
+        if (rc != REDLOCK_ERR_AUTH ||
+            !(could_change || password_file_can_change(client->password_file)))
             break;
         if (rest.wait_ms != REDLOCK_WAIT_FOREVER) {
             rest.wait_ms = (end_ns - clock_now_ns()) / CLOCK_NS_PER_MS - LOGIN_RETRY_MS;
