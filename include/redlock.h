@@ -63,22 +63,25 @@
  * ::redlock_error that is a local variable.
  *
  * @par Blocking
- * Each function states how long it can block. "Does not block" means that it waits neither for the
- * network nor for a callback. The bounds exclude time during which the process is not scheduled.
+ * To decide whether a call is safe on a thread that must stay responsive, read its description,
+ * which states how long it can block. "Does not block" means that it waits neither for the network
+ * nor for a callback. The bounds exclude time during which the process is not scheduled.
  *
- * Most bounds are given in terms of two timeouts. The connect timeout is the `connect_timeout_ms`
- * option, one second by default. The node timeout is the time allowed for one reply: the
- * `node_timeout_ms` option if it is set, and otherwise a twentieth of the lock's TTL, but at least
- * 20 ms and at most 500 ms. Calls that involve no lock compute it from `max_ttl_ms` in strict mode,
- * and use 500 ms in standard mode.
+ * The longest time for which a call can block is usually stated in terms of two timeouts, so lower
+ * those to make calls fail sooner. The connect timeout is the `connect_timeout_ms` option, one
+ * second by default. The node timeout is the time allowed for one reply: the `node_timeout_ms`
+ * option if it is set, and otherwise a twentieth of the lock's TTL, but at least 20 ms and at most
+ * 500 ms. Calls that involve no lock compute the node timeout from `max_ttl_ms` in strict mode, and
+ * use 500 ms in standard mode.
  *
  * If you set the `replicas` option, the client also waits for the replicas to acknowledge a write.
  * Add one node timeout and `replica_timeout_ms` to the stated bound of an extend, a detach, or an
  * acquire whose `wait_ms` is 0.
  *
  * @par Units
- * Names end in their unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million). Absolute times use
- * CLOCK_BOOTTIME on Linux, which includes suspend, and CLOCK_MONOTONIC elsewhere.
+ * The name of a time or a rate ends in its unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million).
+ * Absolute times use CLOCK_BOOTTIME on Linux, which includes suspend, and CLOCK_MONOTONIC
+ * elsewhere, so compare a deadline only with that clock and never with the time of day.
  *
  * @par Fork
  * A client belongs to the process that created it, so a child process must create its own after
@@ -145,9 +148,9 @@ typedef struct redlock_error redlock_error;
  * If the address belongs to a proxy such as twemproxy, append `?proxy=1`. The client then sends
  * only commands that have a key, because such a proxy cannot forward others.
  *
- * In a Sentinel URI, the host is a Sentinel, with 26379 as the default port, and the user and
- * password are those of the primary. TLS applies to the Sentinels and the primary alike. Join these
- * parameters with `&`:
+ * To lock on a primary that Sentinel manages, use a `redis+sentinel://` URI. Its host is a
+ * Sentinel, with 26379 as the default port, and the user and password are those of the primary. TLS
+ * applies to the Sentinels and the primary alike. Join these parameters with `&`:
  * - `addr=host[:port]` adds another Sentinel, and may be given up to six times.
  * - `sentinel_user=` and `sentinel_password=` give the credentials of the Sentinels. If another URI
  *   follows one with `sentinel_password`, write it with its scheme, so that it cannot be mistaken
@@ -161,9 +164,10 @@ typedef struct redlock_error redlock_error;
  * other members, and sends each key to its shard, so keys need no hash tags. To be able to start
  * while that member is down, add up to 15 more as `?addr=host[:port]&addr=...`.
  *
- * A cluster supports only standard mode, and the client does not detect jumps of its clocks. Set
- * the `renew` option to learn soon when a shard has lost a key. Without it, the loss shows only
- * when the lock is extended, verified or released.
+ * On a Redis Cluster, leave `max_ttl_ms` at 0, because strict mode is not supported there. The
+ * client does not monitor the members for restarts or clock jumps, so set the `renew` option to
+ * learn soon when a shard has lost a key. Without that option, the loss shows only when the lock is
+ * extended, verified or released.
  *
  * A whole Sentinel service or cluster counts as one node. Its replication is asynchronous, so a
  * failover can lose a lock and admit a second owner; see the `replicas` option. Behind Sentinel,
@@ -190,8 +194,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  *
  * Sends `SET key value NX PX ttl` with a random value to all nodes in parallel, and succeeds once a
  * quorum has granted it. The lock is valid for the TTL, minus the elapsed time and an allowance for
- * clock drift. After a failure there is nothing to release: the library deletes any keys that were
- * set in the background.
+ * clock drift. After a failure there is nothing to release: if some nodes did set the key, the
+ * library deletes it there in the background.
  *
  * By default, the call makes one attempt and the lock is not renewed. Set the `wait_ms` option to
  * wait for a busy lock, and `renew` for work that may take longer than the TTL.
@@ -282,17 +286,18 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * Release or detach every lock first. The call frees the handles of any remaining locks and stops
  * renewing them, but does not delete their keys, so other clients must wait until those expire.
  *
- * No other thread may be using the client. The call waits for the callbacks to finish, so it would
- * deadlock in a callback, or while you hold a mutex that a callback takes. No callback runs after
- * it returns.
+ * Free the client only when no other thread is using it. The call waits for the callbacks to
+ * finish, so it would deadlock in a callback, or while you hold a mutex that a callback takes. No
+ * callback runs after it returns.
  *
  * A thread that is resolving a host name cannot be interrupted and may outlive the client, so the
  * library's code must stay loaded. The shared library is linked with `-z nodelete`, which makes
  * dlclose() keep it. If you link the static library into a plugin, use that flag too. CMake and
  * `pkg-config --static` add it for you.
  *
- * Blocks for the callbacks and for releases begun by redlock_start_release(), plus at most one node
- * timeout (500 ms unless set) for slow nodes.
+ * Allow time for this call when your program shuts down. It blocks until the callbacks and the
+ * releases begun by redlock_start_release() have finished, and then for at most `node_timeout_ms`
+ * (500 ms unless set), so that slow nodes can delete the released keys.
  *
  * @param client  A client, or NULL.
  */
@@ -475,13 +480,15 @@ enum {
 /**
  * Receive one log line.
  *
- * Warnings report lost locks and failed renewals, with the key and the cause, and problems of a
- * node. An error that repeats is a warning only once. REDLOCK_LOG_INFO adds connections and
- * recoveries, and REDLOCK_LOG_DEBUG adds the votes of every acquire, extend and release.
+ * Log at least REDLOCK_LOG_WARNING in production. Warnings report lost locks and failed renewals,
+ * with the key and the cause, and problems of a node. An error that repeats is a warning only once.
+ * REDLOCK_LOG_INFO adds connections and recoveries, and REDLOCK_LOG_DEBUG adds the votes of every
+ * acquire, extend and release.
  *
- * The function runs on the client's callback thread, under the rules of ::redlock_event_fn. The
- * first call may come before redlock_client_new() returns. A slow function does not delay locking,
- * but if it falls far behind, the oldest lines are dropped.
+ * The log function runs on the client's callback thread, under the rules of ::redlock_event_fn, so
+ * protect any data that it shares with your threads. Set up `log_context` before you call
+ * redlock_client_new(), because the first line may arrive before that returns. A slow function does
+ * not delay locking, but if it falls far behind, the oldest lines are dropped.
  *
  * @param context  The `log_context` option.
  * @param level    One of the `REDLOCK_LOG_*` levels.
@@ -517,9 +524,13 @@ struct redlock_options {
      * one second. Choose a value that covers the TTLs of all strict clients on these nodes, or the
      * quarantine ends too early. Longer TTLs are refused.
      *
-     * A new node looks like one that has lost its data, so it also starts with a quarantine, unless
-     * redlock_initialize_nodes() skips that. The servers must permit INFO, TIME, scripts and writes
-     * to the key `libredlock:marker`, with which clients detect a loss of data.
+     * In strict mode, expect a new node to grant no locks for a little longer than `max_ttl_ms`,
+     * because it looks like one that has lost its data. To skip that wait on servers that were
+     * never used for locks, see redlock_initialize_nodes().
+     *
+     * For strict mode, let the client run INFO, TIME and scripts, and write the key
+     * `libredlock:marker`. It needs them to detect a loss of data, and does not use a node that
+     * denies them.
      */
     int64_t max_ttl_ms;
 
@@ -542,7 +553,8 @@ struct redlock_options {
 
     /**
      * A connection is closed and reopened if it receives nothing for this long while a request is
-     * pending. A value below node_timeout_ms is raised to match it. Default: 2000.
+     * pending. Lower this time to replace a dead connection sooner. A value below `node_timeout_ms`
+     * is raised to match it. Default: 2000.
      */
     int64_t response_timeout_ms;
 
@@ -627,14 +639,16 @@ struct redlock_options {
      * replicas when it migrates a hash slot, so a migrated lock is unprotected until its next
      * extend.
      *
-     * WAIT blocks its connection, so the client opens a few more connections to each server.
-     * Further operations wait for a free one.
+     * With this option, allow for a few more connections from each client in the server's
+     * `maxclients`. WAIT blocks its connection, so each acquire or extend in progress needs its
+     * own, and further ones wait until a connection is free.
      */
     uint32_t replicas;
 
     /**
-     * Time to wait for the replicas. WAIT is a second request, so with `replicas` an attempt or
-     * extend can block for this time and one more node timeout. Default: 100.
+     * Time for which WAIT waits for the number of replicas in the `replicas` option. If too few
+     * acknowledge by then, the acquire or extend fails, so raise it for distant replicas. Such a
+     * call can block for this time and one more node timeout. Default: 100.
      */
     int64_t replica_timeout_ms;
 
@@ -646,8 +660,9 @@ struct redlock_options {
     const char *label;
 
     /**
-     * Password for all Sentinels. The URIs must then have no `sentinel_password`. To replace it
-     * later, call redlock_set_credentials() with REDLOCK_ALL_SENTINELS. Default: NULL.
+     * Password for logging in to the Sentinels, which is separate from that of the primary. Set it
+     * here or as `sentinel_password=` in the URIs, but not in both. To replace it later, call
+     * redlock_set_credentials() with REDLOCK_ALL_SENTINELS. Default: NULL.
      */
     const char *sentinel_password;
 };
@@ -672,13 +687,13 @@ static inline void redlock_options_init(redlock_options *options)
 /**
  * Wait until enough nodes are connected and able to grant locks.
  *
- * Use this at start-up or in a readiness check. It is optional, because redlock_acquire() waits for
- * connections too. In strict mode it also waits out the quarantine of restarted nodes. It takes no
- * lock, so it does not test write permissions or fencing.
+ * Call this function at start-up or in a readiness check. It is optional, because redlock_acquire()
+ * waits for connections too. In strict mode, it also waits while restarted nodes are not yet
+ * allowed to grant locks. It takes no lock, so it does not test write permissions or fencing.
  *
- * Do not use it to pace a rolling restart. It succeeds as soon as a quorum is ready, even if
- * restarting one more node would break that quorum. Run the command `redlock wait-ready` between
- * restarts instead.
+ * Do not use redlock_wait_ready() to pace a rolling restart. It succeeds as soon as a quorum is
+ * ready, even if restarting one more node would break that quorum. Run the command
+ * `redlock wait-ready` between restarts instead.
  *
  * Thread-safe. Blocks for at most `timeout_ms`.
  *
@@ -751,9 +766,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **canc
  * shortly after this call, and may still succeed in the meantime, so check its result as usual. The
  * keys of a cancelled acquire are deleted in the background.
  *
- * A lock that is already held stays held and is still renewed, so you must still release it. The
- * handle cannot be reset: create a new one for later operations. In a forked child, the call does
- * nothing.
+ * Cancelling does not end a lock that is already held. It is still renewed, so you must still
+ * release it. The cancel handle cannot be reset: create a new one for later operations. In a forked
+ * child, the call does nothing.
  *
  * Thread-safe and async-signal-safe, also with `external_loop` or during redlock_client_free().
  * Does not block, and does not change `errno`.
@@ -765,7 +780,9 @@ REDLOCK_API void redlock_cancel(redlock_cancel_handle *cancel);
 /**
  * Free a cancel handle.
  *
- * No lock, other thread or signal handler may still be using it. Does not block.
+ * Free the cancel handle only after you have released every lock that has it as its `cancel`
+ * option, and when no other thread or signal handler can still pass it to redlock_cancel(). Does
+ * not block.
  *
  * @param cancel  A cancel handle, or NULL.
  */
@@ -817,10 +834,10 @@ typedef enum redlock_event {
  * running. Free it on REDLOCK_EVENT_CLOSED, which is always the last event and arrives exactly
  * once, possibly before the release returns.
  *
- * A callback may use its lock even while another thread releases it. The lock then reads as not
- * held, a running redlock_extend() returns REDLOCK_CANCELLED, and further operations return
- * REDLOCK_ERR_STATE. A callback may also release its own lock, provided that no other thread uses
- * the handle afterwards.
+ * A callback needs no mutex to use its `lock` argument, even while another thread releases that
+ * lock. The lock then reads as not held, a running redlock_extend() returns REDLOCK_CANCELLED, and
+ * further operations return REDLOCK_ERR_STATE. A callback may also release its own lock, provided
+ * that no other thread uses the handle afterwards.
  *
  * @param context  The `event_context` option.
  * @param lock     The lock. It stays valid until the callback returns.
@@ -831,15 +848,19 @@ typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event e
 /**
  * Receive the reason why a blocking acquire is still waiting.
  *
- * The callback runs on the thread of the acquire, after the first failed attempt and whenever a
- * later attempt fails for another reason. It is therefore not called for a wait that makes no
- * attempt: while too few nodes are connected or can vote, which redlock_health() reports, while
- * this client has the lock or already waits for it, or just after it has passed the lock to another
- * waiter.
+ * Set this function as the `on_wait` option to log or display why a long wait has not ended, such
+ * as a busy lock or an outage. It runs on the thread of the acquire, after the first failed attempt
+ * and whenever a later attempt fails for another reason.
  *
- * The acquire keeps its place among the waiters. It continues in the background and may be granted
- * meanwhile, so return promptly. The callback may call any function except redlock_client_free().
- * To end the wait, call redlock_cancel().
+ * Do not rely on the callback to detect every wait, because it is called only after an attempt. The
+ * client makes none while too few nodes are connected or can vote, which redlock_health() reports.
+ * It also makes none while it already holds or waits for the same key, or just after it has passed
+ * the lock to another waiter.
+ *
+ * Return from the callback promptly. The acquire keeps its place among the waiters and continues in
+ * the background, so the lock may be granted, and start to expire, while the callback runs. The
+ * callback may call any function except redlock_client_free(). To end the wait, call
+ * redlock_cancel().
  *
  * @param context  The `wait_context` option.
  * @param reason   The result of the attempt, such as REDLOCK_BUSY or REDLOCK_NO_QUORUM, with the
@@ -855,14 +876,18 @@ struct redlock_lock_options {
     /** Time to keep trying, or REDLOCK_WAIT_FOREVER. The default, 0, makes one attempt. */
     int64_t wait_ms;
 
-    /** Shortest delay before a wait tries the lock again, at least 1. Default: 10. */
+    /**
+     * Shortest delay before a waiting acquire tries a busy lock again, at least 1. Raise it to send
+     * fewer commands while waiting. Default: 10.
+     */
     int64_t retry_base_ms;
 
     /**
-     * The delay grows up to this value, with jitter. It can grow to a second while the client is
-     * queued to be woken by a release, or if competing clients keep splitting the vote. It matters
-     * only when no wake-up comes, as after another library's release. Must be at least
-     * `retry_base_ms`. Default: 150.
+     * Longest delay between two tries of a waiting acquire, at least `retry_base_ms`. Raise it to
+     * poll the nodes less often. A release by this library normally wakes the waiter at once, so
+     * the delay matters mainly after an expiry or another library's release. It can grow to a
+     * second, whatever this value is, while the client is queued for such a wake-up or competing
+     * clients keep splitting the nodes between them. Default: 150.
      */
     int64_t retry_cap_ms;
 
@@ -921,17 +946,21 @@ struct redlock_lock_options {
      * Use this for a short job that several hosts start on the same schedule. Without it, the first
      * host could finish before the second one starts, and both would run the job. Default: 0.
      *
-     * An early release returns at once and leaves the key to expire at the end of this time. Until
-     * then no client can acquire the lock, including this one. The time may exceed the lock's TTL,
-     * but not `max_ttl_ms`. It does not extend the lock: if the owner crashes, the key still
-     * expires with its TTL.
+     * Release the lock as usual when the job ends. The release returns at once, and leaves the key
+     * to expire at the end of `min_hold_ms`. Until then no client can acquire the lock, including
+     * this one. `min_hold_ms` may exceed the lock's TTL, but not `max_ttl_ms`. It does not extend
+     * the lock: if the owner crashes, the key still expires with its TTL.
      *
-     * Also set a short `wait_ms`, well below this time. Hosts that start at the same moment can
-     * each get a minority of the nodes, and without a retry none of them would run the job.
+     * If you set `min_hold_ms`, also set a `wait_ms` that is well below it. Hosts that start at the
+     * same moment can each get a minority of the nodes, and without a retry none of them would run
+     * the job.
      */
     int64_t min_hold_ms;
 
-    /** Callback for the reason of a wait. redlock_start_acquire() ignores it. Default: NULL. */
+    /**
+     * Function that is told why a blocking acquire is still waiting, so that you can log it; see
+     * ::redlock_wait_fn. redlock_start_acquire() ignores it. Default: NULL.
+     */
     redlock_wait_fn *on_wait;
 
     /** Argument for `on_wait`. */
@@ -963,8 +992,9 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
  * never revives a lock that has ended, because another owner may have held it in between. Acquire
  * the lock again in that case.
  *
- * If `ttl_ms` is less than the remaining time, the lock's deadline moves earlier at once, even if
- * the call fails. The keys on the nodes keep their longer TTL.
+ * Do not pass a `ttl_ms` below the remaining time in order to free the lock sooner. Your own
+ * deadline then moves earlier at once, even if the call fails, but the keys on the nodes keep their
+ * longer TTL, so other clients still wait. Use redlock_release() instead.
  *
  * Extending normally uses a Lua script. If a server denies scripts, the client uses `SET IFEQ`
  * instead, which needs Redis 8.4 or Valkey 8.1. From then on, a TTL above the longest that the lock
@@ -993,10 +1023,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  * with overlapping sets of keys cannot deadlock, because all of them take the keys in byte order.
  * On a Redis Cluster, the keys may belong to different shards.
  *
- * While the call waits for a busy key, it holds and renews the keys that sort before that one. If
- * one of them is lost, the call starts again while `wait_ms` allows. After a failure there is
- * nothing to release: all keys are deleted in the background, regardless of `min_hold_ms`, and no
- * callback runs.
+ * While the call waits for a busy key, it holds and renews the keys that sort before that one, so a
+ * long `wait_ms` keeps other clients from those keys too. If one of them is lost, the call starts
+ * again while `wait_ms` allows. After a failure there is nothing to release: all keys are deleted
+ * in the background, regardless of `min_hold_ms`, and no callback runs.
  *
  * Each key gets an ordinary handle with its own deadline, fencing token and events. Your work is
  * protected only while all of them are held, which redlock_remaining_all_ms() checks. Check it
@@ -1058,12 +1088,15 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
 /**
  * Acquire one of the `limit` permits of a semaphore.
  *
- * Each permit is an ordinary lock, with a key such as `export:{permit}:2`; see redlock_key(). The
- * keys share a Redis Cluster hash slot. A lock whose key is `name` itself is unrelated, so holding
- * it does not keep anyone from getting a permit.
+ * Use a semaphore to let up to `limit` owners work at once. Each owner holds one permit, which is
+ * an ordinary lock that you extend and release as usual. Its key looks like `export:{permit}:2` for
+ * the name `export`; see redlock_key(). A lock whose key is `name` itself is unrelated, so holding
+ * it does not keep anyone from getting a permit. On a Redis Cluster, all permits are in one hash
+ * slot.
  *
- * The call takes any free permit. With a wait, it queues for whichever is freed next, and the
- * queue works like that for a lock. Without a wait, it does not queue, so it can overtake waiters.
+ * The call takes any free permit. Set the `wait_ms` option to wait for one if all are in use.
+ * Waiting clients get the permits in their order of arrival. A call without `wait_ms` does not join
+ * that queue, so it can take a permit ahead of them.
  *
  * The nodes do not store the limit, so give every call the same one. If calls disagree, the number
  * of owners can reach the largest limit, and a waiter can be held up behind one with a smaller
@@ -1201,8 +1234,9 @@ REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
 /**
  * Copy the value that the nodes store at the lock's key, for example to log it.
  *
- * The value is 32 random hexadecimal digits, then `:redlock`, then `:` and the label if there is
- * one.
+ * Compare the value with the output of `GET key` to see whether a node stores this lock. It is 32
+ * random hexadecimal digits, then `:redlock`, then `:` and the client's `label` option unless that
+ * is empty.
  *
  * Thread-safe. Does not block, and does not change the lock.
  *
@@ -1252,9 +1286,9 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  * ends. If this call fails, you still own the handle and must release it. Its renewal may have
  * stopped.
  *
- * The call first waits for a running renewal, and for nodes that have not answered the acquire yet,
- * so that the next owner can rely on as many nodes as possible. It stops waiting for those nodes
- * when half of the TTL is used up.
+ * Expect a short delay if a node is slow. The call first waits for a running renewal, and for nodes
+ * that have not answered the acquire yet, because the next owner can rely only on the nodes that
+ * have confirmed the lock. It stops waiting for those nodes when half of the TTL is used up.
  *
  * Thread safety is as for redlock_release(). Blocks for at most one node timeout. With
  * `external_loop` it returns REDLOCK_PENDING instead: call it again after redlock_process().
@@ -1277,16 +1311,18 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
  * extend it. The handle has the lock's fencing token, label and TTL. In strict mode, the TTL is
  * limited to this client's `max_ttl_ms`.
  *
- * This process becomes the only owner: releasing or losing the lock deletes its keys. To pass it
- * on, detach it again and use the new ticket.
+ * After the import, this process is the lock's only owner, and releasing or losing the lock deletes
+ * its keys. Do not import the same ticket anywhere else. To pass the lock on, call redlock_detach()
+ * again and hand over the new ticket.
  *
- * An imported lock survives fewer faults than one that this client acquired. Its key is never
- * restored on a node that has lost it. A node that has restarted since the detach no longer counts
- * towards its quorum, unless the node syncs every write to disk. The servers must also permit
- * scripts, or the lock cannot be extended.
+ * Finish the work of an imported lock before you restart nodes, because it survives fewer faults
+ * than a lock that this client acquired. Its key is never restored on a node that has lost it. A
+ * node that has restarted since the detach no longer counts towards its quorum, unless the node
+ * syncs every write to disk. The servers must also permit scripts, or the lock cannot be extended.
  *
- * If the lock was acquired with `min_hold_ms`, the rest of that time still applies. It is computed
- * from the wall clocks of both hosts, so it is only as accurate as they are.
+ * If the lock was acquired with `min_hold_ms`, a release by this process still leaves the key until
+ * that time has passed. Keep the wall clocks of the detaching and the importing host synchronized,
+ * because the remaining time is computed from both.
  *
  * Thread-safe. Does not block and sends nothing.
  *
@@ -1357,8 +1393,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_
 /**
  * Receive the result of redlock_start_release().
  *
- * Called exactly once, before REDLOCK_EVENT_CLOSED. The threading rules of ::redlock_event_fn
- * apply.
+ * The function is called exactly once, so it may free `context`, unless the lock's `on_event`
+ * callback uses that too: REDLOCK_EVENT_CLOSED comes afterwards. It runs on the same thread and
+ * under the same rules as a ::redlock_event_fn.
  *
  * @param context  The argument of redlock_start_release().
  * @param lock     Valid until the callback returns. redlock_poll_result() gives the details of a
@@ -1370,8 +1407,9 @@ typedef void redlock_release_fn(void *context, const redlock_lock *lock, int res
 /**
  * Start redlock_release() without waiting for its result.
  *
- * The library takes over the handle and frees it when the release has ended. Do not release it
- * again. The lock's cancel handle no longer applies.
+ * Use this where you must not block, as in an event loop. The library takes over the lock's handle
+ * and frees it when the release has ended, so do not release it again. redlock_cancel() cannot
+ * interrupt the release.
  *
  * Any thread may call this, but no thread may use the handle afterwards. Does not block.
  *
@@ -1430,8 +1468,9 @@ REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
  * `external_loop`, no other function sends requests or renews locks. Call it soon after starting an
  * acquire or extend, because the lock's validity already counts from that start.
  *
- * One call may leave callbacks for the next. In that case, redlock_fd() stays readable and
- * redlock_next_timeout_ms() returns 0, so your loop needs no special handling.
+ * If many callbacks are due, redlock_process() may leave some of them for its next call. In that
+ * case, redlock_fd() stays readable and redlock_next_timeout_ms() returns 0, so your loop needs no
+ * special handling.
  *
  * One thread at a time. Does not block.
  *

@@ -13,8 +13,9 @@
  * function that it wraps, and native_handle() gives access to the rest of the C API. Threads may
  * share a client. Do not move, release or destroy a lock while another thread uses it.
  *
- * A lock keeps its client's connections open, so the two may be destroyed in any order. Destroying
- * the last of them waits for the client's callbacks, so do not do that in a callback.
+ * You may destroy a client before its locks, because each lock keeps the connections open.
+ * Whichever of these objects is destroyed last waits for the client's callbacks to finish, so
+ * destroying it inside a callback would deadlock.
  */
 #ifndef REDLOCK_HPP
 #define REDLOCK_HPP
@@ -233,8 +234,9 @@ struct lock_options {
      * your work. With acquire_all(), it is called for each key that is lost. The call can come
      * late, so also check lock::is_held() before important steps.
      *
-     * The function runs on the client's callback thread, possibly before the acquire has returned.
-     * It must not throw. This option replaces `native.on_event`.
+     * The function runs on the client's callback thread, possibly before the acquire has returned,
+     * so share data with it through atomics or a mutex. It must not throw. This option replaces
+     * `native.on_event`.
      *
      * The function never runs for a lock that has been destroyed, released or detached, so it may
      * refer to variables that were declared before the lock. To ensure that, those operations wait
@@ -565,7 +567,8 @@ class client
  * A key that works with std::unique_lock, std::scoped_lock and their timed forms. Threads may share
  * it. It is not recursive, and it is renewed while it is locked.
  *
- * Unlike a local mutex it can be lost, and unlock() cannot report that. Check it during the work:
+ * Unlike a local mutex, a redlock::mutex can be lost while it is locked, for example during an
+ * outage, and unlock() cannot report that. Check it before each step of the work:
  *
  * @code
  * redlock::mutex report(client, "report", 30s);

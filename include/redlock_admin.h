@@ -16,14 +16,14 @@ extern "C" {
 /**
  * A flag for redlock_initialize_nodes() that makes new nodes usable at once.
  *
- * Strict mode cannot tell a new node from one that has lost its data, so it normally waits for one
- * quarantine before it uses the node. With this flag, you guarantee that no client holds or is
- * acquiring a lock on these nodes, and the wait is skipped. The flag has no effect if any node is
- * already initialized.
+ * Strict mode cannot tell a new node from one that has lost its data, so it normally waits a little
+ * longer than `max_ttl_ms` before it uses the node. With this flag, you guarantee that no client
+ * holds or is acquiring a lock on these nodes, and the wait is skipped. The flag has no effect if
+ * any node is already initialized.
  *
- * Use it only for servers that no client has used for locks, and never in start-up code that also
- * runs after a crash. If all nodes have lost their data, they look new, and the flag then lets each
- * held lock get a second owner.
+ * Use REDLOCK_ASSUME_NO_LOCKS only for servers that no client has used for locks, and never in
+ * start-up code that also runs after a crash. If all nodes have lost their data, they look new, and
+ * the flag then lets each held lock get a second owner.
  */
 #define REDLOCK_ASSUME_NO_LOCKS 1u
 
@@ -42,7 +42,7 @@ extern "C" {
  * Prepare the nodes for fencing tokens, and report whether all of them are ready.
  *
  * Call this once before the first acquire with the `fence` option. Strict mode without fencing does
- * not need it: new nodes become usable by themselves after one quarantine (see `max_ttl_ms`).
+ * not need it: new nodes become usable by themselves after a little more than `max_ttl_ms`.
  *
  * The call stores no settings on the nodes, so other applications are not affected. It can be
  * repeated at any time, for example to learn when a restarted or replaced node has recovered.

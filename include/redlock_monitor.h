@@ -2,7 +2,8 @@
  * @file
  * Monitoring: per-node results, the inspection of a key, node health and statistics.
  *
- * The conventions of redlock.h apply. No function in this header changes a lock.
+ * Use these functions for health checks, metrics and diagnosis. None of them changes a lock. They
+ * follow the rules for results, threads and blocking at the top of redlock.h.
  *
  * A node's reply to a lock request is called its vote. A node "cannot vote" while the client does
  * not count its replies towards a quorum, for example because it is a replica, or because it is in
@@ -55,9 +56,9 @@ REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_r
  * three. At 0, one more node that loses the key ends the lock. Automatic renewal raises the margin
  * again when nodes come back.
  *
- * The margin does not show whether the next renewal can succeed, so check redlock_health() as well.
- * An unreachable node still counts until its copy of the key would have expired, because it cannot
- * grant the lock to anyone else before then.
+ * This count of spare nodes does not show whether the next renewal can succeed, so check
+ * redlock_health() as well. An unreachable node still counts until its copy of the key would have
+ * expired, because it cannot grant the lock to anyone else before then.
  *
  * Thread-safe. Does not block.
  *
@@ -79,8 +80,9 @@ typedef enum redlock_lock_state {
  * The state of a key, from redlock_inspect() or redlock_list().
  *
  * The nodes can store different values at the key, for example while clients compete for it. The
- * fields describe the most common value. If that value is on fewer nodes than a quorum,
- * `remaining_ms` is the time until its last copy expires.
+ * fields describe the most common value, so check `state` before you treat `owner` as the holder of
+ * the lock. If that value is on fewer nodes than a quorum, `remaining_ms` is the time until its
+ * last copy expires.
  */
 typedef struct redlock_inspection {
     redlock_lock_state state; /**< Whether the lock is held. */
@@ -106,12 +108,14 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
 /**
  * Look up the owner of a key. The result may be out of date by the time the call returns.
  *
- * Use this for display and diagnosis. To get a lock, acquire it without looking first.
+ * Use this function only for display and diagnosis. To get a lock, call redlock_acquire() without
+ * looking first, because another client can take the key between the two calls.
  *
- * A node that has lost its data may have forgotten an owner that is still running. In strict mode,
- * such a node cannot vote, and the state is REDLOCK_LOCK_UNKNOWN if the other nodes do not settle
- * the question. Standard mode does not know which nodes have lost data, so it reports a lock that a
- * restart has erased as REDLOCK_LOCK_FREE.
+ * Do not take REDLOCK_LOCK_FREE as proof that the last owner has stopped, because a node that has
+ * lost its data may have forgotten an owner that is still running. In strict mode, such a node
+ * cannot vote, and the state is REDLOCK_LOCK_UNKNOWN if the other nodes do not settle the question.
+ * Standard mode does not know which nodes have lost data, so it reports a lock that a restart has
+ * erased as REDLOCK_LOCK_FREE.
  *
  * Thread-safe. Blocks for at most the connect timeout plus one node timeout. Not available with
  * `external_loop`.
@@ -237,7 +241,9 @@ typedef enum redlock_eligibility {
 /**
  * Whether a node has the counters that it needs to issue fencing tokens to this client.
  *
- * redlock_initialize_nodes() creates them. A node issues tokens only while it can also vote.
+ * Check this state if an acquire with the `fence` option fails. On new nodes, call
+ * redlock_initialize_nodes() to create the token counters. A node that has them still issues no
+ * tokens while it cannot vote, so check `can_vote` too.
  */
 typedef enum redlock_fencing_state {
     REDLOCK_FENCING_UNKNOWN = 0, /**< Not read, as in standard mode. */
