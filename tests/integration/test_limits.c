@@ -215,8 +215,7 @@ START_TEST(test_wait_ending_mid_attempt_reports_the_previous_cause)
         proxy_set_at(proxies[i], "EVAL", 1, PROXY_REPLIES, PROXY_HOLD);
     assert_rc(try_lock(client, &request), REDLOCK_TIMED_OUT);
     assert_rc(test_error()->cause, REDLOCK_BUSY);
-    /* A waiter also registers on one node, with a SET before each BLPOP. */
-    ck_assert_int_eq(proxy_count(proxies[0], "SET") - proxy_count(proxies[0], "BLPOP"), 2);
+    ck_assert_uint_eq(stats_of(client).attempts, 2);
     for (int i = 0; i < 3; i++)
         proxy_cut(proxies[i]);
     redlock_client_free(client);
