@@ -182,8 +182,10 @@ typedef struct redlock_error redlock_error;
  * @param error    Receives the details of a failure. May be NULL.
  * @return REDLOCK_OK; REDLOCK_ERR_MISCONFIGURED if a server is listed twice;
  *         REDLOCK_ERR_UNSUPPORTED if this build has no TLS, or if the program contains an
- *         incompatible hiredis; REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_LIMIT, REDLOCK_ERR_MEMORY or
- *         REDLOCK_ERR_SYSTEM. An unreachable node is not an error.
+ *         incompatible hiredis; REDLOCK_ERR_ARGUMENT for an invalid URI or option;
+ *         REDLOCK_ERR_LIMIT for too many nodes or a text that is too long; REDLOCK_ERR_MEMORY; or
+ *         REDLOCK_ERR_SYSTEM if the system refuses a resource. An unreachable node is not an error,
+ *         so call redlock_wait_ready() to find out whether the client can lock.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
                                                     const redlock_options *options,
