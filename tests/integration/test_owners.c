@@ -429,13 +429,14 @@ START_TEST(test_forced_release_wakes_a_waiter_with_a_larger_fencing_token)
     waiter = new_client(uris, NODES, &options);
     AWAIT(is_idle_with_nodes(waiter, NODES));
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.retry_base_ms = request.options.retry_cap_ms = UNREACHED_MS;
     assert_rc(redlock_start_acquire(waiter, "job", TTL_MS, &request.options, &next, NULL),
               REDLOCK_OK);
     AWAIT(servers_with_key("libredlock:waiting:{job}") == 1 && is_idle_with_nodes(waiter, NODES));
 
     assert_rc(redlock_force_release(client, "job", 0, NULL, &released, test_error()), REDLOCK_OK);
     ck_assert_pstr_eq(redlock_owner_label(released.owner), LABEL);
+    AWAIT(servers_count_all("lpush") ==
+          1); /* It can overtake the release, so the waiter polls too. */
     AWAIT(redlock_is_held(next));
     ck_assert_int_gt(redlock_fencing_token(next), redlock_fencing_token(stuck));
     assert_rc(redlock_release(stuck, test_error()), REDLOCK_LOST);

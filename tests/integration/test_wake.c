@@ -198,6 +198,9 @@ END_TEST
 
 /* ---- overhead and fallbacks ---------------------------------------------- */
 
+/* A test that rules out polling uses one node. With several, a wake-up can overtake the release,
+ * and then only a poll finds the lock. */
+
 static _Atomic int warnings;
 
 static void on_line(void *context, int level, const char *line)
@@ -271,24 +274,21 @@ END_TEST
  */
 START_TEST(test_documented_permissions_allow_wake_ups)
 {
-    char uris[N][64];
-    const char *list[N];
+    char uri[64];
+    const char *list[] = {uri};
     struct lock_request request = lock_request(60000, 0);
     struct waiter waiter = {.request = waiting_request(REDLOCK_WAIT_FOREVER), .rc = 1};
     redlock_client *client;
     redlock_lock *lock;
     pthread_t id;
 
-    for (int i = 0; i < N; i++) {
-        (void)servers_command(i, "ACL", "SETUSER", "locks", "on", ">pw", "~job", "~libredlock:*",
-                              "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del",
-                              "+pexpire", "+time", "+blpop", "+lpush", "+ltrim", "+mget",
-                              "+client|setname", NULL);
-        (void)snprintf(uris[i], sizeof uris[i], "redis://locks:pw@127.0.0.1:%d", servers_port(i));
-        list[i] = uris[i];
-    }
-    client = connect_client_to(list, NULL);
-    waiter.client = connect_client_to(list, NULL);
+    (void)servers_command(0, "ACL", "SETUSER", "locks", "on", ">pw", "~job", "~libredlock:*",
+                          "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del",
+                          "+pexpire", "+time", "+blpop", "+lpush", "+ltrim", "+mget",
+                          "+client|setname", NULL);
+    (void)snprintf(uri, sizeof uri, "redis://locks:pw@127.0.0.1:%d", servers_port(0));
+    client = client_of(list, 1, UNREACHED_MS);
+    waiter.client = client_of(list, 1, UNREACHED_MS);
     waiter.request.options.retry_base_ms = waiter.request.options.retry_cap_ms = 600000;
     lock = acquire(client, &request);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
@@ -343,7 +343,8 @@ END_TEST
 
 START_TEST(test_async_release_wakes_a_waiter)
 {
-    redlock_client *client = connect_client(), *other = connect_client();
+    redlock_client *client = client_of(servers_uris(), 1, UNREACHED_MS);
+    redlock_client *other = client_of(servers_uris(), 1, UNREACHED_MS);
     struct lock_request request = lock_request(60000, 0);
     redlock_lock *lock = acquire(client, &request);
     struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
