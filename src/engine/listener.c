@@ -23,6 +23,17 @@ enum {
 
 #define WAKEUP_PERMISSIONS "+blpop +lpush +ltrim +pexpire +del +set on ~libredlock:*"
 
+/* Return the index of the key's listener, or REDLOCK__MAX_LISTENERS if it has none. */
+static uint32_t find_listener(const struct redlock__listener_table *table,
+                              const struct redlock__key *key)
+{
+    uint32_t i = 0;
+
+    while (i < REDLOCK__MAX_LISTENERS && table->entries[i].key != key)
+        i++;
+    return i;
+}
+
 /* ---- Nodes ---- */
 
 void redlock__listener_handle_handshake(struct redlock__listener_table *table, uint32_t node)
@@ -108,16 +119,21 @@ static void handle_error(struct redlock__listener_table *table, uint32_t node,
 void redlock__listener_handle_event(struct redlock__listener_table *table, uint32_t node,
                                     const struct redlock__conn_event *event, int64_t now_ns)
 {
-    if (event->reply.vote == REDLOCK_VOTE_ERROR)
-        handle_error(table, node, &event->reply, now_ns);
+    uint32_t i = find_listener(table, event->tag.owner); /* The key may have been freed. */
+
+    if (event->reply.vote != REDLOCK_VOTE_ERROR)
+        return;
+    handle_error(table, node, &event->reply, now_ns);
+    if (i < REDLOCK__MAX_LISTENERS && redlock__refusal_is_permanent(event->reply.refusal))
+        table->entries[i].retry_ns = redlock__after_ms(now_ns, REFUSED_MS);
 }
 
 /* Queue a command with one number on the main connection to the key's wake-up node, if it has one.
  */
-static void send_command(struct redlock__listener_table *table, const struct redlock__key *key,
+static void send_command(struct redlock__listener_table *table, struct redlock__key *key,
                          enum redlock__command command, int64_t number, int64_t now_ns)
 {
-    struct redlock__tag tag = {.command = command};
+    struct redlock__tag tag = {.owner = key, .command = command};
     struct redlock__args args = {.key = key->bytes, .key_len = key->len, .numbers = {number}};
     uint32_t node = redlock__wakeup_node(table, key);
     int64_t deadline_ns = redlock__pool_node_deadline(table->pool, WAITING_TTL_MS, now_ns);
@@ -127,25 +143,14 @@ static void send_command(struct redlock__listener_table *table, const struct red
                                       deadline_ns, now_ns);
 }
 
-void redlock__listener_pass_on(struct redlock__listener_table *table,
-                               const struct redlock__key *key, uint32_t number, int64_t now_ns)
+void redlock__listener_pass_on(struct redlock__listener_table *table, struct redlock__key *key,
+                               uint32_t number, int64_t now_ns)
 {
     send_command(table, key, REDLOCK__CMD_WAKE_PUSH, number, now_ns);
     send_command(table, key, REDLOCK__CMD_WAKE_EXPIRE, WAKEUP_TTL_MS, now_ns);
 }
 
 /* ---- Listeners ---- */
-
-/* Return the index of the key's listener, or REDLOCK__MAX_LISTENERS if it has none. */
-static uint32_t find_listener(const struct redlock__listener_table *table,
-                              const struct redlock__key *key)
-{
-    uint32_t i = 0;
-
-    while (i < REDLOCK__MAX_LISTENERS && table->entries[i].key != key)
-        i++;
-    return i;
-}
 
 enum redlock__listener_state redlock__listener_state(const struct redlock__listener_table *table,
                                                      const struct redlock__key *key)

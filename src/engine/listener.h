@@ -100,8 +100,8 @@ void redlock__listener_stop(struct redlock__listener_table *table, const struct 
                             int64_t now_ns);
 
 /* Give a wake-up for the permit with `number`, which this client will not use, to the next one. */
-void redlock__listener_pass_on(struct redlock__listener_table *table,
-                               const struct redlock__key *key, uint32_t number, int64_t now_ns);
+void redlock__listener_pass_on(struct redlock__listener_table *table, struct redlock__key *key,
+                               uint32_t number, int64_t now_ns);
 
 /* Process the events of a listener's connection, and add the permits that its wake-ups name to
  * `woken`. Return false if nothing happened. */

@@ -357,8 +357,9 @@ START_TEST(test_polling_waiter_gets_a_share_against_sixteen_threads)
         sim_set_error(sim, i, SIM_WAITING, "NOPERM this user has no permissions to run it");
     sim_at(sim, 0, step_workers, &workers);
     sim_run(sim, 30 * SIM_S);
-    ck_assert_uint_ge(workers.turns[0], 10000);
-    ck_assert_uint_ge(workers.turns[1], workers.turns[0] / 40);
+    ck_assert_uint_ge(workers.turns[0] + workers.turns[1], 12000);
+    ck_assert_uint_ge(workers.turns[0], workers.turns[1]);
+    ck_assert_uint_ge(workers.turns[1], workers.turns[0] / 10);
     ck_assert_ptr_null(sim_violation(sim));
     sim_free(sim);
 }
