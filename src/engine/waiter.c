@@ -133,6 +133,10 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
         redlock__min(lease->backoff.cap_ms, redlock__max(2 * lease->backoff.base_ms, waited_ms));
     int64_t min_ms = redlock__max(lease->backoff.base_ms, max_ms / 2);
 
+    if (wait->polled_ns < wait->turn_until_ns) { /* The other waiters are leaving the lock alone. */
+        min_ms = redlock__min(min_ms, REDLOCK__TURN_MS / 8);
+        max_ms = redlock__min(max_ms, REDLOCK__TURN_MS / 4);
+    }
     if (patient && wait->moving && listener >= REDLOCK__LISTENER_READY) {
         min_ms = redlock__max(min_ms, MAX_POLL_MS / 2);
         max_ms = redlock__max(max_ms, MAX_POLL_MS - REDLOCK__TURN_MS);
@@ -159,7 +163,8 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
  * 5. Otherwise it polls, just after the owner's key expires or after a random delay:
  *    - 500 to 750 ms while it listens and the lock is passing from waiter to waiter;
  *    - else a quarter to half of the time waited while it is blocked, up to a second;
- *    - in any case half to all of the time waited, from retry_base_ms up to retry_cap_ms.
+ *    - at least half to all of the time waited, from retry_base_ms up to retry_cap_ms. That part
+ *      is limited to a quarter of a turn just after a wake-up, which may have come too early.
  */
 static struct step next_step(const struct redlock__waiter *waiter,
                              const struct redlock__lease *lease, int64_t now_ns)

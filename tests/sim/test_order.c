@@ -168,6 +168,25 @@ START_TEST(test_wake_ups_that_overtake_the_release_cost_one_short_backoff)
 }
 END_TEST
 
+START_TEST(test_waiter_that_is_woken_too_early_retries_within_its_turn)
+{
+    struct sim *sim = scenario_new(NODES, 2, (uint64_t)_i);
+    struct redlock__lease_config config = sim_lock_config(10000);
+    struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000), *lock;
+
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.retry_base_ms = config.retry_cap_ms = 60000;
+    lock = sim_acquire(sim, 1, "k", &config, NULL);
+    sim_run(sim, SIM_S);
+    for (uint32_t i = 0; i < NODES; i++)
+        if (i != scenario_wake_node(sim))
+            sim_latency(sim, 0, (int)i, 100 * SIM_MS, 100 * SIM_MS);
+    ck_assert_int_eq(sim_release(sim, held), REDLOCK_OK);
+    scenario_await_within(sim, lock, 200 * SIM_MS);
+    end_crowd(sim);
+}
+END_TEST
+
 START_TEST(test_first_handover_takes_two_round_trips)
 {
     struct sim_config config = sim_defaults(NODES, 2, 1);
@@ -453,6 +472,7 @@ int main(void)
                         (int)(sizeof order_cases / sizeof order_cases[0]));
     tcase_add_loop_test(t, test_turn_key_protects_the_handover_to_a_distant_client, 0, 2);
     tcase_add_loop_test(t, test_wake_ups_that_overtake_the_release_cost_one_short_backoff, 0, 4);
+    tcase_add_loop_test(t, test_waiter_that_is_woken_too_early_retries_within_its_turn, 0, 5);
     tcase_add_loop_test(t, test_first_handover_takes_two_round_trips, 0, 2);
     tcase_add_loop_test(t, test_fault_delays_the_next_owner_by_about_a_second, 0, 10 * FAULTS);
     tcase_add_loop_test(t, test_turn_key_that_outlasts_a_turn_is_ignored, 0, 2);
