@@ -511,7 +511,7 @@ static bool is_accurate(const struct lifecycle *run, const struct injection *inj
      */
     if (strcmp(injection->function, "CRYPTO_malloc") == 0 && !injection->persistent &&
         run->error.code == REDLOCK_NO_QUORUM)
-        return strstr(run->error.message, "(TLS: ") != NULL;
+        return strstr(run->error.message, ": TLS: ") != NULL;
     switch (run->error.code) {
     case REDLOCK_OK:
         return has_succeeded(run);
