@@ -510,7 +510,7 @@ static void begin_yield(struct redlock__waiter *waiter, struct redlock__key *key
         key->yield_until_ns = redlock__min(end_ns, now_ns + share_ns);
 
     /* A client that can only poll never finds the lock free between two local owners. */
-    key->handovers = head != NULL ? (uint8_t)((key->handovers + 1) % PAUSE_HANDOVERS) : 0;
+    key->handovers = (uint8_t)(head != NULL ? (key->handovers + 1) % PAUSE_HANDOVERS : 0);
     if (head != NULL && key->handovers == 0 && ensure_wait(key) != NULL)
         key->wait->pause_until_ns =
             now_ns + redlock__ms_to_ns(head->backoff.base_ms) / PAUSE_DIVISOR;
