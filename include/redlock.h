@@ -880,7 +880,7 @@ struct redlock_lock_options {
 
     /**
      * Shortest delay before a waiting acquire tries a busy lock again, at least 1. Raise it to send
-     * fewer commands while waiting. Default: 10.
+     * fewer commands while waiting. The delay can be shorter just after a wake-up. Default: 10.
      */
     int64_t retry_base_ms;
 
