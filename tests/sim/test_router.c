@@ -300,6 +300,28 @@ START_TEST(test_members_that_name_each_other_cause_no_loop)
 }
 END_TEST
 
+/* Each import of one ticket sends the same release, and repeats it at its own pace. */
+START_TEST(test_equal_releases_of_several_imports_are_no_loop)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *lock = sim_lock_now(sim, 0, "a", TTL_MS);
+    struct redlock__ticket ticket = sim_write_ticket(sim, lock);
+    uint32_t target = sim_primary(sim, SPARE);
+
+    sim_free_lock(sim, lock, true);
+    sim_begin_migration(sim, range_of("a"), SPARE);
+    sim->topology.hosts[target].stuck = true;
+    sim_finish_migration(sim, range_of("a"), 0, 0);
+    for (int i = 0; i < 10; i++)
+        sim_free_lock(sim, sim_import(sim, 0, "a", &ticket, TTL_MS), false);
+    sim_run(sim, SIM_S);
+    sim->topology.hosts[target].stuck = false;
+    sim_inform(sim, target, 0);
+    sim_run(sim, SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
 /* ---- releases ----------------------------------------------------------- */
 
 START_TEST(test_release_follows_a_redirection)
@@ -517,6 +539,26 @@ START_TEST(test_checker_finds_a_loop_of_redirections)
 }
 END_TEST
 
+START_TEST(test_checker_finds_a_loop_of_redirected_releases)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *lock = sim_lock_now(sim, 0, "a", TTL_MS);
+    struct redlock__value value = redlock__claim_value(lock->lease->claim);
+    struct redlock__bytes request = {0};
+
+    redlock__encode(&request, REDLOCK__CMD_RELEASE,
+                    &(struct redlock__args){.key = "a", .key_len = 1, .value = value.text});
+    sim_pause_client(sim, 0);
+    for (int i = 0; i < 200; i++) {
+        sim_net_send(sim, sim_conn_of(sim, 0, 0), request.data, request.len);
+        sim_run(sim, 500 * SIM_US);
+    }
+    ck_assert_uint_gt(sim_violations(sim, SIM_CHECK_SPIN), 0);
+    redlock__bytes_free(&request);
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_checker_finds_a_loop_of_connects)
 {
     struct sim *sim = new_cluster();
@@ -548,6 +590,7 @@ int main(void)
     tcase_add_loop_test(t, test_job_learns_at_once_that_a_failover_lost_its_key, 0, SHARDS);
     tcase_add_test(t, test_clients_stay_when_their_seed_joins_another_cluster);
     tcase_add_test(t, test_members_that_name_each_other_cause_no_loop);
+    tcase_add_test(t, test_equal_releases_of_several_imports_are_no_loop);
     tcase_add_loop_test(t, test_release_follows_a_redirection, 0, 2);
     tcase_add_loop_test(t, test_release_is_repeated_until_the_cluster_is_up, 0, 2);
     tcase_add_loop_test(t, test_release_or_extend_that_overtakes_a_redirected_set_leaves_no_key, 0,
@@ -560,6 +603,7 @@ int main(void)
     tcase_add_test(t, test_closing_client_awaits_a_set_on_a_wait_connection);
     tcase_add_test(t, test_redirections_to_a_dead_member_do_not_pile_up_wait_connections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
+    tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
     return test_run_suite(suite);
 }

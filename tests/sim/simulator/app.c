@@ -176,10 +176,14 @@ struct sim_lock *sim_import_with(struct sim *sim, uint32_t client, const char *k
                                  const struct redlock__ticket *ticket,
                                  const struct redlock__lease_config *config)
 {
+    struct sim_client *importer = &sim->clients[client];
     struct redlock__lease *lease = NULL;
+
+    memcpy(importer->imports[importer->import_count++ % SIM_MAX_IMPORTS].text, ticket->value,
+           sizeof ticket->value);
     sim_trace(sim, "client %u %s: import %.8s, counted set %#x", client, key, ticket->value,
               ticket->counted);
-    if (redlock__engine_import(sim->clients[client].engine, key, strlen(key), ticket, config,
+    if (redlock__engine_import(importer->engine, key, strlen(key), ticket, config,
                                clock_of(sim, client), &lease) != REDLOCK_OK)
         return NULL;
     sim_drive(sim, client);

@@ -232,6 +232,19 @@ void sim_check_connect(struct sim *sim, const struct sim_conn *conn)
                     conn->node);
 }
 
+/* Return how many of the client's locks may have sent the release in `args`. Each import of a
+ * ticket is a lock of its own, although all have the same value. */
+static uint32_t count_senders(const struct sim_client *client, const struct sim_args *args)
+{
+    uint32_t count = 1;
+
+    for (uint32_t k = 0; k < client->import_count && k < SIM_MAX_IMPORTS; k++)
+        for (size_t i = 0; i < args->count; i++)
+            count += args->len[i] == strlen(client->imports[k].text) &&
+                     memcmp(args->data[i], client->imports[k].text, args->len[i]) == 0;
+    return count;
+}
+
 void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
                         const struct sim_args *args)
 {
@@ -244,6 +257,8 @@ void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_c
     /* The other commands are the same in every poll or renewal, whose rate the caller chooses. */
     if (command != SIM_SET && command != SIM_RELEASE && command != SIM_BLPOP)
         return;
+    if (command == SIM_RELEASE)
+        limit *= count_senders(&sim->clients[conn->client], args);
     for (const char *at = args->data[0];
          at < args->data[args->count - 1] + args->len[args->count - 1]; at++)
         hash = hash * 33 + (unsigned char)*at;

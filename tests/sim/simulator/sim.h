@@ -143,7 +143,8 @@ struct sim_trigger {
 
 enum {
     SIM_MAX_TRIGGERS = 4,
-    SIM_REDIRECT_BUCKETS = 31
+    SIM_REDIRECT_BUCKETS = 31,
+    SIM_MAX_IMPORTS = 32
 };
 
 /* Counts events in a period, to detect loops. */
@@ -220,6 +221,8 @@ struct sim_client {
     uint32_t spins;
     bool driving;
     struct sim_rate redirects[SIM_REDIRECT_BUCKETS]; /* by the hash of a request */
+    struct redlock__value imports[SIM_MAX_IMPORTS];  /* values of the latest imports */
+    uint32_t import_count;
 };
 
 /* ---- simulation (sim.c) ------------------------------------------------- */
