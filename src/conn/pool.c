@@ -280,8 +280,8 @@ bool redlock__pool_pull(struct redlock__pool *pool, uint32_t i, int64_t now_ns,
     assert(pool->pending > 0);
     pool->pending -= event->result != REDLOCK__RESULT_TIMEOUT;
     pool->late_replies += event->result == REDLOCK__RESULT_LATE;
-    if (event->result == REDLOCK__RESULT_TIMEOUT)
-        pool->slow_nodes |= redlock__node_bit(i);
+    if (event->result == REDLOCK__RESULT_TIMEOUT) /* One member does not speak for a cluster. */
+        pool->slow_nodes |= redlock__node_bit(i) & ~pool->clusters;
     else if (event->result == REDLOCK__RESULT_REPLY)
         pool->slow_nodes &= ~redlock__node_bit(i);
     return true;

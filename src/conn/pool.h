@@ -46,7 +46,7 @@ struct redlock__pool {
     uint32_t readable;          /* mask of the nodes that may have events to pull */
     uint32_t pending;    /* requests on main connections whose final event has not been pulled */
     uint32_t dirty;      /* mask of the nodes with new output, and REDLOCK__ALL_DIRTY */
-    uint32_t slow_nodes; /* mask of the nodes with no timely reply since their last timeout */
+    uint32_t slow_nodes; /* mask of the single servers with no timely reply since a timeout */
     uint32_t locating;   /* mask of the nodes whose address is being looked up */
     uint32_t clusters;   /* mask of the nodes whose requests are routed by key */
     uint32_t connected_clusters;           /* those of them that can take requests */

@@ -554,8 +554,7 @@ void redlock__waiter_prepare_release(struct redlock__waiter *waiter, struct redl
         return;
     claim->wakeup.node = redlock__node_bit(node);
     redlock__claim_add_nodes(claim, claim->wakeup.node); /* It may never have had the key. */
-    /* A timeout on a cluster's main connection says nothing about the key's shard. */
-    if (!redlock__has_node(waiter->pool->slow_nodes & ~waiter->pool->clusters, node))
+    if (!redlock__has_node(waiter->pool->slow_nodes, node))
         begin_yield(waiter, key, lease, now_ns);
 }
 

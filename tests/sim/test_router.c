@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/probe.h"
 #include "scenario.h"
 #include "support.h"
 
@@ -418,6 +419,54 @@ START_TEST(test_waiter_blocks_on_the_shard_of_its_key)
 }
 END_TEST
 
+/* Freeze the shard that client 0's main connection leads to, and let a request to it time out. */
+static void time_out_main_connection(struct sim *sim)
+{
+    sim_pause_server(sim, SEED);
+    ck_assert_int_eq(sim_try(sim, 0, keys[0], TTL_MS), REDLOCK_NO_QUORUM);
+}
+
+static struct sim_lock *join_queue(struct sim *sim, uint32_t client, const char *key)
+{
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    return sim_acquire(sim, client, key, &config, NULL);
+}
+
+START_TEST(test_owner_yields_to_a_waiter_while_another_shard_is_frozen)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *owner = sim_lock_now(sim, 0, "a", LONG_TTL_MS);
+    struct sim_lock *waiter = join_queue(sim, 1, "a");
+
+    sim_run(sim, 100 * SIM_MS);
+    time_out_main_connection(sim);
+    sim_free_lock(sim, owner, false);
+    (void)join_queue(sim, 0, "a");
+    scenario_await_within(sim, waiter, PROMPT_MS * SIM_MS);
+    ck_assert_pstr_eq(sim_violation(sim), NULL);
+    sim_free(sim);
+}
+END_TEST
+
+START_TEST(test_waiter_respects_a_turn_while_another_shard_is_frozen)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *waiter;
+
+    sim_set_other_owner(sim, sim_primary(sim, 2), "a", 400); /* It expires during the turn. */
+    waiter = join_queue(sim, 0, "a");
+    time_out_main_connection(sim);
+    sim_set_other_owner(sim, sim_primary(sim, 2), "libredlock:turn:{a}", REDLOCK__TURN_MS);
+    sim_run(sim, (REDLOCK__TURN_MS - PROMPT_MS) * SIM_MS);
+    ck_assert_ptr_null(sim_value(sim, 0, "a"));
+    scenario_await_within(sim, waiter, SCENARIO_POLL_NS);
+    ck_assert_pstr_eq(sim_violation(sim), NULL);
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover)
 {
     struct sim_config config = cluster_config(1);
@@ -596,6 +645,8 @@ int main(void)
     tcase_add_loop_test(t, test_release_or_extend_that_overtakes_a_redirected_set_leaves_no_key, 0,
                         3);
     tcase_add_loop_test(t, test_waiter_blocks_on_the_shard_of_its_key, 0, 3);
+    tcase_add_test(t, test_owner_yields_to_a_waiter_while_another_shard_is_frozen);
+    tcase_add_test(t, test_waiter_respects_a_turn_while_another_shard_is_frozen);
     tcase_add_test(t, test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover);
     tcase_add_test(t, test_acknowledged_job_survives_a_stalled_migration_on_a_slow_network);
     tcase_add_loop_test(t, test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails, 0,
