@@ -155,7 +155,7 @@ static void route_event(struct redlock__engine *engine, uint32_t i,
         redlock__waiter_handle_event(&engine->waiter, i, event, now_ns);
         break;
     case REDLOCK__HANDLER_WAKEUPS:
-        redlock__listener_handle_event(&engine->listeners, i, event, now_ns);
+        redlock__waiter_handle_listener_event(&engine->waiter, i, event, now_ns);
         break;
     case REDLOCK__HANDLER_MONITOR:
         if (event->tag.command == REDLOCK__CMD_INFO_SERVER) /* The run ID routes wake-ups. */

@@ -116,16 +116,20 @@ static void handle_error(struct redlock__listener_table *table, uint32_t node,
                 redlock__explain_error(text, reply->refusal, reply->text, WAKEUP_PERMISSIONS));
 }
 
-void redlock__listener_handle_event(struct redlock__listener_table *table, uint32_t node,
-                                    const struct redlock__conn_event *event, int64_t now_ns)
+struct redlock__key *redlock__listener_handle_event(struct redlock__listener_table *table,
+                                                    uint32_t node,
+                                                    const struct redlock__conn_event *event,
+                                                    int64_t now_ns)
 {
     uint32_t i = find_listener(table, event->tag.owner); /* The key may have been freed. */
 
     if (event->reply.vote != REDLOCK_VOTE_ERROR)
-        return;
+        return NULL;
     handle_error(table, node, &event->reply, now_ns);
-    if (i < REDLOCK__MAX_LISTENERS && redlock__refusal_is_permanent(event->reply.refusal))
-        table->entries[i].retry_ns = redlock__after_ms(now_ns, REFUSED_MS);
+    if (i == REDLOCK__MAX_LISTENERS || !redlock__refusal_is_permanent(event->reply.refusal))
+        return NULL;
+    table->entries[i].retry_ns = redlock__after_ms(now_ns, REFUSED_MS);
+    return table->entries[i].key;
 }
 
 /* Queue a command with one number on the main connection to the key's wake-up node, if it has one.

@@ -73,9 +73,12 @@ bool redlock__listener_can_wake(const struct redlock__listener_table *table, uin
 void redlock__listener_handle_failed_push(struct redlock__listener_table *table, uint32_t node,
                                           int64_t now_ns);
 
-/* Handle the outcome of a request that a listener has sent on a main connection. */
-void redlock__listener_handle_event(struct redlock__listener_table *table, uint32_t node,
-                                    const struct redlock__conn_event *event, int64_t now_ns);
+/* Handle the outcome of a request that a listener has sent on a main connection. Return the key if
+ * its waiters can no longer expect a wake-up, and otherwise NULL. */
+struct redlock__key *redlock__listener_handle_event(struct redlock__listener_table *table,
+                                                    uint32_t node,
+                                                    const struct redlock__conn_event *event,
+                                                    int64_t now_ns);
 
 /* ---- Listeners ---- */
 

@@ -619,6 +619,16 @@ void redlock__waiter_handle_event(struct redlock__waiter *waiter, uint32_t node,
         redlock__key_unref(&waiter->leases->keys, key);
 }
 
+void redlock__waiter_handle_listener_event(struct redlock__waiter *waiter, uint32_t node,
+                                           const struct redlock__conn_event *event, int64_t now_ns)
+{
+    struct redlock__key *key =
+        redlock__listener_handle_event(waiter->listeners, node, event, now_ns);
+
+    if (key != NULL) /* Its next poll is due sooner. */
+        redlock__lease_table_schedule(waiter->leases, redlock__queue_head(key));
+}
+
 /* Record the wake-ups for the permits in `woken`. */
 static void handle_wakeups(struct redlock__wait *wait, const struct redlock__permits *woken,
                            int64_t now_ns)

@@ -75,6 +75,10 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
 void redlock__waiter_handle_event(struct redlock__waiter *waiter, uint32_t node,
                                   const struct redlock__conn_event *event, int64_t now_ns);
 
+/* Handle the outcome of a request that a listener has sent on the main connection to `node`. */
+void redlock__waiter_handle_listener_event(struct redlock__waiter *waiter, uint32_t node,
+                                           const struct redlock__conn_event *event, int64_t now_ns);
+
 /* Process the events of all listeners, and free the auxiliary connections that have closed. Return
  * false if there were no events. */
 bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns);

@@ -310,6 +310,32 @@ START_TEST(test_denied_key_costs_no_place_in_the_queue_of_another)
 }
 END_TEST
 
+static bool has_announced_twice(struct sim *sim, void *context)
+{
+    (void)context;
+    return sim_count(sim, 0, SIM_WAITING) >= 2;
+}
+
+/* Without the waiting key, no release sends a wake-up. The client tries that key again later. */
+START_TEST(test_waiter_keeps_its_poll_rate_when_the_waiting_key_is_denied_again)
+{
+    struct sim *sim = scenario_new(1, 1, (uint64_t)_i);
+    struct sim_lock *lock;
+
+    sim_set_other_owner(sim, 0, "k", 0);
+    sim_set_error(
+        sim, 0, SIM_WAITING,
+        "NOPERM this user has no permissions to access one of the keys used as arguments");
+    crowd.limit = 0;
+    lock = start_acquire(sim, 0, REDLOCK_WAIT_FOREVER);
+    ck_assert(sim_run_until(sim, has_announced_twice, NULL, 20 * SIM_S));
+    sim_run(sim, 10 * SIM_MS);
+    sim_delete_key(sim, 0, "k");
+    scenario_await_within(sim, lock, 160 * SIM_MS);
+    end_crowd(sim);
+}
+END_TEST
+
 /* ---- semaphores --------------------------------------------------------- */
 
 static const struct {
@@ -477,6 +503,8 @@ int main(void)
     tcase_add_loop_test(t, test_fault_delays_the_next_owner_by_about_a_second, 0, 10 * FAULTS);
     tcase_add_loop_test(t, test_turn_key_that_outlasts_a_turn_is_ignored, 0, 2);
     tcase_add_test(t, test_denied_key_costs_no_place_in_the_queue_of_another);
+    tcase_add_loop_test(t, test_waiter_keeps_its_poll_rate_when_the_waiting_key_is_denied_again, 0,
+                        5);
 
     t = test_add_case(suite, "semaphores", NULL, NULL);
     tcase_add_loop_test(t, test_a_permit_costs_at_most_35_commands_and_few_permits_are_idle, 0,
