@@ -89,6 +89,8 @@ START_TEST(test_other_data_at_a_permit_is_not_blamed_on_the_name)
     servers_command(0, "LPUSH", "s:{permit}:1", "x", NULL);
     ck_assert_int_eq(RUN(&driver, "run", "-n", "--limit", "1", "s", "true"), 78);
     driver_assert_output(&driver, "a permit of 's' holds data that is not a lock");
+    ck_assert_int_eq(RUN(&driver, "run", "-n", "--json", "--limit", "1", "s", "true"), 78);
+    driver_assert_output(&driver, "a permit holds data that is not a lock");
     ck_assert_int_eq(RUN(&driver, "show", "--limit", "1", "s"), 78);
     driver_assert_output(&driver, "'s:{permit}:1'");
 }

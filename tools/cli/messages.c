@@ -374,13 +374,18 @@ static void report_no_quorum(const struct client *client, const char *key)
                              duration_text(ms, left));
 }
 
+/* Return true if the command's key is the name of a semaphore, of which it wants any permit. */
+static bool takes_permit(const struct client *client)
+{
+    return client->args->limit > 0 && client->args->command == COMMAND_RUN;
+}
+
 static void report_misconfigured(const struct client *client, const char *key)
 {
     struct node_status health;
 
     node_status_read(client, &health);
-    if (client->key_problem != NULL && client->args->limit > 0 &&
-        client->args->command == COMMAND_RUN)
+    if (client->key_problem != NULL && takes_permit(client))
         message_print(client->args,
                       "a permit of %s %s. Choose another name, or find the permit with 'redlock "
                       "show --limit'",
@@ -498,7 +503,8 @@ void message_add_result(json_t **json, const struct client *client, int rc, int 
     char problem[REDLOCK_TEXT_LEN];
 
     if (client->key_problem != NULL)
-        snprintf(problem, sizeof problem, "the key %s", client->key_problem);
+        snprintf(problem, sizeof problem, "%s %s", takes_permit(client) ? "a permit" : "the key",
+                 client->key_problem);
     format_set_text(json, "result", message_result_name(rc));
     format_set_text(json, "text", client->key_problem != NULL ? problem : redlock_strerror(rc));
     format_set(json, "status", json_integer(status));
