@@ -5,7 +5,7 @@
  *
  * - The main connection goes to any member. It reads the slot map (slot_map.h) every second, and
  *   more often after a failure. It moves to the next member, and finally to the seeds, if it fails
- * or its map is not credible.
+ *   or its map is not credible.
  * - Each other member gets a connection when it is first needed. A request waits for that
  *   connection, and MOVED and ASK repeat it on another member, both within its original deadline.
  * - The node counts as connected while any of these connections is. A request for a member that is

@@ -155,11 +155,11 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
  *    attempt is at once. It yields first if this client has just released the key, until it knows
  *    whether that woke another client. If so, it begins to wait without an attempt.
  * 2. A waiter attempts at once when it has a candidate: a wake-up has arrived, or a poll has found
- *    the lock free with no handover under way. After an attempt without a quorum, it backs off
- * first.
+ *    the lock free with no handover under way. If the last attempt had no quorum, it backs off.
  * 3. A search for a permit without a wait polls once, and gives up when it has no more candidates.
  * 4. In the last two retry_cap_ms of a timed wait, a waiter for a lock attempts instead of polling,
- *    whenever its backoff ends. Its result then describes the nodes at the end of the wait.
+ *    whenever its backoff ends. Its result then describes the nodes at the end of the wait. During
+ *    its own turn, it attempts no later than it would have polled.
  * 5. Otherwise it polls, just after the owner's key expires or after a random delay:
  *    - 500 to 750 ms while it listens and the lock is passing from waiter to waiter;
  *    - else a quarter to half of the time waited while it is blocked, up to a second;

@@ -29,7 +29,8 @@ static const char *select_key(uint32_t limit)
     return limit != 0 ? SWARM_SEMAPHORE : "a";
 }
 
-/* Return true if the migration of the key's slot has stalled. BLPOP follows no ASK. */
+/* Return true if the migration of the key's slot has stalled. Clients then poll instead of
+ * queueing, because a listener does not follow an ASK redirection. */
 static bool is_migrating(const struct sim *sim, const char *key)
 {
     return sim->config.topology.shards != 0 &&
