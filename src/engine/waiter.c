@@ -58,9 +58,10 @@ struct redlock__wait {
     int64_t expiry_ns; /* when the owner's key expires, or REDLOCK__NEVER */
     uint32_t jitter;   /* random part of the current delay, below JITTER_STEPS */
 
-    int64_t turn_until_ns;      /* end of the turn that the last wake-up began */
-    int64_t contended_until_ns; /* other clients are assumed to be queued until this time */
-    int64_t pause_until_ns;     /* end of a pause for clients that can only poll */
+    int64_t turn_until_ns;        /* end of the turn that the last wake-up began */
+    int64_t unused_turn_until_ns; /* end of the last turn whose first attempt failed */
+    int64_t contended_until_ns;   /* other clients are assumed to be queued until this time */
+    int64_t pause_until_ns;       /* end of a pause for clients that can only poll */
 };
 
 /* Return the key's wait, allocating it if necessary. Return NULL if out of memory. */
@@ -121,6 +122,13 @@ static int64_t yield_end_ns(const struct redlock__lease *lease)
     return redlock__min(end_ns, redlock__max(lease->start_deadline_ns, final_phase_ns(lease)));
 }
 
+/* Return true if the attempt after a wake-up has failed, but the other waiters are still leaving
+ * the lock to this client. */
+static bool has_unused_turn(const struct redlock__wait *wait)
+{
+    return wait->polled_ns < wait->unused_turn_until_ns;
+}
+
 /* Return the delay between the end of one poll and the next. */
 static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
                              const struct redlock__lease *lease)
@@ -133,7 +141,7 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
         redlock__min(lease->backoff.cap_ms, redlock__max(2 * lease->backoff.base_ms, waited_ms));
     int64_t min_ms = redlock__max(lease->backoff.base_ms, max_ms / 2);
 
-    if (wait->polled_ns < wait->turn_until_ns) { /* The other waiters are leaving the lock alone. */
+    if (has_unused_turn(wait)) {
         min_ms = redlock__min(min_ms, REDLOCK__TURN_MS / 8);
         max_ms = redlock__min(max_ms, REDLOCK__TURN_MS / 4);
     }
@@ -164,7 +172,7 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
  *    - 500 to 750 ms while it listens and the lock is passing from waiter to waiter;
  *    - else a quarter to half of the time waited while it is blocked, up to a second;
  *    - at least half to all of the time waited, from retry_base_ms up to retry_cap_ms. That part
- *      is limited to a quarter of a turn just after a wake-up, which may have come too early.
+ *      is limited to a quarter of a turn just after a wake-up that came too early.
  */
 static struct step next_step(const struct redlock__waiter *waiter,
                              const struct redlock__lease *lease, int64_t now_ns)
@@ -191,8 +199,12 @@ static struct step next_step(const struct redlock__waiter *waiter,
         if (wait->polled_ns < final_ns)
             poll_ns = redlock__min(poll_ns, final_ns);
     }
-    if (lease->limit == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns)
-        return (struct step){ACTION_ATTEMPT, redlock__max(final_ns, lease->backoff.retry_ns)};
+    if (lease->limit == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns) {
+        int64_t retry_ns = redlock__max(final_ns, lease->backoff.retry_ns);
+
+        return (struct step){ACTION_ATTEMPT,
+                             has_unused_turn(wait) ? redlock__min(retry_ns, poll_ns) : retry_ns};
+    }
     return (struct step){ACTION_POLL, poll_ns};
 }
 
@@ -315,7 +327,7 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__key *key, i
     redlock__probe_cancel(&wait->probe);
     wait->state = WAIT_IDLE;
     wait->candidates = wait->own_turns = (struct redlock__permits){0};
-    wait->turn_until_ns = 0;
+    wait->turn_until_ns = wait->unused_turn_until_ns = 0;
 }
 
 /* Return how many wake-ups the key's queue can use. That is none if the wait may be about to end,
@@ -481,8 +493,10 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
         redlock__permits_remove(&wait->unused, number);
         redlock__permits_remove(&wait->own_turns, number);
     } else if (lease->round.verdict == REDLOCK__ROUND_BUSY) {
-        if (lease->attempt.woken)
+        if (lease->attempt.woken) {
             wait->since_ns = now_ns;
+            wait->unused_turn_until_ns = wait->turn_until_ns;
+        }
         wait->moving = false;
         if (lease->limit == 0 || wait->state == WAIT_SLEEPING)
             go_to_sleep(waiter, wait, REDLOCK__NEVER, now_ns);

@@ -174,7 +174,7 @@ START_TEST(test_waiter_that_is_woken_too_early_retries_within_its_turn)
     struct redlock__lease_config config = sim_lock_config(10000);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000), *lock;
 
-    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.wait_ms = _i % 2 == 0 ? REDLOCK_WAIT_FOREVER : 60000;
     config.retry_base_ms = config.retry_cap_ms = 60000;
     lock = sim_acquire(sim, 1, "k", &config, NULL);
     sim_run(sim, SIM_S);
@@ -380,6 +380,31 @@ START_TEST(test_expired_permit_is_found_while_the_others_change_hands)
 }
 END_TEST
 
+/* Only a wake-up that has not led to a permit is a reason to poll early. */
+START_TEST(test_successful_wake_ups_do_not_shorten_the_retry_delay)
+{
+    struct sim *sim = scenario_new(1, 2, (uint64_t)_i);
+    struct redlock__lease_config config = sim_lock_config(10000);
+    struct sim_lock *held, *first;
+    uint64_t polls;
+
+    crowd.limit = config.limit = 1;
+    held = start_acquire(sim, 0, 0);
+    ck_assert_int_eq(sim_wait(sim, held), REDLOCK_OK);
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.retry_base_ms = config.retry_cap_ms = 5000;
+    first = sim_acquire(sim, 1, "s:{permit}:", &config, NULL);
+    (void)sim_acquire(sim, 1, "s:{permit}:", &config, NULL);
+    sim_run(sim, 100 * SIM_MS);
+    polls = sim_count(sim, 0, SIM_MGET);
+    ck_assert_int_eq(sim_release(sim, held), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, first), REDLOCK_OK);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_MGET), polls);
+    end_crowd(sim);
+}
+END_TEST
+
 START_TEST(test_calls_without_a_wait_take_all_free_permits_at_once)
 {
     struct sim *sim = scenario_new(NODES, 2, (uint64_t)_i);
@@ -498,7 +523,7 @@ int main(void)
                         (int)(sizeof order_cases / sizeof order_cases[0]));
     tcase_add_loop_test(t, test_turn_key_protects_the_handover_to_a_distant_client, 0, 2);
     tcase_add_loop_test(t, test_wake_ups_that_overtake_the_release_cost_one_short_backoff, 0, 4);
-    tcase_add_loop_test(t, test_waiter_that_is_woken_too_early_retries_within_its_turn, 0, 5);
+    tcase_add_loop_test(t, test_waiter_that_is_woken_too_early_retries_within_its_turn, 0, 10);
     tcase_add_loop_test(t, test_first_handover_takes_two_round_trips, 0, 2);
     tcase_add_loop_test(t, test_fault_delays_the_next_owner_by_about_a_second, 0, 10 * FAULTS);
     tcase_add_loop_test(t, test_turn_key_that_outlasts_a_turn_is_ignored, 0, 2);
@@ -510,6 +535,7 @@ int main(void)
     tcase_add_loop_test(t, test_a_permit_costs_at_most_35_commands_and_few_permits_are_idle, 0,
                         (int)(sizeof semaphore_cases / sizeof semaphore_cases[0]));
     tcase_add_loop_test(t, test_expired_permit_is_found_while_the_others_change_hands, 0, 3);
+    tcase_add_loop_test(t, test_successful_wake_ups_do_not_shorten_the_retry_delay, 0, 3);
     tcase_add_loop_test(t, test_calls_without_a_wait_take_all_free_permits_at_once, 0, 20);
     tcase_add_loop_test(t, test_wake_ups_for_cancelled_waiters_are_passed_on, 0, 5);
     tcase_add_test(t, test_wake_up_during_an_outage_causes_no_loop);
