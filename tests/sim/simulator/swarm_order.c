@@ -37,17 +37,31 @@ static bool is_migrating(const struct sim *sim, const char *key)
            sim->topology.truth.targets[sim_range_of(key, strlen(key))] != SIM_NO_HOST;
 }
 
+/* Return true if a past fault has left the client a connection that silently drops its traffic. */
+static bool has_dead_connection(const struct sim *sim, uint32_t client)
+{
+    for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
+        if (conn->client == client && conn->client_open &&
+            (conn->up.dropping || conn->down.dropping))
+            return true;
+    return false;
+}
+
 /* Start to wait for the lock or the only permit that the workload has used, and join its queue. */
 static struct sim_lock *arrive(struct swarm *swarm, uint32_t client, uint32_t limit)
 {
     struct redlock__lease_config config = sim_lock_config(redlock__min(swarm->max_ttl_ms, TTL_MS));
+    int64_t arrival_ms = ARRIVAL_MS;
     struct sim_lock *lock;
 
+    /* A dead connection is noticed only when an attempt times out. The next one joins the queue. */
+    if (has_dead_connection(swarm->sim, client))
+        arrival_ms += sim_node_timeout_ms(swarm->sim, config.ttl_ms) + config.retry_cap_ms;
     config.wait_ms = REDLOCK_WAIT_FOREVER;
     config.renew = true;
     config.limit = limit;
     lock = sim_acquire(swarm->sim, client, select_key(limit), &config, NULL);
-    sim_run(swarm->sim, ARRIVAL_MS * SIM_MS);
+    sim_run(swarm->sim, arrival_ms * SIM_MS);
     return lock;
 }
 
