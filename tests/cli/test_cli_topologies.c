@@ -271,6 +271,9 @@ START_TEST(test_error_names_the_announced_address_that_failed)
     EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
     driver_assert_output(&driver, unreachable);
     driver_assert_output(&driver, "cluster-announce");
+    EXPECT_EXIT(NO_QUORUM, "show", "sync");
+    driver_assert_output(&driver, unreachable);
+    ck_assert_ptr_null(strstr(driver.out.bytes, "can vote"));
     EXPECT_EXIT(0, "acquire", "-n", "b");
 }
 END_TEST

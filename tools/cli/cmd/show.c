@@ -89,7 +89,8 @@ static void print_lock(const struct client *client, const redlock_inspection *fo
     node_status_wait(client, &health);
     for (size_t i = 0; i < client->node_count; i++) {
         print_key_state(&nodes[i]);
-        node_status_print(stdout, client->args, &health, i);
+        if (nodes[i].vote != REDLOCK_VOTE_DOWN) /* A cluster is up without the key's shard. */
+            node_status_print(stdout, client->args, &health, i);
     }
 }
 
