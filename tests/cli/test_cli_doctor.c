@@ -340,6 +340,7 @@ START_TEST(test_sentinel_failover_is_unsafe_unless_every_replica_is_required)
     ck_assert_int_eq(count_findings("unsafe_failover"), 0);
     ck_assert_int_eq(count_findings("uncounted_replicas"), 1);
     ck_assert_int_eq(count_findings("sentinel_down"), 1);
+    expect_primary("only 2 of 3 Sentinels name a primary: ", 4);
 }
 END_TEST
 

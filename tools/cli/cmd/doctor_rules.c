@@ -254,7 +254,8 @@ static void check_sentinels(const redlock_node_health *node, size_t i, struct fi
     if (doctor_sentinels_disagree(node))
         add_finding(findings, FINDING_ERROR, "sentinels_disagree", i,
                     "unless a failover is in progress, remove Sentinels of another deployment from "
-                    "the URI, and correct outdated ones with SENTINEL REMOVE and SENTINEL MONITOR",
+                    "the URI, and correct outdated ones with SENTINEL REMOVE and SENTINEL MONITOR; "
+                    "then restore their settings, such as auth-pass, with SENTINEL SET",
                     "the Sentinels name different primaries: %s", node->sentinel_answers);
     if (node->sentinels == 1)
         add_finding(findings, FINDING_WARNING, "single_sentinel", i, LIST_SENTINELS,
@@ -265,8 +266,8 @@ static void check_sentinels(const redlock_node_health *node, size_t i, struct fi
     if (node->sentinels_answering > 0 && node->sentinels_answering < node->sentinels)
         add_finding(findings, FINDING_WARNING, "sentinel_down", i,
                     "check that each Sentinel in the URI is reachable and monitors the service",
-                    "only %" PRIu32 " of %" PRIu32 " Sentinels name a primary",
-                    node->sentinels_answering, node->sentinels);
+                    "only %" PRIu32 " of %" PRIu32 " Sentinels name a primary: %s",
+                    node->sentinels_answering, node->sentinels, node->sentinel_answers);
 }
 
 static int has_timed_out(const struct doctor_data *data, size_t i)
