@@ -1219,9 +1219,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redloc
  * owner that was paused past its deadline then cannot overwrite the work of its successor. See
  * Martin Kleppmann, "How to do distributed locking" (2016).
  *
- * The order of the tokens does not depend on clocks. It can break if a majority of the nodes loses
- * its data, if a node returns to older data, or if an old primary keeps serving clients after a
- * failover. "When tokens can repeat" in docs/protocol.md has the full list.
+ * Tokens keep increasing even if clocks jump. However, a token can repeat or go backwards if a
+ * majority of the nodes loses its data, if a node returns to older data, or if an old primary keeps
+ * serving clients after a failover. Check your deployment against the full list, which is under
+ * "When tokens can repeat" in docs/protocol.md.
  *
  * Store tokens as 64-bit integers: they start at the Unix time in microseconds, may have gaps, and
  * never exceed 2^52. A lock keeps its token when it is extended or lost.

@@ -186,6 +186,18 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
         redlock__waiter_handle_release_reply(claims->waiter, claim, &event->reply, now_ns);
 }
 
+/* Record the reply to a SET, or to the script that includes one. A server reports the errors below
+ * before it writes anything. After any other error, as from a proxy, the key may exist. */
+static void handle_set_reply(struct redlock__claim *claim, uint32_t nodes,
+                             const struct redlock__reply *reply)
+{
+    if (redlock__refusal_is_transient(reply->refusal) ||
+        redlock__refusal_is_from_cluster(reply->refusal))
+        redlock__claim_handle_set_refusal(claim, nodes);
+    else
+        redlock__claim_handle_set_reply(claim, nodes, reply->vote);
+}
+
 /* Record a reply in its claim. */
 static void apply_reply_to_claim(struct redlock__claim_table *claims, struct redlock__claim *claim,
                                  uint32_t nodes, const struct redlock__conn_event *event,
@@ -201,10 +213,10 @@ static void apply_reply_to_claim(struct redlock__claim_table *claims, struct red
             redlock__monitor_refresh(claims->monitor,
                                      nodes & ~redlock__monitor_pending_nodes(claims->monitor),
                                      REDLOCK__NEVER, now_ns);
-        redlock__claim_handle_set_reply(claim, nodes, vote);
+        handle_set_reply(claim, nodes, &event->reply);
         break;
     case REDLOCK__CMD_SET:
-        redlock__claim_handle_set_reply(claim, nodes, vote);
+        handle_set_reply(claim, nodes, &event->reply);
         /* The release may have taken another path, and arrived first. */
         if (claim->abandoned && vote == REDLOCK_VOTE_OURS && (claim->reorderable & nodes) != 0)
             redlock__claim_handle_late_set(claim, redlock__first_node(nodes));

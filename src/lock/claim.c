@@ -42,7 +42,7 @@ struct redlock__claim *redlock__claim_import(struct redlock__lease *lease,
     }
     claim->lease = lease;
     claim->was_held = true;
-    claim->written = nodes;
+    claim->written = claim->set_ran = nodes;
     claim->distrusted = ticket->distrusted;
     claim->pinned_ttl_ms = ticket->pinned_ttl_ms;
     redlock__claim_extend_sent(claim, redlock__max(ticket->ttl_ms, ttl_ms), now_ns);
@@ -103,9 +103,16 @@ void redlock__claim_handle_set_reply(struct redlock__claim *claim, uint32_t node
                                      redlock_vote vote)
 {
     claim->set_pending &= ~nodes;
+    claim->set_ran |= nodes;
     claim->distrusted &= ~nodes;
     if (vote == REDLOCK_VOTE_OURS)
         claim->confirmed |= nodes;
+}
+
+void redlock__claim_handle_set_refusal(struct redlock__claim *claim, uint32_t nodes)
+{
+    claim->set_pending &= ~nodes;
+    claim->distrusted &= ~nodes;
 }
 
 void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t nodes,
@@ -114,6 +121,7 @@ void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t n
     if (vote == REDLOCK_VOTE_OURS) {
         claim->confirmed |= nodes;
         claim->written |= nodes;
+        claim->set_ran |= nodes;
         claim->set_pending &= ~nodes;
     } else if (vote == REDLOCK_VOTE_FREE || vote == REDLOCK_VOTE_OTHER_OWNER) {
         claim->confirmed &= ~nodes;
@@ -266,6 +274,8 @@ void redlock__claim_handle_deadline(struct redlock__claim *claim, int64_t now_ns
         return;
     if (now_ns >= claim->expired_ns)
         claim->unreleased = 0;
+    /* During an outage, each attempt would otherwise add a release that repeats for a whole TTL. */
+    claim->unreleased &= claim->set_ran | claim->set_pending | claim->in_flight;
     if (now_ns >= claim->retry_ns)
         claim->retry = 0;
 }

@@ -4,7 +4,7 @@
  * Redlock step 5 (release on failure): a client that fails to acquire the lock must release it even
  * on nodes that did not grant it, because a reply may have been lost. Each attempt has its own
  * value and therefore its own claim. The lease abandons the claim when the attempt fails or the
- * lock ends. The claim then lives on until every node that was sent a SET has confirmed the
+ * lock ends. The claim then lives on until every node that may have run a SET has confirmed the
  * release, or until the keys must have expired.
  *
  * A request on a closed connection may still reach the server, for example through a proxy. This
@@ -66,6 +66,7 @@ struct redlock__claim {
     /* Node masks. */
     uint32_t written;     /* the key may exist, so the node needs a release */
     uint32_t set_pending; /* a SET may still arrive, so the key must not be set again */
+    uint32_t set_ran;     /* a SET has run, or may have, so a failed release must be repeated */
     uint32_t confirmed;   /* the node reported that it stores this value */
     uint32_t distrusted;  /* the key may come from a snapshot, so extends skip the node */
     uint32_t reorderable; /* a release may use another connection and overtake the SET */
@@ -131,6 +132,9 @@ void redlock__claim_extend_sent(struct redlock__claim *claim, int64_t ttl_ms, in
 void redlock__claim_handle_set_reply(struct redlock__claim *claim, uint32_t nodes,
                                      redlock_vote vote);
 
+/* Record that `nodes` have refused a SET without running it. */
+void redlock__claim_handle_set_refusal(struct redlock__claim *claim, uint32_t nodes);
+
 /* Record from an extend reply whether `nodes` store this lock's value. */
 void redlock__claim_handle_extend_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
@@ -187,7 +191,8 @@ void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t 
  * REDLOCK__NEVER if no release is outstanding. */
 int64_t redlock__claim_next_deadline(const struct redlock__claim *claim);
 
-/* Make the due retries ready to send, and stop releasing once the keys must have expired. */
+/* Make the due retries ready to send. Stop releasing once the keys must have expired, and on the
+ * nodes that cannot have the key. */
 void redlock__claim_handle_deadline(struct redlock__claim *claim, int64_t now_ns);
 
 /* Return true if no lease, pending request or outstanding release keeps the claim alive. */

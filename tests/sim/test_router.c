@@ -354,6 +354,35 @@ START_TEST(test_release_is_repeated_until_the_cluster_is_up)
 }
 END_TEST
 
+/* The outage refuses or drops every SET and every release. With three nodes, the others grant the
+ * lock. Only the releases of the last node timeout are still due when the outage ends. */
+START_TEST(test_releases_do_not_pile_up_where_no_set_has_run)
+{
+    struct sim_config config = cluster_config(_i % 2 == 0 ? 1 : 3);
+    struct sim *sim = scenario_with(&config);
+    uint32_t host = sim_primary(sim, 2);
+    uint64_t releases;
+
+    if (_i / 2 == 0)
+        sim_set_cluster_error(sim, "CLUSTERDOWN The cluster is down");
+    else if (_i / 2 == 1)
+        sim_set_cluster_error(sim, "BUSY Redis is busy running a script.");
+    else
+        sim_stop_server(sim, host);
+    for (int i = 0; i < 100; i++) {
+        sim_free_lock(sim, sim_lock_now(sim, 0, "a", LONG_TTL_MS), false);
+        sim_run(sim, 100 * SIM_MS);
+    }
+    releases = sim_count(sim, SIM_ALL, SIM_RELEASE);
+    sim_set_cluster_error(sim, NULL);
+    sim_heal(sim);
+    sim_run(sim, 3 * SIM_S);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_RELEASE) - releases, 5);
+    assert_prompt(sim, "a");
+    scenario_end(sim);
+}
+END_TEST
+
 /* Start an acquire of "a" on three nodes. Its SET reaches the cluster's previous owner, whose MOVED
  * is delayed until sim_deliver(). Return when the client knows the new owner. */
 static struct sim_lock *acquire_with_delayed_redirection(struct sim *sim)
@@ -642,6 +671,7 @@ int main(void)
     tcase_add_test(t, test_equal_releases_of_several_imports_are_no_loop);
     tcase_add_loop_test(t, test_release_follows_a_redirection, 0, 2);
     tcase_add_loop_test(t, test_release_is_repeated_until_the_cluster_is_up, 0, 2);
+    tcase_add_loop_test(t, test_releases_do_not_pile_up_where_no_set_has_run, 0, 6);
     tcase_add_loop_test(t, test_release_or_extend_that_overtakes_a_redirected_set_leaves_no_key, 0,
                         3);
     tcase_add_loop_test(t, test_waiter_blocks_on_the_shard_of_its_key, 0, 3);
