@@ -677,6 +677,12 @@ enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn
     return conn->last_failure;
 }
 
+bool redlock__conn_is_failing(const struct redlock__conn *conn)
+{
+    return conn->phase != REDLOCK__CONN_READY && conn->last_failure != REDLOCK__FAILURE_NONE &&
+           conn->last_failure != REDLOCK__FAILURE_MOVED;
+}
+
 redlock_refusal redlock__conn_last_refusal(const struct redlock__conn *conn)
 {
     return conn->last_refusal;

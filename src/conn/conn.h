@@ -128,6 +128,10 @@ const char *redlock__conn_address(const struct redlock__conn *conn);
 
 enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn *conn);
 
+/* Return true if the connection has failed and is not ready again. One that is being made for the
+ * first time, or has only been moved to another address, has not failed. */
+bool redlock__conn_is_failing(const struct redlock__conn *conn);
+
 /* Return true if the connection is down because the server has refused the current credentials, or
  * because all of the node's Sentinels deny access. */
 bool redlock__conn_login_refused(const struct redlock__conn *conn);

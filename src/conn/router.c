@@ -325,6 +325,22 @@ bool redlock__router_request_shard(struct redlock__router *router, uint32_t node
     return sent;
 }
 
+uint32_t redlock__router_reachable_nodes(const struct redlock__router *router, const void *key,
+                                         size_t key_len)
+{
+    uint32_t nodes = redlock__pool_ready(router->pool);
+
+    for (uint32_t rest = router->pool->connected_clusters; rest != 0; rest &= rest - 1) {
+        const struct redlock__cluster *cluster = router->clusters[redlock__first_node(rest)];
+        const struct redlock__aux_conn *aux =
+            cluster->map.members[find_owner(cluster, key, key_len)].aux;
+
+        if (aux != NULL && redlock__conn_is_failing(aux->conn))
+            nodes &= ~redlock__node_bit(cluster->node);
+    }
+    return nodes;
+}
+
 uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
                                  int64_t now_ns)
 {

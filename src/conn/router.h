@@ -60,6 +60,11 @@ uint32_t redlock__router_next_shard(const struct redlock__router *router, uint32
 const struct redlock__info_error *redlock__router_map_error(const struct redlock__router *router,
                                                             uint32_t node);
 
+/* Return the connected nodes, except for clusters in which the connection to the shard of `key` is
+ * failing. */
+uint32_t redlock__router_reachable_nodes(const struct redlock__router *router, const void *key,
+                                         size_t key_len);
+
 /* Connect to the members that have `key`, and return the nodes on which that is in progress. */
 uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
                                  int64_t now_ns);

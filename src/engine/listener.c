@@ -53,10 +53,11 @@ void redlock__listener_handle_handshake(struct redlock__listener_table *table, u
 uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
                               const struct redlock__key *key)
 {
+    uint32_t nodes = redlock__router_reachable_nodes(table->router, key->bytes, key->len);
     uint32_t best = table->pool->node_count;
     uint64_t max_weight = 0;
 
-    for (uint32_t rest = redlock__pool_ready(table->pool); rest != 0; rest &= rest - 1) {
+    for (uint32_t rest = nodes; rest != 0; rest &= rest - 1) {
         uint32_t node = redlock__first_node(rest);
         uint64_t weight = (key->hash ^ table->hashes[node]) * UINT64_C(0x9e3779b97f4a7c15);
 
@@ -246,7 +247,6 @@ static bool connect_listener(struct redlock__listener_table *table,
     const struct redlock__key *key = listener->key;
     uint32_t node = redlock__wakeup_node(table, key);
     bool usable = node < table->pool->node_count && now_ns >= table->refused_until_ns[node];
-    enum redlock__conn_failure failure;
 
     if (listener->aux == NULL || listener->aux->node != node)
         listener->announce_ns = listener->retry_ns = 0;
@@ -259,9 +259,7 @@ static bool connect_listener(struct redlock__listener_table *table,
     if (listener->aux == NULL)
         return false;
     redlock__router_aim(table->router, listener->aux, key->bytes, key->len, now_ns);
-    failure = redlock__conn_last_failure(listener->aux->conn);
-    return redlock__conn_phase(listener->aux->conn) == REDLOCK__CONN_READY ||
-           failure == REDLOCK__FAILURE_NONE || failure == REDLOCK__FAILURE_MOVED;
+    return !redlock__conn_is_failing(listener->aux->conn);
 }
 
 void redlock__listener_listen(struct redlock__listener_table *table, struct redlock__key *key,

@@ -61,7 +61,7 @@ struct redlock__listener_table {
  * on the node if it is unsupported. */
 void redlock__listener_handle_handshake(struct redlock__listener_table *table, uint32_t node);
 
-/* Return the key's wake-up node, or the node count if none is connected. */
+/* Return the key's wake-up node, or the node count if the key is reachable on none. */
 uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
                               const struct redlock__key *key);
 

@@ -496,6 +496,51 @@ START_TEST(test_waiter_respects_a_turn_while_another_shard_is_frozen)
 }
 END_TEST
 
+/* Return the open connection that is blocked in BLPOP, or NULL. */
+static const struct sim_conn *find_blocked(const struct sim *sim)
+{
+    for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
+        if (conn->blocked != 0 && conn->client_open && conn->server_open)
+            return conn;
+    return NULL;
+}
+
+/* The cluster is one of three nodes, and stays connected through its other shards. */
+START_TEST(test_queue_moves_to_another_node_when_its_shard_fails)
+{
+    struct sim_config config = cluster_config(3);
+    struct sim *sim = scenario_with(&config);
+    struct sim_lock *owner, *waiter;
+    char key[16];
+    uint32_t host;
+
+    for (int i = 0;; i++) { /* Find a key whose queue is on the cluster. */
+        (void)snprintf(key, sizeof key, "job:%d", i);
+        owner = scenario_hold_key(sim, 0, key, TTL_MS);
+        waiter = join_queue(sim, 1, key);
+        sim_run(sim, 100 * SIM_MS);
+        host = find_blocked(sim)->node;
+        if (host == sim_primary(sim, (uint32_t)_i % SHARDS))
+            break;
+        sim_free_lock(sim, waiter, false);
+        sim_free_lock(sim, owner, false);
+    }
+    if (_i / SHARDS == 0)
+        sim_stop_server(sim, host);
+    else
+        sim_pause_server(sim, host);
+    sim_run(sim, 15 * SIM_S);
+    sim_free_lock(sim, owner, false);
+    owner = join_queue(sim, 0, key);
+    scenario_await_within(sim, waiter, PROMPT_MS * SIM_MS);
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    sim_free_lock(sim, waiter, false);
+    scenario_await_within(sim, owner, PROMPT_MS * SIM_MS);
+    ck_assert_pstr_eq(sim_violation(sim), NULL);
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover)
 {
     struct sim_config config = cluster_config(1);
@@ -677,6 +722,7 @@ int main(void)
     tcase_add_loop_test(t, test_waiter_blocks_on_the_shard_of_its_key, 0, 3);
     tcase_add_test(t, test_owner_yields_to_a_waiter_while_another_shard_is_frozen);
     tcase_add_test(t, test_waiter_respects_a_turn_while_another_shard_is_frozen);
+    tcase_add_loop_test(t, test_queue_moves_to_another_node_when_its_shard_fails, 0, 2 * SHARDS);
     tcase_add_test(t, test_acknowledged_jobs_survive_a_migration_and_a_lossy_failover);
     tcase_add_test(t, test_acknowledged_job_survives_a_stalled_migration_on_a_slow_network);
     tcase_add_loop_test(t, test_wait_connection_uses_the_ip_address_of_a_member_whose_name_fails, 0,
