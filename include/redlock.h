@@ -42,14 +42,16 @@
  *   another client can acquire the lock in the meantime.
  * - Locks are advisory: they exclude only programs that take the same lock.
  * - Locks are not reentrant. A thread that acquires a key that it already holds finds it busy.
- * - Waiters are served in order of arrival, and all waiters of one client share one place in that
- *   order. An expiry, a reconnection or a release by another library can change the order, and a
- *   client keeps its place for at most 16 keys at a time. Never rely on it for correctness.
+ * - The order in which waiters get a lock is not guaranteed, so never rely on it for correctness.
+ *   They are normally served in order of arrival, and all waiters of one client share one place in
+ *   that order. An expiry, a reconnection or a release by another library can change the order, and
+ *   a client keeps its place for at most 16 keys at a time.
  *
  * @par Results
  * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK (0) or a negative
- * ::redlock_result. Any such function may return REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED. To get
- * a message that explains a failure, pass a ::redlock_error. Other outputs are unchanged after a
+ * ::redlock_result. Any such function may return REDLOCK_ERR_ARGUMENT for an invalid argument, such
+ * as a NULL handle, or REDLOCK_ERR_FORKED if a child process uses its parent's client. To get a
+ * message that explains a failure, pass a ::redlock_error. Other outputs are unchanged after a
  * failure.
  *
  * @par Threads
@@ -67,12 +69,13 @@
  * which states how long it can block. "Does not block" means that it waits neither for the network
  * nor for a callback. The bounds exclude time during which the process is not scheduled.
  *
- * The longest time for which a call can block is usually stated in terms of two timeouts, so lower
- * those to make calls fail sooner. The connect timeout is the `connect_timeout_ms` option, one
- * second by default. The node timeout is the time allowed for one reply: the `node_timeout_ms`
- * option if it is set, and otherwise a twentieth of the lock's TTL, but at least 20 ms and at most
- * 500 ms. Calls that involve no lock compute the node timeout from `max_ttl_ms` in strict mode, and
- * use 500 ms in standard mode.
+ * To make calls fail sooner when nodes do not respond, lower the two timeouts that bound most
+ * calls:
+ * - The connect timeout is the `connect_timeout_ms` option, one second by default.
+ * - The node timeout is the time allowed for one reply, which the `node_timeout_ms` option sets. By
+ *   default it is a twentieth of the lock's TTL, but at least 20 ms and at most 500 ms. For calls
+ *   that involve no lock, the default is computed from `max_ttl_ms` in strict mode, and is 500 ms
+ *   in standard mode.
  *
  * If you set the `replicas` option, the client also waits for the replicas to acknowledge a write.
  * Add one node timeout and `replica_timeout_ms` to the stated bound of an extend, a detach, or an
@@ -89,12 +92,13 @@
  * Freeing the inherited client there closes its descriptors and does not affect the parent's locks.
  *
  * @par Compatibility
- * Later versions may add values to any enum, so give your switch statements a default case. They
- * may also append fields to any struct except ::redlock_error and ::redlock_node_result, which have
- * reserved space instead. A compiled program keeps working, because the inline functions in the
- * headers tell the library the size of its structs. They do so by calling the exported `*_sized`
- * functions, which only bindings for other languages need to call directly. A struct that is only
- * an output needs no initializer.
+ * Later versions may add values to any enum, so give your switch statements a default case.
+ *
+ * Later versions may also append fields to any struct except ::redlock_error and
+ * ::redlock_node_result, which have reserved space instead. You need not recompile when they do,
+ * because the inline functions in the headers tell the library the size of your structs. For the
+ * same reason, a struct that is only an output needs no initializer. The inline functions call the
+ * exported `*_sized` functions, which only bindings for other languages need to call directly.
  */
 #ifndef REDLOCK_H
 #define REDLOCK_H
@@ -156,23 +160,27 @@ typedef struct redlock_error redlock_error;
  *   follows one with `sentinel_password`, write it with its scheme, so that it cannot be mistaken
  *   for a part of the password.
  *
- * List at least three Sentinels. The client uses the primary that most of them name, so two
- * Sentinels with current information can outvote an outdated one. To do so, they must answer within
- * half of `connect_timeout_ms`.
+ * A Sentinel can still name the old primary after a failover, so list at least three. The client
+ * uses the primary that most of them name, which lets two up-to-date Sentinels outvote an outdated
+ * one. To do so, they must answer within half of `connect_timeout_ms`.
  *
  * For a Redis Cluster, give one `redis://` URI with the address of any member. The client finds the
  * other members, and sends each key to its shard, so keys need no hash tags. To be able to start
  * while that member is down, add up to 15 more as `?addr=host[:port]&addr=...`.
  *
- * On a Redis Cluster, leave `max_ttl_ms` at 0, because strict mode is not supported there. The
- * client does not monitor the members for restarts or clock jumps, so set the `renew` option to
- * learn soon when a shard has lost a key. Without that option, the loss shows only when the lock is
- * extended, verified or released.
+ * On a Redis Cluster, leave `max_ttl_ms` at 0, because strict mode is not supported there.
+ *
+ * The client does not monitor a cluster's members for restarts or clock jumps. To learn soon that a
+ * shard has lost a lock's key, set the `renew` option, because each renewal checks the key. Without
+ * that option, the loss shows only when the lock is extended, verified or released.
  *
  * A whole Sentinel service or cluster counts as one node. Its replication is asynchronous, so a
- * failover can lose a lock and admit a second owner; see the `replicas` option. Behind Sentinel,
- * set `renew` on locks that should survive a failover. Only those are checked on the new primary,
- * and any other lock treats its key on that node as lost.
+ * failover can lose a lock and admit a second owner. To guard against that, set the `replicas`
+ * option, which makes each acquire and extend wait for the replicas.
+ *
+ * Behind Sentinel, set `renew` on locks that should survive a failover. The client looks for a
+ * lock's key on the new primary only if the lock has that option. For any other lock, it assumes
+ * that the node has lost the key.
  *
  * Thread-safe. Reads the TLS files, but does not wait for the network.
  *
@@ -180,12 +188,18 @@ typedef struct redlock_error redlock_error;
  * @param options  Options, or NULL for the defaults. The struct and all strings are copied.
  * @param client   Receives the client, which the caller frees with redlock_client_free().
  * @param error    Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK; REDLOCK_ERR_MISCONFIGURED if a server is listed twice;
- *         REDLOCK_ERR_UNSUPPORTED if this build has no TLS, or if the program contains an
- *         incompatible hiredis; REDLOCK_ERR_ARGUMENT for an invalid URI or option;
- *         REDLOCK_ERR_LIMIT for too many nodes or a text that is too long; REDLOCK_ERR_MEMORY; or
- *         REDLOCK_ERR_SYSTEM if the system refuses a resource. An unreachable node is not an error,
- *         so call redlock_wait_ready() to find out whether the client can lock.
+ * @retval REDLOCK_OK                 The client was created, even if no node is reachable. Call
+ *                                    redlock_wait_ready() to find out whether it can lock.
+ * @retval REDLOCK_ERR_ARGUMENT       A URI or an option is invalid, or a TLS file is unusable.
+ * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice.
+ * @retval REDLOCK_ERR_UNSUPPORTED    TLS was requested from a build without it, the program
+ *                                    contains an incompatible hiredis, or an option of a newer
+ *                                    library version is set.
+ * @retval REDLOCK_ERR_LIMIT          There are more than REDLOCK_MAX_NODES nodes, or a text such as
+ *                                    the prefix or the password is too long.
+ * @retval REDLOCK_ERR_MEMORY         The client could not be allocated.
+ * @retval REDLOCK_ERR_SYSTEM         The system refused a thread, a descriptor or random bytes, or
+ *                                    its TLS trust store could not be loaded.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
                                                     const redlock_options *options,
@@ -227,25 +241,32 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @param lock     Receives the handle on success. The caller must pass it to redlock_release() or
  *                 redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK                   The lock is held.
- * @retval REDLOCK_BUSY                 Another owner holds the lock or is acquiring it.
- * @retval REDLOCK_NO_QUORUM            Too few nodes gave a usable reply.
- * @retval REDLOCK_QUARANTINED          Too many nodes may have lost data recently. Try again when
- *                                      their quarantine has ended.
- * @retval REDLOCK_EXPIRED              The nodes replied so late that no validity was left.
- * @retval REDLOCK_TIMED_OUT            `wait_ms` has passed. A waiting call retries after the four
- *                                      failures above instead of returning them, and
- *                                      redlock_error::cause has the last one.
- * @retval REDLOCK_ERR_AUTH             Rejected credentials prevent a quorum. A wait also ends with
- *                                      this result if ACL rules deny the commands that it needs.
- * @retval REDLOCK_CANCELLED            redlock_cancel() was called.
- * @retval REDLOCK_ERR_ARGUMENT         The key is invalid, the TTL leaves no validity, or the TTL
- *                                      or `min_hold_ms` exceeds the maximum TTL.
- * @retval REDLOCK_ERR_MISCONFIGURED    A server is listed twice; too many URIs name a replica, or a
- *                                      database or Sentinel service that does not exist; or `fence`
- *                                      is set and the nodes are not initialized.
- * @return Otherwise REDLOCK_ERR_STATE, REDLOCK_ERR_UNSUPPORTED, REDLOCK_ERR_LIMIT,
- *         REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM.
+ * @retval REDLOCK_OK                 The lock is held.
+ * @retval REDLOCK_BUSY               Another owner holds the lock or is acquiring it.
+ * @retval REDLOCK_NO_QUORUM          Too few nodes gave a usable reply.
+ * @retval REDLOCK_QUARANTINED        Too many nodes may have lost data recently, and grant no locks
+ *                                    for now. Try again after the time that the error message
+ *                                    gives.
+ * @retval REDLOCK_EXPIRED            The nodes replied so late that no validity was left.
+ * @retval REDLOCK_TIMED_OUT          `wait_ms` has passed. A waiting call retries after the four
+ *                                    failures above instead of returning them, and
+ *                                    redlock_error::cause has the last one.
+ * @retval REDLOCK_ERR_AUTH           Rejected credentials prevent a quorum. A wait also ends with
+ *                                    this result if ACL rules deny the commands that it needs.
+ * @retval REDLOCK_CANCELLED          redlock_cancel() was called on the `cancel` option's handle.
+ * @retval REDLOCK_ERR_ARGUMENT       The key or an option is invalid, the TTL is too short to leave
+ *                                    any validity, or the TTL or `min_hold_ms` exceeds the maximum
+ *                                    TTL.
+ * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice; too many URIs name an unsuitable
+ *                                    server, such as a replica, or a database or Sentinel service
+ *                                    that does not exist; or `fence` is set and
+ *                                    redlock_initialize_nodes() has not been run for these nodes.
+ * @retval REDLOCK_ERR_STATE          The client has the `read_only` or `external_loop` option.
+ * @retval REDLOCK_ERR_UNSUPPORTED    `fence` is set on a client with `replicas`, or an option of a
+ *                                    newer library version is set.
+ * @retval REDLOCK_ERR_LIMIT          The client already has REDLOCK_MAX_LOCKS locks, including
+ *                                    those whose keys are still being deleted.
+ * @retval REDLOCK_ERR_MEMORY         The lock could not be allocated.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const char *key,
                                                  int64_t ttl_ms,
@@ -275,10 +296,11 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
  * @retval REDLOCK_LOST       The nodes had lost the key, so another owner may have run.
  * @retval REDLOCK_NO_QUORUM  Too few nodes replied to confirm the release. Do not repeat the call:
  *                            the client retries by itself, and the keys expire with their TTL.
- * @retval REDLOCK_ERR_AUTH   The same, because nodes rejected the credentials or the command.
+ * @retval REDLOCK_ERR_AUTH   Like REDLOCK_NO_QUORUM, but because nodes rejected the credentials.
  * @retval REDLOCK_PENDING    With `external_loop`, the release has been queued.
  * @retval REDLOCK_ERR_STATE  A callback tried to release a lock that is already being released.
- * @return For the handle of a redlock_start_acquire() that failed, the result of that acquire.
+ * @return If the handle is from a redlock_start_acquire() that failed, there is no lock to release,
+ *         and the call returns the result of that acquire.
  */
 REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 
@@ -292,10 +314,10 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * finish, so it would deadlock in a callback, or while you hold a mutex that a callback takes. No
  * callback runs after it returns.
  *
- * A thread that is resolving a host name cannot be interrupted and may outlive the client, so the
- * library's code must stay loaded. The shared library is linked with `-z nodelete`, which makes
- * dlclose() keep it. If you link the static library into a plugin, use that flag too. CMake and
- * `pkg-config --static` add it for you.
+ * If you link the static library into a plugin that may be unloaded, link the plugin with
+ * `-z nodelete`, which makes dlclose() keep its code. A thread that is resolving a host name cannot
+ * be interrupted, so it may still run that code after this call. CMake and `pkg-config --static`
+ * add the flag for you, and the shared library already has it.
  *
  * Allow time for this call when your program shuts down. It blocks until the callbacks and the
  * releases begun by redlock_start_release() have finished, and then for at most `node_timeout_ms`
@@ -343,13 +365,13 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
 typedef enum redlock_result {
     REDLOCK_OK = 0,           /**< The call succeeded. */
     REDLOCK_PENDING = -1,     /**< The operation is still in progress. */
-    REDLOCK_BUSY = -2,        /**< Another owner holds the lock, or the vote was split. */
+    REDLOCK_BUSY = -2,        /**< Another owner holds the lock or is acquiring it. */
     REDLOCK_NO_QUORUM = -3,   /**< Too few nodes gave a usable reply. */
     REDLOCK_TIMED_OUT = -4,   /**< The wait ended. redlock_error::cause gives the reason. */
     REDLOCK_EXPIRED = -5,     /**< The lock reached its deadline. */
     REDLOCK_LOST = -6,        /**< The nodes lost the key before the deadline. */
     REDLOCK_CANCELLED = -7,   /**< The operation was cancelled. */
-    REDLOCK_QUARANTINED = -8, /**< A quorum needs nodes that are still in quarantine. */
+    REDLOCK_QUARANTINED = -8, /**< Too many nodes may have lost data recently. Retry later. */
 
     REDLOCK_ERR_ARGUMENT = -20,      /**< An argument or option is invalid. */
     REDLOCK_ERR_STATE = -21,         /**< The call is not allowed in the current state. */
@@ -371,7 +393,7 @@ typedef enum redlock_vote {
     REDLOCK_VOTE_ERROR = 4,       /**< The node replied with an error. */
     REDLOCK_VOTE_TIMEOUT = 5,     /**< No reply arrived within the node timeout. */
     REDLOCK_VOTE_DOWN = 6,        /**< The node is not connected. */
-    REDLOCK_VOTE_INELIGIBLE = 7,  /**< The node cannot vote. See ::redlock_eligibility. */
+    REDLOCK_VOTE_INELIGIBLE = 7,  /**< The node does not count; see ::redlock_eligibility. */
     REDLOCK_VOTE_SKIPPED = 8      /**< No request was sent, although the node may be healthy. */
 } redlock_vote;
 
@@ -518,21 +540,23 @@ struct redlock_options {
     uint32_t quorum;
 
     /**
-     * The longest TTL that a lock may have. A nonzero value selects strict mode, which keeps locks
-     * exclusive when nodes lose their data. The default, 0, selects standard mode.
+     * The longest TTL that a lock may have. Longer TTLs are refused. A nonzero value selects strict
+     * mode, which keeps locks exclusive when nodes lose their data. The default, 0, selects
+     * standard mode.
      *
-     * In strict mode, a node that may have lost its data grants no locks until all that it has
-     * forgotten have expired. This quarantine lasts for `max_ttl_ms` plus the drift allowance plus
-     * one second. Choose a value that covers the TTLs of all strict clients on these nodes, or the
-     * quarantine ends too early. Longer TTLs are refused.
+     * In strict mode, a node that may have lost its data grants no locks until the locks that it
+     * has forgotten have expired. This period, called the quarantine, lasts for `max_ttl_ms` plus
+     * the drift allowance plus one second. Set `max_ttl_ms` to at least the longest TTL that any
+     * strict client uses on these nodes. Otherwise the quarantine can end while a forgotten lock is
+     * still held.
      *
      * In strict mode, expect a new node to grant no locks for a little longer than `max_ttl_ms`,
      * because it looks like one that has lost its data. To skip that wait on servers that were
      * never used for locks, see redlock_initialize_nodes().
      *
-     * For strict mode, let the client run INFO, TIME and scripts, and write the key
-     * `libredlock:marker`. It needs them to detect a loss of data, and does not use a node that
-     * denies them.
+     * To detect a loss of data, strict mode runs INFO, TIME and scripts, and writes the key
+     * `libredlock:marker`. Allow these in each server's ACL rules, because the client does not use
+     * a node that denies them.
      */
     int64_t max_ttl_ms;
 
@@ -636,10 +660,12 @@ struct redlock_options {
      * node, which may be a Sentinel service or a cluster. The default, 0, does not wait for
      * replicas.
      *
-     * Use this to keep locks through a failover. Require all of the primary's replicas, because a
-     * lock survives only if the promoted replica has acknowledged it. Redis does not wait for
-     * replicas when it migrates a hash slot, so a migrated lock is unprotected until its next
-     * extend.
+     * Set `replicas` to keep locks through a failover. Require all of the primary's replicas,
+     * because a lock survives only if the promoted replica has acknowledged it.
+     *
+     * On a Redis Cluster, a hash slot migration does not wait for replicas. A failover can
+     * therefore lose a lock whose key has just migrated, until the lock's next extend reaches the
+     * replicas.
      *
      * With this option, allow for a few more connections from each client in the server's
      * `maxclients`. WAIT blocks its connection, so each acquire or extend in progress needs its
@@ -703,8 +729,18 @@ static inline void redlock_options_init(redlock_options *options)
  * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
  *                    `external_loop`.
  * @param error       Receives the reason for each node that cannot vote. May be NULL.
- * @return REDLOCK_OK; REDLOCK_TIMED_OUT; REDLOCK_ERR_MISCONFIGURED or REDLOCK_ERR_AUTH as for
- *         redlock_acquire(); REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @retval REDLOCK_OK                 A quorum of the nodes is connected and can grant locks.
+ * @retval REDLOCK_TIMED_OUT          Too few nodes were ready within `timeout_ms`.
+ * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice, or too many URIs name an unsuitable
+ *                                    server, such as a replica, or a database or Sentinel service
+ *                                    that does not exist.
+ * @retval REDLOCK_ERR_AUTH           Too many nodes reject the credentials, or deny commands that
+ *                                    strict mode needs. This ends the wait early, so a call with a
+ *                                    `timeout_ms` of 0 returns REDLOCK_TIMED_OUT instead.
+ * @retval REDLOCK_ERR_STATE          The client has `external_loop`, and `timeout_ms` is not 0.
+ * @retval REDLOCK_ERR_ARGUMENT       `timeout_ms` exceeds REDLOCK_MAX_WAIT_MS, or is negative and
+ *                                    not REDLOCK_WAIT_FOREVER.
+ * @retval REDLOCK_ERR_FORKED         The client belongs to the parent process.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int64_t timeout_ms,
                                                     redlock_error *error);
@@ -722,9 +758,11 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
  * Replace the credentials for future connections, for example when an access token is rotated.
  *
  * Established connections and held locks are not affected. The client reconnects with the new
- * credentials when a server closes the connection or replies NOAUTH. This call does not check them.
- * A refused login ends a waiting acquire with REDLOCK_ERR_AUTH, so call this before the servers
- * stop accepting the old credentials.
+ * credentials when a server closes the connection or replies NOAUTH, and only then finds out
+ * whether they are valid.
+ *
+ * Set the new credentials before the servers stop accepting the old ones. Otherwise a reconnection
+ * is refused, and a waiting acquire can fail with REDLOCK_ERR_AUTH.
  *
  * Thread-safe. Does not block.
  *
@@ -734,8 +772,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
  * @param user     ACL user name, or NULL to keep the current one. It is copied.
  * @param password The new password, without percent-encoding. It is copied.
  * @param error    Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK, REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_LIMIT, REDLOCK_ERR_FORKED, or
- *         REDLOCK_ERR_MEMORY, in which case only some of the nodes may have been updated.
+ * @retval REDLOCK_OK            The credentials were stored.
+ * @retval REDLOCK_ERR_ARGUMENT  `client` or `password` is NULL, or `node` is out of range.
+ * @retval REDLOCK_ERR_LIMIT     `user` or `password` is longer than REDLOCK_MAX_PASSWORD_LEN.
+ * @retval REDLOCK_ERR_FORKED    The client belongs to the parent process.
+ * @retval REDLOCK_ERR_MEMORY    The credentials could not be copied. Repeat the call, because only
+ *                               some of the nodes may have been updated.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client, size_t node,
                                                          const char *user, const char *password,
@@ -757,7 +799,7 @@ typedef struct redlock_cancel_handle redlock_cancel_handle;
  * Thread-safe. Does not block.
  *
  * @param cancel  Receives the handle, which the caller frees with redlock_cancel_free().
- * @return REDLOCK_OK or REDLOCK_ERR_MEMORY.
+ * @return REDLOCK_OK, or REDLOCK_ERR_MEMORY if the handle could not be allocated.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **cancel);
 
@@ -768,9 +810,11 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **canc
  * shortly after this call, and may still succeed in the meantime, so check its result as usual. The
  * keys of a cancelled acquire are deleted in the background.
  *
- * Cancelling does not end a lock that is already held. It is still renewed, so you must still
- * release it. The cancel handle cannot be reset: create a new one for later operations. In a forked
- * child, the call does nothing.
+ * Cancelling does not end a lock that is already held. Its automatic renewal continues, so release
+ * the lock as usual.
+ *
+ * A cancel handle stays cancelled forever, so create a new one for later operations. In a forked
+ * child, redlock_cancel() does nothing to a handle that the parent created.
  *
  * Thread-safe and async-signal-safe, also with `external_loop` or during redlock_client_free().
  * Does not block, and does not change `errno`.
@@ -827,14 +871,15 @@ typedef enum redlock_event {
  * A client's callbacks run one at a time on its callback thread, so protect any data that they
  * share with your threads. They may block, and may call any function except redlock_client_free().
  * A slow callback delays the client's other callbacks, but not renewals, other calls or
- * redlock_event_fd(). If an event recurs before it is delivered, it is reported only once. With
- * `external_loop`, callbacks run inside redlock_process() and redlock_client_free() instead, and
- * must not block.
+ * redlock_event_fd(). If an event recurs before it is delivered, it is reported only once.
  *
- * Do not free `context` just because redlock_release() or redlock_detach() has returned. Those
- * calls discard the lock's undelivered events, but do not wait for a callback that is starting or
- * running. Free it on REDLOCK_EVENT_CLOSED, which is always the last event and arrives exactly
- * once, possibly before the release returns.
+ * A client with `external_loop` has no callback thread. Its callbacks run inside redlock_process()
+ * and redlock_client_free(), and must not block.
+ *
+ * Free `context` when you receive REDLOCK_EVENT_CLOSED, which is always the last event and arrives
+ * exactly once, possibly before the release returns. Freeing it as soon as redlock_release() or
+ * redlock_detach() returns is not safe. Those calls discard the lock's undelivered events, but do
+ * not wait for a callback that is starting or running.
  *
  * A callback needs no mutex to use its `lock` argument, even while another thread releases that
  * lock. The lock then reads as not held, a running redlock_extend() returns REDLOCK_CANCELLED, and
@@ -854,10 +899,12 @@ typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event e
  * as a busy lock or an outage. It runs on the thread of the acquire, after the first failed attempt
  * and whenever a later attempt fails for another reason.
  *
- * Do not rely on the callback to detect every wait, because it is called only after an attempt. The
- * client makes none while too few nodes are connected or can vote, which redlock_health() reports.
- * It also makes none while it already holds or waits for the same key, or just after it has passed
- * the lock to another waiter.
+ * The callback is called only after an attempt to take the lock, so an acquire can wait without
+ * ever calling it. To detect every long wait, time the acquire yourself. The client makes no
+ * attempt in these cases:
+ * - Too few nodes are connected and able to grant locks. redlock_health() gives the reasons.
+ * - The same client already holds the key, or has an earlier acquire that waits for it.
+ * - The client has just released the lock, and is letting another waiter take it.
  *
  * Return from the callback promptly. The acquire keeps its place among the waiters and continues in
  * the background, so the lock may be granted, and start to expire, while the callback runs. The
@@ -887,9 +934,11 @@ struct redlock_lock_options {
     /**
      * Longest delay between two tries of a waiting acquire, at least `retry_base_ms`. Raise it to
      * poll the nodes less often. A release by this library normally wakes the waiter at once, so
-     * the delay matters mainly after an expiry or another library's release. It can grow to a
-     * second, whatever this value is, while the client is queued for such a wake-up or competing
-     * clients keep splitting the nodes between them. Default: 150.
+     * the delay matters mainly after an expiry or another library's release. Default: 150.
+     *
+     * The delay can exceed `retry_cap_ms`, up to one second, in two cases: while the client expects
+     * to be woken by a release, and while competing clients keep getting a minority of the nodes
+     * each.
      */
     int64_t retry_cap_ms;
 
@@ -953,9 +1002,10 @@ struct redlock_lock_options {
      * this one. `min_hold_ms` may exceed the lock's TTL, but not `max_ttl_ms`. It does not extend
      * the lock: if the owner crashes, the key still expires with its TTL.
      *
-     * If you set `min_hold_ms`, also set a `wait_ms` that is well below it. Hosts that start at the
-     * same moment can each get a minority of the nodes, and without a retry none of them would run
-     * the job.
+     * Hosts that start at the same moment can each get a minority of the nodes, and without a retry
+     * none of them would run the job. If you set `min_hold_ms`, therefore also set `wait_ms`. Keep
+     * the wait well below `min_hold_ms`, or a waiting host could get the lock when the key expires,
+     * and run the job again.
      */
     int64_t min_hold_ms;
 
@@ -994,13 +1044,13 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
  * never revives a lock that has ended, because another owner may have held it in between. Acquire
  * the lock again in that case.
  *
- * Do not pass a `ttl_ms` below the remaining time in order to free the lock sooner. Your own
- * deadline then moves earlier at once, even if the call fails, but the keys on the nodes keep their
- * longer TTL, so other clients still wait. Use redlock_release() instead.
+ * To free a lock sooner, call redlock_release(). A `ttl_ms` below the remaining time does not help,
+ * because the keys on the nodes keep their longer TTL and other clients still wait. It only moves
+ * your own deadline earlier, at once and even if the call fails.
  *
- * Extending normally uses a Lua script. If a server denies scripts, the client uses `SET IFEQ`
- * instead, which needs Redis 8.4 or Valkey 8.1. From then on, a TTL above the longest that the lock
- * has had is refused, so on such servers acquire the lock with the longest TTL that you need.
+ * If a server denies Lua scripts, acquire the lock with the longest TTL that you will need. The
+ * client then extends with `SET IFEQ` instead of a script, which needs Redis 8.4 or Valkey 8.1.
+ * After the first such extend, it refuses a TTL above the longest that the lock has had.
  *
  * Thread-safe, with one operation per lock at a time. Blocks for at most the connect timeout plus
  * one node timeout. Not available with `external_loop`.
@@ -1008,10 +1058,19 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
  * @param lock    A held or imported lock.
  * @param ttl_ms  The new TTL in milliseconds, or 0 to reuse the current one.
  * @param error   Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended; REDLOCK_NO_QUORUM or
- *         REDLOCK_ERR_AUTH, after which the lock stays valid until its deadline; REDLOCK_ERR_STATE
- *         if another operation is running; REDLOCK_ERR_ARGUMENT if the TTL is too short or too
- *         long; REDLOCK_CANCELLED or REDLOCK_ERR_MEMORY.
+ * @retval REDLOCK_OK            The lock has its new deadline.
+ * @retval REDLOCK_EXPIRED       The lock had reached its deadline, or the keys of a newly imported
+ *                               lock were gone. Stop the work and release the lock.
+ * @retval REDLOCK_LOST          The nodes had lost the key. Stop the work and release the lock.
+ * @retval REDLOCK_NO_QUORUM     Too few nodes confirmed the extend. The lock stays valid until its
+ *                               deadline, so you can try again.
+ * @retval REDLOCK_ERR_AUTH      Like REDLOCK_NO_QUORUM, but because nodes rejected the credentials.
+ * @retval REDLOCK_CANCELLED     redlock_cancel() was called on the lock's `cancel` handle, or
+ *                               another thread released the lock while its callback ran this call.
+ * @retval REDLOCK_ERR_STATE     Another operation of the lock is running, its acquire failed, it is
+ *                               being released, or the client has `external_loop`.
+ * @retval REDLOCK_ERR_ARGUMENT  The TTL is too short to leave any validity, or exceeds the maximum
+ *                               TTL or the limit for servers that deny scripts.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_ms,
                                                 redlock_error *error);
@@ -1048,7 +1107,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  * @param locks    Receives `count` handles in the order of `keys`. The caller must release them.
  * @param error    Receives the details of a failure. Its `key_index` identifies the key that could
  *                 not be acquired. May be NULL.
- * @return A result of redlock_acquire(). REDLOCK_ERR_ARGUMENT if a key is listed twice.
+ * @return REDLOCK_OK if all keys are held, or else the result of redlock_acquire() for the key that
+ *         failed. Also REDLOCK_ERR_ARGUMENT if `count` is 0 or a key is listed twice, and
+ *         REDLOCK_EXPIRED (REDLOCK_TIMED_OUT with `wait_ms`) if one key expired or was lost before
+ *         the last was acquired.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_all(redlock_client *client,
                                                      const char *const *keys, size_t count,
@@ -1078,7 +1140,8 @@ REDLOCK_API int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t 
  * @param locks  Lock handles.
  * @param count  Number of handles.
  * @param error  Receives the details of the first failure. May be NULL.
- * @return REDLOCK_OK, or the first failure of redlock_release().
+ * @return REDLOCK_OK, or the result of redlock_release() for the first lock that failed. The other
+ *         locks are released even then.
  */
 REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, redlock_error *error);
 
@@ -1091,10 +1154,11 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  * Acquire one of the `limit` permits of a semaphore.
  *
  * Use a semaphore to let up to `limit` owners work at once. Each owner holds one permit, which is
- * an ordinary lock that you extend and release as usual. Its key looks like `export:{permit}:2` for
- * the name `export`; see redlock_key(). A lock whose key is `name` itself is unrelated, so holding
- * it does not keep anyone from getting a permit. On a Redis Cluster, all permits are in one hash
- * slot.
+ * an ordinary lock that you extend and release as usual.
+ *
+ * Each permit has its own key, such as `export:{permit}:2` for the name `export`; see
+ * redlock_key(). A lock whose key is `name` itself is unrelated, so holding it does not keep anyone
+ * from getting a permit. On a Redis Cluster, all permits are in one hash slot.
  *
  * The call takes any free permit. Set the `wait_ms` option to wait for one if all are in use.
  * Waiting clients get the permits in their order of arrival. A call without `wait_ms` does not join
@@ -1102,7 +1166,10 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  *
  * The nodes do not store the limit, so give every call the same one. If calls disagree, the number
  * of owners can reach the largest limit, and a waiter can be held up behind one with a smaller
- * limit. A fencing token orders only the owners of the same permit.
+ * limit.
+ *
+ * With the `fence` option, compare only the fencing tokens of the same permit. The tokens of
+ * different permits do not show which owner came first.
  *
  * Thread-safe. With a wait, it blocks for at most `wait_ms`. Without one, it usually takes one to
  * three round trips, and at most as long as `limit` + 2 calls of redlock_acquire().
@@ -1110,7 +1177,8 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  *
  * @param client   A client.
  * @param name     The name of the semaphore, which follows the rules for a key. The first `{` of
- *                 the prefix and the name must not be followed by `}`.
+ *                 the prefix and the name must not be followed by `}`, because an empty hash tag
+ *                 would spread the permits over several hash slots.
  * @param limit    Number of permits, from 1 to REDLOCK_MAX_PERMITS.
  * @param ttl_ms   The TTL of the permit in milliseconds.
  * @param options  Options, or NULL for no wait and no renewal. They are copied.
@@ -1118,7 +1186,8 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  *                 redlock_release() or redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @return A result of redlock_acquire(). REDLOCK_BUSY means that each permit was held or being
- *         acquired when the call looked at it.
+ *         acquired when the call looked at it. REDLOCK_ERR_ARGUMENT can also mean that `name` or
+ *         `limit` is invalid.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_permit(redlock_client *client, const char *name,
                                                         uint32_t limit, int64_t ttl_ms,
@@ -1173,8 +1242,10 @@ REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
  *
  * @param lock   A lock handle.
  * @param error  Receives the cause and each node's latest reply. May be NULL.
- * @return REDLOCK_OK if the lock has not been lost, which includes one that is not acquired yet;
- *         REDLOCK_EXPIRED or REDLOCK_LOST; REDLOCK_ERR_STATE if the handle is closed.
+ * @retval REDLOCK_OK         The lock has not been lost, or has not been acquired yet.
+ * @retval REDLOCK_EXPIRED    The lock has reached its deadline, or its `min_validity_ms` margin.
+ * @retval REDLOCK_LOST       The nodes lost the key before the deadline.
+ * @retval REDLOCK_ERR_STATE  A callback asked about a lock that has been released or detached.
  */
 REDLOCK_API int redlock_loss(const redlock_lock *lock, redlock_error *error);
 
@@ -1186,28 +1257,39 @@ REDLOCK_API int redlock_loss(const redlock_lock *lock, redlock_error *error);
  * @param lock      A lock handle.
  * @param key       Receives the key and a terminating NUL.
  * @param key_size  Size of `key` in bytes. REDLOCK_MAX_KEY_LEN + 1 is always enough.
- * @return The length of the key; REDLOCK_ERR_ARGUMENT if it does not fit; REDLOCK_ERR_STATE if the
- *         handle is closed.
+ * @return The length of the key; REDLOCK_ERR_ARGUMENT if it does not fit; or REDLOCK_ERR_STATE if a
+ *         callback asks about a lock that has been released or detached.
  */
 REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size);
 
 /**
  * Check that a quorum of the nodes that granted this lock still stores it.
  *
- * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It changes
- * neither the keys nor the handle, so act on its result: redlock_is_held() may still return 1 after
- * this call has returned REDLOCK_LOST. The lock can end right after a successful check, so this
- * does not replace a fencing token.
+ * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. If it
+ * returns REDLOCK_LOST, stop the work and release the lock. The call changes neither the keys nor
+ * the handle, so redlock_is_held() may still return 1 afterwards.
+ *
+ * A lock can end right after a successful check. To protect a write against that, send a fencing
+ * token with it; see redlock_fencing_token().
  *
  * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
  * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
  *
  * @param lock   A held or imported lock.
  * @param error  Receives the details of a failure and each node's reply. May be NULL.
- * @return REDLOCK_OK; REDLOCK_LOST if too few nodes store the lock; REDLOCK_EXPIRED if its deadline
- *         has passed; REDLOCK_NO_QUORUM, REDLOCK_QUARANTINED or REDLOCK_ERR_AUTH if too few nodes
- *         replied to decide, which includes a failover in progress; REDLOCK_ERR_STATE,
- *         REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_MEMORY or REDLOCK_ERR_FORKED.
+ * @retval REDLOCK_OK            A quorum of the nodes still stores the lock.
+ * @retval REDLOCK_LOST          Too few nodes store the lock, or it was lost earlier.
+ * @retval REDLOCK_EXPIRED       The lock has reached its deadline.
+ * @retval REDLOCK_NO_QUORUM     Too few nodes replied to decide, or a failover is in progress.
+ * @retval REDLOCK_QUARANTINED   Too few nodes replied to decide, apart from those that may have
+ *                               lost data recently.
+ * @retval REDLOCK_ERR_AUTH      Too few nodes replied to decide, because some rejected the
+ *                               credentials.
+ * @retval REDLOCK_ERR_STATE     The lock has not been acquired or is being released, or the client
+ *                               has `external_loop`.
+ * @retval REDLOCK_ERR_ARGUMENT  `lock` is NULL.
+ * @retval REDLOCK_ERR_MEMORY    The request could not be allocated.
+ * @retval REDLOCK_ERR_FORKED    The lock belongs to the parent process.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redlock_error *error);
 
@@ -1230,7 +1312,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redloc
  * Thread-safe. Does not block.
  *
  * @param lock  A lock handle.
- * @return The positive token, or REDLOCK_ERR_STATE if the lock is not fenced or was never held.
+ * @return The positive token, or REDLOCK_ERR_STATE if the lock was acquired without `fence`, was
+ *         never held, or has been released or detached.
  */
 REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
 
@@ -1246,8 +1329,10 @@ REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
  * @param lock        A held or imported lock.
  * @param owner       Receives a printable, NUL-terminated string.
  * @param owner_size  Size of `owner` in bytes, at least REDLOCK_OWNER_LEN.
- * @return REDLOCK_OK; REDLOCK_ERR_STATE if the lock is not acquired, lost or being released;
- *         REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @retval REDLOCK_OK            The value was copied.
+ * @retval REDLOCK_ERR_STATE     The lock has not been acquired, has been lost or is being released.
+ * @retval REDLOCK_ERR_ARGUMENT  A pointer is NULL, or `owner_size` is below REDLOCK_OWNER_LEN.
+ * @retval REDLOCK_ERR_FORKED    The lock belongs to the parent process.
  */
 REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size);
 
@@ -1261,18 +1346,23 @@ REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owne
  * Thread-safe. Does not block.
  *
  * @param lock  A lock handle.
- * @return The descriptor, REDLOCK_ERR_STATE, REDLOCK_ERR_MEMORY or REDLOCK_ERR_SYSTEM.
+ * @return The descriptor; REDLOCK_ERR_STATE if a callback asks about a lock that is being released
+ *         or detached; REDLOCK_ERR_MEMORY if an allocation failed; or REDLOCK_ERR_SYSTEM if the
+ *         system cannot open another descriptor.
  */
 REDLOCK_API int redlock_event_fd(redlock_lock *lock);
 
 /**
- * Take a lock's oldest unread event. Taking the last one makes redlock_event_fd() unreadable.
- * REDLOCK_EVENT_RENEWED and REDLOCK_EVENT_CLOSED go only to the callback.
+ * Remove and return a lock's oldest unread event.
+ *
+ * When redlock_event_fd() is readable, call this until it returns REDLOCK_EVENT_NONE. The
+ * descriptor stays readable until the last event is removed. REDLOCK_EVENT_RENEWED and
+ * REDLOCK_EVENT_CLOSED are never returned here; to receive them, set the `on_event` option.
  *
  * Thread-safe. Does not block.
  *
  * @param lock  A lock handle.
- * @return The event, or REDLOCK_EVENT_NONE.
+ * @return The event, or REDLOCK_EVENT_NONE if no event is unread.
  */
 REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
 
@@ -1285,9 +1375,11 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  * It carries the lock's value, its TTL, its fencing token and the nodes that granted it. Give it to
  * only one process, because each one that imports it can release the lock.
  *
- * Nobody renews a detached lock, so the other process must import and extend it before its TTL
- * ends. If this call fails, you still own the handle and must release it. Its renewal may have
- * stopped.
+ * A detached lock is not renewed, so the other process must import and extend it before its TTL
+ * ends.
+ *
+ * If redlock_detach() fails, you still own the handle and must release it. The call may already
+ * have stopped automatic renewal, so check redlock_is_held() if you continue the work.
  *
  * Expect a short delay if a node is slow. The call first waits for a running renewal, and for nodes
  * that have not answered the acquire yet, because the next owner can rely only on the nodes that
@@ -1300,8 +1392,15 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  * @param ticket       Receives a printable, NUL-terminated string for redlock_import().
  * @param ticket_size  Size of `ticket` in bytes, at least REDLOCK_TICKET_LEN.
  * @param error        Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK; REDLOCK_PENDING; REDLOCK_EXPIRED or REDLOCK_LOST if the lock has ended;
- *         REDLOCK_ERR_STATE, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @retval REDLOCK_OK            The ticket was written, and the handle is freed.
+ * @retval REDLOCK_PENDING       With `external_loop`, replies are still outstanding. Call again
+ *                               after redlock_process().
+ * @retval REDLOCK_EXPIRED       The lock has reached its deadline.
+ * @retval REDLOCK_LOST          The nodes lost the key before the deadline.
+ * @retval REDLOCK_ERR_STATE     An acquire or extend of the lock is running, its acquire failed, or
+ *                               it is already being released or detached.
+ * @retval REDLOCK_ERR_ARGUMENT  `lock` or `ticket` is NULL, or `ticket_size` is too small.
+ * @retval REDLOCK_ERR_FORKED    The lock belongs to the parent process.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket,
                                                 size_t ticket_size, redlock_error *error);
@@ -1318,10 +1417,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
  * its keys. Do not import the same ticket anywhere else. To pass the lock on, call redlock_detach()
  * again and hand over the new ticket.
  *
- * Finish the work of an imported lock before you restart nodes, because it survives fewer faults
- * than a lock that this client acquired. Its key is never restored on a node that has lost it. A
- * node that has restarted since the detach no longer counts towards its quorum, unless the node
- * syncs every write to disk. The servers must also permit scripts, or the lock cannot be extended.
+ * An imported lock survives fewer node restarts than one that this client acquired, so finish its
+ * work before you restart nodes. Renewal never restores its key on a node that has lost it. A node
+ * that has restarted since the detach no longer counts towards its quorum, unless the node syncs
+ * every write to disk.
+ *
+ * Allow Lua scripts on the servers, because an imported lock cannot be extended without them.
  *
  * If the lock was acquired with `min_hold_ms`, a release by this process still leaves the key until
  * that time has passed. Keep the wall clocks of the detaching and the importing host synchronized,
@@ -1338,8 +1439,15 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
  * @param lock     Receives the handle. The caller must pass it to redlock_release() or
  *                 redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK; REDLOCK_ERR_ARGUMENT if the ticket is malformed; REDLOCK_ERR_MISCONFIGURED if
- *         it belongs to other nodes; or an argument or resource error of redlock_acquire().
+ * @retval REDLOCK_OK                 The handle was created. The lock is not held yet.
+ * @retval REDLOCK_ERR_ARGUMENT       The ticket is malformed, the key or an option is invalid, or
+ *                                    the ticket's TTL is too short to leave any validity.
+ * @retval REDLOCK_ERR_MISCONFIGURED  The ticket is from a client with other node addresses.
+ * @retval REDLOCK_ERR_STATE          The client has the `read_only` option.
+ * @retval REDLOCK_ERR_UNSUPPORTED    `fence` is set on a client with `replicas`, or an option of a
+ *                                    newer library version is set.
+ * @retval REDLOCK_ERR_LIMIT          The client already has REDLOCK_MAX_LOCKS lock handles.
+ * @retval REDLOCK_ERR_MEMORY         The handle could not be allocated.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const char *key,
                                                 const char *ticket,
@@ -1352,11 +1460,11 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
  * Start redlock_acquire() without waiting for its result.
  *
  * Wait for REDLOCK_EVENT_DONE, through the `on_event` option or redlock_event_fd(), and then get
- * the result from redlock_poll_result(). Release the handle even if the acquire fails, because that
- * frees it. Releasing it earlier cancels the acquire.
+ * the result from redlock_poll_result(). Release the handle even if that result is a failure,
+ * because releasing frees it. To cancel the acquire, release the handle before the event arrives.
  *
- * Keep fewer than 65536 operations in progress at once. The client closes a connection that has
- * that many unanswered requests.
+ * The client closes a connection that has 65536 unanswered requests, so keep fewer operations than
+ * that in progress at once.
  *
  * Thread-safe. Does not block.
  *
@@ -1368,8 +1476,17 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
  * @param lock     Receives the handle on success. The caller must pass it to redlock_release() or
  *                 redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK if the operation has started, which does not mean that the lock is held.
- *         Otherwise REDLOCK_CANCELLED, or an argument or resource error of redlock_acquire().
+ * @retval REDLOCK_OK               The acquire has started, which does not mean that the lock is
+ *                                  held. Any other result creates no handle.
+ * @retval REDLOCK_CANCELLED        The `cancel` option's handle has already been cancelled.
+ * @retval REDLOCK_ERR_ARGUMENT     The key or an option is invalid, the TTL is too short to leave
+ *                                  any validity, or the TTL or `min_hold_ms` exceeds the maximum
+ *                                  TTL.
+ * @retval REDLOCK_ERR_STATE        The client has the `read_only` option.
+ * @retval REDLOCK_ERR_UNSUPPORTED  `fence` is set on a client with `replicas`, or an option of a
+ *                                  newer library version is set.
+ * @retval REDLOCK_ERR_LIMIT        The client already has REDLOCK_MAX_LOCKS lock handles.
+ * @retval REDLOCK_ERR_MEMORY       The handle could not be allocated.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, const char *key,
                                                        int64_t ttl_ms,
@@ -1387,8 +1504,13 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, c
  * @param lock    A held or imported lock.
  * @param ttl_ms  The new TTL in milliseconds, or 0 to reuse the current one.
  * @param error   Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK if the operation has started; REDLOCK_CANCELLED, REDLOCK_ERR_STATE or
- *         REDLOCK_ERR_ARGUMENT.
+ * @retval REDLOCK_OK            The extend has started. Its outcome, even for a lock that has
+ *                               already expired or been lost, comes from redlock_poll_result().
+ * @retval REDLOCK_CANCELLED     redlock_cancel() has been called on the lock's `cancel` handle.
+ * @retval REDLOCK_ERR_STATE     An acquire or extend of the lock is still running, its acquire
+ *                               failed, or it is being released.
+ * @retval REDLOCK_ERR_ARGUMENT  The TTL is too short to leave any validity, or exceeds the maximum
+ *                               TTL.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms,
                                                       redlock_error *error);
@@ -1396,9 +1518,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_
 /**
  * Receive the result of redlock_start_release().
  *
- * The function is called exactly once, so it may free `context`, unless the lock's `on_event`
- * callback uses that too: REDLOCK_EVENT_CLOSED comes afterwards. It runs on the same thread and
- * under the same rules as a ::redlock_event_fn.
+ * The function is called exactly once, on the same thread and under the same rules as a
+ * ::redlock_event_fn, and may free `context`. If the lock's `on_event` callback shares that
+ * context, free it on REDLOCK_EVENT_CLOSED instead, because that event comes after this call.
  *
  * @param context  The argument of redlock_start_release().
  * @param lock     Valid until the callback returns. redlock_poll_result() gives the details of a
@@ -1419,8 +1541,10 @@ typedef void redlock_release_fn(void *context, const redlock_lock *lock, int res
  * @param lock         A lock handle.
  * @param on_released  Receives the result. May be NULL.
  * @param context      Argument for `on_released`. It must stay valid until that call.
- * @return REDLOCK_OK; REDLOCK_ERR_STATE in the callback of a lock that is already being released;
- *         or REDLOCK_ERR_MEMORY, after which the caller still owns the handle.
+ * @retval REDLOCK_OK          The release has started, and `on_released` will receive its result.
+ * @retval REDLOCK_ERR_STATE   A callback tried to release a lock that is already being released.
+ * @retval REDLOCK_ERR_MEMORY  An allocation failed. You still own the handle, so call this again or
+ *                             call redlock_release().
  */
 REDLOCK_API int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released,
                                       void *context);
@@ -1428,12 +1552,16 @@ REDLOCK_API int redlock_start_release(redlock_lock *lock, redlock_release_fn *on
 /**
  * Get the result of a lock's latest operation.
  *
+ * Call this after REDLOCK_EVENT_DONE to learn whether redlock_start_acquire() or
+ * redlock_start_extend() has succeeded.
+ *
  * Thread-safe. Does not block.
  *
  * @param lock   A lock handle.
  * @param error  Receives the details of a failure. May be NULL.
- * @return REDLOCK_PENDING while the operation runs, and then the result of the corresponding
- *         blocking function. REDLOCK_ERR_STATE if the handle is closed.
+ * @return REDLOCK_PENDING while the operation runs, and then the result that redlock_acquire(),
+ *         redlock_extend() or redlock_release() would have returned. REDLOCK_ERR_STATE if a
+ *         callback asks about a lock that has been released or detached.
  */
 REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *error);
 
@@ -1449,8 +1577,9 @@ REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *err
  * Does not block.
  *
  * @param client  A client.
- * @return A descriptor that the client owns; REDLOCK_ERR_STATE without `external_loop`; or
- *         REDLOCK_ERR_UNSUPPORTED if the system has no epoll.
+ * @return A descriptor that the client owns, so do not close it; REDLOCK_ERR_STATE if the client
+ *         was created without `external_loop`; or REDLOCK_ERR_UNSUPPORTED if the system has no
+ *         epoll.
  */
 REDLOCK_API int redlock_fd(const redlock_client *client);
 
@@ -1478,7 +1607,8 @@ REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
  * One thread at a time. Does not block.
  *
  * @param client  A client.
- * @return REDLOCK_OK, or REDLOCK_ERR_STATE in a callback or without `external_loop`.
+ * @return REDLOCK_OK, or REDLOCK_ERR_STATE if it is called from one of the client's callbacks, or
+ *         the client was created without `external_loop`.
  */
 REDLOCK_API int redlock_process(redlock_client *client);
 

@@ -13,9 +13,9 @@
  * function that it wraps, and native_handle() gives access to the rest of the C API. Threads may
  * share a client. Do not move, release or destroy a lock while another thread uses it.
  *
- * You may destroy a client before its locks, because each lock keeps the connections open.
- * Whichever of these objects is destroyed last waits for the client's callbacks to finish, so
- * destroying it inside a callback would deadlock.
+ * You may destroy a client before its locks, because each lock keeps the connections open. Destroy
+ * the last of these objects outside any callback. Its destructor waits for the client's callbacks
+ * to finish, so it would deadlock inside one.
  */
 #ifndef REDLOCK_HPP
 #define REDLOCK_HPP
@@ -95,8 +95,9 @@ using loss_function = std::function<void(const error &)>;
 /**
  * Passes the losses of one call's locks to their lock_options::on_lost() function.
  *
- * The C library may use this object until the last REDLOCK_EVENT_CLOSED, which can follow the
- * release. The function must not outlive the release, because it may refer to local variables.
+ * This object and the user's function have different lifetimes. The object keeps itself alive until
+ * the last REDLOCK_EVENT_CLOSED, because the C library may use it even after a release. The
+ * function may refer to local variables, so it is dropped as soon as the last lock is released.
  */
 class loss_watch
 {
@@ -114,7 +115,10 @@ class loss_watch
         watch->open_handles_++;
     }
 
-    /** Wait for a running call after a release or detach, and drop the function after the last. */
+    /**
+     * Record that one lock has been released or detached. Wait until the user's function is not
+     * running, and drop the function if this was the last lock.
+     */
     void remove_lock() noexcept
     {
         std::shared_ptr<loss_function> unused;
@@ -215,14 +219,20 @@ struct lock_options {
         return *this;
     }
 
-    /** Let redlock_cancel() end the wait. The handle must outlive the lock. */
+    /**
+     * Let another thread interrupt the acquire, or a later extend, by passing `handle` to
+     * redlock_cancel(). The handle must outlive the lock.
+     */
     lock_options &cancel(redlock_cancel_handle *handle) noexcept
     {
         native.cancel = handle;
         return *this;
     }
 
-    /** Obtain a fencing token; see lock::fencing_token(). Requires strict mode. */
+    /**
+     * Obtain a fencing token; see lock::fencing_token(). Requires strict mode, which the client
+     * option `max_ttl_ms` selects, and nodes that redlock_initialize_nodes() has prepared.
+     */
     lock_options &fence(bool enabled = true) noexcept
     {
         native.fence = enabled;
@@ -238,9 +248,10 @@ struct lock_options {
      * so share data with it through atomics or a mutex. It must not throw. This option replaces
      * `native.on_event`.
      *
-     * The function never runs for a lock that has been destroyed, released or detached, so it may
-     * refer to variables that were declared before the lock. To ensure that, those operations wait
-     * for a running call. Do not perform them while holding a mutex that the function takes.
+     * The function may refer to variables that were declared before the lock, because it never runs
+     * once the lock has been destroyed, released or detached. Those three operations wait for a
+     * running call of the function. To avoid a deadlock, unlock any mutex that the function takes
+     * before you perform them.
      */
     lock_options &on_lost(std::function<void(const error &)> function)
     {
@@ -259,8 +270,8 @@ struct lock_options {
 /**
  * The only owner of one lock, which it releases on destruction. Move-only.
  *
- * A temporary releases its lock at the end of the expression, so testing or extending one does not
- * compile. Store the lock in a variable first.
+ * Store the result of an acquire in a variable. A temporary would release its lock at the end of
+ * the expression, before your work starts, so testing or extending a temporary does not compile.
  */
 class [[nodiscard]] lock
 {
@@ -319,8 +330,9 @@ class [[nodiscard]] lock
     }
 
     /**
-     * Get the number that orders this owner after all earlier ones; see redlock_fencing_token().
-     * Throws unless the lock was acquired with lock_options::fence().
+     * Get the fencing token, a number that is larger than that of every earlier owner of the key.
+     * Send it with each write, so that the resource can reject earlier owners; see
+     * redlock_fencing_token(). Throws unless the lock was acquired with lock_options::fence().
      */
     std::int64_t fencing_token() const
     {
@@ -357,7 +369,11 @@ class [[nodiscard]] lock
             throw error(details.code, details.cause, details.message);
     }
 
-    /** Give up the lock without releasing it, and return the ticket for client::take_over(). */
+    /**
+     * Hand the lock to another process: stop renewing it, and return the ticket that the other
+     * process passes to client::take_over(). The key stays on the nodes, and this object becomes
+     * empty. If this throws, the object still owns the lock.
+     */
     [[nodiscard]] std::string detach()
     {
         std::string ticket(REDLOCK_TICKET_LEN, '\0');
@@ -390,7 +406,7 @@ class [[nodiscard]] lock
     {
         int result = redlock_release(handle_, details);
 
-        if (result == REDLOCK_ERR_FORKED) /* A callback that ran during fork() never ends here. */
+        if (result == REDLOCK_ERR_FORKED) /* A child would wait forever for a running callback. */
             watch_.reset();
         clear();
         return result;
@@ -553,7 +569,10 @@ class client
         return watch;
     }
 
-    /** Store the key's length in `options` and return its bytes. Length 0 requires a C string. */
+    /**
+     * Store the key's length in `options` and return its bytes. The C API reads a key of length 0
+     * as a C string, so an empty key is passed as "".
+     */
     static const char *pass_key(std::string_view key, lock_options &options) noexcept
     {
         options.native.key_len = key.size();
@@ -641,7 +660,7 @@ class mutex
         return try_lock_for(time - Clock::now());
     }
 
-    /** Release the lock and ignore the result. */
+    /** Release the lock and ignore the result. To learn of a loss, check current() first. */
     void unlock() noexcept
     {
         current_ = redlock::lock();

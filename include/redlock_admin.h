@@ -21,9 +21,10 @@ extern "C" {
  * holds or is acquiring a lock on these nodes, and the wait is skipped. The flag has no effect if
  * any node is already initialized.
  *
- * Use REDLOCK_ASSUME_NO_LOCKS only for servers that no client has used for locks, and never in
- * start-up code that also runs after a crash. If all nodes have lost their data, they look new, and
- * the flag then lets each held lock get a second owner.
+ * Nodes that have all lost their data look new, and the flag would then let each lock that is still
+ * held get a second owner. Therefore pass REDLOCK_ASSUME_NO_LOCKS only in a one-time setup step, on
+ * servers that no client has used for locks. Leave it out of start-up code that also runs after a
+ * crash.
  */
 #define REDLOCK_ASSUME_NO_LOCKS 1u
 
@@ -55,14 +56,20 @@ extern "C" {
  * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
  * @param[out] error The message and per-node results. A node that is ready has the vote
  *                   REDLOCK_VOTE_OURS. May be NULL.
- * @retval REDLOCK_OK Every node can vote and issue fencing tokens.
- * @retval REDLOCK_PENDING A quarantine or recovery is running. Repeat the call after `*wait_ms`.
- * @retval REDLOCK_NO_QUORUM A node is unreachable or refused a command.
- * @retval REDLOCK_ERR_MISCONFIGURED A node is unsuitable, such as a replica, or was initialized
- *         with other nodes; or fencing needs REDLOCK_RECOVER_FENCING.
- * @retval REDLOCK_ERR_ARGUMENT The client has no `max_ttl_ms`.
- * @return Otherwise REDLOCK_ERR_AUTH, REDLOCK_ERR_STATE, REDLOCK_ERR_UNSUPPORTED for an unknown
- *         flag, or REDLOCK_ERR_MEMORY.
+ * @retval REDLOCK_OK                 Every node can grant locks and issue fencing tokens.
+ * @retval REDLOCK_PENDING            A node is new or may have lost data, and is still in
+ *                                    quarantine or recovering its token counters. Repeat the call
+ *                                    after `*wait_ms`.
+ * @retval REDLOCK_NO_QUORUM          A node is unreachable, replied too late or refused a command.
+ * @retval REDLOCK_ERR_MISCONFIGURED  A node is unsuitable, such as a replica, or was initialized
+ *                                    with other nodes; or so many nodes have lost their token
+ *                                    counters that you must pass REDLOCK_RECOVER_FENCING.
+ * @retval REDLOCK_ERR_ARGUMENT       The client is not in strict mode: it has no `max_ttl_ms`.
+ * @retval REDLOCK_ERR_AUTH           A node rejected the credentials.
+ * @retval REDLOCK_ERR_STATE          The client has the `read_only` or `external_loop` option, or
+ *                                    another thread is running this call on it.
+ * @retval REDLOCK_ERR_UNSUPPORTED    `flags` contains an unknown flag.
+ * @retval REDLOCK_ERR_MEMORY         The request could not be allocated.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_initialize_nodes(redlock_client *client, unsigned flags,
                                                           int64_t *wait_ms, redlock_error *error);
@@ -75,7 +82,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_initialize_nodes(redlock_client *client
  * @param key The key without the client's prefix, followed by a NUL. It may contain any byte, so
  *            escape it before printing. Valid only during the call.
  * @param key_len Length of the key in bytes.
- * @param lock The most common value and its remaining time. Valid only during the call.
+ * @param lock The lock's state, owner and remaining time. If the nodes store different values at
+ *             the key, it describes the most common one. Valid only during the call.
  */
 typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
                              const redlock_inspection *lock);
@@ -87,8 +95,9 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * other libraries are omitted. The result is not a snapshot, because locks come and go during the
  * scan. It includes keys that only a minority of the nodes stores, so check the `state` of each.
  *
- * On a server that is also a cache, pass a pattern that matches only locks. The scan reads the
- * start of each matching string, which makes that key look recently used to LRU and LFU eviction.
+ * The scan reads the start of each string that matches `pattern`, which makes that key look
+ * recently used to LRU and LFU eviction. On a server that is also a cache, therefore pass a pattern
+ * that matches only locks.
  *
  * The servers need Redis 6.0 or later, and the user needs the ACL rules
  * `+eval +scan +getrange +pttl`. Keys that the user may not read are skipped. The scan runs in a
@@ -107,11 +116,16 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * @param on_lock Called once per key after the scan, and only if it succeeded.
  * @param context Argument for `on_lock`.
  * @param[out] error The message and per-node results. A node that was scanned completely has the
- *                   vote REDLOCK_VOTE_OURS, or REDLOCK_VOTE_INELIGIBLE if it cannot vote and so may
- *                   have lost locks. May be NULL.
- * @return REDLOCK_OK if a quorum of the nodes was scanned and can vote; REDLOCK_NO_QUORUM,
- *         REDLOCK_QUARANTINED or REDLOCK_ERR_AUTH if not, in which case any lock may be held;
- *         REDLOCK_ERR_ARGUMENT if the pattern is too long; REDLOCK_ERR_STATE or REDLOCK_ERR_MEMORY.
+ *                   vote REDLOCK_VOTE_OURS, or REDLOCK_VOTE_INELIGIBLE if it may have lost locks
+ *                   and does not count towards the quorum. May be NULL.
+ * @retval REDLOCK_OK            A quorum of the nodes was scanned. After any other result, no lock
+ *                               is reported, although some may be held.
+ * @retval REDLOCK_NO_QUORUM     Too few nodes that can grant locks completed the scan.
+ * @retval REDLOCK_QUARANTINED   Too many nodes may have lost data recently. Try again later.
+ * @retval REDLOCK_ERR_AUTH      Too many nodes rejected the credentials.
+ * @retval REDLOCK_ERR_ARGUMENT  The pattern is too long, or `on_lock` is NULL.
+ * @retval REDLOCK_ERR_STATE     The client has the `external_loop` option.
+ * @retval REDLOCK_ERR_MEMORY    The request could not be allocated.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_list(redlock_client *client, const char *pattern,
                                               redlock_list_fn *on_lock, void *context,
@@ -128,13 +142,18 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
 /**
  * Delete another owner's lock and wake a waiter.
  *
- * This breaks mutual exclusion: the owner is not notified and may run until its deadline. Stop it
- * first, or rely on fencing tokens, which keep increasing.
+ * Use this to clear the lock of an owner that has crashed or hangs. The owner is not notified, so
+ * if it is still running, it may work alongside the next owner until its deadline. Stop its process
+ * first, or have the protected resource check fencing tokens, which keep increasing after a forced
+ * release.
  *
  * The call reads the key, and then deletes it from every node that still has the same value, so a
  * lock that was acquired in between is not affected. It deletes the key even if the owner has set
- * `min_hold_ms`. If a node cannot be reached, the client retries the deletion in the background,
- * even after the call has returned REDLOCK_NO_QUORUM.
+ * `min_hold_ms`.
+ *
+ * If too few nodes answer the read, nothing is deleted. Once the deletion has begun, the client
+ * retries it in the background on nodes that cannot be reached, even after the call has returned
+ * REDLOCK_NO_QUORUM.
  *
  * Thread-safe. Blocks for at most two connect timeouts plus two node timeouts. Not available with
  * `external_loop`.
@@ -147,13 +166,20 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
  *              its value, which must be printable ASCII and shorter than REDLOCK_OWNER_LEN.
  * @param[out] released The lock as it was before the deletion. May be NULL.
  * @param[out] error The message and per-node results. May be NULL.
- * @retval REDLOCK_OK The value was deleted, and a quorum confirmed that it is gone.
- * @retval REDLOCK_EXPIRED The key does not exist.
- * @retval REDLOCK_BUSY The key has a different value.
- * @retval REDLOCK_ERR_ARGUMENT The key is invalid, or its value is not a lock of this library.
- * @retval REDLOCK_QUARANTINED Too many nodes may have lost the key. Its owner may still be running.
- * @return Otherwise REDLOCK_NO_QUORUM, REDLOCK_ERR_AUTH, REDLOCK_ERR_STATE, REDLOCK_ERR_LIMIT or
- *         REDLOCK_ERR_MEMORY.
+ * @retval REDLOCK_OK            The value was deleted, and a quorum confirmed that it is gone.
+ * @retval REDLOCK_EXPIRED       The key does not exist.
+ * @retval REDLOCK_BUSY          The key does not have `value`, or got another owner during the
+ *                               call.
+ * @retval REDLOCK_ERR_ARGUMENT  `key` or `value` is invalid, the key is not a string, or `value` is
+ *                               NULL and the key is not a lock of this library.
+ * @retval REDLOCK_QUARANTINED   Too many nodes may have lost the key. Its owner may still be
+ *                               running.
+ * @retval REDLOCK_NO_QUORUM     Too few nodes answered the read or confirmed the deletion.
+ * @retval REDLOCK_ERR_AUTH      Like REDLOCK_NO_QUORUM, but because nodes rejected the credentials.
+ * @retval REDLOCK_ERR_STATE     The client has the `read_only` or `external_loop` option.
+ * @retval REDLOCK_ERR_LIMIT     The client already has REDLOCK_MAX_LOCKS lock handles, and the
+ *                               deletion needs one more.
+ * @retval REDLOCK_ERR_MEMORY    The request could not be allocated.
  */
 static inline REDLOCK_MUST_USE int redlock_force_release(redlock_client *client, const void *key,
                                                          size_t key_len, const char *value,

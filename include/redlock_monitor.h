@@ -53,8 +53,8 @@ REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_r
  * Count how many of the nodes that store a lock can lose the key before the quorum is lost.
  *
  * For example, a lock that is stored on four of five nodes has a margin of 1, because its quorum is
- * three. At 0, one more node that loses the key ends the lock. Automatic renewal raises the margin
- * again when nodes come back.
+ * three. With a margin of 0, the lock is lost as soon as one more node loses the key. Automatic
+ * renewal raises the margin again when nodes come back.
  *
  * This count of spare nodes does not show whether the next renewal can succeed, so check
  * redlock_health() as well. An unreachable node still counts until its copy of the key would have
@@ -71,7 +71,7 @@ REDLOCK_API int redlock_margin(const redlock_lock *lock);
 
 /** Whether a lock is held. */
 typedef enum redlock_lock_state {
-    REDLOCK_LOCK_UNKNOWN = 0, /**< Nodes that failed or cannot vote may hide a quorum. */
+    REDLOCK_LOCK_UNKNOWN = 0, /**< Too many nodes failed, or cannot be trusted, to tell. */
     REDLOCK_LOCK_FREE = 1,    /**< No owner has a quorum. */
     REDLOCK_LOCK_HELD = 2     /**< One owner has the key on a quorum of the nodes. */
 } redlock_lock_state;
@@ -86,7 +86,7 @@ typedef enum redlock_lock_state {
  */
 typedef struct redlock_inspection {
     redlock_lock_state state; /**< Whether the lock is held. */
-    int64_t remaining_ms;     /**< Time until the quorum expires, or -1 for no TTL. */
+    int64_t remaining_ms;     /**< Time until less than a quorum has it, or -1 for no TTL. */
     uint32_t votes;           /**< Number of nodes that store the most common value. */
     /**
      * The most common value, which identifies the owner; see redlock_owner_label(). A value that is
@@ -111,11 +111,11 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
  * Use this function only for display and diagnosis. To get a lock, call redlock_acquire() without
  * looking first, because another client can take the key between the two calls.
  *
- * Do not take REDLOCK_LOCK_FREE as proof that the last owner has stopped, because a node that has
- * lost its data may have forgotten an owner that is still running. In strict mode, such a node
- * cannot vote, and the state is REDLOCK_LOCK_UNKNOWN if the other nodes do not settle the question.
- * Standard mode does not know which nodes have lost data, so it reports a lock that a restart has
- * erased as REDLOCK_LOCK_FREE.
+ * A node that has lost its data may have forgotten an owner that is still running, so
+ * REDLOCK_LOCK_FREE does not prove that the last owner has stopped. If that matters, check the
+ * owner's process itself. Standard mode reports a lock that a restart has erased as
+ * REDLOCK_LOCK_FREE. Strict mode does not trust such a node, and reports REDLOCK_LOCK_UNKNOWN
+ * unless the other nodes show whether the lock is held.
  *
  * Thread-safe. Blocks for at most the connect timeout plus one node timeout. Not available with
  * `external_loop`.
@@ -131,8 +131,12 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
  *                    also has no TTL, because it would block the lock forever.
  * @param node_count  Capacity of `nodes`.
  * @param error       Receives the details of a failure. May be NULL.
- * @return REDLOCK_OK, even if no node replied; REDLOCK_ERR_ARGUMENT, REDLOCK_ERR_STATE or
- *         REDLOCK_ERR_MEMORY.
+ * @retval REDLOCK_OK            `inspection` was filled, even if no node replied. Check its
+ *                               `state`.
+ * @retval REDLOCK_ERR_ARGUMENT  The key is empty, too long or starts with "libredlock:", or a
+ *                               required pointer is NULL.
+ * @retval REDLOCK_ERR_STATE     The client has the `external_loop` option.
+ * @retval REDLOCK_ERR_MEMORY    The request could not be allocated.
  */
 static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const void *key,
                                                    size_t key_len, redlock_inspection *inspection,
@@ -145,6 +149,9 @@ static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const
 
 /**
  * Find the owner's label in the value of a lock.
+ *
+ * The label tells an operator who holds the lock. It is the `label` option of the client that
+ * acquired it, "HOST:PID" by default.
  *
  * Thread-safe. Does not block.
  *
@@ -163,20 +170,21 @@ REDLOCK_API const char *redlock_owner_label(const char *owner);
  * Thread-safe. Does not block.
  *
  * @param owner  A value from redlock_inspect() or redlock_list(), or NULL.
- * @return 1 if so. 0 for any other text, including the value of a held lock.
+ * @return 1 if the owner has released the lock. 0 for any other text, including the value of a held
+ *         lock.
  */
 REDLOCK_API int redlock_owner_is_released(const char *owner);
 
 /**
  * Check whether text starts like a ticket from redlock_detach(), for any list of nodes.
  *
- * Whoever has a ticket can release its lock, so use this to keep one out of a log. Only
- * redlock_import() checks that a ticket is complete.
+ * A ticket lets any process release its lock, so use this function to keep tickets out of a log. It
+ * looks only at the start of the text. To check that a ticket is complete, call redlock_import().
  *
  * Thread-safe. Does not block.
  *
  * @param text  A string, or NULL.
- * @return 1 or 0.
+ * @return 1 if `text` starts like a ticket, otherwise 0.
  */
 REDLOCK_API int redlock_is_ticket(const char *text);
 
@@ -188,7 +196,7 @@ REDLOCK_API int redlock_is_ticket(const char *text);
  * Thread-safe. Does not block.
  *
  * @param client  A client.
- * @return The quorum, or REDLOCK_ERR_ARGUMENT.
+ * @return The quorum, or REDLOCK_ERR_ARGUMENT if `client` is NULL.
  */
 REDLOCK_API int redlock_quorum(const redlock_client *client);
 
@@ -225,7 +233,7 @@ typedef enum redlock_node_state {
     REDLOCK_NODE_READY = 2       /**< Connected. */
 } redlock_node_state;
 
-/** Whether a node can vote, or why it cannot. */
+/** Whether a node can vote, meaning that its replies count towards a quorum, or why it cannot. */
 typedef enum redlock_eligibility {
     REDLOCK_ELIGIBILITY_UNKNOWN = 0,     /**< It has not been connected yet. */
     REDLOCK_ELIGIBILITY_CAN_VOTE = 1,    /**< It can grant locks. */
@@ -247,24 +255,29 @@ typedef enum redlock_eligibility {
  */
 typedef enum redlock_fencing_state {
     REDLOCK_FENCING_UNKNOWN = 0, /**< Not read, as in standard mode. */
-    REDLOCK_FENCING_READY = 1,   /**< Its fencing state is intact. */
-    REDLOCK_FENCING_MISSING = 2, /**< It was never initialized, or it has lost its state. */
+    REDLOCK_FENCING_READY = 1,   /**< Its token counters are intact. */
+    REDLOCK_FENCING_MISSING = 2, /**< It was never initialized, or it has lost its counters. */
     REDLOCK_FENCING_FOREIGN = 3  /**< It was initialized with other nodes or another quorum. */
 } redlock_fencing_state;
 
 /**
  * Why a node is not durable.
  *
- * A durable node keeps every lock across a restart, so strict mode does not quarantine it after
- * one. That requires `appendonly yes`, `appendfsync always` and `no-appendfsync-on-rewrite no`. It
- * also requires that the node has never used replication, because a promoted replica may lack
- * locks. A node that is not durable for several reasons reports the first one in the list below.
+ * A durable node keeps every lock across a restart, so strict mode lets it grant locks again
+ * without a waiting period (quarantine). To make a node durable, set `appendonly yes`,
+ * `appendfsync always` and `no-appendfsync-on-rewrite no`. The node must also never have used
+ * replication, because a promoted replica may lack locks.
+ *
+ * A node that is not durable for several reasons reports the first one in the list below.
  */
 typedef enum redlock_volatility {
     REDLOCK_VOLATILITY_NONE = 0,        /**< The node is durable, or its settings are unknown. */
     REDLOCK_VOLATILITY_SETTINGS = 1,    /**< It does not sync every write to disk. */
     REDLOCK_VOLATILITY_REPLICATION = 2, /**< It was promoted, or this client saw it replicate. */
-    /** One of these applied earlier, and a client recorded that in the key `libredlock:marker`. */
+    /**
+     * A client saw one of the reasons above earlier, and recorded that on the node, in the key
+     * `libredlock:marker`.
+     */
     REDLOCK_VOLATILITY_MARKER = 3
 } redlock_volatility;
 
@@ -279,8 +292,10 @@ typedef enum redlock_topology {
  * What the client last learned about one node, from redlock_health().
  *
  * For a health check, test that `state` is REDLOCK_NODE_READY and `can_vote` is 1. If not, `text`
- * or `eligibility_text` gives the reason. The client measures a node's clock only while it uses
- * locks or waits for a quarantine to end, so the clock fields of an idle client may be out of date.
+ * or `eligibility_text` gives the reason.
+ *
+ * The clock fields, from `offset_us` to `rate_bound_ppm`, may be out of date on an idle client. The
+ * client measures a node's clock only while it uses locks or waits for a quarantine to end.
  */
 typedef struct redlock_node_health {
     /** The configured address, without credentials. */
@@ -316,7 +331,10 @@ typedef struct redlock_node_health {
     int durable;
     /** Number of replicas, or -1 if unknown. */
     int replicas;
-    /** 0 if the node recently refused the wake-up commands, so that waiters poll. */
+    /**
+     * 1 if a release on this node can wake a waiting client at once. 0 if the node recently refused
+     * the commands for that, such as BLPOP, so that waiters must poll for the lock.
+     */
     int can_wake;
     /** The node's wall clock minus the local one. */
     int64_t offset_us;
@@ -375,7 +393,8 @@ REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_no
  * @param client  A client.
  * @param nodes   Receives one entry per node, in the order of the node list. May be NULL.
  * @param count   Capacity of `nodes`.
- * @return The number of nodes, which may exceed `count`.
+ * @return The number of nodes, which may exceed `count`, or 0 for a NULL client or in a forked
+ *         child.
  */
 static inline size_t redlock_health(const redlock_client *client, redlock_node_health *nodes,
                                     size_t count)
@@ -397,7 +416,10 @@ static inline size_t redlock_health(const redlock_client *client, redlock_node_h
  * @param address       Receives the address that the member announces, or "" if the node is not a
  *                      cluster or the key's shard is not known.
  * @param address_size  Size of `address` in bytes, at least REDLOCK_ADDRESS_LEN.
- * @return REDLOCK_OK, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
+ * @retval REDLOCK_OK            `address` was written, and may be empty.
+ * @retval REDLOCK_ERR_ARGUMENT  A pointer is NULL, `node` is out of range, the key is invalid, or
+ *                               `address_size` is too small.
+ * @retval REDLOCK_ERR_FORKED    The client belongs to the parent process.
  */
 REDLOCK_API int redlock_find_shard(const redlock_client *client, size_t node, const char *key,
                                    char *address, size_t address_size);
@@ -438,7 +460,8 @@ REDLOCK_API int redlock_stats_get_sized(const redlock_client *client, redlock_st
  *
  * @param client  A client.
  * @param stats   Receives the counters.
- * @return REDLOCK_OK.
+ * @return REDLOCK_OK; REDLOCK_ERR_ARGUMENT if a pointer is NULL; or REDLOCK_ERR_FORKED in a forked
+ *         child.
  */
 static inline int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
 {
