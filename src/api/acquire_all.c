@@ -70,11 +70,11 @@ static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl
         int rc = redlock__check_lock_request(set->client, keys[i], ttl_ms, options, set->locks,
                                              &set->request, error);
 
+        set->members[i].index = i;
         if (rc != 0)
-            return rc;
+            return blame_member(&set->members[i], rc, error);
         set->members[i].key = keys[i];
         set->members[i].len = set->request.key.len - set->client->settings->prefix_len;
-        set->members[i].index = i;
     }
     qsort(set->members, set->count, sizeof set->members[0], compare_members);
     for (size_t i = 1; i < set->count; i++)

@@ -96,6 +96,7 @@ START_TEST(test_invalid_sets_send_nothing)
 {
     assert_rc(acquire_pair((const char *[]){"a", "a"}), REDLOCK_ERR_ARGUMENT);
     assert_rc(acquire_pair((const char *[]){"a", "libredlock:b"}), REDLOCK_ERR_ARGUMENT);
+    ck_assert_uint_eq(test_error()->key_index, 1);
     assert_rc(acquire_pair((const char *[]){"a", NULL}), REDLOCK_ERR_ARGUMENT);
     assert_rc(acquire_pair(NULL), REDLOCK_ERR_ARGUMENT);
     assert_rc(redlock_acquire_all(client, sorted, 0, TTL_MS, NULL, locks, NULL),
