@@ -1048,9 +1048,10 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
  * because the keys on the nodes keep their longer TTL and other clients still wait. It only moves
  * your own deadline earlier, at once and even if the call fails.
  *
- * If a server denies Lua scripts, acquire the lock with the longest TTL that you will need. The
- * client then extends with `SET IFEQ` instead of a script, which needs Redis 8.4 or Valkey 8.1.
- * After the first such extend, it refuses a TTL above the longest that the lock has had.
+ * If a server denies Lua scripts, the client extends with `SET IFEQ`, which needs Redis 8.4 or
+ * Valkey 8.1. That command overwrites the TTL, so a delayed one could undo a longer extend. After
+ * the first such extend, the client therefore refuses a TTL above the longest that the lock has
+ * had. On these servers, acquire the lock with the longest TTL that you will need.
  *
  * Thread-safe, with one operation per lock at a time. Blocks for at most the connect timeout plus
  * one node timeout. Not available with `external_loop`.
@@ -1381,9 +1382,10 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  * If redlock_detach() fails, you still own the handle and must release it. The call may already
  * have stopped automatic renewal, so check redlock_is_held() if you continue the work.
  *
- * Expect a short delay if a node is slow. The call first waits for a running renewal, and for nodes
- * that have not answered the acquire yet, because the next owner can rely only on the nodes that
- * have confirmed the lock. It stops waiting for those nodes when half of the TTL is used up.
+ * The next owner can rely only on the nodes that have confirmed the lock. The call therefore first
+ * waits for a running renewal, and for nodes that have not answered the acquire yet. A slow node
+ * does not make it fail. After one node timeout, or when half of the TTL is used up, the call
+ * detaches the lock without that node.
  *
  * Thread safety is as for redlock_release(). Blocks for at most one node timeout. With
  * `external_loop` it returns REDLOCK_PENDING instead: call it again after redlock_process().

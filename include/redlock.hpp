@@ -95,9 +95,10 @@ using loss_function = std::function<void(const error &)>;
 /**
  * Passes the losses of one call's locks to their lock_options::on_lost() function.
  *
- * This object and the user's function have different lifetimes. The object keeps itself alive until
- * the last REDLOCK_EVENT_CLOSED, because the C library may use it even after a release. The
- * function may refer to local variables, so it is dropped as soon as the last lock is released.
+ * This class is internal. It destroys the on_lost() function as soon as all of those locks are
+ * released, because the variables that the function has captured may then go out of scope. The
+ * object itself lives until the last REDLOCK_EVENT_CLOSED, because the C library can still send it
+ * events after a release.
  */
 class loss_watch
 {
