@@ -11,10 +11,13 @@
  * are in redlock_monitor.h, and administration is in redlock_admin.h.
  *
  * @par Guarantee
- * While redlock_is_held() returns 1, no other client can acquire the lock. This assumes that no
- * node loses the key early, that no node's clock jumps, and that the clocks of the client and the
- * nodes run at nearly the same rate (within 1% by default; see `drift_ppm`). docs/safety.md
- * explains these and the other assumptions.
+ * While redlock_is_held() returns 1, no other client can acquire the lock. Check your deployment
+ * against the assumptions of this guarantee, which docs/safety.md explains in full. The main ones
+ * are:
+ * - No node loses the lock's key early.
+ * - No node's clock jumps.
+ * - The clocks of the client and the nodes run at nearly the same rate (within 1% by default; see
+ *   `drift_ppm`).
  *
  * @par Deadline and validity
  * The nodes delete a lock's key when its time to live (TTL) ends. The client stops trusting the
@@ -37,15 +40,19 @@
  *   redlock_fencing_token().
  * - If a node evicts a lock's key, or another program deletes it, the lock can get a second owner
  *   in either mode. Use servers with `maxmemory-policy noeviction`.
- * - Servers expire keys by their wall clock, so a forward jump of that clock ends a lock early. If
- *   the server permits the TIME command, the owner notices the jump within about a second, but
- *   another client can acquire the lock in the meantime.
- * - Locks are advisory: they exclude only programs that take the same lock.
- * - Locks are not reentrant. A thread that acquires a key that it already holds finds it busy.
+ * - Servers expire keys by their wall clock, so a forward jump of that clock ends a lock early.
+ *   Configure your time service to correct clocks gradually. If the server permits the TIME
+ *   command, the owner notices a jump within about a second, but another client can acquire the
+ *   lock in the meantime.
+ * - Locks are advisory: they exclude only programs that take the same lock. Take it in every
+ *   program that uses the protected resource.
+ * - Locks are not reentrant: a thread that acquires a key that it already holds finds it busy. If a
+ *   nested function needs the lock, pass it the handle.
  * - The order in which waiters get a lock is not guaranteed, so never rely on it for correctness.
  *   They are normally served in order of arrival, and all waiters of one client share one place in
- *   that order. An expiry, a reconnection or a release by another library can change the order, and
- *   a client keeps its place for at most 16 keys at a time.
+ *   that order. An expiry, a reconnection or a release by another library can change the order.
+ * - A client keeps its place among the waiters for at most 16 keys at a time. To wait in order for
+ *   more keys, spread them over several clients.
  *
  * @par Results
  * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK (0) or a negative
@@ -59,10 +66,12 @@
  * detaching a lock frees its handle, so do not do that while another thread uses the lock. The
  * lock's own callback is the exception: the handle stays valid until that callback returns.
  *
- * Only redlock_cancel() may be called from a signal handler. The library's threads, named
- * `redlock-io`, `redlock-events` and `redlock-dns`, block all signals, so they never run your
- * handlers. If you create threads with small stacks, leave 64 KB for a call, and 32 KB more for a
- * ::redlock_error that is a local variable.
+ * In a signal handler, call only redlock_cancel(), because no other function of the library is
+ * async-signal-safe. The library's threads, named `redlock-io`, `redlock-events` and `redlock-dns`,
+ * block all signals, so they never run your handlers.
+ *
+ * If you create threads with small stacks, avoid an overflow by leaving 64 KB for a call into the
+ * library, and 32 KB more for a ::redlock_error that is a local variable.
  *
  * @par Blocking
  * To decide whether a call is safe on a thread that must stay responsive, read its description,
@@ -77,9 +86,9 @@
  *   that involve no lock, the default is computed from `max_ttl_ms` in strict mode, and is 500 ms
  *   in standard mode.
  *
- * If you set the `replicas` option, the client also waits for the replicas to acknowledge a write.
- * Add one node timeout and `replica_timeout_ms` to the stated bound of an extend, a detach, or an
- * acquire whose `wait_ms` is 0.
+ * If you set the `replicas` option, some calls block for longer, because they wait for the replicas
+ * to acknowledge a write. Add one node timeout and `replica_timeout_ms` to the documented blocking
+ * time of an extend, a detach, or an acquire whose `wait_ms` is 0.
  *
  * @par Units
  * The name of a time or a rate ends in its unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million).
@@ -94,11 +103,13 @@
  * @par Compatibility
  * Later versions may add values to any enum, so give your switch statements a default case.
  *
- * Later versions may also append fields to any struct except ::redlock_error and
- * ::redlock_node_result, which have reserved space instead. You need not recompile when they do,
- * because the inline functions in the headers tell the library the size of your structs. For the
- * same reason, a struct that is only an output needs no initializer. The inline functions call the
- * exported `*_sized` functions, which only bindings for other languages need to call directly.
+ * You need not recompile when a later version appends fields to a struct, because the inline
+ * functions in the headers tell the library the size of your structs. For the same reason, a struct
+ * that is only an output needs no initializer. Any struct may grow, except ::redlock_error and
+ * ::redlock_node_result, which have reserved space instead.
+ *
+ * If you write a binding for another language, call the exported `*_sized` functions in place of
+ * the inline ones, and pass the size of your struct. Other programs need not call them directly.
  */
 #ifndef REDLOCK_H
 #define REDLOCK_H
@@ -148,21 +159,25 @@ typedef struct redlock_error redlock_error;
  *   primary that is found through Redis Sentinel
  * - `unix://[[user][:password]@]/path[?db=database]`
  *
- * Percent-encode special characters, including commas and spaces, in the user, password and path.
- * If the address belongs to a proxy such as twemproxy, append `?proxy=1`. The client then sends
- * only commands that have a key, because such a proxy cannot forward others.
+ * Percent-encode special characters, including commas and spaces, in a URI's user, password and
+ * path, so that they are not read as separators.
+ *
+ * If a URI names a proxy such as twemproxy, append `?proxy=1`. The client then sends only commands
+ * that have a key, because such a proxy cannot forward others.
  *
  * To lock on a primary that Sentinel manages, use a `redis+sentinel://` URI. Its host is a
  * Sentinel, with 26379 as the default port, and the user and password are those of the primary. TLS
- * applies to the Sentinels and the primary alike. Join these parameters with `&`:
+ * applies to the Sentinels and the primary alike. The URI takes the following parameters, joined
+ * with `&`:
  * - `addr=host[:port]` adds another Sentinel, and may be given up to six times.
- * - `sentinel_user=` and `sentinel_password=` give the credentials of the Sentinels. If another URI
- *   follows one with `sentinel_password`, write it with its scheme, so that it cannot be mistaken
- *   for a part of the password.
+ * - `sentinel_user=` and `sentinel_password=` give the credentials of the Sentinels. If a URI has
+ *   `sentinel_password`, write the next URI in the list with its scheme, such as `redis://`, so
+ *   that it cannot be mistaken for a part of the password.
  *
- * A Sentinel can still name the old primary after a failover, so list at least three. The client
- * uses the primary that most of them name, which lets two up-to-date Sentinels outvote an outdated
- * one. To do so, they must answer within half of `connect_timeout_ms`.
+ * List at least three Sentinels in a Sentinel URI, because one may name the old primary after a
+ * failover. The client uses the primary that most of them name, so two up-to-date Sentinels
+ * overrule an outdated one. To count, they must answer within half of `connect_timeout_ms`, so set
+ * that option to more than twice the time that a Sentinel can take to answer.
  *
  * For a Redis Cluster, give one `redis://` URI with the address of any member. The client finds the
  * other members, and sends each key to its shard, so keys need no hash tags. To be able to start
@@ -216,9 +231,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * By default, the call makes one attempt and the lock is not renewed. Set the `wait_ms` option to
  * wait for a busy lock, and `renew` for work that may take longer than the TTL.
  *
- * Thread-safe. Blocks for at most `wait_ms`. Without a wait, blocks for at most the connect timeout
- * plus one node timeout. The `fence` option can add a second node timeout, because storing the
- * fencing token may take another round of requests. Not available with `external_loop`.
+ * Thread-safe. Not available with `external_loop`. The longest blocking time depends on `wait_ms`:
+ * - With a wait, it is `wait_ms`.
+ * - Without a wait, it is the connect timeout plus one node timeout. The `fence` option can add a
+ *   second node timeout, because storing the fencing token may take another round of requests.
  *
  * @code
  * redlock_error error;
@@ -243,11 +259,13 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @param error    Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK                 The lock is held.
  * @retval REDLOCK_BUSY               Another owner holds the lock or is acquiring it.
- * @retval REDLOCK_NO_QUORUM          Too few nodes gave a usable reply.
+ * @retval REDLOCK_NO_QUORUM          Too few nodes gave a usable reply. The error message gives
+ *                                    each node's reason.
  * @retval REDLOCK_QUARANTINED        Too many nodes may have lost data recently, and grant no locks
  *                                    for now. Try again after the time that the error message
  *                                    gives.
- * @retval REDLOCK_EXPIRED            The nodes replied so late that no validity was left.
+ * @retval REDLOCK_EXPIRED            The nodes replied so late that no validity was left. Try
+ *                                    again, with a longer TTL if this recurs.
  * @retval REDLOCK_TIMED_OUT          `wait_ms` has passed. A waiting call retries after the four
  *                                    failures above instead of returning them, and
  *                                    redlock_error::cause has the last one.
@@ -257,10 +275,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @retval REDLOCK_ERR_ARGUMENT       The key or an option is invalid, the TTL is too short to leave
  *                                    any validity, or the TTL or `min_hold_ms` exceeds the maximum
  *                                    TTL.
- * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice; too many URIs name an unsuitable
- *                                    server, such as a replica, or a database or Sentinel service
- *                                    that does not exist; or `fence` is set and
- *                                    redlock_initialize_nodes() has not been run for these nodes.
+ * @retval REDLOCK_ERR_MISCONFIGURED  The error message tells which of these to correct:
+ *                                    - A server is listed twice.
+ *                                    - Too many URIs name an unsuitable server, such as a replica,
+ *                                      or a database or Sentinel service that does not exist.
+ *                                    - `fence` is set, but redlock_initialize_nodes() has not been
+ *                                      run for these nodes.
  * @retval REDLOCK_ERR_STATE          The client has the `read_only` or `external_loop` option.
  * @retval REDLOCK_ERR_UNSUPPORTED    `fence` is set on a client with `replicas`, or an option of a
  *                                    newer library version is set.
@@ -284,10 +304,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
  * Release a lock even if it has expired or been lost, because that frees the handle. Check the
  * result if you need to know whether the lock lasted until the end of your work.
  *
- * Any thread may call this, but no thread may use the handle afterwards. Blocks for at most one
- * node timeout, or two while the client is connecting. For a lock from redlock_import(), the bound
- * is the connect timeout plus one node timeout. With `external_loop` it does not block, and
- * redlock_process() sends the requests.
+ * Any thread may call this, but no thread may use the handle afterwards, because it is freed. The
+ * call blocks for at most one node timeout, except in these cases:
+ * - While the client is connecting, it blocks for at most two node timeouts.
+ * - For a lock from redlock_import(), it blocks for at most the connect timeout plus one node
+ *   timeout.
+ * - With `external_loop`, it does not block, and redlock_process() sends the requests.
  *
  * @param lock   A lock handle. NULL is harmless and returns REDLOCK_ERR_ARGUMENT.
  * @param error  Receives the details of a failure. May be NULL.
@@ -315,9 +337,10 @@ REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
  * callback runs after it returns.
  *
  * If you link the static library into a plugin that may be unloaded, link the plugin with
- * `-z nodelete`, which makes dlclose() keep its code. A thread that is resolving a host name cannot
- * be interrupted, so it may still run that code after this call. CMake and `pkg-config --static`
- * add the flag for you, and the shared library already has it.
+ * `-z nodelete`, which makes dlclose() keep its code. The library cannot interrupt its thread that
+ * resolves a host name, so that thread may run the plugin's code after redlock_client_free() has
+ * returned. CMake and `pkg-config --static` add the flag for you, and the shared library already
+ * has it.
  *
  * Allow time for this call when your program shuts down. It blocks until the callbacks and the
  * releases begun by redlock_start_release() have finished, and then for at most `node_timeout_ms`
@@ -504,15 +527,18 @@ enum {
 /**
  * Receive one log line.
  *
- * Log at least REDLOCK_LOG_WARNING in production. Warnings report lost locks and failed renewals,
- * with the key and the cause, and problems of a node. An error that repeats is a warning only once.
- * REDLOCK_LOG_INFO adds connections and recoveries, and REDLOCK_LOG_DEBUG adds the votes of every
- * acquire, extend and release.
+ * Set `log_level` to REDLOCK_LOG_WARNING or a more detailed level in production, so that you see
+ * failures:
+ * - REDLOCK_LOG_WARNING reports lost locks and failed renewals, with the key and the cause, and
+ *   problems of a node. An error that repeats is logged as a warning only the first time.
+ * - REDLOCK_LOG_INFO adds connections and recoveries.
+ * - REDLOCK_LOG_DEBUG adds the nodes' responses to every acquire, extend and release.
  *
  * The log function runs on the client's callback thread, under the rules of ::redlock_event_fn, so
  * protect any data that it shares with your threads. Set up `log_context` before you call
- * redlock_client_new(), because the first line may arrive before that returns. A slow function does
- * not delay locking, but if it falls far behind, the oldest lines are dropped.
+ * redlock_client_new(), because the first line may arrive before that returns. Keep the function
+ * fast: a slow one does not delay locking, but if it falls far behind, the oldest lines are
+ * dropped.
  *
  * @param context  The `log_context` option.
  * @param level    One of the `REDLOCK_LOG_*` levels.
@@ -532,10 +558,10 @@ struct redlock_options {
     const char *password;
 
     /**
-     * Number of nodes that must grant a lock, from a majority up to all of them. With a larger
-     * quorum, more nodes can lose a key before a second owner is possible, but fewer may be down.
-     * In strict mode, give all clients of the same database the same value. The default, 0, selects
-     * a majority.
+     * Number of nodes that must grant a lock, from a majority up to all of them. The default, 0,
+     * selects a majority. With a larger quorum, more nodes can lose a key before a second owner is
+     * possible, but fewer may be down. In strict mode, give all clients of the same database the
+     * same value, because they share the keys that record data losses and fencing tokens.
      */
     uint32_t quorum;
 
@@ -561,9 +587,10 @@ struct redlock_options {
     int64_t max_ttl_ms;
 
     /**
-     * The drift allowance: how much faster a node's clock may run than the client's. A fast clock
-     * expires keys early, so the client subtracts this share of the TTL, plus 2 ms, from a lock's
-     * validity. For example, the default of 10000 (1%) takes 102 ms from a TTL of 10 s.
+     * The drift allowance: how much faster a node's clock may run than the client's, in parts per
+     * million. Raise it if your clocks can differ by more, because a fast clock expires keys early.
+     * The client subtracts this share of the TTL, plus 2 ms, from a lock's validity. For example,
+     * the default of 10000 (1%) takes 102 ms from a TTL of 10 s.
      */
     uint32_t drift_ppm;
 
@@ -609,16 +636,17 @@ struct redlock_options {
     int external_loop;
 
     /**
-     * Set to 1 to accept nodes whose `maxmemory-policy` may evict keys. Strict mode otherwise does
-     * not use them, because an evicted lock can get a second owner. Standard mode always uses them,
-     * and logs a warning. Default: 0.
+     * Set to 1 to let strict mode use nodes whose `maxmemory-policy` may evict keys. An evicted
+     * lock can get a second owner, so prefer to set `maxmemory-policy noeviction` on the servers.
+     * Standard mode uses such nodes regardless of this option, and logs a warning. Default: 0.
      */
     int allow_eviction;
 
     /**
      * Set to 1 for a client that only observes the nodes, such as a monitoring tool. It never
-     * writes to them, not even the key with which strict mode starts a quarantine. Calls that would
-     * write, such as redlock_acquire(), return REDLOCK_ERR_STATE. Default: 0.
+     * writes to them, not even the key with which strict mode marks a node that may have lost its
+     * data. Calls that would write, such as redlock_acquire(), return REDLOCK_ERR_STATE.
+     * Default: 0.
      */
     int read_only;
 
@@ -626,14 +654,14 @@ struct redlock_options {
      * PEM file of trusted CAs. The default, NULL, selects the system trust store. This and the
      * other TLS options require at least one `rediss://` node.
      *
-     * Server certificates are always verified. To use a self-signed certificate, put the
-     * certificate itself in this file. It is then accepted without a trusted issuer, and even if
-     * its name does not match the URI.
+     * The verification of server certificates cannot be disabled. To use a self-signed certificate,
+     * put the certificate itself in `ca_file`. It is then accepted without a trusted issuer, and
+     * even if its name does not match the URI.
      *
      * To rotate certificates, replace `ca_file`, `cert_file` and `key_file` on disk, and new
      * connections will use them. Give absolute paths, because the files are read again later. While
-     * they are incomplete or do not match each other, the previous ones stay in use. The system
-     * trust store is loaded only once.
+     * the new files are incomplete or do not match each other, the previous ones stay in use. The
+     * system trust store is loaded only once, so restart your program after a change there.
      */
     const char *ca_file;
 
@@ -663,20 +691,23 @@ struct redlock_options {
      * Set `replicas` to keep locks through a failover. Require all of the primary's replicas,
      * because a lock survives only if the promoted replica has acknowledged it.
      *
-     * On a Redis Cluster, a hash slot migration does not wait for replicas. A failover can
-     * therefore lose a lock whose key has just migrated, until the lock's next extend reaches the
-     * replicas.
+     * On a Redis Cluster, `replicas` does not protect a lock whose hash slot migrates, because the
+     * migration does not wait for replicas. A failover can lose that lock until its next extend
+     * reaches the new shard's replicas. If you cannot accept that risk, reshard only while no locks
+     * are held, or use independent servers.
      *
-     * With this option, allow for a few more connections from each client in the server's
+     * If you set `replicas`, allow for a few more connections from each client in the server's
      * `maxclients`. WAIT blocks its connection, so each acquire or extend in progress needs its
-     * own, and further ones wait until a connection is free.
+     * own. A client runs at most 8 of these per server, and further ones wait until a connection is
+     * free.
      */
     uint32_t replicas;
 
     /**
-     * Time for which WAIT waits for the number of replicas in the `replicas` option. If too few
-     * acknowledge by then, the acquire or extend fails, so raise it for distant replicas. Such a
-     * call can block for this time and one more node timeout. Default: 100.
+     * How long an acquire or extend waits for the acknowledgements that the `replicas` option
+     * requires. If too few replicas acknowledge by then, the call fails, so raise this time for
+     * distant replicas. It adds to the call's blocking time, as does one more node timeout.
+     * Default: 100.
      */
     int64_t replica_timeout_ms;
 
@@ -715,9 +746,10 @@ static inline void redlock_options_init(redlock_options *options)
 /**
  * Wait until enough nodes are connected and able to grant locks.
  *
- * Call this function at start-up or in a readiness check. It is optional, because redlock_acquire()
- * waits for connections too. In strict mode, it also waits while restarted nodes are not yet
- * allowed to grant locks. It takes no lock, so it does not test write permissions or fencing.
+ * Call this function at start-up or in a readiness check, to learn early whether the client can
+ * reach enough nodes. The call is optional, because redlock_acquire() waits for connections too. In
+ * strict mode, redlock_wait_ready() also waits while restarted nodes are not yet allowed to grant
+ * locks. It takes no lock, so to test write permissions or fencing, acquire one.
  *
  * Do not use redlock_wait_ready() to pace a rolling restart. It succeeds as soon as a quorum is
  * ready, even if restarting one more node would break that quorum. Run the command
@@ -728,15 +760,16 @@ static inline void redlock_options_init(redlock_options *options)
  * @param client      A client.
  * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
  *                    `external_loop`.
- * @param error       Receives the reason for each node that cannot vote. May be NULL.
+ * @param error       Receives the reason for each node that cannot grant locks. May be NULL.
  * @retval REDLOCK_OK                 A quorum of the nodes is connected and can grant locks.
  * @retval REDLOCK_TIMED_OUT          Too few nodes were ready within `timeout_ms`.
  * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice, or too many URIs name an unsuitable
  *                                    server, such as a replica, or a database or Sentinel service
  *                                    that does not exist.
  * @retval REDLOCK_ERR_AUTH           Too many nodes reject the credentials, or deny commands that
- *                                    strict mode needs. This ends the wait early, so a call with a
- *                                    `timeout_ms` of 0 returns REDLOCK_TIMED_OUT instead.
+ *                                    strict mode needs, so the wait has ended early. Correct the
+ *                                    credentials or the ACL rules. If `timeout_ms` is 0, the call
+ *                                    reports this case as REDLOCK_TIMED_OUT instead.
  * @retval REDLOCK_ERR_STATE          The client has `external_loop`, and `timeout_ms` is not 0.
  * @retval REDLOCK_ERR_ARGUMENT       `timeout_ms` exceeds REDLOCK_MAX_WAIT_MS, or is negative and
  *                                    not REDLOCK_WAIT_FOREVER.
@@ -757,9 +790,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
 /**
  * Replace the credentials for future connections, for example when an access token is rotated.
  *
- * Established connections and held locks are not affected. The client reconnects with the new
- * credentials when a server closes the connection or replies NOAUTH, and only then finds out
- * whether they are valid.
+ * New credentials do not affect established connections or held locks. The client reconnects with
+ * them when a server closes the connection or replies NOAUTH, and only then finds out whether they
+ * are valid. To test them sooner, create a second client with them and call redlock_wait_ready().
  *
  * Set the new credentials before the servers stop accepting the old ones. Otherwise a reconnection
  * is refused, and a waiting acquire can fail with REDLOCK_ERR_AUTH.
@@ -826,9 +859,9 @@ REDLOCK_API void redlock_cancel(redlock_cancel_handle *cancel);
 /**
  * Free a cancel handle.
  *
- * Free the cancel handle only after you have released every lock that has it as its `cancel`
- * option, and when no other thread or signal handler can still pass it to redlock_cancel(). Does
- * not block.
+ * Free the cancel handle only when nothing can use it any more: you have released every lock that
+ * has it as its `cancel` option, and no other thread or signal handler can pass it to
+ * redlock_cancel(). Does not block.
  *
  * @param cancel  A cancel handle, or NULL.
  */
@@ -855,7 +888,8 @@ typedef enum redlock_event {
     REDLOCK_EVENT_LOST = 4,
     /**
      * The deadline moved earlier, for example after a clock jump, a node restart or an extend with
-     * a shorter TTL. Read redlock_deadline_ns() again. Automatic renewal starts immediately.
+     * a shorter TTL. If you have stored the deadline, read redlock_deadline_ns() again. With the
+     * `renew` option, a renewal starts immediately.
      */
     REDLOCK_EVENT_SHORTENED = 5,
     /** The last callback of a handle. Its context may now be freed. */
@@ -876,15 +910,18 @@ typedef enum redlock_event {
  * A client with `external_loop` has no callback thread. Its callbacks run inside redlock_process()
  * and redlock_client_free(), and must not block.
  *
- * Free `context` when you receive REDLOCK_EVENT_CLOSED, which is always the last event and arrives
- * exactly once, possibly before the release returns. Freeing it as soon as redlock_release() or
+ * Free `context` when you receive REDLOCK_EVENT_CLOSED. No event follows it, and it arrives exactly
+ * once, possibly before the release returns. Freeing `context` as soon as redlock_release() or
  * redlock_detach() returns is not safe. Those calls discard the lock's undelivered events, but do
  * not wait for a callback that is starting or running.
  *
  * A callback needs no mutex to use its `lock` argument, even while another thread releases that
- * lock. The lock then reads as not held, a running redlock_extend() returns REDLOCK_CANCELLED, and
- * further operations return REDLOCK_ERR_STATE. A callback may also release its own lock, provided
- * that no other thread uses the handle afterwards.
+ * lock. After such a release, the callback sees the following:
+ * - The lock reads as not held.
+ * - A running redlock_extend() returns REDLOCK_CANCELLED.
+ * - Further operations return REDLOCK_ERR_STATE.
+ *
+ * A callback may release its own lock, provided that no other thread uses the handle afterwards.
  *
  * @param context  The `event_context` option.
  * @param lock     The lock. It stays valid until the callback returns.
@@ -912,8 +949,8 @@ typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event e
  * redlock_cancel().
  *
  * @param context  The `wait_context` option.
- * @param reason   The result of the attempt, such as REDLOCK_BUSY or REDLOCK_NO_QUORUM, with the
- *                 nodes' votes. It stays valid until the callback returns.
+ * @param reason   The result of the attempt, such as REDLOCK_BUSY or REDLOCK_NO_QUORUM, with each
+ *                 node's response. It stays valid until the callback returns.
  */
 typedef void redlock_wait_fn(void *context, const redlock_error *reason);
 
@@ -927,7 +964,8 @@ struct redlock_lock_options {
 
     /**
      * Shortest delay before a waiting acquire tries a busy lock again, at least 1. Raise it to send
-     * fewer commands while waiting. The delay can be shorter just after a wake-up. Default: 10.
+     * fewer commands while waiting. The delay can be shorter just after a release has woken the
+     * waiter. Default: 10.
      */
     int64_t retry_base_ms;
 
@@ -936,9 +974,11 @@ struct redlock_lock_options {
      * poll the nodes less often. A release by this library normally wakes the waiter at once, so
      * the delay matters mainly after an expiry or another library's release. Default: 150.
      *
-     * The delay can exceed `retry_cap_ms`, up to one second, in two cases: while the client expects
-     * to be woken by a release, and while competing clients keep getting a minority of the nodes
-     * each.
+     * Do not rely on `retry_cap_ms` as a strict limit. The delay can exceed it, up to one second,
+     * in two cases:
+     * - The client expects a release to wake it, so it has less need to poll.
+     * - Competing clients keep getting a minority of the nodes each, so longer random delays help
+     *   one of them to reach a quorum.
      */
     int64_t retry_cap_ms;
 
@@ -953,18 +993,23 @@ struct redlock_lock_options {
     /**
      * Set to 1 to extend the lock in the background until it is released. The TTL then does not
      * limit your work. It only determines how long others must wait after this process crashes.
+     * Default: 0.
      *
      * Renewal starts early enough to be retried, but it can fail, for example during an outage.
-     * Check redlock_is_held() or handle REDLOCK_EVENT_LOST. While a quorum still has the key,
-     * renewal also restores it on nodes that have lost it, so the lock can survive a rolling
-     * restart. The key of a lock from redlock_import() is not restored. Default: 0.
+     * Check redlock_is_held() or handle REDLOCK_EVENT_LOST, and stop your work if the lock has
+     * ended.
+     *
+     * While a quorum has the lock's key, renewal also restores the key on nodes that have lost it,
+     * so the lock can survive a rolling restart. The key of a lock from redlock_import() is not
+     * restored, so finish the work of such a lock before you restart nodes.
      */
     int renew;
 
     /**
-     * The longest time for which the lock is held. After it, renewal stops and the lock counts as
-     * lost, so a job that hangs cannot keep the lock forever. It must exceed `min_validity_ms`. The
-     * default, 0, sets no limit.
+     * The longest time for which the lock is held. Set it so that a job that hangs cannot keep the
+     * lock forever: after this time, renewal stops and the lock counts as lost. The value must
+     * exceed `min_validity_ms`, or the lock would never count as held. The default, 0, sets no
+     * limit.
      */
     int64_t max_hold_ms;
 
@@ -997,15 +1042,15 @@ struct redlock_lock_options {
      * Use this for a short job that several hosts start on the same schedule. Without it, the first
      * host could finish before the second one starts, and both would run the job. Default: 0.
      *
-     * Release the lock as usual when the job ends. The release returns at once, and leaves the key
-     * to expire at the end of `min_hold_ms`. Until then no client can acquire the lock, including
-     * this one. `min_hold_ms` may exceed the lock's TTL, but not `max_ttl_ms`. It does not extend
-     * the lock: if the owner crashes, the key still expires with its TTL.
+     * With `min_hold_ms`, release the lock as usual when the job ends. The release returns at once,
+     * and leaves the key to expire at the end of `min_hold_ms`. Until then no client can acquire
+     * the lock, including this one. `min_hold_ms` may exceed the lock's TTL, but not `max_ttl_ms`.
+     * It takes effect only through the release: if the owner crashes, the key expires with its TTL.
      *
-     * Hosts that start at the same moment can each get a minority of the nodes, and without a retry
-     * none of them would run the job. If you set `min_hold_ms`, therefore also set `wait_ms`. Keep
-     * the wait well below `min_hold_ms`, or a waiting host could get the lock when the key expires,
-     * and run the job again.
+     * If you set `min_hold_ms` for a scheduled job, also set `wait_ms`. Hosts that start at the
+     * same moment can each get a minority of the nodes, and without a retry none of them would run
+     * the job. Keep the wait well below `min_hold_ms`, or a waiting host could get the lock when
+     * the key expires, and run the job again.
      */
     int64_t min_hold_ms;
 
@@ -1048,10 +1093,10 @@ static inline void redlock_lock_options_init(redlock_lock_options *options)
  * because the keys on the nodes keep their longer TTL and other clients still wait. It only moves
  * your own deadline earlier, at once and even if the call fails.
  *
- * If a server denies Lua scripts, the client extends with `SET IFEQ`, which needs Redis 8.4 or
- * Valkey 8.1. That command overwrites the TTL, so a delayed one could undo a longer extend. After
- * the first such extend, the client therefore refuses a TTL above the longest that the lock has
- * had. On these servers, acquire the lock with the longest TTL that you will need.
+ * If a server denies Lua scripts, acquire the lock with the longest TTL that you will need. On such
+ * a server, the client extends with `SET IFEQ`, which needs Redis 8.4 or Valkey 8.1. That command
+ * overwrites the TTL, so a delayed one could undo a longer extend. After its first `SET IFEQ`, the
+ * client therefore refuses a TTL above the longest that the lock has had.
  *
  * Thread-safe, with one operation per lock at a time. Blocks for at most the connect timeout plus
  * one node timeout. Not available with `external_loop`.
@@ -1085,15 +1130,17 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  * with overlapping sets of keys cannot deadlock, because all of them take the keys in byte order.
  * On a Redis Cluster, the keys may belong to different shards.
  *
- * While the call waits for a busy key, it holds and renews the keys that sort before that one, so a
- * long `wait_ms` keeps other clients from those keys too. If one of them is lost, the call starts
- * again while `wait_ms` allows. After a failure there is nothing to release: all keys are deleted
- * in the background, regardless of `min_hold_ms`, and no callback runs.
+ * Keep `wait_ms` short if other clients need some of the same keys. While the call waits for a busy
+ * key, it holds and renews the keys that sort before that one. If it loses one of the held keys, it
+ * starts again while `wait_ms` allows.
+ *
+ * If redlock_acquire_all() fails, there is nothing to release. The keys that it took are deleted in
+ * the background, regardless of `min_hold_ms`, and no callback runs.
  *
  * Each key gets an ordinary handle with its own deadline, fencing token and events. Your work is
- * protected only while all of them are held, which redlock_remaining_all_ms() checks. Check it
- * after a wait too, or set `renew`: a key that was acquired early may have much less than `ttl_ms`
- * left when the call returns.
+ * protected only while all of the keys are held, so check redlock_remaining_all_ms() before each
+ * step. After a wait, a key that was acquired early may have much less than `ttl_ms` left, so check
+ * as soon as the call returns, or set `renew`.
  *
  * Thread-safe. Blocks for at most `wait_ms`, plus, for each key, twice the bound of a
  * redlock_acquire() without a wait. Not available with `external_loop`.
@@ -1108,10 +1155,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
  * @param locks    Receives `count` handles in the order of `keys`. The caller must release them.
  * @param error    Receives the details of a failure. Its `key_index` identifies the key that could
  *                 not be acquired. May be NULL.
- * @return REDLOCK_OK if all keys are held, or else the result of redlock_acquire() for the key that
- *         failed. Also REDLOCK_ERR_ARGUMENT if `count` is 0 or a key is listed twice, and
- *         REDLOCK_EXPIRED (REDLOCK_TIMED_OUT with `wait_ms`) if one key expired or was lost before
- *         the last was acquired.
+ * @return One of these results:
+ *         - REDLOCK_OK if all keys are held.
+ *         - REDLOCK_ERR_ARGUMENT if `count` is 0 or a key is listed twice.
+ *         - REDLOCK_EXPIRED (REDLOCK_TIMED_OUT with `wait_ms`) if one key expired or was lost
+ *           before the last was acquired.
+ *         - Otherwise, the result of redlock_acquire() for the key that failed.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_all(redlock_client *client,
                                                      const char *const *keys, size_t count,
@@ -1135,8 +1184,8 @@ REDLOCK_API int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t 
  *
  * This is faster than a loop over redlock_release(), because the requests are sent in parallel.
  *
- * Any thread may call this, but no thread may use the handles afterwards. Blocks for at most as
- * long as one redlock_release() for every 512 locks.
+ * Any thread may call this, but no thread may use the handles afterwards, because they are freed.
+ * For every 512 locks, the call blocks for at most as long as one redlock_release().
  *
  * @param locks  Lock handles.
  * @param count  Number of handles.
@@ -1157,9 +1206,10 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  * Use a semaphore to let up to `limit` owners work at once. Each owner holds one permit, which is
  * an ordinary lock that you extend and release as usual.
  *
- * Each permit has its own key, such as `export:{permit}:2` for the name `export`; see
- * redlock_key(). A lock whose key is `name` itself is unrelated, so holding it does not keep anyone
- * from getting a permit. On a Redis Cluster, all permits are in one hash slot.
+ * Each permit has its own key, such as `export:{permit}:2` for the name `export`. To learn which
+ * permit you got, call redlock_key(). A lock whose key is `name` itself is unrelated, so holding it
+ * does not keep anyone from getting a permit. On a Redis Cluster, all permits of a semaphore are in
+ * one hash slot.
  *
  * The call takes any free permit. Set the `wait_ms` option to wait for one if all are in use.
  * Waiting clients get the permits in their order of arrival. A call without `wait_ms` does not join
@@ -1187,8 +1237,8 @@ REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, re
  *                 redlock_release() or redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @return A result of redlock_acquire(). REDLOCK_BUSY means that each permit was held or being
- *         acquired when the call looked at it. REDLOCK_ERR_ARGUMENT can also mean that `name` or
- *         `limit` is invalid.
+ *         acquired when the call looked at it, so try again or set `wait_ms`. REDLOCK_ERR_ARGUMENT
+ *         can also mean that `name` or `limit` is invalid, as the error message explains.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_permit(redlock_client *client, const char *name,
                                                         uint32_t limit, int64_t ttl_ms,
@@ -1235,15 +1285,16 @@ REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
 /**
  * Find out whether a lock has been lost, and why.
  *
- * Call this after REDLOCK_EVENT_LOST, or when redlock_is_held() returns 0. The message names the
- * key and the cause, such as a restart, a clock jump, another owner or renewals without a quorum.
- * A later extend or release reports the same cause.
+ * Call this after REDLOCK_EVENT_LOST, or when redlock_is_held() returns 0, and log the message in
+ * `error`. It names the key and the cause, such as a restart, a clock jump, another owner or
+ * renewals without a quorum. A later extend or release reports the same cause.
  *
  * Thread-safe. Does not block.
  *
  * @param lock   A lock handle.
  * @param error  Receives the cause and each node's latest reply. May be NULL.
- * @retval REDLOCK_OK         The lock has not been lost, or has not been acquired yet.
+ * @retval REDLOCK_OK         The lock has not been lost, or has not been acquired yet. To tell
+ *                            which, call redlock_is_held().
  * @retval REDLOCK_EXPIRED    The lock has reached its deadline, or its `min_validity_ms` margin.
  * @retval REDLOCK_LOST       The nodes lost the key before the deadline.
  * @retval REDLOCK_ERR_STATE  A callback asked about a lock that has been released or detached.
@@ -1258,8 +1309,9 @@ REDLOCK_API int redlock_loss(const redlock_lock *lock, redlock_error *error);
  * @param lock      A lock handle.
  * @param key       Receives the key and a terminating NUL.
  * @param key_size  Size of `key` in bytes. REDLOCK_MAX_KEY_LEN + 1 is always enough.
- * @return The length of the key; REDLOCK_ERR_ARGUMENT if it does not fit; or REDLOCK_ERR_STATE if a
- *         callback asks about a lock that has been released or detached.
+ * @return The length of the key, or one of these errors:
+ *         - REDLOCK_ERR_ARGUMENT if the key does not fit in `key_size` bytes.
+ *         - REDLOCK_ERR_STATE if a callback asks about a lock that has been released or detached.
  */
 REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size);
 
@@ -1279,12 +1331,15 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
  * @param lock   A held or imported lock.
  * @param error  Receives the details of a failure and each node's reply. May be NULL.
  * @retval REDLOCK_OK            A quorum of the nodes still stores the lock.
- * @retval REDLOCK_LOST          Too few nodes store the lock, or it was lost earlier.
- * @retval REDLOCK_EXPIRED       The lock has reached its deadline.
- * @retval REDLOCK_NO_QUORUM     Too few nodes replied to decide, or a failover is in progress.
- * @retval REDLOCK_QUARANTINED   Too few nodes replied to decide, apart from those that may have
- *                               lost data recently.
- * @retval REDLOCK_ERR_AUTH      Too few nodes replied to decide, because some rejected the
+ * @retval REDLOCK_LOST          Too few nodes store the lock, or it was lost earlier. Stop the work
+ *                               and release the lock.
+ * @retval REDLOCK_EXPIRED       The lock has reached its deadline. Stop the work and release the
+ *                               lock.
+ * @retval REDLOCK_NO_QUORUM     Too few nodes replied to decide, or a failover is in progress. It
+ *                               is unknown whether the nodes store the lock, so try again.
+ * @retval REDLOCK_QUARANTINED   Like REDLOCK_NO_QUORUM, but because some nodes may have lost data
+ *                               recently, and their replies do not count.
+ * @retval REDLOCK_ERR_AUTH      Like REDLOCK_NO_QUORUM, but because some nodes rejected the
  *                               credentials.
  * @retval REDLOCK_ERR_STATE     The lock has not been acquired or is being released, or the client
  *                               has `external_loop`.
@@ -1302,10 +1357,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redloc
  * owner that was paused past its deadline then cannot overwrite the work of its successor. See
  * Martin Kleppmann, "How to do distributed locking" (2016).
  *
- * Tokens keep increasing even if clocks jump. However, a token can repeat or go backwards if a
- * majority of the nodes loses its data, if a node returns to older data, or if an old primary keeps
- * serving clients after a failover. Check your deployment against the full list, which is under
- * "When tokens can repeat" in docs/protocol.md.
+ * Tokens keep increasing even if clocks jump, but some failures can make a token repeat or go
+ * backwards. Check your deployment against the full list, which is under "When tokens can repeat"
+ * in docs/protocol.md. It includes these cases:
+ * - A majority of the nodes loses its data.
+ * - A node returns to older data.
+ * - An old primary keeps serving clients after a failover.
  *
  * Store tokens as 64-bit integers: they start at the Unix time in microseconds, may have gaps, and
  * never exceed 2^52. A lock keeps its token when it is extended or lost.
@@ -1321,9 +1378,9 @@ REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
 /**
  * Copy the value that the nodes store at the lock's key, for example to log it.
  *
- * Compare the value with the output of `GET key` to see whether a node stores this lock. It is 32
- * random hexadecimal digits, then `:redlock`, then `:` and the client's `label` option unless that
- * is empty.
+ * To see whether a node stores this lock, compare the copied value with the output of `GET key`.
+ * The value is 32 random hexadecimal digits followed by `:redlock`. If the client's `label` option
+ * is not empty, `:` and the label come after that.
  *
  * Thread-safe. Does not block, and does not change the lock.
  *
@@ -1341,15 +1398,16 @@ REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owne
  * Get a descriptor that is readable while the lock has an unread event.
  *
  * Use this instead of a callback to learn of a lost lock in your own poll() loop. When the
- * descriptor is readable, call redlock_next_event(). Do not read or close it: the lock owns it, and
- * closes it on release or detach.
+ * descriptor is readable, call redlock_next_event(). Do not read or close the descriptor: the lock
+ * owns it, and closes it on release or detach.
  *
  * Thread-safe. Does not block.
  *
  * @param lock  A lock handle.
- * @return The descriptor; REDLOCK_ERR_STATE if a callback asks about a lock that is being released
- *         or detached; REDLOCK_ERR_MEMORY if an allocation failed; or REDLOCK_ERR_SYSTEM if the
- *         system cannot open another descriptor.
+ * @return The descriptor, or one of these errors:
+ *         - REDLOCK_ERR_STATE if a callback asks about a lock that is being released or detached.
+ *         - REDLOCK_ERR_MEMORY if an allocation failed.
+ *         - REDLOCK_ERR_SYSTEM if the system cannot open another descriptor.
  */
 REDLOCK_API int redlock_event_fd(redlock_lock *lock);
 
@@ -1382,10 +1440,10 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
  * If redlock_detach() fails, you still own the handle and must release it. The call may already
  * have stopped automatic renewal, so check redlock_is_held() if you continue the work.
  *
- * The next owner can rely only on the nodes that have confirmed the lock. The call therefore first
- * waits for a running renewal, and for nodes that have not answered the acquire yet. A slow node
- * does not make it fail. After one node timeout, or when half of the TTL is used up, the call
- * detaches the lock without that node.
+ * Expect redlock_detach() to wait briefly, because the next owner can rely only on the nodes that
+ * have confirmed the lock. The call waits for a running renewal, and for nodes that have not
+ * answered the acquire yet. A slow node does not make it fail. After one node timeout, or when half
+ * of the TTL is used up, the call detaches the lock without that node.
  *
  * Thread safety is as for redlock_release(). Blocks for at most one node timeout. With
  * `external_loop` it returns REDLOCK_PENDING instead: call it again after redlock_process().
@@ -1415,9 +1473,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
  * extend it. The handle has the lock's fencing token, label and TTL. In strict mode, the TTL is
  * limited to this client's `max_ttl_ms`.
  *
- * After the import, this process is the lock's only owner, and releasing or losing the lock deletes
- * its keys. Do not import the same ticket anywhere else. To pass the lock on, call redlock_detach()
- * again and hand over the new ticket.
+ * After the import, this process is the lock's only owner. Do not import the same ticket anywhere
+ * else, because any importer deletes the keys when it releases or loses the lock. To pass the lock
+ * on, call redlock_detach() again and hand over the new ticket.
  *
  * An imported lock survives fewer node restarts than one that this client acquired, so finish its
  * work before you restart nodes. Renewal never restores its key on a node that has lost it. A node
@@ -1426,9 +1484,9 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
  *
  * Allow Lua scripts on the servers, because an imported lock cannot be extended without them.
  *
- * If the lock was acquired with `min_hold_ms`, a release by this process still leaves the key until
- * that time has passed. Keep the wall clocks of the detaching and the importing host synchronized,
- * because the remaining time is computed from both.
+ * If the lock was acquired with `min_hold_ms`, that option also applies after the import: a release
+ * leaves the key until the time has passed. Keep the wall clocks of the detaching and the importing
+ * host synchronized, because the remaining time is computed from both.
  *
  * Thread-safe. Does not block and sends nothing.
  *
@@ -1561,9 +1619,11 @@ REDLOCK_API int redlock_start_release(redlock_lock *lock, redlock_release_fn *on
  *
  * @param lock   A lock handle.
  * @param error  Receives the details of a failure. May be NULL.
- * @return REDLOCK_PENDING while the operation runs, and then the result that redlock_acquire(),
- *         redlock_extend() or redlock_release() would have returned. REDLOCK_ERR_STATE if a
- *         callback asks about a lock that has been released or detached.
+ * @return One of these results:
+ *         - REDLOCK_PENDING while the operation runs.
+ *         - Afterwards, the result that redlock_acquire(), redlock_extend() or redlock_release()
+ *           would have returned.
+ *         - REDLOCK_ERR_STATE if a callback asks about a lock that has been released or detached.
  */
 REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *error);
 
@@ -1572,16 +1632,17 @@ REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *err
 /**
  * Get the descriptor that an event loop polls for a client with `external_loop`.
  *
- * Wait until it is readable or redlock_next_timeout_ms() has passed, and then call
- * redlock_process(). Use the asynchronous operations with such a client. Only one thread at a time
- * may use the client and its locks, even with functions that are described as thread-safe.
+ * Wait until the descriptor is readable or redlock_next_timeout_ms() has passed, and then call
+ * redlock_process(). Use redlock_start_acquire() and redlock_start_extend(), because their blocking
+ * forms are not available with `external_loop`. Only one thread at a time may use such a client and
+ * its locks, even with functions that are described as thread-safe.
  *
  * Does not block.
  *
  * @param client  A client.
- * @return A descriptor that the client owns, so do not close it; REDLOCK_ERR_STATE if the client
- *         was created without `external_loop`; or REDLOCK_ERR_UNSUPPORTED if the system has no
- *         epoll.
+ * @return A descriptor that you must not close, because the client owns it, or one of these errors:
+ *         - REDLOCK_ERR_STATE if the client was created without `external_loop`.
+ *         - REDLOCK_ERR_UNSUPPORTED if the system has no epoll.
  */
 REDLOCK_API int redlock_fd(const redlock_client *client);
 

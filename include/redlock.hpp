@@ -13,9 +13,9 @@
  * function that it wraps, and native_handle() gives access to the rest of the C API. Threads may
  * share a client. Do not move, release or destroy a lock while another thread uses it.
  *
- * You may destroy a client before its locks, because each lock keeps the connections open. Destroy
- * the last of these objects outside any callback. Its destructor waits for the client's callbacks
- * to finish, so it would deadlock inside one.
+ * You may destroy a client before its locks, because each lock keeps the connections open. Do not
+ * destroy the last remaining object, whether the client or a lock, in a callback such as an
+ * on_lost() function. Its destructor waits for the callbacks to finish, so it would deadlock.
  */
 #ifndef REDLOCK_HPP
 #define REDLOCK_HPP
@@ -95,10 +95,10 @@ using loss_function = std::function<void(const error &)>;
 /**
  * Passes the losses of one call's locks to their lock_options::on_lost() function.
  *
- * This class is internal. It destroys the on_lost() function as soon as all of those locks are
- * released, because the variables that the function has captured may then go out of scope. The
- * object itself lives until the last REDLOCK_EVENT_CLOSED, because the C library can still send it
- * events after a release.
+ * Note for maintainers: the locks from one acquire call share one loss_watch. It destroys their
+ * on_lost() function as soon as all of them are released, because the variables that the function
+ * has captured may then go out of scope. The loss_watch itself lives until the last
+ * REDLOCK_EVENT_CLOSED, because the C library can send it events even after a release.
  */
 class loss_watch
 {
@@ -117,8 +117,9 @@ class loss_watch
     }
 
     /**
-     * Record that one lock has been released or detached. Wait until the user's function is not
-     * running, and drop the function if this was the last lock.
+     * Record that one lock has been released or detached (internal). Wait for a running on_lost()
+     * call, and drop the function if this was the last lock, so that the application can then
+     * destroy the variables that the function has captured.
      */
     void remove_lock() noexcept
     {
@@ -245,14 +246,15 @@ struct lock_options {
      * your work. With acquire_all(), it is called for each key that is lost. The call can come
      * late, so also check lock::is_held() before important steps.
      *
-     * The function runs on the client's callback thread, possibly before the acquire has returned,
-     * so share data with it through atomics or a mutex. It must not throw. This option replaces
-     * `native.on_event`.
+     * The on_lost() function runs on the client's callback thread, possibly before the acquire has
+     * returned, so share data with it through atomics or a mutex. It must not throw, because an
+     * exception would terminate the program. Do not also set `native.on_event`, which on_lost()
+     * replaces.
      *
-     * The function may refer to variables that were declared before the lock, because it never runs
-     * once the lock has been destroyed, released or detached. Those three operations wait for a
-     * running call of the function. To avoid a deadlock, unlock any mutex that the function takes
-     * before you perform them.
+     * The on_lost() function may refer to variables that were declared before the lock, because it
+     * never runs once the lock has been destroyed, released or detached. Those three operations
+     * wait for a running call of the function. To avoid a deadlock, unlock any mutex that the
+     * function takes before you destroy, release or detach the lock.
      */
     lock_options &on_lost(std::function<void(const error &)> function)
     {
@@ -359,8 +361,12 @@ class [[nodiscard]] lock
     void verify() const && = delete;
 
     /**
-     * Release the lock, if any. Throws if the lock had already expired or been lost, or if too few
-     * nodes confirmed the release. The object is empty afterwards, even if this throws.
+     * Release the lock, if any, and leave this object empty, even if the call throws. After an
+     * exception, check error::code():
+     * - REDLOCK_EXPIRED or REDLOCK_LOST: the lock ended early, so another owner may have run. Check
+     *   the work that you did under it.
+     * - REDLOCK_NO_QUORUM or REDLOCK_ERR_AUTH: too few nodes confirmed the release. Do not repeat
+     *   the call: the client retries by itself, and the keys expire with their TTL.
      */
     void release()
     {
@@ -445,8 +451,9 @@ class client
     client &operator=(client &&) noexcept = default;
 
     /**
-     * Acquire a lock that expires after `ttl` unless it is extended; see redlock_acquire(). Throws
-     * after any failure, even if the lock is merely busy. The key may contain any bytes.
+     * Acquire a lock that expires after `ttl` unless it is extended; see redlock_acquire(). The key
+     * may contain any bytes. Throws after any failure, even if the lock is merely busy, so use
+     * try_acquire() if a busy lock is normal.
      */
     lock acquire(std::string_view key, milliseconds ttl, lock_options options = {})
     {
@@ -531,9 +538,10 @@ class client
     }
 
     /**
-     * Become the only owner of a detached lock; see redlock_import(). Call lock::extend() before
-     * you rely on the lock, because it counts as held only once the nodes have confirmed it.
-     * Destroying the result releases the lock, so call lock::detach() to pass it on.
+     * Become the only owner of a lock, given the ticket from lock::detach(); see redlock_import().
+     * Call lock::extend() before you rely on the lock, because it counts as held only once the
+     * nodes have confirmed it. Destroying the returned object releases the lock. To pass the lock
+     * to yet another process instead, call lock::detach() again.
      */
     lock take_over(std::string_view key, const std::string &ticket, lock_options options = {})
     {
@@ -571,8 +579,9 @@ class client
     }
 
     /**
-     * Store the key's length in `options` and return its bytes. The C API reads a key of length 0
-     * as a C string, so an empty key is passed as "".
+     * Prepare a key for the C API (internal): store its length in `options` and return its bytes.
+     * An empty key is passed as "", because the C API reads a key of length 0 as a C string, and a
+     * string_view need not end with a NUL.
      */
     static const char *pass_key(std::string_view key, lock_options &options) noexcept
     {
@@ -584,8 +593,9 @@ class client
 };
 
 /**
- * A key that works with std::unique_lock, std::scoped_lock and their timed forms. Threads may share
- * it. It is not recursive, and it is renewed while it is locked.
+ * A distributed mutex on one Redis key, for std::unique_lock, std::scoped_lock and their timed
+ * forms. Threads may share it, and it is renewed while it is locked. It is not recursive, so a
+ * thread that holds it must not lock it again.
  *
  * Unlike a local mutex, a redlock::mutex can be lost while it is locked, for example during an
  * outage, and unlock() cannot report that. Check it before each step of the work:
@@ -613,8 +623,9 @@ class mutex
     }
 
     /**
-     * Wait until the lock is acquired, even while the nodes are unreachable. Throws if the wait is
-     * cancelled, or after an error that waiting cannot resolve, such as a wrong password.
+     * Wait until the lock is acquired, even while the nodes are unreachable. To limit the wait, use
+     * try_lock_for() instead. Throws if the wait is cancelled through lock_options::cancel(), or
+     * after an error that waiting cannot resolve, such as a wrong password.
      */
     void lock()
     {
@@ -669,8 +680,9 @@ class mutex
     }
 
     /**
-     * Get the underlying lock, to check that it is still held or to read its fencing token. Only
-     * the thread that has locked the mutex may call this.
+     * Get the underlying lock, to check that it is still held or to read its fencing token. Call
+     * this only on the thread that has locked the mutex, because locking and unlocking replace the
+     * underlying lock.
      */
     const redlock::lock &current() const noexcept
     {

@@ -1,8 +1,8 @@
 /**
  * @file
- * Administration: listing and clearing locks, and setting up nodes for strict mode and fencing.
- * Standard mode needs no setup. docs/troubleshooting.md and docs/strict-mode.md describe the
- * procedures.
+ * Administration: listing and clearing locks, and setting up nodes for strict mode and fencing. The
+ * client option `max_ttl_ms` selects strict mode. Without it, the nodes need no setup.
+ * docs/troubleshooting.md and docs/strict-mode.md describe the procedures.
  */
 #ifndef REDLOCK_ADMIN_H
 #define REDLOCK_ADMIN_H
@@ -32,18 +32,20 @@ extern "C" {
  * A flag for redlock_initialize_nodes() that restarts fencing after too many nodes have lost their
  * data.
  *
- * A node that loses its token counters normally recovers them from a majority of the nodes. If too
- * few still have theirs, acquires with `fence` fail until you use this flag. Tokens then continue
- * above the highest one on any node, and above the Unix time in microseconds. Check the servers'
- * clocks first: if one was set back, new tokens can be lower than earlier ones.
+ * A node that loses its fencing token counters normally recovers them from a majority of the nodes.
+ * If too few nodes have kept theirs, acquires with `fence` fail until you pass
+ * REDLOCK_RECOVER_FENCING. Tokens then continue above the highest one on any node, and above the
+ * Unix time in microseconds. First correct any server clock that was set back, or new tokens can be
+ * lower than earlier ones.
  */
 #define REDLOCK_RECOVER_FENCING 2u
 
 /**
  * Prepare the nodes for fencing tokens, and report whether all of them are ready.
  *
- * Call this once before the first acquire with the `fence` option. Strict mode without fencing does
- * not need it: new nodes become usable by themselves after a little more than `max_ttl_ms`.
+ * Call this once before the first acquire with the `fence` option, to create the token counters on
+ * the nodes. Strict mode without fencing does not need it: new nodes become usable by themselves
+ * after a little more than `max_ttl_ms`.
  *
  * The call stores no settings on the nodes, so other applications are not affected. It can be
  * repeated at any time, for example to learn when a restarted or replaced node has recovered.
@@ -54,16 +56,21 @@ extern "C" {
  * @param client A client in strict mode. All of its nodes must be available.
  * @param flags 0, or a combination of REDLOCK_ASSUME_NO_LOCKS and REDLOCK_RECOVER_FENCING.
  * @param[out] wait_ms Milliseconds to wait after REDLOCK_PENDING, otherwise 0. May be NULL.
- * @param[out] error The message and per-node results. A node that is ready has the vote
- *                   REDLOCK_VOTE_OURS. May be NULL.
+ * @param[out] error The message and per-node results. The `vote` field of a node's result is
+ *                   REDLOCK_VOTE_OURS if the node is ready. May be NULL.
  * @retval REDLOCK_OK                 Every node can grant locks and issue fencing tokens.
- * @retval REDLOCK_PENDING            A node is new or may have lost data, and is still in
- *                                    quarantine or recovering its token counters. Repeat the call
- *                                    after `*wait_ms`.
+ * @retval REDLOCK_PENDING            A node is new or may have lost data. It is waiting for earlier
+ *                                    locks to expire (quarantine), or recovering its token
+ *                                    counters. Repeat the call after `*wait_ms`.
  * @retval REDLOCK_NO_QUORUM          A node is unreachable, replied too late or refused a command.
- * @retval REDLOCK_ERR_MISCONFIGURED  A node is unsuitable, such as a replica, or was initialized
- *                                    with other nodes; or so many nodes have lost their token
- *                                    counters that you must pass REDLOCK_RECOVER_FENCING.
+ *                                    Fix the problem that `error` names, and repeat the call.
+ * @retval REDLOCK_ERR_MISCONFIGURED  `error` names the cause, such as one of these:
+ *                                    - A node is unsuitable, such as a replica. Correct the node
+ *                                      list or the server.
+ *                                    - A node was initialized with other nodes. Check the node
+ *                                      list.
+ *                                    - Too many nodes have lost their token counters. Pass
+ *                                      REDLOCK_RECOVER_FENCING.
  * @retval REDLOCK_ERR_ARGUMENT       The client is not in strict mode: it has no `max_ttl_ms`.
  * @retval REDLOCK_ERR_AUTH           A node rejected the credentials.
  * @retval REDLOCK_ERR_STATE          The client has the `read_only` or `external_loop` option, or
@@ -93,31 +100,37 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  *
  * The call scans all nodes with SCAN, and recognizes this library's locks by their values. Locks of
  * other libraries are omitted. The result is not a snapshot, because locks come and go during the
- * scan. It includes keys that only a minority of the nodes stores, so check the `state` of each.
+ * scan. It includes keys that only a minority of the nodes stores, so treat a key as held only if
+ * its `state` is REDLOCK_LOCK_HELD.
  *
  * The scan reads the start of each string that matches `pattern`, which makes that key look
  * recently used to LRU and LFU eviction. On a server that is also a cache, therefore pass a pattern
  * that matches only locks.
  *
- * The servers need Redis 6.0 or later, and the user needs the ACL rules
- * `+eval +scan +getrange +pttl`. Keys that the user may not read are skipped. The scan runs in a
- * script that declares no key, which some serverless services refuse.
+ * Listing needs Redis 6.0 or later, and the ACL rules `+eval +scan +getrange +pttl`. Let the Redis
+ * user read every lock key, because the scan skips keys that it may not read. Some serverless
+ * services refuse the scan, because it runs in a script that declares no key. On such a service,
+ * look up each key with redlock_inspect() instead.
  *
- * On a Redis Cluster, the call scans every shard, and the whole cluster counts as failed if one
- * shard does. The user also needs `+cluster|nodes +asking` there. A lock whose hash slot migrates
- * during the scan may be omitted.
+ * On a Redis Cluster, the call scans every shard, and the Redis user also needs the ACL rules
+ * `+cluster|nodes +asking`. If one shard fails, the whole cluster counts as a failed node. A lock
+ * whose hash slot migrates during the scan may be omitted, so use redlock_inspect() to check one
+ * particular lock.
+ *
+ * A node counts as failed if its matching locks need more than 256 MiB (about a million locks). To
+ * list more locks than that, make several calls with narrower patterns.
  *
  * Thread-safe. Blocks for a time proportional to the number of keys on the nodes. A node that stops
- * replying is given up after `response_timeout_ms`, and one whose locks need more than 256 MiB
- * (about a million locks) counts as failed. Not available with `external_loop`.
+ * replying counts as failed after `response_timeout_ms`. Not available with `external_loop`.
  *
  * @param client A client.
  * @param pattern A Redis glob pattern for the key without the prefix, or NULL for all keys.
  * @param on_lock Called once per key after the scan, and only if it succeeded.
  * @param context Argument for `on_lock`.
- * @param[out] error The message and per-node results. A node that was scanned completely has the
- *                   vote REDLOCK_VOTE_OURS, or REDLOCK_VOTE_INELIGIBLE if it may have lost locks
- *                   and does not count towards the quorum. May be NULL.
+ * @param[out] error The message and per-node results. May be NULL. If a node was scanned
+ *                   completely, the `vote` field of its result is REDLOCK_VOTE_OURS. It is
+ *                   REDLOCK_VOTE_INELIGIBLE instead if the node may have lost locks and does not
+ *                   count towards the quorum.
  * @retval REDLOCK_OK            A quorum of the nodes was scanned. After any other result, no lock
  *                               is reported, although some may be held.
  * @retval REDLOCK_NO_QUORUM     Too few nodes that can grant locks completed the scan.
@@ -151,9 +164,13 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
  * lock that was acquired in between is not affected. It deletes the key even if the owner has set
  * `min_hold_ms`.
  *
- * If too few nodes answer the read, nothing is deleted. Once the deletion has begun, the client
- * retries it in the background on nodes that cannot be reached, even after the call has returned
- * REDLOCK_NO_QUORUM.
+ * After REDLOCK_NO_QUORUM, the lock may or may not be deleted:
+ * - If too few nodes answered the initial read of the key, nothing was deleted.
+ * - If the deletion had begun, the client retries it in the background on unreachable nodes.
+ *
+ * To finish a forced release that returned REDLOCK_NO_QUORUM, call redlock_inspect() once the nodes
+ * are back. If the old owner still has the key, repeat the release with that `owner` as `value`. Do
+ * not repeat it with NULL, which could delete the lock of a new owner.
  *
  * Thread-safe. Blocks for at most two connect timeouts plus two node timeouts. Not available with
  * `external_loop`.
@@ -169,11 +186,11 @@ REDLOCK_API int redlock_force_release_sized(redlock_client *client, const void *
  * @retval REDLOCK_OK            The value was deleted, and a quorum confirmed that it is gone.
  * @retval REDLOCK_EXPIRED       The key does not exist.
  * @retval REDLOCK_BUSY          The key does not have `value`, or got another owner during the
- *                               call.
+ *                               call. To see who has it now, call redlock_inspect().
  * @retval REDLOCK_ERR_ARGUMENT  `key` or `value` is invalid, the key is not a string, or `value` is
  *                               NULL and the key is not a lock of this library.
  * @retval REDLOCK_QUARANTINED   Too many nodes may have lost the key. Its owner may still be
- *                               running.
+ *                               running, so check the owner's process.
  * @retval REDLOCK_NO_QUORUM     Too few nodes answered the read or confirmed the deletion.
  * @retval REDLOCK_ERR_AUTH      Like REDLOCK_NO_QUORUM, but because nodes rejected the credentials.
  * @retval REDLOCK_ERR_STATE     The client has the `read_only` or `external_loop` option.

@@ -6,8 +6,9 @@
  * follow the rules for results, threads and blocking at the top of redlock.h.
  *
  * A node's reply to a lock request is called its vote. A node "cannot vote" while the client does
- * not count its replies towards a quorum, for example because it is a replica, or because it is in
- * quarantine after losing its data. ::redlock_eligibility lists the reasons.
+ * not count its replies towards a quorum. For example, the node may be a replica, or be in
+ * quarantine: a wait after it may have lost data, which lets the forgotten locks expire.
+ * ::redlock_eligibility lists the reasons.
  */
 #ifndef REDLOCK_MONITOR_H
 #define REDLOCK_MONITOR_H
@@ -56,9 +57,9 @@ REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_r
  * three. With a margin of 0, the lock is lost as soon as one more node loses the key. Automatic
  * renewal raises the margin again when nodes come back.
  *
- * This count of spare nodes does not show whether the next renewal can succeed, so check
- * redlock_health() as well. An unreachable node still counts until its copy of the key would have
- * expired, because it cannot grant the lock to anyone else before then.
+ * The margin includes an unreachable node until its copy of the key would have expired, because
+ * that node cannot grant the lock to anyone else before then. A positive margin therefore does not
+ * show that the next renewal can succeed. To see which nodes are reachable, call redlock_health().
  *
  * Thread-safe. Does not block.
  *
@@ -89,16 +90,18 @@ typedef struct redlock_inspection {
     int64_t remaining_ms;     /**< Time until less than a quorum has it, or -1 for no TTL. */
     uint32_t votes;           /**< Number of nodes that store the most common value. */
     /**
-     * The most common value, which identifies the owner; see redlock_owner_label(). A value that is
-     * too long or not printable is replaced with `#`, a hash of the value, and its first bytes.
+     * The value that the most nodes store at the key, which identifies the owner. Pass it to
+     * redlock_owner_label() for a readable name. A value that is too long or not printable is
+     * replaced with `#`, a hash of the value, and its first bytes.
      */
     char owner[REDLOCK_OWNER_LEN];
 } redlock_inspection;
 
 /**
- * Read a key's owner and TTL from all nodes into a struct of the given size. Blocks until every
- * node has replied or timed out, and succeeds even without a quorum. Not available with
- * `external_loop`. C programs call redlock_inspect().
+ * Read a key's owner and TTL from all nodes into a struct of `inspection_size` bytes. Blocks until
+ * every node has replied or timed out. It succeeds even without a quorum, so check the `state` in
+ * `inspection`. Not available with `external_loop`. Bindings for other languages call this
+ * function; C programs call its inline wrapper, redlock_inspect().
  */
 REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
                                       redlock_inspection *inspection, redlock_node_result *nodes,
@@ -113,9 +116,10 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
  *
  * A node that has lost its data may have forgotten an owner that is still running, so
  * REDLOCK_LOCK_FREE does not prove that the last owner has stopped. If that matters, check the
- * owner's process itself. Standard mode reports a lock that a restart has erased as
- * REDLOCK_LOCK_FREE. Strict mode does not trust such a node, and reports REDLOCK_LOCK_UNKNOWN
- * unless the other nodes show whether the lock is held.
+ * owner's process itself. The state of a lock that a restart has erased depends on the mode:
+ * - Standard mode reports REDLOCK_LOCK_FREE.
+ * - Strict mode does not trust the restarted node. It reports REDLOCK_LOCK_UNKNOWN unless the other
+ *   nodes show whether the lock is held.
  *
  * Thread-safe. Blocks for at most the connect timeout plus one node timeout. Not available with
  * `external_loop`.
@@ -124,11 +128,16 @@ REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, s
  * @param key         The key, without the client's prefix.
  * @param key_len     Length of a binary key in bytes, or 0 for a C string.
  * @param inspection  Receives the summary.
- * @param nodes       Receives one entry per node. May be NULL. The vote is REDLOCK_VOTE_OTHER_OWNER
- *                    if the key exists, even if this client holds the lock. Without the key, it is
- *                    REDLOCK_VOTE_FREE, or REDLOCK_VOTE_INELIGIBLE if the node cannot vote. A key
- *                    that is not a string has an empty `owner`, and gives REDLOCK_VOTE_ERROR if it
- *                    also has no TTL, because it would block the lock forever.
+ * @param nodes       Receives one entry per node. May be NULL. If a node replied, the `vote` field
+ *                    of its entry says what it stores:
+ *                    - REDLOCK_VOTE_OTHER_OWNER: the key exists, even if this client holds the
+ *                      lock. If the key is not a string, `owner` is empty.
+ *                    - REDLOCK_VOTE_FREE: the key does not exist.
+ *                    - REDLOCK_VOTE_INELIGIBLE: the key does not exist, but the node does not count
+ *                      towards a quorum.
+ *                    - REDLOCK_VOTE_ERROR: the read failed, and `text` says why. This includes a
+ *                      key that is not a string and has no TTL, because it would block the lock
+ *                      forever.
  * @param node_count  Capacity of `nodes`.
  * @param error       Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK            `inspection` was filled, even if no node replied. Check its
@@ -179,7 +188,8 @@ REDLOCK_API int redlock_owner_is_released(const char *owner);
  * Check whether text starts like a ticket from redlock_detach(), for any list of nodes.
  *
  * A ticket lets any process release its lock, so use this function to keep tickets out of a log. It
- * looks only at the start of the text. To check that a ticket is complete, call redlock_import().
+ * looks only at the start of the text, so it also accepts a truncated ticket. redlock_import()
+ * checks the whole ticket when it takes over the lock.
  *
  * Thread-safe. Does not block.
  *
@@ -213,8 +223,9 @@ REDLOCK_API int redlock_quorum(const redlock_client *client);
 REDLOCK_API int64_t redlock_node_timeout_ms(const redlock_client *client, int64_t ttl_ms);
 
 /**
- * Get the longest time for which a lock with this TTL can be valid, which is the TTL minus the
- * drift allowance. An actual lock also loses the time that its acquire or extend took.
+ * Get the longest time for which a lock with this TTL can be valid: the TTL minus an allowance for
+ * clock drift; see the `drift_ppm` option. An actual lock also loses the time that its acquire or
+ * extend took, so call redlock_remaining_ms() for a lock that you hold.
  *
  * Thread-safe. Does not block.
  *
@@ -250,8 +261,9 @@ typedef enum redlock_eligibility {
  * Whether a node has the counters that it needs to issue fencing tokens to this client.
  *
  * Check this state if an acquire with the `fence` option fails. On new nodes, call
- * redlock_initialize_nodes() to create the token counters. A node that has them still issues no
- * tokens while it cannot vote, so check `can_vote` too.
+ * redlock_initialize_nodes() to create the token counters. Even with its counters, a node issues no
+ * tokens while it does not count towards a quorum, so also check `can_vote` in
+ * ::redlock_node_health.
  */
 typedef enum redlock_fencing_state {
     REDLOCK_FENCING_UNKNOWN = 0, /**< Not read, as in standard mode. */
@@ -264,9 +276,9 @@ typedef enum redlock_fencing_state {
  * Why a node is not durable.
  *
  * A durable node keeps every lock across a restart, so strict mode lets it grant locks again
- * without a waiting period (quarantine). To make a node durable, set `appendonly yes`,
- * `appendfsync always` and `no-appendfsync-on-rewrite no`. The node must also never have used
- * replication, because a promoted replica may lack locks.
+ * without first waiting for earlier locks to expire (quarantine). To make a node durable, set
+ * `appendonly yes`, `appendfsync always` and `no-appendfsync-on-rewrite no`. The node must also
+ * never have used replication, because a promoted replica may lack locks.
  *
  * A node that is not durable for several reasons reports the first one in the list below.
  */
@@ -294,8 +306,9 @@ typedef enum redlock_topology {
  * For a health check, test that `state` is REDLOCK_NODE_READY and `can_vote` is 1. If not, `text`
  * or `eligibility_text` gives the reason.
  *
- * The clock fields, from `offset_us` to `rate_bound_ppm`, may be out of date on an idle client. The
- * client measures a node's clock only while it uses locks or waits for a quarantine to end.
+ * Rely on the clock fields, from `offset_us` to `rate_bound_ppm`, only on an active client, because
+ * they may be out of date on an idle one. The client measures a node's clock only while it uses
+ * locks, or waits for a node's quarantine (the pause after a possible data loss) to end.
  */
 typedef struct redlock_node_health {
     /** The configured address, without credentials. */
@@ -307,8 +320,9 @@ typedef struct redlock_node_health {
     /** Number of connections made. */
     uint64_t connects;
     /**
-     * The last connection error, or empty. For a cluster, a new client reports an error only after
-     * it has tried every address in the URI.
+     * The last connection error, or empty. Check `state` to see whether the node is connected,
+     * because an empty text does not prove it. For example, a new client reports an error for a
+     * cluster only after it has tried every address in the URI.
      */
     char text[REDLOCK_TEXT_LEN];
     /** Whether the node can vote, or why it cannot. */
@@ -333,7 +347,8 @@ typedef struct redlock_node_health {
     int replicas;
     /**
      * 1 if a release on this node can wake a waiting client at once. 0 if the node recently refused
-     * the commands for that, such as BLPOP, so that waiters must poll for the lock.
+     * the commands for that, such as BLPOP, so that waiters must poll for the lock. If an ACL
+     * denies them, docs/access-control.md lists the commands to allow.
      */
     int can_wake;
     /** The node's wall clock minus the local one. */
@@ -379,8 +394,8 @@ typedef struct redlock_node_health {
 
 /**
  * Copy the known state of up to `count` nodes, each of `node_size` bytes, without contacting them.
- * Return the number of nodes, or 0 for a NULL client or in a forked child. C programs call
- * redlock_health().
+ * Return the number of nodes, or 0 for a NULL client or in a forked child. Bindings for other
+ * languages call this function; C programs call its inline wrapper, redlock_health().
  */
 REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes,
                                         size_t count, size_t node_size);
@@ -406,7 +421,8 @@ static inline size_t redlock_health(const redlock_client *client, redlock_node_h
  * Get the address of the Redis Cluster member that stores a key.
  *
  * Use this to find the server that a slow or failing lock depends on. The answer comes from the
- * client's copy of the slot map, so it can be out of date just after a failover or a migration.
+ * client's copy of the slot map, so it can be out of date just after a failover or a migration. At
+ * such a time, confirm it with the cluster's own CLUSTER NODES.
  *
  * Thread-safe. Does not block.
  *
