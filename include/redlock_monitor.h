@@ -393,9 +393,10 @@ typedef struct redlock_node_health {
 } redlock_node_health;
 
 /**
- * Copy the known state of up to `count` nodes, each of `node_size` bytes, without contacting them.
- * Return the number of nodes, or 0 for a NULL client or in a forked child. Bindings for other
- * languages call this function; C programs call its inline wrapper, redlock_health().
+ * Copy the known state of up to `count` nodes, without contacting them. `node_size` is the size of
+ * ::redlock_node_health as the caller declares it. Return the client's total number of nodes, which
+ * may exceed `count`, or 0 for a NULL client or in a forked child. Bindings for other languages
+ * call this function; C programs call its inline wrapper, redlock_health().
  */
 REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes,
                                         size_t count, size_t node_size);
