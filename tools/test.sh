@@ -111,9 +111,22 @@ print("^(%s)$" % "|".join(test["name"] for test in json.load(sys.stdin)["tests"]
                           if {"name": "RUN_SERIAL", "value": True} in test["properties"]))'
 }
 
+# The tests build these themselves if they are missing. On a fresh machine, and beside the other
+# tests of the full tier, that takes longer than their timeouts. They also report any failure here.
+prebuild_test_tools() {
+    echo "Building the Docker images and the Go programs"
+    {
+        tools/scripts/choose-image.sh || :
+        tools/scripts/build-image.sh --base || :
+        go -C tools/bench/redsync build -buildvcs=false -o /dev/null || :
+        CGO_ENABLED=0 go -C tools/chaos/adapters build -buildvcs=false ./... || :
+    } >build/log/prebuild.log 2>&1
+}
+
 step_dev() {
     build dev || return
     if [ "$tier" = full ]; then
+        prebuild_test_tools
         run_tests dev full -E "$(serial_tests)|^sim.swarm" # those have steps of their own
     else
         run_tests dev "$tier"
