@@ -620,6 +620,9 @@ START_TEST(test_every_failure_is_survived_or_reported)
 
         long count = sweep_function(&run, &injections[i], 1);
 
+        /* A thread that is preempted on its way to a futex can find its reply without sleeping. */
+        if (count == 0 && strcmp(function, "syscall") == 0 && has_waiter(&run))
+            AWAIT((count = sweep_function(&run, &injections[i], 1)) > 0);
         ck_assert_msg(count > 0 || !is_always_called(function, &run),
                       "%s was never called. Wrap the function that replaced it.", function);
         failures += count;
