@@ -85,7 +85,6 @@ embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 add_library(redlock_objects OBJECT
     src/api/acquire_all.c
     src/api/admin.c
-    src/api/batch.c
     src/api/cancel.c
     src/api/client.c
     src/api/dispatch.c

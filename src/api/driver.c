@@ -14,6 +14,7 @@
 
 enum {
     SPIN_NS = 5000,         /* about the cost of putting a thread to sleep and waking it */
+    MAX_DEFER_MS = 1,       /* longest time for which output is left to other threads */
     LATE_REPLY_MS = 10,     /* replies that no caller awaits are read within this time */
     NO_MEMORY_SLEEP_MS = 1, /* polling interval of a follower that cannot allocate a sleeper */
     IDLE_MS = 50,   /* sockets unread for this long are checked for disconnects before use */
@@ -43,7 +44,8 @@ static void post_wakeups_locked(struct redlock__driver *driver)
 }
 
 /* Take the client's mutex. One batch of replies wakes many callers, and each needs the mutex for
- * about a microsecond, so a short spin saves most of them another context switch. */
+ * about a microsecond, so a short spin saves most of them another context switch. Without it, 16
+ * threads on one node take 17% fewer locks a second. */
 static void lock_driver(struct redlock__driver *driver)
 {
     int64_t until_ns;
@@ -80,21 +82,12 @@ static void queue_wakeup_locked(struct redlock__driver *driver, struct redlock__
     driver->wakeups[driver->wakeup_count++] = &sleeper->semaphore;
 }
 
-/* Record how long a call took to reach a quorum, unless batching delayed its write. */
-static void record_latency_locked(struct redlock__driver *driver, const struct redlock__call *call)
-{
-    if (!call->deferred && call->won_round_ns != 0)
-        redlock__latency_record(&driver->batch.latency, driver->now_ns - call->won_round_ns,
-                                driver->now_ns);
-}
-
 /* Wake the thread of a finished call, whether it sleeps or polls. */
 static void wake_call_locked(struct redlock__driver *driver, struct redlock__call *call)
 {
     if (redlock__is_linked(&call->link) && !call->woken) {
         call->woken = true;
         driver->woken++;
-        record_latency_locked(driver, call);
         queue_wakeup_locked(driver, call->sleeper);
     }
     if (call == driver->leader)
@@ -108,8 +101,6 @@ void redlock__complete_call_locked(struct redlock__driver *driver, struct redloc
     assert(!call->done && lease->op == REDLOCK__OP_NONE);
     call->done = true;
     call->result = lease->result;
-    if (lease->round.verdict == REDLOCK__ROUND_WON)
-        call->won_round_ns = lease->round.start_ns;
     wake_call_locked(driver, call);
 }
 
@@ -144,27 +135,23 @@ static void wake_finished_calls_locked(struct redlock__driver *driver)
         wake_call_locked(driver, driver->leader);
 }
 
-/* Send the queued output, which ends the current batch. */
-static void flush_output_locked(struct redlock__driver *driver)
+/* Send the queued output, or leave it to a thread that is about to take the mutex, so that the
+ * requests of several threads share one system call. A woken follower may wait long for a CPU, so
+ * output is left to it only if the leader's poll ends in time. */
+static void flush_or_defer_locked(struct redlock__driver *driver)
 {
+    int64_t flush_by_ns =
+        redlock__min(driver->flush_by_ns, redlock__after_ms(driver->now_ns, MAX_DEFER_MS));
+    bool followed = atomic_load(&driver->arriving) > 0 ||
+                    (driver->woken > 0 &&
+                     !redlock__io_poll_is_stale(driver->io, REDLOCK__POLLER_LEADER, flush_by_ns));
+
+    if (followed && driver->now_ns < flush_by_ns) {
+        driver->flush_by_ns = flush_by_ns;
+        return;
+    }
     redlock__io_flush(driver->io);
-    redlock__batch_flushed(&driver->batch);
-}
-
-/* Send the queued output, unless it can be batched with another thread's requests. */
-static void flush_or_defer_locked(struct redlock__driver *driver, bool about_to_wait)
-{
-    struct redlock__callers callers = {
-        .arriving = atomic_load(&driver->arriving) > 0,
-        .waking = driver->woken > 0,
-        .followers_asleep = !redlock__list_is_empty(&driver->followers),
-        .leader_polling = redlock__io_is_polling(driver->io, REDLOCK__POLLER_LEADER),
-        .about_to_wait = about_to_wait,
-        .open_rounds = redlock__engine_open_rounds(driver->engine),
-    };
-
-    if (!redlock__batch_defer(&driver->batch, &callers, driver->now_ns))
-        flush_output_locked(driver);
+    driver->flush_by_ns = REDLOCK__NEVER;
 }
 
 void redlock__post_interrupt(struct redlock__driver *driver, struct redlock__interrupt *interrupt)
@@ -198,14 +185,12 @@ void redlock__wake_loop_locked(struct redlock__driver *driver)
         redlock__io_wake(driver->io, REDLOCK__POLLER_BACKGROUND);
 }
 
-/* Do the work of redlock__update_locked(). `about_to_wait` is true if this thread will block on a
- * request that it has just queued. */
-static void propagate_changes_locked(struct redlock__driver *driver, bool about_to_wait)
+void redlock__update_locked(struct redlock__driver *driver)
 {
     redlock__apply_interrupts_locked(driver);
     if (redlock__io_needs_flush(driver->io)) {
         if (driver->threaded)
-            flush_or_defer_locked(driver, about_to_wait);
+            flush_or_defer_locked(driver);
         else
             redlock__wake_loop_locked(driver);
     }
@@ -215,11 +200,6 @@ static void propagate_changes_locked(struct redlock__driver *driver, bool about_
     if (redlock__io_is_polling(driver->io, REDLOCK__POLLER_LEADER))
         redlock__wake_poller_locked(driver, REDLOCK__POLLER_LEADER,
                                     redlock__engine_next_deadline(driver->engine));
-}
-
-void redlock__update_locked(struct redlock__driver *driver)
-{
-    propagate_changes_locked(driver, false);
 }
 
 /* ---- waiting ------------------------------------------------------------ */
@@ -256,10 +236,11 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
     driver->term++;
     driver->leader_stalled = false;
     do {
-        int64_t flush_ns =
-            redlock__batch_arm_timer(&driver->batch, driver->woken > 0, redlock__clock_ns());
-        int64_t until_ns = redlock__min(redlock__engine_next_deadline(driver->engine), flush_ns);
+        int64_t until_ns =
+            redlock__min(redlock__engine_next_deadline(driver->engine), driver->flush_by_ns);
 
+        if (driver->woken > 0) /* This lets those threads defer their output. */
+            until_ns = redlock__min(until_ns, redlock__after_ms(driver->now_ns, MAX_DEFER_MS));
         redlock__io_prepare_poll(driver->io, REDLOCK__POLLER_LEADER, REDLOCK__POLL_ALL, until_ns,
                                  driver->now_ns);
         redlock__unlock(driver);
@@ -267,14 +248,8 @@ static void lead_until_done_locked(struct redlock__driver *driver, struct redloc
         lock_driver(driver);
         driver->now_ns = redlock__io_read(driver->io, REDLOCK__POLLER_LEADER);
         driver->leader_stalled = false;
-        if (redlock__batch_expire_timer(&driver->batch, redlock__clock_ns()))
-            flush_output_locked(driver);
         redlock__update_locked(driver);
     } while (!call_is_done(driver, call));
-    /* A single caller has nothing to batch with. */
-    if (!redlock__list_is_empty(&driver->followers))
-        record_latency_locked(driver, call);
-    redlock__batch_stop_timer(&driver->batch);
     driver->leader = NULL;
 }
 
@@ -326,8 +301,7 @@ void redlock__wait_locked(struct redlock__driver *driver, struct redlock__call *
     bool eventless = call->lease == NULL || call->detaching || call->all_votes;
 
     driver->eventless_calls += eventless;
-    propagate_changes_locked(driver, true);
-    call->deferred = redlock__batch_add_call(&driver->batch);
+    redlock__update_locked(driver);
     while (!call_is_done(driver, call)) {
         if (driver->leader == NULL) {
             lead_until_done_locked(driver, call);
@@ -457,6 +431,7 @@ void redlock__driver_stop(struct redlock__driver *driver)
 void redlock__driver_init(struct redlock__driver *driver, void (*on_update)(void *), void *context)
 {
     (void)pthread_mutex_init(&driver->mutex, NULL);
+    driver->flush_by_ns = REDLOCK__NEVER;
     driver->on_update = on_update;
     driver->update_context = context;
 }

@@ -14,7 +14,6 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "api/batch.h"
 #include "engine/engine.h"
 #include "os/io.h"
 
@@ -36,8 +35,6 @@ struct redlock__call {
     bool done;                 /* the lease's operation has ended */
     int result;                /* valid once `done` is set */
     bool woken;                /* counted in the driver's `woken` */
-    bool deferred;             /* its request was delayed for batching */
-    int64_t won_round_ns;      /* start of the successful round, or 0 */
     struct redlock__link link; /* in the list of followers, while it sleeps */
     struct redlock__sleeper *sleeper;
 };
@@ -60,8 +57,8 @@ struct redlock__driver {
     pthread_mutex_t mutex; /* guards the fields below, the dispatcher and all lock handles */
     struct redlock__engine *engine;
     struct redlock__io *io;
-    int64_t now_ns; /* latest clock reading */
-    struct redlock__batch batch;
+    int64_t now_ns;       /* latest clock reading */
+    int64_t flush_by_ns;  /* when deferred output must be sent, or REDLOCK__NEVER */
     uint32_t async_count; /* running redlock_start_*() operations */
     bool processing;      /* inside redlock_process() */
     bool stopping;        /* the background thread must exit */

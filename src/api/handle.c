@@ -241,6 +241,8 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
     const char *loss = NULL;
     int code;
 
+    if (error == NULL && rc == REDLOCK_OK)
+        return rc;
     if (error != NULL && lease != NULL && (rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED))
         loss = describe_loss(lock, rc, text);
     code = report_votes_locked(lock, rc, loss, error);

@@ -258,11 +258,6 @@ uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine)
     return engine->pool.slow_nodes;
 }
 
-uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine)
-{
-    return engine->leases.open_rounds;
-}
-
 uint32_t redlock__engine_conn_node(const struct redlock__engine *engine, uint32_t i)
 {
     return i < engine->pool.node_count ? i : engine->pool.aux[i - engine->pool.node_count].node;

@@ -64,8 +64,6 @@ void redlock__engine_free(struct redlock__engine *engine);
 
 /* Return the nodes whose latest request timed out. The driver writes to them last. */
 uint32_t redlock__engine_slow_nodes(const struct redlock__engine *engine);
-/* Return the number of acquire attempts and releases that are not decided yet. */
-uint32_t redlock__engine_open_rounds(const struct redlock__engine *engine);
 /* Return the number of connection indexes (conn/pool.h), some of which may be unused. */
 uint32_t redlock__engine_conn_count(const struct redlock__engine *engine);
 

@@ -329,8 +329,6 @@ bool redlock__listener_pull(struct redlock__listener_table *table,
     enum redlock__conn_phase phase;
     bool progress = false;
 
-    if (aux == NULL)
-        return false;
     while (redlock__conn_pull(aux->conn, now_ns, &event)) {
         handle_pop(table, listener, &event.reply, woken, now_ns);
         progress = true;

@@ -106,8 +106,8 @@ void redlock__listener_stop(struct redlock__listener_table *table, const struct 
 void redlock__listener_pass_on(struct redlock__listener_table *table, struct redlock__key *key,
                                uint32_t number, int64_t now_ns);
 
-/* Process the events of a listener's connection, and add the permits that its wake-ups name to
- * `woken`. Return false if nothing happened. */
+/* Process the events of a listener that has a connection, and add the permits that its wake-ups
+ * name to `woken`. Return false if nothing happened. */
 bool redlock__listener_pull(struct redlock__listener_table *table,
                             struct redlock__listener *listener, struct redlock__permits *woken,
                             int64_t now_ns);

@@ -662,7 +662,8 @@ bool redlock__waiter_dispatch(struct redlock__waiter *waiter, int64_t now_ns)
         struct redlock__listener *listener = &waiter->listeners->entries[i];
         struct redlock__permits woken = {0};
 
-        if (!redlock__listener_pull(waiter->listeners, listener, &woken, now_ns))
+        if (listener->aux == NULL ||
+            !redlock__listener_pull(waiter->listeners, listener, &woken, now_ns))
             continue;
         if (!redlock__permits_is_empty(&woken))
             handle_wakeups(listener->key->wait, &woken, now_ns);

@@ -293,12 +293,6 @@ void redlock__lease_start_release(struct redlock__lease *lease);
  * once. */
 void redlock__lease_stop(struct redlock__lease *lease, int reason);
 
-/* Return 1 if `state` is ACQUIRING or RELEASING, otherwise 0. */
-static inline uint32_t redlock__lease_in_round(enum redlock__lease_state state)
-{
-    return state == REDLOCK__LEASE_ACQUIRING || state == REDLOCK__LEASE_RELEASING;
-}
-
 /* Prepare to pass the lock to another process: stop automatic renewal, and wait for outstanding
  * replies to the acquire only while half of the TTL remains. */
 void redlock__lease_start_detach(struct redlock__lease *lease);

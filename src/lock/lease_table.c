@@ -85,9 +85,7 @@ void redlock__lease_table_remove(struct redlock__lease_table *leases, struct red
     redlock__list_remove(&leases->events, &lease->event_link);
     redlock__timers_stop(&leases->timers, &lease->timer);
     leases->renewing -= lease->last_state == REDLOCK__LEASE_RENEWING;
-    leases->open_rounds -= redlock__lease_in_round(lease->last_state);
     leases->count--;
-    assert(leases->count > 0 || leases->open_rounds == 0);
     redlock__key_unref(&leases->keys, lease->key);
     if (lease->semaphore != NULL)
         redlock__key_unref(&leases->keys, lease->semaphore);
@@ -199,7 +197,6 @@ void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
         rounds[old_state] != NULL)
         trace_round(leases->log, lease, rounds[old_state]);
     lease->last_state = new_state;
-    leases->open_rounds += redlock__lease_in_round(new_state) - redlock__lease_in_round(old_state);
     if (old_state == REDLOCK__LEASE_ACQUIRING && new_state == REDLOCK__LEASE_HELD) {
         leases->stats.acquired++;
     } else if (old_state == REDLOCK__LEASE_ACQUIRING) {

@@ -24,9 +24,8 @@ struct redlock__lease_table {
     const uint32_t *node_ppm; /* drift allowance of each node; borrowed */
     uint32_t max_locks;       /* limit on `count` */
     struct redlock__list events, work;
-    int64_t recheck_ns;   /* when to run the scheduler's current lease again */
-    uint32_t open_rounds; /* open acquire and release rounds */
-    uint32_t renewing;    /* open extend rounds */
+    int64_t recheck_ns; /* when to run the scheduler's current lease again */
+    uint32_t renewing;  /* open extend rounds */
     redlock_stats stats;
     uint64_t random; /* state of random.h's generator */
 };
@@ -84,7 +83,7 @@ void redlock__lease_table_post_events(struct redlock__lease_table *leases,
 redlock_event redlock__lease_table_pull_event(struct redlock__lease_table *leases,
                                               struct redlock__lease **source);
 
-/* Update the statistics and the counts of open rounds if the lease has changed state. */
+/* Update the statistics and the count of open extend rounds if the lease has changed state. */
 void redlock__lease_table_update_counters(struct redlock__lease_table *leases,
                                           struct redlock__lease *lease);
 

@@ -92,7 +92,6 @@ static void maybe_delay(void)
 /* The client that check_unsent_requests() monitors, or NULL. */
 static _Atomic(redlock_client *) monitored_client;
 static atomic_bool requests_stranded;
-static atomic_int deferred_sends; /* unlocks that left requests for another thread to send */
 
 /* Set `requests_stranded` if the monitored client is unlocked with unsent requests and no thread is
  * about to send them. The background thread would hide this bug by sending them late. */
@@ -100,14 +99,9 @@ static void check_unsent_requests(pthread_mutex_t *mutex)
 {
     redlock_client *client = atomic_load(&monitored_client);
 
-    if (client != NULL && mutex == &client->driver.mutex)
-        atomic_fetch_add(&deferred_sends, client->driver.batch.deferred);
-    if (client == NULL || mutex != &client->driver.mutex ||
-        !redlock__io_needs_flush(client->driver.io) || atomic_load(&client->driver.arriving) > 0 ||
-        client->driver.woken > 0)
-        return;
-    if (client->driver.leader != NULL ? client->driver.batch.flush_at_ns == 0
-                                      : redlock__list_is_empty(&client->driver.followers))
+    if (client != NULL && mutex == &client->driver.mutex &&
+        redlock__io_needs_flush(client->driver.io) && atomic_load(&client->driver.arriving) == 0 &&
+        client->driver.woken == 0)
         atomic_store(&requests_stranded, true);
 }
 
@@ -144,7 +138,6 @@ int ppoll(struct pollfd *fds, nfds_t n, const struct timespec *timeout, const si
 }
 #else
 static atomic_bool delays_enabled, requests_stranded;
-static atomic_int deferred_sends;
 static _Atomic(redlock_client *) monitored_client;
 #endif
 
@@ -218,25 +211,13 @@ static void *run_worker(void *argument)
     return NULL;
 }
 
-/* Set the baseline latency to 1 ns, so that the client considers the machine overloaded. */
-static void make_busy(redlock_client *client)
-{
-    (void)pthread_mutex_lock(&client->driver.mutex);
-    client->driver.batch.latency.average_ns = client->driver.batch.latency.min_ns =
-        client->driver.batch.latency.previous_min_ns = 1;
-    client->driver.batch.latency.period_start_ns = INT64_MAX / 2;
-    (void)pthread_mutex_unlock(&client->driver.mutex);
-}
-
 /* Run `threads` workers on `key_count` keys. Check mutual exclusion, results and key cleanup. */
-static void run_workers(int threads, int key_count, bool busy, uint32_t seed)
+static void run_workers(int threads, int key_count, uint32_t seed)
 {
     struct workload workload = {.client = connect_client(0), .key_count = key_count};
     struct worker workers[MAX_WORKERS];
     pthread_t ids[MAX_WORKERS];
 
-    if (busy)
-        make_busy(workload.client);
     atomic_store(&delays_enabled, true);
     atomic_store(&monitored_client, workload.client);
     for (int i = 0; i < threads; i++) {
@@ -265,20 +246,13 @@ static const int sizes[] = {1, 2, 3, 8, MAX_WORKERS};
 
 START_TEST(test_threads_contend_for_one_key)
 {
-    run_workers(sizes[_i], 1, false, (uint32_t)_i);
+    run_workers(sizes[_i], 1, (uint32_t)_i);
 }
 END_TEST
 
 START_TEST(test_threads_contend_for_many_keys)
 {
-    run_workers(sizes[_i], MAX_WORKERS, false, 100 + (uint32_t)_i);
-}
-END_TEST
-
-/* Under load, threads leave their requests for other threads to send. */
-START_TEST(test_batched_requests_are_always_sent)
-{
-    run_workers(sizes[_i], MAX_WORKERS, true, 200 + (uint32_t)_i);
+    run_workers(sizes[_i], MAX_WORKERS, 100 + (uint32_t)_i);
 }
 END_TEST
 
@@ -333,34 +307,6 @@ START_TEST(test_a_post_wakes_exactly_the_chosen_sleepers)
     }
     for (int i = 0; i < SLEEPERS; i++)
         redlock__semaphore_destroy(&sleepers[i].semaphore);
-}
-END_TEST
-
-/* A thread that waits for a held lock expects no replies, so other threads must not defer to it. */
-START_TEST(test_long_waiter_does_not_cause_batching)
-{
-    enum {
-        TIMES = 80
-    };
-    redlock_client *client = connect_client(0);
-    struct lock_request request = lock_request(30000, 0);
-    redlock_lock *lock = acquire(client, &request);
-    struct waiter waiter = {client, lock_request(30000, REDLOCK_WAIT_FOREVER), 1};
-    pthread_t id;
-
-    ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(stats_of(client).locks == 2);
-    make_busy(client);
-    atomic_store(&monitored_client, client);
-    for (int i = 0; i < TIMES; i++)
-        ck_assert_int_eq(try_key(client, "other", &request), 0);
-    atomic_store(&monitored_client, NULL);
-    ck_assert_int_lt(atomic_load(&deferred_sends),
-                     TIMES / 4); /* allows for the waiter's own requests */
-    ck_assert_int_eq(redlock_release(lock, NULL), 0);
-    (void)pthread_join(id, NULL);
-    ck_assert_int_eq(waiter.rc, 0);
-    redlock_client_free(client);
 }
 END_TEST
 
@@ -1053,9 +999,7 @@ int main(void)
 
     tcase_add_loop_test(contention, test_threads_contend_for_one_key, 0, 5);
     tcase_add_loop_test(contention, test_threads_contend_for_many_keys, 0, 5);
-    tcase_add_loop_test(contention, test_batched_requests_are_always_sent, 0, 5);
     tcase_add_test(contention, test_a_post_wakes_exactly_the_chosen_sleepers);
-    tcase_add_test(contention, test_long_waiter_does_not_cause_batching);
     tcase_add_test(contention, test_calls_return_while_servers_fail);
     tcase_add_test(cancels, test_cancel_wakes_waiters);
     tcase_add_test(cancels, test_cancel_wakes_the_polling_thread);

@@ -115,39 +115,6 @@ START_TEST(test_leaving_a_queue_touches_only_the_neighbours)
 }
 END_TEST
 
-static void assert_open_rounds(struct redlock__lease *lease, enum redlock__lease_state state,
-                               uint32_t expected)
-{
-    ck_assert_int_eq(lease->state, state);
-    redlock__lease_table_update_counters(&table, lease);
-    ck_assert_uint_eq(table.open_rounds, expected);
-}
-
-START_TEST(test_only_acquires_and_releases_are_open_rounds)
-{
-    static const uint8_t random[REDLOCK__VALUE_BYTES];
-    struct redlock__lease *lease = leases[0];
-    struct redlock__claim *claim = redlock__claim_new(lease, random, NULL, lease->ttl_ms);
-    struct redlock__lease_vote grant = {.nodes = 1,
-                                        .command = REDLOCK__CMD_SET,
-                                        .round_no = 1,
-                                        .vote = REDLOCK_VOTE_OURS,
-                                        .text = ""};
-
-    redlock__lease_start_acquire(lease, 0, 0);
-    redlock__lease_begin_attempt(lease, claim, 0, 0, 0);
-    assert_open_rounds(lease, REDLOCK__LEASE_ACQUIRING, 1);
-    redlock__lease_handle_vote(lease, &grant, 0);
-    assert_open_rounds(lease, REDLOCK__LEASE_HELD, 0);
-    redlock__lease_begin_extend(lease, 1, 0);
-    assert_open_rounds(lease, REDLOCK__LEASE_RENEWING, 0);
-    redlock__lease_start_release(lease);
-    redlock__lease_begin_release(lease, 0);
-    assert_open_rounds(lease, REDLOCK__LEASE_RELEASING, 1);
-    redlock__claim_free(claim);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("lease table");
@@ -156,6 +123,5 @@ int main(void)
     tcase_add_test(tcase, test_lease_is_listed_once_and_can_return);
     tcase_add_loop_test(tcase, test_removal_keeps_the_order_of_the_other_leases, 0, LEASES - 1);
     tcase_add_test(tcase, test_leaving_a_queue_touches_only_the_neighbours);
-    tcase_add_test(tcase, test_only_acquires_and_releases_are_open_rounds);
     return test_run_suite(suite);
 }
