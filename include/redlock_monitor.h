@@ -404,6 +404,9 @@ REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_no
 /**
  * Get the last known state of each node.
  *
+ * An idle client does not follow Sentinels or a cluster. This call makes it ask them again, so a
+ * later call has their answers.
+ *
  * Thread-safe. Does not block.
  *
  * @param client  A client.

@@ -247,14 +247,18 @@ static pthread_mutex_t *get_mutex(const redlock_client *client)
 size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes, size_t count,
                             size_t node_size)
 {
+    struct redlock__driver *driver;
     int64_t now_ns, wall_ns;
+    int cancel_state;
 
     if (client == NULL || redlock__is_forked(&client->driver))
         return 0;
     if (nodes == NULL)
         count = 0;
-    (void)pthread_mutex_lock(get_mutex(client));
-    now_ns = redlock__clock_ns(); /* Read under the mutex, so that no age is negative. */
+    driver = (struct redlock__driver *)(uintptr_t)&client->driver;
+    cancel_state = redlock__enter(driver);
+    redlock__engine_mark_used(driver->engine, driver->now_ns);
+    now_ns = redlock__clock_ns();
     wall_ns = redlock__wall_ns();
     for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
         const struct redlock__conn *node = redlock__engine_conn(client->driver.engine, i);
@@ -274,7 +278,7 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
             health.offset_us -= (wall_ns - now_ns) / 1000;
         redlock__copy_out((char *)nodes + i * node_size, node_size, &health, sizeof health);
     }
-    (void)pthread_mutex_unlock(get_mutex(client));
+    redlock__leave(driver, cancel_state);
     return client->settings->node_count;
 }
 
@@ -416,6 +420,7 @@ int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error
     if (!client->driver.threaded && timeout_ms != 0)
         return redlock__fail_blocking(error);
     cancel_state = redlock__enter(&client->driver);
+    redlock__engine_mark_used(client->driver.engine, client->driver.now_ns);
     if (timeout_ms != REDLOCK_WAIT_FOREVER)
         call.ready_by_ns = redlock__after_ms(client->driver.now_ns, timeout_ms);
     redlock__wait_locked(&client->driver, &call);

@@ -32,6 +32,8 @@ struct redlock__conn {
     struct redlock__host host; /* valid if has_host is set */
     bool has_host;
     bool reached_host;    /* a server at `host` has accepted or refused a handshake */
+    bool attempt_failed;  /* the latest failure was that of a connect or a handshake */
+    bool held;            /* see redlock__conn_hold() */
     bool lacks_resources; /* the latest attempt failed for want of local resources */
     enum redlock__conn_failure last_failure;
     redlock_refusal last_refusal; /* the server's error behind last_error, if any */
@@ -278,6 +280,8 @@ static int64_t next_deadline(const struct redlock__conn *conn)
         return conn->retry_ns;
     if (conn->phase != REDLOCK__CONN_READY)
         return redlock__min(connect_deadline(conn), conn->lookup_deadline_ns);
+    if (conn->held)
+        return REDLOCK__NEVER;
     return redlock__min(conn->queue.min_deadline_ns,
                         redlock__min(read_deadline(conn), failover_deadline(conn)));
 }
@@ -326,6 +330,7 @@ static void enter_phase(struct redlock__conn *conn, enum redlock__conn_phase nex
     assert(conn->handshake_pending == 0 && count_pending(conn) == 0);
     switch (next) {
     case REDLOCK__CONN_DOWN:
+        conn->attempt_failed = conn->phase != REDLOCK__CONN_READY;
         if (conn->phase == REDLOCK__CONN_READY)
             conn->disconnects++;
         schedule_retry(conn, now_ns);
@@ -532,7 +537,7 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
     const struct redlock__pending *request;
     redisReply *reply;
 
-    if (conn->phase != REDLOCK__CONN_READY)
+    if (conn->phase != REDLOCK__CONN_READY || conn->held)
         return false;
     reply = next_reply(conn, now_ns);
     if (reply == NULL)
@@ -683,6 +688,11 @@ bool redlock__conn_is_failing(const struct redlock__conn *conn)
            conn->last_failure != REDLOCK__FAILURE_MOVED;
 }
 
+bool redlock__conn_is_unreachable(const struct redlock__conn *conn)
+{
+    return conn->phase != REDLOCK__CONN_READY && conn->attempt_failed;
+}
+
 redlock_refusal redlock__conn_last_refusal(const struct redlock__conn *conn)
 {
     return conn->last_refusal;
@@ -764,6 +774,12 @@ bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
     process_handshake(conn, now_ns);
     /* Parsing can fail the connection, which drops its requests. */
     return pull_reply(conn, now_ns, event) || pull_dropped(conn, now_ns, event);
+}
+
+void redlock__conn_hold(struct redlock__conn *conn, bool held)
+{
+    conn->held = held;
+    set_deadline(conn, next_deadline(conn));
 }
 
 void redlock__conn_reconnect_now(struct redlock__conn *conn, int64_t now_ns)

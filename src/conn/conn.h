@@ -132,6 +132,10 @@ enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn
  * first time, or has only been moved to another address, has not failed. */
 bool redlock__conn_is_failing(const struct redlock__conn *conn);
 
+/* Return true if the latest attempt to connect has failed. The loss of a working connection does
+ * not count. */
+bool redlock__conn_is_unreachable(const struct redlock__conn *conn);
+
 /* Return true if the connection is down because the server has refused the current credentials, or
  * because all of the node's Sentinels deny access. */
 bool redlock__conn_login_refused(const struct redlock__conn *conn);
@@ -182,6 +186,10 @@ bool redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag
  */
 bool redlock__conn_pull(struct redlock__conn *conn, int64_t now_ns,
                         struct redlock__conn_event *event);
+
+/* Start or stop holding back the replies to requests. Requests are still sent meanwhile, and do not
+ * time out. The caller must bound the hold, and pull the events when it ends. */
+void redlock__conn_hold(struct redlock__conn *conn, bool held);
 
 /* Skip the remaining backoff of a DOWN connection, unless its last attempt began within
  * REDLOCK__RECONNECT_INTERVAL_MS. */

@@ -239,6 +239,27 @@ void redlock__pool_mark_locating(struct redlock__pool *pool, uint32_t node, bool
     pool->locating |= locating ? redlock__node_bit(node) : 0;
 }
 
+void redlock__pool_hold(struct redlock__pool *pool, uint32_t node, bool held)
+{
+    pool->held &= ~redlock__node_bit(node);
+    pool->held |= held ? redlock__node_bit(node) : 0;
+    redlock__conn_hold(pool->conns[node], held);
+    for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++)
+        if (pool->aux[i].conn != NULL && pool->aux[i].node == node && !pool->aux[i].to_sentinel)
+            redlock__conn_hold(pool->aux[i].conn, held);
+    redlock__pool_mark_readable(pool, node);
+}
+
+void redlock__pool_mark_used(struct redlock__pool *pool, int64_t now_ns)
+{
+    pool->used_ns = now_ns;
+}
+
+bool redlock__pool_is_idle(const struct redlock__pool *pool, int64_t now_ns)
+{
+    return now_ns >= redlock__after_ms(pool->used_ns, REDLOCK__UNUSED_MS);
+}
+
 void redlock__pool_handle_phase_change(struct redlock__pool *pool, uint32_t node)
 {
     pool->dirty |= REDLOCK__ALL_DIRTY;
@@ -334,6 +355,7 @@ static struct redlock__aux_conn *open_aux(struct redlock__pool *pool, uint32_t n
         *aux = (struct redlock__aux_conn){.conn = redlock__conn_new(&config), .node = node};
         if (aux->conn == NULL)
             return NULL;
+        redlock__conn_hold(aux->conn, redlock__has_node(pool->held, node));
         pool->dirty |= REDLOCK__ALL_DIRTY;
         pool->conns[pool->node_count + i] = aux->conn;
         if (pool->conn_count <= pool->node_count + i)

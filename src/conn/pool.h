@@ -16,7 +16,8 @@
 #include "util/list.h"
 
 enum {
-    REDLOCK__MAX_AUX_CONNS = 256 /* per client, including connections that are closing */
+    REDLOCK__MAX_AUX_CONNS = 256, /* per client, including connections that are closing */
+    REDLOCK__UNUSED_MS = 2000     /* time without use after which a client is idle */
 };
 
 struct redlock__aux_conn {
@@ -43,11 +44,13 @@ struct redlock__pool {
     uint32_t all_nodes;         /* mask with one bit per node */
     int64_t node_timeout_ms;    /* 0 to derive the timeout from the TTL */
     int64_t connect_timeout_ns; /* longest connect timeout of any node */
+    int64_t used_ns;            /* when the client was last in use */
     uint32_t readable;          /* mask of the nodes that may have events to pull */
     uint32_t pending;    /* requests on main connections whose final event has not been pulled */
     uint32_t dirty;      /* mask of the nodes with new output, and REDLOCK__ALL_DIRTY */
     uint32_t slow_nodes; /* mask of the single servers with no timely reply since a timeout */
     uint32_t locating;   /* mask of the nodes whose address is being looked up */
+    uint32_t held;       /* mask of the nodes whose replies are held back */
     uint32_t clusters;   /* mask of the nodes whose requests are routed by key */
     uint32_t connected_clusters;           /* those of them that can take requests */
     struct redlock__list readable_members; /* the router's connections that may have events */
@@ -143,6 +146,17 @@ uint32_t redlock__pool_take_dirty(struct redlock__pool *pool);
 
 /* Record whether the address of `node` is being looked up. */
 void redlock__pool_mark_locating(struct redlock__pool *pool, uint32_t node, bool locating);
+
+/* Call redlock__conn_hold() on the present and future connections to the server of `node`. */
+void redlock__pool_hold(struct redlock__pool *pool, uint32_t node, bool held);
+
+/* Record that the client is in use: it runs a call, holds or awaits a lock, or has a key to delete.
+ */
+void redlock__pool_mark_used(struct redlock__pool *pool, int64_t now_ns);
+
+/* Return true if the client has not been in use lately. It must then leave healthy servers alone.
+ */
+bool redlock__pool_is_idle(const struct redlock__pool *pool, int64_t now_ns);
 
 /* Record that the main connection of `node` has changed its phase. A new connection is not slow. */
 void redlock__pool_handle_phase_change(struct redlock__pool *pool, uint32_t node);

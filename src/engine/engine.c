@@ -365,14 +365,30 @@ static void run_until_idle(struct redlock__engine *engine, int64_t now_ns)
 
 void redlock__engine_step(struct redlock__engine *engine, int64_t now_ns)
 {
-    bool due = run_due_timers(engine, now_ns);
+    bool due;
 
+    if (engine->leases.active > 0 || engine->claims.timers.count > 0)
+        redlock__pool_mark_used(&engine->pool, now_ns);
+    due = run_due_timers(engine, now_ns);
     if (engine->pool.readable != 0 || has_polled_modules(engine))
         run_until_idle(engine, now_ns);
     if (now_ns >= engine->pool.summary.deadline_ns)
         due |= redlock__pool_handle_deadline(&engine->pool, now_ns);
     if (due)
         run_until_idle(engine, now_ns);
+}
+
+void redlock__engine_mark_used(struct redlock__engine *engine, int64_t now_ns)
+{
+    bool was_idle;
+
+    redlock__engine_step(engine, now_ns);
+    was_idle = redlock__pool_is_idle(&engine->pool, now_ns);
+    redlock__pool_mark_used(&engine->pool, now_ns);
+    if (was_idle) {
+        redlock__locator_confirm(&engine->locator, now_ns);
+        run_until_idle(engine, now_ns);
+    }
 }
 
 void redlock__engine_connected(struct redlock__engine *engine, uint32_t i, int64_t now_ns)
@@ -581,6 +597,7 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
         return NULL;
     }
     engine->leases.quorum = engine->monitor.membership.quorum;
+    redlock__pool_mark_used(&engine->pool, now_ns);
     return engine;
 }
 
@@ -591,7 +608,7 @@ int redlock__engine_acquire(struct redlock__engine *engine, const void *key, siz
     struct redlock__lease *lease;
     int rc;
 
-    redlock__engine_step(engine, now_ns);
+    redlock__engine_mark_used(engine, now_ns);
     rc = redlock__lease_table_add(&engine->leases, key, key_len, config, &lease);
     if (rc != REDLOCK_OK)
         return rc;
@@ -665,7 +682,7 @@ void redlock__engine_write_ticket(const struct redlock__engine *engine,
 int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease *lease,
                            int64_t ttl_ms, int64_t now_ns)
 {
-    redlock__engine_step(engine, now_ns);
+    redlock__engine_mark_used(engine, now_ns);
     if (lease->op != REDLOCK__OP_NONE || lease->state == REDLOCK__LEASE_ENDED ||
         lease->state == REDLOCK__LEASE_RELEASING)
         return REDLOCK_ERR_STATE;
@@ -678,7 +695,7 @@ int redlock__engine_extend(struct redlock__engine *engine, struct redlock__lease
 int redlock__engine_release(struct redlock__engine *engine, struct redlock__lease *lease,
                             int64_t now_ns)
 {
-    redlock__engine_step(engine, now_ns);
+    redlock__engine_mark_used(engine, now_ns);
     if (lease->op != REDLOCK__OP_NONE)
         redlock__engine_stop(engine, lease, REDLOCK_CANCELLED, now_ns);
     if (lease->state == REDLOCK__LEASE_ENDED || lease->state == REDLOCK__LEASE_RELEASING)
@@ -839,7 +856,7 @@ int redlock__engine_inspect(struct redlock__engine *engine, const void *key, siz
 {
     int rc;
 
-    redlock__engine_step(engine, now_ns);
+    redlock__engine_mark_used(engine, now_ns);
     rc = redlock__inspector_add(&engine->inspector, key, key_len, NULL, now_ns, created);
     run_until_idle(engine, now_ns);
     return rc;
@@ -851,7 +868,7 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
 {
     int rc;
 
-    redlock__engine_step(engine, now_ns);
+    redlock__engine_mark_used(engine, now_ns);
     rc = redlock__inspector_add(&engine->inspector, pattern, pattern_len, scan, now_ns, inspection);
     run_until_idle(engine, now_ns);
     return rc;

@@ -120,6 +120,10 @@ bool redlock__engine_is_flushing(const struct redlock__engine *engine);
 
 /* ---- Interface for the API layer ---- */
 
+/* Run due timers, and record that the application uses the client. One that was idle asks again
+ * where its nodes are. The functions that start an operation do this themselves. */
+void redlock__engine_mark_used(struct redlock__engine *engine, int64_t now_ns);
+
 /* Run due timers, then create a lease in *created and start its acquire without blocking,
  * reconnecting nodes if a quorum needs them. The caller has validated the key and the TTL. Return
  * 0, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY. The outcome appears in lease->result. With a wait_ms

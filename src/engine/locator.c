@@ -11,15 +11,17 @@
 
 enum {
     ASK_AGAIN_MS = 1000,
-    ASK_AGAIN_SOON_MS = 100 /* while the node has no usable primary */
+    ASK_AGAIN_SOON_MS = 100, /* when the node has just lost its primary */
+    BACKOFF_DIVISOR = 16     /* after that, the delay is this fraction of the outage */
 };
 
 /* One Sentinel, and what it has said on its current connection. */
 struct sentinel {
     struct redlock__aux_conn *aux;
-    int64_t asked_ns;   /* time of the latest query */
-    bool lacks_service; /* it does not monitor the service */
-    bool has_answer;    /* `primary` and `epoch` are valid */
+    int64_t asked_ns;    /* time of the latest query */
+    int64_t answered_ns; /* time of the query that it has answered last */
+    bool lacks_service;  /* it does not monitor the service */
+    bool has_answer;     /* `primary` and `epoch` are valid */
     struct redlock__host primary;
     int64_t epoch, next_epoch;    /* the epoch is reported ahead of the address */
     char error[REDLOCK_TEXT_LEN]; /* why it gave no answer, or "" */
@@ -33,6 +35,9 @@ struct redlock__service {
     const struct redlock__sentinels *config;
     struct redlock__host leader; /* leads the vote without a majority, if leader_ns is set */
     int64_t leader_ns;           /* when it took the lead, or REDLOCK__NEVER */
+    int64_t outage_ns;           /* since when it has had no usable primary, or REDLOCK__NEVER */
+    int64_t resumed_ns;          /* end of the last idle period; older answers do not vote */
+    int64_t confirm_by_ns;       /* valid while the node's replies are held back */
     struct sentinel sentinels[REDLOCK__MAX_SENTINELS];
 };
 
@@ -49,17 +54,35 @@ static void send_query(struct redlock__locator *locator, const struct redlock__s
                                     now_ns);
 }
 
-/* Ask a Sentinel for the primary, if it is connected and idle and its last answer is old. */
-static void ask_if_due(struct redlock__locator *locator, const struct redlock__service *service,
-                       struct sentinel *sentinel, int64_t now_ns)
+/* Return the time between two queries to a Sentinel, or REDLOCK__NEVER if none is needed. Also
+ * record when an outage of the primary begins. */
+static int64_t choose_query_interval(const struct redlock__locator *locator,
+                                     struct redlock__service *service, int64_t now_ns)
 {
     bool usable = redlock__conn_phase(service->conn) == REDLOCK__CONN_READY &&
                   !redlock__conn_server_info(service->conn)->replica &&
                   service->leader_ns == REDLOCK__NEVER;
-    int64_t due_ns =
-        redlock__after_ms(sentinel->asked_ns, usable ? ASK_AGAIN_MS : ASK_AGAIN_SOON_MS);
+    int64_t longest_ns = redlock__ms_to_ns(ASK_AGAIN_MS);
 
-    if (redlock__conn_phase(sentinel->aux->conn) != REDLOCK__CONN_READY ||
+    service->outage_ns = usable ? REDLOCK__NEVER : redlock__min(service->outage_ns, now_ns);
+    if (redlock__pool_is_idle(locator->pool, now_ns))
+        return usable ? REDLOCK__NEVER : longest_ns;
+    if (usable)
+        return longest_ns;
+    return redlock__max(redlock__min((now_ns - service->outage_ns) / BACKOFF_DIVISOR, longest_ns),
+                        redlock__ms_to_ns(ASK_AGAIN_SOON_MS));
+}
+
+/* Ask a Sentinel for the primary, if it is connected and idle and its last answer is old. */
+static void ask_if_due(struct redlock__locator *locator, const struct redlock__service *service,
+                       struct sentinel *sentinel, int64_t interval_ns, int64_t now_ns)
+{
+    int64_t due_ns = sentinel->asked_ns < service->resumed_ns
+                         ? now_ns
+                         : redlock__add_saturating(sentinel->asked_ns, interval_ns);
+
+    if (interval_ns == REDLOCK__NEVER ||
+        redlock__conn_phase(sentinel->aux->conn) != REDLOCK__CONN_READY ||
         redlock__conn_awaits_reply(sentinel->aux->conn))
         return;
     if (now_ns < due_ns) {
@@ -94,6 +117,7 @@ static void handle_reply(struct redlock__locator *locator, const struct redlock_
         (void)redlock__explain_error(sentinel->error, reply->refusal, reply->text,
                                      "+sentinel|get-master-addr-by-name +sentinel|master");
     } else {
+        sentinel->answered_ns = sentinel->asked_ns;
         sentinel->epoch = sentinel->next_epoch;
         sentinel->refusal = REDLOCK_REFUSAL_NONE;
         sentinel->has_answer =
@@ -106,14 +130,19 @@ static void handle_reply(struct redlock__locator *locator, const struct redlock_
 
 /* ---- Deciding ---- */
 
-/* Return how many Sentinels name `primary`. */
+static bool has_vote(const struct redlock__service *service, const struct sentinel *sentinel)
+{
+    return sentinel->has_answer && sentinel->answered_ns >= service->resumed_ns;
+}
+
+/* Return how many Sentinels vote for `primary`. */
 static uint32_t count_votes(const struct redlock__service *service,
                             const struct redlock__host *primary)
 {
     uint32_t votes = 0;
 
     for (uint32_t i = 0; i < service->config->count; i++)
-        votes += service->sentinels[i].has_answer &&
+        votes += has_vote(service, &service->sentinels[i]) &&
                  redlock__host_equals(&service->sentinels[i].primary, primary);
     return votes;
 }
@@ -128,8 +157,8 @@ static const struct sentinel *find_winner(const struct redlock__service *service
         const struct sentinel *sentinel = &service->sentinels[i];
         uint32_t votes = count_votes(service, &sentinel->primary);
 
-        if (sentinel->has_answer && (winner == NULL || votes > most ||
-                                     (votes == most && sentinel->epoch > winner->epoch))) {
+        if (has_vote(service, sentinel) && (winner == NULL || votes > most ||
+                                            (votes == most && sentinel->epoch > winner->epoch))) {
             winner = sentinel;
             most = votes;
         }
@@ -137,7 +166,7 @@ static const struct sentinel *find_winner(const struct redlock__service *service
     return winner;
 }
 
-/* Return the number of Sentinels that have neither answered nor failed. */
+/* Return the number of Sentinels that have neither voted nor failed. */
 static uint32_t count_pending(const struct redlock__service *service)
 {
     uint32_t pending = 0;
@@ -145,11 +174,27 @@ static uint32_t count_pending(const struct redlock__service *service)
     for (uint32_t i = 0; i < service->config->count; i++) {
         const struct sentinel *sentinel = &service->sentinels[i];
 
-        pending += !sentinel->has_answer && sentinel->error[0] == '\0' &&
-                   (redlock__conn_phase(sentinel->aux->conn) == REDLOCK__CONN_READY ||
-                    redlock__conn_last_failure(sentinel->aux->conn) == REDLOCK__FAILURE_NONE);
+        pending += !has_vote(service, sentinel) && sentinel->error[0] == '\0' &&
+                   !redlock__conn_is_unreachable(sentinel->aux->conn);
     }
     return pending;
+}
+
+static bool has_majority(const struct redlock__service *service,
+                         const struct redlock__host *primary)
+{
+    return 2 * count_votes(service, primary) > service->config->count;
+}
+
+/* Move the main connection to `primary`. */
+static void move_to(struct redlock__locator *locator, struct redlock__service *service,
+                    const struct redlock__host *primary, int64_t now_ns)
+{
+    service->leader_ns = REDLOCK__NEVER;
+    redlock__conn_redirect(service->conn, primary, now_ns);
+    redlock__pool_reconnect_aux(locator->pool, service->node, now_ns);
+    redlock__pool_mark_locating(locator->pool, service->node, false);
+    redlock__pool_mark_readable(locator->pool, service->node);
 }
 
 /* Move the main connection to `primary`, which wins the vote, unless it has to lead for longer. */
@@ -157,7 +202,6 @@ static void follow_winner(struct redlock__locator *locator, struct redlock__serv
                           const struct redlock__host *primary, int64_t now_ns)
 {
     bool has_primary = !redlock__conn_is_suspended(service->conn);
-    bool has_majority = 2 * count_votes(service, primary) > service->config->count;
     int64_t due_ns;
 
     if (has_primary && redlock__host_equals(redlock__conn_host(service->conn), primary)) {
@@ -170,15 +214,43 @@ static void follow_winner(struct redlock__locator *locator, struct redlock__serv
         service->leader_ns = now_ns;
     service->leader = *primary;
     due_ns = redlock__add_saturating(service->leader_ns, locator->pool->connect_timeout_ns / 2);
-    if (!has_majority && now_ns < due_ns && (has_primary || count_pending(service) > 0)) {
+    if (!has_majority(service, primary) && now_ns < due_ns &&
+        (has_primary || count_pending(service) > 0)) {
         redlock__alarm_schedule(locator->alarm, due_ns);
         return;
     }
-    service->leader_ns = REDLOCK__NEVER;
-    redlock__conn_redirect(service->conn, primary, now_ns);
-    redlock__pool_mark_locating(locator->pool, service->node, false);
-    redlock__pool_mark_readable(locator->pool, service->node);
-    redlock__pool_mark_dirty(locator->pool);
+    move_to(locator, service, primary, now_ns);
+}
+
+/* Return when to stop waiting for the first answers after an idle period. The time for which an
+ * event loop leaves the queries unsent does not count. */
+static int64_t update_confirm_deadline(const struct redlock__locator *locator,
+                                       struct redlock__service *service, int64_t now_ns)
+{
+    for (uint32_t i = 0; i < service->config->count; i++) {
+        size_t unsent;
+
+        (void)redlock__conn_output(service->sentinels[i].aux->conn, &unsent);
+        if (unsent > 0 && service->sentinels[i].asked_ns == service->resumed_ns)
+            service->confirm_by_ns = now_ns + locator->pool->connect_timeout_ns / 2;
+    }
+    return service->confirm_by_ns;
+}
+
+/* Stop holding back the node's replies once the vote is decided. If it names another primary, the
+ * connections close first, which discards those replies. `winner` may be NULL. */
+static void finish_confirming(struct redlock__locator *locator, struct redlock__service *service,
+                              const struct sentinel *winner, int64_t now_ns)
+{
+    if ((winner == NULL || !has_majority(service, &winner->primary)) &&
+        count_pending(service) > 0 && now_ns < update_confirm_deadline(locator, service, now_ns)) {
+        redlock__alarm_schedule(locator->alarm, service->confirm_by_ns);
+        return;
+    }
+    if (winner != NULL &&
+        !redlock__host_equals(redlock__conn_host(service->conn), &winner->primary))
+        move_to(locator, service, &winner->primary, now_ns);
+    redlock__pool_hold(locator->pool, service->node, false);
 }
 
 /* Give calls the best explanation of why no Sentinel has named a first primary. It blames the
@@ -222,6 +294,7 @@ static void advance_service(struct redlock__locator *locator, struct redlock__se
                             int64_t now_ns)
 {
     const struct sentinel *winner;
+    int64_t interval_ns;
 
     for (uint32_t i = 0; i < service->config->count; i++) {
         struct sentinel *sentinel = &service->sentinels[i];
@@ -234,14 +307,30 @@ static void advance_service(struct redlock__locator *locator, struct redlock__se
             *sentinel = (struct sentinel){.aux = sentinel->aux, .asked_ns = INT64_MIN};
     }
     winner = find_winner(service);
-    if (winner != NULL)
+    if (redlock__has_node(locator->pool->held, service->node))
+        finish_confirming(locator, service, winner, now_ns);
+    else if (winner != NULL)
         follow_winner(locator, service, &winner->primary, now_ns);
     else
         service->leader_ns = REDLOCK__NEVER;
     if (winner == NULL && redlock__conn_is_suspended(service->conn) && count_pending(service) == 0)
         report_failure(locator, service, now_ns);
+    interval_ns = choose_query_interval(locator, service, now_ns);
     for (uint32_t i = 0; i < service->config->count; i++)
-        ask_if_due(locator, service, &service->sentinels[i], now_ns);
+        ask_if_due(locator, service, &service->sentinels[i], interval_ns, now_ns);
+}
+
+void redlock__locator_confirm(struct redlock__locator *locator, int64_t now_ns)
+{
+    for (uint32_t rest = locator->nodes; rest != 0; rest &= rest - 1) {
+        struct redlock__service *service = locator->services[redlock__first_node(rest)];
+
+        if (redlock__conn_is_suspended(service->conn)) /* It has no primary to confirm. */
+            continue;
+        service->resumed_ns = now_ns;
+        service->confirm_by_ns = now_ns + locator->pool->connect_timeout_ns / 2;
+        redlock__pool_hold(locator->pool, service->node, true);
+    }
 }
 
 void redlock__locator_advance(struct redlock__locator *locator, int64_t now_ns)
@@ -268,7 +357,8 @@ bool redlock__locator_init(struct redlock__locator *locator, int64_t now_ns)
         service->node = node;
         service->conn = pool->conns[node];
         service->config = config;
-        service->leader_ns = REDLOCK__NEVER;
+        service->leader_ns = service->outage_ns = REDLOCK__NEVER;
+        service->resumed_ns = now_ns;
         for (uint32_t i = 0; i < config->count; i++) {
             service->sentinels[i].aux =
                 redlock__pool_open_sentinel(pool, node, &config->hosts[i], now_ns);
@@ -302,16 +392,16 @@ void redlock__locator_describe_node(const struct redlock__locator *locator, uint
     health->topology = REDLOCK_TOPOLOGY_SENTINEL;
     health->sentinels = service->config->count;
     health->sentinels_pending = count_pending(service);
-    if (primary != NULL) {
+    if (primary != NULL)
         (void)redlock__host_format(primary, health->primary);
-        health->sentinels_agreeing = count_votes(service, primary);
-    }
     for (uint32_t i = 0; i < service->config->count; i++) {
         char own[REDLOCK_ADDRESS_LEN], named[REDLOCK_ADDRESS_LEN];
 
         if (!service->sentinels[i].has_answer)
             continue;
         health->sentinels_answering++;
+        health->sentinels_agreeing +=
+            primary != NULL && redlock__host_equals(&service->sentinels[i].primary, primary);
         if (used < size)
             used += (size_t)snprintf(health->sentinel_answers + used, size - used, "%s%s names %s",
                                      used > 0 ? ", " : "",

@@ -2,14 +2,19 @@
  * Finds the primary of a node that is behind Sentinels. Such a node has one main connection and one
  * vote like any other. The locator only chooses that connection's host.
  *
- * All Sentinels are asked in parallel, and again every second, because an isolated primary never
- * says that it was replaced ("Sentinel client spec", redis.io). Their current answers are a vote:
+ * All Sentinels are asked in parallel, and again every second while the client is in use, because
+ * an isolated primary never says that it was replaced ("Sentinel client spec", redis.io). Their
+ * current answers are a vote:
  *
  * - The address that most Sentinels name wins. The highest configuration epoch breaks a tie, and
  *   then the order of the list. Earlier answers do not count, because operators reset epochs.
  * - The client follows a majority of the listed Sentinels at once. Any other winner must lead for
  *   half the connect timeout, unless the client has no primary and no answer is outstanding.
  * - Without any answer, the client stays where it is.
+ *
+ * An idle client asks nothing. Its next call sends its request and a new query at the same time,
+ * and the node's replies are held back until a majority agrees, no answer is outstanding, or half
+ * the connect timeout has passed.
  */
 #ifndef REDLOCK__LOCATOR_H
 #define REDLOCK__LOCATOR_H
@@ -36,6 +41,10 @@ void redlock__locator_destroy(struct redlock__locator *locator);
 
 /* Process the Sentinels' replies, ask them again if that is due, and move main connections. */
 void redlock__locator_advance(struct redlock__locator *locator, int64_t now_ns);
+
+/* Discard the votes of a client that has been idle, and hold back the replies of its primaries
+ * until redlock__locator_advance() has new ones. */
+void redlock__locator_confirm(struct redlock__locator *locator, int64_t now_ns);
 
 /* Fill in the topology and the Sentinels' answers in a node's health, if it has Sentinels. */
 void redlock__locator_describe_node(const struct redlock__locator *locator, uint32_t node,

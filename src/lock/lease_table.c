@@ -234,6 +234,8 @@ void redlock__lease_table_update_times(struct redlock__lease_table *leases,
         leases->stats.holds++;
         leases->stats.hold_us += elapsed_us;
     }
+    leases->active -= lease->waiting || lease->holding;
+    leases->active += waiting || holding;
     lease->waiting = waiting;
     lease->holding = holding;
     lease->timed_since_ns = now_ns;

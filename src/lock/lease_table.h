@@ -25,6 +25,7 @@ struct redlock__lease_table {
     uint32_t max_locks;       /* limit on `count` */
     struct redlock__list events, work;
     int64_t recheck_ns; /* when to run the scheduler's current lease again */
+    uint32_t active;    /* leases that wait for their lock or hold it */
     uint32_t renewing;  /* open extend rounds */
     redlock_stats stats;
     uint64_t random; /* state of random.h's generator */

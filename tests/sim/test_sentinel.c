@@ -163,6 +163,7 @@ START_TEST(test_tie_goes_to_the_higher_epoch_and_then_to_the_first_listed)
     sim_fail_over(sim, 0, SIM_OLD_STAYS_UP, 0);
     sim_mislead(sim, SIM_SENTINEL, FIRST, 7);
     sim_mislead(sim, SIM_SENTINEL + 1, SECOND, 8);
+    (void)scenario_hold_renewed(sim, 0, 100 * TTL_MS); /* An idle client would not ask again. */
     sim_run(sim, 2 * SIM_S);
     assert_primary(sim, 0, SECOND);
 
@@ -210,6 +211,104 @@ START_TEST(test_waiter_outlasts_sentinels_that_name_a_replica)
 }
 END_TEST
 
+static uint64_t count_queries(const struct sim *sim)
+{
+    return sim_count(sim, SIM_SENTINEL, SIM_SENTINEL_ADDRESS);
+}
+
+/* Create a service whose clients have used it, and then were idle for five seconds. */
+static struct sim *new_idle_service(uint32_t replicas)
+{
+    struct sim_config config = sim_defaults(1, 2, scenario_seed(1));
+    struct sim *sim;
+
+    config.topology.sentinels = 3;
+    config.replicas = replicas;
+    sim = sim_new(&config);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_OK);
+    sim_run(sim, 5 * SIM_S);
+    return sim;
+}
+
+START_TEST(test_idle_client_sends_nothing_although_it_has_a_lost_lock)
+{
+    struct sim *sim = new_idle_service(0);
+    uint64_t requests;
+
+    ck_assert_int_eq(sim_lock_now(sim, 0, "k", 100)->result, REDLOCK_OK);
+    sim_run(sim, 5 * SIM_S);
+    requests = sim_stats(sim, 0).requests;
+    sim_run(sim, 3600 * SIM_S);
+    ck_assert_uint_eq(sim_stats(sim, 0).requests, requests);
+    scenario_end(sim);
+}
+END_TEST
+
+/* Both clients ask once a second, whether they are idle or have waited for a long time. */
+START_TEST(test_queries_back_off_while_the_primary_is_down)
+{
+    struct sim *sim = new_idle_service(0);
+    uint64_t before;
+
+    (void)scenario_hold_renewed(sim, 0, 100 * TTL_MS);
+    sim_stop_server(sim, FIRST);
+    sim_run(sim, 20 * SIM_S);
+    before = count_queries(sim);
+    sim_run(sim, 10 * SIM_S);
+    ck_assert_uint_le(count_queries(sim) - before, 2 * 11);
+    ck_assert_uint_ge(count_queries(sim) - before, 2 * 9);
+    sim_free(sim);
+}
+END_TEST
+
+START_TEST(test_client_that_slept_through_a_failover_gets_no_lock_from_the_old_primary)
+{
+    struct sim *sim = new_idle_service(_i == 1);
+
+    sim_fail_over(sim, 0, SIM_OLD_STAYS_UP, 0);
+    sim_set_other_owner(sim, 0, "k", 0);
+    for (uint32_t i = _i == 2; i < 3; i++)
+        slow_down(sim, SIM_SENTINEL + i);
+    if (_i == 2) /* The fastest Sentinel has missed the failover. */
+        sim_mislead(sim, SIM_SENTINEL, FIRST, 1);
+    for (uint32_t i = 0; _i == 3 && i < 3; i++) /* The client has to reconnect first. */
+        sim_cut(sim, 0, (int)(SIM_SENTINEL + i), false);
+    sim_run(sim, 50 * SIM_MS);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
+    assert_primary(sim, 0, SECOND);
+    sim_run(sim, 2 * SIM_S); /* The key on the old primary expires. */
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_call_after_an_idle_period_takes_one_round_trip)
+{
+    struct sim *sim = new_idle_service(0);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    sim_latency(sim, SIM_ALL, SIM_ALL, 40 * SIM_MS, 40 * SIM_MS);
+    sim_pause_server(sim, SIM_SENTINEL);
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    scenario_await_within(sim, lock, 81 * SIM_MS);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
+START_TEST(test_idle_client_stays_with_its_primary_when_no_sentinel_answers)
+{
+    struct sim *sim = new_idle_service(0);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim_lock *lock;
+
+    for (uint32_t i = 0; i < 3; i++)
+        (_i == 0 ? sim_stop_server : sim_pause_server)(sim, SIM_SENTINEL + i);
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    scenario_await_within(sim, lock, (_i * VOTE_MS + PROMPT_MS) * SIM_MS);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("sentinel");
@@ -225,5 +324,11 @@ int main(void)
     tcase_add_test(t, test_tie_goes_to_the_higher_epoch_and_then_to_the_first_listed);
     tcase_add_test(t, test_client_stays_when_no_sentinel_answers);
     tcase_add_test(t, test_waiter_outlasts_sentinels_that_name_a_replica);
+    tcase_add_test(t, test_idle_client_sends_nothing_although_it_has_a_lost_lock);
+    tcase_add_test(t, test_queries_back_off_while_the_primary_is_down);
+    tcase_add_loop_test(
+        t, test_client_that_slept_through_a_failover_gets_no_lock_from_the_old_primary, 0, 4);
+    tcase_add_test(t, test_call_after_an_idle_period_takes_one_round_trip);
+    tcase_add_loop_test(t, test_idle_client_stays_with_its_primary_when_no_sentinel_answers, 0, 2);
     return test_run_suite(suite);
 }
