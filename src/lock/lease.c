@@ -25,7 +25,7 @@ enum {
 };
 
 enum {
-    PROMPT_RENEWAL_MS = 100 /* least time between rounds while keys are being restored */
+    PROMPT_RENEWAL_MS = 100 /* least time from one round to a renewal that is brought forward */
 };
 
 /* Return the mask of all nodes. */
@@ -472,6 +472,15 @@ void redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes)
     hasten_renewal(lease);
 }
 
+void redlock__lease_retry_renewal(struct redlock__lease *lease, uint32_t responsive)
+{
+    if (!lease->renewal.failing || !redlock__lease_has_deadline(lease) ||
+        !has_quorum(lease, responsive & lease->counted))
+        return;
+    lease->renewal.prompt = true;
+    hasten_renewal(lease);
+}
+
 /* ---- Acquire (Redlock steps 1 to 5) ---- */
 
 void redlock__lease_start_acquire(struct redlock__lease *lease, int64_t wait_ms, int64_t now_ns)
@@ -905,6 +914,8 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
     else if (lease->state == REDLOCK__LEASE_HELD && lease->round.verdict == REDLOCK__ROUND_WON &&
              vote->command == REDLOCK__CMD_EXTEND)
         apply_extend_replies(lease, vote->nodes);
+    else if (lease->state == REDLOCK__LEASE_HELD) /* Late replies can show that a stall is over. */
+        redlock__lease_retry_renewal(lease, lease->round.ours);
 }
 
 /* Cancel the node's vote in the current round, and stop counting the `removed` nodes. */

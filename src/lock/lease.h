@@ -382,6 +382,10 @@ bool redlock__lease_can_restore(const struct redlock__lease *lease);
  * checked or rejoin the counted set. */
 void redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes);
 
+/* If the lease's renewals are failing, and the `responsive` nodes could now extend it, bring the
+ * next one forward. */
+void redlock__lease_retry_renewal(struct redlock__lease *lease, uint32_t responsive);
+
 /* Return how many more nodes can lose the key without breaking the lease's quorum, or -1 if the
  * lock is not held. */
 int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);

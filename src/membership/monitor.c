@@ -418,6 +418,19 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
         redlock__monitor_schedule_sample(monitor, now_ns);
 }
 
+/* Record that the node answers again, and let the leases that depend on it renew without delay. */
+static void handle_comeback(struct redlock__monitor *monitor, uint32_t node)
+{
+    struct redlock__lease *lease;
+
+    monitor->unresponsive &= ~redlock__node_bit(node);
+    for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
+        redlock__lease_retry_renewal(lease,
+                                     redlock__pool_ready(monitor->pool) & ~monitor->unresponsive);
+        redlock__lease_table_schedule(monitor->leases, lease);
+    }
+}
+
 void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_t node,
                                        int64_t now_ns)
 {
@@ -439,6 +452,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->pool->conns[node]);
     if (info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
+    handle_comeback(monitor, node);
     redlock__monitor_update(monitor, now_ns);
     maintain_marker(monitor, node, now_ns);
 }
@@ -459,6 +473,10 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
     assert(node < monitor->pool->node_count);
     if (command == REDLOCK__CMD_WRITE_MARKER)
         monitor->markers_pending &= ~redlock__node_bit(node);
+    if (event->reply.vote != REDLOCK_VOTE_OURS)
+        monitor->unresponsive |= redlock__node_bit(node);
+    else if (redlock__has_node(monitor->unresponsive, node) && monitor->pending_requests[node] <= 1)
+        handle_comeback(monitor, node);
     if (event->result == REDLOCK__RESULT_TIMEOUT)
         return;
     monitor->pending_requests[node] -= monitor->pending_requests[node] > 0;

@@ -34,6 +34,7 @@ struct redlock__monitor {
     uint32_t eligible;                        /* nodes that can vote when connected */
     uint32_t voters;                          /* those that were connected at the last update */
     uint32_t replicas;                        /* nodes that are replicas, and so confirm nothing */
+    uint32_t unresponsive;                    /* nodes whose latest sample failed or timed out */
     uint32_t fenced;                          /* nodes whose fencing state is READY */
     uint32_t node_ppm[REDLOCK_MAX_NODES];     /* drift allowance of each node */
     bool misconfigured;                       /* the node list must be corrected */

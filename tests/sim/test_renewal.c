@@ -514,6 +514,38 @@ START_TEST(test_lock_survives_flapping_connections)
 }
 END_TEST
 
+/* The outage ends 300 ms before the lock would, or 1.4 s if the client has to reconnect. The
+ * regular retries are 4 s apart, and each case shifts them against that time. */
+START_TEST(test_failing_renewal_is_retried_when_the_node_is_back)
+{
+    static const char busy[] = "BUSY Redis is busy running a script.";
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(1));
+    int fault = _i % 4;
+    struct sim *sim;
+    struct sim_lock *lock;
+
+    config.response_timeout_ms = fault == 0 ? 60000 : 2000;
+    config.topology.shards = fault == 0 ? 1 : 0; /* A cluster is not sampled. */
+    sim = scenario_with(&config);
+    lock = scenario_hold_renewed(sim, 0, 40000 + _i / 4 * 3000);
+    if (fault <= 1)
+        sim_pause_server(sim, fault == 0 ? SIM_MEMBER : 0);
+    if (fault == 2) {
+        sim_refuse(sim, 0, 0, true);
+        sim_cut(sim, 0, 0, false);
+    }
+    for (int command = 0; fault == 3 && command < SIM_COMMANDS; command++)
+        sim_set_error(sim, 0, (enum sim_command)command, busy);
+    sim_run(sim, sim_instant(&sim->clients[0], lock->deadline_ns) - sim->now_ns -
+                     (fault == 0 ? 300 : 1400) * SIM_MS);
+    ck_assert_uint_eq(lock->failing, 1);
+    sim_heal(sim);
+    sim_run(sim, 5 * SIM_S);
+    ck_assert(sim_held(sim, lock));
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("renewal");
@@ -531,5 +563,6 @@ int main(void)
     tcase_add_loop_test(t, test_release_during_a_renewal_leaves_no_key_and_reports_no_loss, 0,
                         (int)(scenario_seeds(RELEASES) + PART - 1) / PART);
     tcase_add_loop_test(t, test_cancelling_an_extend_does_not_cancel_renewal, 0, 20);
+    tcase_add_loop_test(t, test_failing_renewal_is_retried_when_the_node_is_back, 0, 16);
     return test_run_suite(suite);
 }
