@@ -175,6 +175,11 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
     int64_t late_ns = redlock__add_saturating(
         claim->last_write_ns, claims->pool->configs[redlock__first_node(nodes)].read_timeout_ns);
 
+    /* Back off, or the releases of all attempts during an outage would add up. */
+    if (event->reply.vote == REDLOCK_VOTE_ERROR && claim->refused_ns == 0)
+        claim->refused_ns = now_ns;
+    else if (event->reply.vote == REDLOCK_VOTE_ERROR)
+        retry_ns = redlock__max(retry_ns, now_ns + (now_ns - claim->refused_ns) / 2);
     /* A SET that two releases have overtaken may be as late as a connection can be silent. */
     if (event->reply.vote != REDLOCK_VOTE_ERROR && now_ns < late_ns &&
         (nodes & claim->retried & claim->reorderable & claim->set_pending) != 0) {

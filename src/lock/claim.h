@@ -39,6 +39,7 @@ struct redlock__claim {
     struct redlock__timer timer; /* armed while releases are outstanding; must be first */
     struct redlock__link link;
     struct redlock__key *key; /* holds a reference */
+    int64_t refused_ns;       /* when a release first got an error, or 0 */
 
     /* Written by engine/waiter.c. */
     struct {

@@ -383,6 +383,21 @@ START_TEST(test_cloned_processes_use_different_values)
 }
 END_TEST
 
+/* A proxy's error does not show whether the SET ran, so every failed attempt needs its release. */
+START_TEST(test_failed_releases_back_off)
+{
+    struct sim *sim = scenario_new(1, 1, 1);
+
+    sim_set_error(sim, 0, SIM_SET, "ERR Connection refused");
+    sim_set_error(sim, 0, SIM_RELEASE, "ERR Connection refused");
+    ck_assert_int_eq(sim_try(sim, 0, "k", 600000), REDLOCK_NO_QUORUM);
+    sim_run(sim, 700 * SIM_S);
+    ck_assert_uint_ge(sim_count(sim, 0, SIM_RELEASE), 10);
+    ck_assert_uint_le(sim_count(sim, 0, SIM_RELEASE), 20);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cleanup");
@@ -409,5 +424,6 @@ int main(void)
     tcase_add_loop_test(t, test_release_with_a_paused_majority_ends_at_the_node_timeout, 0, 5);
     tcase_add_test(t, test_detached_lock_keeps_its_keys_and_is_not_renewed);
     tcase_add_loop_test(t, test_lost_imported_lock_deletes_its_keys, 0, 10);
+    tcase_add_test(t, test_failed_releases_back_off);
     return test_run_suite(suite);
 }
