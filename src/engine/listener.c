@@ -194,7 +194,7 @@ static void free_listener(struct redlock__listener_table *table, struct redlock_
 }
 
 /* Return the key's listener. If it has none, assign a free one, or else the one that has been idle
- * longest. Return NULL if all are in use. */
+ * longest, which keeps its connection. Return NULL if all are in use. */
 static struct redlock__listener *assign_listener(struct redlock__listener_table *table,
                                                  struct redlock__key *key, int64_t now_ns)
 {
@@ -212,8 +212,8 @@ static struct redlock__listener *assign_listener(struct redlock__listener_table 
     if (best == NULL)
         return NULL;
     if (best->state == REDLOCK__LISTENER_IDLE)
-        free_listener(table, best, now_ns);
-    best->key = key;
+        redlock__key_unref(table->keys, best->key);
+    *best = (struct redlock__listener){.key = key, .aux = best->aux};
     redlock__key_retain(key, 1);
     make_idle(table, best, now_ns);
     return best;
@@ -239,6 +239,36 @@ static void announce_wait(struct redlock__listener_table *table, struct redlock_
     redlock__alarm_schedule(table->alarm, listener->announce_ns);
 }
 
+/* Return true if `aux`, which may be NULL, leads to the server of `node` that has `key`. */
+static bool leads_to(const struct redlock__listener_table *table,
+                     const struct redlock__aux_conn *aux, uint32_t node,
+                     const struct redlock__key *key)
+{
+    return aux != NULL && aux->node == node &&
+           redlock__router_leads_to(table->router, aux, key->bytes, key->len);
+}
+
+/* Give the listener a connection to `node`. Trade with an idle listener that has one, so that waits
+ * for many different keys do not each open their own. */
+static void replace_connection(struct redlock__listener_table *table,
+                               struct redlock__listener *listener, uint32_t node, int64_t now_ns)
+{
+    if (listener->pops > 0)
+        disconnect(table, listener, now_ns);
+    for (uint32_t i = 0; i < REDLOCK__MAX_LISTENERS; i++) {
+        struct redlock__listener *other = &table->entries[i];
+        struct redlock__aux_conn *aux = other->aux;
+
+        if (other->state == REDLOCK__LISTENER_IDLE && leads_to(table, aux, node, listener->key)) {
+            other->aux = listener->aux;
+            listener->aux = aux;
+            return;
+        }
+    }
+    disconnect(table, listener, now_ns);
+    listener->aux = redlock__pool_open_aux(table->pool, node, false, REDLOCK__NEVER);
+}
+
 /* Give the listener a connection to the server that has the key's wake-ups. Return true if that
  * connection is ready, or is being made for the first time. */
 static bool connect_listener(struct redlock__listener_table *table,
@@ -246,16 +276,13 @@ static bool connect_listener(struct redlock__listener_table *table,
 {
     const struct redlock__key *key = listener->key;
     uint32_t node = redlock__wakeup_node(table, key);
-    bool usable = node < table->pool->node_count && now_ns >= table->refused_until_ns[node];
 
     if (listener->aux == NULL || listener->aux->node != node)
         listener->announce_ns = listener->retry_ns = 0;
-    if (listener->aux != NULL &&
-        (!usable || listener->aux->node != node ||
-         !redlock__router_leads_to(table->router, listener->aux, key->bytes, key->len)))
+    if (node == table->pool->node_count || now_ns < table->refused_until_ns[node])
         disconnect(table, listener, now_ns);
-    if (usable && listener->aux == NULL)
-        listener->aux = redlock__pool_open_aux(table->pool, node, false, REDLOCK__NEVER);
+    else if (!leads_to(table, listener->aux, node, key))
+        replace_connection(table, listener, node, now_ns);
     if (listener->aux == NULL)
         return false;
     redlock__router_aim(table->router, listener->aux, key->bytes, key->len, now_ns);

@@ -2,6 +2,8 @@
  * Wake-ups between clients. Waiters are woken promptly and in order, and pass on a wake-up that
  * they no longer need. If wake-ups fail, waiters still acquire the lock by polling.
  */
+#include <stdio.h>
+
 #include "engine/listener.h"
 #include "lock/validity.h"
 #include "proto/server_info.h"
@@ -384,6 +386,30 @@ START_TEST(test_eight_clients_take_turns)
 }
 END_TEST
 
+START_TEST(test_waits_for_many_keys_reuse_their_connections)
+{
+    struct sim *sim = scenario_new(_i == 0 ? 1 : 5, 2, 1);
+    struct redlock__lease_config config = sim_lock_config(30000);
+    uint64_t handshakes = sim_count(sim, SIM_ALL, SIM_SETNAME);
+
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    for (int i = 0; i < 100; i++) {
+        struct sim_lock *held, *wanted;
+        char key[16];
+
+        (void)snprintf(key, sizeof key, "order:%d", i);
+        held = sim_lock_now(sim, 0, key, 30000);
+        wanted = sim_acquire(sim, 1, key, &config, NULL);
+        sim_run(sim, 100 * SIM_MS);
+        ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
+        scenario_await_within(sim, wanted, 10 * SIM_MS);
+        ck_assert_int_eq(sim_release_now(sim, wanted), REDLOCK_OK);
+    }
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_SETNAME) - handshakes, 2 * sim->config.n);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     int runs = test_tier() == TEST_TIER_FULL ? 5 : 1; /* seeds for the slow fairness tests */
@@ -409,5 +435,6 @@ int main(void)
     tcase_add_loop_test(t, test_polling_waiter_gets_a_share_against_sixteen_threads, 0, runs);
     tcase_add_loop_test(t, test_single_waiter_gets_a_share_against_sixteen_threads, 0, runs);
     tcase_add_loop_test(t, test_eight_clients_take_turns, 0, runs);
+    tcase_add_loop_test(t, test_waits_for_many_keys_reuse_their_connections, 0, 2);
     return test_run_suite(suite);
 }
