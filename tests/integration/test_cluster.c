@@ -772,6 +772,29 @@ START_TEST(test_removed_member_does_not_lead_to_another_cluster)
 }
 END_TEST
 
+/* The source still has an old wake-up when the lock and its waiting key are on the target. */
+START_TEST(test_release_creates_no_key_that_would_abort_a_migration)
+{
+    enum {
+        FROM = 2,
+        TO = 1
+    };
+    char port[8];
+    int slot;
+
+    REQUIRE_VERSION(_i);
+    start_and_connect(0);
+    slot = slots_of_key("a");
+    (void)snprintf(port, sizeof port, "%d", servers_port(TO));
+    EXPECT_OK(FROM, "SET", "libredlock:waiting:{a}", "1");
+    ck_assert_str_eq(servers_command(FROM, "LPUSH", "libredlock:wake:{a}", "1", NULL), "1");
+    slots_begin_migration(slot, 1, FROM, TO);
+    EXPECT_OK(FROM, "MIGRATE", "127.0.0.1", port, "libredlock:waiting:{a}", "0", "60000");
+    assert_rc(try_key(client, "a", &request), REDLOCK_OK);
+    EXPECT_OK(FROM, "MIGRATE", "127.0.0.1", port, "libredlock:wake:{a}", "0", "60000");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cluster");
@@ -794,6 +817,7 @@ int main(void)
     tcase_add_loop_test(features, test_semaphores_on_every_shard_keep_their_limit, 0, n);
     tcase_add_loop_test(features, test_waiters_queue_on_the_shard_of_their_key, 0, n);
     tcase_add_loop_test(features, test_tickets_work_on_every_shard_and_after_a_migration, 0, n);
+    tcase_add_loop_test(features, test_release_creates_no_key_that_would_abort_a_migration, 0, n);
     tcase_add_loop_test(features, test_replicas_of_the_shard_with_the_key_acknowledge_it, 0, n);
     tcase_add_loop_test(features, test_list_and_forced_release_reach_every_shard, 0, n);
     tcase_add_loop_test(features, test_list_includes_a_new_shard_that_imports_its_first_slot, 0, n);

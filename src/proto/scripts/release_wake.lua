@@ -17,7 +17,14 @@ end
 -- The other keys are undeclared and used with pcall, so that a user without access to them can
 -- still release. A cluster would also refuse a script with several keys while their slot migrates.
 local try = redis.pcall
-if try('GET', 'libredlock:waiting:' .. ARGV[2]) ~= '1' then
+local waiting = 'libredlock:waiting:' .. ARGV[2]
+if try('GET', waiting) ~= '1' then
+    return result
+end
+
+-- A command with two missing keys fails while their slot migrates. The script could otherwise create
+-- a key on the target that the source still has, which would abort the migration.
+if not tonumber(try('DEL', waiting .. ':none:1', waiting .. ':none:2')) then
     return result
 end
 local list, limit = 'libredlock:wake:' .. ARGV[2], tonumber(ARGV[4] or 1)

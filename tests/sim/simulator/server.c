@@ -406,7 +406,7 @@ static int64_t release_result(struct sim_server *server, struct sim_peer *peer,
     push_permit(server, peer->database, key, len, is_permit ? sim_arg_integer(args, 6) : 1,
                 is_permit ? sim_arg_integer(args, 7) : 1, now_ns)
         ->when_ms = sim_server_wall_ms(server, now_ns) + 1000;
-    server->script_commands += 3;
+    server->script_commands += 4;
     server->wakeups++;
     return status + 3;
 }
