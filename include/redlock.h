@@ -1523,8 +1523,10 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
  * the result from redlock_poll_result(). Release the handle even if that result is a failure,
  * because releasing frees it. To cancel the acquire, release the handle before the event arrives.
  *
- * The client closes a connection that has 65536 unanswered requests, so keep fewer operations than
- * that in progress at once.
+ * All requests of a client share one connection per node. Keep no more operations in progress than
+ * the nodes can answer within a node timeout, which is a few thousand for 100 ms. A larger burst
+ * times out, and can delay renewals until their locks expire. A connection with 65536 unanswered
+ * requests is closed.
  *
  * Thread-safe. Does not block.
  *
@@ -1661,7 +1663,9 @@ REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
  *
  * Call this whenever redlock_fd() is readable or redlock_next_timeout_ms() has passed. With
  * `external_loop`, no other function sends requests or renews locks. Call it soon after starting an
- * acquire or extend, because the lock's validity already counts from that start.
+ * acquire or extend, because the lock's validity already counts from that start. The node timeout
+ * counts only from when the request is sent. A new connection needs three calls within the connect
+ * timeout.
  *
  * If many callbacks are due, redlock_process() may leave some of them for its next call. In that
  * case, redlock_fd() stays readable and redlock_next_timeout_ms() returns 0, so your loop needs no

@@ -324,8 +324,10 @@ int redlock__enter(struct redlock__driver *driver)
     if (driver->threaded)
         (void)atomic_fetch_sub(&driver->arriving, 1);
     driver->now_ns = redlock__clock_ns();
+    /* The call will run the timers, and a reply that waits in its socket must not time out. */
     if (driver->leader == NULL &&
-        driver->now_ns - redlock__io_last_read_ns(driver->io) >= redlock__ms_to_ns(IDLE_MS)) {
+        (driver->now_ns >= redlock__engine_next_deadline(driver->engine) ||
+         driver->now_ns - redlock__io_last_read_ns(driver->io) >= redlock__ms_to_ns(IDLE_MS))) {
         redlock__io_read_now(driver->io);
         driver->now_ns = redlock__clock_ns();
     }

@@ -95,8 +95,8 @@ void redlock__driver_stop(struct redlock__driver *driver);
 bool redlock__is_forked(const struct redlock__driver *driver);
 
 /* Begin an API call: disable thread cancellation, take the client's mutex and refresh `now_ns`. If
- * no caller is polling and the sockets were not read recently, process their input and the timers.
- * Return the previous cancellation state for redlock__leave(). */
+ * no caller is polling and a timer is due or the sockets were not read recently, process their
+ * input and the timers. Return the previous cancellation state for redlock__leave(). */
 int redlock__enter(struct redlock__driver *driver);
 
 /* End an API call: update, make sure that another thread polls, release the client's mutex and

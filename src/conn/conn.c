@@ -134,6 +134,16 @@ void redlock__conn_sent(struct redlock__conn *conn, size_t len)
     conn->out_tail = rest;
 }
 
+void redlock__conn_restart_unsent(struct redlock__conn *conn, int64_t now_ns)
+{
+    uint32_t first = conn->queue.count;
+
+    while (first > conn->dropped &&
+           redlock__pending_at(&conn->queue, first - 1)->offset >= conn->sent)
+        first--;
+    redlock__pending_restart(&conn->queue, first, now_ns);
+}
+
 /* ---- handshake ---------------------------------------------------------- */
 
 /* Queue a handshake command, unless a proxy lacks it. Return false if out of memory. */

@@ -269,6 +269,10 @@ const char *redlock__conn_output(const struct redlock__conn *conn, size_t *len);
 /* Remove the first `len` bytes from the output, after they have been written to the socket. */
 void redlock__conn_sent(struct redlock__conn *conn, size_t len);
 
+/* Start the timeouts of the unsent requests again, because the driver has not tried to send them.
+ */
+void redlock__conn_restart_unsent(struct redlock__conn *conn, int64_t now_ns);
+
 /* Buffer received bytes for redlock__conn_pull() to parse, and restart the read timeout. Fail the
  * connection if out of memory. */
 void redlock__conn_receive(struct redlock__conn *conn, const char *data, size_t len,

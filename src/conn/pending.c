@@ -40,6 +40,21 @@ void redlock__pending_disarm(struct redlock__pending_queue *queue)
     queue->scanning = false;
 }
 
+void redlock__pending_restart(struct redlock__pending_queue *queue, uint32_t first, int64_t now_ns)
+{
+    for (uint32_t i = first; i < queue->count; i++) {
+        struct redlock__pending *request = redlock__pending_at(queue, i);
+
+        request->deadline_ns =
+            redlock__add_saturating(request->deadline_ns, now_ns - request->queued_ns);
+        request->queued_ns = now_ns;
+        if (i > 0 && request->deadline_ns < redlock__pending_at(queue, i - 1)->deadline_ns &&
+            queue->sorted_from < queue->head + i)
+            queue->sorted_from = queue->head + i;
+        queue->newest_deadline_ns = request->deadline_ns;
+    }
+}
+
 /* Start a scan for overdue requests, skipping the leading entries that have already timed out. */
 static void begin_scan(struct redlock__pending_queue *queue)
 {

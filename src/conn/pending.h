@@ -104,6 +104,9 @@ static inline void redlock__pending_pop(struct redlock__pending_queue *queue)
     queue->count--;
 }
 
+/* Start the timeouts of the entries from index `first` on again, as if they were queued now. */
+void redlock__pending_restart(struct redlock__pending_queue *queue, uint32_t first, int64_t now_ns);
+
 /* Cancel all timeouts, after the connection has failed. */
 void redlock__pending_disarm(struct redlock__pending_queue *queue);
 

@@ -95,6 +95,7 @@ struct redlock__io {
     uint32_t node_count;
     int64_t user_timeout_ms;
     int64_t last_read_ns;
+    bool external_loop;
     int loop_fd;         /* epoll descriptor for an external loop, or -1 */
     uint32_t changes;    /* incremented when the events to poll for change */
     uint32_t registered; /* `changes` at the last complete epoll update */
@@ -717,8 +718,23 @@ bool redlock__io_needs_flush(struct redlock__io *io)
     return io->dirty != 0;
 }
 
+/* Do not count the time for which an application's event loop has left requests unsent against
+ * their nodes. Requests that wait for space in a socket do time out. */
+static void restart_unsent_requests(struct redlock__io *io)
+{
+    int64_t now_ns;
+
+    if (!io->external_loop || !redlock__io_needs_flush(io))
+        return;
+    now_ns = redlock__clock_ns();
+    for (uint32_t i = 0; i < io->transport_count; i++)
+        if (io->transports[i].state == TRANSPORT_OPEN && !io->transports[i].blocked)
+            redlock__conn_restart_unsent(redlock__engine_conn(io->engine, i), now_ns);
+}
+
 void redlock__io_flush(struct redlock__io *io)
 {
+    restart_unsent_requests(io);
     for (int pass = 0; pass < MAX_FLUSH_PASSES && redlock__io_needs_flush(io); pass++) {
         uint32_t nodes = io->dirty & ~REDLOCK__ALL_DIRTY;
 
@@ -784,6 +800,7 @@ int64_t redlock__io_read(struct redlock__io *io, enum redlock__poller poller)
     }
     if (poll_set->scope == REDLOCK__POLL_ALL)
         io->last_read_ns = now_ns;
+    restart_unsent_requests(io);
     /* Read all replies first. A connection that changes state makes the engine check its timeouts,
      * and a reply that is waiting in another socket must not count as late. */
     for (uint32_t i = 0; i < poll_set->count; i++)
@@ -832,6 +849,7 @@ int redlock__io_new(const struct redlock__settings *settings, struct redlock__en
     created->node_count = settings->node_count;
     created->user_timeout_ms = settings->max_ttl_ms != 0 ? settings->max_ttl_ms : USER_TIMEOUT_MS;
     created->last_read_ns = redlock__clock_ns();
+    created->external_loop = settings->external_loop;
     created->loop_fd = -1;
     created->dirty = REDLOCK__ALL_DIRTY;
     for (int i = 0; i < REDLOCK__POLLER_COUNT; i++) {

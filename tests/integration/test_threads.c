@@ -934,7 +934,9 @@ static bool acquire_with_a_stalled_loop(void)
         (void)poll(NULL, 0, 1);
     lock = start_acquire(client, "job", &request);
     ck_assert_int_eq(redlock_process(client), 0);
-    if (stats_of(client).attempts == 1 && node_health(client, 2).state == REDLOCK_NODE_CONNECTING) {
+    if (stats_of(client).attempts == 1 &&
+        redlock__conn_phase(redlock__engine_conn(client->driver.engine, 2)) ==
+            REDLOCK__CONN_CONNECTING) {
         AWAIT(servers_with_key("job") == 2); /* Both replies have been sent. */
         (void)poll(NULL, 0, TIMEOUT_MS + 10);
         run_loop_once(client);
@@ -989,6 +991,26 @@ START_TEST(test_cancel_wakes_an_external_loop)
 }
 END_TEST
 
+/* Every turn of the loop takes longer than the node timeout, and other calls run in between. */
+START_TEST(test_slow_loop_does_not_time_out_unsent_requests)
+{
+    redlock_client *client = connect_client_to(N, 1, TOLERANT_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    redlock_lock *locks[2];
+
+    for (int i = 0; i < 2; i++) {
+        locks[i] = start_acquire(client, i == 0 ? "job" : "other", &request);
+        skip_client_time(2 * TOLERANT_MS);
+    }
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(run_until_done(client, locks[i]), REDLOCK_OK);
+        ck_assert_int_lt(redlock_remaining_ms(locks[i]), LONG_TTL_MS - 2 * TOLERANT_MS);
+        ck_assert_int_eq(release_async(client, locks[i]), REDLOCK_OK);
+    }
+    redlock_client_free(client);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("threads");
@@ -1022,5 +1044,6 @@ int main(void)
     tcase_add_test(loops, test_replies_received_during_a_stall_are_counted);
     tcase_add_test(loops, test_cancel_wakes_an_external_loop);
     tcase_add_test(loops, test_threads_have_names);
+    tcase_add_test(loops, test_slow_loop_does_not_time_out_unsent_requests);
     return test_run_suite(suite);
 }
