@@ -19,6 +19,12 @@ static redlock_client *client;
 static redlock_lock *job;
 static atomic_bool stopping;
 
+/* An overloaded client may fail these calls. Only the renewing lock matters. */
+static void ignore(int result)
+{
+    (void)result;
+}
+
 static void acquire_and_release(const char *key, int64_t wait_ms)
 {
     struct lock_request request = lock_request(LONG_TTL_MS, wait_ms);
@@ -47,7 +53,7 @@ static void acquire_extend_and_release(const char *own_key)
 
     if (redlock_acquire(client, own_key, LONG_TTL_MS, NULL, &lock, NULL) != REDLOCK_OK)
         return;
-    (void)redlock_extend(lock, 0, NULL);
+    ignore(redlock_extend(lock, 0, NULL));
     (void)redlock_release(lock, NULL);
 }
 
@@ -62,7 +68,7 @@ static void start_and_abandon(const char *own_key)
 static void verify(const char *own_key)
 {
     (void)own_key;
-    (void)redlock_verify(job, NULL);
+    ignore(redlock_verify(job, NULL));
 }
 
 static void query(const char *own_key)
@@ -75,7 +81,7 @@ static void query(const char *own_key)
     (void)redlock_node_results(job, NULL, 0);
     (void)redlock_health(client, &health, 1);
     (void)redlock_stats_get(client, &stats);
-    (void)redlock_wait_ready(client, 0, NULL);
+    ignore(redlock_wait_ready(client, 0, NULL));
 }
 
 typedef void call_fn(const char *own_key);
