@@ -8,6 +8,10 @@
 #include "lock/key_table.h"
 #include "util/arith.h"
 
+enum {
+    BACKOFF_DIVISOR = 4 /* a release is retried after this fraction of the time it has failed */
+};
+
 void redlock__claim_table_destroy(struct redlock__claim_table *claims)
 {
     while (!redlock__list_is_empty(&claims->list))
@@ -179,7 +183,7 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
     if (event->reply.vote == REDLOCK_VOTE_ERROR && claim->refused_ns == 0)
         claim->refused_ns = now_ns;
     else if (event->reply.vote == REDLOCK_VOTE_ERROR)
-        retry_ns = redlock__max(retry_ns, now_ns + (now_ns - claim->refused_ns) / 2);
+        retry_ns = redlock__max(retry_ns, now_ns + (now_ns - claim->refused_ns) / BACKOFF_DIVISOR);
     /* A SET that two releases have overtaken may be as late as a connection can be silent. */
     if (event->reply.vote != REDLOCK_VOTE_ERROR && now_ns < late_ns &&
         (nodes & claim->retried & claim->reorderable & claim->set_pending) != 0) {
@@ -187,8 +191,9 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
         retry_ns = redlock__max(retry_ns, late_ns);
     }
     redlock__claim_handle_release_reply(claim, nodes, event->reply.vote, transient, retry_ns);
-    if (claim->wakeup.node == nodes)
-        redlock__waiter_handle_release_reply(claims->waiter, claim, &event->reply, now_ns);
+    if ((claim->wakeup.nodes & nodes) != 0)
+        redlock__waiter_handle_release_reply(claims->waiter, claim, redlock__first_node(nodes),
+                                             &event->reply, now_ns);
 }
 
 /* Record the reply to a SET, or to the script that includes one. A server reports the errors below

@@ -18,6 +18,7 @@ enum {
     WAKEUP_TTL_MS = 1000,   /* TTL of a wake-up that no client has taken, as in release_wake.lua */
     IDLE_MS = 3000,         /* how long a listener and its connection outlive the wait */
     REFUSED_MS = 10000,     /* backoff after a permanent error */
+    AVOID_MS = 2000,        /* how long a node that has failed a listener is passed over */
     RETRY_MS = 1000         /* backoff after any other error */
 };
 
@@ -50,10 +51,10 @@ void redlock__listener_handle_handshake(struct redlock__listener_table *table, u
         table->refused_until_ns[node] = REDLOCK__NEVER;
 }
 
-uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
-                              const struct redlock__key *key)
+/* Return the one of `nodes` that ranks first for the key, or the node count if there is none. */
+static uint32_t first_in_rank(const struct redlock__listener_table *table,
+                              const struct redlock__key *key, uint32_t nodes)
 {
-    uint32_t nodes = redlock__router_reachable_nodes(table->router, key->bytes, key->len);
     uint32_t best = table->pool->node_count;
     uint64_t max_weight = 0;
 
@@ -67,6 +68,43 @@ uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
         }
     }
     return best;
+}
+
+uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
+                              const struct redlock__key *key)
+{
+    return first_in_rank(table, key,
+                         redlock__router_reachable_nodes(table->router, key->bytes, key->len));
+}
+
+uint32_t redlock__listener_node(const struct redlock__listener_table *table,
+                                const struct redlock__key *key)
+{
+    uint32_t i = find_listener(table, key);
+
+    return i < REDLOCK__MAX_LISTENERS && table->entries[i].aux != NULL
+               ? table->entries[i].aux->node
+               : redlock__wakeup_node(table, key);
+}
+
+/* Return the node on which the listener should block: the first in rank that has not failed it
+ * lately, or else the wake-up node. A blocked listener does not give up its place to find out
+ * whether a node has recovered. */
+static uint32_t choose_node(const struct redlock__listener_table *table,
+                            struct redlock__listener *listener, int64_t now_ns)
+{
+    const struct redlock__key *key = listener->key;
+    uint32_t reachable = redlock__router_reachable_nodes(table->router, key->bytes, key->len);
+    uint32_t working = reachable;
+
+    if (listener->pops == 0)
+        listener->chosen_ns = now_ns;
+    for (uint32_t node = 0; node < table->pool->node_count; node++)
+        if (listener->chosen_ns < table->avoided_until_ns[node])
+            working &= ~redlock__node_bit(node);
+    if (working == 0)
+        listener->chosen_ns = now_ns;
+    return first_in_rank(table, key, working != 0 ? working : reachable);
 }
 
 bool redlock__listener_can_wake(const struct redlock__listener_table *table, uint32_t node,
@@ -98,8 +136,8 @@ void redlock__listener_handle_failed_push(struct redlock__listener_table *table,
                 "grant " WAKEUP_PERMISSIONS);
 }
 
-/* Log an error of `node`. After a permanent one, stop listening there for a while, unless it
- * concerns only one key. */
+/* Log an error of `node`. After a permanent one, stop listening for a while, unless it concerns
+ * only one key. After any other, prefer the other nodes. */
 static void handle_error(struct redlock__listener_table *table, uint32_t node,
                          const struct redlock__reply *reply, int64_t now_ns)
 {
@@ -113,6 +151,8 @@ static void handle_error(struct redlock__listener_table *table, uint32_t node,
     else if (permanent)
         table->refused_until_ns[node] =
             redlock__max(table->refused_until_ns[node], redlock__after_ms(now_ns, REFUSED_MS));
+    else
+        table->avoided_until_ns[node] = redlock__after_ms(now_ns, AVOID_MS);
     log_failure(table, node, permanent ? &table->logged_permanent : &table->logged_other,
                 redlock__explain_error(text, reply->refusal, reply->text, WAKEUP_PERMISSIONS));
 }
@@ -127,32 +167,33 @@ struct redlock__key *redlock__listener_handle_event(struct redlock__listener_tab
     if (event->reply.vote != REDLOCK_VOTE_ERROR)
         return NULL;
     handle_error(table, node, &event->reply, now_ns);
-    if (i == REDLOCK__MAX_LISTENERS || !redlock__refusal_is_permanent(event->reply.refusal))
+    if (i == REDLOCK__MAX_LISTENERS || node != redlock__listener_node(table, table->entries[i].key))
         return NULL;
-    table->entries[i].retry_ns = redlock__after_ms(now_ns, REFUSED_MS);
+    if (redlock__refusal_is_permanent(event->reply.refusal))
+        table->entries[i].retry_ns = redlock__after_ms(now_ns, REFUSED_MS);
     return table->entries[i].key;
 }
 
-/* Queue a command with one number on the main connection to the key's wake-up node, if it has one.
- */
+/* Queue a command with one number on the main connections to `nodes`. */
 static void send_command(struct redlock__listener_table *table, struct redlock__key *key,
-                         enum redlock__command command, int64_t number, int64_t now_ns)
+                         uint32_t nodes, enum redlock__command command, int64_t number,
+                         int64_t now_ns)
 {
     struct redlock__tag tag = {.owner = key, .command = command};
     struct redlock__args args = {.key = key->bytes, .key_len = key->len, .numbers = {number}};
-    uint32_t node = redlock__wakeup_node(table, key);
     int64_t deadline_ns = redlock__pool_node_deadline(table->pool, WAITING_TTL_MS, now_ns);
 
-    if (node < table->pool->node_count)
-        (void)redlock__router_request(table->router, redlock__node_bit(node), &tag, &args,
-                                      deadline_ns, now_ns);
+    (void)redlock__router_request(table->router, nodes & redlock__pool_ready(table->pool), &tag,
+                                  &args, deadline_ns, now_ns);
 }
 
 void redlock__listener_pass_on(struct redlock__listener_table *table, struct redlock__key *key,
                                uint32_t number, int64_t now_ns)
 {
-    send_command(table, key, REDLOCK__CMD_WAKE_PUSH, number, now_ns);
-    send_command(table, key, REDLOCK__CMD_WAKE_EXPIRE, WAKEUP_TTL_MS, now_ns);
+    uint32_t nodes = redlock__node_bit(redlock__listener_node(table, key));
+
+    send_command(table, key, nodes, REDLOCK__CMD_WAKE_PUSH, number, now_ns);
+    send_command(table, key, nodes, REDLOCK__CMD_WAKE_EXPIRE, WAKEUP_TTL_MS, now_ns);
 }
 
 /* ---- Listeners ---- */
@@ -228,12 +269,16 @@ void redlock__listener_reserve(struct redlock__listener_table *table, struct red
         make_idle(table, listener, now_ns);
 }
 
-/* Refresh the waiting key if that is due. Releases push wake-ups only while it exists. */
+/* Refresh the waiting key if that is due. Releases push wake-ups only while it exists. A listener
+ * on another node also sets it on the wake-up node, which is where an owner looks first. */
 static void announce_wait(struct redlock__listener_table *table, struct redlock__listener *listener,
                           int64_t now_ns)
 {
     if (now_ns >= listener->announce_ns) {
-        send_command(table, listener->key, REDLOCK__CMD_SET_WAITING, WAITING_TTL_MS, now_ns);
+        uint32_t nodes = redlock__node_bit(listener->aux->node) |
+                         redlock__node_bit(redlock__wakeup_node(table, listener->key));
+
+        send_command(table, listener->key, nodes, REDLOCK__CMD_SET_WAITING, WAITING_TTL_MS, now_ns);
         listener->announce_ns = redlock__after_ms(now_ns, ANNOUNCE_MS);
     }
     redlock__alarm_schedule(table->alarm, listener->announce_ns);
@@ -275,8 +320,11 @@ static bool connect_listener(struct redlock__listener_table *table,
                              struct redlock__listener *listener, int64_t now_ns)
 {
     const struct redlock__key *key = listener->key;
-    uint32_t node = redlock__wakeup_node(table, key);
+    uint32_t node;
 
+    if (listener->aux != NULL && redlock__conn_is_unreachable(listener->aux->conn))
+        table->avoided_until_ns[listener->aux->node] = redlock__after_ms(now_ns, AVOID_MS);
+    node = choose_node(table, listener, now_ns);
     if (listener->aux == NULL || listener->aux->node != node)
         listener->announce_ns = listener->retry_ns = 0;
     if (node == table->pool->node_count || now_ns < table->refused_until_ns[node])

@@ -5,6 +5,10 @@
  *
  * All clients choose the same wake-up node for a key, by rendezvous hashing over the nodes that
  * they are connected to. Whether a node can vote is irrelevant, because clients disagree on that.
+ *
+ * A node can be connected and still fail a listener, for example when it is out of memory or has
+ * reached maxclients. The listener then blocks on the next node in rank. Releases find it there,
+ * because they look for waiters on every node once there is a sign of that (waiter.c).
  */
 #ifndef REDLOCK__LISTENER_H
 #define REDLOCK__LISTENER_H
@@ -36,9 +40,10 @@ struct redlock__listener {
     struct redlock__key *key;      /* holds a reference, unless the listener is free */
     struct redlock__aux_conn *aux; /* may be NULL */
     uint32_t pops;                 /* pending BLPOPs */
-    int64_t announce_ns;           /* when to refresh the waiting key */
-    int64_t retry_ns;              /* earliest time for BLPOP after an error */
-    int64_t idle_until_ns;         /* when an idle listener is freed */
+    int64_t chosen_ns;     /* nodes that were avoided at this time stay so while it is blocked */
+    int64_t announce_ns;   /* when to refresh the waiting key */
+    int64_t retry_ns;      /* earliest time for BLPOP after an error */
+    int64_t idle_until_ns; /* when an idle listener is freed */
 };
 
 struct redlock__listener_table {
@@ -51,6 +56,7 @@ struct redlock__listener_table {
     struct redlock__listener entries[REDLOCK__MAX_LISTENERS];
     uint64_t hashes[REDLOCK_MAX_NODES];          /* hash of each node's identity */
     int64_t refused_until_ns[REDLOCK_MAX_NODES]; /* no listener uses the node before this time */
+    int64_t avoided_until_ns[REDLOCK_MAX_NODES]; /* until then, listeners prefer other nodes */
     int64_t failing_until_ns[REDLOCK_MAX_NODES]; /* until then, it is reported as unable to wake */
     bool logged_permanent, logged_other;         /* kinds of error already logged */
 };
@@ -65,6 +71,10 @@ void redlock__listener_handle_handshake(struct redlock__listener_table *table, u
 uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
                               const struct redlock__key *key);
 
+/* Return the node that the key's listener is connected to, or else the key's wake-up node. */
+uint32_t redlock__listener_node(const struct redlock__listener_table *table,
+                                const struct redlock__key *key);
+
 /* Return true unless `node` lacks wake-ups, or has recently refused one of their commands. */
 bool redlock__listener_can_wake(const struct redlock__listener_table *table, uint32_t node,
                                 int64_t now_ns);
@@ -74,7 +84,7 @@ void redlock__listener_handle_failed_push(struct redlock__listener_table *table,
                                           int64_t now_ns);
 
 /* Handle the outcome of a request that a listener has sent on a main connection. Return the key if
- * its waiters can no longer expect a wake-up, and otherwise NULL. */
+ * the node has failed its listener, and otherwise NULL. */
 struct redlock__key *redlock__listener_handle_event(struct redlock__listener_table *table,
                                                     uint32_t node,
                                                     const struct redlock__conn_event *event,

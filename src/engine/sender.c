@@ -73,7 +73,7 @@ static enum redlock__command choose_command(const struct request *request, uint3
         return native_command(request, native);
     if (request->command == REDLOCK__CMD_EXTEND)
         return REDLOCK__CMD_EXTEND;
-    if (request->ttl_ms == 0 && redlock__has_node(request->claim->wakeup.node, node))
+    if (request->ttl_ms == 0 && redlock__has_node(request->claim->wakeup.nodes, node))
         return REDLOCK__CMD_RELEASE_WAKE;
     if (native != 0)
         return native_command(request, native);

@@ -226,7 +226,7 @@ static void probe_turns(struct redlock__waiter *waiter, const struct redlock__le
 {
     head->key->wait->state = state;
     redlock__probe_turns(&head->key->wait->probe, waiter->router,
-                         redlock__wakeup_node(waiter->listeners, head->key), head, now_ns);
+                         redlock__listener_node(waiter->listeners, head->key), head, now_ns);
 }
 
 /* End a poll that found some locks absent. They become candidates, except for those that are being
@@ -321,9 +321,9 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__key *key, i
     struct redlock__wait *wait = key->wait;
     uint32_t number;
 
-    redlock__listener_stop(waiter->listeners, key, now_ns);
     while ((number = redlock__permits_take(&wait->unused)) != 0)
         redlock__listener_pass_on(waiter->listeners, key, number, now_ns);
+    redlock__listener_stop(waiter->listeners, key, now_ns);
     redlock__probe_cancel(&wait->probe);
     wait->state = WAIT_IDLE;
     wait->candidates = wait->own_turns = (struct redlock__permits){0};
@@ -535,11 +535,25 @@ static void end_yield(struct redlock__waiter *waiter, struct redlock__key *key, 
                       int64_t now_ns)
 {
     key->yield_until_ns = 0;
-    if (contended && ensure_wait(key) != NULL)
-        redlock__listener_reserve(waiter->listeners, key, now_ns);
     if (key->wait != NULL)
         key->wait->contended_until_ns = contended ? redlock__after_ms(now_ns, CONTENDED_MS) : 0;
     redlock__lease_table_schedule(waiter->leases, redlock__queue_head(key));
+}
+
+/* Choose the nodes on which a release looks for waiters. Most locks have none, so it looks only on
+ * the wake-up `node` unless the client knows of some. A node that has refused the lock cannot show
+ * that either, and then every node is asked. */
+static void choose_wakeup_nodes(const struct redlock__waiter *waiter,
+                                const struct redlock__lease *lease, uint32_t node)
+{
+    struct redlock__claim *claim = lease->claim;
+    const struct redlock__key *key = claim->wakeup.key;
+    bool refused = !redlock__has_node(lease->counted | lease->awaited, node);
+
+    claim->wakeup.nodes = redlock__node_bit(node);
+    if (refused || redlock__listener_state(waiter->listeners, key) != REDLOCK__LISTENER_FREE)
+        claim->wakeup.nodes = redlock__router_reachable_nodes(waiter->router, key->bytes, key->len);
+    claim->wakeup.awaited = refused ? claim->wakeup.nodes : redlock__node_bit(node);
 }
 
 void redlock__waiter_prepare_release(struct redlock__waiter *waiter, struct redlock__lease *lease,
@@ -566,8 +580,8 @@ void redlock__waiter_prepare_release(struct redlock__waiter *waiter, struct redl
     node = redlock__wakeup_node(waiter->listeners, key);
     if (node == waiter->pool->node_count)
         return;
-    claim->wakeup.node = redlock__node_bit(node);
-    redlock__claim_add_nodes(claim, claim->wakeup.node); /* It may never have had the key. */
+    choose_wakeup_nodes(waiter, lease, node);
+    redlock__claim_add_nodes(claim, claim->wakeup.nodes); /* They may never have had the key. */
     if (!redlock__has_node(waiter->pool->slow_nodes, node))
         begin_yield(waiter, key, lease, now_ns);
 }
@@ -591,17 +605,22 @@ static bool probe_wakeup(struct redlock__waiter *waiter, struct redlock__key *ke
 }
 
 void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
-                                          struct redlock__claim *claim,
+                                          struct redlock__claim *claim, uint32_t node,
                                           const struct redlock__reply *reply, int64_t now_ns)
 {
     struct redlock__key *key = claim->wakeup.key;
-    uint32_t node = redlock__first_node(claim->wakeup.node);
     bool pushed = reply->wakeup == REDLOCK__WAKEUP_PUSHED;
+    bool is_last = claim->wakeup.awaited == redlock__node_bit(node);
 
     if (reply->vote != REDLOCK_VOTE_ERROR) /* A repeated release must not wake a second client. */
-        claim->wakeup.node = 0;
+        claim->wakeup.nodes &= ~redlock__node_bit(node);
+    claim->wakeup.awaited &= pushed ? 0 : ~redlock__node_bit(node);
     if (reply->wakeup == REDLOCK__WAKEUP_FAILED)
         redlock__listener_handle_failed_push(waiter->listeners, node, now_ns);
+    if (reply->wakeup != REDLOCK__WAKEUP_NONE && ensure_wait(key) != NULL)
+        redlock__listener_reserve(waiter->listeners, key, now_ns);
+    if (!pushed && !is_last)
+        return;
     /* Local waiters need not poll for a permit that no wake-up will bring them. */
     if (claim->wakeup.permit != 0 && is_waiting(key) && !(pushed && is_listening(waiter, key)))
         redlock__permits_add(&key->wait->candidates, claim->wakeup.permit);

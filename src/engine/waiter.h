@@ -64,9 +64,9 @@ void redlock__waiter_update(struct redlock__waiter *waiter, struct redlock__key 
 void redlock__waiter_prepare_release(struct redlock__waiter *waiter, struct redlock__lease *lease,
                                      int64_t now_ns);
 
-/* Handle the wake-up node's reply to such a release. */
+/* Handle the reply to such a release from `node`, on which it has looked for waiters. */
 void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
-                                          struct redlock__claim *claim,
+                                          struct redlock__claim *claim, uint32_t node,
                                           const struct redlock__reply *reply, int64_t now_ns);
 
 /* ---- Events ---- */

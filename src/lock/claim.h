@@ -44,7 +44,8 @@ struct redlock__claim {
     /* Written by engine/waiter.c. */
     struct {
         struct redlock__key *key; /* the lock or its semaphore; holds a reference; may be NULL */
-        uint32_t node;            /* the node whose release also wakes a client, as a mask */
+        uint32_t nodes;           /* the nodes whose release also wakes a client */
+        uint32_t awaited;         /* those whose reply shows whether any client waits */
         uint16_t permit, limit;   /* the number of a permit, or 0, and its semaphore's limit */
     } wakeup;
 

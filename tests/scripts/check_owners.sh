@@ -46,7 +46,7 @@ plant() { # plant STATEMENT: compiles it in a file that owns nothing
     compile "$work/planted.c" 2>/dev/null
 }
 plant '(void)lease->claim->requests' || { echo "a read was rejected"; exit 1; }
-for write in 'lease->wants = 0' 'lease->claim = 0' 'lease->claim->requests++' 'lease->claim->wakeup.node = 0' \
+for write in 'lease->wants = 0' 'lease->claim = 0' 'lease->claim->requests++' 'lease->claim->wakeup.nodes = 0' \
     'lease->renewal.refill |= 1' 'lease->backoff.tries = 0' 'lease->round.young = 0' 'lease->nodes[0].vote = 0' \
     'lease->key->refs++' 'lease->key->owner = 0' 'lease->key->yield_until_ns = 0' \
     'pool->dirty = 0' 'pool->conns[0] = 0' 'pool->summary.ready = 0' 'redlock__list_append(0, &lease->work_link)'; do

@@ -393,7 +393,7 @@ START_TEST(test_failed_releases_back_off)
     ck_assert_int_eq(sim_try(sim, 0, "k", 600000), REDLOCK_NO_QUORUM);
     sim_run(sim, 700 * SIM_S);
     ck_assert_uint_ge(sim_count(sim, 0, SIM_RELEASE), 10);
-    ck_assert_uint_le(sim_count(sim, 0, SIM_RELEASE), 20);
+    ck_assert_uint_le(sim_count(sim, 0, SIM_RELEASE), 35);
     scenario_end(sim);
 }
 END_TEST

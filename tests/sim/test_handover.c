@@ -281,17 +281,19 @@ START_TEST(test_poll_is_one_command_while_the_lock_changes_hands)
 }
 END_TEST
 
+/* With several nodes, the listener also tries each of the others every two seconds. */
 START_TEST(test_blpop_is_retried_once_a_second_after_a_temporary_error)
 {
-    struct sim *sim = scenario_new(5, 1, 2180);
-    for (uint32_t i = 0; i < 5; i++) {
+    struct sim *sim = scenario_new(_i == 0 ? 1 : 5, 1, 2180);
+    for (uint32_t i = 0; i < sim->config.n; i++) {
         sim_set_other_owner(sim, i, "k", 0);
         sim_set_error(sim, i, SIM_BLPOP, "OOM command not allowed when used memory > 'maxmemory'");
     }
     (void)start_waiter(sim, 0, 10, 150);
     sim_run(sim, 3 * SIM_S);
     ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_BLPOP), 2);
-    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_BLPOP), 3);
+    for (int i = 0; i < (int)sim->config.n; i++)
+        ck_assert_uint_le(sim_count(sim, i, SIM_BLPOP), sim->config.n == 1 ? 3 : 5);
     sim_heal(sim);
     sim_run(sim, 2 * SIM_S);
     ck_assert_uint_eq(scenario_count_blocked(sim), 1);
@@ -454,7 +456,7 @@ int main(void)
     tcase_add_test(t, test_single_attempt_takes_a_free_lock_just_after_a_handover);
     tcase_add_test(t, test_permit_in_its_minimum_hold_is_not_offered_to_a_local_waiter);
     tcase_add_test(t, test_poll_is_one_command_while_the_lock_changes_hands);
-    tcase_add_test(t, test_blpop_is_retried_once_a_second_after_a_temporary_error);
+    tcase_add_loop_test(t, test_blpop_is_retried_once_a_second_after_a_temporary_error, 0, 2);
     tcase_add_loop_test(t, test_unused_wake_up_leaves_no_keys, 0, 20);
     tcase_add_loop_test(t, test_unused_wake_up_cancels_the_fairness_delay, 0, 20);
     tcase_add_test(t, test_release_without_a_connection_causes_no_fairness_delay);

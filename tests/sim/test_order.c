@@ -514,6 +514,50 @@ START_TEST(test_wake_up_above_the_limit_causes_no_loop)
 }
 END_TEST
 
+/* Make the wake-up node unable to keep a queue, although the clients stay connected to it. */
+static void break_wake_node(struct sim *sim, uint32_t node, int fault)
+{
+    static const enum sim_command writes[] = {SIM_SET, SIM_WAITING, SIM_LPUSH};
+
+    if (fault == 0)
+        for (size_t i = 0; i < sizeof writes / sizeof writes[0]; i++)
+            sim_set_error(sim, node, writes[i], "OOM command not allowed");
+    else if (fault == 1) /* It has reached maxclients. */
+        sim_refuse(sim, SIM_ALL, (int)node, true);
+    else if (fault == 2) /* The same, but two clients got their connections in time. */
+        for (int client = 2; client < 4; client++)
+            sim_refuse(sim, client, (int)node, true);
+    else
+        sim_set_error(sim, node, SIM_BLPOP,
+                      "READONLY You can't write against a read only replica.");
+}
+
+START_TEST(test_faulty_wake_node_starves_nobody)
+{
+    struct sim *sim = create_sim(4, 200 * SIM_US, (uint64_t)_i);
+    struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000);
+    struct sim_lock *waiter = start_acquire(sim, 1, REDLOCK_WAIT_FOREVER);
+    uint32_t turns[4] = {0}, node;
+
+    sim_run(sim, 100 * SIM_MS);
+    node = scenario_wake_node(sim);
+    sim_free_lock(sim, waiter, false);
+    sim_free_lock(sim, held, false);
+    sim_run(sim, 15 * SIM_S);
+    break_wake_node(sim, node, _i % 4);
+    start_crowd(sim, 4, 0, (_i < 4 ? 50 : 2) * SIM_MS, SIM_MS);
+    sim_run(sim, 2 * SIM_S);
+    crowd.turns = 0;
+    sim_run(sim, 30 * SIM_S);
+    ck_assert_uint_ge(crowd.turns, MAX_TURNS);
+    for (uint32_t i = 0; i < MAX_TURNS; i++)
+        turns[crowd.order[i]]++;
+    for (uint32_t client = 0; client < 4; client++)
+        ck_assert_uint_ge(turns[client], MAX_TURNS / 8);
+    end_crowd(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("order");
@@ -541,5 +585,6 @@ int main(void)
     tcase_add_test(t, test_wake_up_during_an_outage_causes_no_loop);
     tcase_add_test(t, test_local_waiters_take_permits_without_wake_ups);
     tcase_add_test(t, test_wake_up_above_the_limit_causes_no_loop);
+    tcase_add_loop_test(t, test_faulty_wake_node_starves_nobody, 0, 8);
     return test_run_suite(suite);
 }
