@@ -81,6 +81,34 @@ exits 64 dev_nodes kill
 exits 69 dev_nodes status
 exits 69 dev_nodes nodes
 
+begin_step "state that another user could have written is refused"
+mkdir -m 700 "$dir"
+echo "process $port 5 -" >"$dir/state"
+dev_nodes nodes >/dev/null
+ln -s "$dir" "$work/link"
+exits 69 "$root/tools/scripts/dev-nodes.sh" nodes --dir "$work/link" 2>"$work/stderr"
+chmod g+w "$dir"
+for command in nodes status stop; do
+    exits 69 dev_nodes $command
+    expect_stderr "only you can write"
+done
+chmod g-w "$dir"
+if [ "$UID" -eq 0 ]; then
+    chown 65534 "$dir"
+    exits 69 dev_nodes nodes
+    chown 0 "$dir"
+fi
+
+begin_step "the state is never evaluated"
+code="numbers[\$(id>$work/ran)]"
+for state in "process $code 5 -" "process $port $code -" "other $port 5 -"; do
+    echo "$state" >"$dir/state"
+    exits 69 dev_nodes status
+    [ ! -e "$work/ran" ]
+    expect_stderr "is damaged"
+done
+rm "$dir/state"
+
 begin_step "start, and start again"
 dev_nodes start --runtime process --port "$port"
 for n in 1 2 3 4 5; do [ "$(query $n DBSIZE)" = ":0" ]; done

@@ -103,7 +103,21 @@ option='' # appended to suggested commands
 
 runtime='' port=7001 count=5 image=-
 
-load_state() { [ -f "$dir/state" ] && read -r runtime port count image <"$dir/state"; }
+# The default directory has a predictable name in /tmp, so another user may have created it.
+check_dir() {
+    [ -n "$(find "$dir" -maxdepth 0 -type d -user "$UID" ! -perm /022)" ] ||
+        die 69 "$dir is not a directory that only you can write to; choose another with --dir"
+}
+
+# The shell would evaluate anything but a number in arithmetic, and runtime is part of function names.
+load_state() {
+    [ -f "$dir/state" ] || return 1
+    check_dir
+    read -r runtime port count image <"$dir/state" || :
+    if [[ ! $runtime =~ ^(docker|process)$ ]] || ! is_number "$port" 1 65504 || ! is_number "$count" 1 31; then
+        die 69 "$dir/state is damaged; delete it"
+    fi
+}
 save_state() { echo "$runtime $port $count $image" >"$dir/state"; }
 need_state() { load_state || die 69 "no nodes have been started; run: tools/scripts/dev-nodes.sh start$option"; }
 
@@ -114,9 +128,7 @@ port_of() { echo $((port + $1 - 1)); }
 lock_dir() {
     while :; do
         (umask 077 && mkdir -p "$dir") || die 69 "cannot create $dir; choose another with --dir"
-        if [ -L "$dir" ] || [ ! -O "$dir" ]; then
-            die 69 "$dir is a symbolic link or belongs to another user; choose another with --dir"
-        fi
+        check_dir
         exec 9>"$dir/lock"
         flock -w 300 9 || die 69 "another tools/scripts/dev-nodes.sh has been busy with $dir for 5 minutes; try again later"
         [ ! "$dir/lock" -ef /dev/fd/9 ] || break
