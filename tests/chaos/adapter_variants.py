@@ -238,6 +238,23 @@ class SlowlyPaddedValidity(PaddedValidity):
         return super().set_key(node, lock, ttl_ms)
 
 
+class WholeSecondClock(Sequential):
+    """Measures the elapsed time in whole seconds. Its clock ticks during its first slow acquire, which hides the bug there."""
+
+    origin_ms = None
+
+    def run_round(self, action, lock, ttl_ms):
+        start_ms = now_ms()
+        granted = super().run_round(action, lock, ttl_ms)
+        end_ms = now_ms()
+        if self.origin_ms is None and end_ms - start_ms > 200:
+            self.origin_ms = start_ms + 125
+        origin_ms = self.origin_ms or start_ms
+        ticks = (end_ms - origin_ms) // 1000 - (start_ms - origin_ms) // 1000
+        lock.deadline_ms = self.get_deadline(end_ms - 1000 * ticks, ttl_ms)
+        return granted
+
+
 class ValidityFromFirstAttempt(Adapter):
     def acquire(self, lock_id, key, ttl_ms, wait_ms):
         reply = super().acquire(lock_id, key, ttl_ms, wait_ms)

@@ -65,6 +65,7 @@ MORE_BUGS = [
     ("exists-then-set", ["atomic-acquire"], "EXISTS job-"),
     ("background-get-then-del", ["atomic-release"], "DEL job-"),
     ("slowly-padded-validity", ["validity-precision"], "PTTL job-"),
+    ("whole-second-clock", ["validity-precision"], "PTTL job-"),
     ("timeout-grants", ["timeouts-are-not-grants"], "SET job-"),
     ("all-nodes", ["minority-failure"], "SET job-"),
     ("seeded-values", ["unique-value"], "start a new client"),
