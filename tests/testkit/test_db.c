@@ -162,13 +162,27 @@ static void check_reset(void)
     assert_contains(db_version(db), ".");
 }
 
-static void check_debug_commands(void)
+static void check_clients_cannot_reach_other_files(void)
 {
     OK(db_reset(db, PERSIST_NONE));
-    OK(db_execute(db, 1, "DEBUG SLEEP 0"));
-    OK(db_execute(db, 1, "CONFIG SET dir /"));
+    ck_assert_int_eq(db_execute(db, 1, "CONFIG SET dir /"), -1);
+    assert_contains(db_error(db), "protected config");
+    ck_assert_int_eq(db_execute(db, 1, "DEBUG SLEEP 0"), -1);
+    assert_contains(db_error(db), "not allowed");
+    ck_assert_int_eq(db_execute(db, 1, "MODULE LOAD /none"), -1);
+    assert_contains(db_error(db), "not allowed");
     ck_assert_int_eq(db_execute(db, 1, "NO-SUCH-COMMAND"), -1);
     assert_contains(db_error(db), "NO-SUCH-COMMAND");
+}
+
+static void check_broken_bgsave(void)
+{
+    OK(db_reset(db, PERSIST_NONE));
+    OK(db_execute(db, 1, "SAVE"));
+    OK(db_break_bgsave(db, 1));
+    ck_assert_int_eq(db_execute(db, 1, "SAVE"), -1);
+    OK(db_reset(db, PERSIST_NONE));
+    OK(db_execute(db, 1, "SAVE"));
 }
 
 static void check_kill(void)
@@ -327,17 +341,12 @@ static void check_cleanup(void)
 }
 
 static void (*const checks[])(void) = {
-    check_reset,
-    check_debug_commands,
-    check_kill,
-    check_restart,
-    check_restart_from_snapshot,
-    check_pause,
-    check_faults_of_sets_run_no_program,
-    check_clock_step,
-    check_replication,
-    check_packet_drop,
-    check_cleanup,
+    check_reset,         check_clients_cannot_reach_other_files,
+    check_broken_bgsave, check_kill,
+    check_restart,       check_restart_from_snapshot,
+    check_pause,         check_faults_of_sets_run_no_program,
+    check_clock_step,    check_replication,
+    check_packet_drop,   check_cleanup,
 };
 enum {
     CHECK_COUNT = sizeof checks / sizeof checks[0]

@@ -34,6 +34,7 @@ Options:
   --dir DIR     state and data directory (default: $default_dir)
 
 The nodes are ready for standard mode. See 'redlock init --help' for strict mode.
+They have no password. Before Redis 7, that lets any local user write files as their user.
 REDLOCK_IMAGE selects the Docker image (default: redis:8, or an image built from the
 distribution's packages if no registry is reachable).
 Exit status: 0 success, 64 usage error, 69 failure or (status) a node is not up.

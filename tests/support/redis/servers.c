@@ -106,7 +106,7 @@ static void start_servers(int n, struct db_options options, enum persistence per
     options.nodes = (unsigned)n;
     options.directory = directory;
     options.server = program;
-    options.no_debug = true;
+    options.no_version = true;
     db = db_new(&options, error, sizeof error);
     ck_assert_msg(db != NULL, "%s", error);
     ASSERT_DB(db_reset(db, persistence));

@@ -60,6 +60,7 @@ static bool fault_lasts(const struct step *step)
     case ACTION_RESTART:
     case ACTION_SNAPSHOT:
     case ACTION_FLUSH:
+    case ACTION_BREAK_BGSAVE:
     case ACTION_FAILOVER:
     case ACTION_CLOCK_JUMP:
     case ACTION_KILL_CLIENT:

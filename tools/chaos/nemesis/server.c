@@ -175,6 +175,12 @@ void server_inject(struct run *run, const struct step *step, uint32_t servers)
     case ACTION_COMMAND:
         execute_command(run, step, servers, step->command);
         break;
+    case ACTION_BREAK_BGSAVE:
+        FOR_EACH_NODE(server, servers)
+        {
+            (void)check_db(run, step, db_break_bgsave(run->db, server));
+        }
+        break;
     case ACTION_SNAPSHOT:
         FOR_EACH_NODE(server, servers)
         {

@@ -11,6 +11,7 @@ const struct action_info actions[ACTION_COUNT] = {
     [ACTION_RESUME] = {"resume", KIND_SERVER, "nodes", ""},
     [ACTION_FLUSH] = {"flush", KIND_SERVER, "nodes", ""},
     [ACTION_COMMAND] = {"command", KIND_SERVER, "nodes command", "undo"},
+    [ACTION_BREAK_BGSAVE] = {"break-bgsave", KIND_SERVER, "nodes", ""},
     [ACTION_DROP_PACKETS] = {"drop-packets", KIND_SERVER, "nodes", ""},
     [ACTION_CUT_REPLICA] = {"cut-replica", KIND_SERVER, "", "replica"},
     [ACTION_FAILOVER] = {"failover", KIND_SERVER, "", "replica"},

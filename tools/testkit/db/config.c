@@ -71,6 +71,7 @@ static void write_arguments(FILE *file, const char *const *arguments)
     (void)fputc('\n', file);
 }
 
+/* Any local user can connect, so DEBUG, MODULE and the protected settings must stay disabled. */
 static void write_settings(FILE *file, const struct db *db, unsigned node)
 {
     const struct db_node *server = &db->nodes[node];
@@ -86,8 +87,6 @@ static void write_settings(FILE *file, const struct db *db, unsigned node)
     (void)fputs("save \"\"\nauto-aof-rewrite-percentage 0\n", file);
     /* By default a primary waits several seconds for further replicas. */
     (void)fputs("repl-diskless-sync yes\nrepl-diskless-sync-delay 0\n", file);
-    if (db->debug && db->major_version >= 7)
-        (void)fputs("enable-debug-command yes\nenable-protected-configs yes\n", file);
     if (server->cluster)
         (void)fprintf(file,
                       "cluster-enabled yes\ncluster-port %d\ncluster-announce-ip 127.0.0.1\n"

@@ -85,7 +85,6 @@ static int apply_options(struct db *db, const struct db_options *options)
     db->node_count = options->nodes;
     db->kind = options->kind;
     db->arguments = options->arguments;
-    db->debug = !options->no_debug;
     if (options->kind == DB_EXTERNAL)
         return db_prepare_external(db, options);
 

@@ -71,7 +71,7 @@ struct db_options {
     bool tls;           /* add a TLS port; needs local processes and the openssl command */
     bool allow_tunnels; /* accept rediss:// URIs, and reach them through tunnel.h */
     bool real_clocks;   /* omit the clock library, which slows servers down */
-    bool no_debug;    /* do not enable DEBUG, which saves querying the version of a local server */
+    bool no_version;    /* save the time to query the version of a local server */
     bool own_network; /* if permitted, move this thread to a new network namespace for db_drop() */
 };
 
@@ -140,6 +140,8 @@ int db_pause(struct db *db, unsigned node);
 int db_resume(struct db *db, unsigned node);
 /* Save a copy of the node's files, to simulate a backup or the loss of later writes. */
 int db_snapshot(struct db *db, unsigned node);
+/* Make every attempt to save an RDB file fail, until the node restarts empty. */
+int db_break_bgsave(struct db *db, unsigned node);
 
 /* Make `node` a replica of `primary` and wait for the initial sync. */
 int db_replicate(struct db *db, unsigned node, unsigned primary);

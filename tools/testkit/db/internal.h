@@ -66,12 +66,10 @@ struct db {
     enum persistence persistence;
     const char *const *arguments;
     bool owns_directory, clocks_verified, can_drop;
-    bool debug;
     char directory[DB_DIRECTORY_SIZE];
     char certificate[DB_PATH_SIZE], private_key[DB_PATH_SIZE];
     char server[PATH_MAX], preload[PATH_MAX];
     char image[256], project[64]; /* the project names and labels Docker resources */
-    unsigned major_version;
     char version[64];
     char error[DB_ERROR_SIZE];
 };

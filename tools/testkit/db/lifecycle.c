@@ -102,6 +102,18 @@ int db_snapshot(struct db *db, unsigned node)
     return 0;
 }
 
+/* Permissions do not stop root, but no user can rename a file over a directory. */
+int db_break_bgsave(struct db *db, unsigned node)
+{
+    char path[DB_PATH_SIZE];
+
+    if (db_require_managed(db) != 0)
+        return -1;
+    if (fs_remove(db_node_path(db, node, "data/dump.rdb", path)) != 0 || fs_make(path, 0755) != 0)
+        return db_fail(db, "cannot create %s: %s", path, strerror(errno));
+    return 0;
+}
+
 static int prepare_data(struct db *db, unsigned node, enum restart_data data)
 {
     const char *directory = db_data_directory(db, node);

@@ -82,7 +82,7 @@ static int local_prepare(struct db *db, const struct db_options *options)
     if (find_server(db, options->server) != 0)
         return -1;
     db->can_drop = options->own_network && enter_network_namespace();
-    if (!db->debug)
+    if (options->no_version)
         return 0;
     if (subprocess_run(&server, DB_TIMEOUT_MS, SUBPROCESS_ARGS(db->server, "--version")) != 0)
         return db_fail(db, "%s --version failed: %.200s", db->server, server.errors);

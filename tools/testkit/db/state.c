@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
-#include <stdlib.h>
 #include <string.h>
 
 int db_fail(struct db *db, const char *format, ...)
@@ -68,7 +67,6 @@ int db_parse_version(struct db *db, const char *output)
         sscanf(output, "%20s v=%32s", product, number) != 2)
         return db_fail(db, "%s is not a Redis or Valkey server: --version printed '%.60s'",
                        db->server, output);
-    db->major_version = (unsigned)strtoul(number, NULL, 10);
     (void)snprintf(db->version, sizeof db->version, "%s %s", product, number);
     return 0;
 }
