@@ -45,6 +45,9 @@ apt_get install /packages/*.deb g++ cmake make man-db redis-server
 for package in libredlock0.2 libredlock-dev redlock-cli redlock-harness; do
     grep -q 'MIT License' "/usr/share/doc/$package/copyright"
 done
+for file in /usr/bin/redlock* /usr/lib/*/libredlock.so.0.2; do
+    [[ $(readelf -d "$file") == *BIND_NOW* ]] || fail "$file was linked without -z now"
+done
 [[ $(man 3 redlock_acquire) == *"RETURN VALUE"*REDLOCK_BUSY*retry_cap_ms* ]] || fail "redlock_acquire(3) is incomplete"
 for program in redlock redlock-chaos redlock-bench; do
     [[ $(man 1 "$program") == *SYNOPSIS* ]] || fail "$program(1) is missing"

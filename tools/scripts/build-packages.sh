@@ -20,6 +20,7 @@ case ${1-} in [!-]*) build=$1; shift ;; esac
 "$root/tools/scripts/install-deps.sh" --for package
 umask 022
 # Debian's flags add hardening, and keep the path of the sources out of the binaries.
+export DEB_BUILD_MAINT_OPTIONS=hardening=+all
 CFLAGS=$(cd "$root" && echo "$(dpkg-buildflags --get CPPFLAGS) $(dpkg-buildflags --get CFLAGS)")
 LDFLAGS=$(dpkg-buildflags --get LDFLAGS)
 export CFLAGS LDFLAGS
