@@ -176,7 +176,7 @@ step_shellcheck() {
 step_cppcheck() {
     cppcheck --quiet --error-exitcode=1 --std=c11 --language=c -j "$(nproc)" --inline-suppr \
         --enable=warning,performance,portability --suppress=missingInclude \
-        --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE \
+        --suppress=normalCheckLevelMaxBranches -D_GNU_SOURCE -DREDLOCK__CHECK_INVARIANTS \
         -I include -I src -I tools src tools && record passed
 }
 
@@ -190,8 +190,8 @@ step_tidy() {
     cmake --preset dev >/dev/null || return # generates the header with the Lua scripts
     read -ra flags < <(pkg-config --cflags hiredis openssl)
     find src -name '*.c' -print0 | xargs -0 -P "$(nproc)" -I{} clang-tidy --quiet {} -- -std=c11 \
-        -fno-caret-diagnostics -D_GNU_SOURCE -DREDLOCK__HAS_TLS=1 -I include -I src -I build/dev/generated \
-        "${flags[@]}" && record passed
+        -fno-caret-diagnostics -D_GNU_SOURCE -DREDLOCK__HAS_TLS=1 -DREDLOCK__CHECK_INVARIANTS \
+        -I include -I src -I build/dev/generated "${flags[@]}" && record passed
 }
 
 step_fuzz() { tests/fuzz/run.sh 900 && record passed; }

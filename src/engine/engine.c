@@ -308,11 +308,11 @@ static bool has_polled_modules(const struct redlock__engine *engine)
     return redlock__pool_has_aux(&engine->pool) || engine->pool.clusters != 0;
 }
 
-/* In builds with assertions, check the leases and claims, and their keys. A client with many of
- * them checks a part, which moves with the number of requests sent. */
+/* In test builds, check the leases and claims, and their keys. A client with many of them checks a
+ * part, which moves with the number of requests sent. */
 static void check_invariants(const struct redlock__engine *engine)
 {
-#ifdef NDEBUG
+#ifndef REDLOCK__CHECK_INVARIANTS
     (void)engine;
 #else
     const struct redlock__timers *leases = &engine->leases.timers, *claims = &engine->claims.timers;

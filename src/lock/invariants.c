@@ -3,8 +3,9 @@
  */
 #include "lock/invariants.h"
 
-#ifndef NDEBUG
+#ifdef REDLOCK__CHECK_INVARIANTS
 
+#undef NDEBUG
 #include <assert.h>
 
 #include "util/arith.h"

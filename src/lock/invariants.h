@@ -1,6 +1,6 @@
 /*
  * The invariants of leases, claims and keys. They hold between the steps of the engine, which
- * checks them in builds with assertions. With NDEBUG, these functions do not exist.
+ * checks them if REDLOCK__CHECK_INVARIANTS is defined. Otherwise these functions do not exist.
  */
 #ifndef REDLOCK__INVARIANTS_H
 #define REDLOCK__INVARIANTS_H

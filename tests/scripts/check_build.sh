@@ -44,6 +44,7 @@ programs=$(ninja -C plain -t targets all | sed -nE 's/: C_(EXECUTABLE|MODULE_LIB
 [ "$programs" = tools/redlock ] || fail "the default build has these programs: $programs"
 run cmake plain -DREDLOCK_FORCE_POSIX=ON -DREDLOCK_WERROR=ON -DCMAKE_BUILD_TYPE=None
 run cmake --build plain --target redlock_cli || fail "the fallbacks for other POSIX systems do not compile"
+! nm plain/libredlock.a | grep -q redlock__lease_check || fail "a build without tests and NDEBUG checks the invariants"
 
 if configure_parent -DHIREDIS_LAST=ON || ! grep -q 'Add hiredis before libredlock' log; then
     fail "two copies of hiredis were not reported"

@@ -246,8 +246,8 @@ START_TEST(test_broken_invariant_aborts_in_the_same_step)
     pid_t child;
     int status;
 
-#ifdef NDEBUG
-    SKIP("needs a build with assertions");
+#ifndef REDLOCK__CHECK_INVARIANTS
+    SKIP("needs -DREDLOCK_CHECK_INVARIANTS=ON");
 #endif
     child = fork();
     if (child == 0) {
