@@ -45,6 +45,12 @@ static void start_script(const char *script, int count)
     worker_wait(board, count);
 }
 
+static void start_service(const char *script, int count)
+{
+    START(&driver, "run", "--service", "-v", "--ttl", VIRTUAL_TTL, "k", "sh", "-c", script);
+    worker_wait(board, count);
+}
+
 /* Return the command's process. */
 static pid_t find_command(void)
 {
@@ -89,20 +95,27 @@ static void await_terms(int count)
         WAIT_UNTIL(board->workers[i].terms > 0);
 }
 
-/* ---- the command fails --------------------------------------------------- */
+/* ---- the command fails, or a service exits ------------------------------- */
 
 static const struct {
     const char *action;
     int status;
-} failures[] = {{"exit 1", 1}, {"exit 255", 255}, {"kill -KILL $$", 128 + SIGKILL}};
+    bool is_service;
+} endings[] = {
+    {"exit 1", 1, false}, {"exit 255", 255, false}, {"kill -KILL $$", 128 + SIGKILL, false},
+    {"exit 0", 0, true},  {"exit 1", 1, true},      {"kill -TERM $$", 128 + SIGTERM, true}};
 
-START_TEST(test_failure_terminates_and_then_kills_what_is_left)
+START_TEST(test_leftovers_are_terminated_and_then_killed)
 {
     char script[256];
 
     REQUIRE_LINUX("subreapers");
-    snprintf(script, sizeof script, "trap '%s' USR1; $WORKER c cg cd & wait", failures[_i].action);
-    start_script(script, 3);
+    snprintf(script, sizeof script, "trap '%s' USR1; $WORKER c cg %s & wait", endings[_i].action,
+             endings[_i].is_service ? "cd" : "c");
+    if (endings[_i].is_service)
+        start_service(script, 3);
+    else
+        start_script(script, 3);
     START(&other, "run", "--json", "k", "echo", "standby");
     driver_expect(&other, "\"waiting\"");
     kill(find_command(), SIGUSR1);
@@ -117,8 +130,8 @@ START_TEST(test_failure_terminates_and_then_kills_what_is_left)
         ck_assert(!driver_is_alive(board->workers[i].pid));
         ck_assert_int_eq(board->workers[i].terms, 1);
     }
-    ck_assert_int_eq(driver_wait(&driver), failures[_i].status);
-    driver_assert_output(&driver, "killing the background processes of the failed command");
+    ck_assert_int_eq(driver_wait(&driver), endings[_i].status);
+    driver_assert_output(&driver, "killing the background processes of the command");
     ck_assert_int_eq(driver_wait(&other), 0);
 }
 END_TEST
@@ -130,6 +143,55 @@ START_TEST(test_failure_does_not_wait_for_the_grace_period)
     expect_released(3);
     worker_wait_dead(board);
     ck_assert_int_eq(board->workers[1].signal, SIGTERM);
+}
+END_TEST
+
+/* The clock stands still, so the logger never runs out of time. */
+START_TEST(test_logger_of_a_failed_command_can_finish)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script("trap 'exit 3' USR1; $WORKER c & wait", 1);
+    virtual_time_stop();
+    kill(find_command(), SIGUSR1);
+    WAIT_UNTIL(driver_parent_of(driver_parent_of(board->workers[0].pid)) == driver.pid);
+    expect_held();
+    ck_assert_int_eq(board->workers[0].terms, 0);
+    board->stop = 1;
+    worker_wait_dead(board);
+    virtual_time_advance(0);
+    expect_released(3);
+    ck_assert_ptr_null(strstr(driver.err.bytes, "leaving"));
+}
+END_TEST
+
+START_TEST(test_failure_spares_daemons)
+{
+    char line[128];
+
+    REQUIRE_LINUX("subreapers");
+    start_script("trap 'exit 3' USR1; $WORKER c cd & wait", 2);
+    kill(find_command(), SIGUSR1);
+    await_terms(1);
+    virtual_time_advance(GRACE_NS);
+    expect_released(3);
+    ck_assert(driver_is_alive(board->workers[1].pid));
+    ck_assert_int_eq(board->workers[1].terms, 0);
+    snprintf(line, sizeof line, "1 daemon running without the lock 'k': test_cli_cli_jo (%d)\n",
+             board->workers[1].pid);
+    driver_assert_output(&driver, line);
+}
+END_TEST
+
+START_TEST(test_service_that_is_told_to_stop_is_not_killed)
+{
+    REQUIRE_LINUX("subreapers");
+    start_service("$WORKER c cd & wait", 2);
+    kill(driver.pid, SIGTERM);
+    await_terms(2);
+    driver_expect(&driver, LINGERING);
+    expect_survivors(2, 1);
+    board->stop = 1;
+    expect_released(128 + SIGTERM);
 }
 END_TEST
 
@@ -173,6 +235,17 @@ START_TEST(test_daemon_and_its_children_run_on_without_the_lock)
         ck_assert(driver_is_alive(board->workers[i].pid));
         ck_assert_int_eq(board->workers[i].terms, 0);
     }
+    driver_assert_output(&driver, "leaving 3 daemons running without the lock 'k': ");
+}
+END_TEST
+
+START_TEST(test_long_list_of_daemons_is_cut)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script("for i in $(seq 12); do setsid $WORKER - & done", 0);
+    expect_released(0);
+    driver_assert_output(&driver, "leaving 12 daemons");
+    driver_assert_output(&driver, "...\n");
 }
 END_TEST
 
@@ -365,11 +438,15 @@ static Suite *job_suite(void)
     Suite *suite = suite_create("cli job");
     TCase *tests = test_add_case(suite, "job", set_up, tear_down);
 
-    tcase_add_loop_test(tests, test_failure_terminates_and_then_kills_what_is_left, 0, 3);
+    tcase_add_loop_test(tests, test_leftovers_are_terminated_and_then_killed, 0, 6);
+    tcase_add_test(tests, test_logger_of_a_failed_command_can_finish);
+    tcase_add_test(tests, test_failure_spares_daemons);
+    tcase_add_test(tests, test_service_that_is_told_to_stop_is_not_killed);
     tcase_add_test(tests, test_failure_does_not_wait_for_the_grace_period);
     tcase_add_test(tests, test_reload_does_not_turn_a_later_failure_into_a_shutdown);
     tcase_add_test(tests, test_background_processes_keep_the_lock);
     tcase_add_test(tests, test_daemon_and_its_children_run_on_without_the_lock);
+    tcase_add_test(tests, test_long_list_of_daemons_is_cut);
     tcase_add_test(tests, test_background_process_that_becomes_a_daemon_frees_the_lock);
     tcase_add_test(tests, test_daemon_does_not_hide_a_chain_of_short_processes);
     tcase_add_loop_test(tests, test_sigterm_reaches_every_process_once, 0, 5);

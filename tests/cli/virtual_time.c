@@ -70,9 +70,14 @@ void virtual_time_stop_at(int64_t at_ns)
     shared->stopped_ns = at_ns;
 }
 
-void virtual_time_acquire(struct driver *driver, const char *const *args, int node_count)
+void virtual_time_stop(void)
 {
     shared->stopped_ns = virtual_clock_read(shared, clock_now_ns());
+}
+
+void virtual_time_acquire(struct driver *driver, const char *const *args, int node_count)
+{
+    virtual_time_stop();
     driver_start(driver, args);
     WAIT_UNTIL(servers_with_key("k") == node_count);
     shared->stopped_ns = 0;

@@ -33,6 +33,9 @@ void virtual_time_advance(int64_t ns);
 /* Move the clock forward to at_ns and stop it until the next virtual_time_advance(). */
 void virtual_time_stop_at(int64_t at_ns);
 
+/* Stop the clock until the next virtual_time_advance(). */
+void virtual_time_stop(void);
+
 /*
  * Start a command that acquires "k", and keep the clock stopped until node_count nodes have the
  * key. With a running clock, the CLI leaves out the nodes that are slow to connect.

@@ -83,6 +83,7 @@ static const struct option_spec options[] = {
     {"grace", 0, VALUE_DURATION, COMMAND_RUN, AT(grace_ms), 0, REDLOCK_MAX_TTL_MS},
     {"kill-after", 0, VALUE_DURATION, COMMAND_RUN, AT(kill_after_ms), 0, REDLOCK_MAX_TTL_MS},
     {"max-hold", 0, VALUE_DURATION, COMMAND_RUN, AT(max_hold_ms), 1, REDLOCK_MAX_WAIT_MS},
+    {"service", 0, VALUE_NONE, COMMAND_RUN, AT(service), 0, 0},
     {"min-hold", 0, VALUE_DURATION, RUN_OR_ACQUIRE, AT(min_hold_ms), 0, REDLOCK_MAX_TTL_MS},
     {"label", 0, VALUE_TEXT, RUN_OR_ACQUIRE, AT(label), 0, 0},
     {"key", 0, VALUE_KEY, RUN_OR_ACQUIRE | WITH_TICKET, 0, 0, 0},

@@ -49,6 +49,7 @@ struct cli_args {
     int64_t fence;                            /* run, acquire: with a fencing token */
     int64_t assume_no_locks, recover_fencing; /* init */
     int64_t limit;                            /* run, show: permits, or 0 for a lock */
+    int64_t service;                          /* run */
     int64_t force;                            /* release */
     int64_t busy_status;                      /* -E */
 

@@ -59,7 +59,9 @@ static const char run_page[] =
     "                           (default: TTL / 5)\n"
     "      --kill-after DUR     if the key is lost, send SIGTERM and delay SIGKILL;\n"
     "                           CMD may then overlap the next owner (default: 0)\n"
-    "      --max-hold DUR       terminate CMD to limit how long the lock is held\n";
+    "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
+    "      --service            however CMD exits, terminate all that it leaves,\n"
+    "                           so that a standby can take over\n";
 
 static const char run_details_page[] =
     "\n"
@@ -69,10 +71,10 @@ static const char run_details_page[] =
     "expect. If the nodes lose the key, another owner may start at once, so CMD gets\n"
     "SIGKILL without a grace period.\n"
     "\n"
-    "If CMD succeeds, the lock is kept until its background processes have exited,\n"
-    "except daemons. If it fails, they all get SIGTERM, and SIGKILL after the grace\n"
-    "period. A SIGTERM to redlock goes once to CMD and its descendants, and the lock\n"
-    "is kept until they have exited.\n"
+    "If CMD succeeds, the lock is kept until its background processes have exited.\n"
+    "If it fails, they get SIGTERM after 1s, and SIGKILL after the grace period.\n"
+    "Without --service, daemons are left running in both cases. A SIGTERM to redlock\n"
+    "goes once to CMD and its descendants, and the lock is kept until they exit.\n"
     "\n"
     "Exit status: that of CMD, 69 no quorum, 73 lock lost, 75 busy, 78 misconfigured.\n";
 

@@ -8,7 +8,7 @@
 
 enum ipc_kind {
     /* supervisor to watchdog */
-    IPC_LOCK = 1, /* value: index of a key; owner, fence, permit */
+    IPC_LOCK = 1, /* value: index of a key; text: its value; fence, permit */
     IPC_START,    /* fork the command: deadline_ns */
     IPC_GO,       /* the terminal is ready, so exec the command */
     IPC_DEADLINE, /* the deadline changed: deadline_ns */
@@ -20,7 +20,8 @@ enum ipc_kind {
     IPC_NO_EXEC,          /* value: errno of exec */
     IPC_STOPPED,          /* value: the signal that stopped the command */
     IPC_LINGERING,        /* descendants outlive the command; value: as in IPC_EXITED */
-    IPC_LEFTOVERS_KILLED, /* KILL was sent to what a failed command left */
+    IPC_LEFTOVERS_KILLED, /* KILL was sent to what the command left */
+    IPC_DAEMONS,          /* value: number of processes that are left running; text: their names */
     IPC_TERMINATING,      /* TERM was sent: deadline_ns in force */
     IPC_KILLED,           /* KILL was sent: deadline_ns in force */
     IPC_EXITED            /* value: exit status, or the negated signal number */
@@ -32,7 +33,7 @@ struct ipc_message {
     int64_t deadline_ns;
     int64_t fence;  /* fencing token, or 0 */
     int64_t permit; /* number of the permit, or 0 */
-    char owner[REDLOCK_OWNER_LEN];
+    char text[REDLOCK_OWNER_LEN];
 };
 
 /* Create a close-on-exec socket pair. Return 0, or -1 and set errno. */

@@ -15,6 +15,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
@@ -43,6 +44,8 @@ struct processes {
     struct process *list; /* sorted by ID */
     size_t count, capacity;
 };
+
+static const struct kill_targets nobody;
 
 /* ---- lists --------------------------------------------------------------- */
 
@@ -178,6 +181,11 @@ static bool is_dead(const struct process *process)
     return (process->stat.state == 'Z' || process->stat.state == 'X') && process->stat.threads <= 1;
 }
 
+static bool is_daemon(const struct process *process)
+{
+    return process->stat.session != getsid(0);
+}
+
 /* Return true if this process has a live child, as a subreaper does while any descendant is alive.
  * The arguments select children as in waitid(). Without WEXITED, Linux does not count zombies. */
 static bool has_live_child(idtype_t type, pid_t id)
@@ -257,7 +265,7 @@ static void signal_once(struct kill_targets *signalled, pid_t target, int number
 /* Signal the descendants that `signalled` does not spare, and add them to it. The scan precedes the
  * first signal, so it cannot find a process that was started in response. */
 static void signal_tree(const struct process_tree *tree, pid_t leader, int number,
-                        struct kill_targets *signalled)
+                        enum process_tree_scope scope, struct kill_targets *signalled)
 {
     struct processes all = {0};
 
@@ -268,25 +276,28 @@ static void signal_tree(const struct process_tree *tree, pid_t leader, int numbe
     for (size_t i = 0; i < all.count; i++) {
         const struct process *process = &all.list[i];
 
-        if (process->descendant && !process->spared && !is_dead(process) &&
-            process->stat.group != leader && !(process->nested && number == SIGTERM))
+        if (!process->descendant || process->spared || is_dead(process) ||
+            (process->nested && number == SIGTERM) ||
+            (scope == PROCESS_TREE_EXCEPT_DAEMONS && is_daemon(process)))
+            continue;
+        if (process->stat.group != leader)
             signal_once(signalled, choose_target(&all, process), number);
     }
     free(all.list);
 }
 
-void process_tree_terminate(struct process_tree *tree, pid_t leader)
+void process_tree_terminate(struct process_tree *tree, pid_t leader, enum process_tree_scope scope)
 {
-    signal_tree(tree, leader, SIGTERM, &tree->terminated);
+    signal_tree(tree, leader, SIGTERM, scope, &tree->terminated);
 }
 
-void process_tree_kill(const struct process_tree *tree, pid_t leader)
+void process_tree_kill(const struct process_tree *tree, pid_t leader, enum process_tree_scope scope)
 {
     struct kill_targets killed = {0};
 
     if (leader > 0) /* The deadline is near, so do not wait for the scan. */
         kill(-leader, SIGKILL);
-    signal_tree(tree, leader, SIGKILL, &killed);
+    signal_tree(tree, leader, SIGKILL, scope, &killed);
     free(killed.list);
 }
 
@@ -294,10 +305,9 @@ void process_tree_kill(const struct process_tree *tree, pid_t leader)
 
 enum process_tree_state process_tree_reap(const struct process_tree *tree, pid_t leader)
 {
-    static const struct kill_targets nobody;
     struct processes all = {0};
     size_t daemons = 0, others = 0;
-    pid_t self = getpid(), session = getsid(0);
+    pid_t self = getpid();
 
     if (tree->group_only)
         return PROCESS_TREE_UNKNOWN;
@@ -318,10 +328,10 @@ enum process_tree_state process_tree_reap(const struct process_tree *tree, pid_t
             continue;
         if (is_dead(process))
             waitpid(process->pid, NULL, WNOHANG);
-        if (process->stat.session == session)
-            others++;
-        else
+        if (is_daemon(process))
             daemons++;
+        else
+            others++;
     }
     free(all.list);
 
@@ -331,4 +341,28 @@ enum process_tree_state process_tree_reap(const struct process_tree *tree, pid_t
     if (daemons > 0 && others == 0 && !has_live_child(P_PGID, leader))
         return PROCESS_TREE_DAEMONS;
     return PROCESS_TREE_ALIVE;
+}
+
+int process_tree_describe(const struct process_tree *tree, char *text, size_t size)
+{
+    struct processes all = {0};
+    size_t used = 0;
+    int count = 0;
+
+    if (read_all(&all))
+        mark_descendants(tree, &all, &nobody);
+    for (size_t i = 0; i < all.count; i++) {
+        const struct process *process = &all.list[i];
+
+        if (!process->descendant || is_dead(process))
+            continue;
+        if (used < size)
+            used += (size_t)snprintf(text + used, size - used, "%s%s (%ld)", count > 0 ? ", " : "",
+                                     process->stat.name, (long)process->pid);
+        count++;
+    }
+    free(all.list);
+    if (used >= size)
+        memcpy(text + size - sizeof "...", "...", sizeof "...");
+    return count;
 }

@@ -30,9 +30,15 @@ struct process_tree {
     struct kill_targets terminated; /* these have had SIGTERM; kept until this process exits */
 };
 
+/* A daemon is a descendant in another session. */
+enum process_tree_scope {
+    PROCESS_TREE_ALL,
+    PROCESS_TREE_EXCEPT_DAEMONS
+};
+
 enum process_tree_state {
     PROCESS_TREE_EMPTY,
-    PROCESS_TREE_DAEMONS, /* all remaining descendants are in other sessions */
+    PROCESS_TREE_DAEMONS, /* all remaining descendants are daemons */
     PROCESS_TREE_ALIVE,
     PROCESS_TREE_UNKNOWN /* this system cannot tell */
 };
@@ -43,13 +49,18 @@ void process_tree_adopt(struct process_tree *tree);
 /* Send SIGTERM and SIGCONT to each process group that has not had them. Spare the descendants of a
  * process that has had them, because they may be doing its cleanup. Also spare the job of a nested
  * run, which passes the signal on. */
-void process_tree_terminate(struct process_tree *tree, pid_t leader);
+void process_tree_terminate(struct process_tree *tree, pid_t leader, enum process_tree_scope scope);
 
 /* Send SIGKILL to each process group. Repeat the call until the tree is empty. */
-void process_tree_kill(const struct process_tree *tree, pid_t leader);
+void process_tree_kill(const struct process_tree *tree, pid_t leader,
+                       enum process_tree_scope scope);
 
 /* Reap dead children except `leader`, whose zombie prevents reuse of the group ID, and return what
  * is left. While processes are exiting, the result can be PROCESS_TREE_ALIVE once too often. */
 enum process_tree_state process_tree_reap(const struct process_tree *tree, pid_t leader);
+
+/* List the live descendants as "NAME (PID), ...", cutting the text to `size`. Return their number.
+ */
+int process_tree_describe(const struct process_tree *tree, char *text, size_t size);
 
 #endif

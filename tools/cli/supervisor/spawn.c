@@ -72,10 +72,10 @@ static int set_environment(const struct watchdog_config *config, const struct ip
         snprintf(number, sizeof number, "%" PRId64, locks[i].permit);
         snprintf(fence, sizeof fence, "%" PRId64, locks[i].fence);
         if (set_key_variable("REDLOCK_KEY", i, key) != 0 ||
-            set_key_variable("REDLOCK_OWNER", i, key ? locks[i].owner : NULL) != 0 ||
+            set_key_variable("REDLOCK_OWNER", i, key ? locks[i].text : NULL) != 0 ||
             set_key_variable("REDLOCK_FENCE", i, locks[i].fence > 0 ? fence : NULL) != 0 ||
             set_key_variable("REDLOCK_PERMIT", i, locks[i].permit > 0 ? number : NULL) != 0 ||
-            (key && append_outer(locks[i].owner) != 0))
+            (key && append_outer(locks[i].text) != 0))
             return -1;
     }
     return 0;

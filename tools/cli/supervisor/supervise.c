@@ -366,6 +366,17 @@ static void on_lingering(struct supervisor *supervisor, int status)
                   quoted_key(supervisor, key));
 }
 
+static void on_daemons(const struct supervisor *supervisor, const struct ipc_message *message)
+{
+    char key[FORMAT_QUOTED_LEN], names[FORMAT_QUOTED_LEN];
+
+    print_event(supervisor, "daemons", "count", message->value);
+    message_print(supervisor->args, "leaving %d %s running without the lock %s: %s",
+                  (int)message->value, message->value == 1 ? "daemon" : "daemons",
+                  quoted_key(supervisor, key),
+                  format_escape(message->text, strlen(message->text), names));
+}
+
 static void on_ended(struct supervisor *supervisor, int status)
 {
     supervisor->ended = 1;
@@ -396,8 +407,11 @@ static void on_message(struct supervisor *supervisor, const struct ipc_message *
         break;
     case IPC_LEFTOVERS_KILLED:
         print_event(supervisor, "leftovers_killed", NULL, 0);
-        message_print(supervisor->args, "killing the background processes of the failed command: "
+        message_print(supervisor->args, "killing the background processes of the command: "
                                         "they are still running after SIGTERM");
+        break;
+    case IPC_DAEMONS:
+        on_daemons(supervisor, message);
         break;
     case IPC_TERMINATING:
         if (supervisor->backup.state == KILL_TIMER_RUNNING)
@@ -445,7 +459,7 @@ static void take_over(struct supervisor *supervisor)
     for (;;) {
         enum process_tree_state state;
 
-        process_tree_kill(&supervisor->tree, supervisor->group);
+        process_tree_kill(&supervisor->tree, supervisor->group, PROCESS_TREE_ALL);
         state = process_tree_reap(&supervisor->tree, supervisor->group);
         if (state == PROCESS_TREE_EMPTY || state == PROCESS_TREE_UNKNOWN)
             break;
@@ -514,8 +528,7 @@ static int send_locks(const struct supervisor *supervisor)
         message.permit = permit_number(supervisor->args, supervisor->locks[i]);
         if (supervisor->args->fence)
             message.fence = redlock_fencing_token(supervisor->locks[i]);
-        if (redlock_owner(supervisor->locks[i], message.owner, sizeof message.owner) !=
-                REDLOCK_OK ||
+        if (redlock_owner(supervisor->locks[i], message.text, sizeof message.text) != REDLOCK_OK ||
             ipc_send(supervisor->channel, &message) != 0)
             return -1;
     }

@@ -10,15 +10,17 @@
  * last, because its zombie prevents reuse of the process group ID.
  *
  *     Event                 SIGTERM                              SIGKILL
- *     the command succeeds  none; daemons leave the job          none
- *     the command fails     at once                              after the grace period
+ *     the command succeeds  none                                 none
+ *     the command fails     after a second                       a grace period later
+ *     a service exits       after a second                       a grace period later
  *     shutdown by SIGTERM   at once                              none
  *     other shutdown        a grace period after the command     none
  *     the lock ends         see kill_timer.h                     see kill_timer.h
  *     the supervisor dies   none                                 at once
  *
- * Both signals go to the whole job, and no process group gets SIGTERM twice. Other signals are
- * forwarded to the command's process group, as a terminal would send them.
+ * In the first two cases, daemons leave the job. Both signals go to the whole job, and no process
+ * group gets SIGTERM twice. Other signals are forwarded to the command's process group, as a
+ * terminal would send them.
  */
 #include "cli/supervisor/watchdog.h"
 
@@ -48,6 +50,7 @@
 #define MAX_SCAN_INTERVAL_NS (1024 * CLOCK_NS_PER_MS)
 #define RESEND_INTERVAL_NS (50 * CLOCK_NS_PER_MS) /* while the supervisor's socket is full */
 #define NOTICE_DELAY_NS (1000 * CLOCK_NS_PER_MS)  /* descendants that exit soon cause no message */
+#define DRAIN_DELAY_NS (1000 * CLOCK_NS_PER_MS)   /* for a logger to finish before SIGTERM */
 
 struct watchdog {
     const struct watchdog_config *config;
@@ -65,8 +68,8 @@ struct watchdog {
     bool killing;             /* SIGKILL is repeated until the job has ended */
     bool job_ended;           /* no process needs the lock any more */
     bool reported;            /* IPC_EXITED has been sent */
-    int64_t terminate_ns;     /* time of the next SIGTERM in a shutdown */
-    int64_t kill_ns;          /* time of SIGKILL for what a failed command has left */
+    int64_t terminate_ns;     /* time of the next SIGTERM, unless the lock ends */
+    int64_t kill_ns;          /* time of SIGKILL for what the command has left */
     int64_t notice_ns;        /* time of IPC_LINGERING */
     int64_t scan_interval_ns; /* time until the next search for descendants */
 };
@@ -79,11 +82,23 @@ static int send_to_supervisor(struct watchdog *watchdog, enum ipc_kind kind, int
     return watchdog->supervisor_fd < 0 ? -1 : ipc_send(watchdog->supervisor_fd, &message);
 }
 
-/* Return true if the command has succeeded and nothing has asked the job to stop. */
-static bool has_succeeded(const struct watchdog *watchdog)
+/* Return true if daemons have left the job, because its command has ended by itself. */
+static bool spares_daemons(const struct watchdog *watchdog)
 {
-    return watchdog->ended && watchdog->status == 0 && !watchdog->shutting_down &&
+    return watchdog->ended && !watchdog->config->args->service && !watchdog->shutting_down &&
            watchdog->timer.state == KILL_TIMER_RUNNING;
+}
+
+/* Send SIGTERM or SIGKILL to the job. */
+static void signal_job(struct watchdog *watchdog, int number)
+{
+    enum process_tree_scope scope =
+        spares_daemons(watchdog) ? PROCESS_TREE_EXCEPT_DAEMONS : PROCESS_TREE_ALL;
+
+    if (number == SIGTERM)
+        process_tree_terminate(&watchdog->tree, watchdog->command, scope);
+    else
+        process_tree_kill(&watchdog->tree, watchdog->command, scope);
 }
 
 /* ---- time ---------------------------------------------------------------- */
@@ -131,7 +146,7 @@ static int64_t next_ns(const struct watchdog *watchdog, int64_t now_ns)
     if (watchdog->job_ended)
         return watchdog->reported ? CLOCK_NEVER : now_ns + RESEND_INTERVAL_NS;
     /* No signal announces a process that has escaped SIGKILL or has become a daemon. */
-    if (watchdog->killing || has_succeeded(watchdog))
+    if (watchdog->killing || spares_daemons(watchdog))
         at_ns = earlier(at_ns, now_ns + watchdog->scan_interval_ns);
     return earlier(at_ns, earlier(watchdog->terminate_ns, watchdog->kill_ns));
 }
@@ -188,17 +203,20 @@ static void handle_exit(struct watchdog *watchdog, int status, int64_t now_ns)
 {
     /* Signals from a terminal bypass the supervisor, so only the status reveals them. */
     int signal_number = status < 0 ? -status : status - CLI_SIGNAL_BASE;
+    bool is_service = watchdog->config->args->service > 0;
 
     watchdog->ended = true;
     watchdog->status = status;
     watchdog->notice_ns = now_ns + NOTICE_DELAY_NS;
     if (watchdog->timer.state != KILL_TIMER_RUNNING)
         return; /* The end of the lock has already set the times of both signals. */
-    if (watchdog->shutting_down || signals_is_shutdown(signal_number)) {
+    if (watchdog->shutting_down || (!is_service && signals_is_shutdown(signal_number))) {
         shut_down(watchdog, now_ns);
-    } else if (status != 0) {
-        process_tree_terminate(&watchdog->tree, watchdog->command);
-        watchdog->kill_ns = now_ns + watchdog->config->grace_ns;
+    } else if (is_service || status != 0) {
+        /* Where descendants cannot be awaited, the job ends now. */
+        watchdog->terminate_ns = watchdog->tree.group_only ? now_ns : now_ns + DRAIN_DELAY_NS;
+        watchdog->kill_ns = watchdog->terminate_ns + watchdog->config->grace_ns;
+        watchdog->notice_ns = watchdog->terminate_ns + NOTICE_DELAY_NS;
     }
 }
 
@@ -219,6 +237,15 @@ static void poll_command(struct watchdog *watchdog, int64_t now_ns)
     handle_exit(watchdog, info.si_code == CLD_EXITED ? info.si_status : -info.si_status, now_ns);
 }
 
+static void report_daemons(const struct watchdog *watchdog)
+{
+    struct ipc_message message = {.kind = IPC_DAEMONS};
+
+    message.value = process_tree_describe(&watchdog->tree, message.text, sizeof message.text);
+    if (message.value > 0 && watchdog->supervisor_fd >= 0)
+        ipc_send(watchdog->supervisor_fd, &message);
+}
+
 /* Reap the descendants of a command that has exited, and decide whether the job has ended. */
 static void poll_descendants(struct watchdog *watchdog)
 {
@@ -227,7 +254,9 @@ static void poll_descendants(struct watchdog *watchdog)
         watchdog->job_ended = true;
         break;
     case PROCESS_TREE_DAEMONS:
-        watchdog->job_ended = has_succeeded(watchdog);
+        watchdog->job_ended = spares_daemons(watchdog);
+        if (watchdog->job_ended)
+            report_daemons(watchdog);
         break;
     case PROCESS_TREE_ALIVE:
         break;
@@ -241,7 +270,7 @@ static void poll_descendants(struct watchdog *watchdog)
 
 static void start_killing(struct watchdog *watchdog, enum ipc_kind report)
 {
-    process_tree_kill(&watchdog->tree, watchdog->command);
+    signal_job(watchdog, SIGKILL);
     send_to_supervisor(watchdog, report, 0);
     watchdog->killing = true;
     watchdog->kill_ns = CLOCK_NEVER;
@@ -252,10 +281,10 @@ static void start_killing(struct watchdog *watchdog, enum ipc_kind report)
 static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
 {
     if (watchdog->killing)
-        process_tree_kill(&watchdog->tree, watchdog->command);
+        signal_job(watchdog, SIGKILL);
     switch (kill_timer_due(&watchdog->timer, now_ns)) {
     case KILL_TIMER_TERMINATE:
-        process_tree_terminate(&watchdog->tree, watchdog->command);
+        signal_job(watchdog, SIGTERM);
         send_to_supervisor(watchdog, IPC_TERMINATING, 0);
         break;
     case KILL_TIMER_KILL:
@@ -265,8 +294,8 @@ static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
         break;
     }
     if (now_ns >= watchdog->terminate_ns) {
-        process_tree_terminate(&watchdog->tree, watchdog->command);
-        /* No SIGKILL follows, so look again for groups that were created during the scan. */
+        signal_job(watchdog, SIGTERM);
+        /* Look again for groups that were created during the scan. */
         watchdog->terminate_ns = now_ns + MAX_SCAN_INTERVAL_NS;
     }
 }
@@ -279,20 +308,20 @@ static void handle_loss(struct watchdog *watchdog, int64_t now_ns)
     kill_timer_kill_by(&watchdog->timer,
                        now_ns + clock_ms_to_ns(watchdog->config->args->kill_after_ms));
     if (was_running && now_ns < watchdog->timer.kill_ns) {
-        process_tree_terminate(&watchdog->tree, watchdog->command);
+        signal_job(watchdog, SIGTERM);
         send_to_supervisor(watchdog, IPC_TERMINATING, 0);
     }
 }
 
 static void forward_signal(struct watchdog *watchdog, int number, int64_t now_ns)
 {
-    if (number == SIGTERM)
-        process_tree_terminate(&watchdog->tree, watchdog->command);
-    else if (number != SIGTSTP || !watchdog->ended) /* Only the command's stop can be noticed. */
-        kill(-watchdog->command, number);
     /* Services take SIGHUP and SIGQUIT as other requests too, so their status has to decide. */
     if (number == SIGTERM || number == SIGINT)
         shut_down(watchdog, now_ns);
+    if (number == SIGTERM)
+        signal_job(watchdog, SIGTERM);
+    else if (number != SIGTSTP || !watchdog->ended) /* Only the command's stop can be noticed. */
+        kill(-watchdog->command, number);
 }
 
 /* Send the signals and messages that are due while the job runs. */
