@@ -412,6 +412,41 @@ START_TEST(test_sigterm_ends_a_job_that_keeps_forking)
 }
 END_TEST
 
+/* ---- other users --------------------------------------------------------- */
+
+/* Without CAP_KILL, root may not signal other users, as a user may not signal sudo. */
+START_TEST(test_refused_signal_is_reported)
+{
+    static const char script[] =
+        "exec setpriv --bounding-set -kill --inh-caps -kill $REDLOCK run --ttl " VIRTUAL_TTL
+        " --max-hold 3m k "
+        "env -u LD_PRELOAD setpriv --reuid 65534 sh -c 'echo $$ ready; exec sleep 100'";
+    char text[64];
+    pid_t command;
+
+    REQUIRE_LINUX("capabilities");
+    if (geteuid() != 0)
+        SKIP("changing the user needs root");
+    driver_start_program(&driver, ARGS("sh", "-c", script), 0);
+    driver_expect(&driver, " ready");
+    command = (pid_t)strtol(driver.out.bytes, NULL, 10);
+    snprintf(text, sizeof text, "not permitted to signal process %ld,", (long)command);
+    kill(driver.pid, SIGHUP);
+    driver_expect(&driver, text);
+    virtual_time_advance(GRACE_NS / 2);
+    driver_expect_times(&driver, text, 2);
+    driver_expect(&driver, "reached --max-hold");
+    if (_i == 0)
+        virtual_time_advance(GRACE_NS);
+    else
+        kill(driver_parent_of(command), SIGKILL);
+    driver_expect_times(&driver, text, 3);
+    kill(command, SIGKILL);
+    expect_released(73);
+    ck_assert_int_eq(driver_count(driver.err.bytes, text), 3);
+}
+END_TEST
+
 /* ---- other children ------------------------------------------------------ */
 
 /* Children inherited through exec are like the orphans that PID 1 adopts. */
@@ -455,6 +490,7 @@ static Suite *job_suite(void)
     tcase_add_test(tests, test_ctrl_c_lets_a_worker_finish_its_cleanup);
     tcase_add_test(tests, test_ctrl_c_ends_background_processes_that_ignore_it);
     tcase_add_test(tests, test_sigterm_ends_a_job_that_keeps_forking);
+    tcase_add_loop_test(tests, test_refused_signal_is_reported, 0, 2);
     tcase_add_loop_test(tests, test_owner_and_standby_reap_children_that_they_did_not_start, 0, 2);
     return suite;
 }

@@ -22,6 +22,7 @@ enum ipc_kind {
     IPC_LINGERING,        /* descendants outlive the command; value: as in IPC_EXITED */
     IPC_LEFTOVERS_KILLED, /* KILL was sent to what the command left */
     IPC_DAEMONS,          /* value: number of processes that are left running; text: their names */
+    IPC_REFUSED,          /* value: a process that the watchdog may not signal */
     IPC_TERMINATING,      /* TERM was sent: deadline_ns in force */
     IPC_KILLED,           /* KILL was sent: deadline_ns in force */
     IPC_EXITED            /* value: exit status, or the negated signal number */

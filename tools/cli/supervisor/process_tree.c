@@ -263,11 +263,13 @@ static void signal_once(struct kill_targets *signalled, pid_t target, int number
 }
 
 /* Signal the descendants that `signalled` does not spare, and add them to it. The scan precedes the
- * first signal, so it cannot find a process that was started in response. */
-static void signal_tree(const struct process_tree *tree, pid_t leader, int number,
-                        enum process_tree_scope scope, struct kill_targets *signalled)
+ * first signal, so it cannot find a process that was started in response. Return a descendant that
+ * refuses signals, or 0. */
+static pid_t signal_tree(const struct process_tree *tree, pid_t leader, int number,
+                         enum process_tree_scope scope, struct kill_targets *signalled)
 {
     struct processes all = {0};
+    pid_t refused = 0;
 
     if (!tree->group_only && has_live_child(P_ALL, 0) && read_all(&all))
         mark_descendants(tree, &all, signalled);
@@ -282,23 +284,30 @@ static void signal_tree(const struct process_tree *tree, pid_t leader, int numbe
             continue;
         if (process->stat.group != leader)
             signal_once(signalled, choose_target(&all, process), number);
+        /* A signal to a group succeeds if it reaches any member. */
+        if (refused == 0 && kill(process->pid, 0) != 0 && errno == EPERM)
+            refused = process->pid;
     }
     free(all.list);
+    return refused;
 }
 
-void process_tree_terminate(struct process_tree *tree, pid_t leader, enum process_tree_scope scope)
+pid_t process_tree_terminate(struct process_tree *tree, pid_t leader, enum process_tree_scope scope)
 {
-    signal_tree(tree, leader, SIGTERM, scope, &tree->terminated);
+    return signal_tree(tree, leader, SIGTERM, scope, &tree->terminated);
 }
 
-void process_tree_kill(const struct process_tree *tree, pid_t leader, enum process_tree_scope scope)
+pid_t process_tree_kill(const struct process_tree *tree, pid_t leader,
+                        enum process_tree_scope scope)
 {
     struct kill_targets killed = {0};
+    pid_t refused;
 
     if (leader > 0) /* The deadline is near, so do not wait for the scan. */
         kill(-leader, SIGKILL);
-    signal_tree(tree, leader, SIGKILL, scope, &killed);
+    refused = signal_tree(tree, leader, SIGKILL, scope, &killed);
     free(killed.list);
+    return refused;
 }
 
 /* ---- waiting ------------------------------------------------------------- */

@@ -48,12 +48,14 @@ void process_tree_adopt(struct process_tree *tree);
 
 /* Send SIGTERM and SIGCONT to each process group that has not had them. Spare the descendants of a
  * process that has had them, because they may be doing its cleanup. Also spare the job of a nested
- * run, which passes the signal on. */
-void process_tree_terminate(struct process_tree *tree, pid_t leader, enum process_tree_scope scope);
+ * run, which passes the signal on. Return a process that this one may not signal, or 0. */
+pid_t process_tree_terminate(struct process_tree *tree, pid_t leader,
+                             enum process_tree_scope scope);
 
-/* Send SIGKILL to each process group. Repeat the call until the tree is empty. */
-void process_tree_kill(const struct process_tree *tree, pid_t leader,
-                       enum process_tree_scope scope);
+/* Send SIGKILL to each process group. Repeat the call until the tree is empty. Return a process
+ * that this one may not signal, or 0. */
+pid_t process_tree_kill(const struct process_tree *tree, pid_t leader,
+                        enum process_tree_scope scope);
 
 /* Reap dead children except `leader`, whose zombie prevents reuse of the group ID, and return what
  * is left. While processes are exiting, the result can be PROCESS_TREE_ALIVE once too often. */

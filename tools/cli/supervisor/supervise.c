@@ -222,6 +222,15 @@ static void report_termination(struct supervisor *supervisor, const char *action
     supervisor->lock_ended = 1;
 }
 
+static void report_refusal(const struct supervisor *supervisor, pid_t pid)
+{
+    print_event(supervisor, "refused", "pid", pid);
+    message_print(supervisor->args,
+                  "not permitted to signal process %ld, which keeps running even if the lock ends. "
+                  "Stop it as its own user, and start redlock as that user next time",
+                  (long)pid);
+}
+
 /* ---- job control --------------------------------------------------------- */
 
 static void resume_command(struct supervisor *supervisor)
@@ -413,6 +422,9 @@ static void on_message(struct supervisor *supervisor, const struct ipc_message *
     case IPC_DAEMONS:
         on_daemons(supervisor, message);
         break;
+    case IPC_REFUSED:
+        report_refusal(supervisor, message->value);
+        break;
     case IPC_TERMINATING:
         if (supervisor->backup.state == KILL_TIMER_RUNNING)
             supervisor->backup.state = KILL_TIMER_TERMINATING; /* ignore later renewals */
@@ -448,6 +460,7 @@ static int command_status(const struct supervisor *supervisor)
 static void take_over(struct supervisor *supervisor)
 {
     int interval_ms = MIN_KILL_INTERVAL_MS;
+    pid_t refused = 0;
 
     pthread_mutex_lock(&supervisor->mutex);
     close(supervisor->channel);
@@ -457,10 +470,13 @@ static void take_over(struct supervisor *supervisor)
     kill(supervisor->watchdog, SIGKILL);
     waitpid(supervisor->watchdog, NULL, 0);
     for (;;) {
-        enum process_tree_state state;
+        pid_t pid = process_tree_kill(&supervisor->tree, supervisor->group, PROCESS_TREE_ALL);
+        enum process_tree_state state = process_tree_reap(&supervisor->tree, supervisor->group);
 
-        process_tree_kill(&supervisor->tree, supervisor->group, PROCESS_TREE_ALL);
-        state = process_tree_reap(&supervisor->tree, supervisor->group);
+        if (refused == 0 && pid != 0) {
+            refused = pid;
+            report_refusal(supervisor, pid);
+        }
         if (state == PROCESS_TREE_EMPTY || state == PROCESS_TREE_UNKNOWN)
             break;
         poll(NULL, 0, interval_ms);

@@ -64,6 +64,7 @@ struct watchdog {
     int exec_fd;              /* channel to the command before exec, -1: none */
     bool ended;               /* the command has exited, and status is valid */
     int status;               /* as in IPC_EXITED */
+    int refused_signal;       /* the last one reported by IPC_REFUSED */
     bool shutting_down;       /* somebody has asked the job to stop */
     bool killing;             /* SIGKILL is repeated until the job has ended */
     bool job_ended;           /* no process needs the lock any more */
@@ -89,6 +90,15 @@ static bool spares_daemons(const struct watchdog *watchdog)
            watchdog->timer.state == KILL_TIMER_RUNNING;
 }
 
+/* Report that a process has refused a signal, unless `pid` is 0 or the signal is a repetition. */
+static void report_refusal(struct watchdog *watchdog, int number, pid_t pid)
+{
+    if (pid == 0 || number == watchdog->refused_signal)
+        return;
+    watchdog->refused_signal = number;
+    send_to_supervisor(watchdog, IPC_REFUSED, pid);
+}
+
 /* Send SIGTERM or SIGKILL to the job. */
 static void signal_job(struct watchdog *watchdog, int number)
 {
@@ -96,9 +106,11 @@ static void signal_job(struct watchdog *watchdog, int number)
         spares_daemons(watchdog) ? PROCESS_TREE_EXCEPT_DAEMONS : PROCESS_TREE_ALL;
 
     if (number == SIGTERM)
-        process_tree_terminate(&watchdog->tree, watchdog->command, scope);
+        report_refusal(watchdog, number,
+                       process_tree_terminate(&watchdog->tree, watchdog->command, scope));
     else
-        process_tree_kill(&watchdog->tree, watchdog->command, scope);
+        report_refusal(watchdog, number,
+                       process_tree_kill(&watchdog->tree, watchdog->command, scope));
 }
 
 /* ---- time ---------------------------------------------------------------- */
@@ -320,8 +332,11 @@ static void forward_signal(struct watchdog *watchdog, int number, int64_t now_ns
         shut_down(watchdog, now_ns);
     if (number == SIGTERM)
         signal_job(watchdog, SIGTERM);
-    else if (number != SIGTSTP || !watchdog->ended) /* Only the command's stop can be noticed. */
-        kill(-watchdog->command, number);
+    else if (number == SIGTSTP && watchdog->ended) /* Only the command's stop can be noticed. */
+        return;
+    else if (kill(-watchdog->command, number) != 0 && errno == EPERM && !watchdog->ended &&
+             signals_is_terminating(number))
+        report_refusal(watchdog, number, watchdog->command);
 }
 
 /* Send the signals and messages that are due while the job runs. */
