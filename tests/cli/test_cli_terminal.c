@@ -250,6 +250,40 @@ START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
 }
 END_TEST
 
+/* The workers outlive the command. Ctrl-Z comes before or after redlock has taken the terminal
+ * back. */
+START_TEST(test_ctrl_z_after_ctrl_c_returns_the_prompt)
+{
+    char line[2048];
+    pid_t command;
+
+    REQUIRE_LINUX("subreapers");
+    snprintf(line, sizeof line,
+             "%s run --ttl " VIRTUAL_TTL " k -- sh -c '%s --worker %s %s & wait'\n",
+             REDLOCK_CLI_PATH, worker_program(), worker_board_path(), _i == 2 ? "sg" : "s");
+    start_shell();
+    type_line(line);
+    worker_wait(board, 1);
+    command = driver_parent_of(board->workers[0].pid);
+    if (_i == 0)
+        virtual_time_stop();
+    driver_type(&driver, CTRL_C);
+    WAIT_UNTIL(!driver_is_alive(command));
+    if (_i > 0)
+        driver_expect(&driver, "until its background processes exit");
+    driver_type(&driver, CTRL_Z);
+    driver_expect(&driver, "Stopped");
+    virtual_time_advance(0);
+    expect_status(128 + SIGTSTP);
+    type_line("fg\n");
+    expect_running();
+    board->stop = 1;
+    expect_status(128 + SIGINT);
+    ck_assert_int_eq(RUN(&other, "show", "k"), 1);
+    exit_shell(0);
+}
+END_TEST
+
 START_TEST(test_a_job_left_stopped_ends_with_its_lock)
 {
     char run[1024];
@@ -394,6 +428,7 @@ static Suite *terminal_suite(void)
     tcase_add_loop_test(tests, test_ctrl_c_ends_a_loop, 0, 2);
     tcase_add_test(tests, test_ctrl_backslash_ends_the_command);
     tcase_add_test(tests, test_ctrl_z_stops_the_job_and_fg_continues_it);
+    tcase_add_loop_test(tests, test_ctrl_z_after_ctrl_c_returns_the_prompt, 0, 3);
     tcase_add_test(tests, test_a_job_left_stopped_ends_with_its_lock);
     tcase_add_test(tests, test_a_pipeline_stays_in_the_foreground);
     tcase_add_test(tests, test_a_command_in_a_pipeline_gets_the_terminal_when_it_reads);

@@ -291,7 +291,7 @@ static int get_terminal_signal(const struct supervisor *supervisor, const struct
     int signal_number = -supervisor->status;
 
     if (!supervisor->ended || supervisor->lock_ended || supervisor->watchdog_failed ||
-        !supervisor->terminal.given || (signal_number != SIGINT && signal_number != SIGQUIT))
+        !supervisor->had_terminal || (signal_number != SIGINT && signal_number != SIGQUIT))
         return 0;
     return signals_ignored(signals, signal_number) ? 0 : signal_number;
 }

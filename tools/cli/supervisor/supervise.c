@@ -364,11 +364,10 @@ static void on_lingering(struct supervisor *supervisor, int status)
 {
     char key[FORMAT_QUOTED_LEN];
 
-    /* Ctrl-C must now reach this process. After a signal, the watchdog sends SIGTERM by itself. */
-    if (status >= 0) {
-        terminal_take(&supervisor->terminal, 0);
-        supervisor->terminal.wanted = 0;
-    }
+    /* The command's group may be empty, so Ctrl-C and Ctrl-Z must now reach this process. */
+    supervisor->had_terminal = supervisor->terminal.given;
+    terminal_take(&supervisor->terminal, status < 0);
+    supervisor->terminal.wanted = 0;
     print_event(supervisor, "lingering", NULL, 0);
     message_print(supervisor->args,
                   "the command has exited; keeping the lock %s until its background processes exit",
@@ -390,6 +389,7 @@ static void on_ended(struct supervisor *supervisor, int status)
 {
     supervisor->ended = 1;
     supervisor->status = status;
+    supervisor->had_terminal |= supervisor->terminal.given;
     print_event(supervisor, "exited", status < 0 ? "signal" : "status",
                 status < 0 ? -status : status);
 }

@@ -37,6 +37,7 @@ struct supervisor {
     struct kill_timer backup; /* applies if the watchdog fails */
     int ended;                /* status is valid */
     int status;               /* exit status, or negated signal number */
+    int had_terminal;         /* the command ended in the foreground */
     int lock_ended;           /* the lock ended before the release: exit 73 */
     int watchdog_failed;
 };

@@ -65,6 +65,7 @@ struct watchdog {
     bool ended;               /* the command has exited, and status is valid */
     int status;               /* as in IPC_EXITED */
     int refused_signal;       /* the last one reported by IPC_REFUSED */
+    bool stopped;             /* a stop has been reported since the last SIGCONT */
     bool shutting_down;       /* somebody has asked the job to stop */
     bool killing;             /* SIGKILL is repeated until the job has ended */
     bool job_ended;           /* no process needs the lock any more */
@@ -232,14 +233,29 @@ static void handle_exit(struct watchdog *watchdog, int status, int64_t now_ns)
     }
 }
 
-/* Handle a command that has stopped or exited. */
-static void poll_command(struct watchdog *watchdog, int64_t now_ns)
+/* Report a stop. The processes that the command has left stop one by one, but count only once. */
+static void report_stop(struct watchdog *watchdog, int number)
 {
+    if (!watchdog->ended || !watchdog->stopped)
+        send_to_supervisor(watchdog, IPC_STOPPED, number);
+    watchdog->stopped = true;
+}
+
+/* Notice a stop of the command or, after its exit, of the orphans in its group. */
+static void poll_stop(struct watchdog *watchdog)
+{
+    idtype_t type = watchdog->ended ? P_PGID : P_PID;
     siginfo_t info;
 
     memset(&info, 0, sizeof info);
-    if (waitid(P_PID, (id_t)watchdog->command, &info, WSTOPPED | WNOHANG) == 0 && info.si_pid != 0)
-        send_to_supervisor(watchdog, IPC_STOPPED, info.si_status);
+    if (waitid(type, (id_t)watchdog->command, &info, WSTOPPED | WNOHANG) == 0 && info.si_pid != 0)
+        report_stop(watchdog, info.si_status);
+}
+
+static void poll_exit(struct watchdog *watchdog, int64_t now_ns)
+{
+    siginfo_t info;
+
     memset(&info, 0, sizeof info);
     if (waitid(P_PID, (id_t)watchdog->command, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
         info.si_pid == 0)
@@ -332,18 +348,21 @@ static void forward_signal(struct watchdog *watchdog, int number, int64_t now_ns
         shut_down(watchdog, now_ns);
     if (number == SIGTERM)
         signal_job(watchdog, SIGTERM);
-    else if (number == SIGTSTP && watchdog->ended) /* Only the command's stop can be noticed. */
-        return;
     else if (kill(-watchdog->command, number) != 0 && errno == EPERM && !watchdog->ended &&
              signals_is_terminating(number))
         report_refusal(watchdog, number, watchdog->command);
+    if (number == SIGCONT)
+        watchdog->stopped = false;
+    if (number == SIGTSTP && watchdog->ended) /* The command's group may be empty. */
+        report_stop(watchdog, number);
 }
 
 /* Send the signals and messages that are due while the job runs. */
 static void watch_job(struct watchdog *watchdog, int64_t now_ns)
 {
     if (!watchdog->ended)
-        poll_command(watchdog, now_ns);
+        poll_exit(watchdog, now_ns);
+    poll_stop(watchdog);
     send_due_signals(watchdog, now_ns);
     if (watchdog->ended)
         poll_descendants(watchdog);
