@@ -148,11 +148,11 @@ START_TEST(test_options_may_precede_or_follow_the_key)
     expect(NO_QUORUM, "", ARGS("acquire", "k", "--ttl=1s"));
     expect(NO_QUORUM, "", ARGS("--ttl", "1s", "acquire", "k"));
     expect(NO_QUORUM, "", ARGS("acquire", "--", "-k"));
-    expect(NO_QUORUM, "", ARGS("run", "-n", "k", "--ttl", "1s", "--", "sh", "-c", "exit 3"));
-    expect(NO_QUORUM, "", ARGS("run", "k", "-n", "sh", "-c", "exit 3"));
-    expect(NO_QUORUM, "", ARGS("run", "-n", "k", "sh", "--ttl", "nonsense of its own"));
-    expect(NO_QUORUM, "", ARGS("run", "-n", "--", "-k", "--", "true"));
-    expect(NO_QUORUM, "", ARGS("run", "-nE5", "k", "true"));
+    expect(NO_QUORUM, "", ARGS("run", "-w0", "k", "--ttl", "1s", "--", "sh", "-c", "exit 3"));
+    expect(NO_QUORUM, "", ARGS("run", "k", "-w0", "sh", "-c", "exit 3"));
+    expect(NO_QUORUM, "", ARGS("run", "-w0", "k", "sh", "--ttl", "nonsense of its own"));
+    expect(NO_QUORUM, "", ARGS("run", "-w0", "--", "-k", "--", "true"));
+    expect(NO_QUORUM, "", ARGS("run", "-xw0", "k", "true"));
     expect(NO_QUORUM, "", ARGS("run", "-w", "0", "-E", "5", "k", "true"));
 }
 END_TEST
@@ -437,8 +437,8 @@ END_TEST
 START_TEST(test_options_of_the_child_command_are_not_parsed)
 {
     use_down_node();
-    expect(NO_QUORUM, "", ARGS("run", "-n", "k", "ls", "--help"));
-    expect(NO_QUORUM, "", ARGS("run", "-n", "k", "--", "--help"));
+    expect(NO_QUORUM, "", ARGS("run", "-w0", "k", "ls", "--help"));
+    expect(NO_QUORUM, "", ARGS("run", "-w0", "k", "--", "--help"));
 }
 END_TEST
 

@@ -192,7 +192,7 @@ START_TEST(test_three_of_five_killed_is_69_and_lists_each)
         servers_kill(i);
     for (int command = 0; command < 2; command++) {
         int rc =
-            command ? RUN(&driver, "acquire", "k") : RUN(&driver, "run", "-n", "k", "--", "true");
+            command ? RUN(&driver, "acquire", "k") : RUN(&driver, "run", "-w0", "k", "--", "true");
 
         ck_assert_int_eq(rc, 69);
         ck_assert_ptr_nonnull(strstr(driver.err.bytes, "no quorum for 'k'"));

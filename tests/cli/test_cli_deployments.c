@@ -123,7 +123,7 @@ START_TEST(test_twemproxy_error_names_the_option)
 {
     REQUIRE_PROGRAM("nutcracker");
     start_twemproxy();
-    EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
+    EXPECT_EXIT(NO_QUORUM, "run", "-w0", "k", "--", "true");
     driver_assert_output(&driver, "append ?proxy=1");
     expect_no_output("TLS");
 
@@ -231,7 +231,7 @@ START_TEST(test_haproxy_without_servers_is_not_blamed_on_tls)
     start_haproxy();
     servers_kill(PRIMARY);
     servers_kill(STANDBY);
-    EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
+    EXPECT_EXIT(NO_QUORUM, "run", "-w0", "k", "--", "true");
     expect_no_output("TLS");
 }
 END_TEST
@@ -279,7 +279,7 @@ START_TEST(test_unusable_cluster_is_explained)
                  "cluster-config-file %s\n",
                  port_text(SERVICE), port_text(SERVICE_EXTRA), driver_file("", state_path));
     start_service(ARGS("redis-server", config_path));
-    EXPECT_EXIT(NO_QUORUM, "run", "-n", "k", "--", "true");
+    EXPECT_EXIT(NO_QUORUM, "run", "-w0", "k", "--", "true");
     driver_assert_output(&driver, "CLUSTERDOWN Hash slot not served");
     EXPECT_EXIT(MISCONFIGURED, "init", "--max-ttl", "1m");
     driver_assert_output(&driver, "strict mode and fencing do not support Redis Cluster");

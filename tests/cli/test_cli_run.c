@@ -489,6 +489,28 @@ START_TEST(test_conflict_exit_code)
 }
 END_TEST
 
+static void refuse_writes(bool refuse)
+{
+    for (int i = 0; i < N; i++)
+        servers_command(i, "CONFIG", "SET", "min-replicas-to-write", refuse ? "1" : "0", NULL);
+}
+
+START_TEST(test_nonblocking_run_survives_a_brief_outage)
+{
+    unsetenv("REDLOCK_MAX_TTL"); /* In standard mode, the first write is the attempt. */
+    virtual_time_stop();
+    refuse_writes(true);
+    START(&driver, "run", "-n", "-E", "0", "--ttl", VIRTUAL_TTL, "k", "echo", "ran");
+    for (int i = 0; i < N; i++)
+        WAIT_UNTIL(strstr(servers_command(i, "INFO", "errorstats", NULL), "NOREPLICAS") != NULL);
+    refuse_writes(false);
+    virtual_time_advance(0);
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    ck_assert_str_eq(driver.out.bytes, "ran\n");
+    ck_assert_str_eq(driver.err.bytes, "");
+}
+END_TEST
+
 START_TEST(test_orphan_is_reaped_while_the_command_runs)
 {
     ck_assert_int_eq(RUN(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "sh", "-ec",
@@ -591,6 +613,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_second_run_waits_for_the_first);
     tcase_add_test(tests, test_acquire_honors_the_wait_option);
     tcase_add_test(tests, test_conflict_exit_code);
+    tcase_add_test(tests, test_nonblocking_run_survives_a_brief_outage);
     tcase_add_test(tests, test_orphan_is_reaped_while_the_command_runs);
     tcase_add_test(tests, test_max_hold_ends_the_command);
     tcase_add_test(tests, test_events_are_printed_in_order);

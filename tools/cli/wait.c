@@ -27,6 +27,8 @@
 #define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
 #define STACK_SIZE (1024 * 1024)  /* musl's default of 128 KiB leaves little margin */
 #define LOGIN_RETRY_MS 100
+#define OUTAGE_WAIT_MS 5000 /* of `run -n` */
+#define OUTAGE_RETRY_MS 250
 #define SPLIT_RETRIES 5
 #define SPLIT_BACKOFF_MS 10 /* doubles with each retry */
 #define REASON_LEN 2048
@@ -434,12 +436,20 @@ int wait_for_locks(struct client *client, const redlock_lock_options *options,
                    const struct self_pipe *events, redlock_lock **locks, int *signal_number)
 {
     const struct cli_args *args = client->args;
+    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(OUTAGE_WAIT_MS);
     int rc = acquire_in_thread(client, options, events, locks, signal_number);
 
+    if (args->command != COMMAND_RUN || !args->nonblock)
+        return rc;
+    /* All hosts start a scheduled job at once, so a brief outage would make all of them skip it. */
+    while (rc == REDLOCK_NO_QUORUM && *signal_number == 0 && clock_now_ns() < end_ns) {
+        *signal_number = client_sleep(events, clock_now_ns() + clock_ms_to_ns(OUTAGE_RETRY_MS));
+        if (*signal_number == 0)
+            rc = acquire_in_thread(client, options, events, locks, signal_number);
+    }
     /* A quarantine starts when a client first sees the restart. If `run -n` did not wait, an
      * infrequent job would fail however long ago the nodes restarted. */
-    if (rc != REDLOCK_QUARANTINED || *signal_number != 0 || args->command != COMMAND_RUN ||
-        !args->nonblock)
+    if (rc != REDLOCK_QUARANTINED || *signal_number != 0)
         return rc;
     if (wait_for_quarantine(client, events, signal_number))
         return acquire_in_thread(client, options, events, locks, signal_number);
