@@ -323,11 +323,14 @@ static void await_renewal_reply(int i)
 /* The deadline is still minutes away, so only the failed renewal can prevent the start. */
 START_TEST(test_lock_lost_before_the_command_starts)
 {
+    bool is_json = _i == 0;
+
     unsetenv("REDLOCK_MAX_TTL"); /* In standard mode, only a renewal runs a script. */
     virtual_time_hold_start(1);
-    virtual_time_acquire(&driver,
-                         ARGS("run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", "echo", "ran"), N);
-    driver_expect(&driver, "\"event\":\"acquired\"");
+    virtual_time_acquire(
+        &driver,
+        ARGS("run", is_json ? "--json" : "-v", "--ttl", VIRTUAL_TTL, "k", "--", "echo", "ran"), N);
+    driver_expect(&driver, "acquired");
     for (int i = 0; i < QUORUM; i++)
         servers_command(i, "DEL", "k", NULL);
     servers_reset_counts();
@@ -337,8 +340,12 @@ START_TEST(test_lock_lost_before_the_command_starts)
     virtual_time_hold_start(0);
 
     ck_assert_int_eq(driver_wait(&driver), 73);
-    driver_assert_output(&driver, "\"result\":\"lost\"");
-    driver_assert_output(&driver, "\"event\":\"lost\"");
+    if (is_json) {
+        driver_assert_output(&driver, "\"result\":\"lost\"");
+        driver_assert_output(&driver, "\"event\":\"lost\"");
+    } else {
+        driver_assert_output(&driver, "the command was not started: the lock 'k' was lost");
+    }
     ck_assert_int_eq(driver_count(driver.err.bytes, "\"event\":\"started\""), 0);
     ck_assert_str_eq(driver.out.bytes, "");
 }
@@ -626,7 +633,7 @@ static Suite *loss_suite(void)
     tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);
     tcase_add_test(lost, test_clock_jump_is_repaired_by_renewal);
     tcase_add_test(lost, test_no_grace_period_after_expiry);
-    tcase_add_test(lost, test_lock_lost_before_the_command_starts);
+    tcase_add_loop_test(lost, test_lock_lost_before_the_command_starts, 0, 2);
     tcase_add_test(lost, test_loss_is_explained_in_one_line);
     tcase_add_test(lost, test_a_command_that_cleans_up_in_its_grace_is_not_killed);
     tcase_add_test(lost, test_a_stopped_command_is_terminated);

@@ -87,10 +87,10 @@ EXPORTED int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
     return ppoll(fds, count, timeout_ms < 0 ? NULL : &timeout, NULL);
 }
 
-/* On request, block `run --json` after it acquires, until the test lets it continue. */
+/* On request, block `run` after it reports the acquire, until the test lets it continue. */
 EXPORTED ssize_t write(int fd, const void *bytes, size_t length)
 {
-    static const char acquired[] = "\"event\":\"acquired\"";
+    static const char acquired[] = "acquired";
     ssize_t written = syscall(SYS_write, fd, bytes, length);
 
     if (!shared || !shared->hold_start)
