@@ -447,10 +447,11 @@ typedef enum redlock_refusal {
 
 /** The result of an operation on one node. */
 typedef struct redlock_node_result {
-    char address[REDLOCK_ADDRESS_LEN]; /**< The configured address, without credentials. */
-    redlock_vote vote;                 /**< The node's response. */
-    int64_t elapsed_us;                /**< Time until the reply, or -1 if there was none. */
-    char text[REDLOCK_TEXT_LEN];       /**< The server's error or another reason. May be empty. */
+    /** The server that was asked, such as a cluster's member. It contains no credentials. */
+    char address[REDLOCK_ADDRESS_LEN];
+    redlock_vote vote;             /**< The node's response. */
+    int64_t elapsed_us;            /**< Time until the reply, or -1 if there was none. */
+    char text[REDLOCK_TEXT_LEN];   /**< The server's error or another reason. May be empty. */
     int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
     char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: as in ::redlock_inspection. */
     /**

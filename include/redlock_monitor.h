@@ -390,6 +390,11 @@ typedef struct redlock_node_health {
     uint32_t shards;
     /** Number of Sentinels that have neither answered nor failed yet. */
     uint32_t sentinels_pending;
+    /**
+     * The server that the node's connection leads to, or while it is down the one that `text` is
+     * about. It differs from `address` only behind Sentinels and in a cluster.
+     */
+    char peer[REDLOCK_ADDRESS_LEN];
 } redlock_node_health;
 
 /**

@@ -113,6 +113,21 @@ void redlock__drop_lease_locked(redlock_lock *lock, bool leave_keys)
     lock->lease = NULL;
 }
 
+/* Write the address of the server that has voted for node i. Without such a record, write that of
+ * the server that has the key. */
+static void find_peer(const redlock_lock *lock, const struct redlock__lease *lease, uint32_t i,
+                      char address[REDLOCK_ADDRESS_LEN])
+{
+    const struct redlock__engine *engine = lock->driver->engine;
+    const char *peer = lease->nodes[i].peer;
+
+    if (peer == NULL)
+        redlock__engine_find_shard(engine, i, lease->key->bytes, lease->key->len, address);
+    if (peer != NULL || address[0] == '\0')
+        (void)snprintf(address, REDLOCK_ADDRESS_LEN, "%s",
+                       peer != NULL ? peer : redlock__conn_peer(redlock__engine_conn(engine, i)));
+}
+
 redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
                                                 const struct redlock__lease *lease, uint32_t i)
 {
@@ -121,6 +136,7 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
     memcpy(result.address, lock->settings->endpoints[i].address, sizeof result.address);
     if (lease == NULL)
         return result;
+    find_peer(lock, lease, i, result.address);
     result.vote = lease->nodes[i].vote;
     result.refusal = lease->nodes[i].refusal;
     result.elapsed_us = lease->nodes[i].elapsed_us;

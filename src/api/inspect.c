@@ -51,7 +51,9 @@ static void copy_inspection(const redlock_client *client,
 {
     for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
         nodes[i] = inspection->nodes[i];
-        memcpy(nodes[i].address, client->settings->endpoints[i].address, sizeof nodes[i].address);
+        if (nodes[i].address[0] == '\0')
+            memcpy(nodes[i].address, client->settings->endpoints[i].address,
+                   sizeof nodes[i].address);
     }
 }
 

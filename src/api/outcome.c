@@ -222,6 +222,7 @@ int redlock__report_nodes(const struct redlock__driver *driver,
         .code = rc, .node_count = settings->node_count, .nodes = nodes};
 
     for (uint32_t i = 0; i < settings->node_count; i++)
-        memcpy(nodes[i].address, settings->endpoints[i].address, sizeof nodes[i].address);
+        if (nodes[i].address[0] == '\0')
+            memcpy(nodes[i].address, settings->endpoints[i].address, sizeof nodes[i].address);
     return redlock__report_locked(driver, &outcome, error);
 }

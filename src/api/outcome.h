@@ -34,7 +34,7 @@ void redlock__name_key(redlock_error *error, const char *verb, const void *key, 
 int redlock__report_locked(const struct redlock__driver *driver,
                            const struct redlock__outcome *outcome, redlock_error *error);
 
-/* Add the addresses to `nodes`, then report as above. The client's mutex must be held. */
+/* Add the missing addresses to `nodes`, then report as above. The client's mutex must be held. */
 int redlock__report_nodes(const struct redlock__driver *driver,
                           const struct redlock__settings *settings, redlock_node_result *nodes,
                           int rc, redlock_error *error);

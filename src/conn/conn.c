@@ -31,14 +31,16 @@ struct redlock__conn {
     struct redlock__conn_config config;
     struct redlock__host host; /* valid if has_host is set */
     bool has_host;
-    bool reached_host;    /* a server at `host` has accepted or refused a handshake */
-    bool attempt_failed;  /* the latest failure was that of a connect or a handshake */
-    bool held;            /* see redlock__conn_hold() */
-    bool lacks_resources; /* the latest attempt failed for want of local resources */
+    char peer[REDLOCK_ADDRESS_LEN]; /* the text of `host`, or "" for the URI's own address */
+    bool reached_host;              /* a server at `host` has accepted or refused a handshake */
+    bool attempt_failed;            /* the latest failure was that of a connect or a handshake */
+    bool held;                      /* see redlock__conn_hold() */
+    bool lacks_resources;           /* the latest attempt failed for want of local resources */
     enum redlock__conn_failure last_failure;
     redlock_refusal last_refusal; /* the server's error behind last_error, if any */
     bool login_refused; /* the last handshake, which used the current credentials, was refused */
-    char last_error[REDLOCK_TEXT_LEN]; /* reason for the last failure, or "" */
+    char last_error[REDLOCK_TEXT_LEN];     /* reason for the last failure, or "" */
+    char failed_peer[REDLOCK_ADDRESS_LEN]; /* the `peer` that last_error is about */
 
     struct redlock__pending_queue queue; /* dropped requests, then pending ones */
     uint32_t dropped;                    /* entries left over from a failed connection */
@@ -396,46 +398,48 @@ static bool drop_requests(struct redlock__conn *conn)
     return set_in_flight;
 }
 
-/* Write the connection's host and port to `address`, with the URI's host if it has no name. */
-static void format_host(const struct redlock__conn *conn, char address[REDLOCK_ADDRESS_LEN])
+/* Derive `peer` from the connection's host. A host without a name has that of the URI. */
+static void format_peer(struct redlock__conn *conn)
 {
     const char *configured = conn->config.address, *colon = strrchr(configured, ':');
 
-    if (conn->host.name[0] == '\0' && colon != NULL)
-        (void)snprintf(address, REDLOCK_ADDRESS_LEN, "%.*s:%u", (int)(colon - configured),
+    if (conn->host.port == 0)
+        conn->peer[0] = '\0';
+    else if (conn->host.name[0] == '\0' && colon != NULL)
+        (void)snprintf(conn->peer, sizeof conn->peer, "%.*s:%u", (int)(colon - configured),
                        configured, (unsigned)conn->host.port);
     else
-        (void)redlock__host_format(&conn->host, address);
+        (void)redlock__host_format(&conn->host, conn->peer);
 }
 
-/* Return true if the connection's host, whose text is `address`, is listed in the node's URI. */
-static bool is_seed(const struct redlock__conn *conn, const char *address)
+/* Return true if the connection's host is listed in the node's URI. */
+static bool is_seed(const struct redlock__conn *conn)
 {
     for (uint32_t i = 0; i < conn->config.seed_count; i++)
         if (redlock__host_equals(&conn->config.seeds[i], &conn->host))
             return true;
-    return strcmp(address, conn->config.address) == 0;
+    return strcmp(conn->peer, conn->config.address) == 0;
 }
 
-/* Append the connection's address to the reason `text`, unless it is the configured one. If it has
- * never worked, also say who announced it, because NAT makes such addresses unreachable. */
-static void append_host(const struct redlock__conn *conn, char text[REDLOCK_TEXT_LEN])
+/* Attribute last_error to the current peer. If its address has never worked, add who announced it,
+ * because NAT makes such addresses unreachable. */
+static void blame_peer(struct redlock__conn *conn)
 {
-    char address[REDLOCK_ADDRESS_LEN];
-    const char *origin = "";
-    size_t used = strlen(text);
-    bool suspect = !conn->reached_host && !conn->lacks_resources;
+    size_t used = strlen(conn->last_error), room = sizeof conn->last_error - used;
 
-    if (!conn->has_host || conn->host.port == 0 || conn->config.to_sentinel)
+    memcpy(conn->failed_peer, conn->peer, sizeof conn->failed_peer);
+    if (conn->peer[0] == '\0' || conn->config.to_sentinel || conn->reached_host ||
+        conn->lacks_resources)
         return;
-    format_host(conn, address);
-    if (suspect && conn->config.sentinels != NULL)
-        origin = ", which the Sentinels announce; if it is up, check their \"sentinel monitor\" "
-                 "address and its replica-announce-ip and replica-announce-port";
-    else if (suspect && !is_seed(conn, address))
-        origin = ", which the cluster announces; if it is up, check its cluster-announce-ip and "
-                 "cluster-announce-port";
-    (void)snprintf(text + used, REDLOCK_TEXT_LEN - used, " (at %.100s%s)", address, origin);
+    if (conn->config.sentinels != NULL)
+        (void)snprintf(conn->last_error + used, room,
+                       "; the Sentinels announce this address, so if the server is up, check their "
+                       "\"sentinel monitor\" address and its replica-announce-ip and "
+                       "replica-announce-port");
+    else if (!is_seed(conn))
+        (void)snprintf(conn->last_error + used, room,
+                       "; the cluster announces this address, so if the server is up, check its "
+                       "cluster-announce-ip and cluster-announce-port");
 }
 
 /* Move to DOWN with a formatted reason, and ask the driver to close the socket. */
@@ -448,7 +452,7 @@ fail_connection(struct redlock__conn *conn, int64_t now_ns, const char *format, 
     va_end(arguments);
     redlock__copy_printable(conn->last_error, sizeof(conn->last_error), conn->last_error,
                             strlen(conn->last_error));
-    append_host(conn, conn->last_error);
+    blame_peer(conn);
 
     conn->last_failure = REDLOCK__FAILURE_OTHER;
     conn->last_refusal = REDLOCK_REFUSAL_NONE;
@@ -561,10 +565,7 @@ static bool pull_reply(struct redlock__conn *conn, int64_t now_ns,
         fail_with_server_error(conn, &event->reply, now_ns);
         return false;
     }
-    /* The node's name is only its first seed or Sentinel. The router parses redirections. */
-    if (event->reply.vote == REDLOCK_VOTE_ERROR && event->reply.refusal != REDLOCK_REFUSAL_MOVED &&
-        event->reply.refusal != REDLOCK_REFUSAL_ASK)
-        append_host(conn, event->reply.text);
+    memcpy(event->reply.peer, conn->peer, strlen(conn->peer) + 1);
     conn->answered = *request;
     event->request = request->timed_out ? NULL : &conn->answered;
     redlock__pending_pop(&conn->queue);
@@ -592,7 +593,7 @@ static bool pull_timeout(struct redlock__conn *conn, struct redlock__conn_event 
     event->reply.vote = REDLOCK_VOTE_TIMEOUT;
     (void)snprintf(event->reply.text, sizeof(event->reply.text), "no reply within %" PRId64 " ms",
                    redlock__remaining_ms(request->deadline_ns, request->queued_ns));
-    append_host(conn, event->reply.text);
+    memcpy(event->reply.peer, conn->peer, sizeof event->reply.peer);
     return true;
 }
 
@@ -622,6 +623,7 @@ static bool pull_dropped(struct redlock__conn *conn, int64_t now_ns,
     *event = (struct redlock__conn_event){.result = REDLOCK__RESULT_DROPPED, .tag = request->tag};
     event->reply.vote = REDLOCK_VOTE_DOWN;
     memcpy(event->reply.text, conn->last_error, sizeof(event->reply.text));
+    memcpy(event->reply.peer, conn->failed_peer, sizeof event->reply.peer);
     event->written = request->written;
     /* A connection that was stable reconnects at once. */
     event->reconnecting =
@@ -680,6 +682,13 @@ int64_t redlock__conn_next_deadline(const struct redlock__conn *conn)
 const char *redlock__conn_address(const struct redlock__conn *conn)
 {
     return conn->config.address;
+}
+
+const char *redlock__conn_peer(const struct redlock__conn *conn)
+{
+    const char *peer = conn->phase == REDLOCK__CONN_READY ? conn->peer : conn->failed_peer;
+
+    return peer[0] != '\0' ? peer : conn->config.address;
 }
 
 bool redlock__conn_login_refused(const struct redlock__conn *conn)
@@ -830,6 +839,12 @@ void redlock__conn_suspend(struct redlock__conn *conn, enum redlock__conn_failur
     conn->deadline_ns = conn->retry_ns = REDLOCK__NEVER;
 }
 
+void redlock__conn_blame(struct redlock__conn *conn, const struct redlock__conn *culprit)
+{
+    assert(conn != culprit && conn->phase == REDLOCK__CONN_DOWN);
+    (void)snprintf(conn->failed_peer, sizeof conn->failed_peer, "%s", redlock__conn_peer(culprit));
+}
+
 bool redlock__conn_is_suspended(const struct redlock__conn *conn)
 {
     return conn->phase == REDLOCK__CONN_DOWN && conn->retry_ns == REDLOCK__NEVER;
@@ -845,7 +860,7 @@ void redlock__conn_redirect(struct redlock__conn *conn, const struct redlock__ho
     if (conn->last_failure == REDLOCK__FAILURE_NONE ||
         conn->last_failure == REDLOCK__FAILURE_MOVED) {
         (void)snprintf(conn->last_error, sizeof conn->last_error, "no reply yet");
-        append_host(conn, conn->last_error);
+        blame_peer(conn);
     }
     conn->login_refused = false;
     conn->retry_ns = now_ns;
@@ -858,6 +873,7 @@ void redlock__conn_change_host(struct redlock__conn *conn, const struct redlock_
     conn->reached_host &= conn->has_host && redlock__host_equals(&conn->host, host);
     conn->host = *host;
     conn->has_host = true;
+    format_peer(conn);
 }
 
 void redlock__conn_record_refusal(struct redlock__conn *conn, enum redlock__command command,

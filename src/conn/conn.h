@@ -126,6 +126,11 @@ uint32_t redlock__conn_phase_changes(const struct redlock__conn *conn);
 /* Return the node's address without credentials. The connection owns the string. */
 const char *redlock__conn_address(const struct redlock__conn *conn);
 
+/* Return the address with which a message about the connection starts: the server that it leads to
+ * if it is READY, and otherwise the one that its last error is about. Behind Sentinels and in a
+ * cluster, that differs from the node's address. The connection owns the string. */
+const char *redlock__conn_peer(const struct redlock__conn *conn);
+
 enum redlock__conn_failure redlock__conn_last_failure(const struct redlock__conn *conn);
 
 /* Return true if the connection has failed and is not ready again. One that is being made for the
@@ -217,6 +222,9 @@ void redlock__conn_record_refusal(struct redlock__conn *conn, enum redlock__comm
 /* Close the connection, if it is open, and stay DOWN until redlock__conn_redirect(). */
 void redlock__conn_suspend(struct redlock__conn *conn, enum redlock__conn_failure failure,
                            redlock_refusal refusal, const char *reason, int64_t now_ns);
+
+/* Attribute the last error of a connection that is DOWN to the peer of `culprit`. */
+void redlock__conn_blame(struct redlock__conn *conn, const struct redlock__conn *culprit);
 
 /* Return the address from the latest redlock__conn_redirect(), or NULL if there was none. */
 const struct redlock__host *redlock__conn_host(const struct redlock__conn *conn);

@@ -30,6 +30,7 @@ struct request {
     int64_t deadline_ns;
     bool asking;                      /* it follows an ASK */
     struct redlock__info_error error; /* why it has failed */
+    char peer[REDLOCK_ADDRESS_LEN];   /* where it has failed, or "" */
 };
 
 struct redlock__cluster {
@@ -217,6 +218,8 @@ static void fail_request(struct redlock__router *router, struct request *request
                    conn != NULL ? redlock__pool_down_reason(conn)
                                 : "out of memory, or too many connections");
     request->error.refusal = conn != NULL ? redlock__conn_last_refusal(conn) : REDLOCK_REFUSAL_NONE;
+    if (conn != NULL)
+        (void)snprintf(request->peer, sizeof request->peer, "%s", redlock__conn_peer(conn));
     redlock__list_append(&router->failed, &request->link);
 }
 
@@ -713,6 +716,7 @@ bool redlock__router_pull(struct redlock__router *router, int64_t now_ns, uint32
         .tag = request->tag,
         .reply = {.vote = REDLOCK_VOTE_DOWN, .refusal = request->error.refusal}};
     memcpy(event->reply.text, request->error.text, sizeof event->reply.text);
+    memcpy(event->reply.peer, request->peer, sizeof event->reply.peer);
     router->clusters[*node]->pending--;
     free_request(request);
     return true;

@@ -316,7 +316,8 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
                                            .reconnecting = event->reconnecting,
                                            .refusal = event->reply.refusal,
                                            .fence = event->reply.value,
-                                           .text = event->reply.text};
+                                           .text = event->reply.text,
+                                           .peer = event->reply.peer};
         redlock__claim_table_report_vote(claims, lease, vote, now_ns);
     }
     redlock__claim_table_free_if_done(claims, claim);

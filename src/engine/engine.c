@@ -122,18 +122,19 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
                                          redlock__router_map(&engine->router, i)->id);
         else
             redlock__monitor_handle_handshake(&engine->monitor, i, now_ns);
-        redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_address(conn),
+        redlock__log_write(&engine->log, REDLOCK_LOG_INFO, redlock__conn_peer(conn),
                            engine->logged_errors[i] != 0 ? "connected again" : "connected");
         engine->logged_errors[i] = 0;
         redlock__claim_table_retry_releases(&engine->claims, now_ns);
     } else if (!redlock__has_node(engine->pool.locating, i) &&
                (new_phase == REDLOCK__CONN_DOWN || old_phase == REDLOCK__CONN_READY)) {
-        uint64_t hash = redlock__hash_text(redlock__conn_last_error(conn));
+        uint64_t hash = redlock__hash_text(redlock__conn_last_error(conn)) ^
+                        redlock__hash_text(redlock__conn_peer(conn));
 
         redlock__log_write(&engine->log,
                            hash == engine->logged_errors[i] ? REDLOCK_LOG_DEBUG
                                                             : REDLOCK_LOG_WARNING,
-                           redlock__conn_address(conn), redlock__conn_last_error(conn));
+                           redlock__conn_peer(conn), redlock__conn_last_error(conn));
         engine->logged_errors[i] = hash;
     }
     resume_calls(engine, now_ns);
@@ -828,6 +829,8 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
         reason = engine->monitor.eligibility[i].text;
     }
     (void)snprintf(result.text, sizeof result.text, "%s", reason);
+    (void)snprintf(result.address, sizeof result.address, "%s",
+                   redlock__conn_peer(engine->pool.conns[i]));
     return result;
 }
 
@@ -923,6 +926,7 @@ void redlock__engine_health(const struct redlock__engine *engine, uint32_t i,
     if (failure != REDLOCK__FAILURE_NONE && failure != REDLOCK__FAILURE_MOVED &&
         !redlock__router_has_untried_seed(&engine->router, i))
         (void)snprintf(health->text, sizeof health->text, "%s", redlock__conn_last_error(conn));
+    (void)snprintf(health->peer, sizeof health->peer, "%s", redlock__conn_peer(conn));
     redlock__router_describe_node(&engine->router, i, health);
     redlock__locator_describe_node(&engine->locator, i, health);
     health->can_wake = redlock__listener_can_wake(&engine->listeners, i, now_ns);

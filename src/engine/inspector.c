@@ -22,6 +22,7 @@ static void set_node_result(struct redlock__inspection *inspection, uint32_t nod
     redlock_node_result *result = &inspection->nodes[node];
 
     result->owner[0] = '\0'; /* The PTTL reply may overrule the GET reply. */
+    memcpy(result->address, reply->peer, strlen(reply->peer) + 1);
     result->vote = reply->vote;
     result->refusal = reply->refusal;
     result->elapsed_us = -1;
@@ -33,6 +34,14 @@ static void set_node_result(struct redlock__inspection *inspection, uint32_t nod
     else
         redlock__copy_printable(result->text, sizeof result->text, reply->text,
                                 strlen(reply->text));
+}
+
+/* Attribute the result of `node` to the server of its main connection. */
+static void name_main_peer(const struct redlock__inspector *inspector, uint32_t node,
+                           redlock_node_result *result)
+{
+    (void)snprintf(result->address, sizeof result->address, "%s",
+                   redlock__conn_peer(inspector->pool->conns[node]));
 }
 
 /* Merge a GET or PTTL outcome into the node's result. A PTTL that fails or finds no key overrides
@@ -296,6 +305,7 @@ static void start_scan(struct redlock__inspector *inspector, struct redlock__ins
         *result = (redlock_node_result){
             .vote = REDLOCK_VOTE_ERROR, .refusal = error->refusal, .elapsed_us = -1};
         memcpy(result->text, error->text, sizeof result->text);
+        name_main_peer(inspector, node, result);
     } else if (!scan_next_shard(inspector, inspection, node, now_ns)) {
         request_page(inspector, inspection, node, now_ns);
     }
@@ -369,6 +379,7 @@ static void start_inspection(struct redlock__inspector *inspector,
         result->elapsed_us = -1;
         (void)snprintf(result->text, sizeof result->text, "%s",
                        redlock__pool_node_reason(inspector->pool, i));
+        name_main_peer(inspector, i, result);
     }
 }
 

@@ -113,9 +113,10 @@ bool redlock__listener_can_wake(const struct redlock__listener_table *table, uin
     return now_ns >= table->refused_until_ns[node] && now_ns >= table->failing_until_ns[node];
 }
 
-/* Log why wake-ups fail on `node`, unless *logged shows that this was done before. */
-static void log_failure(struct redlock__listener_table *table, uint32_t node, bool *logged,
-                        const char *reason)
+/* Log why wake-ups fail on the server of `node` that sent `reply`, unless *logged shows that this
+ * was done before. */
+static void log_failure(struct redlock__listener_table *table, uint32_t node,
+                        const struct redlock__reply *reply, bool *logged, const char *reason)
 {
     char text[2 * REDLOCK_TEXT_LEN];
 
@@ -124,14 +125,16 @@ static void log_failure(struct redlock__listener_table *table, uint32_t node, bo
     *logged = true;
     (void)snprintf(text, sizeof text, "wake-ups failed, so waiters poll: %s", reason);
     redlock__log_write(table->log, REDLOCK_LOG_WARNING,
-                       redlock__conn_address(table->pool->conns[node]), text);
+                       reply->peer[0] != '\0' ? reply->peer
+                                              : redlock__conn_address(table->pool->conns[node]),
+                       text);
 }
 
 void redlock__listener_handle_failed_push(struct redlock__listener_table *table, uint32_t node,
-                                          int64_t now_ns)
+                                          const struct redlock__reply *reply, int64_t now_ns)
 {
     table->failing_until_ns[node] = redlock__after_ms(now_ns, REFUSED_MS);
-    log_failure(table, node, &table->logged_permanent,
+    log_failure(table, node, reply, &table->logged_permanent,
                 "a command in the release script was refused; if an ACL rule denies it, "
                 "grant " WAKEUP_PERMISSIONS);
 }
@@ -153,7 +156,7 @@ static void handle_error(struct redlock__listener_table *table, uint32_t node,
             redlock__max(table->refused_until_ns[node], redlock__after_ms(now_ns, REFUSED_MS));
     else
         table->avoided_until_ns[node] = redlock__after_ms(now_ns, AVOID_MS);
-    log_failure(table, node, permanent ? &table->logged_permanent : &table->logged_other,
+    log_failure(table, node, reply, permanent ? &table->logged_permanent : &table->logged_other,
                 redlock__explain_error(text, reply->refusal, reply->text, WAKEUP_PERMISSIONS));
 }
 

@@ -81,7 +81,7 @@ bool redlock__listener_can_wake(const struct redlock__listener_table *table, uin
 
 /* Record that a release on `node` could not push its wake-up. */
 void redlock__listener_handle_failed_push(struct redlock__listener_table *table, uint32_t node,
-                                          int64_t now_ns);
+                                          const struct redlock__reply *reply, int64_t now_ns);
 
 /* Handle the outcome of a request that a listener has sent on a main connection. Return the key if
  * the node has failed its listener, and otherwise NULL. */

@@ -260,6 +260,7 @@ static void report_failure(struct redlock__locator *locator, struct redlock__ser
 {
     redlock_refusal refusal = REDLOCK_REFUSAL_NONE;
     bool all_lack_service = true, all_deny = true;
+    const struct redlock__conn *culprit = service->sentinels[0].aux->conn;
     const char *reason = "";
     char text[REDLOCK_TEXT_LEN];
 
@@ -271,12 +272,14 @@ static void report_failure(struct redlock__locator *locator, struct redlock__ser
         all_lack_service &= sentinel->lacks_service;
         if (sentinel->error[0] != '\0') {
             all_deny &= redlock__refusal_is_acl(sentinel->refusal);
+            culprit = conn;
             reason = sentinel->error;
             refusal = sentinel->refusal;
             continue;
         }
         all_deny &= login_refused;
         if (reason[0] == '\0' || login_refused) {
+            culprit = conn;
             reason = redlock__conn_last_error(conn);
             refusal = redlock__conn_last_refusal(conn);
         }
@@ -287,6 +290,7 @@ static void report_failure(struct redlock__locator *locator, struct redlock__ser
                           : all_deny       ? REDLOCK__FAILURE_AUTH
                                            : REDLOCK__FAILURE_OTHER,
                           refusal, text, now_ns);
+    redlock__conn_blame(service->conn, culprit);
     redlock__pool_mark_locating(locator->pool, service->node, false);
 }
 

@@ -222,7 +222,8 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
                                        .vote = reply->vote,
                                        .reconnecting = event->reconnecting,
                                        .refusal = reply->refusal,
-                                       .text = reply->text};
+                                       .text = reply->text,
+                                       .peer = reply->peer};
 
     if (reply->vote == REDLOCK_VOTE_OURS && reply->value < (int64_t)replicas->required) {
         vote.vote = REDLOCK_VOTE_ERROR;
@@ -351,6 +352,7 @@ static bool repeat_write(struct redlock__replica_wait *replicas, struct redlock_
                        now_ns >= write->deadline_ns && writer_is_connected(writer)
                            ? "no time was left to follow a redirection"
                            : redlock__pool_down_reason(conn));
+        (void)snprintf(event.reply.peer, sizeof event.reply.peer, "%s", redlock__conn_peer(conn));
         handle_write_event(replicas, writer, &event, now_ns);
     }
     return true;

@@ -85,6 +85,13 @@ static const char *unsent_text(const struct redlock__scheduler *scheduler, uint3
                                           : "too few nodes are available for a quorum";
 }
 
+/* Return the server that unsent_text() is about, or NULL if it is about none. */
+static const char *unsent_peer(const struct redlock__scheduler *scheduler, uint32_t node,
+                               redlock_vote vote)
+{
+    return vote == REDLOCK_VOTE_SKIPPED ? NULL : redlock__conn_peer(scheduler->pool->conns[node]);
+}
+
 /* Return the result for a node that was not sent `command`. */
 static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint32_t node,
                                 enum redlock__command command)
@@ -136,6 +143,7 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
         vote.nodes = redlock__node_bit(node);
         vote.vote = unsent_vote(scheduler, node, vote.command);
         vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
+        vote.peer = unsent_peer(scheduler, node, vote.vote);
         if (vote.vote == REDLOCK_VOTE_SKIPPED && redlock__has_node(targets, node) &&
             describe_send_failure(scheduler, lease->key, vote.command, text)) {
             vote.vote = REDLOCK_VOTE_DOWN;
@@ -158,6 +166,7 @@ static void record_unsent_reasons(struct redlock__scheduler *scheduler,
 
         redlock__lease_record_vote(lease, redlock__node_bit(node), vote,
                                    unsent_text(scheduler, node, command, vote, text), 0);
+        redlock__lease_record_peer(lease, node, unsent_peer(scheduler, node, vote));
     }
 }
 

@@ -616,7 +616,7 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
         claim->wakeup.nodes &= ~redlock__node_bit(node);
     claim->wakeup.awaited &= pushed ? 0 : ~redlock__node_bit(node);
     if (reply->wakeup == REDLOCK__WAKEUP_FAILED)
-        redlock__listener_handle_failed_push(waiter->listeners, node, now_ns);
+        redlock__listener_handle_failed_push(waiter->listeners, node, reply, now_ns);
     if (reply->wakeup != REDLOCK__WAKEUP_NONE && ensure_wait(key) != NULL)
         redlock__listener_reserve(waiter->listeners, key, now_ns);
     if (!pushed && !is_last)

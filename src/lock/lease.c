@@ -56,6 +56,7 @@ static void clear_votes(struct redlock__lease *lease)
         struct redlock__lease_node *node = &lease->nodes[i];
 
         free(node->text);
+        free(node->peer);
         *node = (struct redlock__lease_node){
             .expiry_ns = node->expiry_ns, .elapsed_us = -1, .vote = REDLOCK_VOTE_NONE};
     }
@@ -72,11 +73,20 @@ void redlock__lease_record_vote(struct redlock__lease *lease, uint32_t nodes, re
         struct redlock__lease_node *node = &lease->nodes[redlock__first_node(nodes)];
 
         free(node->text);
+        free(node->peer);
         node->text = text[0] != '\0' ? strndup(text, REDLOCK_TEXT_LEN - 1) : NULL;
+        node->peer = NULL;
         node->vote = vote;
         node->refusal = REDLOCK_REFUSAL_NONE;
         node->elapsed_us = replied ? (int32_t)elapsed_us : -1;
     }
+}
+
+void redlock__lease_record_peer(struct redlock__lease *lease, uint32_t node, const char *peer)
+{
+    assert(lease->nodes[node].peer == NULL);
+    if (peer != NULL && peer[0] != '\0')
+        lease->nodes[node].peer = strndup(peer, REDLOCK_ADDRESS_LEN - 1);
 }
 
 const char *redlock__lease_vote_text(const struct redlock__lease *lease, uint32_t node)
@@ -341,8 +351,10 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count, uint32_t quorum,
 
 void redlock__lease_free(struct redlock__lease *lease)
 {
-    for (uint32_t i = 0; i < lease->node_count; i++)
+    for (uint32_t i = 0; i < lease->node_count; i++) {
         free(lease->nodes[i].text);
+        free(lease->nodes[i].peer);
+    }
     free(lease->ticket.runs);
     free(lease);
 }
@@ -498,6 +510,7 @@ void redlock__lease_report_outage(struct redlock__lease *lease, const struct red
     for (uint32_t i = 0; ahead != NULL && i < lease->node_count; i++) {
         redlock__lease_record_vote(lease, redlock__node_bit(i), ahead->nodes[i].vote,
                                    redlock__lease_vote_text(ahead, i), 0);
+        redlock__lease_record_peer(lease, i, ahead->nodes[i].peer);
         lease->nodes[i].refusal = ahead->nodes[i].refusal;
         lease->nodes[i].elapsed_us = ahead->nodes[i].elapsed_us;
     }
@@ -904,8 +917,10 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
         return;
     lease->interrupted |= vote->reconnecting;
     redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
-    for (uint32_t rest = vote->nodes; rest != 0; rest &= rest - 1)
+    for (uint32_t rest = vote->nodes; rest != 0; rest &= rest - 1) {
         lease->nodes[redlock__first_node(rest)].refusal = vote->refusal;
+        redlock__lease_record_peer(lease, redlock__first_node(rest), vote->peer);
+    }
     if (redlock__round_vote(&lease->round, vote->nodes, vote->vote))
         finish_round(lease, vote->random, now_ns);
     else if (lease->state == REDLOCK__LEASE_RELEASING &&

@@ -136,6 +136,7 @@ struct redlock__lease_node {
     int64_t clock_jump_ns; /* total of the node's clock jumps since the round began */
     int64_t fence;         /* fencing token that the node proposed in this round, or 0 */
     char *text;            /* owned reason for the vote, or NULL */
+    char *peer;            /* owned address of the server that has voted, or NULL */
     int32_t elapsed_us;    /* time to the reply in this round (saturating), or -1 without a reply */
     redlock_vote vote;
     redlock_refusal refusal; /* the server's error behind the vote, if any */
@@ -351,6 +352,7 @@ struct redlock__lease_vote {
     bool reconnecting;       /* the request was dropped, but may succeed on the next connection */
     int64_t fence;           /* fencing token proposed by a fenced grant */
     const char *text;        /* reason for the vote, or ""; borrowed */
+    const char *peer;        /* the server that was asked; borrowed, and may be NULL or "" */
     uint64_t *random;        /* generator state for the backoff, in case the attempt fails */
 };
 
@@ -414,6 +416,9 @@ void redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *rand
  * not affect the quorum. If out of memory, only the text is lost. */
 void redlock__lease_record_vote(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
                                 const char *text, int64_t now_ns);
+
+/* Add a copy of the server's address, unless it is NULL or "", to the node's recorded vote. */
+void redlock__lease_record_peer(struct redlock__lease *lease, uint32_t node, const char *peer);
 
 /* Return the diagnostic text of a node's vote, a fixed "no reply" message if the node has not voted
  * on the latest request, or "". The string is valid until the lease changes. */

@@ -272,7 +272,8 @@ static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node,
             redlock__member_record_clock_jump(member, now_ns);
             shorten_votes(monitor, node, member->clock.jump_max_ns, now_ns);
         }
-        redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address, "its clock jumped");
+        redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
+                           redlock__conn_peer(monitor->pool->conns[node]), "its clock jumped");
     }
     update_drift_allowance(monitor, node, now_ns);
 }
@@ -311,7 +312,7 @@ static void set_eligibility(struct redlock__monitor *monitor, uint32_t node,
     *previous = *current;
     if (changed && ready)
         redlock__log_write(monitor->log, current->can_vote ? REDLOCK_LOG_INFO : REDLOCK_LOG_WARNING,
-                           monitor->members[node].address, current->text);
+                           redlock__conn_peer(monitor->pool->conns[node]), current->text);
 }
 
 /* Remove `nodes` from every lease that relies on them, which may end the lease. */
@@ -355,7 +356,8 @@ static void warn_about_eviction(struct redlock__monitor *monitor, uint32_t node)
                    "maxmemory-policy %s may evict locks when memory is full; disable eviction (on "
                    "Redis, set noeviction)",
                    member->info.eviction_policy);
-    redlock__log_write(monitor->log, REDLOCK_LOG_WARNING, member->address, text);
+    redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
+                       redlock__conn_peer(monitor->pool->conns[node]), text);
 }
 
 /* Return true if a server is listed twice, or if wrong URIs and the `unsuitable` nodes rule out a
@@ -651,7 +653,7 @@ void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, ui
         return;
     monitor->long_ttl_warned = true;
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
-                       redlock__conn_address(monitor->pool->conns[node]),
+                       redlock__conn_peer(monitor->pool->conns[node]),
                        "another client's TTL is longer than max_ttl_ms, so its lock can outlast "
                        "a quarantine; set the same maximum TTL on every client");
 }

@@ -209,6 +209,7 @@ struct redlock__reply {
     enum redlock__wakeup wakeup;     /* set by release_wake.lua */
     struct redlock__permits present; /* the keys that MGET has found, counting from 1 */
     char text[REDLOCK_TEXT_LEN];     /* error, or the value from redlock__copy_value() */
+    char peer[REDLOCK_ADDRESS_LEN];  /* the server that was asked, or "" for the URI's own */
     const char *page;                /* a long string; points into the hiredis reply */
     size_t page_len;
 };

@@ -260,7 +260,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
     decoded->page = NULL;
     decoded->page_len = 0;
     decoded->wakeup = REDLOCK__WAKEUP_NONE;
-    decoded->text[0] = '\0';
+    decoded->text[0] = decoded->peer[0] = '\0';
     if (reply == NULL) {
         (void)snprintf(decoded->text, sizeof(decoded->text), "no reply");
         return;

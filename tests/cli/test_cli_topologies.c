@@ -45,6 +45,15 @@ static void use_uri(const char *uri)
     driver_set_nodes(ARGS(uri), 1);
 }
 
+/* Expect the output to name server i between `before` and `after`. */
+static void expect_server(const char *before, int i, const char *after)
+{
+    char text[256];
+
+    (void)snprintf(text, sizeof text, "%s%s%s", before, servers_address(i), after);
+    driver_assert_output(&driver, text);
+}
+
 static long count_keys(int i)
 {
     return atol(servers_command(i, "DBSIZE", NULL));
@@ -216,6 +225,29 @@ START_TEST(test_password_file_applies_only_to_the_primary)
 }
 END_TEST
 
+/* The first Sentinel in the URI is dead. */
+START_TEST(test_errors_name_the_primary_or_the_sentinel_that_failed)
+{
+    char uri[256];
+
+    servers_start_sentinel(0, 1);
+    (void)snprintf(uri, sizeof uri, "redis+sentinel://%s/locks?addr=%s",
+                   servers_refused() + strlen("redis://"), servers_address(1));
+    use_uri(uri);
+    EXPECT_OK(PRIMARY, "CONFIG", "SET", "maxmemory", "1");
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    expect_server("'sync': ", PRIMARY, ": OOM");
+    servers_kill(PRIMARY);
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    expect_server("'sync': cannot reach ", PRIMARY, ": connect: ");
+    ck_assert_int_ne(RUN(&driver, "doctor"), 0);
+    expect_server("error    ", PRIMARY, ": no connection");
+    EXPECT_OK(1, "ACL", "SETUSER", "default", "-sentinel");
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    expect_server("'sync': cannot reach ", 1, ": Sentinel: NOPERM");
+}
+END_TEST
+
 /* ---- Cluster ------------------------------------------------------------ */
 
 static void start_cluster(int shards, int replicas)
@@ -320,7 +352,7 @@ END_TEST
 /* The first seed is dead. The keys are on the second seed and on another member. */
 START_TEST(test_error_names_the_member_that_replied)
 {
-    char uri[256], text[128];
+    char uri[256];
 
     start_cluster(3, 0);
     (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_refused(), servers_address(AWAY));
@@ -328,9 +360,54 @@ START_TEST(test_error_names_the_member_that_replied)
     for (int i = 0; i < 2; i++) {
         EXPECT_OK(i == 0 ? AWAY : HOME, "CONFIG", "SET", "maxmemory", "1");
         EXPECT_EXIT(NO_QUORUM, "acquire", "-n", i == 0 ? "b" : "sync");
-        (void)snprintf(text, sizeof text, "(at %s)", servers_address(i == 0 ? AWAY : HOME));
-        driver_assert_output(&driver, text);
+        expect_server("': ", i == 0 ? AWAY : HOME, ": OOM");
     }
+}
+END_TEST
+
+START_TEST(test_errors_of_a_shard_do_not_name_the_healthy_seed)
+{
+    start_cluster(3, 0);
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "--replicas", "1", "--replica-timeout", "1ms",
+                "{sync}a");
+    expect_server("': ", HOME, ": 1 replica required");
+    servers_kill(HOME);
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    expect_server("'sync': cannot reach ", HOME, ": connect: ");
+    EXPECT_EXIT(NO_QUORUM, "list");
+    expect_server("held: cannot reach ", HOME, ": connect: ");
+    EXPECT_EXIT(NO_QUORUM, "show", "sync");
+    expect_server("  ", HOME, ": down");
+    ck_assert_int_ne(RUN(&driver, "doctor"), 0);
+    expect_server("error    cannot lock on shard ", HOME, ": connect: ");
+}
+END_TEST
+
+/* Variants: 0, the request times out; 1, the wait ends first. */
+START_TEST(test_timeout_names_the_shard)
+{
+    redlock_options options;
+    redlock_lock_options lock_options;
+    redlock_error error;
+    redlock_client *client;
+    redlock_lock *lock;
+
+    start_cluster(3, 0);
+    redlock_options_init(&options);
+    options.connect_timeout_ms = 60000;
+    options.node_timeout_ms = _i == 0 ? 20 : 60000;
+    ck_assert_int_eq(redlock_client_new(servers_uri(AWAY), &options, &client, NULL), REDLOCK_OK);
+    AWAIT(redlock_acquire(client, "{sync}connect", 600000, NULL, &lock, NULL) == REDLOCK_OK);
+    (void)redlock_release(lock, NULL);
+    EXPECT_OK(HOME, "CLIENT", "PAUSE", "600000", "WRITE");
+    redlock_lock_options_init(&lock_options);
+    lock_options.wait_ms = _i == 0 ? 0 : 20;
+    ck_assert_int_ne(redlock_acquire(client, "sync", 600000, &lock_options, &lock, &error), 0);
+    ck_assert_msg(strstr(error.message, servers_address(HOME)) != NULL &&
+                      strstr(error.message, servers_address(AWAY)) == NULL,
+                  "%.900s", error.message);
+    EXPECT_OK(HOME, "CLIENT", "UNPAUSE");
+    redlock_client_free(client);
 }
 END_TEST
 
@@ -591,12 +668,15 @@ int main(void)
     tcase_add_test(sentinel, test_unknown_service_lists_the_known_ones);
     tcase_add_test(sentinel, test_sentinels_have_their_own_credentials);
     tcase_add_test(sentinel, test_password_file_applies_only_to_the_primary);
+    tcase_add_test(sentinel, test_errors_name_the_primary_or_the_sentinel_that_failed);
     tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
     tcase_add_loop_test(cluster, test_cluster_takes_any_keys, 0, 2);
     tcase_add_test(cluster, test_error_names_the_announced_address_that_failed);
     tcase_add_test(cluster, test_refused_login_is_not_blamed_on_the_announced_address);
     tcase_add_test(cluster, test_lack_of_descriptors_is_not_blamed_on_the_announced_address);
     tcase_add_test(cluster, test_error_names_the_member_that_replied);
+    tcase_add_test(cluster, test_errors_of_a_shard_do_not_name_the_healthy_seed);
+    tcase_add_loop_test(cluster, test_timeout_names_the_shard, 0, 2);
     tcase_add_test(cluster, test_error_explains_a_shard_without_an_address);
     tcase_add_test(cluster, test_diagnosis_waits_for_the_next_seed);
     tcase_add_test(cluster, test_doctor_blames_no_shard_if_members_are_listed_as_nodes);

@@ -230,7 +230,7 @@ void message_unsuitable_nodes(const struct client *client)
 
         if (node_status_is_unsuitable(node))
             message_print(
-                client->args, "warning: %s cannot vote: %s", node->address,
+                client->args, "warning: %s cannot vote: %s", node->peer,
                 format_escape(node->eligibility_text, strlen(node->eligibility_text), text));
     }
 }

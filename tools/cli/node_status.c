@@ -205,6 +205,7 @@ void node_status_add_json(json_t **json, const redlock_node_health *node)
     format_set(json, "clock_jump_age_ms", json_integer(node->clock_jump_age_ms));
     format_set(json, "rate_ppm", json_integer(node->rate_ppm));
     format_set(json, "rate_bound_ppm", json_integer(node->rate_bound_ppm));
+    format_set_text(json, "peer", node->peer);
 }
 
 void node_status_print_mode(FILE *stream, const struct cli_args *args)

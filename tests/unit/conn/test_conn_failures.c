@@ -507,12 +507,11 @@ END_TEST
 
 static const struct {
     struct redlock__host host;
-    const char *start; /* of the error */
-} members[] = {{{"first", 1}, "refused (at first:1)"},
-               {{"", 1}, "refused (at first:1)"},
-               {{"second", 2}, "refused (at second:2)"},
-               {{"first", 2}, "refused (at first:2, which the cluster announces"},
-               {{"", 3}, "refused (at first:3, which the cluster announces"}};
+    const char *peer;
+    bool announced;
+} members[] = {{{"first", 1}, "first:1", false}, {{"", 1}, "first:1", false},
+               {{"", 0}, "first:1", false},      {{"second", 2}, "second:2", false},
+               {{"first", 2}, "first:2", true},  {{"", 3}, "first:3", true}};
 
 START_TEST(test_only_an_address_outside_the_uri_counts_as_announced)
 {
@@ -525,8 +524,11 @@ START_TEST(test_only_an_address_outside_the_uri_counts_as_announced)
     redlock__conn_redirect(conn, &members[_i].host, now);
     ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
     redlock__conn_fail(conn, "refused", now);
-    ck_assert_pstr_eq(strstr(redlock__conn_last_error(conn), members[_i].start),
-                      redlock__conn_last_error(conn));
+    /* The error stays with the server that failed when the connection moves on. */
+    redlock__conn_redirect(conn, &(const struct redlock__host){"next", 4}, now);
+    ck_assert_str_eq(redlock__conn_peer(conn), members[_i].peer);
+    ck_assert_int_eq(strstr(redlock__conn_last_error(conn), "the cluster announces") != NULL,
+                     members[_i].announced);
     teardown();
 }
 END_TEST

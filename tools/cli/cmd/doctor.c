@@ -88,10 +88,9 @@ static int acquire_test_lock(struct probe *probe, const char *key, redlock_lock_
     }
 }
 
-/* Take a test lock on the `shard` of node i that has `key`. Return false, and record the reason, if
+/* Take a test lock on the shard of node i that has `key`. Return false, and record the reason, if
  * that fails. */
-static bool try_shard(struct probe *probe, size_t i, const char *key, const char *shard,
-                      struct shard_results *shards)
+static bool try_shard(struct probe *probe, size_t i, const char *key, struct shard_results *shards)
 {
     redlock_node_result results[REDLOCK_MAX_NODES] = {0};
     redlock_lock_options options;
@@ -104,7 +103,8 @@ static bool try_shard(struct probe *probe, size_t i, const char *key, const char
     if (results[i].vote == REDLOCK_VOTE_OURS || results[i].vote == REDLOCK_VOTE_NONE)
         return true;
     if (shards->failed < SHARD_FAILURES_MAX) {
-        snprintf(shards->failures[shards->failed].address, REDLOCK_ADDRESS_LEN, "%s", shard);
+        snprintf(shards->failures[shards->failed].address, REDLOCK_ADDRESS_LEN, "%s",
+                 results[i].address);
         snprintf(shards->failures[shards->failed].text, REDLOCK_TEXT_LEN, "%s",
                  results[i].text[0] != '\0' ? results[i].text : "no reply in time");
         shards->failures[shards->failed].refusal = results[i].refusal;
@@ -137,7 +137,7 @@ static void try_shards(struct probe *probe, size_t i, uint32_t count, struct sha
         if (k < shards->tried)
             continue;
         shards->tried++;
-        if (try_shard(probe, i, key, shard, shards))
+        if (try_shard(probe, i, key, shards))
             memcpy(working, tagged.key_prefix, sizeof working);
     }
     if (shards->failed > 0 && working[0] != '\0')
@@ -416,21 +416,29 @@ static int was_printed(const struct findings *findings, size_t i)
     return 0;
 }
 
+/* Return the address with which a finding starts, or "". */
+static const char *get_subject(const struct doctor_data *data, const struct finding *finding)
+{
+    if (finding->node == REDLOCK_MAX_NODES)
+        return "";
+    return finding->subject != NULL ? finding->subject : data->health.nodes[finding->node].peer;
+}
+
 /* Format the addresses that share finding i as "redis-a:6379, redis-b:6379: ". The result is empty
- * for a finding about the whole deployment. */
+ * for a finding without a subject. */
 static void format_addresses(const struct doctor_data *data, const struct findings *findings,
                              size_t i, char names[SHOWN_LEN])
 {
     size_t used = 0, count = 0;
 
     names[0] = '\0';
-    if (findings->list[i].node == REDLOCK_MAX_NODES)
+    if (get_subject(data, &findings->list[i])[0] == '\0')
         return;
     for (size_t k = i; k < findings->count; k++)
         if ((k == i || findings_match(&findings->list[i], &findings->list[k])) &&
             count++ < ADDRESSES_SHOWN)
             used += (size_t)snprintf(names + used, SHOWN_LEN - used, "%s%s", used ? ", " : "",
-                                     data->health.nodes[findings->list[k].node].address);
+                                     get_subject(data, &findings->list[k]));
     if (count > ADDRESSES_SHOWN)
         used += (size_t)snprintf(names + used, SHOWN_LEN - used, " and %zu more",
                                  count - ADDRESSES_SHOWN);
@@ -503,6 +511,8 @@ static int print_report_json(const struct doctor_data *data, const struct findin
         format_set_text(&entry, "id", finding->id);
         if (finding->node != REDLOCK_MAX_NODES)
             format_set_text(&entry, "address", health->nodes[finding->node].address);
+        if (get_subject(data, finding)[0] != '\0')
+            format_set_text(&entry, "subject", get_subject(data, finding));
         format_set_text(&entry, "text", finding->text);
         format_set_text(&entry, "advice", finding->advice ? finding->advice : "");
         format_append(&finding_array, entry);

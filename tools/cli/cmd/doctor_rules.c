@@ -51,6 +51,13 @@ static void add_finding(struct findings *findings, enum finding_level level, con
     findings->count++;
 }
 
+/* Make the findings from index `first` on start with `subject`, which they borrow. */
+static void set_subject(struct findings *findings, size_t first, const char *subject)
+{
+    for (size_t k = first; k < findings->count; k++)
+        findings->list[k].subject = subject;
+}
+
 size_t findings_count_errors(const struct findings *findings)
 {
     size_t errors = 0;
@@ -251,6 +258,8 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
 
 static void check_sentinels(const redlock_node_health *node, size_t i, struct findings *findings)
 {
+    size_t first = findings->count;
+
     if (doctor_sentinels_disagree(node))
         add_finding(findings, FINDING_ERROR, "sentinels_disagree", i,
                     "unless a failover is in progress, remove Sentinels of another deployment from "
@@ -268,6 +277,7 @@ static void check_sentinels(const redlock_node_health *node, size_t i, struct fi
                     "check that each Sentinel in the URI is reachable and monitors the service",
                     "only %" PRIu32 " of %" PRIu32 " Sentinels name a primary: %s",
                     node->sentinels_answering, node->sentinels, node->sentinel_answers);
+    set_subject(findings, first, node->address);
 }
 
 static int has_timed_out(const struct doctor_data *data, size_t i)
@@ -311,11 +321,13 @@ static void check_probes(const struct doctor_data *data, size_t i, struct findin
 
     for (size_t step = 0; step < sizeof steps / sizeof steps[0]; step++) {
         const redlock_node_result *result = &data->results[step][i];
+        size_t first = findings->count;
 
         if (result->vote == REDLOCK_VOTE_ERROR)
             add_finding(findings, FINDING_ERROR, "command_refused", i,
                         remedy_for_probe(data, step, result->refusal), "cannot %s: %s", steps[step],
                         result->text);
+        set_subject(findings, first, result->address);
     }
     if (data->results[PROBE_IMPORT][i].vote == REDLOCK_VOTE_ERROR &&
         data->results[PROBE_EXTEND][i].vote == REDLOCK_VOTE_OURS)
@@ -334,6 +346,7 @@ static void check_probes(const struct doctor_data *data, size_t i, struct findin
 static void check_shards(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const struct shard_results *shards = &data->shards[i];
+    size_t first = findings->count;
 
     if (shards->tried == 0 && data->tried)
         add_finding(findings, FINDING_WARNING, "shards_unknown", i,
@@ -352,6 +365,8 @@ static void check_shards(const struct doctor_data *data, size_t i, struct findin
     if (shards->failed > SHARD_FAILURES_MAX)
         add_finding(findings, FINDING_ERROR, "shard_failed", i, NULL,
                     "cannot lock on %" PRIu32 " more shards", shards->failed - SHARD_FAILURES_MAX);
+    if (shards->failed > 0)
+        set_subject(findings, first, "");
 }
 
 static void check_node(const struct doctor_data *data, size_t i, struct findings *findings)

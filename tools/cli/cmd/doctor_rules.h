@@ -49,8 +49,9 @@ enum finding_level {
 
 struct finding {
     enum finding_level level;
-    const char *id; /* stable identifier for scripts */
-    size_t node;    /* index, or REDLOCK_MAX_NODES for the whole deployment */
+    const char *id;      /* stable identifier for scripts */
+    size_t node;         /* index, or REDLOCK_MAX_NODES for the whole deployment */
+    const char *subject; /* starts the message; NULL for the node's peer, and "" for nothing */
     char text[FINDING_TEXT_LEN];
     const char *advice; /* may be NULL */
 };

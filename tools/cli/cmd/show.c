@@ -188,7 +188,7 @@ static void print_nodes(const struct client *client, const struct node_status *h
         if (node->state == REDLOCK_NODE_READY)
             printf("  %s: up\n", node->address);
         else
-            printf("  %s: down, %s\n", node->address,
+            printf("  %s: down, %s\n", node->peer,
                    node->text[0] ? format_quote(node->text, text) : "connection timed out");
         node_status_print(stdout, client->args, health, i);
     }

@@ -140,7 +140,7 @@ static void print_obstacle(const struct readiness *readiness, size_t i, const ch
     const char *reason = describe_obstacle(readiness, i);
     char text[FORMAT_QUOTED_LEN];
 
-    message_print(readiness->client->args, "%s%s: %s", prefix, readiness->health.nodes[i].address,
+    message_print(readiness->client->args, "%s%s: %s", prefix, readiness->health.nodes[i].peer,
                   format_escape(reason, strlen(reason), text));
 }
 
