@@ -194,15 +194,6 @@ START_TEST(test_list_states_that_it_needs_a_script_without_keys)
 }
 END_TEST
 
-START_TEST(test_wait_ready_does_not_vouch_for_a_cluster)
-{
-    servers_start_cluster(1, 0);
-    use_uri(servers_uri(0));
-    EXPECT_EXIT(0, "wait-ready", "--connect-timeout", "1s", "--node-timeout", "500ms");
-    driver_assert_output(&driver, "is a cluster, whose health was not checked");
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("cli discovery");
@@ -216,7 +207,6 @@ int main(void)
     tcase_add_test(tcase, test_further_seed_leads_to_the_cluster);
     tcase_add_test(tcase, test_list_names_the_shard_that_refuses_it);
     tcase_add_test(tcase, test_list_states_that_it_needs_a_script_without_keys);
-    tcase_add_test(tcase, test_wait_ready_does_not_vouch_for_a_cluster);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

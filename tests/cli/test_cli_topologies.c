@@ -452,31 +452,12 @@ START_TEST(test_doctor_blames_no_shard_if_members_are_listed_as_nodes)
 }
 END_TEST
 
-static long count_reads(void)
+START_TEST(test_wait_ready_refuses_a_cluster)
 {
-    return servers_count(0, "pttl") + servers_count(1, "pttl") + servers_count(2, "pttl");
-}
-
-START_TEST(test_wait_ready_warns_that_it_does_not_judge_a_cluster)
-{
-    start_cluster(3, 0);
-    for (int i = 0; i < 3; i++)
-        EXPECT_OK(i, "CONFIG", "SET", "maxmemory", "1");
-    virtual_time_start();
-    START(&owner, "wait-ready");
-    driver_expect(&owner, "OOM");
-    for (int i = 0; i < 3; i++)
-        EXPECT_OK(i, "CONFIG", "SET", "maxmemory", "0");
-    driver_expect(&owner, "for owners to confirm");
-    for (int minutes = 0; minutes < 48; minutes += 8) { /* in steps below the timeouts */
-        long before = count_reads();
-
-        virtual_time_advance(8 * MINUTE_NS);
-        WAIT_UNTIL(count_reads() >= before + 2 || !driver_is_alive(owner.pid));
-    }
-    ck_assert_int_eq(driver_wait(&owner), 0);
-    driver_assert_output(&owner, "is a cluster, whose health was not checked");
-    driver_assert_output(&owner, "the next node may be restarted");
+    start_cluster(1, 0);
+    EXPECT_EXIT(MISCONFIGURED, "wait-ready", "--timeout", "0");
+    driver_assert_output(&driver, "cannot judge the health of a cluster; run 'redis-cli --cluster");
+    ck_assert_ptr_null(strstr(driver.err.bytes, "grant locks"));
 }
 END_TEST
 
@@ -680,7 +661,7 @@ int main(void)
     tcase_add_test(cluster, test_error_explains_a_shard_without_an_address);
     tcase_add_test(cluster, test_diagnosis_waits_for_the_next_seed);
     tcase_add_test(cluster, test_doctor_blames_no_shard_if_members_are_listed_as_nodes);
-    tcase_add_test(cluster, test_wait_ready_warns_that_it_does_not_judge_a_cluster);
+    tcase_add_test(cluster, test_wait_ready_refuses_a_cluster);
     tcase_add_test(cluster, test_permits_can_be_taken_and_listed_on_several_shards);
     tcase_add_test(cluster, test_job_runs_from_any_seed_and_survives_cluster_failover);
     tcase_add_test(cluster, test_job_survives_a_crash_of_its_seed_and_primary);

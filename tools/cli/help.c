@@ -182,7 +182,7 @@ static const char wait_ready_page[] =
     "its fencing state in strict mode, and stores every lock that 'redlock list'\n"
     "shows. This can take as long as the longest TTL. Pass the clients' nodes,\n"
     "maximum TTL and timeouts. Locks of other libraries are not checked.\n"
-    "Exit status: 0 ready, 69 timed out, 78 a login or the scan was refused.\n"
+    "Exit status: 0 ready, 69 timed out, 78 a cluster, or a refused login or scan.\n"
     "\n"
     "  redlock wait-ready && ssh redis-a systemctl restart redis\n"
     "\n"

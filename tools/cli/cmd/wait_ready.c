@@ -31,6 +31,7 @@
 
 enum obstacle {
     OBSTACLE_NONE,
+    OBSTACLE_CLUSTER,
     OBSTACLE_NO_REPLY,
     OBSTACLE_NO_VOTE,
     OBSTACLE_FENCING,
@@ -86,6 +87,8 @@ static enum obstacle find_obstacle(const struct readiness *readiness, size_t i)
 {
     const redlock_node_health *node = &readiness->health.nodes[i];
 
+    if (node->topology == REDLOCK_TOPOLOGY_CLUSTER)
+        return OBSTACLE_CLUSTER;
     if (node_status_is_unsuitable(node))
         return OBSTACLE_NO_VOTE;
     if (node->state != REDLOCK_NODE_READY || !has_replied(&readiness->client->results[i]))
@@ -117,6 +120,8 @@ static const char *describe_obstacle(const struct readiness *readiness, size_t i
     const redlock_node_result *result = &readiness->client->results[i];
 
     switch (readiness->obstacles[i]) {
+    case OBSTACLE_CLUSTER:
+        return "it is a member of a Redis Cluster";
     case OBSTACLE_NO_REPLY:
         return result->text[0] ? result->text : "it is not connected";
     case OBSTACLE_NO_VOTE:
@@ -299,6 +304,8 @@ static int poll_nodes(struct readiness *readiness)
         /* A new connection reveals a restart, even where the run ID cannot be read. */
         reconnected |= readiness->health.nodes[i].connects != before.health.nodes[i].connects;
     }
+    if (count_obstacles(readiness, OBSTACLE_CLUSTER) > 0)
+        return REDLOCK_ERR_MISCONFIGURED;
     if (all_ready(readiness)) {
         rc = probe_grants(readiness);
         if (rc == REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED)
@@ -354,6 +361,9 @@ static int await_readiness(struct readiness *readiness, const struct self_pipe *
 
 static const char *describe_result(const struct readiness *readiness, int rc)
 {
+    if (count_obstacles(readiness, OBSTACLE_CLUSTER) > 0)
+        return "cannot judge the health of a cluster; run 'redis-cli --cluster check HOST:PORT' "
+               "before you restart one of its members";
     if (count_obstacles(readiness, OBSTACLE_NO_SCAN) > 0)
         return "cannot check the locks; allow the scan, or wait for the longest TTL and a few "
                "seconds more before the next restart";
@@ -409,12 +419,6 @@ static int run_wait_ready(struct client *client, const struct self_pipe *events)
     forget_scan(&readiness);
     if (client->args->json)
         return print_json(&readiness, rc, status);
-    for (size_t i = 0; i < readiness.health.count; i++)
-        if (rc == REDLOCK_OK && readiness.health.nodes[i].topology == REDLOCK_TOPOLOGY_CLUSTER)
-            message_print(client->args,
-                          "warning: %s is a cluster, whose health was not checked; run 'redis-cli "
-                          "--cluster check' before you restart one of its members",
-                          readiness.health.nodes[i].address);
     if (rc != REDLOCK_OK)
         message_print(client->args, "%s", describe_result(&readiness, rc));
     else if (!client->args->quiet)
