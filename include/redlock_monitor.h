@@ -395,6 +395,10 @@ typedef struct redlock_node_health {
      * about. It differs from `address` only behind Sentinels and in a cluster.
      */
     char peer[REDLOCK_ADDRESS_LEN];
+    /** Number of answering Sentinels that consider the primary down (`s_down`). */
+    uint32_t sentinels_without_primary;
+    /** Number of answering Sentinels that know too few Sentinels to reach their quorum. */
+    uint32_t sentinels_without_quorum;
 } redlock_node_health;
 
 /**

@@ -23,9 +23,10 @@ struct sentinel {
     bool lacks_service;  /* it does not monitor the service */
     bool has_answer;     /* `primary` and `epoch` are valid */
     struct redlock__host primary;
-    int64_t epoch, next_epoch;    /* the epoch is reported ahead of the address */
-    char error[REDLOCK_TEXT_LEN]; /* why it gave no answer, or "" */
-    redlock_refusal refusal;      /* of the latest reply */
+    int64_t epoch, next_epoch;       /* the epoch is reported ahead of the address */
+    char error[REDLOCK_TEXT_LEN];    /* why it gave no answer, or "" */
+    redlock_refusal refusal;         /* of the latest reply */
+    bool primary_down, lacks_quorum; /* as in struct redlock__reply */
 };
 
 /* A node that is behind Sentinels. */
@@ -104,6 +105,8 @@ static void handle_reply(struct redlock__locator *locator, const struct redlock_
 
     if (command == REDLOCK__CMD_SENTINEL_EPOCH) {
         sentinel->next_epoch = reply->value; /* 0 if the command is denied */
+        sentinel->primary_down = reply->primary_down;
+        sentinel->lacks_quorum = reply->lacks_quorum;
     } else if (command == REDLOCK__CMD_SENTINEL_SERVICES) {
         if (reply->page != NULL)
             redlock__list_services(reply->page, names, sizeof names);
@@ -406,6 +409,8 @@ void redlock__locator_describe_node(const struct redlock__locator *locator, uint
         health->sentinels_answering++;
         health->sentinels_agreeing +=
             primary != NULL && redlock__host_equals(&service->sentinels[i].primary, primary);
+        health->sentinels_without_primary += service->sentinels[i].primary_down;
+        health->sentinels_without_quorum += service->sentinels[i].lacks_quorum;
         if (used < size)
             used += (size_t)snprintf(health->sentinel_answers + used, size - used, "%s%s names %s",
                                      used > 0 ? ", " : "",

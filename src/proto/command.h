@@ -207,6 +207,8 @@ struct redlock__reply {
     redlock_refusal refusal;         /* NONE unless the server sent an error */
     int64_t value;                   /* the reply, if it is an expected integer */
     enum redlock__wakeup wakeup;     /* set by release_wake.lua */
+    bool primary_down;               /* SENTINEL MASTER: the Sentinel considers the primary down */
+    bool lacks_quorum;               /* SENTINEL MASTER: it knows fewer Sentinels than its quorum */
     struct redlock__permits present; /* the keys that MGET has found, counting from 1 */
     char text[REDLOCK_TEXT_LEN];     /* error, or the value from redlock__copy_value() */
     char peer[REDLOCK_ADDRESS_LEN];  /* the server that was asked, or "" for the URI's own */

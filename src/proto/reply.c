@@ -249,6 +249,15 @@ static const char *element_text(const struct redisReply *reply, size_t index)
                : "";
 }
 
+/* Return the value of the field `name` in an array of fields and values, or "" if it has none. */
+static const char *find_field(const struct redisReply *reply, const char *name)
+{
+    for (size_t i = 0; i < reply->elements; i += 2)
+        if (strcmp(element_text(reply, i), name) == 0)
+            return element_text(reply, i + 1);
+    return "";
+}
+
 void redlock__decode_reply(enum redlock__command command, const struct redisReply *reply,
                            struct redlock__reply *decoded)
 {
@@ -260,6 +269,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
     decoded->page = NULL;
     decoded->page_len = 0;
     decoded->wakeup = REDLOCK__WAKEUP_NONE;
+    decoded->primary_down = decoded->lacks_quorum = false;
     decoded->text[0] = decoded->peer[0] = '\0';
     if (reply == NULL) {
         (void)snprintf(decoded->text, sizeof(decoded->text), "no reply");
@@ -289,9 +299,12 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         (void)snprintf(decoded->text, sizeof decoded->text, "%s:%s", element_text(reply, 0),
                        element_text(reply, 1));
     } else if (decoder == REDLOCK__DECODE_EPOCH) {
-        for (size_t i = 0; i < reply->elements; i += 2)
-            if (strcmp(element_text(reply, i), "config-epoch") == 0)
-                decoded->value = strtoll(element_text(reply, i + 1), NULL, 10);
+        long long quorum = strtoll(find_field(reply, "quorum"), NULL, 10);
+
+        decoded->value = strtoll(find_field(reply, "config-epoch"), NULL, 10);
+        decoded->primary_down = strstr(find_field(reply, "flags"), "s_down") != NULL;
+        decoded->lacks_quorum =
+            quorum > 0 && strtoll(find_field(reply, "num-other-sentinels"), NULL, 10) < quorum - 1;
     } else if (decoder == REDLOCK__DECODE_VALUE && reply->str != NULL) {
         redlock__copy_value(decoded->text, reply->str, reply->len);
     } else if (reply->type == REDIS_REPLY_INTEGER) {

@@ -248,6 +248,25 @@ START_TEST(test_errors_name_the_primary_or_the_sentinel_that_failed)
 }
 END_TEST
 
+START_TEST(test_doctor_warns_of_sentinels_that_cannot_fail_over)
+{
+    servers_start_sentinel(0, 1);
+    use_uri(servers_sentinel_uri());
+    EXPECT_OK(1, "SENTINEL", "SET", "locks", "quorum", "1");
+    EXPECT_EXIT(0, "doctor");
+    ck_assert_ptr_null(strstr(driver.out.bytes, "s_down"));
+    ck_assert_ptr_null(strstr(driver.out.bytes, "than their quorum"));
+
+    EXPECT_OK(PRIMARY, "ACL", "SETUSER", "default", "-ping");
+    EXPECT_OK(1, "SENTINEL", "SET", "locks", "quorum", "2", "down-after-milliseconds", "10");
+    AWAIT(strstr(servers_command(1, "SENTINEL", "MASTER", "locks", NULL), "s_down") != NULL);
+    EXPECT_EXIT(0, "doctor");
+    driver_assert_output(&driver, "/locks: 1 of 1 Sentinels consider the primary down (s_down)");
+    driver_assert_output(&driver,
+                         "/locks: 1 of 1 Sentinels know fewer Sentinels than their quorum");
+}
+END_TEST
+
 /* ---- Cluster ------------------------------------------------------------ */
 
 static void start_cluster(int shards, int replicas)
@@ -650,6 +669,7 @@ int main(void)
     tcase_add_test(sentinel, test_sentinels_have_their_own_credentials);
     tcase_add_test(sentinel, test_password_file_applies_only_to_the_primary);
     tcase_add_test(sentinel, test_errors_name_the_primary_or_the_sentinel_that_failed);
+    tcase_add_test(sentinel, test_doctor_warns_of_sentinels_that_cannot_fail_over);
     tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
     tcase_add_loop_test(cluster, test_cluster_takes_any_keys, 0, 2);
     tcase_add_test(cluster, test_error_names_the_announced_address_that_failed);

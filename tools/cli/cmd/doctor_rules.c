@@ -277,6 +277,20 @@ static void check_sentinels(const redlock_node_health *node, size_t i, struct fi
                     "check that each Sentinel in the URI is reachable and monitors the service",
                     "only %" PRIu32 " of %" PRIu32 " Sentinels name a primary: %s",
                     node->sentinels_answering, node->sentinels, node->sentinel_answers);
+    if (node->sentinels_without_primary > 0 && node->state == REDLOCK_NODE_READY)
+        add_finding(findings, FINDING_WARNING, "primary_considered_down", i,
+                    "check that each Sentinel can reach the primary, and give it the password with "
+                    "'SENTINEL SET SERVICE auth-pass PASSWORD'",
+                    "%" PRIu32 " of %" PRIu32 " Sentinels consider the primary down (s_down) "
+                    "although it is up, so a failover may be impossible",
+                    node->sentinels_without_primary, node->sentinels);
+    if (node->sentinels_without_quorum > 0)
+        add_finding(findings, FINDING_WARNING, "no_failover_quorum", i,
+                    "Sentinels find each other through the primary, so check that enough of them "
+                    "monitor it and can log in; confirm with 'SENTINEL CKQUORUM SERVICE'",
+                    "%" PRIu32 " of %" PRIu32 " Sentinels know fewer Sentinels than their quorum, "
+                    "so they cannot start a failover",
+                    node->sentinels_without_quorum, node->sentinels);
     set_subject(findings, first, node->address);
 }
 
