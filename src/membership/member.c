@@ -373,9 +373,10 @@ static bool check_configuration(const struct redlock__member *member,
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_UNKNOWN, false, REDLOCK__NEVER,
                                         "not connected yet");
     else if (info->mode == REDLOCK__SERVER_SENTINEL)
-        *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
-                                        "this is a Redis Sentinel, which stores no keys; use "
-                                        "redis+sentinel://HOST:PORT/SERVICE");
+        *eligibility = make_eligibility(
+            REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
+            "this is a Redis Sentinel, which stores no keys; use "
+            "redis+sentinel://HOST:PORT/SERVICE, and add further Sentinels as ?addr=HOST:PORT");
     else if ((info->mode == REDLOCK__SERVER_CLUSTER || cluster_error != NULL) && membership->strict)
         *eligibility = make_eligibility(
             REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,

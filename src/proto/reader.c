@@ -109,7 +109,7 @@ static redisReply *report_invalid_type(struct redlock__reader *reader, const cha
 
     (void)snprintf(text, sizeof text, "a reply starts with byte 0x%02x%s",
                    (unsigned)(unsigned char)first,
-                   first == 0x15 ? "; this looks like a TLS port, so use rediss://" : "");
+                   first == 0x15 ? "; this looks like a TLS port, so use rediss://HOST:PORT" : "");
     return report_protocol_error(reader, error, text);
 }
 

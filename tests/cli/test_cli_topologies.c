@@ -267,6 +267,20 @@ START_TEST(test_doctor_warns_of_sentinels_that_cannot_fail_over)
 }
 END_TEST
 
+START_TEST(test_sentinel_listed_as_a_node_gets_a_readable_hint)
+{
+    servers_start_sentinel(0, 1);
+    use_uri(servers_uri(1));
+    EXPECT_EXIT(MISCONFIGURED, "acquire", "-vv", "-n", "sync");
+    driver_assert_output(&driver, "use redis+sentinel://HOST:PORT/SERVICE, and add further");
+    ck_assert_ptr_null(strstr(driver.err.bytes, "***"));
+
+    (void)RUN(&driver, "show",
+              "redis+sentinel://HOST:PORT/SERVICE?sentinel_password=" DRIVER_PASSWORD);
+    driver_expect_secret_kept(&driver);
+}
+END_TEST
+
 /* ---- Cluster ------------------------------------------------------------ */
 
 static void start_cluster(int shards, int replicas)
@@ -670,6 +684,7 @@ int main(void)
     tcase_add_test(sentinel, test_password_file_applies_only_to_the_primary);
     tcase_add_test(sentinel, test_errors_name_the_primary_or_the_sentinel_that_failed);
     tcase_add_test(sentinel, test_doctor_warns_of_sentinels_that_cannot_fail_over);
+    tcase_add_test(sentinel, test_sentinel_listed_as_a_node_gets_a_readable_hint);
     tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
     tcase_add_loop_test(cluster, test_cluster_takes_any_keys, 0, 2);
     tcase_add_test(cluster, test_error_names_the_announced_address_that_failed);

@@ -78,6 +78,13 @@ static inline bool redact_node_may_have_secret(const char *rest)
     return !isspace((unsigned char)*rest) && strchr(rest, ':') != NULL;
 }
 
+/* Return true if `rest`, which follows a scheme, is the placeholder in one of our own hints. */
+static inline bool redact_is_placeholder(const char *rest)
+{
+    return strncmp(rest, "HOST:PORT", strlen("HOST:PORT")) == 0 &&
+           strcspn(rest, "@=?") >= strcspn(rest, " ");
+}
+
 /*
  * Overwrite `text` with asterisks from the first URI that may have credentials, leaving its scheme.
  * Return true if there was one. Other kinds of URI than those of nodes are common as keys, so an
@@ -95,7 +102,7 @@ static inline bool redact_credentials(char *text)
             scheme = 3;
             hide = *end == ':' || *end == '@' || strstr(at, "password=") != NULL;
         }
-        if (hide) {
+        if (hide && !redact_is_placeholder(at + scheme)) {
             memset(at + scheme, '*', strlen(at + scheme));
             return true;
         }
