@@ -198,6 +198,15 @@ static bool is_uri_tail(const char *previous, const char *uri)
            (strchr(uri, '@') != NULL || redlock__has_password_parameter(previous));
 }
 
+/* Return true if `uri` may be a further Sentinel of `previous`, whose service is still to come. */
+static bool is_further_sentinel(const char *previous, const char *uri)
+{
+    const char *rest = strstr(previous, "+sentinel://");
+
+    return rest != NULL && strchr(rest + strlen("+sentinel://"), '/') == NULL &&
+           strstr(uri, "://") == NULL;
+}
+
 /* Parse all node URIs into `settings`. */
 static int add_nodes(struct redlock__settings *settings, const char *const *uris, uint32_t count,
                      const redlock_options *options, redlock_error *error)
@@ -212,6 +221,12 @@ static int add_nodes(struct redlock__settings *settings, const char *const *uris
                 "node %u: the URI has no scheme. If the list was split inside a password, write a "
                 "comma as %%2C and a space as %%20",
                 (unsigned)i + 1);
+    for (uint32_t i = 1; i < count; i++)
+        if (is_further_sentinel(uris[i - 1], uris[i]))
+            return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                                 "node %u: commas and spaces separate nodes, not Sentinels; write "
+                                 "redis+sentinel://host:port/SERVICE?addr=host:port&addr=host:port",
+                                 (unsigned)i);
 
     for (uint32_t i = 0; rc == 0 && i < count; i++)
         rc = add_node(settings, i, uris[i], options, error);

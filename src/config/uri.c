@@ -255,7 +255,8 @@ static const char *diagnose_address(const char *text, size_t len)
     if (strcspn(text, "#") < len)
         return "a fragment (#...) is not supported";
     if (strcspn(text, ",;") < len)
-        return "the address contains a comma or semicolon; each URI must name one node";
+        return "the address contains a comma or semicolon; each URI must name one node, and lists "
+               "further Sentinels or cluster members as ?addr=host:port&addr=host:port";
     if (text[0] == '/')
         return "the URI has no host; for a Unix socket, use unix:///path";
     return NULL;

@@ -281,6 +281,19 @@ START_TEST(test_sentinel_listed_as_a_node_gets_a_readable_hint)
 }
 END_TEST
 
+START_TEST(test_sentinels_joined_by_commas_or_semicolons_get_the_right_form)
+{
+    use_uri("redis+sentinel://a:1,b:2,c:3/locks");
+    ck_assert_int_ne(RUN(&driver, "show"), 0);
+    driver_assert_output(&driver,
+                         "node 1: commas and spaces separate nodes, not Sentinels; write "
+                         "redis+sentinel://host:port/SERVICE?addr=host:port&addr=host:port");
+    use_uri("redis+sentinel://a:1;b:2/locks");
+    ck_assert_int_ne(RUN(&driver, "show"), 0);
+    driver_assert_output(&driver, "Sentinels or cluster members as ?addr=host:port");
+}
+END_TEST
+
 /* ---- Cluster ------------------------------------------------------------ */
 
 static void start_cluster(int shards, int replicas)
@@ -685,6 +698,7 @@ int main(void)
     tcase_add_test(sentinel, test_errors_name_the_primary_or_the_sentinel_that_failed);
     tcase_add_test(sentinel, test_doctor_warns_of_sentinels_that_cannot_fail_over);
     tcase_add_test(sentinel, test_sentinel_listed_as_a_node_gets_a_readable_hint);
+    tcase_add_test(sentinel, test_sentinels_joined_by_commas_or_semicolons_get_the_right_form);
     tcase_add_loop_test(cluster, test_missing_database_ends_the_wait, 0, 2);
     tcase_add_loop_test(cluster, test_cluster_takes_any_keys, 0, 2);
     tcase_add_test(cluster, test_error_names_the_announced_address_that_failed);
