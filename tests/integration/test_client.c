@@ -472,7 +472,8 @@ static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_canc
 
     if (redlock_is_held(lock) != 0 || redlock_remaining_ms(lock) != 0)
         return 1;
-    if (redlock_acquire(client, "x", 10000, NULL, &other, test_error()) != REDLOCK_ERR_FORKED)
+    if (redlock_acquire(client, "x", 10000, NULL, &other, test_error()) != REDLOCK_ERR_FORKED ||
+        strstr(redlock_strerror(REDLOCK_ERR_FORKED), "after the last fork()") == NULL)
         return 2;
     if (redlock_extend(lock, 0, test_error()) != REDLOCK_ERR_FORKED)
         return 3;
