@@ -200,6 +200,14 @@ static bool result_has_votes(int rc)
     return rc > REDLOCK_ERR_ARGUMENT || rc == REDLOCK_ERR_MISCONFIGURED || rc == REDLOCK_ERR_AUTH;
 }
 
+/* Return true if another lease of this client has been granted the lease's key. */
+static bool is_held_by_sibling(const struct redlock__lease *lease)
+{
+    const struct redlock__lease *owner = lease->key->owner;
+
+    return lease->semaphore == NULL && owner != NULL && owner != lease && owner->was_held;
+}
+
 /* Report `rc` with the votes of the lock's latest operation. `summary` may be NULL. */
 static int report_votes_locked(const redlock_lock *lock, int rc, const char *summary,
                                redlock_error *error)
@@ -210,6 +218,7 @@ static int report_votes_locked(const redlock_lock *lock, int rc, const char *sum
     struct redlock__outcome outcome = {.code = rc,
                                        .acquiring = acquiring,
                                        .waited = acquiring && lock->waiting,
+                                       .held_here = acquiring && is_held_by_sibling(lease),
                                        .summary = summary,
                                        .node_count = lock->settings->node_count,
                                        .nodes = nodes};

@@ -171,11 +171,17 @@ static void append_nodes(const struct redlock__outcome *outcome, redlock_error *
 }
 
 /* Append the cause to the error message. If the only node has failed, say how, and mention no
- * quorum. Return true if that has described the node. */
+ * quorum. Return true if there is no more to say about the nodes. */
 static bool append_cause(const struct redlock__outcome *outcome, int cause, redlock_error *error)
 {
     const redlock_node_result *node = &outcome->nodes[0];
 
+    if (cause == REDLOCK_BUSY && outcome->held_here) {
+        redlock__error_append(
+            error,
+            "this client already holds the lock. Locks are not reentrant, so release it first");
+        return true;
+    }
     if (outcome->summary != NULL || outcome->node_count > 1 ||
         (cause != REDLOCK_NO_QUORUM && cause != REDLOCK_QUARANTINED)) {
         redlock__error_append(

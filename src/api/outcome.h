@@ -18,6 +18,7 @@ struct redlock__outcome {
     int code;            /* the engine's result */
     bool acquiring;      /* the operation was an acquire, and has ended */
     bool waited;         /* the operation was an acquire with a wait */
+    bool held_here;      /* another lock of this client holds the key */
     const char *summary; /* replaces the generic text of the cause; may be NULL */
     uint32_t node_count;
     const redlock_node_result *nodes;

@@ -140,10 +140,17 @@ START_TEST(test_each_failed_operation_names_its_key)
     connect_client();
     ck_assert_int_eq(redlock_acquire(client, "job", TTL_MS, NULL, &lock, &error), 0);
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_BUSY);
-    ASSERT_MESSAGE("cannot lock 'job': the lock is held by another owner");
+    ASSERT_MESSAGE(
+        "cannot lock 'job': this client already holds the lock. Locks are not reentrant");
     lock_options.wait_ms = 1;
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_TIMED_OUT);
-    ASSERT_MESSAGE("cannot lock 'job': the wait timed out: the lock is held");
+    ASSERT_MESSAGE("cannot lock 'job': the wait timed out: this client already holds the lock");
+    for (int i = 0; i < NODES; i++)
+        servers_command(i, "SET", "app:taken", "another owner", NULL);
+    ck_assert_int_eq(
+        redlock_acquire(client, "taken", TTL_MS, NULL, &(redlock_lock *){NULL}, &error),
+        REDLOCK_BUSY);
+    ASSERT_MESSAGE("cannot lock 'taken': the lock is held by another owner");
     ck_assert_int_eq(redlock_force_release(client, "other", 0, NULL, NULL, &error),
                      REDLOCK_EXPIRED);
     ASSERT_MESSAGE("cannot release 'other': the key does not exist");
