@@ -635,7 +635,7 @@ class mutex
         local.release();
     }
 
-    /** Make one attempt. Return false if the lock is busy or too few nodes reply in time. */
+    /** Make one attempt. Return false if the lock is busy or too few nodes can vote in time. */
     [[nodiscard]] bool try_lock()
     {
         return try_lock_for(milliseconds::zero());
@@ -656,7 +656,8 @@ class mutex
         try {
             current_ = client_.try_acquire(key_, ttl_, options_);
         } catch (const error &failure) {
-            if (failure.cause() != REDLOCK_NO_QUORUM)
+            if (failure.cause() != REDLOCK_NO_QUORUM && failure.cause() != REDLOCK_QUARANTINED &&
+                failure.cause() != REDLOCK_EXPIRED)
                 throw;
         }
         if (!current_)

@@ -136,6 +136,20 @@ START_TEST(test_mutex_works_with_the_standard_guards)
 }
 END_TEST
 
+START_TEST(test_timed_mutex_is_false_during_a_quarantine)
+{
+    redlock::client_options options;
+
+    options.max_ttl_ms = options.node_timeout_ms = options.connect_timeout_ms = 600000;
+    redlock::client client(servers_uri(0), options);
+    redlock::mutex mutex(client, "a", 10min);
+
+    ck_assert_int_eq(catch_code([&] { return client.acquire("a", 10min); }), REDLOCK_QUARANTINED);
+    ck_assert(!mutex.try_lock());
+    ck_assert(!std::unique_lock(mutex, 1ms));
+}
+END_TEST
+
 START_TEST(test_mutex_reports_a_loss_and_a_cancellation)
 {
     redlock_cancel_handle *cancel;
@@ -303,6 +317,7 @@ int main()
     tcase_add_test(tcase, test_only_contention_does_not_throw);
     tcase_add_test(tcase, test_one_of_several_locks_can_be_handed_over);
     tcase_add_test(tcase, test_mutex_works_with_the_standard_guards);
+    tcase_add_test(tcase, test_timed_mutex_is_false_during_a_quarantine);
     tcase_add_test(tcase, test_mutex_reports_a_loss_and_a_cancellation);
     tcase_add_test(tcase, test_permits_are_locks);
     tcase_add_loop_test(tcase, test_loss_callback_gets_the_cause, 0, 6);
