@@ -201,6 +201,20 @@ START_TEST(test_a_node_that_lacks_a_held_lock_is_not_ready)
 }
 END_TEST
 
+START_TEST(test_two_nodes_are_compared)
+{
+    char address[128];
+
+    unsetenv("REDLOCK_MAX_TTL");
+    driver_set_nodes(ARGS(servers_uri(0), servers_uri(1)), 2);
+    set_key(1, "k", OWNER);
+    ck_assert_int_eq(RUN(&driver, "wait-ready", "--timeout", "0", "--json"), NO_QUORUM);
+    driver_assert_output(&driver, "it has a leftover key 'k'");
+    (void)snprintf(address, sizeof address, "\"address\":\"%s\"", servers_address(1));
+    driver_assert_output(&driver, address);
+}
+END_TEST
+
 /* The sum of the reconnect backoff, the connect timeout, and three rounds with their pauses. */
 START_TEST(test_owners_get_time_for_the_pauses_between_rounds)
 {
@@ -383,6 +397,7 @@ int main(void)
     tcase_add_loop_test(tests, test_lost_fencing_state_of_most_or_all_nodes_has_a_remedy, N - 1,
                         N + 1);
     tcase_add_loop_test(tests, test_a_node_that_lacks_a_held_lock_is_not_ready, 0, 2);
+    tcase_add_test(tests, test_two_nodes_are_compared);
     tcase_add_test(tests, test_owners_get_time_for_the_pauses_between_rounds);
     tcase_add_loop_test(tests, test_owners_of_many_locks_get_more_time, 0, 4);
     tcase_add_test(tests, test_every_leftover_key_is_awaited);

@@ -407,6 +407,13 @@ START_TEST(test_opposite_orders_neither_deadlock_nor_overlap)
 }
 END_TEST
 
+START_TEST(test_release_all_needs_an_array_unless_it_is_empty)
+{
+    assert_rc(redlock_release_all(NULL, 0, test_error()), REDLOCK_OK);
+    assert_rc(redlock_release_all(NULL, 1, test_error()), REDLOCK_ERR_ARGUMENT);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("several keys");
@@ -428,5 +435,7 @@ int main(void)
     tcase_add_test(tcase, test_keys_are_taken_in_byte_order);
     tcase_add_test(tcase, test_key_length_applies_to_every_key);
     tcase_add_test(tcase, test_release_of_several_batches_reports_the_first_failure_and_frees_all);
+    tcase_add_test(test_add_case(suite, "no servers", NULL, NULL),
+                   test_release_all_needs_an_array_unless_it_is_empty);
     return test_run_suite(suite);
 }
