@@ -607,8 +607,8 @@ struct redlock_options {
 
     /**
      * A connection is closed and reopened if it receives nothing for this long while a request is
-     * pending. Lower this time to replace a dead connection sooner. A value below `node_timeout_ms`
-     * is raised to match it. Default: 2000.
+     * pending, or if one reply takes this long to arrive in full. Lower this time to replace a dead
+     * connection sooner. A value below `node_timeout_ms` is raised to match it. Default: 2000.
      */
     int64_t response_timeout_ms;
 

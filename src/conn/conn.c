@@ -60,7 +60,7 @@ struct redlock__conn {
     struct redlock__reader reader;
     redisReply *scan_reply;           /* owns the page of the latest event, or NULL */
     struct redlock__pending answered; /* the request of the latest event */
-    int64_t received_ns;              /* time of the last received byte */
+    int64_t received_ns;              /* when a reply last began or ended */
 
     uint64_t attempts;           /* connection attempts so far */
     int64_t connecting_since_ns; /* start of the latest connection attempt */
@@ -265,7 +265,7 @@ static int64_t connect_deadline(const struct redlock__conn *conn)
     return redlock__add_saturating(conn->connecting_since_ns, attempt_timeout(conn));
 }
 
-/* Return when to close the connection if no more bytes arrive. */
+/* Return when to close the connection unless a reply begins or ends. */
 static int64_t read_deadline(const struct redlock__conn *conn)
 {
     if (count_pending(conn) == 0)
@@ -496,6 +496,8 @@ static redisReply *next_reply(struct redlock__conn *conn, int64_t now_ns)
     redisReply *reply = redlock__reader_next(&conn->reader, &error);
     if (reply == NULL && error != NULL)
         fail_connection(conn, now_ns, "%s", error);
+    if (reply != NULL)
+        conn->received_ns = now_ns;
     if (reply == NULL || expected)
         return reply;
     /* An error becomes the reason. For example, a server at maxclients sends one unasked. */
@@ -900,7 +902,10 @@ void redlock__conn_handle_deadline(struct redlock__conn *conn, int64_t now_ns)
         fail_connection(conn, now_ns, "%s; reconnecting to find the primary",
                         conn->info.replica_reason);
     else if (ready && now_ns >= read_deadline(conn))
-        fail_connection(conn, now_ns, "no data received for %" PRId64 " ms",
+        fail_connection(conn, now_ns, "%s %" PRId64 " ms",
+                        redlock__reader_is_in_reply(&conn->reader)
+                            ? "a reply was still incomplete after"
+                            : "no data received for",
                         conn->config.read_timeout_ns / REDLOCK__MS);
     if ((in_handshake || conn->phase == REDLOCK__CONN_CONNECTING) &&
         now_ns >= connect_deadline(conn))
@@ -978,7 +983,9 @@ void redlock__conn_fail(struct redlock__conn *conn, const char *text, int64_t no
 
 void redlock__conn_receive(struct redlock__conn *conn, const char *data, size_t len, int64_t now_ns)
 {
-    conn->received_ns = now_ns;
+    /* Later bytes do not count, or a server could prolong one reply indefinitely. */
+    if (!redlock__reader_is_in_reply(&conn->reader))
+        conn->received_ns = now_ns;
     if (!redlock__reader_feed(&conn->reader, data, len))
         fail_connection(conn, now_ns, "out of memory");
 }

@@ -56,7 +56,7 @@ struct redlock__conn_config {
     uint32_t database;                 /* 0 to skip SELECT */
     bool proxy;                        /* see redlock__conn_supports() */
     int64_t connect_timeout_ns;        /* limit for connecting, including the handshake */
-    int64_t read_timeout_ns;           /* maximum time without input while a request is pending */
+    int64_t read_timeout_ns;           /* for the next reply to begin, and again for it to end */
     uint64_t seed;                     /* for the backoff jitter */
     bool skip_server_info;             /* omit the server info queries from the handshake */
     bool to_sentinel;                  /* it goes to one of the Sentinels, with their credentials */
@@ -281,8 +281,7 @@ void redlock__conn_sent(struct redlock__conn *conn, size_t len);
  */
 void redlock__conn_restart_unsent(struct redlock__conn *conn, int64_t now_ns);
 
-/* Buffer received bytes for redlock__conn_pull() to parse, and restart the read timeout. Fail the
- * connection if out of memory. */
+/* Buffer received bytes for redlock__conn_pull() to parse. Fail the connection if out of memory. */
 void redlock__conn_receive(struct redlock__conn *conn, const char *data, size_t len,
                            int64_t now_ns);
 

@@ -68,6 +68,7 @@ bool redlock__reader_open(struct redlock__reader *reader)
     reader->functions.createArray = create_bounded_array;
     reader->create_array = parser->fn->createArray;
     reader->array_refused = false;
+    reader->received = 0;
     parser->fn = &reader->functions;
     parser->privdata = reader;
     reader->parser = parser;
@@ -79,7 +80,7 @@ void redlock__reader_close(struct redlock__reader *reader)
     if (reader->parser != NULL)
         redisReaderFree(reader->parser);
     reader->parser = NULL;
-    reader->discard = 0;
+    reader->received = reader->discard = 0;
 }
 
 bool redlock__reader_feed(struct redlock__reader *reader, const char *data, size_t len)
@@ -89,7 +90,13 @@ bool redlock__reader_feed(struct redlock__reader *reader, const char *data, size
     if (reader->parser == NULL)
         return true;
     reader->discard -= skipped;
+    reader->received += len - skipped;
     return redisReaderFeed(reader->parser, data + skipped, len - skipped) == REDIS_OK;
+}
+
+bool redlock__reader_is_in_reply(const struct redlock__reader *reader)
+{
+    return reader->received > 0 || reader->discard > 0;
 }
 
 /* Point *error at "protocol error: `detail`", stored in the reader. Return NULL. */
@@ -159,7 +166,9 @@ redisReply *redlock__reader_next(struct redlock__reader *reader, const char **er
         *error = parser->errstr;
         return NULL;
     }
-    if (reply == NULL && parser->len - parser->pos > REDLOCK__MAX_REPLY) {
+    if (reply != NULL) {
+        reader->received = parser->len - parser->pos;
+    } else if (reader->received > REDLOCK__MAX_REPLY) {
         reply = truncate_string(reader);
         if (reply != NULL)
             return reply;

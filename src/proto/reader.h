@@ -15,7 +15,7 @@
 #include "redlock.h"
 
 enum {
-    REDLOCK__MAX_REPLY = 1024 * 1024 /* buffered bytes of an incomplete reply */
+    REDLOCK__MAX_REPLY = 1024 * 1024 /* bytes of an incomplete reply, with all its elements */
 };
 
 /* The number of elements is an int up to hiredis 0.14. */
@@ -27,6 +27,7 @@ typedef int redlock__array_size;
 
 struct redlock__reader {
     redisReader *parser;                 /* NULL while closed */
+    size_t received;                     /* bytes fed since the end of the last complete reply */
     size_t discard;                      /* bytes of a truncated string that have not arrived yet */
     redisReplyObjectFunctions functions; /* hiredis's constructors, with a limit on arrays */
     void *(*create_array)(const redisReadTask *task, redlock__array_size elements);
@@ -50,6 +51,10 @@ void redlock__reader_close(struct redlock__reader *reader);
 /* Copy received bytes into the reply parser, skipping the rest of an oversized string that was
  * returned truncated. A closed reader ignores them. Return false if out of memory. */
 bool redlock__reader_feed(struct redlock__reader *reader, const char *data, size_t len);
+
+/* Return true if the reader has bytes of a reply that it has not returned, or is still skipping
+ * one. */
+bool redlock__reader_is_in_reply(const struct redlock__reader *reader);
 
 /* Return the next reply, which the caller frees with freeReplyObject(), or NULL if none is
  * complete. *error is NULL, or after a protocol or memory error a message that the reader owns; the

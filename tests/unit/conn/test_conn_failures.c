@@ -17,6 +17,8 @@
 
 /* ---- failures ----------------------------------------------------------- */
 
+#define INCOMPLETE "a reply was still incomplete after 2000 ms"
+
 START_TEST(test_read_timeout_closes_the_connection)
 {
     make_ready();
@@ -26,7 +28,7 @@ START_TEST(test_read_timeout_closes_the_connection)
     queue_request(REDLOCK__CMD_SET, 2, 3000);
     send_all();
     now += MS(1500);
-    receive("+"); /* any byte counts */
+    receive("+"); /* the start of a reply counts */
     ck_assert_str_eq(pull_due(), "T1no reply within 50 ms;");
     int64_t deadline = now + MS(2000);
     redlock__conn_handle_deadline(conn, deadline - 1);
@@ -36,11 +38,34 @@ START_TEST(test_read_timeout_closes_the_connection)
     ck_assert_int_eq(redlock__conn_next_deadline(conn), deadline);
     now = deadline;
     redlock__conn_handle_deadline(conn, now);
-    assert_down("no data received for 2000 ms");
-    ck_assert_str_eq(pull_all(),
-                     "D1wtno data received for 2000 ms;D2wtno data received for 2000 ms;");
+    assert_down(INCOMPLETE);
+    ck_assert_str_eq(pull_all(), "D1wt" INCOMPLETE ";D2wt" INCOMPLETE ";");
     ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_ABORT);
     ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
+}
+END_TEST
+
+START_TEST(test_each_reply_must_end_within_the_read_timeout)
+{
+    static const char *const starts[] = {"", "+", "$100\r\n", "*9\r\n"};
+
+    make_ready();
+    queue_request(REDLOCK__CMD_SET, 1, 9000);
+    queue_request(REDLOCK__CMD_GET, 2, 9000);
+    send_all();
+    receive("+O");
+    ck_assert_str_eq(pull_due(), "");
+    now += MS(1999);
+    receive("K\r\n");
+    receive(starts[_i]);
+    ck_assert_str_eq(pull_all(), "A1+;");
+    now += MS(1999);
+    if (_i > 0)
+        receive(_i == 3 ? ":1\r\n" : "x");
+    ck_assert_str_eq(pull_due(), "");
+    now += MS(1);
+    ck_assert_str_eq(pull_due(),
+                     _i == 0 ? "D2wno data received for 2000 ms;" : "D2w" INCOMPLETE ";");
 }
 END_TEST
 
@@ -187,6 +212,25 @@ START_TEST(test_oversized_reply_fails_the_connection)
         ck_assert_str_eq(pull_all(), "");
     }
     redlock__conn_receive(conn, block, sizeof(block), now);
+    ck_assert_str_eq(pull_all(), "D1wprotocol error: a reply of more than 1048576 bytes;");
+}
+END_TEST
+
+START_TEST(test_elements_of_an_array_share_the_size_limit)
+{
+    static char element[REDLOCK__MAX_REPLY / 4];
+
+    memset(element, 'x', sizeof element - 1);
+    element[0] = '+';
+    make_ready();
+    queue_request(REDLOCK__CMD_GET, 1, 5000);
+    send_all();
+    receive("*256\r\n");
+    for (int i = 0; i < 4; i++) {
+        ck_assert_str_eq(pull_all(), "");
+        receive(element);
+        receive("\r\n");
+    }
     ck_assert_str_eq(pull_all(), "D1wprotocol error: a reply of more than 1048576 bytes;");
 }
 END_TEST
@@ -540,6 +584,7 @@ static Suite *failures_suite(void)
     TCase *backoffs = test_add_case(suite, "backoff", setup, teardown);
     TCase *no_fixture = test_add_case(suite, "no_fixture", NULL, NULL);
     tcase_add_test(failures, test_read_timeout_closes_the_connection);
+    tcase_add_loop_test(failures, test_each_reply_must_end_within_the_read_timeout, 0, 4);
     tcase_add_loop_test(failures, test_dropped_request_reports_whether_it_was_sent, 0, 3);
     tcase_add_test(failures, test_completed_set_needs_no_abort);
     tcase_add_loop_test(failures, test_malformed_reply_fails_the_connection, 0,
@@ -547,6 +592,7 @@ static Suite *failures_suite(void)
     tcase_add_loop_test(failures, test_long_array_is_rejected_before_allocation, 0, 4);
     tcase_add_test(failures, test_reply_to_an_unsent_request_fails_the_connection);
     tcase_add_test(failures, test_oversized_reply_fails_the_connection);
+    tcase_add_test(failures, test_elements_of_an_array_share_the_size_limit);
     tcase_add_test(failures, test_long_value_is_truncated);
     tcase_add_test(failures, test_full_queue_fails_the_connection);
     tcase_add_test(failures, test_output_limit_fails_the_connection);
