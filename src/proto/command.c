@@ -328,7 +328,7 @@ struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redloc
 
 struct redlock__bytes redlock__bytes_copy(const struct redlock__bytes *bytes)
 {
-    char *data = malloc(bytes->len);
+    char *data = bytes->len > 0 ? malloc(bytes->len) : NULL;
 
     if (data == NULL)
         return (struct redlock__bytes){0};
