@@ -120,8 +120,9 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * A node counts as failed if its matching locks need more than 256 MiB (about a million locks). To
  * list more locks than that, make several calls with narrower patterns.
  *
- * Thread-safe. Blocks for a time proportional to the number of keys on the nodes. A node that stops
- * replying counts as failed after `response_timeout_ms`. Not available with `external_loop`.
+ * Thread-safe. Blocks for a time proportional to the number of keys on the nodes. A node counts as
+ * failed if it stops replying for `response_timeout_ms`, or if its scan takes 30 times as long (a
+ * minute by default). Not available with `external_loop`.
  *
  * @param client A client.
  * @param pattern A Redis glob pattern for the key without the prefix, or NULL for all keys.

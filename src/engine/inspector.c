@@ -15,6 +15,10 @@
 #include "lock/key_table.h"
 #include "util/arith.h"
 
+enum {
+    MAX_SCAN_TIMEOUTS = 30 /* read timeouts after which a scan requests no further page */
+};
+
 /* Store a reply's vote, latency, and owner or error text as the node's result. */
 static void set_node_result(struct redlock__inspection *inspection, uint32_t node,
                             const struct redlock__reply *reply, int64_t now_ns)
@@ -268,8 +272,20 @@ static void request_page(struct redlock__inspector *inspector,
     char cursor[sizeof "18446744073709551615"]; /* It may not fit a signed number. */
     struct redlock__args args = {.texts = {cursor},
                                  .numbers = {REDLOCK_MAX_KEY_LEN, REDLOCK_OWNER_LEN - 1}};
+    int64_t limit_ms =
+        inspector->pool->configs[node].read_timeout_ns / REDLOCK__MS * MAX_SCAN_TIMEOUTS;
+    char reason[REDLOCK_TEXT_LEN];
 
     (void)snprintf(cursor, sizeof cursor, "%" PRIu64, inspection->scan->nodes[node].cursor);
+    if (now_ns >= redlock__after_ms(inspection->start_ns, limit_ms)) {
+        (void)snprintf(reason, sizeof reason,
+                       "the scan did not end within %" PRId64
+                       " ms; to allow longer, raise the node "
+                       "timeout above %" PRId64 " ms",
+                       limit_ms, limit_ms / MAX_SCAN_TIMEOUTS);
+        fail_scan(inspection, node, reason);
+        return;
+    }
     if (!redlock__conn_supports(inspector->pool->conns[node], REDLOCK__CMD_SCAN))
         fail_scan(inspection, node, "?proxy=1 disables SCAN; connect to the server directly");
     else if (send_request(inspector, inspection, node, REDLOCK__CMD_SCAN, args, REDLOCK__NEVER,

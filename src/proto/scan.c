@@ -77,8 +77,6 @@ const char *redlock__scan_add_page(struct redlock__scan *scan, uint32_t node, co
     static const char malformed[] = "malformed reply to the scan script";
     const char *end = page + len, *failure = NULL;
 
-    if (++scan->nodes[node].pages > REDLOCK__MAX_SCAN_PAGES)
-        return "the scan did not end within a billion keys";
     if (!read_cursor(&page, &scan->nodes[node].cursor))
         return malformed;
     while (page < end && failure == NULL) {

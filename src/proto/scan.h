@@ -10,7 +10,6 @@
 #include "redlock_monitor.h"
 
 enum {
-    REDLOCK__MAX_SCAN_PAGES = 1024 * 1024,      /* per node; enough for a billion keys */
     REDLOCK__MAX_SCAN_BYTES = 256 * 1024 * 1024 /* memory for the entries of one node */
 };
 
@@ -30,7 +29,7 @@ struct redlock__scan {
     struct {
         uint64_t cursor; /* for the next request; 0 at the start and at the end */
         uint32_t shard;  /* the member of a cluster that is being scanned */
-        size_t pages, bytes;
+        size_t bytes;
     } nodes[REDLOCK_MAX_NODES];
 };
 

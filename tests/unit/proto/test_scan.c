@@ -37,14 +37,12 @@ START_TEST(test_malformed_pages_are_refused)
 }
 END_TEST
 
-START_TEST(test_endless_scan_reaches_a_limit)
+START_TEST(test_memory_for_one_node_is_limited)
 {
     static const char page[] = "1 5 1 40 k" VALUE;
-    struct redlock__scan scan = {
-        .nodes = {{.pages = REDLOCK__MAX_SCAN_PAGES}, {.bytes = REDLOCK__MAX_SCAN_BYTES}}};
+    struct redlock__scan scan = {.nodes = {{.bytes = REDLOCK__MAX_SCAN_BYTES}}};
 
-    for (uint32_t node = 0; node < 2; node++)
-        ck_assert_ptr_nonnull(redlock__scan_add_page(&scan, node, page, strlen(page)));
+    ck_assert_ptr_nonnull(redlock__scan_add_page(&scan, 0, page, strlen(page)));
 }
 END_TEST
 
@@ -65,7 +63,7 @@ int main(void)
 
     tcase_add_test(tcase, test_page_yields_binary_keys_and_printable_values);
     tcase_add_test(tcase, test_malformed_pages_are_refused);
-    tcase_add_test(tcase, test_endless_scan_reaches_a_limit);
+    tcase_add_test(tcase, test_memory_for_one_node_is_limited);
     tcase_add_test(tcase, test_cursor_has_64_unsigned_bits);
     return test_run_suite(suite);
 }
