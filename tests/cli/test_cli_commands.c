@@ -337,7 +337,7 @@ static const struct {
 } keys[] = {
     {"plain", "plain", NULL},
     {"a\"b\\c/d", "a\\\"b\\\\c/d", NULL},
-    {"line\nbreak\ttab\x1b[31m\x7f", "line\\nbreak\\ttab\\u001B[31m\x7f", NULL},
+    {"line\nbreak\ttab\x1b[31m\x7f", "line\\nbreak\\ttab\\u001B[31m\\u007F", NULL},
     {"gr\xc3\xbc\xc3\x9f \xe2\x82\xac \xf0\x9f\x94\x92", "gr\\u00FC\\u00DF \\u20AC \\uD83D\\uDD12",
      NULL},
     {"\xc2\x9bm", "\\u009Bm", NULL},

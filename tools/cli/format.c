@@ -191,9 +191,29 @@ void format_set_key(json_t **object, const char *key, size_t length)
     free(redacted);
 }
 
+/* Return `object` as one line of printable ASCII, which the caller frees, or NULL if out of memory.
+ * Jansson escapes every other character except DEL. */
+static char *dump_printable(const json_t *object)
+{
+    char *dump = json_dumps(object, JSON_COMPACT | JSON_ENSURE_ASCII), *line, *end;
+    size_t size = 1;
+
+    for (const char *at = dump; at && *at != '\0'; at++)
+        size += *at == 0x7f ? strlen("\\u007F") : 1;
+    line = end = dump ? calloc(1, size) : NULL;
+    for (const char *at = dump; line && *at != '\0'; at++) {
+        if (*at == 0x7f)
+            end = stpcpy(end, "\\u007F");
+        else
+            *end++ = *at;
+    }
+    free(dump);
+    return line;
+}
+
 int format_print_json(json_t *object, int fd)
 {
-    char *line = json_dumps(object, JSON_COMPACT | JSON_ENSURE_ASCII);
+    char *line = dump_printable(object);
     size_t length;
     int rc, error;
 
