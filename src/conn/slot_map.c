@@ -192,9 +192,10 @@ void redlock__slot_map_apply(struct redlock__slot_map *map, const char *text)
 
         member->listed = member->seen;
         member->seen = false;
-        if (!member->listed)
-            redlock__slot_map_unassign(map, i);
     }
+    for (uint32_t slot = 0; slot < REDLOCK__HASH_SLOTS; slot++)
+        if (!map->members[map->owners[slot]].listed)
+            redlock__slot_map_assign(map, slot, REDLOCK__ANY_MEMBER);
 }
 
 void redlock__slot_map_forget_source(struct redlock__slot_map *map)

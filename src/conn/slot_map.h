@@ -17,7 +17,7 @@
 
 enum {
     REDLOCK__ANY_MEMBER = 0, /* has the slots whose owner is unknown, and no address */
-    REDLOCK__MAX_MEMBERS = 4096
+    REDLOCK__MAX_MEMBERS = 2 * REDLOCK__MAX_CLUSTER_SIZE + 1 /* of the old and the new map */
 };
 
 struct redlock__cluster_member {

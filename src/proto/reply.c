@@ -13,6 +13,7 @@
 
 #include "proto/command.h"
 #include "proto/fence.h"
+#include "proto/topology.h"
 #include "util/hash.h"
 
 enum {
@@ -281,6 +282,12 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
         describe_login_failure(decoded, reply);
     } else if (decoded->vote == REDLOCK_VOTE_ERROR) {
         decode_error(command, reply, decoded);
+    } else if (command == REDLOCK__CMD_CLUSTER_NODES && reply->str != NULL &&
+               redlock__map_is_oversized(reply->str)) {
+        decoded->vote = REDLOCK_VOTE_ERROR;
+        (void)snprintf(decoded->text, sizeof decoded->text,
+                       "CLUSTER NODES lists more than %d members or %d hash slots",
+                       REDLOCK__MAX_CLUSTER_SIZE, REDLOCK__HASH_SLOTS);
     } else if (decoder == REDLOCK__DECODE_PAGE) {
         decoded->page = reply->str;
         decoded->page_len = reply->len;

@@ -174,6 +174,20 @@ bool redlock__next_range(struct redlock__member_line *line, uint32_t *first, uin
     return from <= to && to < REDLOCK__HASH_SLOTS;
 }
 
+bool redlock__map_is_oversized(const char *text)
+{
+    struct redlock__member_line line;
+    uint32_t lines = 0, slots = 0, first, last;
+
+    for (const char *at = text; (at = strchr(at, '\n')) != NULL; at++)
+        if (++lines > REDLOCK__MAX_CLUSTER_SIZE)
+            return true;
+    while (redlock__next_member(&text, &line))
+        while (slots <= REDLOCK__HASH_SLOTS && redlock__next_range(&line, &first, &last))
+            slots += last - first + 1;
+    return slots > REDLOCK__HASH_SLOTS;
+}
+
 bool redlock__has_lost_shard(const char *text)
 {
     while (*text != '\0') {

@@ -16,6 +16,7 @@ enum {
     REDLOCK__MAX_SERVICE_LEN = 128,
     REDLOCK__MAX_SENTINELS = 7, /* per node */
     REDLOCK__MEMBER_ID_LEN = 40,
+    REDLOCK__MAX_CLUSTER_SIZE = 1000, /* members; the limit that the specification suggests */
     REDLOCK__HASH_SLOTS = 16384
 };
 
@@ -74,6 +75,10 @@ bool redlock__next_member(const char **text, struct redlock__member_line *line);
 
 /* Parse the member's next range of hash slots. Return false after the last valid one. */
 bool redlock__next_range(struct redlock__member_line *line, uint32_t *first, uint32_t *last);
+
+/* Return true if a reply to CLUSTER NODES lists more members or hash slots than a cluster can have.
+ * This takes linear time, whereas using such a reply could take seconds. */
+bool redlock__map_is_oversized(const char *text);
 
 /* Return true if a reply to CLUSTER NODES has a member with slots but without an address. */
 bool redlock__has_lost_shard(const char *text);

@@ -85,7 +85,7 @@ END_TEST
 
 START_TEST(test_entries_of_former_members_are_reused)
 {
-    for (int i = 0; i < 2 * REDLOCK__MAX_MEMBERS; i++) {
+    for (int i = 0; i <= REDLOCK__MAX_MEMBERS; i++) {
         char text[256];
 
         (void)snprintf(text, sizeof text, A("myself", "0") "m%d host%d:1@2 master - 0 0 1 up 1\n",
@@ -93,7 +93,7 @@ START_TEST(test_entries_of_former_members_are_reused)
         redlock__slot_map_apply(&map, text);
     }
     ck_assert_uint_le(map.count, 5);
-    ck_assert_str_eq(owner_of(1), "m8191");
+    ck_assert_str_eq(owner_of(1), "m2001");
 }
 END_TEST
 

@@ -2,6 +2,7 @@
  * Tests of hash slots, Sentinel URIs and the replies that say where a primary is.
  */
 #include <check.h>
+#include <hiredis/hiredis.h>
 #include <string.h>
 
 #include "config/uri.h"
@@ -110,6 +111,29 @@ START_TEST(test_cluster_nodes)
 }
 END_TEST
 
+/* Return the vote for a reply to CLUSTER NODES that consists of `count` copies of `line`. */
+static redlock_vote decode_map(const char *line, size_t count)
+{
+    static char text[65536];
+    redisReply reply = {.type = REDIS_REPLY_STRING, .str = text, .len = count * strlen(line)};
+    struct redlock__reply decoded;
+
+    for (size_t i = 0; i < count; i++)
+        memcpy(text + i * strlen(line), line, strlen(line) + 1);
+    redlock__decode_reply(REDLOCK__CMD_CLUSTER_NODES, &reply, &decoded);
+    return decoded.vote;
+}
+
+START_TEST(test_map_with_too_many_members_or_slots_is_an_error)
+{
+    ck_assert_int_eq(decode_map("a :1@2 master - 0 0 1 up\n", 1000), REDLOCK_VOTE_OURS);
+    ck_assert_int_eq(decode_map("a :1@2 master - 0 0 1 up\n", 1001), REDLOCK_VOTE_ERROR);
+    ck_assert_int_eq(decode_map("a :1@2 master - 0 0 1 up 0-16382 16383\n", 1), REDLOCK_VOTE_OURS);
+    ck_assert_int_eq(decode_map("a :1@2 master - 0 0 1 up 0-16383 5\n", 1), REDLOCK_VOTE_ERROR);
+    ck_assert_int_eq(decode_map("a :1@2 master - 0 0 1 up 0-8192\n", 2), REDLOCK_VOTE_ERROR);
+}
+END_TEST
+
 START_TEST(test_list_of_services_is_truncated)
 {
     char names[8];
@@ -180,6 +204,7 @@ int main(void)
     tcase_add_test(tcase, test_wake_key_is_in_the_slot_of_its_lock);
     tcase_add_test(tcase, test_redirections);
     tcase_add_test(tcase, test_cluster_nodes);
+    tcase_add_test(tcase, test_map_with_too_many_members_or_slots_is_an_error);
     tcase_add_test(tcase, test_list_of_services_is_truncated);
     tcase_add_test(tcase, test_sentinel_uri);
     tcase_add_test(tcase, test_malformed_sentinel_uris);
