@@ -4,7 +4,8 @@
  * Random bytes would rarely get past the handshake, so model servers produce correct replies and
  * the input edits them. Its first byte selects the configuration, and the rest is a sequence of
  * steps; see run_step(). Whatever the servers say, the engine must not crash, send a malformed
- * command, pass on control characters or report validity that the correct servers contradict.
+ * command, pass on control characters, leave a read unfinished or report validity that the correct
+ * servers contradict.
  */
 #include <string.h>
 
@@ -15,7 +16,8 @@
 
 enum {
     TTL_MS = 1000,
-    MAX_STEPS = 64
+    MAX_STEPS = 64,
+    MAX_READ_SECONDS = 100 /* for an inspection or a listing */
 };
 
 struct input {
@@ -62,7 +64,8 @@ static enum sim_command take_command(struct input *input)
 static struct corruption take_corruption(struct input *input)
 {
     uint8_t flags = take_byte(input);
-    struct corruption corruption = {.nodes = flags & 7, .in_string = flags & 8};
+    struct corruption corruption = {
+        .nodes = flags & 7, .hosts = flags >> 4, .in_string = flags & 8};
 
     corruption.offset = take_byte(input);
     corruption.removed = take_byte(input);
@@ -160,6 +163,18 @@ static void run_step(struct cluster *cluster, struct application *app, struct in
     case 'p':
         sim_server_promote(&cluster->servers[take_byte(input) % cluster->node_count]);
         break;
+    case 'o':
+        cluster->owner = cluster->importer = take_byte(input) % CLUSTER_HOSTS;
+        break;
+    case 'g':
+        cluster->importer = take_byte(input) % CLUSTER_HOSTS;
+        break;
+    case 'u':
+        cluster->unreachable = take_byte(input);
+        break;
+    case 's': /* INFO starts or ceases to show a cluster */
+        cluster->servers[0].mode = cluster->servers[0].mode == NULL ? "cluster" : NULL;
+        break;
     case 't':
         cluster->now_ns += take_byte(input) * INT64_C(10000000);
         break;
@@ -177,7 +192,7 @@ static void run_step(struct cluster *cluster, struct application *app, struct in
 static void check_printable(const char *text)
 {
     for (; *text != '\0'; text++)
-        FUZZ_CHECK((unsigned char)*text >= ' ' && *text != 0x7f);
+        FUZZ_CHECK(*text >= ' ' && *text <= '~');
 }
 
 static void check_lease(struct cluster *cluster, const struct redlock__lease *lease)
@@ -234,12 +249,34 @@ static void check_health(const struct cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->node_count; i++) {
         redlock_node_health health;
+        char shard[REDLOCK_ADDRESS_LEN];
 
+        redlock__engine_find_shard(cluster->engine, i, "key", 3, shard);
+        check_printable(shard);
         redlock__engine_health(cluster->engine, i, &health, cluster->now_ns);
         check_printable(health.eligibility_text);
+        check_printable(health.text);
+        check_printable(health.primary);
+        check_printable(health.sentinel_answers);
         check_printable(health.server);
         check_printable(health.run_id);
         check_printable(health.eviction_policy);
+    }
+}
+
+static bool is_running(const struct redlock__inspection *inspection)
+{
+    return inspection != NULL && (!inspection->started || inspection->pending != 0);
+}
+
+/* Let the servers go on as they are, with a round trip per second, until the reads have ended. */
+static void finish_reads(struct cluster *cluster, const struct application *app)
+{
+    for (int seconds = 0; is_running(app->inspection) || is_running(app->listing); seconds++) {
+        FUZZ_CHECK(seconds < MAX_READ_SECONDS);
+        cluster->now_ns += INT64_C(1000000000);
+        cluster_round_trip(cluster);
+        check_outputs(cluster, app);
     }
 }
 
@@ -248,12 +285,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct input input = {data, size};
     uint8_t flags = take_byte(&input);
     bool strict = flags & 1, replicated = flags & 2;
-    struct redlock__engine_config config = {.node_count = replicated ? 1 : CLUSTER_NODES,
+    struct redlock__engine_config config = {.node_count =
+                                                replicated || (flags & 128) ? 1 : CLUSTER_NODES,
                                             .replicas = replicated,
                                             .replica_timeout_ms = 100,
                                             .max_ttl_ms = strict ? TTL_MS : 0,
                                             .drift_ppm = 10000};
-    struct cluster *cluster = cluster_new(config, (flags >> 2) & 3);
+    struct cluster *cluster =
+        cluster_new(config, (flags >> 2) & 3, (enum topology)(~flags >> 4 & 3));
     struct application app = {.strict = strict};
 
     for (uint32_t i = 0; i < cluster->node_count; i++)
@@ -262,6 +301,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         run_step(cluster, &app, &input);
         check_outputs(cluster, &app);
     }
+    finish_reads(cluster, &app);
     check_health(cluster);
     for (size_t i = 0; i < app.scan.count; i++)
         check_printable(app.scan.entries[i].owner);

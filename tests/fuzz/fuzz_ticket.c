@@ -30,7 +30,7 @@ static void import_and_extend(const struct redlock__ticket *ticket, bool key_exi
     struct redlock__engine_config engine_config = {.node_count = CLUSTER_NODES};
     struct redlock__lease_config config = {
         .ttl_ms = ticket->ttl_ms, .retry_base_ms = 10, .retry_cap_ms = 150};
-    struct cluster *cluster = cluster_new(engine_config, 0);
+    struct cluster *cluster = cluster_new(engine_config, 0, TOPOLOGY_STANDALONE);
     struct redlock__engine *engine = cluster->engine;
     struct redlock__lease *lease;
 
