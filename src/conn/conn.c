@@ -988,4 +988,7 @@ void redlock__conn_receive(struct redlock__conn *conn, const char *data, size_t 
         conn->received_ns = now_ns;
     if (!redlock__reader_feed(&conn->reader, data, len))
         fail_connection(conn, now_ns, "out of memory");
+    else if (conn->reader.received > REDLOCK__CONN_MAX_IN)
+        fail_connection(conn, now_ns, "more than %d bytes waiting to be parsed",
+                        REDLOCK__CONN_MAX_IN);
 }

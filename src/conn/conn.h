@@ -29,6 +29,7 @@
 enum {
     REDLOCK__CONN_MAX_PENDING = 65536,        /* requests that await a reply */
     REDLOCK__CONN_MAX_OUT = 64 * 1024 * 1024, /* bytes waiting to be sent */
+    REDLOCK__CONN_MAX_IN = 16 * 1024 * 1024,  /* bytes waiting to be parsed */
     REDLOCK__BACKOFF_BASE_MS = 20,            /* backoff after the first failed connect */
     REDLOCK__BACKOFF_CAP_MS = 1000,           /* maximum backoff, before 25% jitter */
     REDLOCK__LOOKUP_WAIT_MS = 100,            /* before a name's previous addresses are used */
@@ -281,7 +282,8 @@ void redlock__conn_sent(struct redlock__conn *conn, size_t len);
  */
 void redlock__conn_restart_unsent(struct redlock__conn *conn, int64_t now_ns);
 
-/* Buffer received bytes for redlock__conn_pull() to parse. Fail the connection if out of memory. */
+/* Buffer received bytes for redlock__conn_pull() to parse. Fail the connection if out of memory,
+ * or if too many are waiting. */
 void redlock__conn_receive(struct redlock__conn *conn, const char *data, size_t len,
                            int64_t now_ns);
 

@@ -235,6 +235,21 @@ START_TEST(test_elements_of_an_array_share_the_size_limit)
 }
 END_TEST
 
+/* A connection that is held parses no replies. */
+START_TEST(test_unparsed_input_is_limited)
+{
+    static const char block[64 * 1024];
+
+    make_ready();
+    redlock__conn_hold(conn, true);
+    for (size_t fed = 0; fed <= REDLOCK__CONN_MAX_IN; fed += sizeof block) {
+        redlock__conn_receive(conn, block, sizeof block, now);
+        ck_assert_str_eq(pull_all(), "");
+    }
+    assert_down("more than 16777216 bytes waiting to be parsed");
+}
+END_TEST
+
 /* Another application may store a value of any length at the key. */
 START_TEST(test_long_value_is_truncated)
 {
@@ -593,6 +608,7 @@ static Suite *failures_suite(void)
     tcase_add_test(failures, test_reply_to_an_unsent_request_fails_the_connection);
     tcase_add_test(failures, test_oversized_reply_fails_the_connection);
     tcase_add_test(failures, test_elements_of_an_array_share_the_size_limit);
+    tcase_add_test(failures, test_unparsed_input_is_limited);
     tcase_add_test(failures, test_long_value_is_truncated);
     tcase_add_test(failures, test_full_queue_fails_the_connection);
     tcase_add_test(failures, test_output_limit_fails_the_connection);
