@@ -60,6 +60,8 @@ enum swarm_fault {
     SWARM_SLOW_MOVE, /* a range moves at once, and the replies of its previous owner are late */
     SWARM_CLUSTER_DOWN,
     SWARM_DEPARTURE, /* a member leaves and joins another cluster */
+    SWARM_REMOVAL,   /* a member, often the seed, is reset and keeps running */
+    SWARM_MISDIRECTION, /* for a while, new connections to a member reach another one */
     SWARM_FAULT_KINDS
 };
 
@@ -192,7 +194,8 @@ struct swarm_topology {
     uint32_t misleading;            /* Sentinels and former members that give wrong answers */
     bool may_stray;                 /* a client has had no way to reject a wrong answer */
     uint32_t shadowed;              /* migrating ranges whose source has regained a deleted key */
-    uint32_t retired;               /* mask of the hosts that stay dead or frozen */
+    uint32_t retired;               /* mask of the hosts that stay dead, frozen or reset */
+    uint32_t mistaken;              /* mask of the hosts that clients may take for another member */
     uint32_t importers[SIM_RANGES]; /* masks of the shards that have imported each range */
 };
 
@@ -338,7 +341,8 @@ typedef void swarm_fault_fn(struct swarm *swarm, struct swarm_injection *fault);
 swarm_fault_fn swarm_stop_host, swarm_revive_host, swarm_plan_failover, swarm_fail_primary,
     swarm_begin_split, swarm_end_split, swarm_mislead_sentinel, swarm_correct_sentinel,
     swarm_reset_epoch, swarm_begin_migration, swarm_end_migration, swarm_begin_slow_move,
-    swarm_begin_cluster_error, swarm_end_cluster_error, swarm_begin_departure, swarm_end_departure;
+    swarm_begin_cluster_error, swarm_end_cluster_error, swarm_begin_departure, swarm_end_departure,
+    swarm_begin_removal, swarm_end_removal, swarm_begin_misdirection, swarm_end_misdirection;
 
 /* Return the history of a lock value, or NULL if no client has sent it. */
 struct swarm_value *swarm_find_value(struct swarm *swarm, const char *text);

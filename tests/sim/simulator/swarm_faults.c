@@ -674,6 +674,9 @@ static const struct {
     [SWARM_CLUSTER_DOWN] = {"cluster down", HOST, swarm_begin_cluster_error,
                             swarm_end_cluster_error, false},
     [SWARM_DEPARTURE] = {"departure", LAYOUT, swarm_begin_departure, swarm_end_departure, true},
+    [SWARM_REMOVAL] = {"removal", LAYOUT, swarm_begin_removal, swarm_end_removal, true},
+    [SWARM_MISDIRECTION] = {"misdirection", HOST, swarm_begin_misdirection, swarm_end_misdirection,
+                            true},
 };
 
 static void trace_fault(struct sim *sim, const char *prefix, const struct swarm_injection *fault)
@@ -817,8 +820,9 @@ static enum swarm_fault draw_kind(struct swarm *swarm)
 {
     static const enum swarm_fault sentinel[] = {SWARM_SPLIT, SWARM_OUTDATED_SENTINEL,
                                                 SWARM_FOREIGN_SENTINEL, SWARM_EPOCH_RESET};
-    static const enum swarm_fault cluster[] = {SWARM_SLOW_MOVE, SWARM_MIGRATION, SWARM_MIGRATION,
-                                               SWARM_CLUSTER_DOWN, SWARM_DEPARTURE};
+    static const enum swarm_fault cluster[] = {SWARM_SLOW_MOVE,    SWARM_MIGRATION, SWARM_MIGRATION,
+                                               SWARM_CLUSTER_DOWN, SWARM_DEPARTURE, SWARM_REMOVAL,
+                                               SWARM_MISDIRECTION};
 
     if (!sim_has_hosts(swarm->sim))
         return (enum swarm_fault)swarm_pick(swarm, SWARM_STANDALONE_KINDS);

@@ -279,10 +279,10 @@ void swarm_revive_host(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
 
-    /* A primary that has been replaced need not return, unless it is the seed or must acknowledge.
-     */
+    /* A primary that has been replaced need not return, unless it is a seed or must acknowledge. */
     if (fault->kind != SWARM_DEAD_HOST && sim->servers[fault->server].replica &&
-        fault->server != sim->config.topology.seed && sim->config.replicas == 0 &&
+        fault->server != sim->config.topology.seed &&
+        fault->server != sim->config.topology.further_seed && sim->config.replicas == 0 &&
         swarm_chance(swarm, 30)) {
         sim_trace(sim, "fault: host %u does not return", fault->server);
         swarm->topology.retired |= UINT32_C(1) << fault->server;
@@ -465,8 +465,8 @@ void swarm_begin_departure(struct swarm *swarm, struct swarm_injection *fault)
     swarm->topology.changes++;
     begin_misleading(swarm);
     sim_set_departed(sim, host, true, swarm_between(swarm, 0, MAX_LAG_MS) * SIM_MS);
-    /* A client without a map is like a new one. */
-    if (sim->config.topology.denies_map)
+    /* A client without a map, or with a wrong connection, is like a new one. */
+    if (sim->config.topology.denies_map || (swarm->topology.mistaken >> host & 1) != 0)
         swarm->topology.may_stray = true;
     for (uint32_t c = 0; c < swarm->clients; c++)
         if (sim->now_ns - swarm->started_ns[c] < 20 * sim->config.latency_max_ns)
@@ -479,6 +479,54 @@ void swarm_end_departure(struct swarm *swarm, struct swarm_injection *fault)
         return;
     sim_set_departed(swarm->sim, fault->server, false, 0);
     sim_at(swarm->sim, 2 * SWARM_SAMPLE_PERIOD_MS * SIM_MS, stop_misleading, swarm);
+}
+
+/* Remove the replica of the seed's shard, which may be the seed. */
+void swarm_begin_removal(struct swarm *swarm, struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+    uint32_t host = sim_partner(sim_primary(sim, sim_shard_of(sim->config.topology.seed)));
+
+    fault->server = sim->topology.truth.departed != 0 ? SIM_NO_HOST : host;
+    if (fault->server == SIM_NO_HOST)
+        return;
+    swarm->topology.changes++;
+    sim_set_reset(sim, host, true, draw_lag_ns(swarm));
+}
+
+/* Add the member again, unless new clients have another seed. */
+void swarm_end_removal(struct swarm *swarm, struct swarm_injection *fault)
+{
+    const struct sim_topology_config *config = &swarm->sim->config.topology;
+
+    if (fault->server == SIM_NO_HOST)
+        return;
+    if (config->further_seed != SIM_NO_HOST && config->further_seed != config->seed) {
+        swarm->topology.retired |= UINT32_C(1) << fault->server;
+        return;
+    }
+    swarm_unsettle(swarm, swarm->sim->now_ns);
+    sim_set_reset(swarm->sim, fault->server, false, 0);
+}
+
+/* Reset the connections to a primary, and let its addresses lead to another member. */
+void swarm_begin_misdirection(struct swarm *swarm, struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+    uint32_t other = SIM_MEMBER + swarm_pick(swarm, 2 * SIM_MAX_SHARDS);
+
+    fault->server = draw_primary(swarm);
+    if ((sim->topology.truth.departed >> other & 1) != 0)
+        return;
+    sim_trace(sim, "fault: the addresses of host %u lead to host %u", fault->server, other);
+    swarm->topology.mistaken |= UINT32_C(1) << other;
+    sim->topology.hosts[fault->server].leads_to = other;
+    sim_cut(sim, SIM_ALL, (int)fault->server, false);
+}
+
+void swarm_end_misdirection(struct swarm *swarm, struct swarm_injection *fault)
+{
+    swarm->sim->topology.hosts[fault->server].leads_to = SIM_NO_HOST;
 }
 
 /* ---- setup and end ------------------------------------------------------ */

@@ -133,9 +133,13 @@ static void reply_cluster_nodes(struct sim *sim, uint32_t host, struct sim_reply
         append(reply, "-NOPERM User u has no permissions to run the 'cluster|nodes' command\r\n");
         return;
     }
-    for (uint32_t member = SIM_MEMBER; member <= SIM_FOREIGN; member++)
-        if (foreign == (member == SIM_FOREIGN || has_departed(view, member)))
-            append_member(sim, host, member, &text);
+    if (sim->topology.hosts[host].reset)
+        append(&text, "%040x 10.0.0.%u:%u@1 myself,master - 0 0 0 connected\n", host, host,
+               BASE_PORT + host);
+    else
+        for (uint32_t member = SIM_MEMBER; member <= SIM_FOREIGN; member++)
+            if (foreign == (member == SIM_FOREIGN || has_departed(view, member)))
+                append_member(sim, host, member, &text);
     sim_reply_bulk(reply, text.data);
 }
 
@@ -149,8 +153,8 @@ static bool redirect(struct sim *sim, uint32_t host, const char *key, size_t len
     uint32_t target = self->view.targets[slot / RANGE_SLOTS];
     uint32_t next = owner == host ? target : owner;
 
-    if (self->error != NULL) {
-        append(reply, "-%s\r\n", self->error);
+    if (self->reset || self->error != NULL) {
+        append(reply, "-%s\r\n", self->reset ? "CLUSTERDOWN Hash slot not served" : self->error);
         return true;
     }
     if (next == SIM_NO_HOST || (asking && target == host) ||
@@ -426,12 +430,18 @@ void sim_abort_migration(struct sim *sim, uint32_t range)
 void sim_set_departed(struct sim *sim, uint32_t host, bool departed, int64_t lag_ns)
 {
     assert(sim->servers[host].replica);
-    sim_trace(sim, "host %u %s", host, departed ? "joins another cluster" : "comes back");
+    sim_trace(sim, "host %u %s", host, departed ? "leaves the cluster" : "comes back");
     sim->topology.truth.departed &= ~(UINT32_C(1) << host);
     sim->topology.truth.departed |= (uint32_t)departed << host;
     sim_inform(sim, host, 0);
     sim_inform(sim, SIM_FOREIGN, 0);
     inform_all(sim, lag_ns);
+}
+
+void sim_set_reset(struct sim *sim, uint32_t host, bool reset, int64_t lag_ns)
+{
+    sim->topology.hosts[host].reset = reset;
+    sim_set_departed(sim, host, reset, lag_ns);
 }
 
 void sim_set_cluster_error(struct sim *sim, const char *error)
@@ -455,6 +465,7 @@ uint32_t sim_topology_resolve(struct sim *sim, uint32_t client, uint32_t link)
     struct redlock__engine *engine = sim->clients[client].engine;
     const struct redlock__host *wanted = redlock__conn_host(redlock__engine_conn(engine, link));
     uint32_t seed = sim->config.topology.seed, host;
+    uint32_t reached;
     char name[16];
 
     if (wanted == NULL) /* An auxiliary connection goes where the main connection went. */
@@ -464,12 +475,14 @@ uint32_t sim_topology_resolve(struct sim *sim, uint32_t client, uint32_t link)
     host = wanted->port == 0 ? seed : (uint32_t)wanted->port - BASE_PORT;
     if (host < SIM_MEMBER || host >= SIM_MAX_SERVERS)
         return SIM_NO_HOST;
+    reached = sim->topology.hosts[host].leads_to;
+    reached = reached != SIM_NO_HOST ? reached : host;
     (void)snprintf(name, sizeof name, "host%u", host);
     if (strcmp(wanted->name, name) == 0)
-        return sim->config.topology.names == SIM_NAMES ? host : SIM_NO_HOST;
+        return sim->config.topology.names == SIM_NAMES ? reached : SIM_NO_HOST;
     if (wanted->name[0] == '\0')
         return host == seed ? host : SIM_NO_HOST;
-    return strcmp(wanted->name, address_of(host).name) == 0 ? host : SIM_NO_HOST;
+    return strcmp(wanted->name, address_of(host).name) == 0 ? reached : SIM_NO_HOST;
 }
 
 void sim_topology_init(struct sim *sim)

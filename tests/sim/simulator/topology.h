@@ -63,6 +63,8 @@ struct sim_host {
     bool failed;          /* CLUSTER NODES flags it */
     bool isolated;        /* its CLUSTER NODES flags every other member */
     const char *error;    /* refuses every command that has a key, unless NULL */
+    bool reset;           /* it has departed, and knows no other member and no slot */
+    uint32_t leads_to;    /* the host that its announced addresses reach instead, or SIM_NO_HOST */
 };
 
 struct sim_topology {
@@ -129,6 +131,10 @@ void sim_abort_migration(struct sim *sim, uint32_t range);
 
 /* Let a replica join the cluster of SIM_FOREIGN, or come back. Its connections stay open. */
 void sim_set_departed(struct sim *sim, uint32_t host, bool departed, int64_t lag_ns);
+
+/* Remove a replica and leave it running, as `redis-cli --cluster del-node` does, or add it again.
+ */
+void sim_set_reset(struct sim *sim, uint32_t host, bool reset, int64_t lag_ns);
 
 /* Make all members refuse commands that have a key with `error`, or stop that if it is NULL. */
 void sim_set_cluster_error(struct sim *sim, const char *error);
