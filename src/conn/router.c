@@ -20,6 +20,8 @@ enum {
 };
 
 #define LOST_SHARD "a shard has no address; see the primary that CLUSTER NODES flags noaddr"
+#define NO_SLOTS                                                                                   \
+    "CLUSTER NODES shows no hash slots; list a current member of the cluster in the URI"
 
 /* A request that waits for a connection, or has failed to get one. */
 struct request {
@@ -40,7 +42,7 @@ struct redlock__cluster {
     struct redlock__info_error map_error; /* from the latest query */
     int64_t asked_ns;                     /* time of that query */
     bool awaits_map;                      /* it is pending */
-    bool has_answer;                      /* a query has been answered, even if by an error */
+    bool has_answer;                      /* there is a map, or no seed is left to ask for one */
     bool in_trouble;                      /* something has failed or moved since the query */
     bool changed;                         /* see redlock__router_advance() */
     bool trusts_seed; /* the main connection has come back to a seed, as no member would do */
@@ -492,8 +494,11 @@ static void move_main_connection(struct redlock__router *router, uint32_t node, 
     uint32_t i = cluster != NULL ? find_next_member(cluster) : REDLOCK__ANY_MEMBER;
     uint32_t *seed = &router->next_seeds[node];
     struct redlock__host host = {0};
-    bool new_pass = i == REDLOCK__ANY_MEMBER && *seed > config->seed_count;
+    bool new_pass;
 
+    if (redlock__conn_host(conn) == NULL && (cluster == NULL || cluster->map.id[0] == '\0'))
+        *seed = 1; /* The URI's own host has had its turn. */
+    new_pass = i == REDLOCK__ANY_MEMBER && *seed > config->seed_count;
     if (new_pass) {
         *seed = 0;
         router->seeds_failed |= redlock__node_bit(node);
@@ -517,29 +522,41 @@ static void move_main_connection(struct redlock__router *router, uint32_t node, 
     redlock__pool_mark_dirty(router->pool);
 }
 
+/* Return true if the main connection has an alternative to its server. */
+static bool has_other_server(const struct redlock__router *router,
+                             const struct redlock__cluster *cluster)
+{
+    return has_several_members(cluster) || router->pool->configs[cluster->node].seed_count > 0 ||
+           get_main_address(cluster)->port != 0;
+}
+
 /* Apply a reply to CLUSTER NODES if it is credible, and otherwise ask another server. */
 static void handle_map(struct redlock__router *router, struct redlock__cluster *cluster,
                        const struct redlock__reply *reply, int64_t now_ns)
 {
     struct redlock__slot_map *map = &cluster->map;
-    enum redlock__map_quality quality = REDLOCK__MAP_ISOLATED;
+    enum redlock__map_quality quality = REDLOCK__MAP_EMPTY;
+    char *error = cluster->map_error.text;
 
-    cluster->has_answer = cluster->changed = true;
+    cluster->changed = true;
     cluster->map_error = (struct redlock__info_error){.refusal = reply->refusal};
     if (reply->vote == REDLOCK_VOTE_OURS)
         quality = redlock__slot_map_judge(map, reply->page);
-    else
-        (void)redlock__explain_error(cluster->map_error.text, reply->refusal, reply->text,
-                                     "+cluster|nodes");
-    if (reply->vote == REDLOCK_VOTE_OURS && redlock__has_lost_shard(reply->page))
-        (void)snprintf(cluster->map_error.text, sizeof cluster->map_error.text, LOST_SHARD);
-    if (redlock__refusal_is_permanent(reply->refusal))
-        return; /* Redirections alone will fill the map. */
+    if (reply->vote != REDLOCK_VOTE_OURS)
+        (void)redlock__explain_error(error, reply->refusal, reply->text, "+cluster|nodes");
+    else if (redlock__has_lost_shard(reply->page))
+        (void)snprintf(error, sizeof cluster->map_error.text, LOST_SHARD);
+    else if (quality == REDLOCK__MAP_EMPTY && map->id[0] == '\0')
+        (void)snprintf(error, sizeof cluster->map_error.text, NO_SLOTS);
+    if (redlock__refusal_is_permanent(reply->refusal)) {
+        cluster->has_answer = true; /* Redirections alone will fill the map. */
+        return;
+    }
     /* Every member may have been replaced. Only the configured address can say so. */
     if (quality == REDLOCK__MAP_FOREIGN && cluster->trusts_seed)
         quality = REDLOCK__MAP_CREDIBLE;
     if (quality == REDLOCK__MAP_CREDIBLE ||
-        (reply->vote == REDLOCK_VOTE_OURS && map->id[0] == '\0'))
+        (quality == REDLOCK__MAP_ISOLATED && map->id[0] == '\0'))
         redlock__slot_map_apply(map, reply->page);
     if (map->members[map->source].aux == NULL)
         handle_reconnect(cluster, map->source);
@@ -548,11 +565,12 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
         cluster->last_source = map->source;
         cluster->next_member = 1;
         router->next_seeds[cluster->node] = 0;
-    } else if (has_several_members(cluster) || quality == REDLOCK__MAP_FOREIGN ||
-               router->pool->configs[cluster->node].seed_count > 0) {
+    } else if (quality == REDLOCK__MAP_FOREIGN || has_other_server(router, cluster)) {
         cluster->in_trouble = true;
         move_main_connection(router, cluster->node, now_ns);
     }
+    cluster->has_answer |=
+        map->id[0] != '\0' || !redlock__router_has_untried_seed(router, cluster->node);
 }
 
 /* Ask for the slot map if that is due. */
@@ -652,11 +670,8 @@ void redlock__router_handle_phase_change(struct redlock__router *router, uint32_
         handle_lost_source(router, cluster, now_ns);
     if (redlock__conn_phase(conn) == REDLOCK__CONN_DOWN && !redlock__conn_is_suspended(conn) &&
         redlock__conn_last_failure(conn) != REDLOCK__FAILURE_MOVED &&
-        (cluster != NULL || config->seed_count > 0)) {
-        if (cluster == NULL && redlock__conn_host(conn) == NULL)
-            router->next_seeds[node] = 1; /* The URI's own host has had its turn. */
+        (cluster != NULL || config->seed_count > 0))
         move_main_connection(router, node, now_ns);
-    }
     if (cluster != NULL) {
         cluster->changed = cluster->in_trouble = true;
         update_readiness(router, cluster);
@@ -664,6 +679,15 @@ void redlock__router_handle_phase_change(struct redlock__router *router, uint32_
 }
 
 /* ---- Events ---- */
+
+/* Return true if `event` is the only sign that its server may have been removed from the cluster.
+ */
+static bool suggests_removal(const struct redlock__cluster *cluster,
+                             const struct redlock__conn_event *event)
+{
+    return event->reply.refusal == REDLOCK_REFUSAL_CLUSTER_DOWN &&
+           redlock__refusal_is_permanent(cluster->map_error.refusal);
+}
 
 bool redlock__router_intercept(struct redlock__router *router, uint32_t node,
                                struct redlock__conn_event *event, int64_t now_ns)
@@ -678,6 +702,8 @@ bool redlock__router_intercept(struct redlock__router *router, uint32_t node,
             redlock__conn_fail(router->pool->conns[node], "INFO now shows a cluster", now_ns);
         return false;
     }
+    if (suggests_removal(cluster, event) && has_other_server(router, cluster))
+        move_main_connection(router, node, now_ns);
     if (event->tag.command != REDLOCK__CMD_CLUSTER_NODES)
         return intercept_event(router, cluster, cluster->conn, event, now_ns);
     cluster->awaits_map = false;
@@ -702,6 +728,8 @@ bool redlock__router_pull(struct redlock__router *router, int64_t now_ns, uint32
         }
         assert(cluster->pending > 0);
         cluster->pending -= event->result != REDLOCK__RESULT_TIMEOUT;
+        if (suggests_removal(cluster, event))
+            redlock__slot_map_unassign(&cluster->map, aux->member);
         if (!intercept_event(router, cluster, aux->conn, event, now_ns)) {
             *node = aux->node;
             return true;
@@ -796,7 +824,8 @@ struct redlock__slot_map *redlock__router_map(const struct redlock__router *rout
 
 bool redlock__router_has_untried_seed(const struct redlock__router *router, uint32_t node)
 {
-    return router->pool->configs[node].seed_count > 0 && router->clusters[node] == NULL &&
+    return router->pool->configs[node].seed_count > 0 &&
+           (router->clusters[node] == NULL || !router->clusters[node]->has_answer) &&
            !redlock__has_node(router->seeds_failed, node) &&
            !redlock__conn_is_suspended(router->pool->conns[node]);
 }

@@ -153,10 +153,11 @@ enum redlock__map_quality redlock__slot_map_judge(const struct redlock__slot_map
         primaries += has_slots;
         failing += has_slots && line.failing;
     }
+    if (primaries == 0)
+        return REDLOCK__MAP_EMPTY;
     if (!related)
         return REDLOCK__MAP_FOREIGN;
-    return primaries > 0 && 2 * failing <= primaries ? REDLOCK__MAP_CREDIBLE
-                                                     : REDLOCK__MAP_ISOLATED;
+    return 2 * failing <= primaries ? REDLOCK__MAP_CREDIBLE : REDLOCK__MAP_ISOLATED;
 }
 
 void redlock__slot_map_apply(struct redlock__slot_map *map, const char *text)

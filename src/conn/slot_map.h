@@ -51,8 +51,9 @@ struct redlock__slot_map {
 /* How far a CLUSTER NODES reply can be believed. */
 enum redlock__map_quality {
     REDLOCK__MAP_CREDIBLE,
-    REDLOCK__MAP_ISOLATED, /* its source knows no primaries, or cannot reach most of them */
-    REDLOCK__MAP_FOREIGN   /* its source has left the cluster that the current map describes */
+    REDLOCK__MAP_ISOLATED, /* its source cannot reach most primaries */
+    REDLOCK__MAP_FOREIGN,  /* it describes another cluster than the current map */
+    REDLOCK__MAP_EMPTY     /* it has no slots, as after its source was removed from the cluster */
 };
 
 /* Initialize a zeroed map, in which no slot has a known owner. Return false if out of memory. */

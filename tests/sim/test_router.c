@@ -161,6 +161,80 @@ START_TEST(test_failed_info_does_not_make_further_seeds_a_mistake)
 }
 END_TEST
 
+/* Return a cluster whose first seed has been removed, before the clients have connected. */
+static struct sim *new_cluster_with_reset_seed(uint32_t further_seed, bool denies_map)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+
+    config.topology.seed = SEED + 1;
+    config.topology.further_seed = further_seed;
+    config.topology.denies_map = denies_map;
+    sim = sim_new(&config);
+    sim_set_reset(sim, SEED + 1, true, 0);
+    return sim;
+}
+
+START_TEST(test_new_client_passes_over_a_seed_without_slots)
+{
+    struct sim *sim = new_cluster_with_reset_seed(SEED + 3, _i == 1);
+
+    if (_i == 1) /* Without a map, only a refusal reveals it. */
+        (void)sim_try(sim, 0, "a", TTL_MS);
+    ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_client_whose_seeds_have_no_slots_reports_their_refusal)
+{
+    struct sim *sim = new_cluster_with_reset_seed(_i == 0 ? SIM_NO_HOST : SEED + 1, false);
+
+    ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_NO_QUORUM);
+    ck_assert_uint_gt(sim_count(sim, SEED + 1, SIM_SET), 0);
+    sim_set_reset(sim, SEED + 1, false, 0);
+    sim_run(sim, 2 * SIM_S);
+    assert_prompt(sim, "a");
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_job_returns_from_a_seed_without_slots_after_an_outage)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *job;
+    struct sim *sim;
+
+    config.topology.seed = SEED + 1;
+    sim = scenario_with(&config);
+    job = scenario_hold_key(sim, 0, "a", 2 * TTL_MS);
+    sim_set_reset(sim, SEED + 1, true, 0);
+    for (int host = SIM_MEMBER; host < SIM_FOREIGN; host++)
+        sim_refuse(sim, 0, host, host != SEED + 1);
+    sim_cut(sim, 0, SIM_ALL, false);
+    sim_run(sim, 3 * SIM_S);
+    sim_heal(sim);
+    sim_run(sim, 4 * TTL_MS * SIM_MS);
+    ck_assert(sim_held(sim, job));
+    scenario_release_and_end(sim, job);
+}
+END_TEST
+
+START_TEST(test_client_without_a_map_leaves_a_former_primary_that_was_reset)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *jobs[SHARDS];
+    struct sim *sim;
+
+    config.topology.denies_map = true;
+    sim = scenario_with(&config);
+    hold_jobs(sim, jobs);
+    sim_fail_over(sim, 1, 0, 0);
+    sim_set_reset(sim, sim_partner(sim_primary(sim, 1)), true, 0);
+    assert_survive(sim, jobs);
+}
+END_TEST
+
 START_TEST(test_client_leaves_a_member_that_sees_most_primaries_failing)
 {
     struct sim *sim = new_cluster();
@@ -729,6 +803,10 @@ int main(void)
                         2);
     tcase_add_test(t, test_closing_client_awaits_a_set_on_a_wait_connection);
     tcase_add_test(t, test_redirections_to_a_dead_member_do_not_pile_up_wait_connections);
+    tcase_add_loop_test(t, test_new_client_passes_over_a_seed_without_slots, 0, 2);
+    tcase_add_loop_test(t, test_client_whose_seeds_have_no_slots_reports_their_refusal, 0, 2);
+    tcase_add_test(t, test_job_returns_from_a_seed_without_slots_after_an_outage);
+    tcase_add_test(t, test_client_without_a_map_leaves_a_former_primary_that_was_reset);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);

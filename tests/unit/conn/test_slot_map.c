@@ -44,11 +44,11 @@ static const struct {
     {X("myself", "0-99") B("master", "100-16383"), REDLOCK__MAP_CREDIBLE},
     {A("myself", "0-99") B("master,fail", "100-16383"), REDLOCK__MAP_CREDIBLE},
     {A("myself", "0-99") B("fail?", "100-199") C("fail", "200-16383"), REDLOCK__MAP_ISOLATED},
-    {A("myself", "") B("master", ""), REDLOCK__MAP_ISOLATED},
-    {A("myself", ""), REDLOCK__MAP_FOREIGN},                        /* it was removed */
+    {A("myself", "") B("master", ""), REDLOCK__MAP_EMPTY},
+    {A("myself", ""), REDLOCK__MAP_EMPTY},                          /* it was removed */
     {A("myself", "") X("master", "0-16383"), REDLOCK__MAP_FOREIGN}, /* and has joined another */
     {X("myself", "0-16383") B("handshake", ""), REDLOCK__MAP_FOREIGN},
-    {"", REDLOCK__MAP_FOREIGN}};
+    {"", REDLOCK__MAP_EMPTY}};
 
 START_TEST(test_reply_is_judged_against_the_previous_map)
 {
