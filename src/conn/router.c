@@ -367,10 +367,28 @@ uint32_t redlock__router_connect(struct redlock__router *router, const void *key
 
 /* ---- Redirections ---- */
 
+/* Close an auxiliary connection that has been redirected to member i, if it was made to an address
+ * of that member. It has then reached another one, as after a stale DNS answer. */
+static void close_if_misdirected(struct redlock__router *router, struct redlock__cluster *cluster,
+                                 struct redlock__conn *conn, uint32_t i, int64_t now_ns)
+{
+    struct redlock__cluster_member *member = &cluster->map.members[i];
+    const struct redlock__host *host = redlock__conn_host(conn);
+
+    if (conn == cluster->conn || host == NULL ||
+        (!redlock__host_equals(host, &member->name) && !redlock__host_equals(host, &member->ip)))
+        return;
+    redlock__conn_fail(conn, "this address leads to another member of the cluster", now_ns);
+    if (member->aux != NULL && member->aux->conn == conn)
+        try_next_address(member, now_ns);
+    redlock__pool_mark_dirty(router->pool);
+}
+
 /* If `reply` on `conn` is a redirection, learn from it and return the member that it names.
  * Otherwise return REDLOCK__ANY_MEMBER. */
-static uint32_t read_redirection(struct redlock__cluster *cluster, const struct redlock__conn *conn,
-                                 const struct redlock__reply *reply)
+static uint32_t read_redirection(struct redlock__router *router, struct redlock__cluster *cluster,
+                                 struct redlock__conn *conn, const struct redlock__reply *reply,
+                                 int64_t now_ns)
 {
     const struct redlock__host *from = redlock__conn_host(conn);
     struct redlock__host host = from != NULL ? *from : (struct redlock__host){0};
@@ -387,13 +405,14 @@ static uint32_t read_redirection(struct redlock__cluster *cluster, const struct 
     if (i == cluster->map.source && i != REDLOCK__ANY_MEMBER && from != NULL &&
         redlock__host_equals(from, get_main_address(cluster)))
         cluster->is_balanced = true;
+    close_if_misdirected(router, cluster, conn, i, now_ns);
     return i;
 }
 
 /* Learn from the outcome of a request on `conn`. Return true if the request needs no further
  * handling, or is being repeated on another member. */
 static bool intercept_event(struct redlock__router *router, struct redlock__cluster *cluster,
-                            const struct redlock__conn *conn, struct redlock__conn_event *event,
+                            struct redlock__conn *conn, struct redlock__conn_event *event,
                             int64_t now_ns)
 {
     uint32_t i;
@@ -406,7 +425,7 @@ static bool intercept_event(struct redlock__router *router, struct redlock__clus
         return false;
     /* The sender chooses commands by what the main connection knows. */
     redlock__conn_record_refusal(cluster->conn, event->tag.command, event->reply.refusal, now_ns);
-    i = read_redirection(cluster, conn, &event->reply);
+    i = read_redirection(router, cluster, conn, &event->reply, now_ns);
     if (event->reply.refusal == REDLOCK_REFUSAL_MOVED && strstr(event->reply.text, " :0") != NULL)
         (void)snprintf(event->reply.text, sizeof event->reply.text, LOST_SHARD);
     if (i == REDLOCK__ANY_MEMBER || event->request == NULL ||
@@ -449,8 +468,8 @@ const struct redlock__host *redlock__router_learn(struct redlock__router *router
                                                   int64_t now_ns)
 {
     struct redlock__cluster *cluster = router->clusters[aux->node];
-    uint32_t i =
-        cluster != NULL ? read_redirection(cluster, aux->conn, reply) : REDLOCK__ANY_MEMBER;
+    uint32_t i = cluster != NULL ? read_redirection(router, cluster, aux->conn, reply, now_ns)
+                                 : REDLOCK__ANY_MEMBER;
 
     if (i == REDLOCK__ANY_MEMBER)
         return NULL;

@@ -84,7 +84,8 @@ void redlock__router_aim(struct redlock__router *router, struct redlock__aux_con
                          const void *key, size_t key_len, int64_t now_ns);
 
 /* If `reply` on `aux` is a redirection, learn from it and return the address of the member that it
- * names, which is valid until the router is next called. Otherwise return NULL. */
+ * names, which is valid until the router is next called. Otherwise return NULL. A connection that
+ * has reached the wrong member fails. */
 const struct redlock__host *redlock__router_learn(struct redlock__router *router,
                                                   const struct redlock__aux_conn *aux,
                                                   const struct redlock__reply *reply,

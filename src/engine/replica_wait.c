@@ -302,7 +302,10 @@ static void switch_connection(struct redlock__replica_wait *replicas,
             return;
         }
     }
-    redlock__conn_redirect(aux->conn, host, now_ns);
+    /* A connection that has just failed for leading to the wrong member keeps its backoff. */
+    if (redlock__conn_phase(aux->conn) != REDLOCK__CONN_DOWN ||
+        !redlock__host_equals(redlock__conn_host(aux->conn), host))
+        redlock__conn_redirect(aux->conn, host, now_ns);
     redlock__pool_mark_dirty(replicas->pool);
 }
 

@@ -719,6 +719,55 @@ START_TEST(test_redirections_to_a_dead_member_do_not_pile_up_wait_connections)
 }
 END_TEST
 
+/* ---- addresses that lead to the wrong member ---------------------------- */
+
+/* Reset the connections to the primary of "a", and let new ones reach another member for a time. */
+static void misdirect(struct sim *sim, int64_t ns)
+{
+    uint32_t host = sim_primary(sim, 2);
+
+    sim->topology.hosts[host].leads_to = sim_primary(sim, 1);
+    sim_cut(sim, SIM_ALL, (int)host, false);
+    sim_run(sim, ns);
+    sim->topology.hosts[host].leads_to = SIM_NO_HOST;
+}
+
+/* The loop covers the member's own connection and a WAIT connection, with and without names. */
+START_TEST(test_connection_to_the_wrong_member_is_replaced)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *jobs[SHARDS];
+    struct sim *sim;
+
+    config.replicas = (uint32_t)_i % 2;
+    config.topology.names = _i / 2 == 0 ? SIM_NO_NAMES : SIM_NAMES;
+    sim = scenario_with(&config);
+    hold_jobs(sim, jobs);
+    misdirect(sim, SIM_S);
+    sim_run(sim, TTL_MS * SIM_MS);
+    sim->topology.moved = 0;
+    sim_run(sim, TTL_MS * SIM_MS);
+    ck_assert_uint_eq(sim->topology.moved, 0);
+    assert_survive(sim, jobs);
+}
+END_TEST
+
+START_TEST(test_waiter_leaves_the_wrong_member)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *owner = sim_lock_now(sim, 0, "a", LONG_TTL_MS);
+    struct sim_lock *waiter = join_queue(sim, 1, "a");
+
+    sim_run(sim, 100 * SIM_MS);
+    misdirect(sim, SIM_S);
+    sim_run(sim, 5 * SIM_S);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 1);
+    ck_assert_int_eq(sim_release_now(sim, owner), REDLOCK_OK);
+    scenario_await_within(sim, waiter, PROMPT_MS * SIM_MS);
+    scenario_release_and_end(sim, waiter);
+}
+END_TEST
+
 /* ---- negative controls -------------------------------------------------- */
 
 START_TEST(test_checker_finds_a_loop_of_redirections)
@@ -807,6 +856,8 @@ int main(void)
     tcase_add_loop_test(t, test_client_whose_seeds_have_no_slots_reports_their_refusal, 0, 2);
     tcase_add_test(t, test_job_returns_from_a_seed_without_slots_after_an_outage);
     tcase_add_test(t, test_client_without_a_map_leaves_a_former_primary_that_was_reset);
+    tcase_add_loop_test(t, test_connection_to_the_wrong_member_is_replaced, 0, 4);
+    tcase_add_test(t, test_waiter_leaves_the_wrong_member);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
