@@ -14,7 +14,7 @@
 
 enum {
     ASK_AGAIN_MS = 1000,
-    ASK_AGAIN_SOON_MS = 100, /* after a failure or a redirection */
+    ASK_AGAIN_SOON_MS = 100, /* after a failure or a redirection; doubles up to ASK_AGAIN_MS */
     MAX_MEMBER_CONNS = 128,  /* per client; beyond this, an idle one is closed for each new one */
     MAX_WAITING = REDLOCK__CONN_MAX_PENDING /* pending requests at which no more may wait */
 };
@@ -41,6 +41,7 @@ struct redlock__cluster {
     struct redlock__slot_map map;
     struct redlock__info_error map_error; /* from the latest query */
     int64_t asked_ns;                     /* time of that query */
+    int64_t backoff_ms;                   /* from that query to the next one, if there is trouble */
     bool awaits_map;                      /* it is pending */
     bool has_answer;                      /* there is a map, or no seed is left to ask for one */
     bool in_trouble;                      /* something has failed or moved since the query */
@@ -541,10 +542,15 @@ static void move_main_connection(struct redlock__router *router, uint32_t node, 
     redlock__pool_mark_dirty(router->pool);
 }
 
-/* Return true if the main connection has an alternative to its server. */
-static bool has_other_server(const struct redlock__router *router,
-                             const struct redlock__cluster *cluster)
+/* Return true if the main connection should give up a server that is of no use. Once all have had a
+ * turn, the cluster is down, and it stays with each for a while. */
+static bool should_move_on(const struct redlock__router *router,
+                           const struct redlock__cluster *cluster, int64_t now_ns)
 {
+    if (redlock__has_node(router->seeds_failed, cluster->node) &&
+        now_ns <
+            redlock__after_ms(redlock__conn_handshake_ns(cluster->conn), REDLOCK__BACKOFF_CAP_MS))
+        return false;
     return has_several_members(cluster) || router->pool->configs[cluster->node].seed_count > 0 ||
            get_main_address(cluster)->port != 0;
 }
@@ -584,7 +590,8 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
         cluster->last_source = map->source;
         cluster->next_member = 1;
         router->next_seeds[cluster->node] = 0;
-    } else if (quality == REDLOCK__MAP_FOREIGN || has_other_server(router, cluster)) {
+        router->seeds_failed &= ~redlock__node_bit(cluster->node);
+    } else if (quality == REDLOCK__MAP_FOREIGN || should_move_on(router, cluster, now_ns)) {
         cluster->in_trouble = true;
         move_main_connection(router, cluster->node, now_ns);
     }
@@ -597,7 +604,7 @@ static void refresh_map(struct redlock__router *router, struct redlock__cluster 
                         int64_t now_ns)
 {
     static const struct redlock__tag tag = {.command = REDLOCK__CMD_CLUSTER_NODES};
-    int64_t delay_ms = cluster->in_trouble ? ASK_AGAIN_SOON_MS : ASK_AGAIN_MS, due_ns;
+    int64_t delay_ms = cluster->in_trouble ? cluster->backoff_ms : ASK_AGAIN_MS, due_ns;
 
     if (cluster->awaits_map || redlock__conn_phase(cluster->conn) != REDLOCK__CONN_READY)
         return;
@@ -608,10 +615,19 @@ static void refresh_map(struct redlock__router *router, struct redlock__cluster 
         cluster->awaits_map = redlock__pool_request(router->pool, redlock__node_bit(cluster->node),
                                                     &tag, NULL, REDLOCK__NEVER, now_ns) != 0;
         cluster->asked_ns = now_ns;
+        cluster->backoff_ms = cluster->in_trouble && cluster->has_answer
+                                  ? redlock__min(2 * cluster->backoff_ms, ASK_AGAIN_MS)
+                                  : ASK_AGAIN_SOON_MS;
         cluster->in_trouble = false;
         due_ns = redlock__after_ms(now_ns, ASK_AGAIN_MS);
     }
     redlock__alarm_schedule(router->alarm, due_ns);
+}
+
+void redlock__router_reset_backoff(struct redlock__router *router)
+{
+    for (uint32_t rest = router->pool->clusters; rest != 0; rest &= rest - 1)
+        router->clusters[redlock__first_node(rest)]->backoff_ms = ASK_AGAIN_SOON_MS;
 }
 
 /* Start routing the requests for `node`. Return false if out of memory. */
@@ -721,7 +737,7 @@ bool redlock__router_intercept(struct redlock__router *router, uint32_t node,
             redlock__conn_fail(router->pool->conns[node], "INFO now shows a cluster", now_ns);
         return false;
     }
-    if (suggests_removal(cluster, event) && has_other_server(router, cluster))
+    if (suggests_removal(cluster, event) && should_move_on(router, cluster, now_ns))
         move_main_connection(router, node, now_ns);
     if (event->tag.command != REDLOCK__CMD_CLUSTER_NODES)
         return intercept_event(router, cluster, cluster->conn, event, now_ns);

@@ -31,7 +31,7 @@ struct redlock__router {
     struct redlock__cluster *clusters[REDLOCK_MAX_NODES]; /* NULL unless the node is a cluster */
     uint32_t
         next_seeds[REDLOCK_MAX_NODES]; /* the seed that each node tries next; 0 is the URI's host */
-    uint32_t seeds_failed;             /* mask of the nodes whose seeds have all had a turn */
+    uint32_t seeds_failed;             /* mask of the nodes whose seeds have all failed in turn */
     struct redlock__list failed;       /* requests that are yet to be reported as dropped */
     uint32_t member_conns;             /* open connections to members */
 };
@@ -68,6 +68,9 @@ uint32_t redlock__router_reachable_nodes(const struct redlock__router *router, c
 /* Connect to the members that have `key`, and return the nodes on which that is in progress. */
 uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
                                  int64_t now_ns);
+
+/* Read the slot maps soon after the next failure, even if failures have been frequent. */
+void redlock__router_reset_backoff(struct redlock__router *router);
 
 /* Return the number of the node's requests that await a connection or a reply, other than those on
  * its main connection. */

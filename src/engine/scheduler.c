@@ -370,6 +370,8 @@ static bool await_members(struct redlock__scheduler *scheduler, const struct red
     uint32_t connecting =
         redlock__router_connect(scheduler->router, lease->key->bytes, lease->key->len, now_ns);
 
+    if (lease->renewal.failing) /* It may survive only if it learns of a failover in time. */
+        redlock__router_reset_backoff(scheduler->router);
     if (connecting == 0 || now_ns >= lease->start_deadline_ns ||
         redlock__monitor_has_quorum(scheduler->monitor,
                                     redlock__pool_ready(scheduler->pool) & ~connecting))

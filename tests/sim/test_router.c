@@ -768,6 +768,56 @@ START_TEST(test_waiter_leaves_the_wrong_member)
 }
 END_TEST
 
+/* ---- load on the members ------------------------------------------------ */
+
+/* Most primaries are down. The loop covers a client that waits, and one that has a long lease. */
+START_TEST(test_client_backs_off_while_the_cluster_is_down)
+{
+    struct sim_config config = cluster_config(1);
+    uint64_t connections, maps;
+    struct sim *sim;
+
+    config.clients = 1;
+    sim = scenario_with(&config);
+    if (_i == 1)
+        (void)scenario_hold_key(sim, 0, "a", LONG_TTL_MS);
+    for (uint32_t shard = 1; shard < SHARDS; shard++) {
+        sim_stop_server(sim, sim_primary(sim, shard));
+        sim->topology.hosts[sim_primary(sim, shard)].failed = true;
+    }
+    sim_set_cluster_error(sim, "CLUSTERDOWN The cluster is down");
+    (void)join_queue(sim, 0, "b");
+    sim_run(sim, 25 * SIM_S);
+    connections = sim_count(sim, SIM_ALL, SIM_INFO_SERVER);
+    maps = sim_count(sim, SIM_ALL, SIM_CLUSTER_NODES);
+    sim_run(sim, 20 * SIM_S);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_INFO_SERVER) - connections, 21);
+    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_CLUSTER_NODES) - maps, _i == 0 ? 21 : 35);
+    sim_free(sim);
+}
+END_TEST
+
+/* The failures of a waiter have made the client back off. The loop varies the time of the failover,
+ * which is shortly before the last renewal that can save the lock. */
+START_TEST(test_backoff_does_not_cost_a_renewing_lock_its_last_chance)
+{
+    struct sim *sim = new_cluster();
+    struct sim_lock *job;
+
+    sim_stop_server(sim, sim_primary(sim, 1));
+    (void)join_queue(sim, 0, "c");
+    sim_run(sim, 5 * SIM_S + _i * 100 * SIM_MS);
+    job = scenario_hold_key(sim, 0, "a", 2000);
+    sim_replicate(sim, 2);
+    sim_stop_server(sim, sim_primary(sim, 2));
+    sim_run(sim, 1600 * SIM_MS);
+    sim_fail_over(sim, 2, 0, 0);
+    sim_run(sim, SIM_S);
+    ck_assert(sim_held(sim, job));
+    sim_free(sim);
+}
+END_TEST
+
 /* ---- negative controls -------------------------------------------------- */
 
 START_TEST(test_checker_finds_a_loop_of_redirections)
@@ -858,6 +908,8 @@ int main(void)
     tcase_add_test(t, test_client_without_a_map_leaves_a_former_primary_that_was_reset);
     tcase_add_loop_test(t, test_connection_to_the_wrong_member_is_replaced, 0, 4);
     tcase_add_test(t, test_waiter_leaves_the_wrong_member);
+    tcase_add_loop_test(t, test_client_backs_off_while_the_cluster_is_down, 0, 2);
+    tcase_add_loop_test(t, test_backoff_does_not_cost_a_renewing_lock_its_last_chance, 0, 10);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
