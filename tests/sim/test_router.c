@@ -340,6 +340,28 @@ START_TEST(test_job_learns_at_once_that_a_failover_lost_its_key)
 }
 END_TEST
 
+/* The loop covers the seed and another member, and then a cluster of one shard. */
+START_TEST(test_job_learns_at_once_that_a_restart_lost_its_key)
+{
+    struct sim_config config = cluster_config(1);
+    uint32_t shard = (uint32_t)_i % 2;
+    struct sim_lock *job;
+    struct sim *sim;
+
+    config.topology.shards = _i < 2 ? SHARDS : 1;
+    sim = sim_new(&config);
+    for (uint32_t host = SEED + 1; _i == 2 && host < SIM_FOREIGN; host++)
+        sim->topology.truth.departed |= UINT32_C(1) << host;
+    sim_inform(sim, SEED, 0);
+    job = scenario_hold_key(sim, 0, keys[shard], LONG_TTL_MS);
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
+    sim_restart_server(sim, sim_primary(sim, shard), false);
+    sim_run(sim, 300 * SIM_MS);
+    ck_assert_uint_eq(job->lost, 1);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_clients_stay_when_their_seed_joins_another_cluster)
 {
     struct sim_config config = cluster_config(1);
@@ -910,6 +932,7 @@ int main(void)
     tcase_add_test(t, test_waiter_leaves_the_wrong_member);
     tcase_add_loop_test(t, test_client_backs_off_while_the_cluster_is_down, 0, 2);
     tcase_add_loop_test(t, test_backoff_does_not_cost_a_renewing_lock_its_last_chance, 0, 10);
+    tcase_add_loop_test(t, test_job_learns_at_once_that_a_restart_lost_its_key, 0, 3);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
