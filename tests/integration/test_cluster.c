@@ -620,6 +620,28 @@ START_TEST(test_list_fails_if_a_stranger_has_taken_the_address_of_a_shard)
 }
 END_TEST
 
+START_TEST(test_list_needs_a_seed_that_knows_a_shard)
+{
+    char listed[16] = "", uri[128];
+
+    REQUIRE_VERSION(_i);
+    servers_start(2);
+    servers_make_cluster(0, 1, 0);
+    EXPECT_OK(0, "CLUSTER", "RESET", "SOFT");
+    servers_make_cluster(1, 1, 0);
+    client = connect_to(servers_uri(0));
+    assert_rc(redlock_list(client, NULL, append_key, listed, test_error()), REDLOCK_NO_QUORUM);
+    ck_assert_msg(strstr(test_error()->message, "no hash slots") != NULL, "%.900s",
+                  test_error()->message);
+
+    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_uri(0), servers_address(1));
+    other = connect_to(uri);
+    expect_list("");
+    (void)acquire_key(other, keys[0], &request);
+    expect_list(keys[0]);
+}
+END_TEST
+
 START_TEST(test_list_fails_without_one_shard)
 {
     char listed[16] = "";
@@ -823,6 +845,7 @@ int main(void)
     tcase_add_loop_test(features, test_list_includes_a_new_shard_that_imports_its_first_slot, 0, n);
     tcase_add_loop_test(features, test_list_fails_if_a_stranger_has_taken_the_address_of_a_shard, 0,
                         n);
+    tcase_add_loop_test(features, test_list_needs_a_seed_that_knows_a_shard, 0, n);
     tcase_add_loop_test(features, test_list_fails_without_one_shard, 0, n);
     tcase_add_loop_test(discovery, test_locking_follows_redirects_if_the_slot_map_is_denied, 0, n);
     tcase_add_loop_test(discovery, test_further_seed_replaces_a_dead_one, 0, n);
