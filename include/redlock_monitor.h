@@ -434,8 +434,8 @@ static inline size_t redlock_health(const redlock_client *client, redlock_node_h
  * Get the address of the Redis Cluster member that stores a key.
  *
  * Use this to find the server that a slow or failing lock depends on. The answer comes from the
- * client's copy of the slot map, so it can be out of date just after a failover or a migration. At
- * such a time, confirm it with the cluster's own CLUSTER NODES.
+ * client's copy of the slot map, so it can be out of date if the client is idle, or just after a
+ * failover or a migration. Then confirm it with the cluster's own CLUSTER NODES.
  *
  * Thread-safe. Does not block.
  *

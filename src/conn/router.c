@@ -14,6 +14,8 @@
 
 enum {
     ASK_AGAIN_MS = 1000,
+    ASK_AGAIN_MS_PER_MEMBER = 100, /* if that is longer, because each member adds to the reply */
+    MAX_ASK_AGAIN_MS = 5000,
     ASK_AGAIN_SOON_MS = 100, /* after a failure or a redirection; doubles up to ASK_AGAIN_MS */
     MAX_MEMBER_CONNS = 128,  /* per client; beyond this, an idle one is closed for each new one */
     MAX_WAITING = REDLOCK__CONN_MAX_PENDING /* pending requests at which no more may wait */
@@ -361,7 +363,9 @@ uint32_t redlock__router_connect(struct redlock__router *router, const void *key
             continue;
         redlock__conn_reconnect_now(conn, now_ns);
         redlock__pool_mark_dirty(router->pool);
-        connecting |= is_connecting(conn, now_ns) ? redlock__node_bit(cluster->node) : 0;
+        /* The member may have been replaced while the client was idle. */
+        if (is_connecting(conn, now_ns) || redlock__has_node(router->old_maps, cluster->node))
+            connecting |= redlock__node_bit(cluster->node);
     }
     return connecting;
 }
@@ -385,9 +389,9 @@ static void close_if_misdirected(struct redlock__router *router, struct redlock_
     redlock__pool_mark_dirty(router->pool);
 }
 
-/* If `reply` on `conn` is a redirection, learn from it and return the member that it names.
- * Otherwise return REDLOCK__ANY_MEMBER. */
-static uint32_t read_redirection(struct redlock__router *router, struct redlock__cluster *cluster,
+/* Learn from the outcome of a request on `conn`. If it is a redirection, return the member that it
+ * names, and otherwise REDLOCK__ANY_MEMBER. */
+static uint32_t learn_from_reply(struct redlock__router *router, struct redlock__cluster *cluster,
                                  struct redlock__conn *conn, const struct redlock__reply *reply,
                                  int64_t now_ns)
 {
@@ -395,14 +399,14 @@ static uint32_t read_redirection(struct redlock__router *router, struct redlock_
     struct redlock__host host = from != NULL ? *from : (struct redlock__host){0};
     uint32_t slot, i;
 
+    if (reply->vote == REDLOCK_VOTE_TIMEOUT || reply->vote == REDLOCK_VOTE_ERROR)
+        cluster->in_trouble |= !redlock__refusal_is_permanent(reply->refusal);
     if ((reply->refusal != REDLOCK_REFUSAL_MOVED && reply->refusal != REDLOCK_REFUSAL_ASK) ||
         !redlock__parse_redirect(reply->text, &slot, &host))
         return REDLOCK__ANY_MEMBER;
     i = redlock__slot_map_find(&cluster->map, &host);
-    if (reply->refusal == REDLOCK_REFUSAL_MOVED) {
+    if (reply->refusal == REDLOCK_REFUSAL_MOVED)
         redlock__slot_map_assign(&cluster->map, slot, i);
-        cluster->in_trouble = true;
-    }
     if (i == cluster->map.source && i != REDLOCK__ANY_MEMBER && from != NULL &&
         redlock__host_equals(from, get_main_address(cluster)))
         cluster->is_balanced = true;
@@ -410,7 +414,7 @@ static uint32_t read_redirection(struct redlock__router *router, struct redlock_
     return i;
 }
 
-/* Learn from the outcome of a request on `conn`. Return true if the request needs no further
+/* Handle the outcome of a request on `conn`. Return true if the request needs no further
  * handling, or is being repeated on another member. */
 static bool intercept_event(struct redlock__router *router, struct redlock__cluster *cluster,
                             struct redlock__conn *conn, struct redlock__conn_event *event,
@@ -420,13 +424,11 @@ static bool intercept_event(struct redlock__router *router, struct redlock__clus
 
     if (event->tag.command == REDLOCK__CMD_ASKING)
         return true;
-    if (event->reply.vote == REDLOCK_VOTE_TIMEOUT || event->reply.vote == REDLOCK_VOTE_ERROR)
-        cluster->in_trouble |= !redlock__refusal_is_permanent(event->reply.refusal);
+    i = learn_from_reply(router, cluster, conn, &event->reply, now_ns);
     if (event->reply.vote != REDLOCK_VOTE_ERROR)
         return false;
     /* The sender chooses commands by what the main connection knows. */
     redlock__conn_record_refusal(cluster->conn, event->tag.command, event->reply.refusal, now_ns);
-    i = read_redirection(router, cluster, conn, &event->reply, now_ns);
     if (event->reply.refusal == REDLOCK_REFUSAL_MOVED && strstr(event->reply.text, " :0") != NULL)
         (void)snprintf(event->reply.text, sizeof event->reply.text, LOST_SHARD);
     if (i == REDLOCK__ANY_MEMBER || event->request == NULL ||
@@ -469,7 +471,7 @@ const struct redlock__host *redlock__router_learn(struct redlock__router *router
                                                   int64_t now_ns)
 {
     struct redlock__cluster *cluster = router->clusters[aux->node];
-    uint32_t i = cluster != NULL ? read_redirection(router, cluster, aux->conn, reply, now_ns)
+    uint32_t i = cluster != NULL ? learn_from_reply(router, cluster, aux->conn, reply, now_ns)
                                  : REDLOCK__ANY_MEMBER;
 
     if (i == REDLOCK__ANY_MEMBER)
@@ -563,6 +565,7 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
     enum redlock__map_quality quality = REDLOCK__MAP_EMPTY;
     char *error = cluster->map_error.text;
 
+    router->old_maps &= ~redlock__node_bit(cluster->node);
     cluster->changed = true;
     cluster->map_error = (struct redlock__info_error){.refusal = reply->refusal};
     if (reply->vote == REDLOCK_VOTE_OURS)
@@ -599,18 +602,31 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
         map->id[0] != '\0' || !redlock__router_has_untried_seed(router, cluster->node);
 }
 
-/* Ask for the slot map if that is due. */
+/* Return the time from one query for the slot map to the next. */
+static int64_t get_refresh_delay_ms(const struct redlock__cluster *cluster)
+{
+    int64_t by_size_ms = (int64_t)(cluster->map.count - 1) * ASK_AGAIN_MS_PER_MEMBER;
+
+    if (redlock__refusal_is_permanent(cluster->map_error.refusal))
+        return REDLOCK__REFUSAL_MS;
+    if (cluster->in_trouble)
+        return cluster->backoff_ms;
+    return redlock__min(redlock__max(by_size_ms, ASK_AGAIN_MS), MAX_ASK_AGAIN_MS);
+}
+
+/* Ask for the slot map if that is due. An idle client leaves that to its next call. */
 static void refresh_map(struct redlock__router *router, struct redlock__cluster *cluster,
                         int64_t now_ns)
 {
     static const struct redlock__tag tag = {.command = REDLOCK__CMD_CLUSTER_NODES};
-    int64_t delay_ms = cluster->in_trouble ? cluster->backoff_ms : ASK_AGAIN_MS, due_ns;
+    int64_t due_ns = redlock__after_ms(cluster->asked_ns, get_refresh_delay_ms(cluster));
 
+    if (now_ns >= due_ns && cluster->has_answer && redlock__pool_is_idle(router->pool, now_ns)) {
+        router->old_maps |= redlock__node_bit(cluster->node);
+        return;
+    }
     if (cluster->awaits_map || redlock__conn_phase(cluster->conn) != REDLOCK__CONN_READY)
         return;
-    if (redlock__refusal_is_permanent(cluster->map_error.refusal))
-        delay_ms = REDLOCK__REFUSAL_MS;
-    due_ns = redlock__after_ms(cluster->asked_ns, delay_ms);
     if (now_ns >= due_ns) {
         cluster->awaits_map = redlock__pool_request(router->pool, redlock__node_bit(cluster->node),
                                                     &tag, NULL, REDLOCK__NEVER, now_ns) != 0;

@@ -3,9 +3,9 @@
  *
  * A Redis Cluster is one node with one vote, so rounds and quorums know nothing of its shards:
  *
- * - The main connection goes to any member. It reads the slot map (slot_map.h) every second, and
- *   more often after a failure. It moves to the next member, and finally to the seeds, if it fails
- *   or its map is not credible.
+ * - The main connection goes to any member. While the client is in use, it reads the slot map
+ *   (slot_map.h) regularly, and sooner after a failure. It moves to the next member, and finally to
+ *   the seeds, if it fails or its map is not credible.
  * - Each other member gets a connection when it is first needed. A request waits for that
  *   connection, and MOVED and ASK repeat it on another member, both within its original deadline.
  * - The node counts as connected while any of these connections is. A request for a member that is
@@ -32,8 +32,9 @@ struct redlock__router {
     uint32_t
         next_seeds[REDLOCK_MAX_NODES]; /* the seed that each node tries next; 0 is the URI's host */
     uint32_t seeds_failed;             /* mask of the nodes whose seeds have all failed in turn */
-    struct redlock__list failed;       /* requests that are yet to be reported as dropped */
-    uint32_t member_conns;             /* open connections to members */
+    uint32_t old_maps; /* mask of the clusters whose map has not been read since an idle period */
+    struct redlock__list failed; /* requests that are yet to be reported as dropped */
+    uint32_t member_conns;       /* open connections to members */
 };
 
 /* Free the router's memory. Its connections belong to the pool. */
@@ -65,7 +66,8 @@ const struct redlock__info_error *redlock__router_map_error(const struct redlock
 uint32_t redlock__router_reachable_nodes(const struct redlock__router *router, const void *key,
                                          size_t key_len);
 
-/* Connect to the members that have `key`, and return the nodes on which that is in progress. */
+/* Connect to the members that have `key`, and return the nodes on which that is in progress or
+ * awaits a new slot map. */
 uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
                                  int64_t now_ns);
 

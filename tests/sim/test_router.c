@@ -4,7 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "engine/inspector.h"
 #include "engine/probe.h"
+#include "proto/scan.h"
 #include "scenario.h"
 #include "support.h"
 
@@ -792,6 +794,68 @@ END_TEST
 
 /* ---- load on the members ------------------------------------------------ */
 
+/* The loop covers a healthy cluster, and one with a dead primary. */
+START_TEST(test_idle_client_reads_the_map_only_with_its_next_request)
+{
+    struct sim *sim = new_cluster();
+    uint64_t requests, maps;
+
+    for (uint32_t i = 0; i < SHARDS; i++)
+        assert_prompt(sim, keys[i]);
+    if (_i == 1)
+        sim_stop_server(sim, sim_primary(sim, 1));
+    sim_run(sim, 5 * SIM_S);
+    requests = sim_count(sim, SIM_ALL, SIM_ANY);
+    maps = sim_count(sim, SIM_ALL, SIM_CLUSTER_NODES);
+    sim_run(sim, 60 * SIM_S);
+    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_ANY), requests);
+    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_CLUSTER_NODES), maps);
+    sim_delay(sim, 0, SEED, SIM_DOWN);
+    assert_prompt(sim, "a");
+    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_CLUSTER_NODES), maps + 1);
+    scenario_end(sim);
+}
+END_TEST
+
+/* The loop covers each shard, with and without an earlier connection to it. */
+START_TEST(test_first_attempt_succeeds_after_sleeping_through_a_crash)
+{
+    struct sim *sim = new_cluster();
+    uint32_t shard = (uint32_t)_i % SHARDS;
+
+    if (_i >= SHARDS)
+        assert_prompt(sim, keys[shard]);
+    sim_run(sim, 5 * SIM_S);
+    sim_stop_server(sim, sim_primary(sim, shard));
+    sim_fail_over(sim, shard, 0, 0);
+    sim_run(sim, 5 * SIM_S);
+    sim_latency(sim, 0, SEED, SIM_MS, SIM_MS); /* The refusal arrives before the map. */
+    assert_prompt(sim, keys[shard]);
+    scenario_end(sim);
+}
+END_TEST
+
+START_TEST(test_scan_waits_for_a_new_map_after_an_idle_period)
+{
+    struct sim *sim = new_cluster();
+    struct redlock__inspection *inspection;
+    struct redlock__scan scan = {0};
+
+    sim_run(sim, 5 * SIM_S);
+    sim_delay(sim, 0, SEED, SIM_DOWN);
+    ck_assert_int_eq(redlock__engine_scan(sim->clients[0].engine, "*", 1, &scan,
+                                          sim_clock(&sim->clients[0], sim->now_ns), &inspection),
+                     REDLOCK_OK);
+    sim_drive(sim, 0);
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    ck_assert(!inspection->started);
+    sim_deliver(sim, SIM_ALL, SIM_ALL);
+    sim_run(sim, PROMPT_MS * SIM_MS);
+    ck_assert(inspection->started);
+    sim_free(sim);
+}
+END_TEST
+
 /* Most primaries are down. The loop covers a client that waits, and one that has a long lease. */
 START_TEST(test_client_backs_off_while_the_cluster_is_down)
 {
@@ -933,6 +997,10 @@ int main(void)
     tcase_add_loop_test(t, test_client_backs_off_while_the_cluster_is_down, 0, 2);
     tcase_add_loop_test(t, test_backoff_does_not_cost_a_renewing_lock_its_last_chance, 0, 10);
     tcase_add_loop_test(t, test_job_learns_at_once_that_a_restart_lost_its_key, 0, 3);
+    tcase_add_loop_test(t, test_idle_client_reads_the_map_only_with_its_next_request, 0, 2);
+    tcase_add_loop_test(t, test_first_attempt_succeeds_after_sleeping_through_a_crash, 0,
+                        2 * SHARDS);
+    tcase_add_test(t, test_scan_waits_for_a_new_map_after_an_idle_period);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
