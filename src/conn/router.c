@@ -414,6 +414,20 @@ static uint32_t learn_from_reply(struct redlock__router *router, struct redlock_
     return i;
 }
 
+void redlock__router_break_loop(struct redlock__router *router, struct redlock__conn *conn,
+                                const struct redlock__conn_event *event, int64_t now_ns)
+{
+    /* The last two redirections of a request come from both ends of the loop. Usually the members
+     * are at fault, so reconnecting must be rare and must not drop other requests. */
+    if (event->tag.redirections + 1 < REDLOCK__MAX_REDIRECTIONS ||
+        event->reply.refusal != REDLOCK_REFUSAL_MOVED ||
+        redlock__conn_phase(conn) != REDLOCK__CONN_READY || redlock__conn_awaits_reply(conn) ||
+        now_ns < redlock__after_ms(redlock__conn_handshake_ns(conn), REDLOCK__BACKOFF_CAP_MS))
+        return;
+    redlock__conn_redirect(conn, redlock__conn_host(conn), now_ns);
+    redlock__pool_mark_dirty(router->pool);
+}
+
 /* Handle the outcome of a request on `conn`. Return true if the request needs no further
  * handling, or is being repeated on another member. */
 static bool intercept_event(struct redlock__router *router, struct redlock__cluster *cluster,
@@ -779,6 +793,7 @@ bool redlock__router_pull(struct redlock__router *router, int64_t now_ns, uint32
         }
         assert(cluster->pending > 0);
         cluster->pending -= event->result != REDLOCK__RESULT_TIMEOUT;
+        redlock__router_break_loop(router, aux->conn, event, now_ns);
         if (suggests_removal(cluster, event))
             redlock__slot_map_unassign(&cluster->map, aux->member);
         if (!intercept_event(router, cluster, aux->conn, event, now_ns)) {

@@ -318,6 +318,8 @@ static bool follow_redirection(struct redlock__replica_wait *replicas,
     const struct redlock__host *host =
         redlock__router_learn(replicas->router, writer->aux, &event->reply, now_ns);
 
+    if (host != NULL)
+        redlock__router_break_loop(replicas->router, writer->aux->conn, event, now_ns);
     if (host == NULL || event->request == NULL ||
         event->tag.redirections >= REDLOCK__MAX_REDIRECTIONS)
         return false;

@@ -776,6 +776,24 @@ START_TEST(test_connection_to_the_wrong_member_is_replaced)
 }
 END_TEST
 
+/* That connection redirects to the source of the migration, and never to its own address. */
+START_TEST(test_connection_that_misses_the_target_of_a_migration_is_replaced)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+
+    config.replicas = (uint32_t)_i;
+    sim = scenario_with(&config);
+    sim_begin_migration(sim, range_of("a"), SPARE);
+    sim->topology.hosts[sim_primary(sim, SPARE)].leads_to = sim_primary(sim, 1);
+    ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_NO_QUORUM);
+    sim->topology.hosts[sim_primary(sim, SPARE)].leads_to = SIM_NO_HOST;
+    scenario_await_within(sim, join_queue(sim, 0, "a"), 3 * SIM_S);
+    ck_assert_pstr_eq(sim_violation(sim), NULL);
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_waiter_leaves_the_wrong_member)
 {
     struct sim *sim = new_cluster();
@@ -1001,6 +1019,7 @@ int main(void)
     tcase_add_loop_test(t, test_first_attempt_succeeds_after_sleeping_through_a_crash, 0,
                         2 * SHARDS);
     tcase_add_test(t, test_scan_waits_for_a_new_map_after_an_idle_period);
+    tcase_add_loop_test(t, test_connection_that_misses_the_target_of_a_migration_is_replaced, 0, 2);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
