@@ -350,7 +350,7 @@ uint32_t redlock__router_reachable_nodes(const struct redlock__router *router, c
 }
 
 uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
-                                 int64_t now_ns)
+                                 bool skip_backoff, int64_t now_ns)
 {
     uint32_t connecting = 0;
 
@@ -361,7 +361,8 @@ uint32_t redlock__router_connect(struct redlock__router *router, const void *key
 
         if (conn == NULL || redlock__conn_phase(conn) == REDLOCK__CONN_READY)
             continue;
-        redlock__conn_reconnect_now(conn, now_ns);
+        if (skip_backoff)
+            redlock__conn_reconnect_now(conn, now_ns);
         redlock__pool_mark_dirty(router->pool);
         /* The member may have been replaced while the client was idle. */
         if (is_connecting(conn, now_ns) || redlock__has_node(router->old_maps, cluster->node))

@@ -69,7 +69,7 @@ uint32_t redlock__router_reachable_nodes(const struct redlock__router *router, c
 /* Connect to the members that have `key`, and return the nodes on which that is in progress or
  * awaits a new slot map. */
 uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
-                                 int64_t now_ns);
+                                 bool skip_backoff, int64_t now_ns);
 
 /* Read the slot maps soon after the next failure, even if failures have been frequent. */
 void redlock__router_reset_backoff(struct redlock__router *router);

@@ -363,9 +363,9 @@ static void start_inspection(struct redlock__inspector *inspector,
     if (inspection->started || inspection->abandoned)
         return;
     if (inspection->scan == NULL &&
-        !redlock__monitor_has_quorum(
-            inspector->monitor,
-            ready & ~redlock__router_connect(inspector->router, key->bytes, key->len, now_ns)) &&
+        !redlock__monitor_has_quorum(inspector->monitor,
+                                     ready & ~redlock__router_connect(inspector->router, key->bytes,
+                                                                      key->len, true, now_ns)) &&
         redlock__monitor_has_quorum(inspector->monitor, ready))
         deadline_ns = inspection->start_deadline_ns; /* A cluster's member is connecting. */
     if (inspection->scan != NULL && (ready & inspector->router->old_maps) != 0)

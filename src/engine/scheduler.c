@@ -367,8 +367,10 @@ static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t voter
 static bool await_members(struct redlock__scheduler *scheduler, const struct redlock__lease *lease,
                           int64_t now_ns)
 {
-    uint32_t connecting =
-        redlock__router_connect(scheduler->router, lease->key->bytes, lease->key->len, now_ns);
+    bool is_long_wait =
+        lease->state == REDLOCK__LEASE_WAITING && now_ns >= lease->start_deadline_ns;
+    uint32_t connecting = redlock__router_connect(scheduler->router, lease->key->bytes,
+                                                  lease->key->len, !is_long_wait, now_ns);
 
     if (lease->renewal.failing) /* It may survive only if it learns of a failover in time. */
         redlock__router_reset_backoff(scheduler->router);

@@ -901,6 +901,23 @@ START_TEST(test_client_backs_off_while_the_cluster_is_down)
 }
 END_TEST
 
+START_TEST(test_waiter_backs_off_from_a_dead_member)
+{
+    struct sim *sim = new_cluster();
+    const struct redlock__conn *conn;
+    uint32_t changes;
+
+    sim_stop_server(sim, sim_primary(sim, 1));
+    (void)join_queue(sim, 0, "c");
+    sim_run(sim, 5 * SIM_S);
+    conn = redlock__engine_conn(sim->clients[0].engine, 1);
+    changes = redlock__conn_phase_changes(conn);
+    sim_run(sim, 20 * SIM_S);
+    ck_assert_uint_le((redlock__conn_phase_changes(conn) - changes) / 2, 27); /* with jitter */
+    sim_free(sim);
+}
+END_TEST
+
 /* The failures of a waiter have made the client back off. The loop varies the time of the failover,
  * which is shortly before the last renewal that can save the lock. */
 START_TEST(test_backoff_does_not_cost_a_renewing_lock_its_last_chance)
@@ -1020,6 +1037,7 @@ int main(void)
                         2 * SHARDS);
     tcase_add_test(t, test_scan_waits_for_a_new_map_after_an_idle_period);
     tcase_add_loop_test(t, test_connection_that_misses_the_target_of_a_migration_is_replaced, 0, 2);
+    tcase_add_test(t, test_waiter_backs_off_from_a_dead_member);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
