@@ -37,6 +37,7 @@ CLOSE_TESTS = {
     "src/api/": ["test_integration_client", "test_integration_errors"],
     "src/api/acquire_all.c": ["test_integration_several_keys"],
     "src/api/permit.c": ["test_integration_semaphore"],
+    "src/conn/slot_map.c": ["test_sim_router"],
     "src/engine/": ["test_sim_engine"],
     "src/engine/listener.c": WAITING_TESTS,
     "src/engine/locator.c": ["test_sim_sentinel"],

@@ -785,7 +785,11 @@ START_TEST(test_connection_that_misses_the_target_of_a_migration_is_replaced)
     config.replicas = (uint32_t)_i;
     sim = scenario_with(&config);
     sim_begin_migration(sim, range_of("a"), SPARE);
+    for (int i = 0; i < 2; i++) /* This leaves a WAIT connection to each side. */
+        ck_assert_int_eq(sim_release_now(sim, sim_lock_now(sim, 0, "a", TTL_MS)), REDLOCK_OK);
     sim->topology.hosts[sim_primary(sim, SPARE)].leads_to = sim_primary(sim, 1);
+    sim_cut(sim, 0, (int)sim_primary(sim, SPARE), false);
+    sim_run(sim, 100 * SIM_MS);
     ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_NO_QUORUM);
     sim->topology.hosts[sim_primary(sim, SPARE)].leads_to = SIM_NO_HOST;
     scenario_await_within(sim, join_queue(sim, 0, "a"), 3 * SIM_S);
@@ -867,9 +871,10 @@ START_TEST(test_scan_waits_for_a_new_map_after_an_idle_period)
     sim_drive(sim, 0);
     sim_run(sim, PROMPT_MS * SIM_MS);
     ck_assert(!inspection->started);
+    sim_pause_server(sim, SEED);
     sim_deliver(sim, SIM_ALL, SIM_ALL);
     sim_run(sim, PROMPT_MS * SIM_MS);
-    ck_assert(inspection->started);
+    ck_assert(inspection->started && inspection->pending != 0);
     sim_free(sim);
 }
 END_TEST
@@ -897,6 +902,28 @@ START_TEST(test_client_backs_off_while_the_cluster_is_down)
     sim_run(sim, 20 * SIM_S);
     ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_INFO_SERVER) - connections, 21);
     ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_CLUSTER_NODES) - maps, _i == 0 ? 21 : 35);
+    sim_free(sim);
+}
+END_TEST
+
+START_TEST(test_client_searches_quickly_again_once_an_outage_is_over)
+{
+    struct sim *sim = new_cluster();
+    uint64_t connections;
+
+    sim_kill_client(sim, 1);
+    (void)scenario_hold_key(sim, 0, "a", LONG_TTL_MS);
+    for (int outage = 0; outage < 2; outage++) {
+        connections = sim_count(sim, SIM_ALL, SIM_INFO_SERVER);
+        for (uint32_t host = SIM_MEMBER; host < SIM_FOREIGN; host++)
+            sim->topology.hosts[host].isolated = true;
+        sim_run(sim, 1800 * SIM_MS);
+        ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_INFO_SERVER) - connections, 4);
+        sim_run(sim, 15 * SIM_S);
+        for (uint32_t host = SIM_MEMBER; host < SIM_FOREIGN; host++)
+            sim->topology.hosts[host].isolated = false;
+        sim_run(sim, 5 * SIM_S);
+    }
     sim_free(sim);
 }
 END_TEST
@@ -1038,6 +1065,7 @@ int main(void)
     tcase_add_test(t, test_scan_waits_for_a_new_map_after_an_idle_period);
     tcase_add_loop_test(t, test_connection_that_misses_the_target_of_a_migration_is_replaced, 0, 2);
     tcase_add_test(t, test_waiter_backs_off_from_a_dead_member);
+    tcase_add_test(t, test_client_searches_quickly_again_once_an_outage_is_over);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirected_releases);
     tcase_add_test(t, test_checker_finds_a_loop_of_connects);
