@@ -2,6 +2,7 @@
 add_executable(redlock_bench
     baseline.c
     bench.c
+    counters.c
     event_loop.c
     handover.c
     main.c

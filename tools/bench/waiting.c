@@ -2,20 +2,9 @@
 
 #include <pthread.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "bench/counters.h"
 #include "common/clock.h"
-#include "testkit/db/db.h"
-
-enum {
-    INFO_TIMEOUT_MS = 30000
-};
-
-/* The counters of all nodes at one time. */
-struct counters {
-    int64_t at_ns;
-    double commands, connections;
-};
 
 struct waiter {
     struct trial *trial;
@@ -33,42 +22,9 @@ struct trial {
     struct waiter waiters[];
 };
 
-/* Return the sum of the numbers that follow each occurrence of `field` in an INFO reply. */
-static double sum_field(const char *info, const char *field)
-{
-    double sum = 0;
-
-    for (const char *at = strstr(info, field); at != NULL; at = strstr(at + 1, field))
-        sum += strtod(at + strlen(field), NULL);
-    return sum;
-}
-
-/* Read the counters. INFO and TIME are left out, because they are the clients' health samples. */
 static struct counters read_counters(struct bench *bench)
 {
-    struct counters counters = {.at_ns = clock_now_ns()};
-
-    for (unsigned node = 1; node <= bench->options.nodes; node++) {
-        redisContext *connection = db_connect(bench->db, node, INFO_TIMEOUT_MS);
-        redisReply *reply = connection != NULL ? redisCommand(connection, "INFO all") : NULL;
-
-        if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
-            counters.commands += sum_field(reply->str, ":calls=") -
-                                 sum_field(reply->str, "cmdstat_info:calls=") -
-                                 sum_field(reply->str, "cmdstat_time:calls=");
-            counters.connections += sum_field(reply->str, "\nconnected_clients:");
-        } else {
-            (void)bench_fail(bench, "cannot read INFO from %s", db_address(bench->db, node));
-        }
-        freeReplyObject(reply);
-        redisFree(connection);
-    }
-    return counters;
-}
-
-static double seconds_between(struct counters start, struct counters end)
-{
-    return (double)(end.at_ns - start.at_ns) / 1e9;
+    return counters_read(bench, bench->db, bench->options.nodes);
 }
 
 /* Wait for the crowd's lock or for a permit, and record the time that this took. */
@@ -150,6 +106,7 @@ static struct crowd_measurement run_trial(struct trial *trial)
     struct counters idle = read_counters(bench), start, end;
     int64_t longest_wait_ns = 0;
     size_t cycles;
+    struct load load;
 
     for (unsigned i = 0; i < clients && !bench_is_stopping(bench); i++)
         trial->waiters[i].client = new_connected_client(bench);
@@ -160,6 +117,7 @@ static struct crowd_measurement run_trial(struct trial *trial)
     bench_sleep(bench, trial->crowd->measure_ms);
     cycles = trial->cycles;
     end = read_counters(bench);
+    load = counters_subtract(end, start);
 
     redlock_cancel(trial->lock_options.cancel);
     for (unsigned i = 0; i < started; i++) {
@@ -170,8 +128,8 @@ static struct crowd_measurement run_trial(struct trial *trial)
     for (unsigned i = 0; i < clients; i++)
         redlock_client_free(trial->waiters[i].client);
     return (struct crowd_measurement){
-        .cycles_per_s = (double)cycles / seconds_between(start, end),
-        .commands = (end.commands - start.commands) / (double)(cycles > 0 ? cycles : 1),
+        .cycles_per_s = (double)cycles / load.seconds,
+        .commands = load.commands / (double)(cycles > 0 ? cycles : 1),
         .longest_wait_ms = (double)longest_wait_ns / 1e6,
         .extra_connections = (end.connections - idle.connections) / clients - bench->options.nodes};
 }
@@ -215,7 +173,8 @@ double measure_busy_keys(struct bench *bench, unsigned keys, int64_t settle_ms, 
     int64_t ttl_ms =
         settle_ms + measure_ms + BENCH_WAIT_MS; /* The owner sends nothing meanwhile. */
     redlock_lock_options options;
-    struct counters start, end;
+    struct counters start;
+    struct load load;
 
     redlock_lock_options_init(&options);
     options.wait_ms = REDLOCK_WAIT_FOREVER;
@@ -231,7 +190,7 @@ double measure_busy_keys(struct bench *bench, unsigned keys, int64_t settle_ms, 
     bench_sleep(bench, settle_ms);
     start = read_counters(bench);
     bench_sleep(bench, measure_ms);
-    end = read_counters(bench);
+    load = counters_subtract(read_counters(bench), start);
     for (unsigned i = 0; i < keys; i++) {
         if (locks[i].awaited != NULL &&
             redlock_poll_result(locks[i].awaited, NULL) != REDLOCK_PENDING)
@@ -243,5 +202,5 @@ double measure_busy_keys(struct bench *bench, unsigned keys, int64_t settle_ms, 
     redlock_client_free(waiter);
     redlock_client_free(owner);
     free(locks);
-    return (end.commands - start.commands) / seconds_between(start, end);
+    return load.commands / load.seconds;
 }

@@ -1,8 +1,6 @@
 /*
  * Measures the steady state of many waiters. A measurement starts after the waiters have had time
  * to queue, and ends by cancelling them, so it is bounded even if nobody gets a turn.
- *
- * Command counts cover all nodes and the commands inside scripts, but not health samples.
  */
 #ifndef BENCH_WAITING_H
 #define BENCH_WAITING_H

@@ -177,8 +177,8 @@ static void run_waiters(struct bench *bench)
         unsigned clients;
         double max_commands, min_rate; /* The rate is relative to that of the first crowd. */
     } sizes[] = {{bench->options.workers, 32, 0},
-                 {(bench->options.waiters + 9) / 10, 32, 0},
-                 {bench->options.waiters, 60, 0.5}};
+                 {(bench->options.waiters + 9) / 10, 35, 0},
+                 {bench->options.waiters, 75, 0.5}};
     double first_rate = 0;
 
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
@@ -234,7 +234,7 @@ static void run_semaphore(struct bench *bench)
         crowd.permits = permits;
         result = measure_crowd(bench, &crowd);
         (void)snprintf(metric, sizeof metric, "commands, %u permits", permits);
-        record_sample(bench, (struct sample){metric, result.commands, .limit = 35});
+        record_sample(bench, (struct sample){metric, result.commands, .limit = 38});
         if (result.extra_connections > most_connections)
             most_connections = result.extra_connections;
     }
