@@ -96,6 +96,33 @@ START_TEST(test_all_workloads_run_on_temporary_servers)
 }
 END_TEST
 
+/* A measurement lasts 2.5 s, in which Sentinels would normally ping and publish. */
+START_TEST(test_fleet_counts_only_what_its_clients_send)
+{
+    REQUIRE_TIER(TEST_TIER_CI);
+    START("--json", "--workers=2", "--duration=250ms", "--ttl=1m", "fleet");
+    finish_with(0);
+
+    json_t *document = json_loads(bench.output, 0, NULL);
+    json_t *metrics = json_object_get(document, "metrics");
+
+    ck_assert_uint_eq(json_array_size(metrics), 12);
+    for (size_t i = 0; i < json_array_size(metrics); i++) {
+        const char *name;
+        double value;
+
+        ck_assert_int_eq(
+            json_unpack(json_array_get(metrics, i), "{ss sf}", "metric", &name, "value", &value),
+            0);
+        if (strstr(name, "holding: nodes") != NULL) /* health samples, but no renewal yet */
+            ck_assert_msg(value > 0, "%s is 0", name);
+        if (strstr(name, "idle: nodes") != NULL)
+            ck_assert_msg(value == 0, "%s is %g", name, value);
+    }
+    json_decref(document);
+}
+END_TEST
+
 /* A delay is a lower bound on any machine. */
 START_TEST(test_rtt_delays_the_library_and_the_baseline)
 {
@@ -234,7 +261,7 @@ START_TEST(test_own_servers_keep_their_data)
     servers_start(3);
     (void)servers_command(0, "SET", "cached", "value", NULL);
     START(THREE_NODES, "--json", "--workers=2", "cycle", "event-loop", "fenced", "minority-down",
-          "cluster");
+          "cluster", "fleet");
     finish_with(0);
 
     json_t *document = json_loads(bench.output, 0, NULL);
@@ -248,6 +275,7 @@ START_TEST(test_own_servers_keep_their_data)
     ck_assert(complete && ratio > 0);
     assert_contains(reason, "redlock init");
     assert_contains(bench.errors, "skipped cluster: it starts its own cluster");
+    assert_contains(bench.errors, "skipped fleet: ");
     json_decref(document);
     ck_assert_str_eq(servers_command(0, "GET", "cached", NULL), "value");
     ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "1");
@@ -408,6 +436,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, NULL, servers_stop);
     tcase_set_timeout(tcase, 480);
     tcase_add_test(tcase, test_all_workloads_run_on_temporary_servers);
+    tcase_add_test(tcase, test_fleet_counts_only_what_its_clients_send);
     tcase_add_test(tcase, test_rtt_delays_the_library_and_the_baseline);
     tcase_add_test(tcase, test_redsync_runs_the_same_workloads);
     tcase_add_loop_test(tcase, test_redsync_and_the_library_exclude_each_other_on_every_shard, 0,

@@ -71,6 +71,15 @@ START_TEST(test_a_limit_applies_to_the_median_value)
 }
 END_TEST
 
+START_TEST(test_a_threshold_can_be_zero)
+{
+    results_add(results, "a", (struct sample){"commands", 0, .must_be_zero = true});
+    ck_assert(results_have_threshold(results) && !results_miss_threshold(results));
+    results_add(results, "a", (struct sample){"bytes", 0.1, .must_be_zero = true});
+    ck_assert(results_miss_threshold(results));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("results");
@@ -81,6 +90,7 @@ int main(void)
     tcase_add_test(tcase, test_samples_are_grouped_by_workload_and_metric);
     tcase_add_test(tcase, test_thresholds_apply_to_the_median_ratio);
     tcase_add_test(tcase, test_a_limit_applies_to_the_median_value);
+    tcase_add_test(tcase, test_a_threshold_can_be_zero);
     suite_add_tcase(suite, tcase);
     return test_run_suite(suite);
 }

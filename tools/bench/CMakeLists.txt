@@ -4,6 +4,7 @@ add_executable(redlock_bench
     bench.c
     counters.c
     event_loop.c
+    fleet.c
     handover.c
     main.c
     measure.c

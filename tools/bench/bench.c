@@ -51,6 +51,36 @@ int64_t bench_cpu_ns(void)
     return clock_read_ns(CLOCK_PROCESS_CPUTIME_ID);
 }
 
+/* Return `db` if `rc` is 0. Otherwise report its error, free it and return NULL. */
+static struct db *keep_if_started(struct bench *bench, struct db *db, int rc)
+{
+    if (rc == 0)
+        return db;
+    (void)bench_fail(bench, "%s", db_error(db));
+    db_free(db);
+    return NULL;
+}
+
+struct db *bench_start_servers(struct bench *bench, unsigned count)
+{
+    struct db_options options = {.kind = DB_PROCESS, .nodes = count, .real_clocks = true};
+    char message[REDLOCK_MESSAGE_LEN];
+    struct db *db = db_new(&options, message, sizeof message);
+
+    if (db != NULL)
+        return keep_if_started(bench, db, db_reset(db, PERSIST_NONE));
+    (void)bench_fail(bench, "%s", message);
+    return NULL;
+}
+
+struct db *bench_start_cluster(struct bench *bench, unsigned first)
+{
+    struct db_cluster cluster = {.first = first, .shards = bench->options.shards};
+    struct db *db = bench_start_servers(bench, first - 1 + cluster.shards);
+
+    return db != NULL ? keep_if_started(bench, db, db_start_cluster(db, &cluster)) : NULL;
+}
+
 redlock_options bench_client_options(void)
 {
     redlock_options options;

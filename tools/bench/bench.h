@@ -45,6 +45,13 @@ void bench_sleep(const struct bench *bench, int64_t ms);
 /* Return the CPU time of this process. */
 int64_t bench_cpu_ns(void);
 
+/* Start `count` temporary servers. Return them for db_free(), or NULL after bench_fail(). */
+struct db *bench_start_servers(struct bench *bench, unsigned count);
+
+/* Start servers as bench_start_servers() does: a cluster of --shards shards that begins at server
+ * `first`, and standalone servers before it. */
+struct db *bench_start_cluster(struct bench *bench, unsigned first);
+
 /* Return the options that all clients of the benchmark share. */
 redlock_options bench_client_options(void);
 

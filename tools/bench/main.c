@@ -87,21 +87,9 @@ static void run_workload(struct bench *bench, const struct workload *workload, j
 /* Run a workload on servers of its own. Without them, its preparation gives a reason to skip it. */
 static void run_on_cluster(struct bench *bench, const struct workload *workload, json_t *skipped)
 {
-    const struct options *options = &bench->options;
-    struct db_options servers = {
-        .kind = DB_PROCESS, .nodes = STANDALONE_NODE + options->shards, .real_clocks = true};
-    struct db_cluster cluster = {.first = FIRST_SHARD_NODE, .shards = options->shards};
-    char message[REDLOCK_MESSAGE_LEN];
-
-    bench->db = NULL;
-    if (options->uri_count == 0 && options->rtt_ms == 0) {
-        bench->db = db_new(&servers, message, sizeof message);
-        if (bench->db == NULL)
-            (void)bench_fail(bench, "%s", message);
-        else if (db_reset(bench->db, PERSIST_NONE) != 0 ||
-                 db_start_cluster(bench->db, &cluster) != 0)
-            (void)bench_fail(bench, "%s", db_error(bench->db));
-    }
+    bench->db = options_allow_cluster(&bench->options)
+                    ? bench_start_cluster(bench, FIRST_SHARD_NODE)
+                    : NULL;
     run_workload(bench, workload, skipped);
     db_free(bench->db);
 }

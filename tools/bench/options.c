@@ -32,7 +32,7 @@ static void print_help(void)
 {
     (void)puts("Usage: redlock-bench [OPTION...] [WORKLOAD...]\n"
                "Measure libredlock against a baseline in alternating rounds.\n\n"
-               "Workloads (default: all, which takes about three minutes):");
+               "Workloads (default: all, which takes about four minutes):");
     for (const struct workload *workload = workloads; workload->name != NULL; workload++)
         (void)printf("  %-19s%s\n", workload->name, workload->description);
     (void)puts(
@@ -42,7 +42,7 @@ static void print_help(void)
         "  --shards N       shards of the cluster workloads (default: 3)\n"
         "  --rtt TIME       add this much to each node's round trip, through a proxy\n"
         "  --redsync FILE   also compare with redsync, using this redsync-bench program\n"
-        "  --workers N      threads, or operations in flight (default: 16)\n"
+        "  --workers N      threads, clients or operations in flight (default: 16)\n"
         "  --waiters N      clients in waiters, and keys in busy-keys (default: 1000)\n"
         "  --locks N        locks held by the renewal workload (default: 10000)\n"
         "  --ttl TIME       TTL of every lock (default: 10s)\n"

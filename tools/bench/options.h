@@ -45,6 +45,12 @@ static inline bool options_have_thresholds(const struct options *options)
            options->waiters == DEFAULT_WAITERS && options->rtt_ms == 0;
 }
 
+/* Return true if a workload may start a cluster, which would ignore --node and --rtt. */
+static inline bool options_allow_cluster(const struct options *options)
+{
+    return options->uri_count == 0 && options->rtt_ms == 0;
+}
+
 /* Free the URIs. */
 void options_clear(struct options *options);
 

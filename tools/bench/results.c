@@ -69,7 +69,7 @@ void results_add(json_t *results, const char *workload, struct sample sample)
     if (json_array_append_new(samples, entry) != 0)
         return;
     set_number(metric, "value", summarize_field(samples, "value").median);
-    if (sample.limit != 0) {
+    if (sample.limit != 0 || sample.must_be_zero) {
         set_number(metric, "limit", sample.limit);
         (void)json_object_set_new(metric, "met",
                                   json_boolean(get_number(metric, "value") <= sample.limit));

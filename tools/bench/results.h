@@ -14,6 +14,7 @@ struct sample {
     double baseline;          /* 0 if the metric has no baseline */
     double at_least, at_most; /* thresholds for value / baseline, or 0 */
     double limit;             /* upper threshold for a value without a baseline, or 0 */
+    bool must_be_zero;        /* makes a `limit` of 0 a threshold */
 };
 
 /* Add one round's sample of a metric, and update the metric's medians and verdict. */

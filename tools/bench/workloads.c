@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "bench/fleet.h"
 #include "bench/measure.h"
 #include "bench/results.h"
 #include "bench/waiting.h"
@@ -299,7 +300,9 @@ static void run_minority_slow_raw(struct bench *bench)
 
 static const char *require_own_cluster(struct bench *bench)
 {
-    return bench->db != NULL ? NULL : "it starts its own cluster, so omit --node and --rtt";
+    return options_allow_cluster(&bench->options)
+               ? NULL
+               : "it starts its own cluster, so omit --node and --rtt";
 }
 
 static void run_cluster(struct bench *bench)
@@ -485,6 +488,8 @@ const struct workload workloads[] = {
      .prepare = require_own_cluster, .needs_cluster = true},
     {"renewal", "many locks that are renewed for three TTLs", .run_round = run_renewal,
      .single_round = true},
+    {"fleet", "the load of 1000 clients that hold a lock, or are idle", .run_round = fleet_run,
+     .prepare = require_own_cluster, .single_round = true},
     {"redsync-cycle", "one thread, against redsync", .run_round = run_redsync_cycle,
      .needs_redsync = true},
     {"redsync-threads", "threads that share a client, against goroutines",

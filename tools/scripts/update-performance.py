@@ -19,7 +19,7 @@ SHORT = "--duration=500ms redsync-cycle redsync-threads"
 LONG = "--rounds=3 redsync-one-key redsync-eager redsync-handover"
 RUNS = [(0, f"{SHORT} cycle single-node threads event-loop fenced one-key-threads one-key-clients"),
         (0, f"{LONG} renewal"), (0, "minority-down minority-slow minority-slow-raw"),
-        (0, "cluster redsync-cluster"), (2, SHORT), (2, f"{LONG} --ttl=1m"), (2, "minority-slow"),
+        (0, "cluster fleet redsync-cluster"), (2, SHORT), (2, f"{LONG} --ttl=1m"), (2, "minority-slow"),
         (0, "waiters long-holds busy-keys semaphore semaphore-threads"), (2, "waiters"), (10, "handover")]
 
 
@@ -64,8 +64,13 @@ def main():
         start, workload, name, rtt = row.groups()
         if not is_selected(workload):
             return row[0]
-        rtts, fields = ([int(rtt)], ["value", "baseline", "ratio"]) if rtt else ([0, 2], ["value", "baseline"])
-        metrics = [results.get((workload, name, rtt)) for rtt in rtts]
+        if workload == "fleet":
+            columns, fields = [(f"idle: {name}", 0), (f"holding: {name}", 0)], ["value"]
+        elif rtt:
+            columns, fields = [(name, int(rtt))], ["value", "baseline", "ratio"]
+        else:
+            columns, fields = [(name, 0), (name, 2)], ["value", "baseline"]
+        metrics = [results.get((workload, *column)) for column in columns]
         if None in metrics:
             stale.append(workload)
             return row[0]
