@@ -116,7 +116,7 @@ START_TEST(test_fleet_counts_only_what_its_clients_send)
             0);
         if (strstr(name, "holding: nodes") != NULL) /* health samples, but no renewal yet */
             ck_assert_msg(value > 0, "%s is 0", name);
-        if (strstr(name, "idle: nodes") != NULL)
+        if (strstr(name, "idle: ") != NULL)
             ck_assert_msg(value == 0, "%s is %g", name, value);
     }
     json_decref(document);
