@@ -364,9 +364,7 @@ uint32_t redlock__router_connect(struct redlock__router *router, const void *key
         if (skip_backoff)
             redlock__conn_reconnect_now(conn, now_ns);
         redlock__pool_mark_dirty(router->pool);
-        /* The member may have been replaced while the client was idle. */
-        if (is_connecting(conn, now_ns) || redlock__has_node(router->old_maps, cluster->node))
-            connecting |= redlock__node_bit(cluster->node);
+        connecting |= is_connecting(conn, now_ns) ? redlock__node_bit(cluster->node) : 0;
     }
     return connecting;
 }
@@ -579,6 +577,7 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
     struct redlock__slot_map *map = &cluster->map;
     enum redlock__map_quality quality = REDLOCK__MAP_EMPTY;
     char *error = cluster->map_error.text;
+    uint32_t old_maps = router->old_maps;
 
     router->old_maps &= ~redlock__node_bit(cluster->node);
     cluster->changed = true;
@@ -611,6 +610,7 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
         router->seeds_failed &= ~redlock__node_bit(cluster->node);
     } else if (quality == REDLOCK__MAP_FOREIGN || should_move_on(router, cluster, now_ns)) {
         cluster->in_trouble = true;
+        router->old_maps = old_maps; /* The next server may supply a new one. */
         move_main_connection(router, cluster->node, now_ns);
     }
     cluster->has_answer |=
@@ -653,6 +653,11 @@ static void refresh_map(struct redlock__router *router, struct redlock__cluster 
         due_ns = redlock__after_ms(now_ns, ASK_AGAIN_MS);
     }
     redlock__alarm_schedule(router->alarm, due_ns);
+}
+
+bool redlock__router_awaits_map(const struct redlock__router *router)
+{
+    return (router->old_maps & router->pool->connected_clusters) != 0;
 }
 
 void redlock__router_reset_backoff(struct redlock__router *router)

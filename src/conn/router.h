@@ -66,10 +66,13 @@ const struct redlock__info_error *redlock__router_map_error(const struct redlock
 uint32_t redlock__router_reachable_nodes(const struct redlock__router *router, const void *key,
                                          size_t key_len);
 
-/* Connect to the members that have `key`, and return the nodes on which that is in progress or
- * awaits a new slot map. */
+/* Connect to the members that have `key`, and return the nodes on which that is in progress. */
 uint32_t redlock__router_connect(struct redlock__router *router, const void *key, size_t key_len,
                                  bool skip_backoff, int64_t now_ns);
+
+/* Return true if a slot map dates from before an idle period. It may name a member that has since
+ * joined another cluster, so operations wait for its replacement as they do for a connection. */
+bool redlock__router_awaits_map(const struct redlock__router *router);
 
 /* Read the slot maps soon after the next failure, even if failures have been frequent. */
 void redlock__router_reset_backoff(struct redlock__router *router);

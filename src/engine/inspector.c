@@ -368,8 +368,8 @@ static void start_inspection(struct redlock__inspector *inspector,
                                                                       key->len, true, now_ns)) &&
         redlock__monitor_has_quorum(inspector->monitor, ready))
         deadline_ns = inspection->start_deadline_ns; /* A cluster's member is connecting. */
-    if (inspection->scan != NULL && (ready & inspector->router->old_maps) != 0)
-        deadline_ns = inspection->start_deadline_ns; /* An old slot map may lack a shard. */
+    if (redlock__router_awaits_map(inspector->router))
+        deadline_ns = inspection->start_deadline_ns;
     if (now_ns < deadline_ns) {
         redlock__alarm_schedule(inspector->alarm, deadline_ns);
         return;

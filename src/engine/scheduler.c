@@ -363,7 +363,7 @@ static bool can_start_round(struct redlock__scheduler *scheduler, uint32_t voter
 }
 
 /* Connect to the cluster members that have the lease's key. Return true while a quorum depends on
- * those connections, unless the operation has no more time to wait for them. */
+ * those connections or a slot map is old, unless the operation has no more time to wait. */
 static bool await_members(struct redlock__scheduler *scheduler, const struct redlock__lease *lease,
                           int64_t now_ns)
 {
@@ -374,9 +374,12 @@ static bool await_members(struct redlock__scheduler *scheduler, const struct red
 
     if (lease->renewal.failing) /* It may survive only if it learns of a failover in time. */
         redlock__router_reset_backoff(scheduler->router);
-    if (connecting == 0 || now_ns >= lease->start_deadline_ns ||
-        redlock__monitor_has_quorum(scheduler->monitor,
-                                    redlock__pool_ready(scheduler->pool) & ~connecting))
+    if (now_ns >= lease->start_deadline_ns)
+        return false;
+    if (!redlock__router_awaits_map(scheduler->router) &&
+        (connecting == 0 ||
+         redlock__monitor_has_quorum(scheduler->monitor,
+                                     redlock__pool_ready(scheduler->pool) & ~connecting)))
         return false;
     redlock__lease_table_recheck_at(scheduler->leases, lease->start_deadline_ns);
     return true;

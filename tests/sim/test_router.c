@@ -381,6 +381,24 @@ START_TEST(test_clients_stay_when_their_seed_joins_another_cluster)
 }
 END_TEST
 
+/* The loop covers each shard's primary. That of shard 0 also supplies the map. */
+START_TEST(test_idle_client_does_not_follow_a_member_into_another_cluster)
+{
+    struct sim *sim = new_cluster();
+    uint32_t shard = (uint32_t)_i, former = sim_primary(sim, shard);
+
+    assert_prompt(sim, keys[shard]);
+    sim_run(sim, 5 * SIM_S);
+    sim_fail_over(sim, shard, 0, 0);
+    sim_run(sim, 5 * SIM_S);
+    sim_set_departed(sim, former, true, SIM_S);
+    sim_run(sim, 5 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, 0, keys[shard], TTL_MS), REDLOCK_OK);
+    ck_assert_uint_eq(sim_count(sim, SIM_FOREIGN, SIM_SET), 0);
+    scenario_end(sim);
+}
+END_TEST
+
 START_TEST(test_members_that_name_each_other_cause_no_loop)
 {
     struct sim *sim = new_cluster();
@@ -832,7 +850,6 @@ START_TEST(test_idle_client_reads_the_map_only_with_its_next_request)
     sim_run(sim, 60 * SIM_S);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_ANY), requests);
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_CLUSTER_NODES), maps);
-    sim_delay(sim, 0, SEED, SIM_DOWN);
     assert_prompt(sim, "a");
     ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_CLUSTER_NODES), maps + 1);
     scenario_end(sim);
@@ -1033,6 +1050,8 @@ int main(void)
     tcase_add_loop_test(t, test_jobs_survive_a_failover, 0, 9);
     tcase_add_loop_test(t, test_job_learns_at_once_that_a_failover_lost_its_key, 0, SHARDS);
     tcase_add_test(t, test_clients_stay_when_their_seed_joins_another_cluster);
+    tcase_add_loop_test(t, test_idle_client_does_not_follow_a_member_into_another_cluster, 0,
+                        SHARDS);
     tcase_add_test(t, test_members_that_name_each_other_cause_no_loop);
     tcase_add_test(t, test_equal_releases_of_several_imports_are_no_loop);
     tcase_add_loop_test(t, test_release_follows_a_redirection, 0, 2);
