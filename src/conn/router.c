@@ -73,6 +73,12 @@ static const struct redlock__host *get_main_address(const struct redlock__cluste
     return host != NULL ? host : &configured;
 }
 
+static bool announces(const struct redlock__cluster_member *member,
+                      const struct redlock__host *host)
+{
+    return redlock__host_equals(host, &member->name) || redlock__host_equals(host, &member->ip);
+}
+
 /* Return the address for a new connection to member i. The one that reached it is the best, because
  * NAT may hide the announced ones. Of those the name comes first, because certificates contain it.
  */
@@ -82,7 +88,8 @@ static const struct redlock__host *choose_address(const struct redlock__cluster 
     const struct redlock__cluster_member *member = &cluster->map.members[i];
 
     if (i == REDLOCK__ANY_MEMBER ||
-        (i == cluster->map.source && member->aux == NULL && !cluster->is_balanced))
+        (i == cluster->map.source && member->aux == NULL &&
+         (!cluster->is_balanced || announces(member, get_main_address(cluster)))))
         return get_main_address(cluster);
     if (member->aux != NULL && redlock__conn_phase(member->aux->conn) == REDLOCK__CONN_READY)
         return redlock__conn_host(member->aux->conn);
@@ -379,8 +386,7 @@ static void close_if_misdirected(struct redlock__router *router, struct redlock_
     struct redlock__cluster_member *member = &cluster->map.members[i];
     const struct redlock__host *host = redlock__conn_host(conn);
 
-    if (conn == cluster->conn || host == NULL ||
-        (!redlock__host_equals(host, &member->name) && !redlock__host_equals(host, &member->ip)))
+    if (conn == cluster->conn || host == NULL || !announces(member, host))
         return;
     redlock__conn_fail(conn, "this address leads to another member of the cluster", now_ns);
     if (member->aux != NULL && member->aux->conn == conn)
