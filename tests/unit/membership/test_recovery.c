@@ -80,7 +80,7 @@ static void start(uint32_t node_count, uint32_t quorum)
     cluster = cluster_new((struct redlock__engine_config){.node_count = node_count,
                                                           .quorum = quorum,
                                                           .max_ttl_ms = MAX_TTL_MS},
-                          0);
+                          0, TOPOLOGY_STANDALONE);
     ck_assert_int_eq(initialize(REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
     first = stored_epoch(0);
 }
