@@ -206,6 +206,36 @@ START_TEST(test_several_nodes_are_made_durable_with_wait_ready)
 }
 END_TEST
 
+/* The server's own settings turn the AOF on, as redis.conf does after the procedure. */
+START_TEST(test_turning_on_persistence_keeps_a_held_lock)
+{
+    servers_start_durable(1);
+    export_uris(1);
+    expect_advice(CONFIG("appendonly no") "redlock acquire --ttl 10m k >$FILE; " DOCTOR,
+                  "first with CONFIG SET");
+    expect_fixed(CONFIG("appendonly yes") AWAIT_INFO("aof_rewrite_scheduled:0")
+                     AWAIT_INFO("aof_rewrite_in_progress:0") DOCTOR,
+                 "CONFIG SET");
+    servers_kill(0);
+    servers_restart(0);
+    expect_fixed("redlock extend k $(cat $FILE)", "expired");
+}
+END_TEST
+
+/* The procedure for a stuck lock in docs/troubleshooting.md. In the second loop, a standby takes
+ * over after the operator has noted the value. */
+START_TEST(test_clearing_a_stuck_lock_spares_the_next_owner)
+{
+    servers_start(1);
+    export_uris(1);
+    ck_assert_int_eq(run_script("redlock acquire --ttl 10m k; redis-cli -u $A GET k >$FILE"), 0);
+    if (_i == 1)
+        ck_assert_int_eq(run_script("redis DEL k; redlock acquire --ttl 10m k"), 0);
+    ck_assert_int_eq(run_script("redlock release --force k \"$(cat $FILE)\""), _i == 1 ? 75 : 0);
+    ck_assert_int_eq(run_script("redlock show k") == 0, _i == 1);
+}
+END_TEST
+
 START_TEST(test_restarting_a_promoted_server_removes_the_finding)
 {
     servers_start_durable(1);
@@ -301,6 +331,8 @@ int main(void)
     tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
                         sizeof remedies / sizeof remedies[0]);
     tcase_add_test(tcase, test_several_nodes_are_made_durable_with_wait_ready);
+    tcase_add_test(tcase, test_turning_on_persistence_keeps_a_held_lock);
+    tcase_add_loop_test(tcase, test_clearing_a_stuck_lock_spares_the_next_owner, 0, 2);
     tcase_add_test(tcase, test_restarting_a_promoted_server_removes_the_finding);
     tcase_add_loop_test(tcase, test_synchronizing_clocks_removes_the_finding, 0, 2);
     tcase_add_test(tcase, test_raising_maxclients_removes_the_finding);

@@ -16,7 +16,10 @@
 #include "common/duration.h"
 
 #define MAX_CLOCK_OFFSET_US 1000000 /* synchronized clocks differ by much less */
-#define DURABLE_SETTINGS "set appendonly yes, appendfsync always and no-appendfsync-on-rewrite no"
+/* A server that first meets `appendonly yes` at startup ignores its snapshot, and starts empty. */
+#define DURABLE_SETTINGS                                                                           \
+    "set appendonly yes, appendfsync always and no-appendfsync-on-rewrite no, first with CONFIG "  \
+    "SET and only then in redis.conf"
 #define NEW_MARKERS                                                                                \
     "one node at a time, run 'redis-cli DEL libredlock:marker' and 'redlock wait-ready'"
 /* Without a spare node, the quarantine prevents a quorum, and the other nodes cannot restore the
