@@ -417,6 +417,8 @@ START_TEST(test_errors_of_a_shard_do_not_name_the_healthy_seed)
     EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "--replicas", "1", "--replica-timeout", "1ms",
                 "{sync}a");
     expect_server("': ", HOME, ": 1 replica required");
+    ck_assert_int_ne(RUN(&driver, "doctor", "--replicas", "1", "--replica-timeout", "1ms"), 0);
+    ck_assert_ptr_null(strstr(driver.out.bytes, "running and reachable"));
     servers_kill(HOME);
     EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
     expect_server("'sync': cannot reach ", HOME, ": connect: ");

@@ -107,6 +107,7 @@ static bool try_shard(struct probe *probe, size_t i, const char *key, struct sha
                  results[i].address);
         snprintf(shards->failures[shards->failed].text, REDLOCK_TEXT_LEN, "%s",
                  results[i].text[0] != '\0' ? results[i].text : "no reply in time");
+        shards->failures[shards->failed].vote = results[i].vote;
         shards->failures[shards->failed].refusal = results[i].refusal;
     }
     shards->failed++;

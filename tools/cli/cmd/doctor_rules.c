@@ -120,7 +120,7 @@ static const char *remedy_for(redlock_refusal refusal)
     case REDLOCK_REFUSAL_LOADING:
         return "wait until the node has loaded its data";
     case REDLOCK_REFUSAL_CLUSTER_DOWN:
-        return "find the cause with 'redis-cli --cluster check'";
+        return "find the cause with 'redis-cli --cluster check HOST:PORT'";
     case REDLOCK_REFUSAL_MAX_CLIENTS:
         return "raise maxclients, or close other connections";
     default:
@@ -373,7 +373,8 @@ static void check_shards(const struct doctor_data *data, size_t i, struct findin
         const char *remedy = remedy_for_probe(data, PROBE_LOCK, shards->failures[k].refusal);
 
         add_finding(findings, FINDING_ERROR, "shard_failed", i,
-                    remedy != NULL || shards->failures[k].refusal != REDLOCK_REFUSAL_NONE
+                    remedy != NULL || shards->failures[k].refusal != REDLOCK_REFUSAL_NONE ||
+                            shards->failures[k].vote == REDLOCK_VOTE_ERROR
                         ? remedy
                         : "check that the member is running and reachable at that address",
                     "cannot lock on shard %s: %s", shards->failures[k].address,

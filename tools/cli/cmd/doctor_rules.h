@@ -23,6 +23,7 @@ struct shard_results {
     struct {
         char address[REDLOCK_ADDRESS_LEN];
         char text[REDLOCK_TEXT_LEN];
+        redlock_vote vote;
         redlock_refusal refusal;
     } failures[SHARD_FAILURES_MAX]; /* the first ones */
 };
