@@ -37,7 +37,7 @@ static const char run_page[] =
     "  redlock run --ttl 30s --max-hold 1h import -- ./import --all\n"
     "\n"
     "  -w, --wait DUR           maximum time to wait for the lock (default: forever)\n"
-    "  -n, --nonblock           fail if the lock is busy, but still wait 5s for\n"
+    "  -n, --nonblock           fail if the lock is busy, but still wait 3s for\n"
     "                           an outage to end, and for one quarantine\n"
     "  -E, --conflict-exit-code N\n"
     "                           exit status if the lock is busy (default: 75)\n"

@@ -27,7 +27,7 @@
 #define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
 #define STACK_SIZE (1024 * 1024)  /* musl's default of 128 KiB leaves little margin */
 #define LOGIN_RETRY_MS 100
-#define OUTAGE_WAIT_MS 5000 /* of `run -n` */
+#define OUTAGE_WAIT_MS 3000 /* of `run -n` */
 #define OUTAGE_RETRY_MS 250
 #define SPLIT_RETRIES 5
 #define SPLIT_BACKOFF_MS 10 /* doubles with each retry */
