@@ -240,6 +240,28 @@ static int64_t update_confirm_deadline(const struct redlock__locator *locator,
     return service->confirm_by_ns;
 }
 
+/* Halfway to that time, replace the connections that have been silent since the idle period. A
+ * firewall may have forgotten them, although their Sentinels would answer. */
+static void replace_silent_connections(struct redlock__locator *locator,
+                                       const struct redlock__service *service, int64_t now_ns)
+{
+    int64_t due_ns = service->confirm_by_ns - locator->pool->connect_timeout_ns / 4;
+
+    if (now_ns < due_ns) {
+        redlock__alarm_schedule(locator->alarm, due_ns);
+        return;
+    }
+    for (uint32_t i = 0; i < service->config->count; i++) {
+        struct redlock__conn *conn = service->sentinels[i].aux->conn;
+
+        if (redlock__conn_phase(conn) == REDLOCK__CONN_READY && redlock__conn_awaits_reply(conn) &&
+            redlock__conn_handshake_ns(conn) < service->resumed_ns) {
+            redlock__conn_redirect(conn, redlock__conn_host(conn), now_ns);
+            redlock__pool_mark_dirty(locator->pool);
+        }
+    }
+}
+
 /* Stop holding back the node's replies once the vote is decided. If it names another primary, the
  * connections close first, which discards those replies. `winner` may be NULL. */
 static void finish_confirming(struct redlock__locator *locator, struct redlock__service *service,
@@ -247,6 +269,7 @@ static void finish_confirming(struct redlock__locator *locator, struct redlock__
 {
     if ((winner == NULL || !has_majority(service, &winner->primary)) &&
         count_pending(service) > 0 && now_ns < update_confirm_deadline(locator, service, now_ns)) {
+        replace_silent_connections(locator, service, now_ns);
         redlock__alarm_schedule(locator->alarm, service->confirm_by_ns);
         return;
     }

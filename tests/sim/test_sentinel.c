@@ -273,6 +273,10 @@ START_TEST(test_client_that_slept_through_a_failover_gets_no_lock_from_the_old_p
         sim_mislead(sim, SIM_SENTINEL, FIRST, 1);
     for (uint32_t i = 0; _i == 3 && i < 3; i++) /* The client has to reconnect first. */
         sim_cut(sim, 0, (int)(SIM_SENTINEL + i), false);
+    for (uint32_t i = 0; _i == 4 && i < 3; i++) { /* A firewall has forgotten its connections. */
+        sim_black_hole(sim, 0, (int)(SIM_SENTINEL + i), true);
+        sim_black_hole(sim, 0, (int)(SIM_SENTINEL + i), false);
+    }
     sim_run(sim, 50 * SIM_MS);
     ck_assert_int_eq(sim_try(sim, 0, "k", 1000), REDLOCK_BUSY);
     assert_primary(sim, 0, SECOND);
@@ -327,7 +331,7 @@ int main(void)
     tcase_add_test(t, test_idle_client_sends_nothing_although_it_has_a_lost_lock);
     tcase_add_test(t, test_queries_back_off_while_the_primary_is_down);
     tcase_add_loop_test(
-        t, test_client_that_slept_through_a_failover_gets_no_lock_from_the_old_primary, 0, 4);
+        t, test_client_that_slept_through_a_failover_gets_no_lock_from_the_old_primary, 0, 5);
     tcase_add_test(t, test_call_after_an_idle_period_takes_one_round_trip);
     tcase_add_loop_test(t, test_idle_client_stays_with_its_primary_when_no_sentinel_answers, 0, 2);
     return test_run_suite(suite);
