@@ -77,7 +77,7 @@ static void expect_released(int status)
 static void expect_survivors(int count, int terms)
 {
     for (int renewals = 1; renewals <= 2; renewals++) {
-        virtual_time_advance(7 * MINUTE_NS / 2);
+        virtual_time_renew();
         driver_expect_times(&driver, "'k' renewed", renewals);
     }
     for (int i = 0; i < count; i++) {
