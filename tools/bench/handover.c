@@ -38,8 +38,10 @@ static void *acquire_key(void *context)
 
     redlock_lock_options_init(&options);
     options.wait_ms = holder->bench->options.duration_ms + BENCH_WAIT_MS;
-    if (redlock_acquire(holder->client, holder->key, holder->bench->options.ttl_ms, &options,
-                        &holder->lock, &error) != REDLOCK_OK)
+    /* An owner holds its lock for as long as the waiters take to start. */
+    if (redlock_acquire(holder->client, holder->key,
+                        holder->bench->options.ttl_ms + options.wait_ms, &options, &holder->lock,
+                        &error) != REDLOCK_OK)
         (void)bench_fail(holder->bench, "cannot acquire a lock: %s", error.message);
     holder->acquired_ns = clock_read_ns(CLOCK_REALTIME);
     return NULL;
