@@ -167,9 +167,12 @@ struct redlock__key *redlock__listener_handle_event(struct redlock__listener_tab
 {
     uint32_t i = find_listener(table, event->tag.owner); /* The key may have been freed. */
 
-    if (event->reply.vote != REDLOCK_VOTE_ERROR)
+    if (event->result == REDLOCK__RESULT_TIMEOUT) /* Its writes may be paused. */
+        table->avoided_until_ns[node] = redlock__after_ms(now_ns, AVOID_MS);
+    else if (event->reply.vote == REDLOCK_VOTE_ERROR)
+        handle_error(table, node, &event->reply, now_ns);
+    else
         return NULL;
-    handle_error(table, node, &event->reply, now_ns);
     if (i == REDLOCK__MAX_LISTENERS || node != redlock__listener_node(table, table->entries[i].key))
         return NULL;
     if (redlock__refusal_is_permanent(event->reply.refusal))

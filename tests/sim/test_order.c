@@ -558,6 +558,30 @@ START_TEST(test_faulty_wake_node_starves_nobody)
 }
 END_TEST
 
+/* Under CLIENT PAUSE WRITE, a node stays connected for as long as the pause lasts. */
+START_TEST(test_waiter_leaves_a_wake_node_that_does_not_reply)
+{
+    struct sim *sim = create_sim(2, 200 * SIM_US, 0);
+    struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
+    struct sim_lock *waiter = start_acquire(sim, 1, REDLOCK_WAIT_FOREVER);
+    uint32_t node;
+
+    sim_run(sim, 100 * SIM_MS);
+    node = scenario_wake_node(sim);
+    sim_free_lock(sim, waiter, false);
+    sim_run(sim, 15 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, 1, "other", 10000), REDLOCK_OK); /* It is no longer idle. */
+    sim_run(sim, 10 * SIM_MS);
+    sim_pause_server(sim, node);
+    waiter = start_acquire(sim, 1, REDLOCK_WAIT_FOREVER);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 1);
+    ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
+    ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_OK);
+    sim_free(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("order");
@@ -586,5 +610,6 @@ int main(void)
     tcase_add_test(t, test_local_waiters_take_permits_without_wake_ups);
     tcase_add_test(t, test_wake_up_above_the_limit_causes_no_loop);
     tcase_add_loop_test(t, test_faulty_wake_node_starves_nobody, 0, 8);
+    tcase_add_test(t, test_waiter_leaves_a_wake_node_that_does_not_reply);
     return test_run_suite(suite);
 }
