@@ -49,7 +49,7 @@ int virtual_time_watchdog_is_at(int64_t at_ns);
 /* Move the clock past the next renewal, and wait until the watchdog has the new deadline. */
 void virtual_time_renew(void);
 
-/* While `hold` is set, block `run -v` or `run --json` between acquiring and starting its command. */
+/* While `hold` is set, block `run -v` or `run --json` before it starts its command. */
 void virtual_time_hold_start(int hold);
 
 #endif

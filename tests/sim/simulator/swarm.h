@@ -59,8 +59,8 @@ enum swarm_fault {
     SWARM_MIGRATION, /* finishes, stalls or is aborted */
     SWARM_SLOW_MOVE, /* a range moves at once, and the replies of its previous owner are late */
     SWARM_CLUSTER_DOWN,
-    SWARM_DEPARTURE, /* a member leaves and joins another cluster */
-    SWARM_REMOVAL,   /* a member, often the seed, is reset and keeps running */
+    SWARM_DEPARTURE,    /* a member leaves and joins another cluster */
+    SWARM_REMOVAL,      /* a member, often the seed, is reset and keeps running */
     SWARM_MISDIRECTION, /* for a while, new connections to a member reach another one */
     SWARM_FAULT_KINDS
 };

@@ -161,7 +161,8 @@ START_TEST(test_embedding_strips_comments_and_indentation)
                      "local owner = redis.call('GET', KEYS[1]) "
                      "if owner == ARGV[1] then return redis.call('DEL', KEYS[1]) end "
                      "return owner and -1 or 0");
-    ck_assert_ptr_nonnull(strstr(redlock__release_wake_script, "end local try = redis.pcall local"));
+    ck_assert_ptr_nonnull(
+        strstr(redlock__release_wake_script, "end local try = redis.pcall local"));
 }
 END_TEST
 
