@@ -501,15 +501,6 @@ const struct redlock__host *redlock__router_learn(struct redlock__router *router
 
 /* ---- The main connection ---- */
 
-static bool has_several_members(const struct redlock__cluster *cluster)
-{
-    uint32_t count = 0;
-
-    for (uint32_t i = 1; i < cluster->map.count; i++)
-        count += cluster->map.members[i].listed;
-    return count > 1;
-}
-
 /* Return the next member that the main connection should try, or REDLOCK__ANY_MEMBER after the
  * last one. */
 static uint32_t find_next_member(struct redlock__cluster *cluster)
@@ -572,7 +563,8 @@ static bool should_move_on(const struct redlock__router *router,
         now_ns <
             redlock__after_ms(redlock__conn_handshake_ns(cluster->conn), REDLOCK__BACKOFF_CAP_MS))
         return false;
-    return has_several_members(cluster) || router->pool->configs[cluster->node].seed_count > 0 ||
+    return redlock__slot_map_has_several_members(&cluster->map) ||
+           router->pool->configs[cluster->node].seed_count > 0 ||
            get_main_address(cluster)->port != 0;
 }
 
@@ -710,7 +702,8 @@ static void handle_lost_source(struct redlock__router *router, struct redlock__c
     struct redlock__cluster_member *source = &cluster->map.members[i];
 
     source->suspect |= source->aux == NULL;
-    if (!has_several_members(cluster) && get_main_address(cluster)->port == 0)
+    if (!redlock__slot_map_has_several_members(&cluster->map) &&
+        get_main_address(cluster)->port == 0)
         return;
     redlock__slot_map_forget_source(&cluster->map);
     if (source->slot_count > 0)

@@ -138,23 +138,39 @@ static bool lists_id(const struct redlock__slot_map *map, const char *id)
     return false;
 }
 
+bool redlock__slot_map_has_several_members(const struct redlock__slot_map *map)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 1; i < map->count; i++)
+        count += map->members[i].listed;
+    return count > 1;
+}
+
 enum redlock__map_quality redlock__slot_map_judge(const struct redlock__slot_map *map,
                                                   const char *text)
 {
     struct redlock__member_line line;
     uint32_t primaries = 0, failing = 0, first, last;
-    bool related = map->id[0] == '\0';
+    uint32_t members = 0;
+    bool related = map->id[0] == '\0', knows_source = false;
 
     while (redlock__next_member(&text, &line)) {
         bool has_slots = redlock__next_range(&line, &first, &last);
 
-        /* A member keeps its ID when it leaves, but not its slots. */
-        related = related || ((!line.myself || has_slots) && lists_id(map, line.id));
+        if (line.myself)
+            knows_source = has_slots && lists_id(map, line.id);
+        else
+            related = related || lists_id(map, line.id);
+        members++;
         primaries += has_slots;
         failing += has_slots && line.failing;
     }
     if (primaries == 0)
         return REDLOCK__MAP_EMPTY;
+    /* A member keeps its ID in another cluster, so its own counts only if it is or was alone. */
+    if (knows_source && (members == 1 || !redlock__slot_map_has_several_members(map)))
+        related = true;
     if (!related)
         return REDLOCK__MAP_FOREIGN;
     return 2 * failing <= primaries ? REDLOCK__MAP_CREDIBLE : REDLOCK__MAP_ISOLATED;

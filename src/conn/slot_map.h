@@ -62,6 +62,9 @@ bool redlock__slot_map_init(struct redlock__slot_map *map);
 /* Free the members, but not the map itself. */
 void redlock__slot_map_destroy(struct redlock__slot_map *map);
 
+/* Return true if the last applied reply listed more than one member. */
+bool redlock__slot_map_has_several_members(const struct redlock__slot_map *map);
+
 /* Compare a CLUSTER NODES reply with the map. */
 enum redlock__map_quality redlock__slot_map_judge(const struct redlock__slot_map *map,
                                                   const char *text);

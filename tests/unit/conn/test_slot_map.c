@@ -47,6 +47,7 @@ static const struct {
     {A("myself", "") B("master", ""), REDLOCK__MAP_EMPTY},
     {A("myself", ""), REDLOCK__MAP_EMPTY},                          /* it was removed */
     {A("myself", "") X("master", "0-16383"), REDLOCK__MAP_FOREIGN}, /* and has joined another */
+    {A("myself", "0-99") X("master", "100-16383"), REDLOCK__MAP_FOREIGN}, /* and has slots there */
     {X("myself", "0-16383") B("handshake", ""), REDLOCK__MAP_FOREIGN},
     {"", REDLOCK__MAP_EMPTY}};
 
