@@ -395,7 +395,7 @@ START_TEST(test_waits_for_many_keys_reuse_their_connections)
     config.wait_ms = REDLOCK_WAIT_FOREVER;
     for (int i = 0; i < 100; i++) {
         struct sim_lock *held, *wanted;
-        char key[16];
+        char key[32];
 
         (void)snprintf(key, sizeof key, "order:%d", i);
         held = sim_lock_now(sim, 0, key, 30000);
