@@ -102,6 +102,7 @@ static struct sim *create_sim(uint32_t clients, int64_t latency_ns, uint64_t see
 {
     struct sim_config config = sim_defaults(NODES, clients, seed);
 
+    crowd.limit = 0; /* Under a sanitizer, all tests share one process. */
     config.latency_min_ns = latency_ns;
     config.latency_max_ns = latency_ns + latency_ns / 2;
     return scenario_with(&config);
