@@ -1,117 +1,155 @@
 /*
  * Fencing tokens ("Fencing" in docs/protocol.md).
  *
- * Property: tokens are distinct, and exceed every token that was returned before the acquire began.
+ * Property: a token exceeds every token that was returned before its acquire began. If no data is
+ * lost, tokens are also distinct.
  *
- * The model has no time. Two clients make one attempt each, on counters that start unequal. Keys
- * disappear at any moment, messages are delayed or lost, and node 0 may lose all its data once.
- * Recovery is a single step here. recovery.pml divides it into its reads and its write.
+ * Two clients make one attempt each. Keys disappear at any moment, and messages are delayed or lost.
+ * In one kind of run, the nodes keep their data and their clocks show anything. In the other, nodes
+ * lose their data at any moment, and the clocks are past the tokens that have been returned.
  *
- * BROKEN_NO_COMMIT        The largest proposal is returned without the second round.
- * BROKEN_NO_OWNER_CHECK   A node commits although it no longer has the client's key.
- * BROKEN_NO_COUNTER_CHECK A node commits although its counter is above the token.
- * BROKEN_NO_RECOVERY      A node that lost its data counts from zero again.
- * BROKEN_NO_QUARANTINE    It recovers while an attempt that it served is still running.
+ * BROKEN_NO_CLOCK          A node proposes its counter plus one.
+ * BROKEN_NO_COUNTER        A node proposes its time.
+ * BROKEN_NO_COMMIT         The highest proposal is returned without the second round.
+ * BROKEN_NO_OWNER_CHECK    A commit counts although the node no longer has the client's key.
+ * BROKEN_NO_GRANT_CHECK    A commit counts although the client has not read the node's grant.
+ * BROKEN_NO_PREVIOUS_CHECK A commit counts although the counter had reached the token before.
+ * BROKEN_BOTH_FAULTS       Nodes lose their data while the clocks show anything. This is the limit
+ *                          of the design, not a bug.
  */
 #include "common.inc"
 
 #define NOBODY 2
+#define MAX_CLOCK_ERROR 2
 
 mtype = {IDLE, ACQUIRING, COMMITTING, DONE};
 
+/* What a client knows about its request to one node. */
+mtype = {
+    UNSENT,
+    UNREAD,    /* the node has granted the lock, but its reply is lost */
+    TOO_LATE,  /* the reply shows that the node's counter had already reached the token */
+    READ,
+    COMMITTED
+};
+
 typedef Node {
     byte owner = NOBODY;
-    byte counter;
-    bool has_epoch = true
+    byte counter
 };
 
 typedef Client {
     mtype state = IDLE;
-    byte earlier_token;   /* the other client's token, if it was returned before this one began */
+    mtype grant[NODES] = UNSENT;
     byte token;
-    bool asked[NODES];
-    byte proposal[NODES]; /* 0 until a grant is received */
-    bool committed[NODES]
+    byte earlier_token /* the other client's token, if it was returned before this one began */
 };
 
 Node node[NODES];
 Client client[2];
-bool data_was_lost;
+bool loses_data;
 
-#define PROPOSED(i) (client[c].proposal[i] > 0)
-#define COMMITTED(i) client[c].committed[i]
-#define RETURNED_TOKEN(c) (client[c].state == DONE -> client[c].token : 0)
+#define HAS_PROPOSED(i) (client[c].grant[i] == READ || client[c].grant[i] == COMMITTED)
+#define HAS_COMMITTED(i) (client[c].grant[i] == COMMITTED)
+/* The nodes are alike, so it is enough to let them receive their first grants in order. */
+#define WAS_ASKED(i) (client[0].grant[i] != UNSENT || client[1].grant[i] != UNSENT)
+#define RETURNED(c) (client[c].state == DONE -> client[c].token : 0)
 
+#ifdef BROKEN_BOTH_FAULTS
+#define EARLIEST_TIME 0
+#else
+#define EARLIEST_TIME (loses_data -> MAX(RETURNED(0), RETURNED(1)) + 1 : 0)
+#endif
+
+#if defined(BROKEN_NO_CLOCK)
+#define PROPOSAL(i, time) (node[i].counter + 1)
+#elif defined(BROKEN_NO_COUNTER)
+#define PROPOSAL(i, time) MAX(1, time)
+#else
+#define PROPOSAL(i, time) MAX(node[i].counter + 1, time)
+#endif
+
+/* The three conditions under which a commit counts. */
 #ifdef BROKEN_NO_OWNER_CHECK
-#define OWNS_KEY(c, i) true
+#define HAS_KEY(c, i) true
 #else
-#define OWNS_KEY(c, i) (node[i].owner == c)
+#define HAS_KEY(c, i) (node[i].owner == c)
 #endif
-#ifdef BROKEN_NO_COUNTER_CHECK
-#define COUNTER_FITS(c, i) true
+#ifdef BROKEN_NO_GRANT_CHECK
+#define WAS_READ(c, i) (client[c].grant[i] != UNSENT)
 #else
-#define COUNTER_FITS(c, i) (node[i].counter <= client[c].token)
+#define WAS_READ(c, i) (client[c].grant[i] != UNSENT && client[c].grant[i] != UNREAD)
 #endif
-
-/* A quarantine outlasts the validity of every attempt that reached the node before the loss. */
-#ifdef BROKEN_NO_QUARANTINE
-#define OUTLASTED(c) true
+#ifdef BROKEN_NO_PREVIOUS_CHECK
+#define WAS_BELOW(c, i) true
 #else
-#define OUTLASTED(c) (client[c].state == DONE || !client[c].asked[0])
+#define WAS_BELOW(c, i) (client[c].grant[i] != TOO_LATE)
 #endif
 
-/* fence_acquire.lua. It may execute after the client has chosen its token. */
+#ifdef BROKEN_NO_COMMIT
+#define MAY_RETURN true
+#else
+#define MAY_RETURN (COUNT(HAS_COMMITTED) >= QUORUM)
+#endif
+
+byte proposal; /* local to execute_grant() */
+
+inline outbid(c, j) {
+    client[c].grant[j] = (client[c].grant[j] == COMMITTED -> READ : client[c].grant[j])
+}
+
+/* fence_acquire.lua, and what the client does with its reply. */
 inline execute_grant(c, i) {
-    client[c].state != IDLE && !client[c].asked[i] && node[i].has_epoch && node[i].owner == NOBODY ->
-    client[c].asked[i] = true;
-    node[i].owner = c;
-    node[i].counter++;
+    client[c].state != IDLE && client[c].grant[i] == UNSENT && node[i].owner == NOBODY &&
+    (i == 0 || WAS_ASKED(MAX(i, 1) - 1)) ->
+    if
+    :: proposal = PROPOSAL(i, EARLIEST_TIME)
+    :: proposal = PROPOSAL(i, EARLIEST_TIME + MAX_CLOCK_ERROR)
+    fi;
     if
     :: client[c].state == ACQUIRING ->
-        client[c].proposal[i] = node[i].counter;
-        client[c].token = MAX(client[c].token, node[i].counter)
-    :: skip /* The reply is late or lost. */
+        if
+        :: proposal > client[c].token -> EACH_NODE_OF(c, outbid); client[c].token = proposal
+        :: else
+        fi;
+        client[c].grant[i] = (proposal == client[c].token -> COMMITTED : READ);
+        client[c].state = (COUNT(HAS_PROPOSED) >= QUORUM -> COMMITTING : ACQUIRING)
+    :: client[c].state == COMMITTING ->
+        client[c].grant[i] = (node[i].counter < client[c].token -> READ : TOO_LATE)
+    :: client[c].grant[i] = UNREAD
+    fi;
+    node[i].owner = c;
+    node[i].counter = MAX(node[i].counter, proposal);
+    proposal = 0
+}
+
+/* fence_commit.lua, and what the client does with its reply. */
+inline execute_commit(c, i) {
+    client[c].state == COMMITTING && client[c].grant[i] != COMMITTED ->
+    node[i].counter = MAX(node[i].counter, client[c].token);
+    if
+    :: HAS_KEY(c, i) && WAS_READ(c, i) && WAS_BELOW(c, i) -> client[c].grant[i] = COMMITTED
+    :: else
     fi
 }
 
-/* fence_commit.lua. */
-inline execute_commit(c, i) {
-    client[c].state == COMMITTING && node[i].has_epoch && OWNS_KEY(c, i) && COUNTER_FITS(c, i) ->
-    node[i].counter = MAX(node[i].counter, client[c].token);
-    client[c].committed[i] = true
-}
-
-inline compare_proposal(c, i) {
-#ifdef BROKEN_NO_COMMIT
-    client[c].committed[i] = PROPOSED(i);
-#else
-    client[c].committed[i] = client[c].proposal[i] == client[c].token;
-#endif
-    client[c].proposal[i] = 0
+/* Forget what no longer matters, which keeps the state space small. */
+inline forget_grant(c, i) {
+    client[c].grant[i] = (client[c].grant[i] == UNSENT -> UNSENT : UNREAD)
 }
 
 inline client_step(c) {
     if
-    :: client[c].state == IDLE ->
-        client[c].earlier_token = RETURNED_TOKEN(1 - c);
+    :: client[c].state == IDLE && (c == 0 || client[0].state != IDLE) ->
+        client[c].earlier_token = RETURNED(1 - c);
         client[c].state = ACQUIRING
     :: ANY_NODE_OF(c, execute_grant)
-    :: client[c].state == ACQUIRING && COUNT(PROPOSED) >= QUORUM ->
-        EACH_NODE_OF(c, compare_proposal);
-        client[c].state = COMMITTING
     :: ANY_NODE_OF(c, execute_commit)
-    :: client[c].state == COMMITTING && COUNT(COMMITTED) >= QUORUM ->
+    :: client[c].state == COMMITTING && MAY_RETURN ->
         assert(client[c].token > client[c].earlier_token);
-        assert(client[c].token != RETURNED_TOKEN(1 - c));
-        client[c].state = DONE
-    fi
-}
-
-inline choose_counter(i) {
-    if
-    :: node[i].counter = 0
-    :: node[i].counter = 1
-    :: node[i].counter = 2
+        assert(loses_data || client[c].token != RETURNED(1 - c));
+        client[c].state = DONE;
+        EACH_NODE_OF(c, forget_grant)
     fi
 }
 
@@ -119,30 +157,21 @@ inline delete_key(i) {
     node[i].owner = NOBODY
 }
 
-inline lose_data() {
-    !data_was_lost ->
-    data_was_lost = true;
-    delete_key(0);
-    node[0].counter = 0;
-    node[0].has_epoch = false
-}
-
-/* fence_recover.lua, with the high-water marks of the other two nodes. */
-inline recover_epoch() {
-    !node[0].has_epoch && OUTLASTED(0) && OUTLASTED(1) ->
-    node[0].has_epoch = true;
-#ifndef BROKEN_NO_RECOVERY
-    node[0].counter = MAX(node[1].counter, node[2].counter)
-#endif
+inline lose_data(i) {
+    loses_data ->
+    node[i].owner = NOBODY;
+    node[i].counter = 0
 }
 
 active proctype model() {
-    atomic { EACH_NODE(choose_counter) };
+    if
+    :: loses_data = true
+    :: loses_data = false
+    fi;
     do
     :: atomic { client_step(0) }
     :: atomic { client_step(1) }
     :: atomic { ANY_NODE(delete_key) }
-    :: atomic { lose_data() }
-    :: atomic { recover_epoch() }
+    :: atomic { ANY_NODE(lose_data) }
     od
 }

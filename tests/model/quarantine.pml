@@ -16,7 +16,6 @@
  * BROKEN_NO_RUN_CHECK       A marker from another run is current.
  * BROKEN_NO_PROMOTION_CHECK A marker from before a promotion is current.
  * BROKEN_CLIENT_TIME        The client chooses the marker's time, instead of the script.
- * BROKEN_BLIND_BACKDATE     "init --assume-no-locks" backdates without a compare-and-set.
  * BROKEN_JUMP_IS_STALL      The client blames a jump on its own clock, and leaves the marker alone.
  */
 #include "common.inc"
@@ -192,11 +191,6 @@ inline send_write() {
         may_delay = false;
         expected_id = marker.id;
         create_marker(delayed)
-    :: CURRENT && may_delay && client[0].state == IDLE && client[1].state == IDLE ->
-        /* The operator's assumption holds when init reads the marker, but not afterwards. */
-        may_delay = false;
-        expected_id = marker.id;
-        set_marker(delayed, marker.id, marker.run_id, marker.promotion, OLD)
     fi
 }
 
@@ -204,11 +198,7 @@ inline send_write() {
 inline execute_delayed_write() {
     delayed.id != 0 ->
     if
-#ifdef BROKEN_BLIND_BACKDATE
-    :: marker.id == expected_id || delayed.age == OLD ->
-#else
     :: marker.id == expected_id ->
-#endif
         set_marker(marker, delayed.id, delayed.run_id, delayed.promotion, delayed.age)
     :: else
     fi;

@@ -3,8 +3,7 @@
  *
  * Properties:
  * - A rival never has a quorum while the owner considers the lock valid, once the owner has checked
- *   the nodes that lost data. Strict mode promises this before the check too, unless the operator
- *   has skipped a quarantine.
+ *   the nodes that lost data. Strict mode promises this before the check too.
  * - The owner's extend never succeeds after the rival has held the lock.
  * - The owner gives up a vote only if the node has lost the key.
  *
@@ -43,7 +42,6 @@ typedef Node {
 
 Node node[NODES];
 bool strict;
-bool skipped; /* the operator has ended a quarantine early */
 byte losses;  /* in standard mode */
 bool rival_held;
 
@@ -72,7 +70,7 @@ inline withdraw_vote(i) {
 }
 
 inline lose_data(i) {
-    (strict && !skipped) || (!strict && losses < STANDARD_LOSSES) ->
+    strict || losses < STANDARD_LOSSES ->
     losses = (strict -> 0 : losses + 1);
     if
     :: node[i].ttl = 0
@@ -83,13 +81,6 @@ inline lose_data(i) {
     withdraw_vote(i);
 #endif
     node[i].unchecked = true
-}
-
-/* "redlock init --assume-no-locks" while a lock is held. */
-inline skip_quarantine(i) {
-    node[i].quarantine > 0 ->
-    node[i].quarantine = 0;
-    skipped = true
 }
 
 inline execute_extend(i) {
@@ -130,7 +121,6 @@ active proctype model() {
     :: atomic { true -> EACH_NODE(tick_node) }
     :: atomic { ANY_NODE(save_copy) }
     :: atomic { ANY_NODE(lose_data) }
-    :: atomic { ANY_NODE(skip_quarantine) }
     :: atomic {
         HELD ->
         EACH_NODE(execute_extend);
@@ -141,7 +131,7 @@ active proctype model() {
     }
     :: atomic {
         COUNT(GRANTS_RIVAL) >= QUORUM ->
-        assert(!HELD || (COUNT(UNCHECKED) > 0 && (!strict || skipped)));
+        assert(!HELD || (COUNT(UNCHECKED) > 0 && !strict));
         rival_held = true
     }
     od
