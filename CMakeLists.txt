@@ -88,7 +88,6 @@ embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 
 add_library(redlock_objects OBJECT
     src/api/acquire_all.c
-    src/api/admin.c
     src/api/cancel.c
     src/api/client.c
     src/api/dispatch.c
@@ -129,8 +128,6 @@ add_library(redlock_objects OBJECT
     src/membership/drift.c
     src/membership/member.c
     src/membership/monitor.c
-    src/membership/provision.c
-    src/membership/recovery.c
     src/os/io.c
     src/os/resolver.c
     src/os/system.c

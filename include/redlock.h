@@ -442,7 +442,9 @@ typedef enum redlock_refusal {
     REDLOCK_REFUSAL_REPLICA = 17,          /**< It is a replica (READONLY or MASTERDOWN). */
     REDLOCK_REFUSAL_MOVED = 18,            /**< Another cluster member has the key (MOVED). */
     REDLOCK_REFUSAL_ASK = 19,              /**< The key's hash slot is migrating (ASK). */
-    REDLOCK_REFUSAL_CLUSTER_DOWN = 20      /**< The cluster is down (CLUSTERDOWN). */
+    REDLOCK_REFUSAL_CLUSTER_DOWN = 20,     /**< The cluster is down (CLUSTERDOWN). */
+    REDLOCK_REFUSAL_CLOCK_SKEW = 21,       /**< Fencing: see `max_clock_skew_ms` (CLOCKSKEW). */
+    REDLOCK_REFUSAL_BAD_COUNTER = 22       /**< Fencing: its counter is corrupt (BADCOUNTER). */
 } redlock_refusal;
 
 /** The result of an operation on one node. */
@@ -725,6 +727,9 @@ struct redlock_options {
      * redlock_set_credentials() with REDLOCK_ALL_SENTINELS. Default: NULL.
      */
     const char *sentinel_password;
+
+    /** How far a node's clock may be from the client's in a fenced acquire, or -1 for no limit. */
+    int64_t max_clock_skew_ms;
 };
 
 /**

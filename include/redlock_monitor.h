@@ -258,21 +258,6 @@ typedef enum redlock_eligibility {
 } redlock_eligibility;
 
 /**
- * Whether a node has the counters that it needs to issue fencing tokens to this client.
- *
- * Check this state if an acquire with the `fence` option fails. On new nodes, call
- * redlock_initialize_nodes() to create the token counters. Even with its counters, a node issues no
- * tokens while it does not count towards a quorum, so also check `can_vote` in
- * ::redlock_node_health.
- */
-typedef enum redlock_fencing_state {
-    REDLOCK_FENCING_UNKNOWN = 0, /**< Not read, as in standard mode. */
-    REDLOCK_FENCING_READY = 1,   /**< Its token counters are intact. */
-    REDLOCK_FENCING_MISSING = 2, /**< It was never initialized, or it has lost its counters. */
-    REDLOCK_FENCING_FOREIGN = 3  /**< It was initialized with other nodes or another quorum. */
-} redlock_fencing_state;
-
-/**
  * Why a node is not durable.
  *
  * A durable node keeps every lock across a restart, so strict mode lets it grant locks again
@@ -363,8 +348,6 @@ typedef struct redlock_node_health {
     int32_t rate_ppm;
     /** The largest possible error of `rate_ppm`, or -1 if the rate has not been measured. */
     int32_t rate_bound_ppm;
-    /** Whether the node can issue fencing tokens. */
-    redlock_fencing_state fencing;
     /** How the client finds the primary. */
     redlock_topology topology;
     /** The primary that the Sentinels have named, or empty for any other kind of node. */

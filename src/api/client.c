@@ -19,6 +19,12 @@ enum {
     FLUSH_MS = 500 /* wait for pending releases at shutdown, unless a node timeout is set */
 };
 
+static int64_t read_wall_clock_us(void *context)
+{
+    (void)context;
+    return redlock__wall_ns() / 1000;
+}
+
 /* Create the engine, which borrows the credentials and client name. Return NULL if out of
  * memory. */
 static struct redlock__engine *create_engine(const redlock_client *client)
@@ -36,10 +42,12 @@ static struct redlock__engine *create_engine(const redlock_client *client)
         .node_timeout_ms = settings->node_timeout_ms,
         .replicas = settings->replicas,
         .replica_timeout_ms = settings->replica_timeout_ms,
+        .max_clock_skew_ms = settings->max_clock_skew_ms,
         .muted_log_levels = UINT32_MAX << (settings->log != NULL ? settings->log_level + 1 : 0),
         .label = settings->label,
         .entropy = redlock__read_entropy,
-        .entropy_context = client->driver.process};
+        .wall_clock_us = read_wall_clock_us,
+        .context = client->driver.process};
 
     for (uint32_t i = 0; i < settings->node_count; i++) {
         const struct redlock__endpoint *endpoint = &settings->endpoints[i];

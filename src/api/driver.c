@@ -115,8 +115,6 @@ static bool call_is_done(struct redlock__driver *driver, const struct redlock__c
         return call->detaching ? !redlock__engine_detach_pending(call->lease) : call->done;
     if (call->inspection != NULL)
         return call->inspection->started && call->inspection->pending == 0;
-    if (call->admin != NULL)
-        return call->admin->done;
     return redlock__engine_poll_ready(driver->engine, call->ready_by_ns, driver->now_ns) !=
            REDLOCK_PENDING;
 }

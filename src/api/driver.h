@@ -21,11 +21,10 @@ enum {
     REDLOCK__MAX_WAKEUPS = 32 /* follower wakeups that can be queued */
 };
 
-/* A blocking call, on its thread's stack. Set one of the first five fields to select the wait. */
+/* A blocking call, on its thread's stack. Set one of the first four fields to select the wait. */
 struct redlock__call {
     const struct redlock__lease *lease; /* may be freed once `done` is set */
     const struct redlock__inspection *inspection;
-    const struct redlock__admin_call *admin;
     bool (*condition)(const void *context); /* any thread may check it, under the mutex */
     int64_t ready_by_ns;                    /* deadline for a quorum of nodes to become ready */
     const void *context;                    /* for `condition` */

@@ -51,6 +51,7 @@ void redlock_options_init_sized(redlock_options *options, size_t size)
     defaults.connect_timeout_ms = 1000;
     defaults.response_timeout_ms = 2000;
     defaults.replica_timeout_ms = 100;
+    defaults.max_clock_skew_ms = 300000;
     redlock__copy_out(options, size, &defaults, sizeof defaults);
 }
 
@@ -76,6 +77,8 @@ static int check_numbers(const redlock_options *options, uint32_t n, redlock_err
         !check_range("connect_timeout_ms", options->connect_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS,
                      error) ||
         !check_range("log_level", options->log_level, REDLOCK_LOG_ERROR, REDLOCK_LOG_DEBUG,
+                     error) ||
+        !check_range("max_clock_skew_ms", options->max_clock_skew_ms, -1, REDLOCK_MAX_TTL_MS,
                      error) ||
         !check_range("replicas", options->replicas, 0, REDLOCK__MAX_REPLICAS, error) ||
         !check_range("replica_timeout_ms", options->replica_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS,
@@ -262,6 +265,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
         redlock__max(options->response_timeout_ms, options->node_timeout_ms);
     settings->replicas = options->replicas;
     settings->replica_timeout_ms = options->replica_timeout_ms;
+    settings->max_clock_skew_ms = options->max_clock_skew_ms;
     settings->log = options->log;
     settings->log_level = options->log_level;
     settings->log_context = options->log_context;
@@ -439,15 +443,6 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
                              "max_hold_ms is %" PRId64
                              "; it must be 0 or exceed min_validity_ms, which is %" PRId64,
                              checked->max_hold_ms, checked->min_validity_ms);
-    if (checked->fence && settings->replicas != 0)
-        return redlock__fail(
-            error, REDLOCK_ERR_UNSUPPORTED,
-            "fence cannot be combined with replicas, because a promoted replica may lack the "
-            "latest fencing tokens");
-    if (checked->fence && settings->max_ttl_ms == 0)
-        return redlock__fail(
-            error, REDLOCK_ERR_ARGUMENT,
-            "fence requires strict mode. Set max_ttl_ms, and run `redlock init` once.");
     if (settings->max_ttl_ms != 0 && checked->min_hold_ms > settings->max_ttl_ms)
         return redlock__fail(
             error, REDLOCK_ERR_ARGUMENT,

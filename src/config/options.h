@@ -32,7 +32,8 @@ struct redlock__settings {
     int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
     uint32_t replicas;
     int64_t replica_timeout_ms;
-    char *prefix; /* may be "" */
+    int64_t max_clock_skew_ms; /* -1 if the clocks are not compared */
+    char *prefix;              /* may be "" */
     size_t prefix_len;
     char *client_name;
     char label[REDLOCK_MAX_LABEL_LEN + 1];

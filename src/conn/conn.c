@@ -171,14 +171,14 @@ static bool queue_handshake_command(struct redlock__conn *conn, enum redlock__co
  * which reveals a marker that was copied from another server. TIME is last so that no slow command
  * delays its reply. */
 static const enum redlock__command info_queries[] = {
-    REDLOCK__CMD_INFO_SERVER,      REDLOCK__CMD_READ_MARKER, REDLOCK__CMD_FENCE_STATE,
-    REDLOCK__CMD_INFO_REPLICATION, REDLOCK__CMD_INFO_MEMORY, REDLOCK__CMD_SETTINGS,
-    REDLOCK__CMD_READ_KEY,         REDLOCK__CMD_TIME};
+    REDLOCK__CMD_INFO_SERVER, REDLOCK__CMD_READ_MARKER, REDLOCK__CMD_INFO_REPLICATION,
+    REDLOCK__CMD_INFO_MEMORY, REDLOCK__CMD_SETTINGS,    REDLOCK__CMD_READ_KEY,
+    REDLOCK__CMD_TIME};
 
 /* Return true if the handshake includes the server info query `command`. */
 static bool needs_query(const struct redlock__conn_config *config, enum redlock__command command)
 {
-    if (command == REDLOCK__CMD_READ_MARKER || command == REDLOCK__CMD_FENCE_STATE)
+    if (command == REDLOCK__CMD_READ_MARKER)
         return config->strict;
     return !config->skip_server_info && !(command == REDLOCK__CMD_READ_KEY && config->strict);
 }

@@ -69,7 +69,7 @@ struct redlock__pool {
 /* Create one main connection per config in a zeroed pool. Return false if out of memory. The caller
  * must destroy the pool in either case. The connections point into the pool, so it must not move.
  * The configs are copied, but the strings that they point to are borrowed. With `strict`, each
- * handshake also reads the marker and the fencing state. */
+ * handshake also reads the marker. */
 bool redlock__pool_init(struct redlock__pool *pool, const struct redlock__conn_config *configs,
                         uint32_t count, int64_t node_timeout_ms, bool strict);
 

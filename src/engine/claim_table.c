@@ -202,7 +202,9 @@ static void handle_set_reply(struct redlock__claim *claim, uint32_t nodes,
                              const struct redlock__reply *reply)
 {
     if (redlock__refusal_is_transient(reply->refusal) ||
-        redlock__refusal_is_from_cluster(reply->refusal))
+        redlock__refusal_is_from_cluster(reply->refusal) ||
+        reply->refusal == REDLOCK_REFUSAL_CLOCK_SKEW ||
+        reply->refusal == REDLOCK_REFUSAL_BAD_COUNTER)
         redlock__claim_handle_set_refusal(claim, nodes);
     else
         redlock__claim_handle_set_reply(claim, nodes, reply->vote);
@@ -217,14 +219,6 @@ static void apply_reply_to_claim(struct redlock__claim_table *claims, struct red
 
     switch (event->tag.command) {
     case REDLOCK__CMD_FENCE_ACQUIRE:
-        redlock__sender_record_fence(claim, &event->reply);
-        /* Any sample that is still pending was requested after the acquire. */
-        if (event->reply.value == REDLOCK__FENCE_REPLY_NO_EPOCH)
-            redlock__monitor_refresh(claims->monitor,
-                                     nodes & ~redlock__monitor_pending_nodes(claims->monitor),
-                                     REDLOCK__NEVER, now_ns);
-        handle_set_reply(claim, nodes, &event->reply);
-        break;
     case REDLOCK__CMD_SET:
         handle_set_reply(claim, nodes, &event->reply);
         /* The release may have taken another path, and arrived first. */
@@ -315,7 +309,7 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
                                            .vote = event->reply.vote,
                                            .reconnecting = event->reconnecting,
                                            .refusal = event->reply.refusal,
-                                           .fence = event->reply.value,
+                                           .proposal = event->reply.proposal,
                                            .text = event->reply.text,
                                            .peer = event->reply.peer};
         redlock__claim_table_report_vote(claims, lease, vote, now_ns);

@@ -33,8 +33,6 @@
 #include "lock/ticket.h"
 #include "lock/validity.h"
 #include "membership/monitor.h"
-#include "membership/provision.h"
-#include "membership/recovery.h"
 #include "util/alarm.h"
 #include "util/arith.h"
 #include "util/hash.h"
@@ -52,8 +50,6 @@ struct redlock__engine {
     struct redlock__locator locator;
     struct redlock__lease_table leases;
     struct redlock__monitor monitor;
-    struct redlock__recovery recovery;
-    struct redlock__provision provision;
     struct redlock__sender sender;
     struct redlock__listener_table listeners;
     struct redlock__waiter waiter;
@@ -77,7 +73,6 @@ void redlock__engine_free(struct redlock__engine *engine)
     redlock__replica_wait_destroy(&engine->replicas);
     redlock__claim_table_destroy(&engine->claims);
     redlock__throttle_destroy(&engine->throttle);
-    redlock__provision_finish(&engine->provision, engine->provision.call);
     redlock__monitor_destroy(&engine->monitor);
     redlock__lease_table_destroy(&engine->leases);
     redlock__locator_destroy(&engine->locator);
@@ -86,20 +81,12 @@ void redlock__engine_free(struct redlock__engine *engine)
     free(engine);
 }
 
-/* Run the modules that act on the monitor's view of the nodes. */
-static void advance_membership(struct redlock__engine *engine, int64_t now_ns)
-{
-    redlock__recovery_advance(&engine->recovery, now_ns);
-    redlock__provision_advance(&engine->provision, now_ns);
-}
-
 /* Resume the calls that wait for handshakes. */
 static void resume_calls(struct redlock__engine *engine, int64_t now_ns)
 {
     redlock__scheduler_start_grace(&engine->scheduler, now_ns);
     redlock__lease_table_schedule_waiting(&engine->leases);
     redlock__inspector_start_waiting(&engine->inspector, now_ns);
-    advance_membership(engine, now_ns);
 }
 
 /* Handle a new phase of node i's connection, and resume the work that waited for it. */
@@ -162,7 +149,6 @@ static void route_event(struct redlock__engine *engine, uint32_t i,
         if (event->tag.command == REDLOCK__CMD_INFO_SERVER) /* The run ID routes wake-ups. */
             redlock__listener_handle_handshake(&engine->listeners, i);
         redlock__monitor_handle_event(&engine->monitor, i, event, now_ns);
-        advance_membership(engine, now_ns);
         break;
     case REDLOCK__HANDLER_CONN:
         assert(false);
@@ -289,7 +275,6 @@ static bool run_due_timers(struct redlock__engine *engine, int64_t now_ns)
     redlock__scheduler_handle_deadline(&engine->scheduler, now_ns);
     redlock__claim_table_handle_deadline(&engine->claims, now_ns);
     redlock__inspector_start_waiting(&engine->inspector, now_ns);
-    advance_membership(engine, now_ns);
     return true;
 }
 
@@ -504,15 +489,8 @@ static void connect_modules(struct redlock__engine *engine)
     engine->monitor.pool = &engine->pool;
     engine->monitor.leases = &engine->leases;
 
-    engine->recovery.monitor = &engine->monitor;
-
-    engine->provision.alarm = &engine->alarm;
-    engine->provision.pool = &engine->pool;
-    engine->provision.monitor = &engine->monitor;
-
     engine->sender.pool = &engine->pool;
     engine->sender.router = &engine->router;
-    engine->sender.monitor = &engine->monitor;
 
     engine->listeners.log = &engine->log;
     engine->listeners.alarm = &engine->alarm;
@@ -579,15 +557,18 @@ struct redlock__engine *redlock__engine_new(const struct redlock__engine_config 
     connect_modules(engine);
     engine->log.muted_levels = config->muted_log_levels;
     engine->alarm.deadline_ns = REDLOCK__NEVER;
-    config->entropy(config->entropy_context, &engine->leases.random, sizeof engine->leases.random);
+    config->entropy(config->context, &engine->leases.random, sizeof engine->leases.random);
     engine->leases.node_count = settings.node_count;
     engine->leases.node_ppm = engine->monitor.node_ppm;
     engine->leases.max_locks = config->max_locks != 0 ? config->max_locks : REDLOCK_MAX_LOCKS;
     engine->claims.label = config->label;
     engine->claims.entropy = config->entropy;
-    engine->claims.entropy_context = config->entropy_context;
+    engine->claims.entropy_context = config->context;
     engine->replicas.required = config->replicas;
     engine->replicas.timeout_ms = config->replica_timeout_ms;
+    engine->scheduler.wall_clock_us = config->wall_clock_us;
+    engine->scheduler.context = config->context;
+    engine->scheduler.max_clock_skew_ms = config->max_clock_skew_ms;
     engine->scheduler.created_ns = now_ns;
     engine->scheduler.grace_ns = REDLOCK__NEVER;
     if (!redlock__pool_init(&engine->pool, config->nodes, config->node_count,
@@ -803,8 +784,7 @@ int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns,
 
     if (engine->monitor.misconfigured)
         return REDLOCK_ERR_MISCONFIGURED;
-    if (redlock__monitor_has_quorum(&engine->monitor,
-                                    redlock__monitor_voters(&engine->monitor, false)))
+    if (redlock__monitor_has_quorum(&engine->monitor, redlock__monitor_voters(&engine->monitor)))
         return REDLOCK_OK;
     if (now_ns >= until_ns)
         return REDLOCK_TIMED_OUT;
@@ -875,22 +855,6 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
     rc = redlock__inspector_add(&engine->inspector, pattern, pattern_len, scan, now_ns, inspection);
     run_until_idle(engine, now_ns);
     return rc;
-}
-
-struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
-                                                        unsigned flags, int64_t now_ns, int *rc)
-{
-    struct redlock__admin_call *call;
-
-    redlock__engine_step(engine, now_ns);
-    call = redlock__provision_start(&engine->provision, flags, now_ns, rc);
-    run_until_idle(engine, now_ns);
-    return call;
-}
-
-void redlock__engine_free_admin(struct redlock__engine *engine, struct redlock__admin_call *call)
-{
-    redlock__provision_finish(&engine->provision, call);
 }
 
 struct redlock__lease *redlock__engine_lease(const struct redlock__engine *engine, uint32_t i)

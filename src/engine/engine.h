@@ -26,7 +26,6 @@
 #include "engine/inspector.h"
 #include "lock/lease.h"
 #include "lock/ticket.h"
-#include "membership/provision.h"
 #include "redlock_monitor.h"
 #include "util/log.h"
 
@@ -41,22 +40,25 @@ struct redlock__engine_config {
     int64_t node_timeout_ms; /* 0 to derive it from each lock's TTL */
     uint32_t replicas;       /* acknowledgements required from a single node's replicas, or 0 */
     int64_t replica_timeout_ms;
+    int64_t max_clock_skew_ms; /* for fenced attempts, or -1 not to compare the clocks */
     uint32_t muted_log_levels; /* bit i discards lines of level i */
     uint32_t max_locks;        /* 0 for REDLOCK_MAX_LOCKS */
     const char *label;         /* stored in lock values; borrowed, and may be NULL */
     /* Fill `buf` with random bytes. Must not fail. */
     void (*entropy)(void *context, void *buf, size_t len);
-    void *entropy_context;
+    /* Return the Unix time in microseconds. Only fenced attempts ask for it. */
+    int64_t (*wall_clock_us)(void *context);
+    void *context; /* for both functions */
 };
 
 struct redlock__engine;
 
 /* Create the state machine behind a client, which the caller owns. `config` is copied, but its node
- * strings and entropy context must outlive the engine. Return NULL if out of memory. */
+ * strings and context must outlive the engine. Return NULL if out of memory. */
 struct redlock__engine *redlock__engine_new(const struct redlock__engine_config *config,
                                             int64_t now_ns);
 
-/* Free an engine with its connections, leases, inspections and administrative call, without
+/* Free an engine with its connections, leases and inspections, without
  * releasing any key on the nodes. Accepts NULL. */
 void redlock__engine_free(struct redlock__engine *engine);
 
@@ -226,14 +228,6 @@ redlock_node_result redlock__engine_readiness(const struct redlock__engine *engi
 
 /* Return true if a connection to node i is down because the server rejected the credentials. */
 bool redlock__engine_auth_failed(const struct redlock__engine *engine, uint32_t i);
-
-/* Run due timers, then start redlock_initialize_nodes(). The call is complete when `done` is set.
- * On failure, return NULL with *rc set to ERR_MEMORY, or ERR_STATE if another call is running. */
-struct redlock__admin_call *redlock__engine_start_admin(struct redlock__engine *engine,
-                                                        unsigned flags, int64_t now_ns, int *rc);
-
-/* End and free an administrative call, whether or not it is complete. */
-void redlock__engine_free_admin(struct redlock__engine *engine, struct redlock__admin_call *call);
 
 /* Overwrite *health with the state of node i, leaving the connection fields other than `text` zero.
  * The clock offset is relative to the engine's clock, not to the time of day. */

@@ -65,7 +65,7 @@ void redlock__probe_locks(struct redlock__probe *probe, struct redlock__router *
                           const struct redlock__monitor *monitor,
                           const struct redlock__lease *lease, int64_t now_ns)
 {
-    uint32_t voters = redlock__monitor_voters(monitor, false);
+    uint32_t voters = redlock__monitor_voters(monitor);
     uint32_t needed = redlock__count_nodes(voters) - lease->quorum + 1;
 
     if (!redlock__monitor_has_quorum(monitor, voters))

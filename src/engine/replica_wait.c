@@ -155,21 +155,18 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
 }
 
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
-                                    struct redlock__claim *claim, enum redlock__command command,
-                                    uint32_t round_no, int64_t ttl_ms, int64_t now_ns)
+                                    struct redlock__claim *claim, struct redlock__tag tag,
+                                    struct redlock__args args, int64_t now_ns)
 {
     struct redlock__writer *writer = find_free_writer(replicas, claim->key);
 
     if (writer == NULL)
         return 0;
-    if (command == REDLOCK__CMD_EXTEND) {
-        if (!redlock__sender_extend_on(replicas->sender, writer->aux, claim, round_no, ttl_ms,
-                                       now_ns))
+    if (tag.command == REDLOCK__CMD_EXTEND) {
+        if (!redlock__sender_extend_on(replicas->sender, writer->aux, claim, tag.round,
+                                       args.numbers[0], now_ns))
             return 0;
     } else {
-        struct redlock__tag tag = {.command = command, .round = round_no};
-        struct redlock__args args = {.numbers = {ttl_ms}};
-
         if (redlock__fanout_send_aux(replicas->pool, writer->aux, claim, tag, args,
                                      redlock__fanout_deadline(replicas->pool, claim, now_ns),
                                      now_ns) == 0)
@@ -178,8 +175,8 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
         redlock__claim_allow_reordering(claim, redlock__node_bit(ONLY_NODE));
     }
     writer->busy = true;
-    writer->command = command;
-    writer->round_no = round_no;
+    writer->command = tag.command;
+    writer->round_no = tag.round;
     return redlock__node_bit(ONLY_NODE);
 }
 
@@ -222,6 +219,7 @@ static void report_wait_vote(struct redlock__replica_wait *replicas,
                                        .vote = reply->vote,
                                        .reconnecting = event->reconnecting,
                                        .refusal = reply->refusal,
+                                       .proposal = writer->proposal,
                                        .text = reply->text,
                                        .peer = reply->peer};
 
@@ -269,6 +267,7 @@ static void handle_write_event(struct redlock__replica_wait *replicas,
         claim->lease != NULL && !claim->abandoned) {
         if (send_wait(replicas, writer, claim, now_ns)) {
             writer->busy = true;
+            writer->proposal = event->reply.proposal;
             event->tag.round = REDLOCK__NO_ROUND;
         } else { /* The write must not count without WAIT. */
             event->reply.vote = REDLOCK_VOTE_DOWN;

@@ -29,9 +29,10 @@ enum {
 
 /* A writer is an auxiliary connection that runs one write and its WAIT at a time. */
 struct redlock__writer {
-    struct redlock__aux_conn *aux; /* NULL if the writer is unused */
-    bool busy;                     /* a write or its WAIT is pending */
-    enum redlock__command command; /* SET or EXTEND */
+    struct redlock__aux_conn *aux;     /* NULL if the writer is unused */
+    bool busy;                         /* a write or its WAIT is pending */
+    enum redlock__command command;     /* SET, FENCE_ACQUIRE or EXTEND */
+    struct redlock__proposal proposal; /* from the reply to the write, for the vote after WAIT */
     uint32_t round_no;
     int64_t idle_until_ns; /* time at which an idle connection is closed */
 
@@ -68,11 +69,12 @@ bool redlock__replica_wait_admit(struct redlock__replica_wait *replicas,
 void redlock__replica_wait_cancel(struct redlock__replica_wait *replicas,
                                   struct redlock__lease *lease);
 
-/* Queue a SET or EXTEND on a free writer. WAIT follows if it succeeds. The request keeps `claim`
- * alive. Return the single node's mask, or 0 if the request could not be queued. */
+/* Queue a SET, FENCE_ACQUIRE or EXTEND, whose first number is the TTL, on a free writer. WAIT
+ * follows if it succeeds. The request keeps `claim` alive. Return the single node's mask, or 0 if
+ * the request could not be queued. */
 uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
-                                    struct redlock__claim *claim, enum redlock__command command,
-                                    uint32_t round_no, int64_t ttl_ms, int64_t now_ns);
+                                    struct redlock__claim *claim, struct redlock__tag tag,
+                                    struct redlock__args args, int64_t now_ns);
 
 /* Return the failure that kept redlock__replica_wait_send() from queuing a request for `key`, or
  * NULL if the connections are merely busy. The text is valid until a connection changes. */

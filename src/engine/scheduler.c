@@ -12,7 +12,7 @@
 
 #include "lock/fanout.h"
 #include "lock/key_table.h"
-#include "membership/recovery.h"
+#include "proto/fence.h"
 #include "util/arith.h"
 
 enum {
@@ -25,17 +25,29 @@ _Static_assert(offsetof(struct redlock__lease, timer) == 0 &&
                    offsetof(struct redlock__claim, timer) == 0,
                "timers are cast to their owners, so they must be the first member");
 
-/* Queue the lock's SET NX on `nodes`, or on a pooled WAIT connection if replicas must acknowledge
- * it. Return the nodes on which it was queued. */
-static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__claim *claim,
-                         uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
+/* Queue the lock's SET NX, or the script that includes it, on `nodes`, or on a pooled WAIT
+ * connection if replicas must acknowledge it. Return the nodes on which it was queued. */
+static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
+                         struct redlock__tag tag, uint32_t nodes, int64_t now_ns)
 {
-    if (nodes == 0)
-        return 0;
-    if (scheduler->replicas->required != 0)
-        return redlock__replica_wait_send(scheduler->replicas, claim, REDLOCK__CMD_SET, round_no,
-                                          ttl_ms, now_ns);
-    return redlock__fanout_set(scheduler->router, claim, round_no, nodes, ttl_ms, now_ns);
+    struct redlock__args args = {.numbers = {lease->ttl_ms}};
+    uint32_t sent = 0;
+
+    if (tag.command == REDLOCK__CMD_FENCE_ACQUIRE) {
+        struct redlock__fence_limits limits = redlock__fence_limits(
+            scheduler->wall_clock_us(scheduler->context), scheduler->max_clock_skew_ms);
+
+        redlock__lease_limit_token(lease, limits.max_token);
+        args.numbers[1] = limits.max_token;
+        args.numbers[2] = limits.wall_us;
+        args.numbers[3] = limits.max_skew_us;
+    }
+    if (nodes != 0 && scheduler->replicas->required != 0)
+        sent = redlock__replica_wait_send(scheduler->replicas, lease->claim, tag, args, now_ns);
+    else if (nodes != 0)
+        sent = redlock__fanout_set(scheduler->router, lease->claim, tag, args, nodes, now_ns);
+    redlock__claim_set_sent(lease->claim, sent, lease->ttl_ms, now_ns);
+    return sent;
 }
 
 /* Queue an extend on `nodes`, or on a pooled WAIT connection if replicas must acknowledge it.
@@ -43,11 +55,13 @@ static uint32_t send_set(struct redlock__scheduler *scheduler, struct redlock__c
 static uint32_t send_extend(struct redlock__scheduler *scheduler, struct redlock__claim *claim,
                             uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
 {
+    struct redlock__tag tag = {.command = REDLOCK__CMD_EXTEND, .round = round_no};
+    struct redlock__args args = {.numbers = {ttl_ms}};
+
     if (nodes == 0)
         return 0;
     return scheduler->replicas->required != 0
-               ? redlock__replica_wait_send(scheduler->replicas, claim, REDLOCK__CMD_EXTEND,
-                                            round_no, ttl_ms, now_ns)
+               ? redlock__replica_wait_send(scheduler->replicas, claim, tag, args, now_ns)
                : redlock__sender_send(scheduler->sender, claim, REDLOCK__CMD_EXTEND, round_no,
                                       nodes, ttl_ms, now_ns);
 }
@@ -59,22 +73,14 @@ static bool uses_wait_connection(const struct redlock__scheduler *scheduler,
     return scheduler->replicas->required != 0 && command != REDLOCK__CMD_RELEASE;
 }
 
-/* Return why a round's command was not sent to `node`. The result may be stored in `text`. */
+/* Return why a round's command was not sent to `node`. */
 static const char *unsent_text(const struct redlock__scheduler *scheduler, uint32_t node,
-                               enum redlock__command command, redlock_vote vote,
-                               char text[REDLOCK_TEXT_LEN])
+                               enum redlock__command command, redlock_vote vote)
 {
-    /* Waiting for a quarantine to end would not help without `redlock init`. */
-    bool needs_init = command == REDLOCK__CMD_FENCE_ACQUIRE &&
-                      !scheduler->monitor->membership.initialized &&
-                      scheduler->monitor->eligibility[node].kind == REDLOCK_ELIGIBILITY_QUARANTINED;
-
     if (vote == REDLOCK_VOTE_DOWN)
         return redlock__pool_node_reason(scheduler->pool, node);
     if (vote == REDLOCK_VOTE_INELIGIBLE)
-        return redlock__has_node(scheduler->monitor->eligible, node) || needs_init
-                   ? redlock__recovery_explain(scheduler->monitor, node, text)
-                   : scheduler->monitor->eligibility[node].text;
+        return scheduler->monitor->eligibility[node].text;
     if (command == REDLOCK__CMD_FENCE_COMMIT)
         return "the node cannot hold this lock";
     if (uses_wait_connection(scheduler, command))
@@ -99,9 +105,7 @@ static redlock_vote unsent_vote(const struct redlock__scheduler *scheduler, uint
     if (!redlock__has_node(redlock__pool_ready(scheduler->pool), node))
         return REDLOCK_VOTE_DOWN;
     if ((command == REDLOCK__CMD_SET || command == REDLOCK__CMD_FENCE_ACQUIRE) &&
-        !redlock__has_node(
-            redlock__monitor_voters(scheduler->monitor, command == REDLOCK__CMD_FENCE_ACQUIRE),
-            node))
+        !redlock__has_node(redlock__monitor_voters(scheduler->monitor), node))
         return REDLOCK_VOTE_INELIGIBLE;
     return REDLOCK_VOTE_SKIPPED;
 }
@@ -142,7 +146,7 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
 
         vote.nodes = redlock__node_bit(node);
         vote.vote = unsent_vote(scheduler, node, vote.command);
-        vote.text = unsent_text(scheduler, node, vote.command, vote.vote, text);
+        vote.text = unsent_text(scheduler, node, vote.command, vote.vote);
         vote.peer = unsent_peer(scheduler, node, vote.vote);
         if (vote.vote == REDLOCK_VOTE_SKIPPED && redlock__has_node(targets, node) &&
             describe_send_failure(scheduler, lease->key, vote.command, text)) {
@@ -157,28 +161,24 @@ static void report_unsent(struct redlock__scheduler *scheduler, struct redlock__
 static void record_unsent_reasons(struct redlock__scheduler *scheduler,
                                   struct redlock__lease *lease)
 {
-    enum redlock__command command =
-        lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET;
-
     for (uint32_t node = 0; node < scheduler->pool->node_count; node++) {
-        redlock_vote vote = unsent_vote(scheduler, node, command);
-        char text[REDLOCK_TEXT_LEN];
+        redlock_vote vote = unsent_vote(scheduler, node, REDLOCK__CMD_SET);
 
         redlock__lease_record_vote(lease, redlock__node_bit(node), vote,
-                                   unsent_text(scheduler, node, command, vote, text), 0);
+                                   unsent_text(scheduler, node, REDLOCK__CMD_SET, vote), 0);
         redlock__lease_record_peer(lease, node, unsent_peer(scheduler, node, vote));
     }
 }
 
-/* Fail the acquire and return false if the node list is wrong, or fencing needs initialization. */
-static bool check_configuration(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
+/* Fail the acquire and return true if the node list is wrong. */
+static bool stop_if_misconfigured(struct redlock__scheduler *scheduler,
+                                  struct redlock__lease *lease)
 {
-    if (!scheduler->monitor->misconfigured &&
-        !(lease->fencing.enabled && redlock__recovery_needs_init(scheduler->monitor)))
-        return true;
+    if (!scheduler->monitor->misconfigured)
+        return false;
     record_unsent_reasons(scheduler, lease);
     redlock__lease_stop(lease, REDLOCK_ERR_MISCONFIGURED);
-    return false;
+    return true;
 }
 
 /* End a wait that only a change of credentials or permissions could help. Returns true if so. */
@@ -206,8 +206,9 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
 {
     uint32_t voters, sent;
     struct redlock__claim *claim = NULL;
+    struct redlock__tag tag;
 
-    if (!check_configuration(scheduler, lease))
+    if (stop_if_misconfigured(scheduler, lease))
         return;
     if (scheduler->claims->count < scheduler->leases->max_locks &&
         redlock__waiter_begin_attempt(scheduler->waiter, lease))
@@ -225,15 +226,12 @@ static void begin_attempt(struct redlock__scheduler *scheduler, struct redlock__
         redlock__pool_node_deadline(scheduler->pool, lease->ttl_ms, now_ns), now_ns);
     redlock__lease_table_update_counters(scheduler->leases, lease);
     redlock__monitor_sample_if_overdue(scheduler->monitor, now_ns);
-    voters = redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled);
+    voters = redlock__monitor_voters(scheduler->monitor);
     /* Do not write keys for an attempt that cannot succeed. */
     if (!redlock__monitor_has_quorum(scheduler->monitor, voters))
         voters = 0;
-    sent = lease->fencing.enabled
-               ? redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_ACQUIRE,
-                                             lease->round_no, voters, now_ns)
-               : send_set(scheduler, claim, lease->round_no, voters, lease->ttl_ms, now_ns);
-    redlock__claim_set_sent(claim, sent, lease->ttl_ms, now_ns);
+    tag = (struct redlock__tag){.command = lease->round_command, .round = lease->round_no};
+    sent = send_set(scheduler, lease, tag, voters, now_ns);
     report_unsent(scheduler, lease, voters, sent, now_ns);
 }
 
@@ -319,34 +317,34 @@ static void refill_missing_keys(struct redlock__scheduler *scheduler, struct red
                                 int64_t now_ns)
 {
     uint32_t nodes = redlock__lease_take_refill(lease) &
-                     redlock__monitor_voters(scheduler->monitor, false) &
-                     ~lease->claim->set_pending;
-    uint32_t sent =
-        send_set(scheduler, lease->claim, REDLOCK__NO_ROUND, nodes, lease->ttl_ms, now_ns);
+                     redlock__monitor_voters(scheduler->monitor) & ~lease->claim->set_pending;
+    struct redlock__tag tag = {.command = REDLOCK__CMD_SET, .round = REDLOCK__NO_ROUND};
 
-    redlock__claim_set_sent(lease->claim, sent, lease->ttl_ms, now_ns);
+    (void)send_set(scheduler, lease, tag, nodes, now_ns);
 }
 
-/* Queue the chosen fencing token, once per node, on the connected nodes that may have the key but
- * lack the token. During an acquire this starts a second quorum vote, in which skipped nodes fail
- * at once. If the lock is already held, it runs in the background. */
+/* Queue the chosen fencing token on the other connected nodes that were asked for the lock. This is
+ * a second round, unless the lock is already held because a quorum has proposed that token. */
 static void send_fencing_commit(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                                 int64_t now_ns)
 {
     bool acquiring = lease->state == REDLOCK__LEASE_ACQUIRING;
-    uint32_t may_be_ours = acquiring ? lease->claim->written : lease->claim->confirmed;
     uint32_t nodes =
-                 lease->fencing.uncommitted & may_be_ours & redlock__pool_ready(scheduler->pool),
-             sent;
+        lease->fencing.uncommitted & lease->claim->written & redlock__pool_ready(scheduler->pool);
+    struct redlock__tag tag = {.command = REDLOCK__CMD_FENCE_COMMIT, .round = REDLOCK__NO_ROUND};
+    struct redlock__args args = {.numbers = {lease->fencing.token}};
+    uint32_t sent = 0;
 
-    if (acquiring)
+    if (acquiring) {
         redlock__lease_begin_commit(lease);
-    sent =
-        redlock__sender_send_fenced(scheduler->sender, lease, REDLOCK__CMD_FENCE_COMMIT,
-                                    acquiring ? lease->round_no : REDLOCK__NO_ROUND, nodes, now_ns);
+        tag.round = lease->round_no;
+    }
+    if (nodes != 0)
+        sent = redlock__fanout_send(scheduler->router, lease->claim, tag, args, nodes,
+                                    redlock__fanout_deadline(scheduler->pool, lease->claim, now_ns),
+                                    now_ns);
     if (acquiring)
         report_unsent(scheduler, lease, nodes, sent | ~lease->fencing.uncommitted, now_ns);
-    redlock__lease_commit_sent(lease, sent);
 }
 
 /* Return true if an operation should stop waiting for handshakes, and otherwise schedule a recheck.
@@ -442,25 +440,6 @@ static bool perform_next_action(struct redlock__scheduler *scheduler, struct red
     return true;
 }
 
-/* Before an acquire is refused for lack of fencing state, read the nodes once more: an idle client
- * does not notice `redlock init`. Return true while the lease must wait for the replies. */
-static bool await_fencing_state(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
-                                int64_t now_ns)
-{
-    if (!lease->fencing.enabled ||
-        redlock__monitor_has_quorum(scheduler->monitor,
-                                    redlock__monitor_voters(scheduler->monitor, true)))
-        return false;
-    if (!lease->reread)
-        redlock__monitor_refresh(scheduler->monitor, scheduler->pool->all_nodes, now_ns, now_ns);
-    lease->reread = true;
-    if ((redlock__monitor_pending_nodes(scheduler->monitor) & ~scheduler->monitor->fenced) == 0 ||
-        now_ns >= lease->start_deadline_ns)
-        return false;
-    redlock__lease_table_recheck_at(scheduler->leases, lease->start_deadline_ns);
-    return true;
-}
-
 /* Return true if a waiting lease can begin an attempt. Otherwise arrange for what it awaits. */
 static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__lease *lease,
                         int64_t now_ns)
@@ -472,10 +451,7 @@ static bool may_attempt(struct redlock__scheduler *scheduler, struct redlock__le
         redlock__replica_wait_cancel(scheduler->replicas, lease);
         return false;
     }
-    /* Reread the fencing state first, because a slow handshake can last until start_deadline_ns. */
-    return !await_fencing_state(scheduler, lease, now_ns) &&
-           can_start_round(scheduler,
-                           redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled),
+    return can_start_round(scheduler, redlock__monitor_voters(scheduler->monitor),
                            scheduler->pool->all_nodes, lease->start_deadline_ns, now_ns) &&
            !await_members(scheduler, lease, now_ns) &&
            redlock__replica_wait_admit(scheduler->replicas, lease, now_ns);
@@ -545,7 +521,7 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
  * attempt while too few nodes can vote, or behind a local acquire that finds no quorum. */
 static void explain_wait_timeout(struct redlock__scheduler *scheduler, struct redlock__lease *lease)
 {
-    uint32_t voters = redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled);
+    uint32_t voters = redlock__monitor_voters(scheduler->monitor);
 
     if (lease->state != REDLOCK__LEASE_WAITING || lease->acquire.last_reason != REDLOCK_PENDING)
         return;
@@ -623,7 +599,7 @@ void redlock__scheduler_start_operation(struct redlock__scheduler *scheduler,
 
     lease->start_deadline_ns = redlock__add_saturating(now_ns, scheduler->pool->connect_timeout_ns);
     if (lease->op == REDLOCK__OP_ACQUIRE) {
-        nodes = redlock__monitor_voters(scheduler->monitor, lease->fencing.enabled);
+        nodes = redlock__monitor_voters(scheduler->monitor);
         /* Leave time for one attempt, so that even a short wait gets per-node results. */
         if (wait_until_ns != REDLOCK__NEVER)
             lease->start_deadline_ns = redlock__min(

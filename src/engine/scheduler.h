@@ -29,6 +29,11 @@ struct redlock__scheduler {
     struct redlock__claim_table *claims;
     struct redlock__replica_wait *replicas;
 
+    /* From struct redlock__engine_config. */
+    int64_t (*wall_clock_us)(void *context);
+    void *context;
+    int64_t max_clock_skew_ms;
+
     int64_t created_ns; /* creation time of the client */
     int64_t grace_ns;   /* end of the grace period; REDLOCK__NEVER until a quorum connects */
 };

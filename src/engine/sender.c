@@ -1,5 +1,5 @@
 /*
- * Extend, release and fencing requests.
+ * Extend and release requests.
  *
  * The server version determines which native compare-and-set commands are available. If an ACL or a
  * proxy refuses a command, the request is repeated with another one in the same round. The
@@ -161,7 +161,7 @@ static void append_remedy(const struct request *request, uint32_t native,
     size_t used = strlen(reply->text), room = sizeof reply->text - used;
 
     if (!redlock__refusal_is_acl(reply->refusal))
-        (void)snprintf(reply->text + used, room, "; fencing needs a server that runs EVAL");
+        (void)snprintf(reply->text + used, room, "; use a server that runs EVAL");
     else if (native == 0)
         (void)snprintf(reply->text + used, room, "; grant %s", script);
     else
@@ -278,17 +278,22 @@ bool redlock__sender_extend_on(struct redlock__sender *sender, struct redlock__a
            0;
 }
 
-/* If the server refused a fencing script, append advice to its error text: the ACL rules to grant,
- * or that it needs EVAL. */
+/* If the server refused a fencing script, append a remedy to its error text. */
 static void append_fencing_remedy(struct redlock__reply *reply)
 {
-    size_t used = strlen(reply->text), room = sizeof reply->text - used;
+    size_t used = strlen(reply->text);
+    const char *remedy = NULL;
 
     if (redlock__refusal_is_acl(reply->refusal))
-        (void)snprintf(reply->text + used, room,
-                       "; grant +eval +get +set +pexpire +zadd +zscore ~libredlock:*");
+        remedy = "grant +eval +get +set +time ~libredlock:token:*";
     else if (redlock__refusal_rejects_command(reply->refusal))
-        (void)snprintf(reply->text + used, room, "; fencing needs a server that runs EVAL");
+        remedy = "fencing needs a server that runs EVAL";
+    else if (reply->refusal == REDLOCK_REFUSAL_CLOCK_SKEW)
+        remedy = "correct the clock that is wrong";
+    else if (reply->refusal == REDLOCK_REFUSAL_BAD_COUNTER)
+        remedy = "that is not a plausible token, so delete the key on this node";
+    if (remedy != NULL)
+        (void)snprintf(reply->text + used, sizeof reply->text - used, "; %s", remedy);
 }
 
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
@@ -322,38 +327,4 @@ bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t no
     }
     event->tag.command = request.command;
     return replied && translate_reply(&request, command, node, &event->reply);
-}
-
-uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redlock__lease *lease,
-                                     enum redlock__command command, uint32_t round_no,
-                                     uint32_t nodes, int64_t now_ns)
-{
-    struct redlock__claim *claim = lease->claim;
-    struct redlock__tag tag = {.command = command, .round = round_no};
-    int64_t deadline_ns = redlock__pool_node_deadline(sender->pool, claim->ttl_ms, now_ns);
-    int64_t highest = claim->key->max_fence;
-    uint32_t sent = 0;
-
-    for (; nodes != 0; nodes &= nodes - 1) {
-        uint32_t node = redlock__first_node(nodes);
-        const struct redlock__member *member = &sender->monitor->members[node];
-        struct redlock__args args = {.texts = {member->info.epoch_text},
-                                     .numbers = {lease->fencing.token}};
-
-        if (command == REDLOCK__CMD_FENCE_ACQUIRE) {
-            args.numbers[0] = claim->ttl_ms;
-            /* A proposal above the highest known token lets lagging nodes catch up. */
-            args.numbers[1] = redlock__max(highest, member->epoch.number) + 1;
-        }
-        sent |= redlock__fanout_send(sender->router, claim, tag, args, redlock__node_bit(node),
-                                     deadline_ns, now_ns);
-    }
-    return sent;
-}
-
-void redlock__sender_record_fence(const struct redlock__claim *claim,
-                                  const struct redlock__reply *reply)
-{
-    if (reply->vote == REDLOCK_VOTE_OURS)
-        claim->key->max_fence = redlock__max(claim->key->max_fence, reply->value);
 }

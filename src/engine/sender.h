@@ -1,5 +1,5 @@
 /*
- * Chooses the command for an extend, release or fencing request on each node. The rest of the
+ * Chooses the command for an extend or release on each node. The rest of the
  * engine does not see the difference between scripts and native commands.
  */
 #ifndef REDLOCK__SENDER_H
@@ -10,12 +10,11 @@
 
 #include "conn/pool.h"
 #include "conn/router.h"
-#include "membership/monitor.h"
+#include "lock/claim.h"
 
 struct redlock__sender {
     struct redlock__pool *pool;
     struct redlock__router *router;
-    struct redlock__monitor *monitor;
 };
 
 /* Queue an extend or release on `nodes`, and return those that took it. An extend by SET IFEQ pins
@@ -38,17 +37,5 @@ bool redlock__sender_extend_on(struct redlock__sender *sender, struct redlock__a
 bool redlock__sender_translate_event(struct redlock__sender *sender, uint32_t node,
                                      struct redlock__aux_conn *aux,
                                      struct redlock__conn_event *event, int64_t now_ns);
-
-/* Queue on `nodes` the script that acquires the lock and proposes a fencing token, or the one that
- * commits the chosen token. Each request identifies the fencing state expected on its node, so that
- * the script detects data loss. Return the nodes on which it was queued. */
-uint32_t redlock__sender_send_fenced(struct redlock__sender *sender, struct redlock__lease *lease,
-                                     enum redlock__command command, uint32_t round_no,
-                                     uint32_t nodes, int64_t now_ns);
-
-/* Remember the highest fencing token granted for the key, so that the next attempt brings lagging
- * nodes up to date. This only saves a round trip, so an allocation failure is ignored. */
-void redlock__sender_record_fence(const struct redlock__claim *claim,
-                                  const struct redlock__reply *reply);
 
 #endif

@@ -149,7 +149,7 @@ int64_t redlock__claim_pin_ttl(struct redlock__claim *claim, int64_t ttl_ms);
 bool redlock__claim_allows_ttl(const struct redlock__claim *claim, int64_t ttl_ms);
 
 /* Record the reply of `nodes` to a request to store the chosen fencing token. Success confirms that
- * they have the lock's key. Failure is ignored, because their token may simply be higher. */
+ * they have the lock's key. Failure is ignored, because the next extend checks the key. */
 void redlock__claim_handle_commit_reply(struct redlock__claim *claim, uint32_t nodes,
                                         redlock_vote vote);
 

@@ -39,10 +39,9 @@ uint32_t redlock__fanout_send_aux(struct redlock__pool *pool, struct redlock__au
 }
 
 uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__claim *claim,
-                             uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns)
+                             struct redlock__tag tag, struct redlock__args args, uint32_t nodes,
+                             int64_t now_ns)
 {
-    struct redlock__tag tag = {.command = REDLOCK__CMD_SET, .round = round_no};
-    struct redlock__args args = {.numbers = {ttl_ms}};
     int64_t deadline_ns = redlock__pool_node_deadline(router->pool, claim->ttl_ms, now_ns);
 
     redlock__claim_allow_reordering(claim, nodes & router->pool->clusters);

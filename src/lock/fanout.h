@@ -25,10 +25,11 @@ uint32_t redlock__fanout_send_aux(struct redlock__pool *pool, struct redlock__au
                                   struct redlock__claim *claim, struct redlock__tag tag,
                                   struct redlock__args args, int64_t deadline_ns, int64_t now_ns);
 
-/* Queue "SET key value NX PX ttl_ms" like redlock__fanout_send(), with one node timeout for the
- * reply. round_no identifies the attempt, or is 0 for a background SET. */
+/* Queue "SET key value NX PX ttl", or the script that includes it, like redlock__fanout_send(),
+ * with one node timeout for the reply. */
 uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__claim *claim,
-                             uint32_t round_no, uint32_t nodes, int64_t ttl_ms, int64_t now_ns);
+                             struct redlock__tag tag, struct redlock__args args, uint32_t nodes,
+                             int64_t now_ns);
 
 /* Return the reply deadline for a lock request: start_ns plus the node timeout for the lock's
  * current TTL. If a manual extend begins late, behind a renewal, the timeout counts from the time

@@ -42,9 +42,6 @@ struct redlock__key {
     int64_t yield_until_ns;     /* until then, new acquires leave the key to other clients */
     struct redlock__wait *wait; /* NULL until needed; freed with the key */
 
-    /* Written by engine/sender.c. */
-    int64_t max_fence; /* highest fencing token seen for the key, or 0 */
-
     /* Written by lock/key_table.c. */
     char bytes[]; /* len bytes, not NUL-terminated */
 };

@@ -15,7 +15,6 @@
 #include <string.h>
 
 #include "lock/validity.h"
-#include "proto/fence.h"
 
 /* Intervals, as fractions of the TTL. */
 enum {
@@ -432,9 +431,10 @@ void redlock__lease_begin_commit(struct redlock__lease *lease)
     (void)redlock__round_vote(&lease->round, committed, REDLOCK_VOTE_OURS);
 }
 
-void redlock__lease_commit_sent(struct redlock__lease *lease, uint32_t nodes)
+void redlock__lease_limit_token(struct redlock__lease *lease, int64_t max_token)
 {
-    lease->fencing.uncommitted &= ~nodes;
+    assert(lease->state == REDLOCK__LEASE_ACQUIRING && lease->fencing.enabled);
+    lease->fencing.max_token = max_token;
 }
 
 /* Return true if a counted node's clock has jumped forward since the latest round began. */
@@ -569,14 +569,21 @@ static void fail_attempt(struct redlock__lease *lease, int reason, uint64_t *ran
 }
 
 /* Choose the fencing token and request its commit. Return true if a quorum already has it. */
-static bool choose_fence(struct redlock__lease *lease)
+static bool choose_token(struct redlock__lease *lease)
 {
-    int64_t proposals[REDLOCK_MAX_NODES] = {0};
-    uint32_t committed;
+    uint32_t committed = 0;
 
-    for (uint32_t i = 0; i < lease->node_count; i++)
-        proposals[i] = lease->nodes[i].fence;
-    lease->fencing.token = redlock__fence_choose(proposals, lease->round.ours, &committed);
+    assert(lease->fencing.token == 0);
+    for (uint32_t rest = lease->round.ours; rest != 0; rest &= rest - 1) {
+        uint32_t i = redlock__first_node(rest);
+
+        if (lease->nodes[i].proposal.token > lease->fencing.token) {
+            lease->fencing.token = lease->nodes[i].proposal.token;
+            committed = 0;
+        }
+        if (lease->nodes[i].proposal.token == lease->fencing.token)
+            committed |= redlock__node_bit(i);
+    }
     lease->fencing.uncommitted = all_nodes(lease) & ~committed;
     lease->wants |= REDLOCK__WANT_COMMIT;
     return has_quorum(lease, committed);
@@ -603,7 +610,7 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
                      random, now_ns);
         return;
     }
-    if (lease->round_command == REDLOCK__CMD_FENCE_ACQUIRE && !choose_fence(lease))
+    if (lease->round_command == REDLOCK__CMD_FENCE_ACQUIRE && !choose_token(lease))
         return; /* The fencing commit round follows. */
 
     /* Step 4: the validity counts from the start of the attempt. */
@@ -852,25 +859,26 @@ static void finish_round(struct redlock__lease *lease, uint64_t *random, int64_t
         finish_release(lease);
 }
 
-/* Record the fencing token that a node proposed with its grant, or has committed. */
-static void record_fencing_reply(struct redlock__lease *lease,
-                                 const struct redlock__lease_vote *vote)
+/* Return why a successful fenced grant or commit must not count, or NULL if it does. A node whose
+ * counter had reached the token before its grant may have issued that token to another client. */
+static const char *check_fencing_vote(const struct redlock__lease *lease,
+                                      const struct redlock__lease_vote *vote)
 {
-    if (vote->command != REDLOCK__CMD_FENCE_COMMIT && vote->command != REDLOCK__CMD_FENCE_ACQUIRE)
-        return;
-    if (vote->command == REDLOCK__CMD_FENCE_COMMIT) {
-        lease->fencing.uncommitted &= ~vote->nodes;
-        return;
-    }
-    if (vote->round_no == lease->round_no)
-        lease->nodes[redlock__first_node(vote->nodes)].fence = vote->fence;
-    if (!redlock__lease_has_counted_set(lease) || lease->fencing.token == 0)
-        return;
-    /* A counter at or above the fencing token needs no commit. */
-    if (vote->fence >= lease->fencing.token)
-        lease->fencing.uncommitted &= ~vote->nodes;
-    else
-        lease->wants |= REDLOCK__WANT_COMMIT;
+    const struct redlock__proposal *granted;
+
+    if (vote->vote != REDLOCK_VOTE_OURS)
+        return NULL;
+    if (vote->command == REDLOCK__CMD_FENCE_ACQUIRE &&
+        vote->proposal.token > lease->fencing.max_token)
+        return "the node proposed a fencing token that is far ahead of the clock";
+    if (vote->command != REDLOCK__CMD_FENCE_COMMIT)
+        return NULL;
+    granted = &lease->nodes[redlock__first_node(vote->nodes)].proposal;
+    if (granted->token == 0)
+        return "the node's reply to the acquire is missing";
+    if (granted->previous >= lease->fencing.token)
+        return "the node's counter had already reached the fencing token";
+    return NULL;
 }
 
 /* Count a grant that is read within the node timeout, even after the verdict. The clock is checked
@@ -901,13 +909,14 @@ static void finish_restore(struct redlock__lease *lease, uint32_t nodes)
     lease->renewal.restoring &= ~nodes;
 }
 
-void redlock__lease_handle_vote(struct redlock__lease *lease,
-                                const struct redlock__lease_vote *vote, int64_t now_ns)
+/* Apply a vote that has passed check_fencing_vote(). */
+static void apply_vote(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
+                       int64_t now_ns)
 {
     if (vote->vote == REDLOCK_VOTE_OURS)
         finish_restore(lease, vote->nodes);
-    if (vote->vote == REDLOCK_VOTE_OURS && lease->fencing.enabled)
-        record_fencing_reply(lease, vote);
+    if (vote->vote == REDLOCK_VOTE_OURS && vote->command == REDLOCK__CMD_FENCE_ACQUIRE)
+        lease->nodes[redlock__first_node(vote->nodes)].proposal = vote->proposal;
     if (vote->command == REDLOCK__CMD_SET || vote->command == REDLOCK__CMD_FENCE_ACQUIRE ||
         (vote->command == REDLOCK__CMD_EXTEND && vote->vote == REDLOCK_VOTE_OURS))
         count_timely_grant(lease, vote, now_ns);
@@ -931,6 +940,19 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
         apply_extend_replies(lease, vote->nodes);
     else if (lease->state == REDLOCK__LEASE_HELD) /* Late replies can show that a stall is over. */
         redlock__lease_retry_renewal(lease, lease->round.ours);
+}
+
+void redlock__lease_handle_vote(struct redlock__lease *lease,
+                                const struct redlock__lease_vote *vote, int64_t now_ns)
+{
+    struct redlock__lease_vote checked = *vote;
+    const char *objection = check_fencing_vote(lease, vote);
+
+    if (objection != NULL) {
+        checked.vote = REDLOCK_VOTE_ERROR;
+        checked.text = objection;
+    }
+    apply_vote(lease, &checked, now_ns);
 }
 
 /* Cancel the node's vote in the current round, and stop counting the `removed` nodes. */

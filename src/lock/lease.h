@@ -43,9 +43,9 @@
  * minus drift and observed clock jumps. The deadline of the lease is the latest time at which a
  * quorum of these nodes still has the key.
  *
- * With fencing, each grant proposes a fencing token and the highest is chosen (proto/fence.h).
- * Unless a quorum proposed that token, a second round commits it before the lock is held. Validity
- * still counts from the first round. The remaining nodes are updated in the background.
+ * With fencing, each grant proposes a fencing token, and the highest of the first quorum is chosen.
+ * Unless that whole quorum proposed it, a second round commits it before the lock is held. Validity
+ * still counts from the first round.
  */
 #ifndef REDLOCK__LEASE_H
 #define REDLOCK__LEASE_H
@@ -134,10 +134,10 @@ struct redlock__lease_node {
     /* Written by lock/lease.c. */
     int64_t expiry_ns;     /* local time until which the node keeps the key, if it is counted */
     int64_t clock_jump_ns; /* total of the node's clock jumps since the round began */
-    int64_t fence;         /* fencing token that the node proposed in this round, or 0 */
-    char *text;            /* owned reason for the vote, or NULL */
-    char *peer;            /* owned address of the server that has voted, or NULL */
-    int32_t elapsed_us;    /* time to the reply in this round (saturating), or -1 without a reply */
+    struct redlock__proposal proposal; /* from the node's grant in this attempt, once it is read */
+    char *text;                        /* owned reason for the vote, or NULL */
+    char *peer;                        /* owned address of the server that has voted, or NULL */
+    int32_t elapsed_us; /* time to the reply in this round (saturating), or -1 without a reply */
     redlock_vote vote;
     redlock_refusal refusal; /* the server's error behind the vote, if any */
 };
@@ -154,7 +154,6 @@ struct redlock__lease {
     int64_t timed_since_ns;
 
     /* Written by engine/scheduler.c. */
-    bool reread;               /* the fencing state was read again for this acquire */
     int64_t start_deadline_ns; /* a round that waits for connections begins no later than this */
 
     /* Written by lock/key_table.c. */
@@ -231,7 +230,8 @@ struct redlock__lease {
 
     struct {
         int64_t token;        /* 0 until one is chosen */
-        uint32_t uncommitted; /* nodes whose counter may be below the token */
+        int64_t max_token;    /* a grant that proposes more does not count */
+        uint32_t uncommitted; /* nodes that have not proposed the token */
         bool enabled;
     } fencing;
 
@@ -321,13 +321,13 @@ void redlock__lease_report_outage(struct redlock__lease *lease, const struct red
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
                                   uint32_t young, int64_t grant_timeout_ns, int64_t now_ns);
 
+/* Set the highest fencing token that the attempt which has just begun may choose. */
+void redlock__lease_limit_token(struct redlock__lease *lease, int64_t max_token);
+
 /* Start the second step of an acquire with fencing: collect votes on storing the chosen token on
  * the nodes. Validity still counts from the first step. Nodes that granted the lock with that token
  * count as successes at once. The caller sends the requests. */
 void redlock__lease_begin_commit(struct redlock__lease *lease);
-
-/* Record that the fencing token was sent to `nodes`. Each gets one try, as a quorum is enough. */
-void redlock__lease_commit_sent(struct redlock__lease *lease, uint32_t nodes);
 
 /* Limit the deadline and every node's expiry time to now_ns plus the next extend's TTL, minus
  * drift. Raises the SHORTENED event if the deadline moves. Call it before sending the extend, so
@@ -350,10 +350,10 @@ struct redlock__lease_vote {
     redlock_vote vote;
     redlock_refusal refusal; /* the server's error, if it sent one */
     bool reconnecting;       /* the request was dropped, but may succeed on the next connection */
-    int64_t fence;           /* fencing token proposed by a fenced grant */
-    const char *text;        /* reason for the vote, or ""; borrowed */
-    const char *peer;        /* the server that was asked; borrowed, and may be NULL or "" */
-    uint64_t *random;        /* generator state for the backoff, in case the attempt fails */
+    struct redlock__proposal proposal; /* from a fenced grant */
+    const char *text;                  /* reason for the vote, or ""; borrowed */
+    const char *peer; /* the server that was asked; borrowed, and may be NULL or "" */
+    uint64_t *random; /* generator state for the backoff, in case the attempt fails */
 };
 
 /* Apply a node's vote, and finish the round if this decides it. A vote that arrives after the

@@ -24,7 +24,7 @@ enum {
 
 void redlock__member_init(struct redlock__member *member, const char *address)
 {
-    *member = (struct redlock__member){.checked_ns = INT64_MIN, .clock_jump_ns = REDLOCK__NEVER};
+    *member = (struct redlock__member){.clock_jump_ns = REDLOCK__NEVER};
     (void)snprintf(member->address, sizeof member->address, "%s", address);
 }
 
@@ -167,7 +167,6 @@ bool redlock__member_handle_handshake(struct redlock__member *member,
     member->was_volatile &= !new_run;
     member->handshake_done = true;
     member->replication_is_old = false;
-    member->checked_ns = info->fence_sent_ns;
     lost = update_info(member, info);
     if (!new_run)
         return lost;
@@ -215,7 +214,6 @@ bool redlock__member_handle_reply(struct redlock__member *member,
     /* A sample reads the marker before the replicas. One that left before the marker was replaced
      * must not clear the new marker's durable flag. */
     if (command == REDLOCK__CMD_INFO_REPLICATION) {
-        member->checked_ns = info->fence_sent_ns;
         member->replicates &=
             !member->replication_is_old || !info->known[REDLOCK__INFO_REPLICATION];
         member->replication_is_old = false;
@@ -318,18 +316,14 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
     if (member->marker_status == REDLOCK__MARKER_UNVERIFIED)
         return make_eligibility(REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
                                 "restarted, and this user cannot check that it kept its data, so "
-                                "this client must wait %" PRId64
-                                " s more; run redlock init as a user with +config|get",
+                                "this client must wait %" PRId64 " s more; grant +config|get",
                                 seconds);
-    /* Nothing on the nodes tells these two cases apart, so waiting is the only safe advice. */
-    if (!membership->initialized)
-        return make_eligibility(
-            REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-            "is new or lost its data, which may include a held lock; can vote in %" PRId64 " s",
-            seconds);
+    /* A new node looks like one that has lost its data. */
     return make_eligibility(
         REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
-        "may have lost a lock in a restart, failover or flush; can vote in %" PRId64 " s", seconds);
+        "is new, or may have lost a lock in a restart, failover or flush; can vote in %" PRId64
+        " s",
+        seconds);
 }
 
 /* Return the verdict on a node whose server info `kind` is unreadable without `permission`. */
@@ -378,10 +372,9 @@ static bool check_configuration(const struct redlock__member *member,
             "this is a Redis Sentinel, which stores no keys; use "
             "redis+sentinel://HOST:PORT/SERVICE, and add further Sentinels as ?addr=HOST:PORT");
     else if ((info->mode == REDLOCK__SERVER_CLUSTER || cluster_error != NULL) && membership->strict)
-        *eligibility = make_eligibility(
-            REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
-            "strict mode and fencing do not support Redis Cluster, because their keys would be in "
-            "other hash slots than the locks; set no maximum TTL");
+        *eligibility =
+            make_eligibility(REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
+                             "strict mode does not support Redis Cluster; set no maximum TTL");
     else if (info->mode != REDLOCK__SERVER_CLUSTER && cluster_error != NULL)
         *eligibility = make_eligibility(
             REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
@@ -492,10 +485,8 @@ static const char *get_identity(const struct redlock__member *member)
     return member->cluster_id != NULL ? member->cluster_id : member->info.run_id;
 }
 
-/* Flag each connected node that has the identity of an earlier connected node as its duplicate, so
- * that one server or cluster gets one vote. */
-static void find_duplicates(const struct redlock__membership *membership,
-                            struct redlock__member *members, uint32_t ready)
+void redlock__membership_find_duplicates(const struct redlock__membership *membership,
+                                         struct redlock__member *members, uint32_t ready)
 {
     for (uint32_t i = 0; i < membership->node_count; i++) {
         const char *id = get_identity(&members[i]);
@@ -506,63 +497,6 @@ static void find_duplicates(const struct redlock__membership *membership,
                 strcmp(id, get_identity(&members[j])) == 0)
                 members[i].duplicate_of = &members[j];
     }
-}
-
-/* Parse the node's epoch record, and classify its fencing state without regard to the group. */
-static redlock_fencing_state classify_fencing(struct redlock__member *member,
-                                              const struct redlock__membership *membership)
-{
-    if (!member->info.known[REDLOCK__INFO_FENCE_STATE] ||
-        member->marker_status == REDLOCK__MARKER_UNKNOWN ||
-        member->marker_status == REDLOCK__MARKER_UNVERIFIED)
-        return REDLOCK_FENCING_UNKNOWN;
-    if (member->info.epoch_text[0] == '\0')
-        return REDLOCK_FENCING_MISSING;
-    if (!redlock__epoch_parse(member->info.epoch_text, &member->epoch))
-        return REDLOCK_FENCING_FOREIGN; /* possibly a newer format */
-    if (member->marker_status == REDLOCK__MARKER_LOST ||
-        member->epoch.marker_id != member->marker.id)
-        return REDLOCK_FENCING_MISSING;
-    if (member->epoch.node_count != membership->node_count ||
-        member->epoch.quorum != membership->quorum)
-        return REDLOCK_FENCING_FOREIGN;
-    return REDLOCK_FENCING_READY;
-}
-
-/* Return the group of most nodes with usable fencing state, preferring the first in a tie. */
-static uint64_t find_largest_group(const struct redlock__member *members, uint32_t node_count)
-{
-    uint64_t group = 0;
-    uint32_t largest = 0;
-
-    for (uint32_t i = 0; i < node_count; i++) {
-        uint32_t size = 0;
-
-        for (uint32_t j = 0; j < node_count && members[i].fencing == REDLOCK_FENCING_READY; j++)
-            size += members[j].fencing == REDLOCK_FENCING_READY &&
-                    members[j].epoch.group == members[i].epoch.group;
-        if (size > largest) {
-            largest = size;
-            group = members[i].epoch.group;
-        }
-    }
-    return group;
-}
-
-void redlock__membership_update(struct redlock__membership *membership,
-                                struct redlock__member *members, uint32_t ready)
-{
-    find_duplicates(membership, members, ready);
-    membership->initialized = false;
-    for (uint32_t i = 0; i < membership->node_count; i++) {
-        members[i].fencing = classify_fencing(&members[i], membership);
-        membership->initialized |= members[i].info.epoch_text[0] != '\0';
-    }
-    membership->group = find_largest_group(members, membership->node_count);
-    for (uint32_t i = 0; i < membership->node_count; i++)
-        if (members[i].fencing == REDLOCK_FENCING_READY &&
-            members[i].epoch.group != membership->group)
-            members[i].fencing = REDLOCK_FENCING_FOREIGN;
 }
 
 int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership)

@@ -19,19 +19,14 @@
 #include "proto/server_info.h"
 #include "redlock_monitor.h"
 
-/* The settings and facts that apply to all nodes. */
+/* The options that apply to all nodes. */
 struct redlock__membership {
-    /* The client's options. */
     uint32_t node_count, quorum;
     uint32_t drift_ppm;
     bool strict;
     int64_t max_ttl_ms; /* REDLOCK_MAX_TTL_MS in standard mode */
     bool allow_eviction;
     bool read_only;
-
-    /* Derived from the nodes by redlock__membership_update(). */
-    bool initialized; /* some node has fencing state, even if it is out of date */
-    uint64_t group;   /* the group in the fencing state of most nodes */
 };
 
 /* Whether a node can vote at a given time, and why. */
@@ -57,7 +52,6 @@ struct redlock__member {
     char address[REDLOCK_ADDRESS_LEN];
     struct redlock__server_info info; /* the latest server info */
     bool handshake_done;              /* at least one handshake has completed */
-    int64_t checked_ns;               /* when the last complete strict-mode sample was requested */
 
     /* Identity. */
     int64_t run_seen_ns; /* when this run was first seen */
@@ -83,10 +77,6 @@ struct redlock__member {
         int64_t since_us; /* its time */
         int64_t since_ns; /* the same time on the local clock */
     } intact;
-
-    /* Fencing. */
-    redlock_fencing_state fencing;
-    struct redlock__epoch epoch; /* valid if `fencing` is READY */
 
     /* Clock. */
     struct redlock__drift clock;
@@ -143,10 +133,10 @@ bool redlock__member_plan_marker(const struct redlock__member *member,
                                  const struct redlock__membership *membership, uint64_t new_id,
                                  int64_t now_ns, struct redlock__marker *marker);
 
-/* Compare the nodes with each other, to find duplicates and classify their fencing state. `ready`
- * is the mask of connected nodes. */
-void redlock__membership_update(struct redlock__membership *membership,
-                                struct redlock__member *members, uint32_t ready);
+/* Flag each connected node that has the identity of an earlier connected node as its duplicate, so
+ * that one server or cluster gets one vote. `ready` is the mask of connected nodes. */
+void redlock__membership_find_duplicates(const struct redlock__membership *membership,
+                                         struct redlock__member *members, uint32_t ready);
 
 /* Return how long a node that may have lost locks must not vote in strict mode. */
 int64_t redlock__membership_quarantine_ms(const struct redlock__membership *membership);

@@ -35,7 +35,6 @@ bool redlock__monitor_init(struct redlock__monitor *monitor,
         redlock__member_init(&monitor->members[i], redlock__conn_address(monitor->pool->conns[i]));
         monitor->node_ppm[i] = settings->drift_ppm;
     }
-    redlock__membership_update(&monitor->membership, monitor->members, 0);
     return true;
 }
 
@@ -91,10 +90,8 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
         (monitor->membership.strict && member->info.known[REDLOCK__INFO_SETTINGS]) ||
         redlock__server_info_should_retry(&member->info, REDLOCK__INFO_SETTINGS))
         (void)send_request(monitor, node, REDLOCK__CMD_SETTINGS, NULL, now_ns);
-    if (monitor->membership.strict) {
+    if (monitor->membership.strict)
         (void)send_request(monitor, node, REDLOCK__CMD_READ_MARKER, NULL, now_ns);
-        (void)send_request(monitor, node, REDLOCK__CMD_FENCE_STATE, NULL, now_ns);
-    }
     /* This completes the sample, because it reveals keys that were copied from another server. */
     (void)send_request(monitor, node, REDLOCK__CMD_INFO_REPLICATION, NULL, now_ns);
     /* Last, because its reply completes the handshake and uses the replies above. */
@@ -113,27 +110,21 @@ static void sample_nodes(struct redlock__monitor *monitor, uint32_t forced, int6
             sample_node(monitor, i, now_ns);
 }
 
-void redlock__monitor_refresh(struct redlock__monitor *monitor, uint32_t nodes, int64_t since_ns,
-                              int64_t now_ns)
+void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns)
 {
     uint32_t overdue = 0;
 
     for (uint32_t i = 0; i < monitor->pool->node_count; i++)
-        if (monitor->sampled_ns[i] < since_ns)
+        if (monitor->sampled_ns[i] <= now_ns - REDLOCK__SAMPLE_PERIOD_MS * REDLOCK__MS)
             overdue |= redlock__node_bit(i);
     /* An old sample that is still unanswered may have been executed before a flush. */
-    if ((overdue & nodes & redlock__pool_ready(monitor->pool)) != 0)
-        sample_nodes(monitor, overdue & nodes, now_ns);
+    if ((overdue & redlock__pool_ready(monitor->pool)) != 0)
+        sample_nodes(monitor, overdue, now_ns);
 }
 
-void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns)
-{
-    redlock__monitor_refresh(monitor, monitor->pool->all_nodes,
-                             now_ns - REDLOCK__SAMPLE_PERIOD_MS * REDLOCK__MS + 1, now_ns);
-}
-
-void redlock__monitor_write_marker(struct redlock__monitor *monitor, uint32_t node,
-                                   const struct redlock__marker *marker, int64_t now_ns)
+/* Queue a write that takes effect only if the node's marker is still the one that was last read. */
+static void write_marker(struct redlock__monitor *monitor, uint32_t node,
+                         const struct redlock__marker *marker, int64_t now_ns)
 {
     char head[REDLOCK__MARKER_LEN];
     struct redlock__args args = {.texts = {monitor->members[node].info.marker_text, head},
@@ -142,25 +133,6 @@ void redlock__monitor_write_marker(struct redlock__monitor *monitor, uint32_t no
     redlock__marker_format_head(marker, head);
     if (send_request(monitor, node, REDLOCK__CMD_WRITE_MARKER, &args, now_ns))
         monitor->markers_pending |= redlock__node_bit(node);
-}
-
-void redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t node, uint64_t group,
-                                  int64_t number, int64_t now_ns)
-{
-    const struct redlock__member *member = &monitor->members[node];
-    struct redlock__epoch epoch = {.group = group,
-                                   .node_count = monitor->membership.node_count,
-                                   .quorum = monitor->membership.quorum,
-                                   .marker_id = member->marker.id,
-                                   .number = number};
-    char text[REDLOCK__EPOCH_LEN];
-    struct redlock__args args = {.texts = {member->info.epoch_text, text, member->info.marker_text},
-                                 .numbers = {number}};
-
-    assert(member->fencing == REDLOCK_FENCING_MISSING &&
-           member->marker_status >= REDLOCK__MARKER_KEPT);
-    redlock__epoch_format(&epoch, text);
-    (void)send_request(monitor, node, REDLOCK__CMD_FENCE_RECOVER, &args, now_ns);
 }
 
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns)
@@ -285,21 +257,10 @@ static bool is_misconfigured(redlock_eligibility kind)
            kind == REDLOCK_ELIGIBILITY_EVICTING || kind == REDLOCK_ELIGIBILITY_UNSUPPORTED;
 }
 
-/* Return true if even an idle client must sample the nodes, because a connected one cannot vote or
- * awaits its fencing state. */
+/* Return true if even an idle client must sample the nodes, because a connected one cannot vote. */
 static bool needs_samples(const struct redlock__monitor *monitor)
 {
-    uint32_t ready = redlock__pool_ready(monitor->pool);
-
-    for (uint32_t i = 0; i < monitor->pool->node_count && monitor->membership.strict; i++) {
-        const struct redlock__member *member = &monitor->members[i];
-
-        if (redlock__has_node(ready, i) &&
-            ((monitor->fenced != 0 && member->fencing == REDLOCK_FENCING_MISSING) ||
-             redlock__server_info_should_retry(&member->info, REDLOCK__INFO_FENCE_STATE)))
-            return true;
-    }
-    return (ready & ~monitor->eligible) != 0;
+    return (redlock__pool_ready(monitor->pool) & ~monitor->eligible) != 0;
 }
 
 /* Store the verdict on whether the node can vote, and log a change if it is connected. */
@@ -339,7 +300,7 @@ static void maintain_marker(struct redlock__monitor *monitor, uint32_t node, int
     if (!redlock__has_node(monitor->markers_pending, node) &&
         redlock__member_plan_marker(&monitor->members[node], &monitor->membership,
                                     redlock__random(&monitor->leases->random) | 1, now_ns, &marker))
-        redlock__monitor_write_marker(monitor, node, &marker, now_ns);
+        write_marker(monitor, node, &marker, now_ns);
 }
 
 /* Warn once per node if it votes although it may evict locks. */
@@ -384,9 +345,9 @@ static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsui
 void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
 {
     uint32_t ready = redlock__pool_ready(monitor->pool);
-    uint32_t eligible = 0, fenced = 0, unsuitable = 0, lost_durability = 0, replicas = 0;
+    uint32_t eligible = 0, unsuitable = 0, lost_durability = 0, replicas = 0;
 
-    redlock__membership_update(&monitor->membership, monitor->members, ready);
+    redlock__membership_find_duplicates(&monitor->membership, monitor->members, ready);
     monitor->next_update_ns = REDLOCK__NEVER;
     for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
         const struct redlock__member *member = &monitor->members[i];
@@ -398,7 +359,6 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
         else
             monitor->next_update_ns =
                 redlock__min(monitor->next_update_ns, eligibility.can_vote_at_ns);
-        fenced |= member->fencing == REDLOCK_FENCING_READY ? redlock__node_bit(i) : 0;
         unsuitable |= is_misconfigured(eligibility.kind) ? redlock__node_bit(i) & ready : 0;
         lost_durability |= redlock__member_lost_durability(member) ? redlock__node_bit(i) : 0;
         replicas |= member->info.replica ? redlock__node_bit(i) : 0;
@@ -410,12 +370,11 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
     monitor->misconfigured = is_list_wrong(monitor, unsuitable);
     withdraw_votes(monitor, (unsuitable & ~replicas) | lost_durability, now_ns);
     restore_keys(monitor, monitor->replicas & ~replicas, eligible & ready & ~monitor->voters);
-    if ((eligible & ~monitor->eligible) != 0 || (fenced & ~monitor->fenced) != 0)
+    if ((eligible & ~monitor->eligible) != 0)
         redlock__lease_table_schedule_waiting(monitor->leases);
     monitor->eligible = eligible;
     monitor->voters = eligible & ready;
     monitor->replicas = replicas;
-    monitor->fenced = fenced;
     if (needs_samples(monitor))
         redlock__monitor_schedule_sample(monitor, now_ns);
 }
@@ -494,10 +453,7 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
     redlock__monitor_update(monitor, now_ns);
     if (command == REDLOCK__CMD_INFO_REPLICATION || command == REDLOCK__CMD_INFO_SERVER)
         maintain_marker(monitor, node, now_ns);
-    /* An acquire may be waiting for a new marker or for fresh fencing state. */
-    if (command == REDLOCK__CMD_WRITE_MARKER ||
-        (monitor->pending_requests[node] == 0 && monitor->membership.strict &&
-         !redlock__has_node(monitor->fenced, node)))
+    if (command == REDLOCK__CMD_WRITE_MARKER) /* An acquire may be waiting for it. */
         redlock__lease_table_schedule_waiting(monitor->leases);
 }
 
@@ -580,25 +536,12 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
     health->replicas = info->known[REDLOCK__INFO_REPLICATION]
                            ? (int)redlock__min(redlock__max(info->replicas, -1), INT32_MAX)
                            : -1;
-    health->fencing = member->fencing;
     describe_clock(&member->clock, health, now_ns);
 }
 
-uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor, bool fence)
+uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor)
 {
-    uint32_t voters = redlock__pool_ready(monitor->pool) & monitor->eligible;
-
-    return fence ? voters & monitor->fenced : voters;
-}
-
-uint32_t redlock__monitor_pending_nodes(const struct redlock__monitor *monitor)
-{
-    uint32_t pending = 0;
-
-    for (uint32_t i = 0; i < monitor->pool->node_count; i++)
-        if (monitor->pending_requests[i] > 0)
-            pending |= redlock__node_bit(i);
-    return pending & redlock__pool_ready(monitor->pool);
+    return redlock__pool_ready(monitor->pool) & monitor->eligible;
 }
 
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,

@@ -35,7 +35,6 @@ struct redlock__monitor {
     uint32_t voters;                          /* those that were connected at the last update */
     uint32_t replicas;                        /* nodes that are replicas, and so confirm nothing */
     uint32_t unresponsive;                    /* nodes whose latest sample failed or timed out */
-    uint32_t fenced;                          /* nodes whose fencing state is READY */
     uint32_t node_ppm[REDLOCK_MAX_NODES];     /* drift allowance of each node */
     bool misconfigured;                       /* the node list must be corrected */
 
@@ -96,28 +95,13 @@ void redlock__monitor_handle_deadline(struct redlock__monitor *monitor, int64_t 
 
 /* ---- Requests ---- */
 
-/* Sample the nodes, unless each connected one of `nodes` has been asked at since_ns or later. */
-void redlock__monitor_refresh(struct redlock__monitor *monitor, uint32_t nodes, int64_t since_ns,
-                              int64_t now_ns);
-
 /* Sample the nodes if the last sample of any of them is a second old. Call this before queuing a
  * request that votes: replies arrive in order, so a node that was flushed loses its vote before its
  * reply is read. */
 void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_t now_ns);
 
-/* Start periodic samples. They continue while a lease is held, or a connected node cannot vote or
- * awaits its fencing state. */
+/* Start periodic samples. They continue while a lease is held, or a connected node cannot vote. */
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns);
-
-/* Queue a write that takes effect only if the node's marker is still the one that was last read. */
-void redlock__monitor_write_marker(struct redlock__monitor *monitor, uint32_t node,
-                                   const struct redlock__marker *marker, int64_t now_ns);
-
-/* Queue a write of the node's fencing state, for this client's nodes and quorum, in which tokens
- * continue above `number`. It takes effect only if the node's epoch record and marker are still the
- * ones that were last read. */
-void redlock__monitor_write_epoch(struct redlock__monitor *monitor, uint32_t node, uint64_t group,
-                                  int64_t number, int64_t now_ns);
 
 /* Skip the reconnect backoff of all nodes if fewer than a quorum of `nodes` are connected. */
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,
@@ -137,8 +121,8 @@ static inline bool redlock__monitor_has_quorum(const struct redlock__monitor *mo
     return redlock__count_nodes(nodes) >= monitor->membership.quorum;
 }
 
-/* Return the connected nodes that can vote for a new lock, with or without a fencing token. */
-uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor, bool fence);
+/* Return the connected nodes that can vote for a new lock. */
+uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor);
 
 /* Return the time until which an operation waits for handshakes, which is at most now_ns if it
  * should start. `voters` are the connected nodes that can grant the operation, and `counted` the
@@ -151,9 +135,6 @@ uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor, bool fe
 int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monitor, uint32_t voters,
                                             uint32_t counted, int64_t grace_ns, int64_t deadline_ns,
                                             int64_t now_ns);
-
-/* Return the connected nodes that have not answered all monitoring requests. */
-uint32_t redlock__monitor_pending_nodes(const struct redlock__monitor *monitor);
 
 /* Return the nodes that started less than ttl_ms ago. Return 0 in strict mode, where restarted
  * nodes are quarantined instead. */

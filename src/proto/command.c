@@ -32,16 +32,15 @@ const char redlock__scan_script[] = REDLOCK__LUA_SCAN;
 const char redlock__marker_script[] = REDLOCK__LUA_MARKER;
 const char redlock__fence_acquire_script[] = REDLOCK__LUA_FENCE_ACQUIRE;
 const char redlock__fence_commit_script[] = REDLOCK__LUA_FENCE_COMMIT;
-const char redlock__fence_recover_script[] = REDLOCK__LUA_FENCE_RECOVER;
 
-/* Placeholders for the fields of struct redlock__args. They are recognized by their address. */
-static const char KEY[] = "key", VALUE[] = "value", TEXT[] = "text", NUMBER[] = "number";
+/* Placeholders for the fields of struct redlock__args, and for the counter of its key. They are
+ * recognized by their address. */
+static const char KEY[] = "key", VALUE[] = "value", TEXT[] = "text", NUMBER[] = "number",
+                  COUNTER_KEY[] = "counter";
 
-/* Placeholders for the keys that are derived from the lock's key, which replaces the asterisk.
- * All but the counter are in the hash slot of the lock's key. */
+/* Placeholders for keys in the hash slot of the lock's key, which replaces the asterisk. */
 static const char WAITING_KEY[] = "libredlock:waiting:*", WAKE_KEY[] = "libredlock:wake:*",
-                  TURN_KEY[] = "libredlock:turn:*", KEY_SUFFIX[] = "*",
-                  COUNTER_KEY[] = "libredlock:fence:{*}";
+                  TURN_KEY[] = "libredlock:turn:*", KEY_SUFFIX[] = "*";
 
 /* clang-format off */
 const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
@@ -59,13 +58,12 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .words = {"SET", KEY, VALUE, "NX", "PX", NUMBER},
         .decoder = REDLOCK__DECODE_SET_NX, .handler = REDLOCK__HANDLER_CLAIMS},
     [REDLOCK__CMD_FENCE_ACQUIRE] = {
-        .words = {"EVAL", redlock__fence_acquire_script, "3", KEY, COUNTER_KEY,
-                  REDLOCK__HIGH_WATER_KEY, VALUE, NUMBER, NUMBER, TEXT},
+        .words = {"EVAL", redlock__fence_acquire_script, "2", KEY, COUNTER_KEY,
+                  VALUE, NUMBER, NUMBER, NUMBER, NUMBER},
         .decoder = REDLOCK__DECODE_PROPOSAL, .handler = REDLOCK__HANDLER_CLAIMS},
     [REDLOCK__CMD_FENCE_COMMIT] = {
-        .words = {"EVAL", redlock__fence_commit_script, "3", KEY, COUNTER_KEY,
-                  REDLOCK__HIGH_WATER_KEY, VALUE, NUMBER, TEXT},
-        .decoder = REDLOCK__DECODE_COMMIT, .handler = REDLOCK__HANDLER_CLAIMS},
+        .words = {"EVAL", redlock__fence_commit_script, "2", KEY, COUNTER_KEY, VALUE, NUMBER},
+        .decoder = REDLOCK__DECODE_EXTEND, .handler = REDLOCK__HANDLER_CLAIMS},
     [REDLOCK__CMD_EXTEND] = {
         .words = {"EVAL", redlock__extend_script, "1", KEY, VALUE, NUMBER, TEXT},
         .decoder = REDLOCK__DECODE_EXTEND, .handler = REDLOCK__HANDLER_CLAIMS,
@@ -195,15 +193,6 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .words = {"EVAL", redlock__marker_script, "1", REDLOCK__MARKER_KEY, TEXT, TEXT, NUMBER},
         .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
         .info = REDLOCK__INFO_MARKER, .direct_only = true},
-    [REDLOCK__CMD_FENCE_STATE] = {
-        .words = {"ZRANGE", REDLOCK__HIGH_WATER_KEY, "0", "-1", "WITHSCORES"},
-        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
-        .info = REDLOCK__INFO_FENCE_STATE},
-    [REDLOCK__CMD_FENCE_RECOVER] = {
-        .words = {"EVAL", redlock__fence_recover_script, "2", REDLOCK__HIGH_WATER_KEY,
-                  REDLOCK__MARKER_KEY, TEXT, TEXT, NUMBER, TEXT},
-        .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
-        .info = REDLOCK__INFO_FENCE_STATE},
 };
 /* clang-format on */
 
@@ -250,7 +239,7 @@ static void add_derived_key(struct argv *argv, const char *pattern, const void *
     assert(strlen(pattern) + strlen("{ab}") <= MAX_AFFIX_LEN && key_len <= REDLOCK_MAX_KEY_LEN);
     memcpy(name, pattern, used);
     /* A key without a hash tag becomes the tag, unless a brace in it would end that too early. */
-    if (pattern != COUNTER_KEY && redlock__hash_tag(key, key_len, &(size_t){0}) == NULL) {
+    if (redlock__hash_tag(key, key_len, &(size_t){0}) == NULL) {
         name[used++] = '{';
         if (memchr(key, '}', key_len) == NULL) {
             suffix = "}";
@@ -263,6 +252,13 @@ static void add_derived_key(struct argv *argv, const char *pattern, const void *
     memcpy(name + used, key, key_len);
     memcpy(name + used + key_len, suffix, strlen(suffix));
     add_bytes(argv, name, used + key_len + strlen(suffix));
+}
+
+/* Append the name of the key's fencing counter, which takes the place of a derived key. */
+static void add_counter_key(struct argv *argv, const void *key, size_t key_len)
+{
+    redlock__counter_key(key, key_len, argv->derived_key);
+    add_text(argv, argv->derived_key);
 }
 
 /* Encode a command whose one argument is a semaphore's name, or is derived from it, with that
@@ -309,8 +305,10 @@ struct redlock__bytes *redlock__encode(struct redlock__bytes *bytes, enum redloc
             add_text(&argv, args->texts[texts++]);
         else if (words[i] == NUMBER)
             add_number(&argv, args->numbers[numbers++]);
+        else if (words[i] == COUNTER_KEY)
+            add_counter_key(&argv, args->key, args->key_len);
         else if (words[i] == WAITING_KEY || words[i] == WAKE_KEY || words[i] == TURN_KEY ||
-                 words[i] == KEY_SUFFIX || words[i] == COUNTER_KEY)
+                 words[i] == KEY_SUFFIX)
             add_derived_key(&argv, words[i], args->key,
                             args->name_len != 0 ? args->name_len : args->key_len);
         else

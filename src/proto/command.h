@@ -74,8 +74,6 @@ enum redlock__command {
     REDLOCK__CMD_TIME,
     REDLOCK__CMD_READ_MARKER,
     REDLOCK__CMD_WRITE_MARKER,
-    REDLOCK__CMD_FENCE_STATE,
-    REDLOCK__CMD_FENCE_RECOVER,
 
     REDLOCK__COMMANDS
 };
@@ -88,8 +86,7 @@ enum redlock__decoder {
     REDLOCK__DECODE_DELETED,  /* 1: OURS; 0: FREE, or the key has another owner */
     REDLOCK__DECODE_EXTEND,   /* 1: OURS; 0: FREE; -1: OTHER_OWNER */
     REDLOCK__DECODE_RELEASE,  /* the same, plus 3 or 6 for a wake-up */
-    REDLOCK__DECODE_PROPOSAL, /* a fencing token: OURS; -1: OTHER_OWNER */
-    REDLOCK__DECODE_COMMIT,   /* 1: OURS; 0 or -1: FREE */
+    REDLOCK__DECODE_PROPOSAL, /* a fencing token and a lower number: OURS; nil: OTHER_OWNER */
     REDLOCK__DECODE_TTL,      /* -2: FREE; any other integer: OTHER_OWNER */
     REDLOCK__DECODE_VALUE,    /* nil: FREE; a string: OTHER_OWNER, until the caller compares it */
     REDLOCK__DECODE_PAGE,     /* a string: OURS */
@@ -120,7 +117,6 @@ enum redlock__info_kind {
     REDLOCK__INFO_KEYSPACE, /* has no fields, only an error */
     REDLOCK__INFO_MARKER,   /* marker.h */
     REDLOCK__INFO_CLOCK,
-    REDLOCK__INFO_FENCE_STATE, /* epoch record and high-water mark (fence.h) */
     REDLOCK__INFO_KINDS
 };
 
@@ -134,8 +130,8 @@ enum {
 
 enum {
     REDLOCK__MAX_WORDS = 10,
-    REDLOCK__MAX_TEXTS = 3,
-    REDLOCK__MAX_NUMBERS = 2
+    REDLOCK__MAX_TEXTS = 2,
+    REDLOCK__MAX_NUMBERS = 4
 };
 
 struct redlock__command_spec {
@@ -179,10 +175,6 @@ struct redlock__bytes redlock__bytes_copy(const struct redlock__bytes *bytes);
 /* Free an encoded request and leave `bytes` empty. */
 void redlock__bytes_free(struct redlock__bytes *bytes);
 
-enum {
-    REDLOCK__FENCE_REPLY_NO_EPOCH = -2 /* fence_acquire.lua did not find the epoch record */
-};
-
 /* The scripts in src/proto/scripts/, without comments and indentation. */
 extern const char redlock__extend_script[];
 extern const char redlock__release_script[];
@@ -192,7 +184,6 @@ extern const char redlock__scan_script[];
 extern const char redlock__marker_script[];
 extern const char redlock__fence_acquire_script[];
 extern const char redlock__fence_commit_script[];
-extern const char redlock__fence_recover_script[];
 
 /* What a release did for waiting clients. */
 enum redlock__wakeup {
@@ -201,12 +192,19 @@ enum redlock__wakeup {
     REDLOCK__WAKEUP_FAILED
 };
 
+/* What a node has returned with its grant of a fenced lock. */
+struct redlock__proposal {
+    int64_t token;    /* 0 if there is no proposal */
+    int64_t previous; /* the node's counter before the grant */
+};
+
 /* A decoded reply. */
 struct redlock__reply {
-    redlock_vote vote;               /* OURS, FREE, OTHER_OWNER or ERROR */
-    redlock_refusal refusal;         /* NONE unless the server sent an error */
-    int64_t value;                   /* the reply, if it is an expected integer */
-    enum redlock__wakeup wakeup;     /* set by release_wake.lua */
+    redlock_vote vote;                 /* OURS, FREE, OTHER_OWNER or ERROR */
+    redlock_refusal refusal;           /* NONE unless the server sent an error */
+    int64_t value;                     /* the reply, if it is an expected integer */
+    struct redlock__proposal proposal; /* set by fence_acquire.lua */
+    enum redlock__wakeup wakeup;       /* set by release_wake.lua */
     bool primary_down;               /* SENTINEL MASTER: the Sentinel considers the primary down */
     bool lacks_quorum;               /* SENTINEL MASTER: it knows fewer Sentinels than its quorum */
     struct redlock__permits present; /* the keys that MGET has found, counting from 1 */

@@ -39,6 +39,8 @@ static const struct {
     {"MOVED ", "", REDLOCK_REFUSAL_MOVED},
     {"ASK ", "", REDLOCK_REFUSAL_ASK},
     {"CLUSTERDOWN ", "", REDLOCK_REFUSAL_CLUSTER_DOWN},
+    {"CLOCKSKEW ", "", REDLOCK_REFUSAL_CLOCK_SKEW},
+    {"BADCOUNTER ", "", REDLOCK_REFUSAL_BAD_COUNTER},
     /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
     {"", ": WRONGTYPE ", REDLOCK_REFUSAL_WRONG_TYPE},
     {"", "-READONLY ", REDLOCK_REFUSAL_REPLICA},

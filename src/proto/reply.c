@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "proto/command.h"
-#include "proto/fence.h"
 #include "proto/topology.h"
 #include "util/hash.h"
 
@@ -72,13 +71,18 @@ static redlock_vote decode_integer(const struct redisReply *reply, const redlock
 /* Return the vote for a reply from fence_acquire.lua. */
 static redlock_vote decode_proposal(const struct redisReply *reply)
 {
-    bool in_range = reply->integer > 0 && reply->integer <= REDLOCK__FENCE_MAX;
+    const struct redisReply *token, *previous;
 
-    if (reply->type != REDIS_REPLY_INTEGER)
-        return REDLOCK_VOTE_ERROR;
-    if (reply->integer == -1)
+    if (reply->type == REDIS_REPLY_NIL)
         return REDLOCK_VOTE_OTHER_OWNER;
-    return in_range ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
+    if (reply->type != REDIS_REPLY_ARRAY || reply->elements != 2)
+        return REDLOCK_VOTE_ERROR;
+    token = reply->element[0];
+    previous = reply->element[1];
+    if (token->type != REDIS_REPLY_INTEGER || previous->type != REDIS_REPLY_INTEGER)
+        return REDLOCK_VOTE_ERROR;
+    return previous->integer >= 0 && previous->integer < token->integer ? REDLOCK_VOTE_OURS
+                                                                        : REDLOCK_VOTE_ERROR;
 }
 
 /* Return FREE for a nil reply, `vote` for a reply of the given type, and otherwise ERROR. */
@@ -102,7 +106,6 @@ static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redi
         REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
     static const redlock_vote extend[] = {REDLOCK_VOTE_OTHER_OWNER, REDLOCK_VOTE_FREE,
                                           REDLOCK_VOTE_OURS};
-    static const redlock_vote commit[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
     static const redlock_vote native[] = {REDLOCK_VOTE_FREE, REDLOCK_VOTE_OURS};
 
     switch (decoder) {
@@ -120,8 +123,6 @@ static redlock_vote decode_vote(enum redlock__decoder decoder, const struct redi
         return DECODE_INTEGER(release, -1);
     case REDLOCK__DECODE_PROPOSAL:
         return decode_proposal(reply);
-    case REDLOCK__DECODE_COMMIT:
-        return DECODE_INTEGER(commit, -1);
     case REDLOCK__DECODE_TTL:
         if (reply->type == REDIS_REPLY_INTEGER && reply->integer == -2)
             return REDLOCK_VOTE_FREE;
@@ -228,20 +229,6 @@ static void describe_login_failure(struct redlock__reply *decoded, const struct 
                        explain_login_failure(decoded->refusal));
 }
 
-/* Set decoded->text for an error or unexpected reply. If a fenced acquire found the node's fencing
- * state missing, also set decoded->value to REDLOCK__FENCE_REPLY_NO_EPOCH. */
-static void decode_error(enum redlock__command command, const struct redisReply *reply,
-                         struct redlock__reply *decoded)
-{
-    if (command != REDLOCK__CMD_FENCE_ACQUIRE || reply->type != REDIS_REPLY_INTEGER ||
-        reply->integer != REDLOCK__FENCE_REPLY_NO_EPOCH) {
-        describe_error(decoded, reply);
-        return;
-    }
-    decoded->value = REDLOCK__FENCE_REPLY_NO_EPOCH;
-    (void)snprintf(decoded->text, sizeof decoded->text, "the node has just lost its fencing state");
-}
-
 /* Return the string at `index` in an array reply, or "" if there is none. */
 static const char *element_text(const struct redisReply *reply, size_t index)
 {
@@ -267,6 +254,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
     decoded->vote = REDLOCK_VOTE_ERROR;
     decoded->refusal = REDLOCK_REFUSAL_NONE;
     decoded->value = 0;
+    decoded->proposal = (struct redlock__proposal){0};
     decoded->page = NULL;
     decoded->page_len = 0;
     decoded->wakeup = REDLOCK__WAKEUP_NONE;
@@ -281,7 +269,7 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
     if (decoded->vote == REDLOCK_VOTE_ERROR && command == REDLOCK__CMD_AUTH) {
         describe_login_failure(decoded, reply);
     } else if (decoded->vote == REDLOCK_VOTE_ERROR) {
-        decode_error(command, reply, decoded);
+        describe_error(decoded, reply);
     } else if (command == REDLOCK__CMD_CLUSTER_NODES && reply->str != NULL &&
                redlock__map_is_oversized(reply->str)) {
         decoded->vote = REDLOCK_VOTE_ERROR;
@@ -291,6 +279,9 @@ void redlock__decode_reply(enum redlock__command command, const struct redisRepl
     } else if (decoder == REDLOCK__DECODE_PAGE) {
         decoded->page = reply->str;
         decoded->page_len = reply->len;
+    } else if (decoder == REDLOCK__DECODE_PROPOSAL && decoded->vote == REDLOCK_VOTE_OURS) {
+        decoded->proposal.token = reply->element[0]->integer;
+        decoded->proposal.previous = reply->element[1]->integer;
     } else if (decoder == REDLOCK__DECODE_RELEASE) {
         decoded->wakeup = (enum redlock__wakeup)((reply->integer + 1) / 3);
     } else if (decoder == REDLOCK__DECODE_POPPED && decoded->vote == REDLOCK_VOTE_OURS) {

@@ -273,24 +273,6 @@ static bool parse_marker(struct redlock__server_info *info, const redisReply *re
     return true;
 }
 
-/* Store the epoch record (the member) and the high-water mark (the score) from ZRANGE. */
-static bool parse_fence_state(struct redlock__server_info *info, const redisReply *reply,
-                              int64_t sent_ns)
-{
-    info->high_water = -1;
-    info->fence_sent_ns = sent_ns;
-    info->epoch_text[0] = '\0';
-    if (reply->type != REDIS_REPLY_ARRAY || (reply->elements != 0 && reply->elements != 2))
-        return false;
-    if (reply->elements == 0)
-        return true;
-    if (!is_string(reply->element[0]) || !is_string(reply->element[1]) ||
-        !redlock__fence_parse(reply->element[1]->str, &info->high_water))
-        return false;
-    (void)snprintf(info->epoch_text, sizeof info->epoch_text, "%s", reply->element[0]->str);
-    return true;
-}
-
 /* Parse a TIME reply into info->sample. */
 static bool parse_time(struct redlock__server_info *info, const redisReply *reply, int64_t sent_ns,
                        int64_t read_ns)
@@ -324,8 +306,6 @@ static bool parse_info(struct redlock__server_info *info, enum redlock__info_kin
         return parse_marker(info, reply, sent_ns, read_ns);
     case REDLOCK__INFO_CLOCK:
         return parse_time(info, reply, sent_ns, read_ns);
-    case REDLOCK__INFO_FENCE_STATE:
-        return parse_fence_state(info, reply, sent_ns);
     case REDLOCK__INFO_KEYSPACE:
     case REDLOCK__INFO_KINDS:
         break;
@@ -338,11 +318,9 @@ static bool keeps_previous_value(enum redlock__command command, redlock_refusal 
 {
     switch (command) {
     case REDLOCK__CMD_WRITE_MARKER:
-    case REDLOCK__CMD_FENCE_RECOVER:
         return true; /* a failed write changes nothing */
     case REDLOCK__CMD_INFO_REPLICATION:
     case REDLOCK__CMD_READ_MARKER:
-    case REDLOCK__CMD_FENCE_STATE:
     case REDLOCK__CMD_TIME:
         return false; /* only a fresh value rules out a promotion, a flush or a clock jump */
     default:
@@ -367,8 +345,6 @@ void redlock__server_info_update(struct redlock__server_info *info, enum redlock
         return;
     if (command == REDLOCK__CMD_WRITE_MARKER)
         info->marker_write_error = error;
-    if (command == REDLOCK__CMD_FENCE_RECOVER)
-        info->epoch_write_error = error;
     if (reply->type == REDIS_REPLY_ERROR && keeps_previous_value(command, error.refusal))
         return;
     info->known[kind] = parse_info(info, kind, reply, sent_ns, read_ns);

@@ -11,7 +11,6 @@
 #include <stdint.h>
 
 #include "proto/command.h"
-#include "proto/fence.h"
 #include "proto/marker.h"
 #include "redlock_monitor.h"
 
@@ -63,10 +62,6 @@ struct redlock__server_info {
     char marker_text[REDLOCK__MARKER_LEN];     /* "" if there is no marker */
     struct redlock__clock_sample marker_clock; /* the server's clock as it returned marker_text */
     struct redlock__info_error marker_write_error; /* from the last write of the marker */
-    char epoch_text[REDLOCK__EPOCH_LEN];           /* epoch record, or "" if there is none */
-    int64_t high_water;                            /* -1 if there is no epoch record */
-    int64_t fence_sent_ns;                        /* local time of the last answered query for it */
-    struct redlock__info_error epoch_write_error; /* from the last write of the epoch */
 };
 
 /* Update `info` from the reply to `command`. Besides the results of queries, record errors that

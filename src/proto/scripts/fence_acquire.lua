@@ -1,34 +1,33 @@
 -- Acquires a fenced lock and proposes a fencing token. See "Fencing" in docs/protocol.md.
 --
 -- KEYS[1]  lock key
--- KEYS[2]  counter of the lock key
--- KEYS[3]  epoch record and high-water mark
+-- KEYS[2]  counter of the key's hash slot
 -- ARGV[1]  the owner's random value
 -- ARGV[2]  TTL in milliseconds
--- ARGV[3]  lowest fencing token to propose
--- ARGV[4]  expected epoch record
+-- ARGV[3]  highest acceptable token
+-- ARGV[4]  optional: the client's Unix time in microseconds
+-- ARGV[5]  optional: by how many microseconds the server's time may differ from it
 --
--- Returns the proposal, -1 if the lock is held, or -2 if the node lacks the epoch record.
+-- Returns {proposal, previous counter}, or nil if the lock is held. Every error precedes the first
+-- write, so it leaves no lock behind.
 
--- All reads come before the first write, so a key of the wrong type leaves no lock behind.
-local high_water = redis.call('ZSCORE', KEYS[3], ARGV[4])
-if not high_water then
-    return -2
+local time = redis.call('TIME')
+local now = time[1] * 1e6 + time[2]
+if ARGV[4] and math.abs(now - ARGV[4]) > tonumber(ARGV[5]) then
+    return redis.error_reply(string.format(
+        'CLOCKSKEW the Unix time is %.3f on the node and %.3f on the client', now / 1e6, ARGV[4] / 1e6))
 end
-local counter = redis.call('ZSCORE', KEYS[2], 'n') or high_water
-local proposal = math.max(counter + 1, tonumber(ARGV[3]))
 
--- A failed attempt must not raise the counter, or the holder's fencing commit could fail.
+local counter = redis.call('GET', KEYS[2]) or '0'
+local previous = tonumber(counter:match('^%d+$')) or math.huge
+local proposal = math.max(previous + 1, now)
+if proposal > tonumber(ARGV[3]) then
+    return redis.error_reply('BADCOUNTER ' .. KEYS[2] .. ' is ' .. counter:sub(1, 20):gsub('%W', '?'))
+end
+
 if not redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) then
-    return -1
+    return nil
 end
-
--- Tokens have 16 digits, so do not rely on an implicit conversion to a string.
-local score = string.format('%.0f', proposal)
-redis.call('ZADD', KEYS[2], score, 'n')
--- Any expiry is safe, because the high-water mark stands in for a missing counter.
-redis.call('PEXPIRE', KEYS[2], '60000')
-if proposal > tonumber(high_water) then
-    redis.call('ZADD', KEYS[3], score, ARGV[4])
-end
-return proposal
+-- Lua's default conversion to a string keeps only 14 digits.
+redis.call('SET', KEYS[2], string.format('%.0f', proposal))
+return {proposal, previous}
