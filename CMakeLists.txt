@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.18)
-project(redlock VERSION 0.2.0 DESCRIPTION "Distributed lock over independent Redis or Valkey servers" LANGUAGES C)
+project(redlock VERSION 0.3.0 DESCRIPTION "Distributed lock over independent Redis or Valkey servers" LANGUAGES C)
 
 if(CMAKE_SOURCE_DIR STREQUAL PROJECT_SOURCE_DIR)
     set(top_level ON)
@@ -89,6 +89,7 @@ embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 add_library(redlock_objects OBJECT
     src/api/acquire_all.c
     src/api/cancel.c
+    src/api/cli.c
     src/api/client.c
     src/api/dispatch.c
     src/api/driver.c
@@ -96,7 +97,6 @@ add_library(redlock_objects OBJECT
     src/api/inspect.c
     src/api/lock.c
     src/api/outcome.c
-    src/api/permit.c
     src/config/options.c
     src/config/tls_options.c
     src/config/uri.c
@@ -159,7 +159,7 @@ endif()
 
 # redlock follows BUILD_SHARED_LIBS. redlock_static always links statically.
 add_library(redlock $<TARGET_OBJECTS:redlock_objects>)
-set_target_properties(redlock PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0.2)
+set_target_properties(redlock PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0.3)
 set(libraries redlock)
 if(BUILD_SHARED_LIBS)
     add_library(redlock_static STATIC $<TARGET_OBJECTS:redlock_objects>)

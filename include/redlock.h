@@ -2,114 +2,60 @@
  * @file
  * libredlock: distributed locks on one or more independent Redis or Valkey servers.
  *
- * The library implements the Redlock algorithm from "Distributed Locks with Redis",
- * https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/. Each server is called a
- * node. A lock is held while a quorum of the nodes, normally a majority, stores its key.
+ * Most programs need only the first four functions: redlock_client_new(), redlock_acquire(),
+ * redlock_release() and redlock_client_free(). Health and statistics are in redlock_monitor.h, and
+ * administration is in redlock_admin.h.
  *
- * Most programs need only redlock_client_new(), redlock_acquire(), redlock_release() and
- * redlock_client_free(), which come first in this header. Health, inspection and statistics
- * are in redlock_monitor.h, and administration is in redlock_admin.h.
+ * @par Locks
+ * The library implements the Redlock algorithm,
+ * https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/. Each server is a node,
+ * and a lock is held while a quorum of the nodes, normally a majority, stores its key. The nodes
+ * delete the key when its time to live (TTL) ends. The owner stops relying on it slightly earlier,
+ * at the lock's deadline. The time until then is the lock's validity.
+ *
+ * Locks are advisory, and are not reentrant: even the owner finds its key busy.
  *
  * @par Guarantee
- * While redlock_is_held() returns 1, no other client can acquire the lock. Check your deployment
- * against the assumptions of this guarantee, which docs/safety.md explains in full. The main ones
- * are:
- * - No node loses the lock's key early.
- * - No node's clock jumps.
- * - The clocks of the client and the nodes run at nearly the same rate (within 1% by default; see
- *   `drift_ppm`).
+ * While redlock_is_held() returns 1, no other client can acquire the lock, provided that:
+ * - no node loses the key early, as in a restart, a failover or an eviction;
+ * - no node's clock jumps forward, or runs faster than `drift_ppm` allows.
  *
- * @par Deadline and validity
- * The nodes delete a lock's key when its time to live (TTL) ends. The client stops trusting the
- * lock slightly earlier, at its deadline, to allow for the duration of the request and for clock
- * drift. The time until the deadline is called the validity. To hold a lock for longer, extend it
- * with redlock_extend(), or set the `renew` option to have the library do that in the background.
- *
- * @par Standard and strict mode
- * Standard mode, the default, is the published algorithm and needs no setup. Its weakness is a node
- * that restarts without its data: that node has forgotten its locks, and can grant them to a second
- * owner. Strict mode keeps such a node from granting locks until the forgotten ones have expired.
- * That period is called a quarantine. To select strict mode, set the `max_ttl_ms` option.
- *
- * @par Limits
- * - A lock expires even if its owner is paused, for example by SIGSTOP, swapping or a VM migration,
- *   and the library cannot stop your code. Check redlock_is_held() before important steps. To learn
- *   of an expiry in advance, set the `min_validity_ms` option.
- * - A write that is in flight when the lock expires still arrives, possibly after the writes of the
- *   next owner. If that could corrupt data, send a fencing token with each write; see
- *   redlock_fencing_token().
- * - If a node evicts a lock's key, or another program deletes it, the lock can get a second owner
- *   in either mode. Use servers with `maxmemory-policy noeviction`.
- * - Servers expire keys by their wall clock, so a forward jump of that clock ends a lock early.
- *   Configure your time service to correct clocks gradually. If the server permits the TIME
- *   command, the owner notices a jump within about a second, but another client can acquire the
- *   lock in the meantime.
- * - Locks are advisory: they exclude only programs that take the same lock. Take it in every
- *   program that uses the protected resource.
- * - Locks are not reentrant: a thread that acquires a key that it already holds finds it busy. If a
- *   nested function needs the lock, pass it the handle.
- * - The order in which waiters get a lock is not guaranteed, so never rely on it for correctness.
- *   They are normally served in order of arrival, and all waiters of one client share one place in
- *   that order. An expiry, a reconnection or a release by another library can change the order.
- * - A client keeps its place among the waiters for at most 16 keys at a time. To wait in order for
- *   more keys, spread them over several clients.
+ * Strict mode, which `max_ttl_ms` selects, also covers restarts that lose data. Nothing can stop a
+ * paused process from writing after its deadline. If that would corrupt data, see
+ * redlock_fencing_token(). docs/safety.md has all assumptions.
  *
  * @par Results
- * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK (0) or a negative
- * ::redlock_result. Any such function may return REDLOCK_ERR_ARGUMENT for an invalid argument, such
- * as a NULL handle, or REDLOCK_ERR_FORKED if a child process uses its parent's client. To get a
- * message that explains a failure, pass a ::redlock_error. Other outputs are unchanged after a
- * failure.
+ * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK or a negative
+ * ::redlock_result, and any of them may return REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED. A
+ * failure fills the ::redlock_error and the per-node results, if you pass them, and leaves other
+ * outputs unchanged.
  *
- * @par Threads
- * Any thread may use a client and its locks, so one client is enough for a process. Releasing or
- * detaching a lock frees its handle, so do not do that while another thread uses the lock. The
- * lock's own callback is the exception: the handle stays valid until that callback returns.
+ * @par Threads and signals
+ * Threads may share a client and its locks. Releasing or detaching a lock frees it, so no other
+ * thread may be using it then, except its own callback. A thread that acquires, extends and
+ * releases locks needs a stack of 32 KB, or 64 KB with TLS.
  *
- * In a signal handler, call only redlock_cancel(), because no other function of the library is
- * async-signal-safe. The library's threads, named `redlock-io`, `redlock-events` and `redlock-dns`,
- * block all signals, so they never run your handlers.
- *
- * If you create threads with small stacks, avoid an overflow by leaving 64 KB for a call into the
- * library, and 32 KB more for a ::redlock_error that is a local variable.
+ * Only redlock_cancel() is async-signal-safe. The library's threads (`redlock-io`,
+ * `redlock-events` and `redlock-dns`) block all signals.
  *
  * @par Blocking
- * To decide whether a call is safe on a thread that must stay responsive, read its description,
- * which states how long it can block. "Does not block" means that it waits neither for the network
- * nor for a callback. The bounds exclude time during which the process is not scheduled.
- *
- * To make calls fail sooner when nodes do not respond, lower the two timeouts that bound most
- * calls:
- * - The connect timeout is the `connect_timeout_ms` option, one second by default.
- * - The node timeout is the time allowed for one reply, which the `node_timeout_ms` option sets. By
- *   default it is a twentieth of the lock's TTL, but at least 20 ms and at most 500 ms. For calls
- *   that involve no lock, the default is computed from `max_ttl_ms` in strict mode, and is 500 ms
- *   in standard mode.
- *
- * If you set the `replicas` option, some calls block for longer, because they wait for the replicas
- * to acknowledge a write. Add one node timeout and `replica_timeout_ms` to the documented blocking
- * time of an extend, a detach, or an acquire whose `wait_ms` is 0.
- *
- * @par Units
- * The name of a time or a rate ends in its unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million).
- * Absolute times use CLOCK_BOOTTIME on Linux, which includes suspend, and CLOCK_MONOTONIC
- * elsewhere, so compare a deadline only with that clock and never with the time of day.
+ * Each function states how long it can block, in terms of the connect timeout
+ * (`connect_timeout_ms`) and the node timeout (`node_timeout_ms`). Time during which the process
+ * is not scheduled does not count. "Does not block" means that the function waits neither for the
+ * network nor for a callback.
  *
  * @par Fork
- * A client belongs to the process that created it, so a child process must create its own after
- * fork(). In the child, inherited locks read as not held, and calls return REDLOCK_ERR_FORKED.
- * Freeing the inherited client there closes its descriptors and does not affect the parent's locks.
+ * Create a process's first client after its last fork(), unless the child only calls exec(). In a
+ * child, inherited locks read as not held, and calls on them or their client return
+ * REDLOCK_ERR_FORKED. A new client may hang there, and the inherited one must not be freed.
+ *
+ * @par Units
+ * Names end in their unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million). Absolute times use
+ * CLOCK_BOOTTIME on Linux, and CLOCK_MONOTONIC elsewhere.
  *
  * @par Compatibility
- * Later versions may add values to any enum, so give your switch statements a default case.
- *
- * You need not recompile when a later version appends fields to a struct, because the inline
- * functions in the headers tell the library the size of your structs. For the same reason, a struct
- * that is only an output needs no initializer. Any struct may grow, except ::redlock_error and
- * ::redlock_node_result, which have reserved space instead.
- *
- * If you write a binding for another language, call the exported `*_sized` functions in place of
- * the inline ones, and pass the size of your struct. Other programs need not call them directly.
+ * Later versions may add values to any enum. Structs keep their size, and new fields take the place
+ * of their `reserved` bytes.
  */
 #ifndef REDLOCK_H
 #define REDLOCK_H
@@ -131,12 +77,7 @@ extern "C" {
 
 /* ---- Acquiring and releasing a lock -------------------------------------- */
 
-/**
- * The connections to a set of nodes.
- *
- * A client has one background thread for renewals and one for callbacks. Create it once with
- * redlock_client_new(), and share it between threads and locks.
- */
+/** The connections to a set of nodes, with one thread for renewals and one for callbacks. */
 typedef struct redlock_client redlock_client;
 
 /** One acquisition of a lock. Releasing or detaching it frees the handle. */
@@ -150,71 +91,42 @@ typedef struct redlock_error redlock_error;
 /**
  * Create a client and start connecting in the background.
  *
- * Each URI names one node, in one of these forms:
- * - `redis://[[user][:password]@]host[:port][/database]`, with an IPv6 host in brackets
- * - `rediss://...`, the same with TLS
- * - `valkey://...` and `valkeys://...`, other names for those two
- * - `host:port`, short for `redis://host:port`
- * - `redis[s]+sentinel://[[user][:password]@]host[:port]/service[/database][?parameters]`, for a
- *   primary that is found through Redis Sentinel
- * - `unix://[[user][:password]@]/path[?db=database]`
+ * One client serves a whole process. It owns its connections, and reconnects by itself. The call
+ * succeeds even if no node is reachable; to find out, call redlock_wait_ready().
  *
- * Percent-encode special characters, including commas and spaces, in a URI's user, password and
- * path, so that they are not read as separators.
+ * Each URI names one node, and every client must list the same nodes:
+ * - A server: `redis://[[user][:password]@]host[:port][/database]`, `host:port`, or
+ *   `unix://[[user][:password]@]/path[?db=database]`.
+ * - A Redis Cluster: the `redis://` URI of any member, with up to 15 more as
+ *   `?addr=host[:port]&addr=...`. Strict mode is not available.
+ * - A Sentinel service: `redis+sentinel://[[user][:password]@]host[:port]/service[/database]`,
+ *   with up to six more Sentinels as `?addr=...`. The port defaults to 26379. The user and password
+ *   are the primary's; `sentinel_user=` and `sentinel_password=` give those of the Sentinels. The
+ *   URI after a `sentinel_password=` must have a scheme.
+ * - A proxy such as twemproxy: its `redis://` URI with `?proxy=1`.
  *
- * If a URI names a proxy such as twemproxy, append `?proxy=1`. The client then sends only commands
- * that have a key, because such a proxy cannot forward others.
+ * For TLS, write `rediss` in place of `redis`. `valkey://` and `valkeys://` are synonyms of
+ * `redis://` and `rediss://`. Put an IPv6 host in brackets, and percent-encode special characters,
+ * including commas and spaces, in a user, password or path.
  *
- * To lock on a primary that Sentinel manages, use a `redis+sentinel://` URI. Its host is a
- * Sentinel, with 26379 as the default port, and the user and password are those of the primary. TLS
- * applies to the Sentinels and the primary alike. The URI takes the following parameters, joined
- * with `&`:
- * - `addr=host[:port]` adds another Sentinel, and may be given up to six times.
- * - `sentinel_user=` and `sentinel_password=` give the credentials of the Sentinels. If a URI has
- *   `sentinel_password`, write the next URI in the list with its scheme, such as `redis://`, so
- *   that it cannot be mistaken for a part of the password.
- *
- * List at least three Sentinels in a Sentinel URI, because one may name the old primary after a
- * failover. The client uses the primary that most of them name, so two up-to-date Sentinels
- * overrule an outdated one. To count, they must answer within half of `connect_timeout_ms`, so set
- * that option to more than twice the time that a Sentinel can take to answer.
- *
- * For a Redis Cluster, give one `redis://` URI with the address of any member. The client finds the
- * other members, and sends each key to its shard, so keys need no hash tags. To be able to start
- * while that member is down, add up to 15 more as `?addr=host[:port]&addr=...`.
- *
- * On a Redis Cluster, leave `max_ttl_ms` at 0, because strict mode is not supported there.
- *
- * The client does not monitor a cluster's members for restarts or clock jumps. To learn soon that a
- * shard has lost a lock's key, set the `renew` option, because each renewal checks the key. Without
- * that option, the loss shows only when the lock is extended, verified or released.
- *
- * A whole Sentinel service or cluster counts as one node. Its replication is asynchronous, so a
- * failover can lose a lock and admit a second owner. To guard against that, set the `replicas`
- * option, which makes each acquire and extend wait for the replicas.
- *
- * Behind Sentinel, set `renew` on locks that should survive a failover. The client looks for a
- * lock's key on the new primary only if the lock has that option. For any other lock, it assumes
- * that the node has lost the key.
+ * A failover of a cluster or a Sentinel service can give a lock two owners. Read
+ * docs/sentinel-and-cluster.md before you use either.
  *
  * Thread-safe. Reads the TLS files, but does not wait for the network.
  *
- * @param uris     URIs of independent servers, separated by commas or whitespace.
- * @param options  Options, or NULL for the defaults. The struct and all strings are copied.
- * @param client   Receives the client, which the caller frees with redlock_client_free().
+ * @param uris     The nodes, separated by commas or whitespace.
+ * @param options  Options, or NULL for the defaults. The struct and its strings are copied.
+ * @param client   Receives the client. Free it with redlock_client_free().
  * @param error    Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK                 The client was created, even if no node is reachable. Call
- *                                    redlock_wait_ready() to find out whether it can lock.
- * @retval REDLOCK_ERR_ARGUMENT       A URI or an option is invalid, or a TLS file is unusable.
+ * @retval REDLOCK_OK                 The client was created.
+ * @retval REDLOCK_ERR_ARGUMENT       A URI, an option or a TLS file is invalid.
  * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice.
- * @retval REDLOCK_ERR_UNSUPPORTED    TLS was requested from a build without it, the program
- *                                    contains an incompatible hiredis, or an option of a newer
- *                                    library version is set.
- * @retval REDLOCK_ERR_LIMIT          There are more than REDLOCK_MAX_NODES nodes, or a text such as
- *                                    the prefix or the password is too long.
- * @retval REDLOCK_ERR_MEMORY         The client could not be allocated.
- * @retval REDLOCK_ERR_SYSTEM         The system refused a thread, a descriptor or random bytes, or
- *                                    its TLS trust store could not be loaded.
+ * @retval REDLOCK_ERR_UNSUPPORTED    The build lacks TLS, the program has an incompatible hiredis,
+ *                                    or the options' `reserved` bytes are not zero.
+ * @retval REDLOCK_ERR_LIMIT          There are too many nodes, or a string is too long.
+ * @retval REDLOCK_ERR_MEMORY         An allocation failed.
+ * @retval REDLOCK_ERR_SYSTEM         A thread, a descriptor, random bytes or the TLS trust store
+ *                                    is unavailable.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
                                                     const redlock_options *options,
@@ -223,23 +135,17 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
 /**
  * Acquire a lock.
  *
- * Sends `SET key value NX PX ttl` with a random value to all nodes in parallel, and succeeds once a
- * quorum has granted it. The lock is valid for the TTL, minus the elapsed time and an allowance for
- * clock drift. After a failure there is nothing to release: if some nodes did set the key, the
- * library deletes it there in the background.
+ * Sets `key` to a random value on all nodes at once, with `SET NX PX`, and succeeds as soon as a
+ * quorum has done so. After a failure there is nothing to release.
  *
- * By default, the call makes one attempt and the lock is not renewed. Set the `wait_ms` option to
- * wait for a busy lock, and `renew` for work that may take longer than the TTL.
- *
- * Thread-safe. Not available with `external_loop`. The longest blocking time depends on `wait_ms`:
- * - With a wait, it is `wait_ms`.
- * - Without a wait, it is the connect timeout plus one node timeout. The `fence` option can add a
- *   second node timeout, because storing the fencing token may take another round of requests.
+ * By default, the call makes one attempt and the lock is not renewed. Set `wait_ms` to wait for a
+ * busy lock, and `renew` if the work may outlast the TTL.
  *
  * @code
  * redlock_error error;
  * redlock_lock *lock;
- * int rc = redlock_acquire(client, "job", 30000, NULL, &lock, &error);
+ * int rc = redlock_acquire(client, "lock:job", 10000,
+ *                          &(redlock_lock_options){.wait_ms = 30000, .renew = 1}, &lock, &error);
  *
  * if (rc == REDLOCK_OK) {
  *     run_job();
@@ -249,44 +155,37 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  *     fprintf(stderr, "%s\n", error.message);
  * @endcode
  *
+ * Thread-safe. Not available with `external_loop`. Blocks for at most `wait_ms`. Without a wait,
+ * blocks for at most the connect timeout plus one node timeout, or plus two with `fence`.
+ *
  * @param client   A client.
- * @param key      The key, which is copied. It must not start with "libredlock:". For a binary key,
- *                 set the `key_len` option.
- * @param ttl_ms   Milliseconds until the nodes delete the key, unless the lock is extended.
- * @param options  Options, or NULL for one attempt without renewal. They are copied.
- * @param lock     Receives the handle on success. The caller must pass it to redlock_release() or
- *                 redlock_detach().
+ * @param key      The lock's name, which is copied. It is a Redis key of its own, so do not pass
+ *                 the key of the data that you protect. It must not start with "libredlock:". For
+ *                 a binary name, set `key_len`.
+ * @param ttl_ms   How long the lock lasts unless it is extended, and so how long others wait if
+ *                 you crash. It counts from the successful attempt, not from the start of a wait.
+ * @param options  Options, which are copied, or NULL for the defaults.
+ * @param lock     Receives the handle. Pass it to redlock_release() or redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK                 The lock is held.
  * @retval REDLOCK_BUSY               Another owner holds the lock or is acquiring it.
- * @retval REDLOCK_NO_QUORUM          Too few nodes gave a usable reply. The error message gives
- *                                    each node's reason.
- * @retval REDLOCK_QUARANTINED        Too many nodes may have lost data recently, and grant no locks
- *                                    for now. Try again after the time that the error message
- *                                    gives.
- * @retval REDLOCK_EXPIRED            The nodes replied so late that no validity was left. Try
- *                                    again, with a longer TTL if this recurs.
- * @retval REDLOCK_TIMED_OUT          `wait_ms` has passed. A waiting call retries after the four
- *                                    failures above instead of returning them, and
- *                                    redlock_error::cause has the last one.
- * @retval REDLOCK_ERR_AUTH           Rejected credentials prevent a quorum. A wait also ends with
- *                                    this result if ACL rules deny the commands that it needs.
- * @retval REDLOCK_CANCELLED          redlock_cancel() was called on the `cancel` option's handle.
- * @retval REDLOCK_ERR_ARGUMENT       The key or an option is invalid, the TTL is too short to leave
- *                                    any validity, or the TTL or `min_hold_ms` exceeds the maximum
- *                                    TTL.
- * @retval REDLOCK_ERR_MISCONFIGURED  The error message tells which of these to correct:
- *                                    - A server is listed twice.
- *                                    - Too many URIs name an unsuitable server, such as a replica,
- *                                      or a database or Sentinel service that does not exist.
- *                                    - `fence` is set, but redlock_initialize_nodes() has not been
- *                                      run for these nodes.
- * @retval REDLOCK_ERR_STATE          The client has the `read_only` or `external_loop` option.
- * @retval REDLOCK_ERR_UNSUPPORTED    `fence` is set on a client with `replicas`, or an option of a
- *                                    newer library version is set.
- * @retval REDLOCK_ERR_LIMIT          The client already has REDLOCK_MAX_LOCKS locks, including
- *                                    those whose keys are still being deleted.
- * @retval REDLOCK_ERR_MEMORY         The lock could not be allocated.
+ * @retval REDLOCK_NO_QUORUM          Too few nodes gave a usable reply.
+ * @retval REDLOCK_QUARANTINED        Too many nodes may have lost data. The message says when to
+ *                                    try again.
+ * @retval REDLOCK_EXPIRED            The replies came so late that no validity was left.
+ * @retval REDLOCK_TIMED_OUT          `wait_ms` has passed. A wait retries after the four failures
+ *                                    above, and redlock_error::cause has the last one.
+ * @retval REDLOCK_CANCELLED          redlock_cancel() was called on the `cancel` handle.
+ * @retval REDLOCK_ERR_AUTH           Rejected credentials prevent a quorum, or ACL rules deny a
+ *                                    command that a wait needs.
+ * @retval REDLOCK_ERR_ARGUMENT       The key or an option is invalid, the TTL leaves no validity,
+ *                                    or the TTL or `min_hold_ms` exceeds `max_ttl_ms`.
+ * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice, or too many nodes are unsuitable,
+ *                                    such as replicas.
+ * @retval REDLOCK_ERR_STATE          The client has `read_only` or `external_loop`.
+ * @retval REDLOCK_ERR_UNSUPPORTED    The options' `reserved` bytes are not zero.
+ * @retval REDLOCK_ERR_LIMIT          The client has REDLOCK_MAX_LOCKS locks.
+ * @retval REDLOCK_ERR_MEMORY         An allocation failed.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const char *key,
                                                  int64_t ttl_ms,
@@ -296,55 +195,37 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
 /**
  * Release a lock and free its handle, whatever the result.
  *
- * Deletes the key from every node on which it still has this lock's value, so another owner's lock
- * is never affected. If `min_hold_ms` has not passed yet, the key stays until then. The call does
- * not wait for slow nodes, whose keys are deleted in the background. It cancels a running
- * asynchronous operation of the lock.
+ * Deletes the key from every node on which it still has this lock's value, and cancels a running
+ * asynchronous operation of the lock. Slow nodes are served in the background. A lock that has
+ * expired or been lost must be released too. The result shows whether the lock lasted until now.
  *
- * Release a lock even if it has expired or been lost, because that frees the handle. Check the
- * result if you need to know whether the lock lasted until the end of your work.
- *
- * Any thread may call this, but no thread may use the handle afterwards, because it is freed. The
- * call blocks for at most one node timeout, except in these cases:
- * - While the client is connecting, it blocks for at most two node timeouts.
- * - For a lock from redlock_import(), it blocks for at most the connect timeout plus one node
- *   timeout.
- * - With `external_loop`, it does not block, and redlock_process() sends the requests.
+ * Any thread may call this. Blocks for at most one node timeout, or two while the client is
+ * connecting. For an imported lock, blocks for at most the connect timeout plus one node timeout.
+ * Does not block with `external_loop`.
  *
  * @param lock   A lock handle. NULL is harmless and returns REDLOCK_ERR_ARGUMENT.
  * @param error  Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK         A quorum of the nodes still had the lock.
  * @retval REDLOCK_EXPIRED    The lock had reached its deadline, so another owner may have run.
  * @retval REDLOCK_LOST       The nodes had lost the key, so another owner may have run.
- * @retval REDLOCK_NO_QUORUM  Too few nodes replied to confirm the release. Do not repeat the call:
- *                            the client retries by itself, and the keys expire with their TTL.
- * @retval REDLOCK_ERR_AUTH   Like REDLOCK_NO_QUORUM, but because nodes rejected the credentials.
+ * @retval REDLOCK_NO_QUORUM  Too few nodes confirmed the release. Do not repeat the call: the
+ *                            client retries by itself, and the keys expire with their TTL.
+ * @retval REDLOCK_ERR_AUTH   The same, because nodes rejected the credentials.
  * @retval REDLOCK_PENDING    With `external_loop`, the release has been queued.
  * @retval REDLOCK_ERR_STATE  A callback tried to release a lock that is already being released.
- * @return If the handle is from a redlock_start_acquire() that failed, there is no lock to release,
- *         and the call returns the result of that acquire.
+ * @return For the handle of a failed redlock_start_acquire(), the result of that acquire.
  */
 REDLOCK_API int redlock_release(redlock_lock *lock, redlock_error *error);
 
 /**
  * Finish pending releases, deliver the remaining callbacks and free the client.
  *
- * Release or detach every lock first. The call frees the handles of any remaining locks and stops
- * renewing them, but does not delete their keys, so other clients must wait until those expire.
+ * Locks that have not been released or detached are freed too, but their keys stay until they
+ * expire. No callback runs after this call.
  *
- * Free the client only when no other thread is using it. The call waits for the callbacks to
- * finish, so it would deadlock in a callback, or while you hold a mutex that a callback takes. No
- * callback runs after it returns.
- *
- * If you link the static library into a plugin that may be unloaded, link the plugin with
- * `-z nodelete`, which makes dlclose() keep its code. The library cannot interrupt its thread that
- * resolves a host name, so that thread may run the plugin's code after redlock_client_free() has
- * returned. CMake and `pkg-config --static` add the flag for you, and the shared library already
- * has it.
- *
- * Allow time for this call when your program shuts down. It blocks until the callbacks and the
- * releases begun by redlock_start_release() have finished, and then for at most `node_timeout_ms`
- * (500 ms unless set), so that slow nodes can delete the released keys.
+ * No other thread may be using the client. The call waits for the callbacks, so it would deadlock
+ * in a callback, or while you hold a mutex that a callback takes. It also waits for the releases
+ * begun by redlock_start_release(), and then for at most one node timeout for slow nodes.
  *
  * @param client  A client, or NULL.
  */
@@ -364,7 +245,7 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
 #define REDLOCK_MAX_LOCKS 1048576       /**< Locks per client, including pending deletions. */
 
 /* Buffer sizes in bytes, including the terminating NUL. */
-#define REDLOCK_MESSAGE_LEN 4096 /**< An error message. */
+#define REDLOCK_MESSAGE_LEN 1200 /**< An error message. */
 #define REDLOCK_TEXT_LEN 256     /**< A reason given for one node. */
 #define REDLOCK_ADDRESS_LEN 256  /**< A node's address. */
 #define REDLOCK_OWNER_LEN 128    /**< The value stored at a lock's key. */
@@ -381,9 +262,9 @@ REDLOCK_API void redlock_client_free(redlock_client *client);
 /**
  * The result of a call.
  *
- * Codes without `ERR` in their name occur in normal operation, so every program must handle them.
- * Codes with `ERR` mean that the program, its configuration or the system has a problem. To tell
- * the two apart, test `rc > REDLOCK_ERR_ARGUMENT`, which is true only for the first kind.
+ * Codes without `ERR` in their name occur in normal operation, and are greater than
+ * REDLOCK_ERR_ARGUMENT. The others mean that the program, its configuration or the system has a
+ * problem.
  */
 typedef enum redlock_result {
     REDLOCK_OK = 0,           /**< The call succeeded. */
@@ -451,61 +332,35 @@ typedef enum redlock_refusal {
 typedef struct redlock_node_result {
     /** The server that was asked, such as a cluster's member. It contains no credentials. */
     char address[REDLOCK_ADDRESS_LEN];
-    redlock_vote vote;             /**< The node's response. */
+    redlock_vote vote; /**< The node's response. */
+    /** The server's error in reply to this request. redlock_health() has those of connections. */
+    redlock_refusal refusal;
     int64_t elapsed_us;            /**< Time until the reply, or -1 if there was none. */
     char text[REDLOCK_TEXT_LEN];   /**< The server's error or another reason. May be empty. */
     int64_t remaining_ms;          /**< redlock_inspect() only: the key's TTL, or -1 for none. */
     char owner[REDLOCK_OWNER_LEN]; /**< redlock_inspect() only: as in ::redlock_inspection. */
-    /**
-     * The kind of error with which the server answered this request. If the node is down because it
-     * refused the connection or the login, redlock_health() has that error instead.
-     */
-    redlock_refusal refusal;
-    uint32_t reserved[9]; /**< Zero. Later versions may define these bytes. */
+    uint64_t reserved[5];          /**< Zero. */
 } redlock_node_result;
 
 /**
- * The details of one call.
- *
- * Declare one and pass its address to a call, and print `message` if the call fails. It needs
- * neither an initializer nor cleanup. Every call overwrites it, also on success, and keeps no
- * pointer to it. It can be reused, but not by two threads at once. Its size is about 26 KB, and
- * never more than 32768 bytes.
+ * The details of one call. It needs neither an initializer nor cleanup. Every call overwrites it,
+ * also on success, and keeps no pointer to it.
  */
 struct redlock_error {
     /** The result of the call. */
     int code;
-    /**
-     * After REDLOCK_TIMED_OUT, the result of the last attempt, such as REDLOCK_BUSY or
-     * REDLOCK_NO_QUORUM. Otherwise equal to `code`.
-     */
+    /** After REDLOCK_TIMED_OUT, the result of the last attempt. Otherwise equal to `code`. */
     int cause;
-    /**
-     * One printable line with the cause and per-node reasons. It is empty on success and never
-     * contains a password. The wording may change between versions.
-     */
-    char message[REDLOCK_MESSAGE_LEN];
     /** After redlock_acquire_all(), the index of the key that `message` names. Otherwise 0. */
     size_t key_index;
-    /** Number of entries written to `nodes`. It may be 0 if the call involved no node. */
-    size_t node_count;
     /**
-     * Per-node results, in the order of the node list. After REDLOCK_CANCELLED or REDLOCK_PENDING,
-     * every vote is REDLOCK_VOTE_NONE.
+     * One printable line with the cause and each failed node's reason, which are shortened to fit.
+     * It is empty on success and never contains a password. The wording may change.
      */
-    redlock_node_result nodes[REDLOCK_MAX_NODES];
-    /** Unused. Later versions may define these bytes. */
+    char message[REDLOCK_MESSAGE_LEN];
+    /** Zero. */
     uint64_t reserved[8];
 };
-
-/* clang-format off */
-#ifdef __cplusplus
-#define REDLOCK_ERROR_INIT {}
-#else
-/** Optional initializer for a ::redlock_error that may be read before any call has filled it. */
-#define REDLOCK_ERROR_INIT {0}
-#endif
-/* clang-format on */
 
 /**
  * Describe a result code. redlock_error::message is more specific.
@@ -519,29 +374,19 @@ REDLOCK_API const char *redlock_strerror(int rc);
 
 /* ---- Clients ------------------------------------------------------------- */
 
-/** Log levels, from least to most detailed. */
+/** Log levels. Each includes those before it. */
 enum {
-    REDLOCK_LOG_ERROR = 0,
-    REDLOCK_LOG_WARNING = 1,
-    REDLOCK_LOG_INFO = 2,
-    REDLOCK_LOG_DEBUG = 3
+    REDLOCK_LOG_ERROR = 1,   /**< Nothing is logged at this level at present. */
+    REDLOCK_LOG_WARNING = 2, /**< Lost locks, failed renewals, and each new problem of a node. */
+    REDLOCK_LOG_INFO = 3,    /**< Connections and recoveries. */
+    REDLOCK_LOG_DEBUG = 4    /**< The nodes' responses to every acquire, extend and release. */
 };
 
 /**
  * Receive one log line.
  *
- * Set `log_level` to REDLOCK_LOG_WARNING or a more detailed level in production, so that you see
- * failures:
- * - REDLOCK_LOG_WARNING reports lost locks and failed renewals, with the key and the cause, and
- *   problems of a node. An error that repeats is logged as a warning only the first time.
- * - REDLOCK_LOG_INFO adds connections and recoveries.
- * - REDLOCK_LOG_DEBUG adds the nodes' responses to every acquire, extend and release.
- *
- * The log function runs on the client's callback thread, under the rules of ::redlock_event_fn, so
- * protect any data that it shares with your threads. Set up `log_context` before you call
- * redlock_client_new(), because the first line may arrive before that returns. Keep the function
- * fast: a slow one does not delay locking, but if it falls far behind, the oldest lines are
- * dropped.
+ * The function runs under the rules of ::redlock_event_fn, possibly before redlock_client_new()
+ * has returned. If it falls far behind, the oldest lines are dropped.
  *
  * @param context  The `log_context` option.
  * @param level    One of the `REDLOCK_LOG_*` levels.
@@ -549,58 +394,49 @@ enum {
  */
 typedef void redlock_log_fn(void *context, int level, const char *line);
 
-/** Client options. Call redlock_options_init() before setting any field. */
+/** Client options. Zero or NULL selects the default of each, so name only those that you need. */
 struct redlock_options {
-    /** Set by redlock_options_init(). */
-    size_t size;
-
-    /**
-     * Password for the nodes whose URI has none. To replace it later, call
-     * redlock_set_credentials() with REDLOCK_DEFAULT_PASSWORD_NODES. Default: NULL.
-     */
+    /** Password for the nodes whose URI has none. */
     const char *password;
 
+    /** Password for the Sentinels. A URI must then not have `sentinel_password=`. */
+    const char *sentinel_password;
+
+    /** Text to prepend to every lock's key, such as "myapp:". */
+    const char *prefix;
+
     /**
-     * Number of nodes that must grant a lock, from a majority up to all of them. The default, 0,
-     * selects a majority. With a larger quorum, more nodes can lose a key before a second owner is
-     * possible, but fewer may be down. In strict mode, give all clients of the same database the
-     * same value, because they share the keys that record data losses and fencing tokens.
+     * Text that tells an operator who holds a lock: at most REDLOCK_MAX_LABEL_LEN printable ASCII
+     * characters, or "" for none. It is stored in the lock's value. Default: "HOST:PID".
+     */
+    const char *label;
+
+    /** Name for CLIENT SETNAME. Default: "libredlock". */
+    const char *client_name;
+
+    /**
+     * Number of nodes that must grant a lock, from a majority up to all of them. With a larger
+     * quorum, more nodes can lose a key before a second owner is possible, but fewer may be down.
+     * Default: a majority.
      */
     uint32_t quorum;
 
     /**
-     * The longest TTL that a lock may have. Longer TTLs are refused. A nonzero value selects strict
-     * mode, which keeps locks exclusive when nodes lose their data. The default, 0, selects
-     * standard mode.
-     *
-     * In strict mode, a node that may have lost its data grants no locks until the locks that it
-     * has forgotten have expired. This period, called the quarantine, lasts for `max_ttl_ms` plus
-     * the drift allowance plus one second. Set `max_ttl_ms` to at least the longest TTL that any
-     * strict client uses on these nodes. Otherwise the quarantine can end while a forgotten lock is
-     * still held.
-     *
-     * In strict mode, expect a new node to grant no locks for a little longer than `max_ttl_ms`,
-     * because it looks like one that has lost its data. To skip that wait on servers that were
-     * never used for locks, see redlock_initialize_nodes().
-     *
-     * To detect a loss of data, strict mode runs INFO, TIME and scripts, and writes the key
-     * `libredlock:marker`. Allow these in each server's ACL rules, because the client does not use
-     * a node that denies them.
+     * How much faster a node's clock may run than the client's, or -1 for not at all. A lock's
+     * validity is reduced by this share of its TTL, plus 2 ms. Default: 10000, which is 1%.
+     */
+    int32_t drift_ppm;
+
+    /**
+     * Selects strict mode, and is the longest TTL that any client may use on these nodes. A node
+     * that is new or may have lost its data then grants no locks for a quarantine: this time, plus
+     * the drift allowance, plus one second. See docs/strict-mode.md. Default: standard mode.
      */
     int64_t max_ttl_ms;
 
     /**
-     * The drift allowance: how much faster a node's clock may run than the client's, in parts per
-     * million. Raise it if your clocks can differ by more, because a fast clock expires keys early.
-     * The client subtracts this share of the TTL, plus 2 ms, from a lock's validity. For example,
-     * the default of 10000 (1%) takes 102 ms from a TTL of 10 s.
-     */
-    uint32_t drift_ppm;
-
-    /**
-     * Time to wait for one node's reply before the node counts as failed for that request. Raise it
-     * if the nodes are far away or the machine is overloaded. The default, 0, selects a twentieth
-     * of the lock's TTL, but at least 20 ms and at most 500 ms.
+     * Time to wait for one node's reply. Default: a twentieth of the lock's TTL, but from 20 ms to
+     * 500 ms. Calls without a lock use `max_ttl_ms` in place of the TTL, or else wait for 500 ms.
      */
     int64_t node_timeout_ms;
 
@@ -608,22 +444,46 @@ struct redlock_options {
     int64_t connect_timeout_ms;
 
     /**
-     * A connection is closed and reopened if it receives nothing for this long while a request is
-     * pending, or if one reply takes this long to arrive in full. Lower this time to replace a dead
-     * connection sooner. A value below `node_timeout_ms` is raised to match it. Default: 2000.
+     * A connection is replaced if it receives nothing for this long while a request is pending, or
+     * if one reply takes this long to arrive in full. It is at least `node_timeout_ms`.
+     * Default: 2000.
      */
     int64_t response_timeout_ms;
 
     /**
-     * Text to prepend to every lock key, such as "myapp:". Clients exclude each other only if the
-     * resulting keys are equal. Default: NULL.
+     * A node refuses an acquire with `fence` if its clock differs from the client's by more than
+     * this. Set -1 on a device that does not know the time, which also accepts tokens that are more
+     * than 20 years ahead of its clock. Default: 300000, which is five minutes.
      */
-    const char *prefix;
+    int64_t max_clock_skew_ms;
 
-    /** Name for CLIENT SETNAME. The default, NULL, selects "libredlock". */
-    const char *client_name;
+    /**
+     * How long an acquire or extend waits for `replicas`. With that option, this time and one more
+     * node timeout add to the blocking time of an extend, a detach, and an acquire without a wait.
+     * Default: 100.
+     */
+    int64_t replica_timeout_ms;
 
-    /** Log callback. The default, NULL, disables logging. */
+    /**
+     * Number of replicas that must acknowledge each acquire and extend, which otherwise returns
+     * REDLOCK_NO_QUORUM. The client must have a single node, and opens up to 8 more connections per
+     * server for WAIT. See "Failovers" in docs/sentinel-and-cluster.md. Default: none.
+     */
+    uint32_t replicas;
+
+    /**
+     * Set to 1 to drive the client from your own event loop; see redlock_fd(). The client then
+     * starts threads only to resolve host names.
+     */
+    int external_loop;
+
+    /** Set to 1 to let strict mode use nodes that may evict keys, as standard mode does. */
+    int allow_eviction;
+
+    /** Set to 1 for a client that never writes. Calls that would write return REDLOCK_ERR_STATE. */
+    int read_only;
+
+    /** Function that receives log lines. Default: no logging. */
     redlock_log_fn *log;
 
     /** Argument for `log`. It must stay valid until redlock_client_free() returns. */
@@ -633,190 +493,96 @@ struct redlock_options {
     int log_level;
 
     /**
-     * Set to 1 to drive the client from your own event loop; see redlock_fd(). The client then
-     * starts threads only to resolve host names. Default: 0.
-     */
-    int external_loop;
-
-    /**
-     * Set to 1 to let strict mode use nodes whose `maxmemory-policy` may evict keys. An evicted
-     * lock can get a second owner, so prefer to set `maxmemory-policy noeviction` on the servers.
-     * Standard mode uses such nodes regardless of this option, and logs a warning. Default: 0.
-     */
-    int allow_eviction;
-
-    /**
-     * Set to 1 for a client that only observes the nodes, such as a monitoring tool. It never
-     * writes to them, not even the key with which strict mode marks a node that may have lost its
-     * data. Calls that would write, such as redlock_acquire(), return REDLOCK_ERR_STATE.
-     * Default: 0.
-     */
-    int read_only;
-
-    /**
-     * PEM file of trusted CAs. The default, NULL, selects the system trust store. This and the
-     * other TLS options require at least one `rediss://` node.
-     *
-     * The verification of server certificates cannot be disabled. To use a self-signed certificate,
-     * put the certificate itself in `ca_file`. It is then accepted without a trusted issuer, and
-     * even if its name does not match the URI.
-     *
-     * To rotate certificates, replace `ca_file`, `cert_file` and `key_file` on disk, and new
-     * connections will use them. Give absolute paths, because the files are read again later. While
-     * the new files are incomplete or do not match each other, the previous ones stay in use. The
-     * system trust store is loaded only once, so restart your program after a change there.
-     */
-    const char *ca_file;
-
-    /** PEM file with a client certificate and its chain. Requires `key_file`. Default: NULL. */
-    const char *cert_file;
-
-    /** PEM file with the unencrypted private key for `cert_file`. Default: NULL. */
-    const char *key_file;
-
-    /**
-     * Name to expect in every node's certificate. The default, NULL, selects the host in the URI.
-     */
-    const char *server_name;
-
-    /**
-     * Oldest TLS version to accept: 12 or 13. The default, 0, selects TLS 1.2 or the system's
-     * minimum, whichever is newer.
+     * Oldest TLS version to accept: 12 or 13. This and the following options require a `rediss://`
+     * node. Default: TLS 1.2 or the system's minimum, whichever is newer.
      */
     uint32_t tls_min;
 
     /**
-     * Number of replicas that must acknowledge each acquire and extend, which the client checks
-     * with WAIT. If too few do, the call returns REDLOCK_NO_QUORUM. The client must have a single
-     * node, which may be a Sentinel service or a cluster. The default, 0, does not wait for
-     * replicas.
-     *
-     * Set `replicas` to keep locks through a failover. Require all of the primary's replicas,
-     * because a lock survives only if the promoted replica has acknowledged it.
-     *
-     * On a Redis Cluster, `replicas` does not protect a lock whose hash slot migrates, because the
-     * migration does not wait for replicas. A failover can lose that lock until its next extend
-     * reaches the new shard's replicas. If you cannot accept that risk, reshard only while no locks
-     * are held, or use independent servers.
-     *
-     * If you set `replicas`, allow for a few more connections from each client in the server's
-     * `maxclients`. WAIT blocks its connection, so each acquire or extend in progress needs its
-     * own. A client runs at most 8 of these per server, and further ones wait until a connection is
-     * free.
+     * PEM file of trusted CAs. Verification cannot be disabled, but a server's own certificate in
+     * this file is accepted whatever its issuer and name. This file, `cert_file` and `key_file` are
+     * read again for new connections, so give absolute paths. Default: the system trust store,
+     * which is read once.
      */
-    uint32_t replicas;
+    const char *ca_file;
 
-    /**
-     * How long an acquire or extend waits for the acknowledgements that the `replicas` option
-     * requires. If too few replicas acknowledge by then, the call fails, so raise this time for
-     * distant replicas. It adds to the call's blocking time, as does one more node timeout.
-     * Default: 100.
-     */
-    int64_t replica_timeout_ms;
+    /** PEM file with a client certificate and its chain. Requires `key_file`. */
+    const char *cert_file;
 
-    /**
-     * Text that tells an operator who holds a lock. It is stored in the value of every lock that
-     * the client acquires, where redlock_owner_label() finds it. Use at most REDLOCK_MAX_LABEL_LEN
-     * printable ASCII characters, or "" for no label. The default, NULL, selects "HOST:PID".
-     */
-    const char *label;
+    /** PEM file with the unencrypted private key for `cert_file`. */
+    const char *key_file;
 
-    /**
-     * Password for logging in to the Sentinels, which is separate from that of the primary. Set it
-     * here or as `sentinel_password=` in the URIs, but not in both. To replace it later, call
-     * redlock_set_credentials() with REDLOCK_ALL_SENTINELS. Default: NULL.
-     */
-    const char *sentinel_password;
+    /** Name to expect in every node's certificate. Default: the host in the URI. */
+    const char *server_name;
 
-    /** How far a node's clock may be from the client's in a fenced acquire, or -1 for no limit. */
-    int64_t max_clock_skew_ms;
+    /** Must be zero. */
+    uint64_t reserved[24];
 };
 
 /**
- * Set client options of `size` bytes to the defaults. C programs call redlock_options_init().
- */
-REDLOCK_API void redlock_options_init_sized(redlock_options *options, size_t size);
-
-/**
- * Set client options to their defaults.
+ * Wait until a quorum of the nodes is connected and can grant locks.
  *
- * Thread-safe. Does not block.
- *
- * @param options  The struct to initialize. It needs no cleanup.
- */
-static inline void redlock_options_init(redlock_options *options)
-{
-    redlock_options_init_sized(options, sizeof *options);
-}
-
-/**
- * Wait until enough nodes are connected and able to grant locks.
- *
- * Call this function at start-up or in a readiness check, to learn early whether the client can
- * reach enough nodes. The call is optional, because redlock_acquire() waits for connections too. In
- * strict mode, redlock_wait_ready() also waits while restarted nodes are not yet allowed to grant
- * locks. It takes no lock, so to test write permissions or fencing, acquire one.
- *
- * Do not use redlock_wait_ready() to pace a rolling restart. It succeeds as soon as a quorum is
- * ready, even if restarting one more node would break that quorum. Run the command
- * `redlock wait-ready` between restarts instead.
+ * The call is optional, because redlock_acquire() waits for connections too. It takes no lock, so
+ * it does not test write permissions. It cannot be interrupted, but you can repeat it with a short
+ * timeout. It does not show that another node may be restarted; `redlock wait-ready` does that.
  *
  * Thread-safe. Blocks for at most `timeout_ms`.
  *
  * @param client      A client.
- * @param timeout_ms  Milliseconds to wait, 0 to check once, or REDLOCK_WAIT_FOREVER. Must be 0 with
- *                    `external_loop`.
+ * @param timeout_ms  Time to wait, 0 to check once, or REDLOCK_WAIT_FOREVER.
  * @param error       Receives the reason for each node that cannot grant locks. May be NULL.
- * @retval REDLOCK_OK                 A quorum of the nodes is connected and can grant locks.
+ * @retval REDLOCK_OK                 A quorum is ready.
  * @retval REDLOCK_TIMED_OUT          Too few nodes were ready within `timeout_ms`.
- * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice, or too many URIs name an unsuitable
- *                                    server, such as a replica, or a database or Sentinel service
- *                                    that does not exist.
+ * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice, or too many nodes are unsuitable.
  * @retval REDLOCK_ERR_AUTH           Too many nodes reject the credentials, or deny commands that
- *                                    strict mode needs, so the wait has ended early. Correct the
- *                                    credentials or the ACL rules. If `timeout_ms` is 0, the call
- *                                    reports this case as REDLOCK_TIMED_OUT instead.
+ *                                    strict mode needs. Not returned if `timeout_ms` is 0.
  * @retval REDLOCK_ERR_STATE          The client has `external_loop`, and `timeout_ms` is not 0.
- * @retval REDLOCK_ERR_ARGUMENT       `timeout_ms` exceeds REDLOCK_MAX_WAIT_MS, or is negative and
- *                                    not REDLOCK_WAIT_FOREVER.
- * @retval REDLOCK_ERR_FORKED         The client belongs to the parent process.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int64_t timeout_ms,
                                                     redlock_error *error);
 
-/** Selects every node in redlock_set_credentials(). */
-#define REDLOCK_ALL_NODES SIZE_MAX
-
-/** Selects the nodes whose URI has no password, which are those that use the `password` option. */
-#define REDLOCK_DEFAULT_PASSWORD_NODES (SIZE_MAX - 1)
-
-/** Selects the Sentinels of all nodes, instead of the servers that store the locks. */
-#define REDLOCK_ALL_SENTINELS (SIZE_MAX - 2)
-
 /**
- * Replace the credentials for future connections, for example when an access token is rotated.
+ * Replace the `password` option, for example when an access token is rotated.
  *
- * New credentials do not affect established connections or held locks. The client reconnects with
- * them when a server closes the connection or replies NOAUTH, and only then finds out whether they
- * are valid. To test them sooner, create a second client with them and call redlock_wait_ready().
- *
- * Set the new credentials before the servers stop accepting the old ones. Otherwise a reconnection
- * is refused, and a waiting acquire can fail with REDLOCK_ERR_AUTH.
+ * Established connections and held locks are not affected. The client uses the new password when
+ * it next connects, and only then finds out whether it is valid.
  *
  * Thread-safe. Does not block.
  *
- * @param client   The client.
- * @param node     Index in the node list, starting at 0, REDLOCK_ALL_NODES,
- *                 REDLOCK_DEFAULT_PASSWORD_NODES or REDLOCK_ALL_SENTINELS.
- * @param user     ACL user name, or NULL to keep the current one. It is copied.
- * @param password The new password, without percent-encoding. It is copied.
- * @param error    Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK            The credentials were stored.
- * @retval REDLOCK_ERR_ARGUMENT  `client` or `password` is NULL, or `node` is out of range.
- * @retval REDLOCK_ERR_LIMIT     `user` or `password` is longer than REDLOCK_MAX_PASSWORD_LEN.
- * @retval REDLOCK_ERR_FORKED    The client belongs to the parent process.
- * @retval REDLOCK_ERR_MEMORY    The credentials could not be copied. Repeat the call, because only
- *                               some of the nodes may have been updated.
+ * @param client    A client.
+ * @param password  The password, without percent-encoding. It is copied.
+ * @param error     Receives the details of a failure. May be NULL.
+ * @retval REDLOCK_OK          The password was stored.
+ * @retval REDLOCK_ERR_LIMIT   It is longer than REDLOCK_MAX_PASSWORD_LEN.
+ * @retval REDLOCK_ERR_MEMORY  An allocation failed, and only some nodes may have been updated.
+ */
+REDLOCK_API REDLOCK_MUST_USE int redlock_set_password(redlock_client *client, const char *password,
+                                                      redlock_error *error);
+
+/**
+ * Replace the password of all Sentinels, like redlock_set_password().
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param client    A client.
+ * @param password  The password, without percent-encoding. It is copied.
+ * @param error     Receives the details of a failure. May be NULL.
+ * @return A result of redlock_set_password().
+ */
+REDLOCK_API REDLOCK_MUST_USE int
+redlock_set_sentinel_password(redlock_client *client, const char *password, redlock_error *error);
+
+/**
+ * Replace the user and password of one node, like redlock_set_password().
+ *
+ * Thread-safe. Does not block.
+ *
+ * @param client    A client.
+ * @param node      Index in the node list, starting at 0.
+ * @param user      The ACL user, which is copied, or NULL to keep the current one.
+ * @param password  The password, without percent-encoding. It is copied.
+ * @param error     Receives the details of a failure. May be NULL.
+ * @return A result of redlock_set_password().
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client, size_t node,
                                                          const char *user, const char *password,
@@ -825,38 +591,29 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client,
 /* ---- Cancellation -------------------------------------------------------- */
 
 /**
- * A way to interrupt waiting calls from another thread or a signal handler.
- *
- * Create a handle with redlock_cancel_new(), and set it as the `cancel` option of any number of
- * locks. redlock_cancel() then interrupts their acquires and extends.
+ * A way to interrupt acquires and extends from another thread or a signal handler. Set it as the
+ * `cancel` option of any number of locks, even of different clients.
  */
 typedef struct redlock_cancel_handle redlock_cancel_handle;
 
 /**
- * Create a cancel handle. Locks of different clients may share it.
+ * Create a cancel handle.
  *
  * Thread-safe. Does not block.
  *
- * @param cancel  Receives the handle, which the caller frees with redlock_cancel_free().
- * @return REDLOCK_OK, or REDLOCK_ERR_MEMORY if the handle could not be allocated.
+ * @param cancel  Receives the handle. Free it with redlock_cancel_free().
+ * @return REDLOCK_OK or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_cancel_new(redlock_cancel_handle **cancel);
 
 /**
  * Make all current and future acquires and extends that use this handle return REDLOCK_CANCELLED.
  *
- * Use this to shut down a program whose threads may be waiting for locks. A running operation ends
- * shortly after this call, and may still succeed in the meantime, so check its result as usual. The
- * keys of a cancelled acquire are deleted in the background.
- *
- * Cancelling does not end a lock that is already held. Its automatic renewal continues, so release
- * the lock as usual.
- *
- * A cancel handle stays cancelled forever, so create a new one for later operations. In a forked
- * child, redlock_cancel() does nothing to a handle that the parent created.
+ * A running operation ends shortly after this call, and may still succeed in the meantime. A lock
+ * that is already held stays held, and its renewal continues. The handle cannot be reset.
  *
  * Thread-safe and async-signal-safe, also with `external_loop` or during redlock_client_free().
- * Does not block, and does not change `errno`.
+ * Does not block or change `errno`. Does nothing in a forked child of the handle's creator.
  *
  * @param cancel  A cancel handle, or NULL.
  */
@@ -865,9 +622,8 @@ REDLOCK_API void redlock_cancel(redlock_cancel_handle *cancel);
 /**
  * Free a cancel handle.
  *
- * Free the cancel handle only when nothing can use it any more: you have released every lock that
- * has it as its `cancel` option, and no other thread or signal handler can pass it to
- * redlock_cancel(). Does not block.
+ * Every lock that uses it must have been released or detached, and no other thread or signal
+ * handler may still pass it to redlock_cancel(). Does not block.
  *
  * @param cancel  A cancel handle, or NULL.
  */
@@ -881,21 +637,19 @@ typedef enum redlock_event {
     REDLOCK_EVENT_NONE = 0,
     /** An asynchronous acquire or extend has ended. Call redlock_poll_result(). */
     REDLOCK_EVENT_DONE = 1,
-    /** Automatic renewal moved the deadline. Several renewals may be reported as one event. */
+    /** Automatic renewal moved the deadline. */
     REDLOCK_EVENT_RENEWED = 2,
     /** A renewal failed. It is retried while the lock is valid. */
     REDLOCK_EVENT_RENEWAL_FAILING = 3,
     /**
-     * The lock is no longer held: stop the work that it protects, and release it. redlock_loss()
-     * gives the cause. The event is raised once, at the latest `min_validity_ms` before the
-     * deadline. An overloaded machine delivers it late, so also check redlock_is_held() before
-     * important steps.
+     * The lock is no longer held: stop the work and release it. redlock_loss() gives the cause. The
+     * event is raised once, at the latest `min_validity_ms` before the deadline. An overloaded
+     * machine delivers it late, unlike the result of redlock_is_held().
      */
     REDLOCK_EVENT_LOST = 4,
     /**
-     * The deadline moved earlier, for example after a clock jump, a node restart or an extend with
-     * a shorter TTL. If you have stored the deadline, read redlock_deadline_ns() again. With the
-     * `renew` option, a renewal starts immediately.
+     * The deadline moved earlier, as after a clock jump, a node restart or an extend with a shorter
+     * TTL. With `renew`, a renewal starts at once.
      */
     REDLOCK_EVENT_SHORTENED = 5,
     /** The last callback of a handle. Its context may now be freed. */
@@ -905,29 +659,19 @@ typedef enum redlock_event {
 /**
  * Receive the events of a lock, such as its loss.
  *
- * Set this function as the `on_event` option. The first event comes only after the call that
- * creates the handle has stored it in `*lock`. If that call fails, there are no events at all.
+ * The first event comes after the call that creates the handle has stored it in `*lock`. If that
+ * call fails, there are no events. An event that recurs before it is delivered is reported once.
  *
- * A client's callbacks run one at a time on its callback thread, so protect any data that they
- * share with your threads. They may block, and may call any function except redlock_client_free().
- * A slow callback delays the client's other callbacks, but not renewals, other calls or
- * redlock_event_fd(). If an event recurs before it is delivered, it is reported only once.
+ * A client's callbacks run one at a time on its callback thread. They may block, and may call any
+ * function except redlock_client_free(), but they must return. A slow callback delays only the
+ * other callbacks. With `external_loop`, callbacks run inside redlock_process() and
+ * redlock_client_free(), and must not block.
  *
- * A client with `external_loop` has no callback thread. Its callbacks run inside redlock_process()
- * and redlock_client_free(), and must not block.
- *
- * Free `context` when you receive REDLOCK_EVENT_CLOSED. No event follows it, and it arrives exactly
- * once, possibly before the release returns. Freeing `context` as soon as redlock_release() or
- * redlock_detach() returns is not safe. Those calls discard the lock's undelivered events, but do
- * not wait for a callback that is starting or running.
- *
- * A callback needs no mutex to use its `lock` argument, even while another thread releases that
- * lock. After such a release, the callback sees the following:
- * - The lock reads as not held.
- * - A running redlock_extend() returns REDLOCK_CANCELLED.
- * - Further operations return REDLOCK_ERR_STATE.
- *
- * A callback may release its own lock, provided that no other thread uses the handle afterwards.
+ * redlock_release() and redlock_detach() discard the lock's undelivered events, but do not wait
+ * for a running callback. That callback can still use `lock`: it reads as not held, a running
+ * redlock_extend() returns REDLOCK_CANCELLED, and further operations return REDLOCK_ERR_STATE.
+ * Therefore free `context` only on REDLOCK_EVENT_CLOSED, which arrives exactly once, possibly
+ * before the release returns. A callback may also release its own lock.
  *
  * @param context  The `event_context` option.
  * @param lock     The lock. It stays valid until the callback returns.
@@ -938,191 +682,145 @@ typedef void redlock_event_fn(void *context, redlock_lock *lock, redlock_event e
 /**
  * Receive the reason why a blocking acquire is still waiting.
  *
- * Set this function as the `on_wait` option to log or display why a long wait has not ended, such
- * as a busy lock or an outage. It runs on the thread of the acquire, after the first failed attempt
- * and whenever a later attempt fails for another reason.
+ * The function runs on the thread of the acquire, after the first failed attempt and whenever a
+ * later one fails for another reason. It is not called while the client makes no attempt: while too
+ * few nodes can grant locks, while the same client holds or awaits the key, or while it lets
+ * another waiter go first.
  *
- * The callback is called only after an attempt to take the lock, so an acquire can wait without
- * ever calling it. To detect every long wait, time the acquire yourself. The client makes no
- * attempt in these cases:
- * - Too few nodes are connected and able to grant locks. redlock_health() gives the reasons.
- * - The same client already holds the key, or has an earlier acquire that waits for it.
- * - The client has just released the lock, and is letting another waiter take it.
- *
- * Return from the callback promptly. The acquire keeps its place among the waiters and continues in
- * the background, so the lock may be granted, and start to expire, while the callback runs. The
- * callback may call any function except redlock_client_free(). To end the wait, call
- * redlock_cancel().
+ * The acquire continues in the background, so the lock may be granted, and start to expire, while
+ * the callback runs. The callback may call any function except redlock_client_free(), and must
+ * return. To end the wait, call redlock_cancel().
  *
  * @param context  The `wait_context` option.
- * @param reason   The result of the attempt, such as REDLOCK_BUSY or REDLOCK_NO_QUORUM, with each
- *                 node's response. It stays valid until the callback returns.
+ * @param reason   The result of the attempt, such as REDLOCK_BUSY. Valid only during the call.
  */
 typedef void redlock_wait_fn(void *context, const redlock_error *reason);
 
-/** Lock options. Call redlock_lock_options_init() before setting any field. */
-struct redlock_lock_options {
-    /** Set by redlock_lock_options_init(). */
-    size_t size;
+/** The key of a permit is the semaphore's name, this text and a number, starting at 1. */
+#define REDLOCK_PERMIT_INFIX ":{permit}:"
 
-    /** Time to keep trying, or REDLOCK_WAIT_FOREVER. The default, 0, makes one attempt. */
+/** Lock options. Zero or NULL selects the default of each, so name only those that you need. */
+struct redlock_lock_options {
+    /**
+     * Time to keep trying, or REDLOCK_WAIT_FOREVER. Waiters are normally served in order of
+     * arrival, but that is not guaranteed; see docs/operations.md. Default: one attempt.
+     */
     int64_t wait_ms;
 
     /**
-     * Shortest delay before a waiting acquire tries a busy lock again, at least 1. Raise it to send
-     * fewer commands while waiting. The delay can be shorter just after a release has woken the
-     * waiter. Default: 10.
-     */
-    int64_t retry_base_ms;
-
-    /**
-     * Longest delay between two tries of a waiting acquire, at least `retry_base_ms`. Raise it to
-     * poll the nodes less often. A release by this library normally wakes the waiter at once, so
-     * the delay matters mainly after an expiry or another library's release. Default: 150.
+     * Set to 1 to extend the lock in the background, after each third of its TTL, until it is
+     * released. A renewal can fail, so check redlock_is_held() or handle REDLOCK_EVENT_LOST.
      *
-     * Do not rely on `retry_cap_ms` as a strict limit. The delay can exceed it, up to one second,
-     * in two cases:
-     * - The client expects a release to wake it, so it has less need to poll.
-     * - Competing clients keep getting a minority of the nodes each, so longer random delays help
-     *   one of them to reach a quorum.
+     * Renewal also restores the key on nodes that have lost it, while a quorum has it. Only a
+     * renewed lock survives a Sentinel failover, or promptly notices that a cluster has lost it.
      */
-    int64_t retry_cap_ms;
+    int renew;
+
+    /** Set to 1 to obtain a fencing token; see redlock_fencing_token(). */
+    int fence;
 
     /**
-     * A safety margin before the deadline. Once no more than this time remains, redlock_is_held()
-     * returns 0 and REDLOCK_EVENT_LOST is raised, although the nodes still have the key. Set it to
-     * the time that your work needs to stop, plus the longest pause of the process that you expect.
-     * The work then ends before another client can acquire the lock. Default: 0.
+     * The margin. Once no more than this time remains until the deadline, redlock_is_held() returns
+     * 0 and REDLOCK_EVENT_LOST is raised. See "Choosing a margin" in docs/safety.md. Default: none.
      */
     int64_t min_validity_ms;
 
     /**
-     * Set to 1 to extend the lock in the background until it is released. The TTL then does not
-     * limit your work. It only determines how long others must wait after this process crashes.
-     * Default: 0.
-     *
-     * Renewal starts early enough to be retried, but it can fail, for example during an outage.
-     * Check redlock_is_held() or handle REDLOCK_EVENT_LOST, and stop your work if the lock has
-     * ended.
-     *
-     * While a quorum has the lock's key, renewal also restores the key on nodes that have lost it,
-     * so the lock can survive a rolling restart. The key of a lock from redlock_import() is not
-     * restored, so finish the work of such a lock before you restart nodes.
-     */
-    int renew;
-
-    /**
-     * The longest time for which the lock is held. Set it so that a job that hangs cannot keep the
-     * lock forever: after this time, renewal stops and the lock counts as lost. The value must
-     * exceed `min_validity_ms`, or the lock would never count as held. The default, 0, sets no
-     * limit.
+     * After this time, renewal stops and the lock is lost, so that a job that hangs cannot keep it
+     * forever. It must exceed `min_validity_ms`. Default: no limit.
      */
     int64_t max_hold_ms;
 
-    /** Function that receives the lock's events, such as REDLOCK_EVENT_LOST. Default: NULL. */
-    redlock_event_fn *on_event;
-
     /**
-     * Argument for `on_event`. It must stay valid until REDLOCK_EVENT_CLOSED, or until
-     * redlock_client_free() returns.
-     */
-    void *event_context;
-
-    /**
-     * Handle with which redlock_cancel() can interrupt the acquire and later extends. It must stay
-     * valid until the lock is released or detached, or its client is freed. Default: NULL.
-     */
-    redlock_cancel_handle *cancel;
-
-    /**
-     * Set to 1 to obtain a fencing token; see redlock_fencing_token(). Requires strict mode and
-     * redlock_initialize_nodes(), and cannot be combined with `replicas`. Default: 0.
-     */
-    int fence;
-
-    /** Length of a binary key in bytes. The default, 0, means that the key is a C string. */
-    size_t key_len;
-
-    /**
-     * Keep the key for at least this long after the acquire, even if the lock is released earlier.
-     * Use this for a short job that several hosts start on the same schedule. Without it, the first
-     * host could finish before the second one starts, and both would run the job. Default: 0.
-     *
-     * With `min_hold_ms`, release the lock as usual when the job ends. The release returns at once,
-     * and leaves the key to expire at the end of `min_hold_ms`. Until then no client can acquire
-     * the lock, including this one. `min_hold_ms` may exceed the lock's TTL, but not `max_ttl_ms`.
-     * It takes effect only through the release: if the owner crashes, the key expires with its TTL.
-     *
-     * If you set `min_hold_ms` for a scheduled job, also set `wait_ms`. Hosts that start at the
-     * same moment can each get a minority of the nodes, and without a retry none of them would run
-     * the job. Keep the wait well below `min_hold_ms`, or a waiting host could get the lock when
-     * the key expires, and run the job again.
+     * A release leaves the key on the nodes until this long after the acquire, so that no client,
+     * not even this one, can acquire it sooner. If the owner crashes, the key expires with its TTL
+     * instead. This time may exceed the TTL, but not `max_ttl_ms`. Default: none.
      */
     int64_t min_hold_ms;
 
     /**
-     * Function that is told why a blocking acquire is still waiting, so that you can log it; see
-     * ::redlock_wait_fn. redlock_start_acquire() ignores it. Default: NULL.
+     * Longest delay between two polls of a waiting acquire. A release by this library wakes a
+     * waiter at once, so polls matter mainly after an expiry or another library's release. The
+     * delay can grow to one second while the client expects to be woken, or while competing
+     * clients split the vote. Default: 150.
      */
+    int64_t poll_ms;
+
+    /**
+     * Makes the key the name of a semaphore with this many permits, up to REDLOCK_MAX_PERMITS, and
+     * acquires any free one. REDLOCK_BUSY then means that none was free. Without a wait, the call
+     * usually takes up to three round trips, and at most as long as `permits` + 2 acquires.
+     *
+     * A permit is an ordinary lock whose key, such as `export:{permit}:2`, redlock_key() returns.
+     * Only the fencing tokens of the same permit are comparable. The first `{` of the prefix and
+     * the name must not be followed by `}`. The nodes do not store the number of permits, so every
+     * client must use the same one. Default: an ordinary lock.
+     */
+    uint32_t permits;
+
+    /** Length of a binary key in bytes. Default: the key is a C string. */
+    size_t key_len;
+
+    /**
+     * Handle with which redlock_cancel() can interrupt the acquire and later extends. It must stay
+     * valid until the lock is released or detached, or its client is freed.
+     */
+    redlock_cancel_handle *cancel;
+
+    /** Function that receives the lock's events, such as REDLOCK_EVENT_LOST. */
+    redlock_event_fn *on_event;
+
+    /** Argument for `on_event`. It must stay valid until REDLOCK_EVENT_CLOSED. */
+    void *event_context;
+
+    /** Function that is told why a blocking acquire is still waiting. */
     redlock_wait_fn *on_wait;
 
     /** Argument for `on_wait`. */
     void *wait_context;
+
+    /**
+     * Array that receives each node's result of a blocking acquire, in the order of the node list,
+     * even if the acquire fails. It is also filled before each call of `on_wait`, and is not used
+     * after the acquire returns. For other operations, call redlock_node_results().
+     */
+    redlock_node_result *node_results;
+
+    /** Capacity of `node_results`. */
+    size_t node_count;
+
+    /** Must be zero. */
+    uint64_t reserved[12];
 };
-
-/**
- * Set lock options of `size` bytes to the defaults. C programs call redlock_lock_options_init().
- */
-REDLOCK_API void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size);
-
-/**
- * Set lock options to their defaults.
- *
- * Thread-safe. Does not block.
- *
- * @param options  The struct to initialize. It needs no cleanup.
- */
-static inline void redlock_lock_options_init(redlock_lock_options *options)
-{
-    redlock_lock_options_init_sized(options, sizeof *options);
-}
 
 /**
  * Make a held lock expire `ttl_ms` from now.
  *
- * Call this before the deadline if your work needs more time, or set the `renew` option to have it
- * done for you. It succeeds only if a quorum of the nodes has kept the key without interruption. It
- * never revives a lock that has ended, because another owner may have held it in between. Acquire
- * the lock again in that case.
+ * The call succeeds only if a quorum of the nodes has kept the key without interruption, so it
+ * never revives a lock that has ended. A TTL below the remaining time moves your own deadline
+ * earlier, even if the call fails, but the nodes keep the key for as long as before.
  *
- * To free a lock sooner, call redlock_release(). A `ttl_ms` below the remaining time does not help,
- * because the keys on the nodes keep their longer TTL and other clients still wait. It only moves
- * your own deadline earlier, at once and even if the call fails.
+ * On a server that denies scripts, the client extends with `SET IFEQ` (Redis 8.4 or Valkey 8.1).
+ * From then on, it refuses a TTL above the longest that the lock has had.
  *
- * If a server denies Lua scripts, acquire the lock with the longest TTL that you will need. On such
- * a server, the client extends with `SET IFEQ`, which needs Redis 8.4 or Valkey 8.1. That command
- * overwrites the TTL, so a delayed one could undo a longer extend. After its first `SET IFEQ`, the
- * client therefore refuses a TTL above the longest that the lock has had.
- *
- * Thread-safe, with one operation per lock at a time. Blocks for at most the connect timeout plus
- * one node timeout. Not available with `external_loop`.
+ * Thread-safe, with one operation per lock at a time. Not available with `external_loop`. Blocks
+ * for at most the connect timeout plus one node timeout.
  *
  * @param lock    A held or imported lock.
- * @param ttl_ms  The new TTL in milliseconds, or 0 to reuse the current one.
+ * @param ttl_ms  The new TTL, or 0 to reuse the current one.
  * @param error   Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK            The lock has its new deadline.
  * @retval REDLOCK_EXPIRED       The lock had reached its deadline, or the keys of a newly imported
- *                               lock were gone. Stop the work and release the lock.
- * @retval REDLOCK_LOST          The nodes had lost the key. Stop the work and release the lock.
+ *                               lock were gone.
+ * @retval REDLOCK_LOST          The nodes had lost the key.
  * @retval REDLOCK_NO_QUORUM     Too few nodes confirmed the extend. The lock stays valid until its
  *                               deadline, so you can try again.
- * @retval REDLOCK_ERR_AUTH      Like REDLOCK_NO_QUORUM, but because nodes rejected the credentials.
- * @retval REDLOCK_CANCELLED     redlock_cancel() was called on the lock's `cancel` handle, or
- *                               another thread released the lock while its callback ran this call.
+ * @retval REDLOCK_ERR_AUTH      The same, because nodes rejected the credentials.
+ * @retval REDLOCK_CANCELLED     redlock_cancel() was called, or another thread released the lock
+ *                               while its callback ran this call.
  * @retval REDLOCK_ERR_STATE     Another operation of the lock is running, its acquire failed, it is
  *                               being released, or the client has `external_loop`.
- * @retval REDLOCK_ERR_ARGUMENT  The TTL is too short to leave any validity, or exceeds the maximum
- *                               TTL or the limit for servers that deny scripts.
+ * @retval REDLOCK_ERR_ARGUMENT  The TTL leaves no validity, or is too long.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_ms,
                                                 redlock_error *error);
@@ -1132,41 +830,31 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_extend(redlock_lock *lock, int64_t ttl_
 /**
  * Acquire several keys, all or none.
  *
- * Use this instead of a loop over redlock_acquire(). It requests free keys in parallel, and calls
- * with overlapping sets of keys cannot deadlock, because all of them take the keys in byte order.
- * On a Redis Cluster, the keys may belong to different shards.
+ * Free keys are requested in parallel, and may belong to different shards of a cluster. Calls with
+ * overlapping keys cannot deadlock, because all take their keys in byte order. While the call waits
+ * for a key, it holds and renews those that sort before it. If it loses one of them, it starts
+ * again while `wait_ms` allows. After a failure there is nothing to release, and no callback runs.
  *
- * Keep `wait_ms` short if other clients need some of the same keys. While the call waits for a busy
- * key, it holds and renews the keys that sort before that one. If it loses one of the held keys, it
- * starts again while `wait_ms` allows.
+ * Each key gets an ordinary handle with its own deadline, fencing token and events. After a wait,
+ * a key that was acquired early may have much less than `ttl_ms` left, so set `renew` or check
+ * redlock_remaining_all_ms().
  *
- * If redlock_acquire_all() fails, there is nothing to release. The keys that it took are deleted in
- * the background, regardless of `min_hold_ms`, and no callback runs.
- *
- * Each key gets an ordinary handle with its own deadline, fencing token and events. Your work is
- * protected only while all of the keys are held, so check redlock_remaining_all_ms() before each
- * step. After a wait, a key that was acquired early may have much less than `ttl_ms` left, so check
- * as soon as the call returns, or set `renew`.
- *
- * Thread-safe. Blocks for at most `wait_ms`, plus, for each key, twice the bound of a
- * redlock_acquire() without a wait. Not available with `external_loop`.
+ * Thread-safe. Not available with `external_loop`. Blocks for at most `wait_ms`, plus, for each
+ * key, twice the bound of a redlock_acquire() without a wait.
  *
  * @param client   A client.
  * @param keys     Distinct keys in any order. They are copied.
  * @param count    Number of keys, at least 1.
- * @param ttl_ms   The TTL of each key in milliseconds.
+ * @param ttl_ms   The TTL of each key.
  * @param options  Options for every key, or NULL. `wait_ms` covers the whole call. `min_hold_ms`
- *                 and `max_hold_ms` count from its success. A nonzero `key_len` is the length of
- *                 every key.
+ *                 and `max_hold_ms` count from its success. `permits` needs a `count` of 1.
+ *                 `node_results` describes the key that failed, and is unspecified on success.
  * @param locks    Receives `count` handles in the order of `keys`. The caller must release them.
- * @param error    Receives the details of a failure. Its `key_index` identifies the key that could
- *                 not be acquired. May be NULL.
- * @return One of these results:
- *         - REDLOCK_OK if all keys are held.
- *         - REDLOCK_ERR_ARGUMENT if `count` is 0 or a key is listed twice.
- *         - REDLOCK_EXPIRED (REDLOCK_TIMED_OUT with `wait_ms`) if one key expired or was lost
- *           before the last was acquired.
- *         - Otherwise, the result of redlock_acquire() for the key that failed.
+ * @param error    Receives the details of a failure, with the failed key's index. May be NULL.
+ * @retval REDLOCK_OK       All keys are held.
+ * @retval REDLOCK_EXPIRED  One key expired or was lost before the last was acquired. With a wait,
+ *                          the result is REDLOCK_TIMED_OUT instead.
+ * @return Otherwise, the result of redlock_acquire() for the key that failed.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_all(redlock_client *client,
                                                      const char *const *keys, size_t count,
@@ -1186,79 +874,24 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_all(redlock_client *client,
 REDLOCK_API int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t count);
 
 /**
- * Release several locks and free all of their handles, whatever the result.
+ * Release several locks in parallel and free all of their handles, whatever the result.
  *
- * This is faster than a loop over redlock_release(), because the requests are sent in parallel.
- *
- * Any thread may call this, but no thread may use the handles afterwards, because they are freed.
- * For every 512 locks, the call blocks for at most as long as one redlock_release().
+ * Any thread may call this. For every 512 locks, it blocks for as long as one redlock_release().
  *
  * @param locks  Lock handles.
  * @param count  Number of handles.
  * @param error  Receives the details of the first failure. May be NULL.
- * @return REDLOCK_OK, or the result of redlock_release() for the first lock that failed. The other
- *         locks are released even then.
+ * @return REDLOCK_OK, or the result of redlock_release() for the first lock that failed.
  */
 REDLOCK_API int redlock_release_all(redlock_lock *const *locks, size_t count, redlock_error *error);
-
-/* ---- Semaphores ---------------------------------------------------------- */
-
-/** The key of a permit is the semaphore's name, this text and a number from 1 to the limit. */
-#define REDLOCK_PERMIT_INFIX ":{permit}:"
-
-/**
- * Acquire one of the `limit` permits of a semaphore.
- *
- * Use a semaphore to let up to `limit` owners work at once. Each owner holds one permit, which is
- * an ordinary lock that you extend and release as usual.
- *
- * Each permit has its own key, such as `export:{permit}:2` for the name `export`. To learn which
- * permit you got, call redlock_key(). A lock whose key is `name` itself is unrelated, so holding it
- * does not keep anyone from getting a permit. On a Redis Cluster, all permits of a semaphore are in
- * one hash slot.
- *
- * The call takes any free permit. Set the `wait_ms` option to wait for one if all are in use.
- * Waiting clients get the permits in their order of arrival. A call without `wait_ms` does not join
- * that queue, so it can take a permit ahead of them.
- *
- * The nodes do not store the limit, so give every call the same one. If calls disagree, the number
- * of owners can reach the largest limit, and a waiter can be held up behind one with a smaller
- * limit.
- *
- * With the `fence` option, compare only the fencing tokens of the same permit. The tokens of
- * different permits do not show which owner came first.
- *
- * Thread-safe. With a wait, it blocks for at most `wait_ms`. Without one, it usually takes one to
- * three round trips, and at most as long as `limit` + 2 calls of redlock_acquire().
- * Not available with `external_loop`.
- *
- * @param client   A client.
- * @param name     The name of the semaphore, which follows the rules for a key. The first `{` of
- *                 the prefix and the name must not be followed by `}`, because an empty hash tag
- *                 would spread the permits over several hash slots.
- * @param limit    Number of permits, from 1 to REDLOCK_MAX_PERMITS.
- * @param ttl_ms   The TTL of the permit in milliseconds.
- * @param options  Options, or NULL for no wait and no renewal. They are copied.
- * @param lock     Receives the permit's handle on success. The caller must pass it to
- *                 redlock_release() or redlock_detach().
- * @param error    Receives the details of a failure. May be NULL.
- * @return A result of redlock_acquire(). REDLOCK_BUSY means that each permit was held or being
- *         acquired when the call looked at it, so try again or set `wait_ms`. REDLOCK_ERR_ARGUMENT
- *         can also mean that `name` or `limit` is invalid, as the error message explains.
- */
-REDLOCK_API REDLOCK_MUST_USE int redlock_acquire_permit(redlock_client *client, const char *name,
-                                                        uint32_t limit, int64_t ttl_ms,
-                                                        const redlock_lock_options *options,
-                                                        redlock_lock **lock, redlock_error *error);
 
 /* ---- State of a lock ----------------------------------------------------- */
 
 /**
- * Check whether a lock is still valid.
+ * Check whether a lock is still valid. Call this before each step that needs the lock.
  *
- * Call this before each step that needs the lock, and stop if it returns 0. It compares the
- * deadline with the local clock and sends no request, so it is cheap. It does not see a deleted key
- * until an extend or renewal has noticed that. To ask the nodes, use redlock_verify().
+ * It compares the deadline with the local clock and sends no request, so it does not see a deleted
+ * key until an extend, a renewal or redlock_verify() has noticed that.
  *
  * Thread-safe. Does not block.
  *
@@ -1291,17 +924,15 @@ REDLOCK_API int64_t redlock_deadline_ns(const redlock_lock *lock);
 /**
  * Find out whether a lock has been lost, and why.
  *
- * Call this after REDLOCK_EVENT_LOST, or when redlock_is_held() returns 0, and log the message in
- * `error`. It names the key and the cause, such as a restart, a clock jump, another owner or
+ * The message names the key and the cause, such as a restart, a clock jump, another owner or
  * renewals without a quorum. A later extend or release reports the same cause.
  *
  * Thread-safe. Does not block.
  *
  * @param lock   A lock handle.
- * @param error  Receives the cause and each node's latest reply. May be NULL.
- * @retval REDLOCK_OK         The lock has not been lost, or has not been acquired yet. To tell
- *                            which, call redlock_is_held().
- * @retval REDLOCK_EXPIRED    The lock has reached its deadline, or its `min_validity_ms` margin.
+ * @param error  Receives the cause. May be NULL.
+ * @retval REDLOCK_OK         The lock has not been lost, or has not been acquired yet.
+ * @retval REDLOCK_EXPIRED    The lock has reached its deadline, or its margin.
  * @retval REDLOCK_LOST       The nodes lost the key before the deadline.
  * @retval REDLOCK_ERR_STATE  A callback asked about a lock that has been released or detached.
  */
@@ -1324,88 +955,71 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
 /**
  * Check that a quorum of the nodes that granted this lock still stores it.
  *
- * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. If it
- * returns REDLOCK_LOST, stop the work and release the lock. The call changes neither the keys nor
- * the handle, so redlock_is_held() may still return 1 afterwards.
+ * Unlike redlock_is_held(), this asks the nodes, so it notices a deleted or evicted key. It does
+ * not extend the lock, which can end right after a successful check.
  *
- * A lock can end right after a successful check. To protect a write against that, send a fencing
- * token with it; see redlock_fencing_token().
- *
- * Thread-safe, but the handle must stay valid until the call returns. Blocks until every node has
- * replied or timed out, like redlock_inspect(). Not available with `external_loop`.
+ * Thread-safe. Not available with `external_loop`. Blocks for at most the connect timeout plus one
+ * node timeout.
  *
  * @param lock   A held or imported lock.
- * @param error  Receives the details of a failure and each node's reply. May be NULL.
- * @retval REDLOCK_OK            A quorum of the nodes still stores the lock.
- * @retval REDLOCK_LOST          Too few nodes store the lock, or it was lost earlier. Stop the work
- *                               and release the lock.
- * @retval REDLOCK_EXPIRED       The lock has reached its deadline. Stop the work and release the
- *                               lock.
- * @retval REDLOCK_NO_QUORUM     Too few nodes replied to decide, or a failover is in progress. It
- *                               is unknown whether the nodes store the lock, so try again.
- * @retval REDLOCK_QUARANTINED   Like REDLOCK_NO_QUORUM, but because some nodes may have lost data
- *                               recently, and their replies do not count.
- * @retval REDLOCK_ERR_AUTH      Like REDLOCK_NO_QUORUM, but because some nodes rejected the
- *                               credentials.
- * @retval REDLOCK_ERR_STATE     The lock has not been acquired or is being released, or the client
- *                               has `external_loop`.
- * @retval REDLOCK_ERR_ARGUMENT  `lock` is NULL.
- * @retval REDLOCK_ERR_MEMORY    The request could not be allocated.
- * @retval REDLOCK_ERR_FORKED    The lock belongs to the parent process.
+ * @param error  Receives the details of a failure. May be NULL.
+ * @retval REDLOCK_OK           A quorum of the nodes still stores the lock.
+ * @retval REDLOCK_LOST         Too few nodes store it. This ends the lock, as a failed renewal
+ *                              would: it reads as not held, and REDLOCK_EVENT_LOST is raised.
+ * @retval REDLOCK_EXPIRED      The lock has reached its deadline.
+ * @retval REDLOCK_NO_QUORUM    Too few nodes replied to decide, or a failover is in progress. The
+ *                              lock keeps its deadline, so you can try again.
+ * @retval REDLOCK_QUARANTINED  The same, because nodes may have lost data.
+ * @retval REDLOCK_ERR_AUTH     The same, because nodes rejected the credentials.
+ * @retval REDLOCK_ERR_STATE    The lock has not been acquired or is being released, or the client
+ *                              has `external_loop`.
+ * @retval REDLOCK_ERR_MEMORY   An allocation failed.
  */
-REDLOCK_API REDLOCK_MUST_USE int redlock_verify(const redlock_lock *lock, redlock_error *error);
+REDLOCK_API REDLOCK_MUST_USE int redlock_verify(redlock_lock *lock, redlock_error *error);
 
 /**
  * Get the fencing token of a lock that was acquired with the `fence` option.
  *
- * A fencing token is a number that is larger than that of every earlier owner of the key. Send it
- * with each write, and have the resource reject a token below the largest that it has seen. An
- * owner that was paused past its deadline then cannot overwrite the work of its successor. See
- * Martin Kleppmann, "How to do distributed locking" (2016).
+ * Send the token with each write, and have the storage reject a token below the largest that it
+ * has seen. An owner that was paused past its deadline then cannot overwrite its successor's work.
+ * See Martin Kleppmann, "How to do distributed locking" (2016).
  *
- * Tokens keep increasing even if clocks jump, but some failures can make a token repeat or go
- * backwards. Check your deployment against the full list, which is under "When tokens can repeat"
- * in docs/protocol.md. It includes these cases:
- * - A majority of the nodes loses its data.
- * - A node returns to older data.
- * - An old primary keeps serving clients after a failover.
+ * Each new owner of a key gets a larger token than every earlier owner, as long as the nodes stay
+ * the same and keep their data. Otherwise tokens continue from the nodes' clocks, and are too small
+ * while those are behind the last token. docs/fencing.md has the whole promise.
  *
- * Store tokens as 64-bit integers: they start at the Unix time in microseconds, may have gaps, and
- * never exceed 2^52. A lock keeps its token when it is extended or lost.
+ * Tokens are near the Unix time in microseconds, and never exceed 2^52. A lock keeps its token when
+ * it is extended or lost.
  *
  * Thread-safe. Does not block.
  *
  * @param lock  A lock handle.
- * @return The positive token, or REDLOCK_ERR_STATE if the lock was acquired without `fence`, was
- *         never held, or has been released or detached.
+ * @return The positive token, or 0 if the lock was acquired without `fence`, was never held, or has
+ *         been released or detached.
  */
 REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
 
 /**
- * Copy the value that the nodes store at the lock's key, for example to log it.
+ * Copy the value that the nodes store at the lock's key.
  *
- * To see whether a node stores this lock, compare the copied value with the output of `GET key`.
- * The value is 32 random hexadecimal digits followed by `:redlock`. If the client's `label` option
- * is not empty, `:` and the label come after that.
+ * The value is 32 random hexadecimal digits and `:redlock`, followed by `:` and the client's label
+ * unless that is empty.
  *
- * Thread-safe. Does not block, and does not change the lock.
+ * Thread-safe. Does not block.
  *
  * @param lock        A held or imported lock.
  * @param owner       Receives a printable, NUL-terminated string.
  * @param owner_size  Size of `owner` in bytes, at least REDLOCK_OWNER_LEN.
- * @retval REDLOCK_OK            The value was copied.
- * @retval REDLOCK_ERR_STATE     The lock has not been acquired, has been lost or is being released.
- * @retval REDLOCK_ERR_ARGUMENT  A pointer is NULL, or `owner_size` is below REDLOCK_OWNER_LEN.
- * @retval REDLOCK_ERR_FORKED    The lock belongs to the parent process.
+ * @retval REDLOCK_OK         The value was copied.
+ * @retval REDLOCK_ERR_STATE  The lock has not been acquired, has been lost or is being released.
  */
 REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size);
 
 /**
  * Get a descriptor that is readable while the lock has an unread event.
  *
- * Use this instead of a callback to learn of a lost lock in your own poll() loop. When the
- * descriptor is readable, call redlock_next_event(). Do not read or close the descriptor: the lock
- * owns it, and closes it on release or detach.
+ * When it is readable, call redlock_next_event(). Do not read or close it: the lock owns it, and
+ * closes it on release or detach.
  *
  * Thread-safe. Does not block.
  *
@@ -1420,9 +1034,8 @@ REDLOCK_API int redlock_event_fd(redlock_lock *lock);
 /**
  * Remove and return a lock's oldest unread event.
  *
- * When redlock_event_fd() is readable, call this until it returns REDLOCK_EVENT_NONE. The
- * descriptor stays readable until the last event is removed. REDLOCK_EVENT_RENEWED and
- * REDLOCK_EVENT_CLOSED are never returned here; to receive them, set the `on_event` option.
+ * REDLOCK_EVENT_RENEWED and REDLOCK_EVENT_CLOSED are passed only to `on_event`, and never appear
+ * here.
  *
  * Thread-safe. Does not block.
  *
@@ -1436,37 +1049,27 @@ REDLOCK_API redlock_event redlock_next_event(redlock_lock *lock);
 /**
  * Move a lock to another process: stop renewal, write a ticket and free the handle.
  *
- * A ticket is a string with which another process takes over the lock by calling redlock_import().
- * It carries the lock's value, its TTL, its fencing token and the nodes that granted it. Give it to
- * only one process, because each one that imports it can release the lock.
+ * The other process passes the ticket to redlock_import(), and must extend the lock before its TTL
+ * ends. Give a ticket to only one process, because any importer can release the lock.
  *
- * A detached lock is not renewed, so the other process must import and extend it before its TTL
- * ends.
+ * The call waits for a running renewal, and for nodes that have not answered the acquire yet. It
+ * leaves a slow node out after one node timeout, or when half of the TTL is used up. After a
+ * failure you still own the handle, but its renewal may have stopped.
  *
- * If redlock_detach() fails, you still own the handle and must release it. The call may already
- * have stopped automatic renewal, so check redlock_is_held() if you continue the work.
- *
- * Expect redlock_detach() to wait briefly, because the next owner can rely only on the nodes that
- * have confirmed the lock. The call waits for a running renewal, and for nodes that have not
- * answered the acquire yet. A slow node does not make it fail. After one node timeout, or when half
- * of the TTL is used up, the call detaches the lock without that node.
- *
- * Thread safety is as for redlock_release(). Blocks for at most one node timeout. With
- * `external_loop` it returns REDLOCK_PENDING instead: call it again after redlock_process().
+ * Any thread may call this. Blocks for at most one node timeout, and not at all with
+ * `external_loop`.
  *
  * @param lock         A held or imported lock. It is freed only if the result is REDLOCK_OK.
- * @param ticket       Receives a printable, NUL-terminated string for redlock_import().
+ * @param ticket       Receives a printable, NUL-terminated string.
  * @param ticket_size  Size of `ticket` in bytes, at least REDLOCK_TICKET_LEN.
  * @param error        Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK            The ticket was written, and the handle is freed.
- * @retval REDLOCK_PENDING       With `external_loop`, replies are still outstanding. Call again
- *                               after redlock_process().
- * @retval REDLOCK_EXPIRED       The lock has reached its deadline.
- * @retval REDLOCK_LOST          The nodes lost the key before the deadline.
- * @retval REDLOCK_ERR_STATE     An acquire or extend of the lock is running, its acquire failed, or
- *                               it is already being released or detached.
- * @retval REDLOCK_ERR_ARGUMENT  `lock` or `ticket` is NULL, or `ticket_size` is too small.
- * @retval REDLOCK_ERR_FORKED    The lock belongs to the parent process.
+ * @retval REDLOCK_OK         The ticket was written, and the handle is freed.
+ * @retval REDLOCK_PENDING    With `external_loop`, replies are outstanding. Call again after
+ *                            redlock_process().
+ * @retval REDLOCK_EXPIRED    The lock has reached its deadline.
+ * @retval REDLOCK_LOST       The nodes lost the key before the deadline.
+ * @retval REDLOCK_ERR_STATE  An acquire or extend of the lock is running, its acquire failed, or
+ *                            it is already being released or detached.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket,
                                                 size_t ticket_size, redlock_error *error);
@@ -1474,46 +1077,32 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
 /**
  * Take over a lock from the ticket that redlock_detach() wrote.
  *
- * Call redlock_extend() next. The lock is neither held nor renewed until that succeeds, because
- * only the nodes know whether it still exists. If you only want to release the lock, you need not
- * extend it. The handle has the lock's fencing token, label and TTL. In strict mode, the TTL is
- * limited to this client's `max_ttl_ms`.
+ * The lock is neither held nor renewed until redlock_extend() succeeds, which needs scripts on the
+ * servers. It can be released without that. It keeps its fencing token, its label, its TTL up to
+ * this client's `max_ttl_ms`, and the rest of its `min_hold_ms`, which is computed from the wall
+ * clocks of both hosts.
  *
- * After the import, this process is the lock's only owner. Do not import the same ticket anywhere
- * else, because any importer deletes the keys when it releases or loses the lock. To pass the lock
- * on, call redlock_detach() again and hand over the new ticket.
- *
- * An imported lock survives fewer node restarts than one that this client acquired, so finish its
- * work before you restart nodes. Renewal never restores its key on a node that has lost it. A node
- * that has restarted since the detach no longer counts towards its quorum, unless the node syncs
- * every write to disk.
- *
- * Allow Lua scripts on the servers, because an imported lock cannot be extended without them.
- *
- * If the lock was acquired with `min_hold_ms`, that option also applies after the import: a release
- * leaves the key until the time has passed. Keep the wall clocks of the detaching and the importing
- * host synchronized, because the remaining time is computed from both.
+ * An imported lock survives fewer restarts than others. Renewal never restores its key, and a node
+ * that has restarted since the detach counts towards its quorum only if it is durable.
  *
  * Thread-safe. Does not block and sends nothing.
  *
  * @param client   A client with the same node addresses as the previous owner, in any order. If
  *                 the only node is a Sentinel service or a cluster, any of its addresses will do.
- * @param key      The key of the detached lock.
+ * @param key      The key of the detached lock. For a permit, that is the result of redlock_key().
  * @param ticket   The ticket. It is not retained.
- * @param options  Lock options, or NULL for the defaults. `wait_ms`, `fence` and `min_hold_ms`
- *                 must be valid, but have no effect.
- * @param lock     Receives the handle. The caller must pass it to redlock_release() or
- *                 redlock_detach().
+ * @param options  Lock options, or NULL for the defaults. `wait_ms`, `fence` and `min_hold_ms` have
+ *                 no effect, and `permits` must be 0.
+ * @param lock     Receives the handle. Pass it to redlock_release() or redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK                 The handle was created. The lock is not held yet.
- * @retval REDLOCK_ERR_ARGUMENT       The ticket is malformed, the key or an option is invalid, or
- *                                    the ticket's TTL is too short to leave any validity.
+ * @retval REDLOCK_ERR_ARGUMENT       The ticket, the key or an option is invalid, or the ticket's
+ *                                    TTL leaves no validity.
  * @retval REDLOCK_ERR_MISCONFIGURED  The ticket is from a client with other node addresses.
- * @retval REDLOCK_ERR_STATE          The client has the `read_only` option.
- * @retval REDLOCK_ERR_UNSUPPORTED    `fence` is set on a client with `replicas`, or an option of a
- *                                    newer library version is set.
- * @retval REDLOCK_ERR_LIMIT          The client already has REDLOCK_MAX_LOCKS lock handles.
- * @retval REDLOCK_ERR_MEMORY         The handle could not be allocated.
+ * @retval REDLOCK_ERR_STATE          The client has `read_only`.
+ * @retval REDLOCK_ERR_UNSUPPORTED    The options' `reserved` bytes are not zero.
+ * @retval REDLOCK_ERR_LIMIT          The client has REDLOCK_MAX_LOCKS locks.
+ * @retval REDLOCK_ERR_MEMORY         An allocation failed.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const char *key,
                                                 const char *ticket,
@@ -1525,9 +1114,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
 /**
  * Start redlock_acquire() without waiting for its result.
  *
- * Wait for REDLOCK_EVENT_DONE, through the `on_event` option or redlock_event_fd(), and then get
- * the result from redlock_poll_result(). Release the handle even if that result is a failure,
- * because releasing frees it. To cancel the acquire, release the handle before the event arrives.
+ * After REDLOCK_EVENT_DONE, redlock_poll_result() has the result. Release the handle even if that
+ * is a failure. Releasing it earlier cancels the acquire.
  *
  * All requests of a client share one connection per node. Keep no more operations in progress than
  * the nodes can answer within a node timeout, which is a few thousand for 100 ms. A larger burst
@@ -1537,24 +1125,18 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_import(redlock_client *client, const ch
  * Thread-safe. Does not block.
  *
  * @param client   A client.
- * @param key      The key, which is copied. It must not start with "libredlock:". For a binary key,
- *                 set the `key_len` option.
- * @param ttl_ms   Milliseconds until the nodes delete the key, unless the lock is extended.
- * @param options  Options, or NULL for one attempt without renewal. They are copied.
- * @param lock     Receives the handle on success. The caller must pass it to redlock_release() or
- *                 redlock_detach().
+ * @param key      The lock's name, as for redlock_acquire().
+ * @param ttl_ms   The TTL.
+ * @param options  Options, which are copied, or NULL for the defaults.
+ * @param lock     Receives the handle. Pass it to redlock_release() or redlock_detach().
  * @param error    Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK               The acquire has started, which does not mean that the lock is
- *                                  held. Any other result creates no handle.
- * @retval REDLOCK_CANCELLED        The `cancel` option's handle has already been cancelled.
- * @retval REDLOCK_ERR_ARGUMENT     The key or an option is invalid, the TTL is too short to leave
- *                                  any validity, or the TTL or `min_hold_ms` exceeds the maximum
- *                                  TTL.
- * @retval REDLOCK_ERR_STATE        The client has the `read_only` option.
- * @retval REDLOCK_ERR_UNSUPPORTED  `fence` is set on a client with `replicas`, or an option of a
- *                                  newer library version is set.
- * @retval REDLOCK_ERR_LIMIT        The client already has REDLOCK_MAX_LOCKS lock handles.
- * @retval REDLOCK_ERR_MEMORY       The handle could not be allocated.
+ * @retval REDLOCK_OK               The acquire has started. Any other result creates no handle.
+ * @retval REDLOCK_CANCELLED        The `cancel` handle has already been cancelled.
+ * @retval REDLOCK_ERR_ARGUMENT     The key, the TTL or an option is invalid.
+ * @retval REDLOCK_ERR_STATE        The client has `read_only`.
+ * @retval REDLOCK_ERR_UNSUPPORTED  The options' `reserved` bytes are not zero.
+ * @retval REDLOCK_ERR_LIMIT        The client has REDLOCK_MAX_LOCKS locks.
+ * @retval REDLOCK_ERR_MEMORY       An allocation failed.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, const char *key,
                                                        int64_t ttl_ms,
@@ -1564,21 +1146,19 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_start_acquire(redlock_client *client, c
 /**
  * Start redlock_extend() without waiting for its result.
  *
- * Wait for REDLOCK_EVENT_DONE, through the `on_event` option or redlock_event_fd(), and then get
- * the result from redlock_poll_result().
+ * After REDLOCK_EVENT_DONE, redlock_poll_result() has the result, even for a lock that had already
+ * expired or been lost.
  *
  * Thread-safe, with one operation per lock at a time. Does not block.
  *
  * @param lock    A held or imported lock.
- * @param ttl_ms  The new TTL in milliseconds, or 0 to reuse the current one.
+ * @param ttl_ms  The new TTL, or 0 to reuse the current one.
  * @param error   Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK            The extend has started. Its outcome, even for a lock that has
- *                               already expired or been lost, comes from redlock_poll_result().
- * @retval REDLOCK_CANCELLED     redlock_cancel() has been called on the lock's `cancel` handle.
- * @retval REDLOCK_ERR_STATE     An acquire or extend of the lock is still running, its acquire
- *                               failed, or it is being released.
- * @retval REDLOCK_ERR_ARGUMENT  The TTL is too short to leave any validity, or exceeds the maximum
- *                               TTL.
+ * @retval REDLOCK_OK            The extend has started.
+ * @retval REDLOCK_CANCELLED     The `cancel` handle has already been cancelled.
+ * @retval REDLOCK_ERR_STATE     An acquire or extend of the lock is running, its acquire failed, or
+ *                               it is being released.
+ * @retval REDLOCK_ERR_ARGUMENT  The TTL leaves no validity, or is too long.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_t ttl_ms,
                                                       redlock_error *error);
@@ -1586,13 +1166,12 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_start_extend(redlock_lock *lock, int64_
 /**
  * Receive the result of redlock_start_release().
  *
- * The function is called exactly once, on the same thread and under the same rules as a
- * ::redlock_event_fn, and may free `context`. If the lock's `on_event` callback shares that
- * context, free it on REDLOCK_EVENT_CLOSED instead, because that event comes after this call.
+ * The function is called exactly once, under the rules of ::redlock_event_fn, and before the lock's
+ * REDLOCK_EVENT_CLOSED.
  *
  * @param context  The argument of redlock_start_release().
- * @param lock     Valid until the callback returns. redlock_poll_result() gives the details of a
- *                 failure.
+ * @param lock     Valid until the callback returns, for redlock_poll_result() and
+ *                 redlock_node_results().
  * @param result   A result of redlock_release().
  */
 typedef void redlock_release_fn(void *context, const redlock_lock *lock, int result);
@@ -1600,38 +1179,31 @@ typedef void redlock_release_fn(void *context, const redlock_lock *lock, int res
 /**
  * Start redlock_release() without waiting for its result.
  *
- * Use this where you must not block, as in an event loop. The library takes over the lock's handle
- * and frees it when the release has ended, so do not release it again. redlock_cancel() cannot
- * interrupt the release.
+ * The library takes over the handle, and frees it when the release has ended. redlock_cancel()
+ * cannot interrupt the release.
  *
- * Any thread may call this, but no thread may use the handle afterwards. Does not block.
+ * Any thread may call this. Does not block.
  *
  * @param lock         A lock handle.
  * @param on_released  Receives the result. May be NULL.
  * @param context      Argument for `on_released`. It must stay valid until that call.
- * @retval REDLOCK_OK          The release has started, and `on_released` will receive its result.
+ * @retval REDLOCK_OK          The release has started.
  * @retval REDLOCK_ERR_STATE   A callback tried to release a lock that is already being released.
- * @retval REDLOCK_ERR_MEMORY  An allocation failed. You still own the handle, so call this again or
- *                             call redlock_release().
+ * @retval REDLOCK_ERR_MEMORY  An allocation failed. You still own the handle.
  */
 REDLOCK_API int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released,
                                       void *context);
 
 /**
- * Get the result of a lock's latest operation.
- *
- * Call this after REDLOCK_EVENT_DONE to learn whether redlock_start_acquire() or
- * redlock_start_extend() has succeeded.
+ * Get the result of a lock's latest acquire, extend or release.
  *
  * Thread-safe. Does not block.
  *
  * @param lock   A lock handle.
  * @param error  Receives the details of a failure. May be NULL.
- * @return One of these results:
- *         - REDLOCK_PENDING while the operation runs.
- *         - Afterwards, the result that redlock_acquire(), redlock_extend() or redlock_release()
- *           would have returned.
- *         - REDLOCK_ERR_STATE if a callback asks about a lock that has been released or detached.
+ * @retval REDLOCK_PENDING    The operation is still running.
+ * @retval REDLOCK_ERR_STATE  A callback asked about a lock that has been released or detached.
+ * @return Otherwise, the result that the blocking form of the operation would have returned.
  */
 REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *error);
 
@@ -1640,42 +1212,37 @@ REDLOCK_API int redlock_poll_result(const redlock_lock *lock, redlock_error *err
 /**
  * Get the descriptor that an event loop polls for a client with `external_loop`.
  *
- * Wait until the descriptor is readable or redlock_next_timeout_ms() has passed, and then call
- * redlock_process(). Use redlock_start_acquire() and redlock_start_extend(), because their blocking
- * forms are not available with `external_loop`. Only one thread at a time may use such a client and
- * its locks, even with functions that are described as thread-safe.
+ * Call redlock_process() whenever the descriptor is readable or redlock_next_timeout_ms() has
+ * passed. Only one thread at a time may use such a client and its locks, even with functions that
+ * are described as thread-safe.
  *
  * Does not block.
  *
  * @param client  A client.
- * @return A descriptor that you must not close, because the client owns it, or one of these errors:
+ * @return The descriptor, which the client owns, or one of these errors:
  *         - REDLOCK_ERR_STATE if the client was created without `external_loop`.
  *         - REDLOCK_ERR_UNSUPPORTED if the system has no epoll.
  */
 REDLOCK_API int redlock_fd(const redlock_client *client);
 
 /**
- * Get the time until redlock_process() must be called.
+ * Get the time until redlock_process() must be called, as a timeout for poll() or epoll_wait().
  *
  * One thread at a time. Does not block.
  *
  * @param client  A client.
- * @return Milliseconds, rounded up, or -1 if no timer is set or the client has no `external_loop`.
+ * @return Milliseconds, rounded up and at most INT_MAX, or -1 if no timer is set or the client has
+ *         no `external_loop`.
  */
-REDLOCK_API int64_t redlock_next_timeout_ms(const redlock_client *client);
+REDLOCK_API int redlock_next_timeout_ms(const redlock_client *client);
 
 /**
  * Send requests, read replies, and run timers and one batch of callbacks.
  *
- * Call this whenever redlock_fd() is readable or redlock_next_timeout_ms() has passed. With
- * `external_loop`, no other function sends requests or renews locks. Call it soon after starting an
- * acquire or extend, because the lock's validity already counts from that start. The node timeout
- * counts only from when the request is sent. A new connection needs three calls within the connect
- * timeout.
- *
- * If many callbacks are due, redlock_process() may leave some of them for its next call. In that
- * case, redlock_fd() stays readable and redlock_next_timeout_ms() returns 0, so your loop needs no
- * special handling.
+ * With `external_loop`, no other function sends requests or renews locks. A lock's validity counts
+ * from the start of its acquire or extend, but the node timeout only from when the request is sent.
+ * A new connection needs three calls within the connect timeout. While callbacks remain,
+ * redlock_fd() stays readable and redlock_next_timeout_ms() returns 0.
  *
  * One thread at a time. Does not block.
  *
@@ -1688,9 +1255,9 @@ REDLOCK_API int redlock_process(redlock_client *client);
 /* ---- Version ------------------------------------------------------------- */
 
 #define REDLOCK_VERSION_MAJOR 0
-#define REDLOCK_VERSION_MINOR 2
+#define REDLOCK_VERSION_MINOR 3
 #define REDLOCK_VERSION_PATCH 0
-#define REDLOCK_VERSION_STRING "0.2.0"
+#define REDLOCK_VERSION_STRING "0.3.0"
 
 /** The version of this header for use in `#if`. Version 1.2.3 is 10203. */
 #define REDLOCK_VERSION_NUMBER                                                                     \

@@ -2,13 +2,9 @@
  * @file
  * Monitoring: per-node results, the inspection of a key, node health and statistics.
  *
- * Use these functions for health checks, metrics and diagnosis. None of them changes a lock. They
- * follow the rules for results, threads and blocking at the top of redlock.h.
- *
- * A node's reply to a lock request is called its vote. A node "cannot vote" while the client does
- * not count its replies towards a quorum. For example, the node may be a replica, or be in
- * quarantine: a wait after it may have lost data, which lets the forgotten locks expire.
- * ::redlock_eligibility lists the reasons.
+ * None of these functions changes a lock. They follow the rules at the top of redlock.h. A node's
+ * reply to a lock request is called its vote, and a node "can vote" while the client counts its
+ * replies towards a quorum.
  */
 #ifndef REDLOCK_MONITOR_H
 #define REDLOCK_MONITOR_H
@@ -38,7 +34,8 @@ extern "C" {
 REDLOCK_API const char *redlock_vote_name(redlock_vote vote);
 
 /**
- * Get the per-node results of a lock's latest operation or renewal, including late replies.
+ * Get the per-node results of a lock's latest acquire, extend, renewal or release, including late
+ * replies. For a blocking acquire that fails, see the `node_results` option.
  *
  * Thread-safe. Does not block.
  *
@@ -51,22 +48,18 @@ REDLOCK_API size_t redlock_node_results(const redlock_lock *lock, redlock_node_r
                                         size_t count);
 
 /**
- * Count how many of the nodes that store a lock can lose the key before the quorum is lost.
+ * Count how many more nodes can lose a lock's key before the lock is lost.
  *
- * For example, a lock that is stored on four of five nodes has a margin of 1, because its quorum is
- * three. With a margin of 0, the lock is lost as soon as one more node loses the key. Automatic
- * renewal raises the margin again when nodes come back.
- *
- * The margin includes an unreachable node until its copy of the key would have expired, because
- * that node cannot grant the lock to anyone else before then. A positive margin therefore does not
- * show that the next renewal can succeed. To see which nodes are reachable, call redlock_health().
+ * A lock that is stored on four of five nodes has one spare node. An unreachable node counts until
+ * its copy of the key would have expired, so a positive result does not show that the next renewal
+ * can succeed.
  *
  * Thread-safe. Does not block.
  *
  * @param lock  A lock handle.
  * @return The number of spare nodes, or -1 if the lock is not held.
  */
-REDLOCK_API int redlock_margin(const redlock_lock *lock);
+REDLOCK_API int redlock_spare_nodes(const redlock_lock *lock);
 
 /* ---- Inspection ---------------------------------------------------------- */
 
@@ -80,160 +73,63 @@ typedef enum redlock_lock_state {
 /**
  * The state of a key, from redlock_inspect() or redlock_list().
  *
- * The nodes can store different values at the key, for example while clients compete for it. The
- * fields describe the most common value, so check `state` before you treat `owner` as the holder of
- * the lock. If that value is on fewer nodes than a quorum, `remaining_ms` is the time until its
- * last copy expires.
+ * The fields describe the value that most nodes store, which is not a holder's unless `state` says
+ * so. If it is on fewer nodes than a quorum, `remaining_ms` is the time until its last copy
+ * expires.
  */
 typedef struct redlock_inspection {
     redlock_lock_state state; /**< Whether the lock is held. */
+    uint32_t votes;           /**< Number of nodes that store the value. */
     int64_t remaining_ms;     /**< Time until less than a quorum has it, or -1 for no TTL. */
-    uint32_t votes;           /**< Number of nodes that store the most common value. */
     /**
-     * The value that the most nodes store at the key, which identifies the owner. Pass it to
-     * redlock_owner_label() for a readable name. A value that is too long or not printable is
-     * replaced with `#`, a hash of the value, and its first bytes.
+     * The value, which identifies the owner; see redlock_owner_label(). One that is too long or not
+     * printable is replaced with `#`, a hash of the value, and its first bytes.
      */
     char owner[REDLOCK_OWNER_LEN];
+    uint64_t reserved[6]; /**< Zero. */
 } redlock_inspection;
 
 /**
- * Read a key's owner and TTL from all nodes into a struct of `inspection_size` bytes. Blocks until
- * every node has replied or timed out. It succeeds even without a quorum, so check the `state` in
- * `inspection`. Not available with `external_loop`. Bindings for other languages call this
- * function; C programs call its inline wrapper, redlock_inspect().
- */
-REDLOCK_API int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
-                                      redlock_inspection *inspection, redlock_node_result *nodes,
-                                      size_t node_count, redlock_error *error,
-                                      size_t inspection_size);
-
-/**
- * Look up the owner of a key. The result may be out of date by the time the call returns.
+ * Look up the owner of a key, for display or diagnosis.
  *
- * Use this function only for display and diagnosis. To get a lock, call redlock_acquire() without
- * looking first, because another client can take the key between the two calls.
+ * The result may be out of date by the time the call returns. REDLOCK_LOCK_FREE does not prove that
+ * the last owner has stopped, because a node may have lost its key. In strict mode, such a node is
+ * not trusted, and the state is REDLOCK_LOCK_UNKNOWN unless the other nodes decide it.
  *
- * A node that has lost its data may have forgotten an owner that is still running, so
- * REDLOCK_LOCK_FREE does not prove that the last owner has stopped. If that matters, check the
- * owner's process itself. The state of a lock that a restart has erased depends on the mode:
- * - Standard mode reports REDLOCK_LOCK_FREE.
- * - Strict mode does not trust the restarted node. It reports REDLOCK_LOCK_UNKNOWN unless the other
- *   nodes show whether the lock is held.
- *
- * Thread-safe. Blocks for at most the connect timeout plus one node timeout. Not available with
- * `external_loop`.
+ * Thread-safe. Not available with `external_loop`. Blocks for at most the connect timeout plus one
+ * node timeout.
  *
  * @param client      A client.
  * @param key         The key, without the client's prefix.
  * @param key_len     Length of a binary key in bytes, or 0 for a C string.
  * @param inspection  Receives the summary.
- * @param nodes       Receives one entry per node. May be NULL. If a node replied, the `vote` field
- *                    of its entry says what it stores:
- *                    - REDLOCK_VOTE_OTHER_OWNER: the key exists, even if this client holds the
+ * @param nodes       Receives one entry per node. May be NULL. If a node replied, its `vote` is:
+ *                    - REDLOCK_VOTE_OTHER_OWNER if the key exists, even if this client holds the
  *                      lock. If the key is not a string, `owner` is empty.
- *                    - REDLOCK_VOTE_FREE: the key does not exist.
- *                    - REDLOCK_VOTE_INELIGIBLE: the key does not exist, but the node does not count
- *                      towards a quorum.
- *                    - REDLOCK_VOTE_ERROR: the read failed, and `text` says why. This includes a
- *                      key that is not a string and has no TTL, because it would block the lock
- *                      forever.
+ *                    - REDLOCK_VOTE_FREE if the key does not exist.
+ *                    - REDLOCK_VOTE_INELIGIBLE if it does not exist, but the node cannot vote.
+ *                    - REDLOCK_VOTE_ERROR if the read failed, or the key is not a string and has no
+ *                      TTL.
  * @param node_count  Capacity of `nodes`.
  * @param error       Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK            `inspection` was filled, even if no node replied. Check its
- *                               `state`.
- * @retval REDLOCK_ERR_ARGUMENT  The key is empty, too long or starts with "libredlock:", or a
- *                               required pointer is NULL.
- * @retval REDLOCK_ERR_STATE     The client has the `external_loop` option.
- * @retval REDLOCK_ERR_MEMORY    The request could not be allocated.
+ * @retval REDLOCK_OK          `inspection` was filled, even if no node replied.
+ * @retval REDLOCK_ERR_STATE   The client has `external_loop`.
+ * @retval REDLOCK_ERR_MEMORY  An allocation failed.
  */
-static inline REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const void *key,
-                                                   size_t key_len, redlock_inspection *inspection,
-                                                   redlock_node_result *nodes, size_t node_count,
-                                                   redlock_error *error)
-{
-    return redlock_inspect_sized(client, key, key_len, inspection, nodes, node_count, error,
-                                 sizeof *inspection);
-}
+REDLOCK_API REDLOCK_MUST_USE int redlock_inspect(redlock_client *client, const void *key,
+                                                 size_t key_len, redlock_inspection *inspection,
+                                                 redlock_node_result *nodes, size_t node_count,
+                                                 redlock_error *error);
 
 /**
- * Find the owner's label in the value of a lock.
- *
- * The label tells an operator who holds the lock. It is the `label` option of the client that
- * acquired it, "HOST:PID" by default.
+ * Find the `label` option of a lock's owner in the lock's value.
  *
  * Thread-safe. Does not block.
  *
  * @param owner  A value from redlock_owner(), redlock_inspect() or redlock_list(), or NULL.
- * @return A pointer into `owner`, which is an empty string if the `label` was empty. NULL if
- *         the value does not have this library's format.
+ * @return A pointer into `owner`, or NULL if the value does not have this library's format.
  */
 REDLOCK_API const char *redlock_owner_label(const char *owner);
-
-/**
- * Check whether the owner of a key has already released it.
- *
- * After an early release, the key of a lock with `min_hold_ms` stays on the nodes until that time
- * has passed. Use this function to tell such a key from a lock whose owner is still working.
- *
- * Thread-safe. Does not block.
- *
- * @param owner  A value from redlock_inspect() or redlock_list(), or NULL.
- * @return 1 if the owner has released the lock. 0 for any other text, including the value of a held
- *         lock.
- */
-REDLOCK_API int redlock_owner_is_released(const char *owner);
-
-/**
- * Check whether text starts like a ticket from redlock_detach(), for any list of nodes.
- *
- * A ticket lets any process release its lock, so use this function to keep tickets out of a log. It
- * looks only at the start of the text, so it also accepts a truncated ticket. redlock_import()
- * checks the whole ticket when it takes over the lock.
- *
- * Thread-safe. Does not block.
- *
- * @param text  A string, or NULL.
- * @return 1 if `text` starts like a ticket, otherwise 0.
- */
-REDLOCK_API int redlock_is_ticket(const char *text);
-
-/* ---- Effective settings -------------------------------------------------- */
-
-/**
- * Get the number of nodes that must grant a lock: the `quorum` option, or else a majority.
- *
- * Thread-safe. Does not block.
- *
- * @param client  A client.
- * @return The quorum, or REDLOCK_ERR_ARGUMENT if `client` is NULL.
- */
-REDLOCK_API int redlock_quorum(const redlock_client *client);
-
-/**
- * Get the time for which a client waits for one node's reply about a lock with this TTL.
- *
- * Thread-safe. Does not block.
- *
- * @param client  A client.
- * @param ttl_ms  A TTL in milliseconds. REDLOCK_MAX_TTL_MS gives the longest timeout of any call.
- * @return Milliseconds: the `node_timeout_ms` option, or else its default for this TTL.
- *         REDLOCK_ERR_ARGUMENT if `client` is NULL.
- */
-REDLOCK_API int64_t redlock_node_timeout_ms(const redlock_client *client, int64_t ttl_ms);
-
-/**
- * Get the longest time for which a lock with this TTL can be valid: the TTL minus an allowance for
- * clock drift; see the `drift_ppm` option. An actual lock also loses the time that its acquire or
- * extend took, so call redlock_remaining_ms() for a lock that you hold.
- *
- * Thread-safe. Does not block.
- *
- * @param ttl_ms     A TTL in milliseconds.
- * @param drift_ppm  The `drift_ppm` option.
- * @return Milliseconds, or 0 if the TTL leaves no validity.
- */
-REDLOCK_API int64_t redlock_max_validity_ms(int64_t ttl_ms, uint32_t drift_ppm);
 
 /* ---- Health and statistics ----------------------------------------------- */
 
@@ -258,24 +154,14 @@ typedef enum redlock_eligibility {
 } redlock_eligibility;
 
 /**
- * Why a node is not durable.
- *
- * A durable node keeps every lock across a restart, so strict mode lets it grant locks again
- * without first waiting for earlier locks to expire (quarantine). To make a node durable, set
- * `appendonly yes`, `appendfsync always` and `no-appendfsync-on-rewrite no`. The node must also
- * never have used replication, because a promoted replica may lack locks.
- *
- * A node that is not durable for several reasons reports the first one in the list below.
+ * The first reason why a node is not durable, as "Setting up the servers" in docs/operations.md
+ * defines that.
  */
 typedef enum redlock_volatility {
     REDLOCK_VOLATILITY_NONE = 0,        /**< The node is durable, or its settings are unknown. */
     REDLOCK_VOLATILITY_SETTINGS = 1,    /**< It does not sync every write to disk. */
     REDLOCK_VOLATILITY_REPLICATION = 2, /**< It was promoted, or this client saw it replicate. */
-    /**
-     * A client saw one of the reasons above earlier, and recorded that on the node, in the key
-     * `libredlock:marker`.
-     */
-    REDLOCK_VOLATILITY_MARKER = 3
+    REDLOCK_VOLATILITY_MARKER = 3       /**< `libredlock:marker` records an earlier reason. */
 } redlock_volatility;
 
 /** How the client finds a node's primary. Every kind of node has one vote. */
@@ -288,12 +174,9 @@ typedef enum redlock_topology {
 /**
  * What the client last learned about one node, from redlock_health().
  *
- * For a health check, test that `state` is REDLOCK_NODE_READY and `can_vote` is 1. If not, `text`
- * or `eligibility_text` gives the reason.
- *
- * Rely on the clock fields, from `offset_us` to `rate_bound_ppm`, only on an active client, because
- * they may be out of date on an idle one. The client measures a node's clock only while it uses
- * locks, or waits for a node's quarantine (the pause after a possible data loss) to end.
+ * A node is healthy if `state` is REDLOCK_NODE_READY and `can_vote` is 1. Otherwise `text` or
+ * `eligibility_text` gives the reason. The clock fields, from `offset_us` to `rate_bound_ppm`, are
+ * measured only while the client uses locks or the node cannot vote.
  */
 typedef struct redlock_node_health {
     /** The configured address, without credentials. */
@@ -304,19 +187,13 @@ typedef struct redlock_node_health {
     uint32_t pending;
     /** Number of connections made. */
     uint64_t connects;
-    /**
-     * The last connection error, or empty. Check `state` to see whether the node is connected,
-     * because an empty text does not prove it. For example, a new client reports an error for a
-     * cluster only after it has tried every address in the URI.
-     */
+    /** The last connection error. It may be empty while the node is not connected yet. */
     char text[REDLOCK_TEXT_LEN];
     /** Whether the node can vote, or why it cannot. */
     redlock_eligibility eligibility;
     /** 1 if the node can grant new locks while it is connected. */
     int can_vote;
-    /**
-     * Time until the node can vote again, as after a quarantine, or -1 if waiting will not help.
-     */
+    /** Time until the node can vote again, or -1 if waiting will not help. */
     int64_t can_vote_in_ms;
     /** An explanation of `eligibility`. */
     char eligibility_text[REDLOCK_TEXT_LEN];
@@ -326,15 +203,11 @@ typedef struct redlock_node_health {
     char server[REDLOCK_SERVER_LEN];
     /** The `maxmemory-policy` if the node may evict keys, otherwise empty. */
     char eviction_policy[REDLOCK_POLICY_LEN];
-    /** 1 if the node keeps every write across a restart, 0 if not, or -1 if unknown. */
+    /** 1 if the node is durable, 0 if not, or -1 if unknown. */
     int durable;
     /** Number of replicas, or -1 if unknown. */
     int replicas;
-    /**
-     * 1 if a release on this node can wake a waiting client at once. 0 if the node recently refused
-     * the commands for that, such as BLPOP, so that waiters must poll for the lock. If an ACL
-     * denies them, docs/access-control.md lists the commands to allow.
-     */
+    /** 0 if the node recently refused the commands that wake a waiting client, otherwise 1. */
     int can_wake;
     /** The node's wall clock minus the local one. */
     int64_t offset_us;
@@ -382,16 +255,9 @@ typedef struct redlock_node_health {
     uint32_t sentinels_without_primary;
     /** Number of answering Sentinels that know too few Sentinels to reach their quorum. */
     uint32_t sentinels_without_quorum;
+    /** Zero. */
+    uint64_t reserved[32];
 } redlock_node_health;
-
-/**
- * Copy the known state of up to `count` nodes, without contacting them. `node_size` is the size of
- * ::redlock_node_health as the caller declares it. Return the client's total number of nodes, which
- * may exceed `count`, or 0 for a NULL client or in a forked child. Bindings for other languages
- * call this function; C programs call its inline wrapper, redlock_health().
- */
-REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes,
-                                        size_t count, size_t node_size);
 
 /**
  * Get the last known state of each node.
@@ -407,34 +273,19 @@ REDLOCK_API size_t redlock_health_sized(const redlock_client *client, redlock_no
  * @return The number of nodes, which may exceed `count`, or 0 for a NULL client or in a forked
  *         child.
  */
-static inline size_t redlock_health(const redlock_client *client, redlock_node_health *nodes,
-                                    size_t count)
-{
-    return redlock_health_sized(client, nodes, count, sizeof *nodes);
-}
+REDLOCK_API size_t redlock_health(const redlock_client *client, redlock_node_health *nodes,
+                                  size_t count);
 
 /**
- * Get the address of the Redis Cluster member that stores a key.
- *
- * Use this to find the server that a slow or failing lock depends on. The answer comes from the
- * client's copy of the slot map, so it can be out of date if the client is idle, or just after a
- * failover or a migration. Then confirm it with the cluster's own CLUSTER NODES.
+ * Get the number of nodes that must grant a lock. A health check compares it with the number of
+ * healthy nodes, to warn before one more failure would stop all locking.
  *
  * Thread-safe. Does not block.
  *
- * @param client        A client.
- * @param node          Index in the node list, starting at 0.
- * @param key           The NUL-terminated key, without the client's prefix.
- * @param address       Receives the address that the member announces, or "" if the node is not a
- *                      cluster or the key's shard is not known.
- * @param address_size  Size of `address` in bytes, at least REDLOCK_ADDRESS_LEN.
- * @retval REDLOCK_OK            `address` was written, and may be empty.
- * @retval REDLOCK_ERR_ARGUMENT  A pointer is NULL, `node` is out of range, the key is invalid, or
- *                               `address_size` is too small.
- * @retval REDLOCK_ERR_FORKED    The client belongs to the parent process.
+ * @param client  A client.
+ * @return The `quorum` option or else a majority, or REDLOCK_ERR_ARGUMENT if `client` is NULL.
  */
-REDLOCK_API int redlock_find_shard(const redlock_client *client, size_t node, const char *key,
-                                   char *address, size_t address_size);
+REDLOCK_API int redlock_quorum(const redlock_client *client);
 
 /** Counters since the client was created. */
 typedef struct redlock_stats {
@@ -456,14 +307,8 @@ typedef struct redlock_stats {
     uint64_t wait_us;       /**< Total duration of those acquires. */
     uint64_t holds;         /**< Held locks that have been released, lost or detached. */
     uint64_t hold_us;       /**< Total time for which those locks were held. */
+    uint64_t reserved[14];  /**< Zero. */
 } redlock_stats;
-
-/**
- * Copy the client's counters into a struct of `stats_size` bytes. C programs call
- * redlock_stats_get().
- */
-REDLOCK_API int redlock_stats_get_sized(const redlock_client *client, redlock_stats *stats,
-                                        size_t stats_size);
 
 /**
  * Get the client's counters.
@@ -472,13 +317,9 @@ REDLOCK_API int redlock_stats_get_sized(const redlock_client *client, redlock_st
  *
  * @param client  A client.
  * @param stats   Receives the counters.
- * @return REDLOCK_OK; REDLOCK_ERR_ARGUMENT if a pointer is NULL; or REDLOCK_ERR_FORKED in a forked
- *         child.
+ * @return REDLOCK_OK, REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED.
  */
-static inline int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
-{
-    return redlock_stats_get_sized(client, stats, sizeof *stats);
-}
+REDLOCK_API int redlock_stats_get(const redlock_client *client, redlock_stats *stats);
 
 #ifdef __cplusplus
 }

@@ -60,11 +60,10 @@ static void follow(redlock_client *client, char known[REDLOCK_OWNER_LEN])
 static int campaign(redlock_client *client)
 {
     redlock_error error;
-    redlock_lock_options options;
+    redlock_lock_options options = {0};
     redlock_lock *lock;
     char known[REDLOCK_OWNER_LEN] = "";
 
-    redlock_lock_options_init(&options);
     options.wait_ms = CAMPAIGN_MS;
     options.renew = 1;
     options.fence = 1;
@@ -90,7 +89,7 @@ int main(int argc, char **argv)
 {
     struct sigaction action = {.sa_handler = request_stop};
     redlock_error error;
-    redlock_options options;
+    redlock_options options = {0};
     redlock_client *client;
     int status;
 
@@ -102,7 +101,6 @@ int main(int argc, char **argv)
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGINT, &action, NULL);
 
-    redlock_options_init(&options);
     options.max_ttl_ms = 60000; /* fencing needs strict mode */
     options.label = argv[1];    /* followers read the name from the lock */
     if (redlock_client_new(getenv("REDLOCK_NODES"), &options, &client, &error) != REDLOCK_OK) {

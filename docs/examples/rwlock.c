@@ -64,11 +64,10 @@ static int rwlock_acquire(struct rwlock *lock, redlock_client *client, const cha
 {
     size_t needed = writer ? PERMITS : 1;
     int64_t give_up_ms = now_ms() + wait_ms;
-    redlock_lock_options options;
+    redlock_lock_options options = {0};
     redlock_lock *gate = NULL;
     int rc;
 
-    redlock_lock_options_init(&options);
     options.wait_ms = wait_ms;
     options.renew = 1; /* this also keeps the gate and the first permits during the wait */
     options.min_validity_ms = STOP_MS;

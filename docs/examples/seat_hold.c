@@ -106,7 +106,7 @@ int main(int argc, char **argv)
     bool hold = argc == 3 && strcmp(argv[1], "hold") == 0;
     bool confirm = argc == 5 && strcmp(argv[1], "confirm") == 0;
     redlock_error error;
-    redlock_options options;
+    redlock_options options = {0};
     redlock_client *client;
     bool ok;
 
@@ -114,7 +114,6 @@ int main(int argc, char **argv)
         fputs("usage: seat_hold hold SEAT | confirm SEAT TICKET CUSTOMER\n", stderr);
         return EXIT_FAILURE;
     }
-    redlock_options_init(&options);
     options.prefix = "seat:";
     options.connect_timeout_ms = 5000; /* a slow checkout is better than a failed one */
     options.node_timeout_ms = 5000;

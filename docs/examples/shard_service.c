@@ -41,11 +41,10 @@ static redlock_event_fn on_lock_event;
 static void request_lock(redlock_lock **slot)
 {
     redlock_error error;
-    redlock_lock_options options;
+    redlock_lock_options options = {0};
     char key[32];
 
     snprintf(key, sizeof key, "shard:%td", slot - locks);
-    redlock_lock_options_init(&options);
     options.wait_ms = REDLOCK_WAIT_FOREVER;
     options.retry_cap_ms = 2000;   /* a standby polls for many keys, so poll slowly */
     options.min_validity_ms = 500; /* time to finish a request */
@@ -255,11 +254,10 @@ int main(int argc, char **argv)
     static uv_signal_t sigterm;
     uv_loop_t *loop = uv_default_loop();
     redlock_error error;
-    redlock_options options;
+    redlock_options options = {0};
 
     if (argc != 2)
         die("usage: shard_service PORT");
-    redlock_options_init(&options);
     options.external_loop = 1;
     options.node_timeout_ms = 5000; /* allow for bursts of one request per shard */
     if (redlock_client_new(getenv("REDLOCK_NODES"), &options, &client, &error) != REDLOCK_OK)

@@ -221,6 +221,10 @@ int redlock_acquire_all(redlock_client *client, const char *const *keys, size_t 
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "at least one key is required");
     if (count == 1)
         return redlock_acquire(client, keys[0], ttl_ms, options, locks, error);
+    if (options != NULL && options->permits != 0)
+        return redlock__fail(
+            error, REDLOCK_ERR_ARGUMENT,
+            "permits cannot be combined with several keys. Acquire each permit separately.");
     set.members = calloc(count, sizeof set.members[0]);
     if (set.members == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);

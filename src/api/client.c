@@ -6,6 +6,7 @@
 #include "api/client.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -252,8 +253,7 @@ static pthread_mutex_t *get_mutex(const redlock_client *client)
     return (pthread_mutex_t *)(uintptr_t)&client->driver.mutex;
 }
 
-size_t redlock_health_sized(const redlock_client *client, redlock_node_health *nodes, size_t count,
-                            size_t node_size)
+size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, size_t count)
 {
     struct redlock__driver *driver;
     int64_t now_ns, wall_ns;
@@ -284,57 +284,29 @@ size_t redlock_health_sized(const redlock_client *client, redlock_node_health *n
         memcpy(health.address, client->settings->endpoints[i].address, sizeof health.address);
         if (health.offset_bound_us >= 0)
             health.offset_us -= (wall_ns - now_ns) / 1000;
-        redlock__copy_out((char *)nodes + i * node_size, node_size, &health, sizeof health);
+        nodes[i] = health;
     }
     redlock__leave(driver, cancel_state);
     return client->settings->node_count;
 }
 
-int redlock_find_shard(const redlock_client *client, size_t node, const char *key, char *address,
-                       size_t address_size)
+int redlock_stats_get(const redlock_client *client, redlock_stats *stats)
 {
-    struct redlock__full_key full;
-
-    if (client == NULL || node >= client->settings->node_count || key == NULL || address == NULL ||
-        address_size < REDLOCK_ADDRESS_LEN ||
-        redlock__full_key(client->settings, key, strlen(key), &full, NULL) != 0)
-        return REDLOCK_ERR_ARGUMENT;
-    if (redlock__is_forked(&client->driver))
-        return REDLOCK_ERR_FORKED;
-    (void)pthread_mutex_lock(get_mutex(client));
-    redlock__engine_find_shard(client->driver.engine, (uint32_t)node, full.text, full.len, address);
-    (void)pthread_mutex_unlock(get_mutex(client));
-    return 0;
-}
-
-int redlock_stats_get_sized(const redlock_client *client, redlock_stats *stats, size_t stats_size)
-{
-    redlock_stats all;
-
     if (client == NULL || stats == NULL)
         return REDLOCK_ERR_ARGUMENT;
     if (redlock__is_forked(&client->driver))
         return REDLOCK_ERR_FORKED;
     (void)pthread_mutex_lock(get_mutex(client));
-    redlock__engine_stats(client->driver.engine, &all);
+    redlock__engine_stats(client->driver.engine, stats);
     (void)pthread_mutex_unlock(get_mutex(client));
-    redlock__copy_out(stats, stats_size, &all, sizeof all);
     return 0;
 }
 
-/* The quorum and the settings never change, so these functions need no mutex. */
-
+/* The quorum never changes, so this needs no mutex. */
 int redlock_quorum(const redlock_client *client)
 {
     return client == NULL ? REDLOCK_ERR_ARGUMENT
                           : (int)redlock__engine_quorum(client->driver.engine);
-}
-
-int64_t redlock_node_timeout_ms(const redlock_client *client, int64_t ttl_ms)
-{
-    if (client == NULL)
-        return REDLOCK_ERR_ARGUMENT;
-    return redlock__node_timeout_ms(client->settings->node_timeout_ms, ttl_ms);
 }
 
 /* ---- credentials -------------------------------------------------------- */
@@ -375,18 +347,9 @@ static int set_credentials_locked(redlock_client *client, uint32_t i, bool of_se
     return 0;
 }
 
-/* Return true if the `node` argument of redlock_set_credentials() covers node i. */
-static bool selects_node(const redlock_client *client, size_t node, uint32_t i)
-{
-    if (node == REDLOCK_ALL_SENTINELS)
-        return client->settings->endpoints[i].sentinels != NULL;
-    if (node == REDLOCK_DEFAULT_PASSWORD_NODES)
-        return !client->settings->endpoints[i].uri_has_password;
-    return node == REDLOCK_ALL_NODES || node == i;
-}
-
-int redlock_set_credentials(redlock_client *client, size_t node, const char *user,
-                            const char *password, redlock_error *error)
+/* Replace the credentials of those of `nodes` that the client has, or of their Sentinels. */
+static int set_credentials(redlock_client *client, uint32_t nodes, bool of_sentinels,
+                           const char *user, const char *password, redlock_error *error)
 {
     int cancel_state, rc = 0;
 
@@ -394,11 +357,6 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client and password must not be NULL");
     if (redlock__is_forked(&client->driver))
         return redlock__result(error, REDLOCK_ERR_FORKED);
-    if (node != REDLOCK_ALL_NODES && node != REDLOCK_DEFAULT_PASSWORD_NODES &&
-        node != REDLOCK_ALL_SENTINELS && node >= client->settings->node_count)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "node index %zu is outside the range 0 to %u", node,
-                             (unsigned)client->settings->node_count - 1);
     if (strlen(password) > REDLOCK_MAX_PASSWORD_LEN ||
         (user != NULL && strlen(user) > REDLOCK_MAX_PASSWORD_LEN))
         return redlock__fail(error, REDLOCK_ERR_LIMIT,
@@ -406,10 +364,39 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
                              REDLOCK_MAX_PASSWORD_LEN);
     cancel_state = redlock__enter(&client->driver);
     for (uint32_t i = 0; rc == 0 && i < client->settings->node_count; i++)
-        if (selects_node(client, node, i))
-            rc = set_credentials_locked(client, i, node == REDLOCK_ALL_SENTINELS, user, password);
+        if (redlock__has_node(nodes, i) &&
+            (!of_sentinels || client->settings->endpoints[i].sentinels != NULL))
+            rc = set_credentials_locked(client, i, of_sentinels, user, password);
     redlock__leave(&client->driver, cancel_state);
     return redlock__result(error, rc);
+}
+
+int redlock_set_password(redlock_client *client, const char *password, redlock_error *error)
+{
+    uint32_t nodes = 0;
+
+    for (uint32_t i = 0; client != NULL && i < client->settings->node_count; i++)
+        if (!client->settings->endpoints[i].uri_has_password)
+            nodes |= redlock__node_bit(i);
+    return set_credentials(client, nodes, false, NULL, password, error);
+}
+
+int redlock_set_sentinel_password(redlock_client *client, const char *password,
+                                  redlock_error *error)
+{
+    return set_credentials(client, UINT32_MAX, true, NULL, password, error);
+}
+
+int redlock_set_credentials(redlock_client *client, size_t node, const char *user,
+                            const char *password, redlock_error *error)
+{
+    if (client == NULL)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client must not be NULL");
+    if (node >= client->settings->node_count)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "node index %zu is outside the range 0 to %u", node,
+                             (unsigned)client->settings->node_count - 1);
+    return set_credentials(client, redlock__node_bit((uint32_t)node), false, user, password, error);
 }
 
 /* ---- readiness ---------------------------------------------------------- */
@@ -417,7 +404,6 @@ int redlock_set_credentials(redlock_client *client, size_t node, const char *use
 int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error *error)
 {
     struct redlock__call call = {.ready_by_ns = REDLOCK__NEVER};
-    redlock_node_result nodes[REDLOCK_MAX_NODES];
     int cancel_state, rc;
 
     if (client == NULL || (timeout_ms != REDLOCK_WAIT_FOREVER &&
@@ -434,8 +420,9 @@ int redlock_wait_ready(redlock_client *client, int64_t timeout_ms, redlock_error
     redlock__wait_locked(&client->driver, &call);
     rc = redlock__engine_poll_ready(client->driver.engine, call.ready_by_ns, client->driver.now_ns);
     for (uint32_t i = 0; i < client->settings->node_count; i++)
-        nodes[i] = redlock__engine_readiness(client->driver.engine, i);
-    rc = redlock__report_nodes(&client->driver, client->settings, nodes, rc, error);
+        client->driver.results[i] = redlock__engine_readiness(client->driver.engine, i);
+    rc =
+        redlock__report_nodes(&client->driver, client->settings, client->driver.results, rc, error);
     redlock__leave(&client->driver, cancel_state);
     return rc;
 }
@@ -451,7 +438,7 @@ int redlock_fd(const redlock_client *client)
     return client->driver.threaded ? REDLOCK_ERR_STATE : redlock__io_loop_fd(client->driver.io);
 }
 
-int64_t redlock_next_timeout_ms(const redlock_client *client)
+int redlock_next_timeout_ms(const redlock_client *client)
 {
     int64_t next_ns, left_ns, timeout_ms = -1;
 
@@ -466,7 +453,7 @@ int64_t redlock_next_timeout_ms(const redlock_client *client)
     else if (next_ns != REDLOCK__NEVER)
         timeout_ms = redlock__add_saturating(left_ns, REDLOCK__MS - 1) / REDLOCK__MS;
     (void)pthread_mutex_unlock(get_mutex(client));
-    return timeout_ms;
+    return (int)redlock__min(timeout_ms, INT_MAX);
 }
 
 int redlock_process(redlock_client *client)

@@ -73,6 +73,9 @@ struct redlock__driver {
     uint32_t wakeup_count;
     uint32_t woken;           /* followers that have their result but have not resumed */
     uint32_t eventless_calls; /* blocked calls that end without an engine event */
+
+    /* Space for the report of one call, which would not fit on a small stack. */
+    redlock_node_result results[REDLOCK_MAX_NODES];
 };
 
 /* Initialize the mutex and update callback of a zeroed I/O driver. The caller then sets `process`,

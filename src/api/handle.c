@@ -128,8 +128,9 @@ static void find_peer(const redlock_lock *lock, const struct redlock__lease *lea
                        peer != NULL ? peer : redlock__conn_peer(redlock__engine_conn(engine, i)));
 }
 
-redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
-                                                const struct redlock__lease *lease, uint32_t i)
+/* Return node i's result for the latest request of `lease`, or no vote if `lease` is NULL. */
+static redlock_node_result get_node_result(const redlock_lock *lock,
+                                           const struct redlock__lease *lease, uint32_t i)
 {
     redlock_node_result result = {.vote = REDLOCK_VOTE_NONE, .elapsed_us = -1};
 
@@ -142,6 +143,13 @@ redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
     result.elapsed_us = lease->nodes[i].elapsed_us;
     (void)snprintf(result.text, sizeof result.text, "%s", redlock__lease_vote_text(lease, i));
     return result;
+}
+
+void redlock__copy_node_results_locked(const redlock_lock *lock, const struct redlock__lease *lease,
+                                       redlock_node_result *results, size_t count)
+{
+    for (uint32_t i = 0; results != NULL && i < lock->settings->node_count && i < count; i++)
+        results[i] = get_node_result(lock, lease, i);
 }
 
 /* Write the printable key of the lock, without the client's prefix. */
@@ -192,8 +200,7 @@ static const char *describe_loss(const redlock_lock *lock, int rc, char text[RED
     return text;
 }
 
-/* Return true if the stored replies explain `rc`. Otherwise they may belong to an earlier call. */
-static bool result_has_votes(int rc)
+bool redlock__result_has_votes(int rc)
 {
     if (rc == REDLOCK_CANCELLED || rc == REDLOCK_PENDING)
         return false;
@@ -212,16 +219,16 @@ static bool is_held_by_sibling(const struct redlock__lease *lease)
 static int report_votes_locked(const redlock_lock *lock, int rc, const char *summary,
                                redlock_error *error)
 {
-    const struct redlock__lease *lease = result_has_votes(rc) ? lock->lease : NULL;
-    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    const struct redlock__lease *lease = redlock__result_has_votes(rc) ? lock->lease : NULL;
     bool acquiring = lease != NULL && !lease->was_held && lease->op != REDLOCK__OP_ACQUIRE;
     struct redlock__outcome outcome = {.code = rc,
                                        .acquiring = acquiring,
                                        .waited = acquiring && lock->waiting,
                                        .held_here = acquiring && is_held_by_sibling(lease),
+                                       .permits = acquiring ? lease->limit : 0,
                                        .summary = summary,
                                        .node_count = lock->settings->node_count,
-                                       .nodes = nodes};
+                                       .nodes = lock->driver->results};
 
     /* The engine checks no other argument. A lost lease may have dropped its claim since then. */
     if (rc == REDLOCK_ERR_ARGUMENT && lock->lease->claim != NULL)
@@ -231,8 +238,7 @@ static int report_votes_locked(const redlock_lock *lock, int rc, const char *sum
             " ms, because a node denies scripts and the lock was extended "
             "without them. Acquire it with a longer TTL, or grant +eval on every node.",
             lock->lease->claim->pinned_ttl_ms);
-    for (uint32_t i = 0; i < lock->settings->node_count; i++)
-        nodes[i] = redlock__node_result_locked(lock, lease, i);
+    redlock__copy_node_results_locked(lock, lease, lock->driver->results, REDLOCK_MAX_NODES);
     return redlock__report_locked(lock->driver, &outcome, error);
 }
 
@@ -266,8 +272,8 @@ int redlock__report_operation_locked(const redlock_lock *lock, int rc, redlock_e
     const char *loss = NULL;
     int code;
 
-    if (error == NULL && rc == REDLOCK_OK)
-        return rc;
+    if (rc == REDLOCK_OK)
+        return redlock__result(error, rc);
     if (error != NULL && lease != NULL && (rc == REDLOCK_LOST || rc == REDLOCK_EXPIRED))
         loss = describe_loss(lock, rc, text);
     code = report_votes_locked(lock, rc, loss, error);

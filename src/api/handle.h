@@ -83,9 +83,13 @@ void redlock__push_event(struct redlock__events *events, redlock_event event);
 /* Remove and return the oldest event, or return REDLOCK_EVENT_NONE. */
 redlock_event redlock__pop_event(struct redlock__events *events);
 
-/* Return node i's result for the latest request of `lease`, or no vote if `lease` is NULL. */
-redlock_node_result redlock__node_result_locked(const redlock_lock *lock,
-                                                const struct redlock__lease *lease, uint32_t i);
+/* Copy up to `count` per-node results of the latest request of `lease` to `results`, unless that is
+ * NULL. If `lease` is NULL, the results have no votes. */
+void redlock__copy_node_results_locked(const redlock_lock *lock, const struct redlock__lease *lease,
+                                       redlock_node_result *results, size_t count);
+
+/* Return true if a lease's replies explain `rc`. Otherwise they may belong to an earlier call. */
+bool redlock__result_has_votes(int rc);
 
 /* Call redlock__report_locked() for `rc`, the result of the lock's latest operation. The message of
  * a failure names the key, unless the handle has no lease. */

@@ -44,12 +44,12 @@ static uint32_t find_votes(const struct redlock__inspection *inspection, redlock
     return nodes;
 }
 
-/* Copy up to `count` per-node results, with their addresses, to the array of the caller. */
+/* Copy up to `count` per-node results, with their addresses, to `nodes` unless it is NULL. */
 static void copy_inspection(const redlock_client *client,
                             const struct redlock__inspection *inspection,
                             redlock_node_result *nodes, size_t count)
 {
-    for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
+    for (uint32_t i = 0; nodes != NULL && i < client->settings->node_count && i < count; i++) {
         nodes[i] = inspection->nodes[i];
         if (nodes[i].address[0] == '\0')
             memcpy(nodes[i].address, client->settings->endpoints[i].address,
@@ -57,9 +57,9 @@ static void copy_inspection(const redlock_client *client,
     }
 }
 
-int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_len,
-                          redlock_inspection *result, redlock_node_result *nodes, size_t node_count,
-                          redlock_error *error, size_t inspection_size)
+int redlock_inspect(redlock_client *client, const void *key, size_t key_len,
+                    redlock_inspection *result, redlock_node_result *nodes, size_t node_count,
+                    redlock_error *error)
 {
     struct redlock__inspection *inspection;
     int cancel_state, rc = redlock__client_check_blocking(client, error);
@@ -71,12 +71,9 @@ int redlock_inspect_sized(redlock_client *client, const void *key, size_t key_le
     cancel_state = redlock__enter(&client->driver);
     rc = inspect_locked(client, key, key_len, &inspection, error);
     if (rc == 0) {
-        redlock_inspection summary;
-
-        copy_inspection(client, inspection, nodes, nodes == NULL ? 0 : node_count);
+        copy_inspection(client, inspection, nodes, node_count);
         redlock__inspection_summarize(inspection, redlock__engine_quorum(client->driver.engine),
-                                      &summary);
-        redlock__copy_out(result, inspection_size, &summary, sizeof summary);
+                                      result);
         redlock__engine_free_inspection(client->driver.engine, inspection);
     }
     redlock__leave(&client->driver, cancel_state);
@@ -139,7 +136,8 @@ static void report_locks(struct redlock__inspection *inspection, uint32_t quorum
 
 /* Run redlock_list() with validated arguments. The mutex is released for the callbacks. */
 static int list_locked(redlock_client *client, const char *pattern, redlock_list_fn *on_lock,
-                       void *context, redlock_error *error)
+                       void *context, redlock_node_result *nodes, size_t node_count,
+                       redlock_error *error)
 {
     struct redlock__driver *driver = &client->driver;
     struct redlock__scan scan = {0};
@@ -149,6 +147,7 @@ static int list_locked(redlock_client *client, const char *pattern, redlock_list
 
     if (rc != 0)
         return redlock__result(error, rc);
+    copy_inspection(client, inspection, nodes, node_count);
     quorum = redlock__engine_quorum(driver->engine);
     if (redlock__count_nodes(find_votes(inspection, REDLOCK_VOTE_OURS)) < quorum)
         rc = REDLOCK_NO_QUORUM;
@@ -164,7 +163,7 @@ static int list_locked(redlock_client *client, const char *pattern, redlock_list
 }
 
 int redlock_list(redlock_client *client, const char *pattern, redlock_list_fn *on_lock,
-                 void *context, redlock_error *error)
+                 void *context, redlock_node_result *nodes, size_t node_count, redlock_error *error)
 {
     int cancel_state, rc = redlock__client_check_blocking(client, error);
 
@@ -177,7 +176,8 @@ int redlock_list(redlock_client *client, const char *pattern, redlock_list_fn *o
                              "the pattern has %zu bytes, and the limit is %d", strlen(pattern),
                              MAX_PATTERN_LEN);
     cancel_state = redlock__enter(&client->driver);
-    rc = list_locked(client, pattern != NULL ? pattern : "*", on_lock, context, error);
+    rc = list_locked(client, pattern != NULL ? pattern : "*", on_lock, context, nodes, node_count,
+                     error);
     redlock__leave(&client->driver, cancel_state);
     return rc;
 }
@@ -242,7 +242,8 @@ static int classify_forced_release(const struct redlock__lease *lease, uint32_t 
  * and releasing the lock provides native commands, retries and wake-ups. Fill `error`. */
 static int release_target_locked(redlock_client *client,
                                  const struct redlock__inspection *inspection,
-                                 const redlock_inspection *target, redlock_error *error)
+                                 const redlock_inspection *target, redlock_node_result *nodes,
+                                 size_t node_count, redlock_error *error)
 {
     struct redlock__driver *driver = &client->driver;
     redlock_lock lock = {
@@ -260,15 +261,16 @@ static int release_target_locked(redlock_client *client,
     (void)redlock__engine_release(driver->engine, lock.lease, driver->now_ns);
     redlock__wait_locked(driver, &(struct redlock__call){.lease = lock.lease, .all_votes = true});
     rc = classify_forced_release(lock.lease, ticket.counted);
+    redlock__copy_node_results_locked(&lock, lock.lease, nodes, node_count);
     lock.phase = REDLOCK__HANDLE_CLOSING;
     rc = redlock__report_operation_locked(&lock, rc, error);
     redlock__drop_lease_locked(&lock, false);
     return rc;
 }
 
-int redlock_force_release_sized(redlock_client *client, const void *key, size_t key_len,
-                                const char *value, redlock_inspection *released,
-                                redlock_error *error, size_t released_size)
+int redlock_force_release(redlock_client *client, const void *key, size_t key_len,
+                          const char *value, redlock_inspection *released,
+                          redlock_node_result *nodes, size_t node_count, redlock_error *error)
 {
     struct redlock__inspection *inspection;
     redlock_inspection target = {0};
@@ -290,13 +292,14 @@ int redlock_force_release_sized(redlock_client *client, const void *key, size_t 
         redlock__leave(&client->driver, cancel_state);
         return rc;
     }
+    copy_inspection(client, inspection, nodes, node_count);
     rc = choose_target_locked(client, inspection, value, &target, error);
     if (rc == 0)
-        rc = release_target_locked(client, inspection, &target, error);
+        rc = release_target_locked(client, inspection, &target, nodes, node_count, error);
     else
         redlock__name_key(error, "release", key, key_len != 0 ? key_len : strlen(key));
     if (rc == 0 && released != NULL)
-        redlock__copy_out(released, released_size, &target, sizeof target);
+        *released = target;
     redlock__engine_free_inspection(client->driver.engine, inspection);
     redlock__leave(&client->driver, cancel_state);
     return rc;

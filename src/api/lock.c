@@ -4,6 +4,7 @@
  */
 #include "api/lock.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -17,13 +18,40 @@ static struct redlock__lease_config make_lease_config(int64_t ttl_ms,
 {
     return (struct redlock__lease_config){.ttl_ms = ttl_ms,
                                           .wait_ms = options->wait_ms,
-                                          .retry_base_ms = options->retry_base_ms,
-                                          .retry_cap_ms = options->retry_cap_ms,
+                                          .poll_ms = options->poll_ms,
+                                          .limit = options->permits,
                                           .min_validity_ms = options->min_validity_ms,
                                           .min_hold_ms = options->min_hold_ms,
                                           .max_hold_ms = options->max_hold_ms,
                                           .renew = options->renew != 0,
                                           .fence = options->fence != 0};
+}
+
+/* Turn the full key of a request into the name of a semaphore, to which engine/waiter.c appends the
+ * number of a permit for each attempt. Return 0, or an error that is explained in `error`. */
+static int name_semaphore(struct redlock__full_key *key, uint32_t permits, redlock_error *error)
+{
+    size_t added = (size_t)snprintf(NULL, 0, REDLOCK_PERMIT_INFIX "%" PRIu32, permits);
+    const char *brace;
+
+    if (key->len + added > REDLOCK_MAX_KEY_LEN)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "the key of a permit would have %zu bytes; it may have at most %d",
+                             key->len + added, REDLOCK_MAX_KEY_LEN);
+    memcpy(key->text + key->len, REDLOCK_PERMIT_INFIX, sizeof REDLOCK_PERMIT_INFIX - 1);
+    key->len += sizeof REDLOCK_PERMIT_INFIX - 1;
+    if (memcmp(key->text, REDLOCK_RESERVED_PREFIX, sizeof REDLOCK_RESERVED_PREFIX - 1) == 0)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "the key of a permit must not start with \"" REDLOCK_RESERVED_PREFIX
+                             "\"");
+
+    /* Redis Cluster hashes the whole key if its first tag is empty. */
+    brace = memchr(key->text, '{', key->len);
+    if (brace != NULL && brace[1] == '}')
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "the first hash tag of the prefix and the name is empty, so the "
+                             "permits would not share a hash slot. Remove the \"{}\".");
+    return 0;
 }
 
 int redlock__check_lock_request(redlock_client *client, const char *key, int64_t ttl_ms,
@@ -44,6 +72,8 @@ int redlock__check_lock_request(redlock_client *client, const char *key, int64_t
         return rc;
     key_len = request->options.key_len != 0 ? request->options.key_len : strlen(key);
     rc = redlock__full_key(client->settings, key, key_len, &request->key, error);
+    if (rc == 0 && request->options.permits != 0)
+        rc = name_semaphore(&request->key, request->options.permits, error);
     if (rc == 0)
         rc = redlock__ttl_check(client->settings, ttl_ms, request->options.min_validity_ms, error);
     if (rc != 0)
@@ -141,15 +171,16 @@ static bool has_progress_locked(const void *context)
                                              lease->acquire.last_reason != watched->reported);
 }
 
-/* Call `on_wait` with the mutex released, while another thread polls. Inlining would put the large
- * error on the stack of every acquire. */
-__attribute__((noinline)) static void
-call_on_wait_locked(const redlock_lock *lock, const struct redlock__lock_request *request)
+/* Call `on_wait` with the mutex released, while another thread polls. */
+static void call_on_wait_locked(const redlock_lock *lock,
+                                const struct redlock__lock_request *request)
 {
     redlock_error reason;
 
     (void)redlock__report_operation_locked(lock, lock->lease->acquire.last_reason, &reason);
     reason.key_index = request->key_index;
+    redlock__copy_node_results_locked(lock, lock->lease, request->options.node_results,
+                                      request->options.node_count);
     redlock__leave(lock->driver, PTHREAD_CANCEL_DISABLE);
     request->options.on_wait(request->options.wait_context, &reason);
     (void)redlock__enter(lock->driver);
@@ -247,6 +278,10 @@ int redlock__create_lock(redlock_client *client, const struct redlock__lock_requ
         return redlock__result(error, REDLOCK_ERR_MEMORY);
     cancel_state = redlock__enter(&client->driver);
     rc = start_lease_locked(created, request);
+    if (request->blocking)
+        redlock__copy_node_results_locked(
+            created, redlock__result_has_votes(rc) ? created->lease : NULL,
+            request->options.node_results, request->options.node_count);
     rc = redlock__report_operation_locked(created, rc, error);
     if (rc != 0) {
         size_t skip = client->settings->prefix_len;
@@ -295,6 +330,10 @@ int redlock_import(redlock_client *client, const char *key, const char *ticket,
 
     if (client == NULL || ticket == NULL)
         return redlock__result(error, REDLOCK_ERR_ARGUMENT);
+    if (options != NULL && options->permits != 0)
+        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
+                             "permits must be 0 for an import. Pass the key of the permit, such as "
+                             "'NAME" REDLOCK_PERMIT_INFIX "1'.");
     rc = redlock__ticket_parse(ticket, &client->settings->ticket_list, &parsed);
     if (rc == REDLOCK_ERR_MISCONFIGURED)
         return redlock__fail(error, rc,
@@ -646,28 +685,26 @@ int redlock_key(const redlock_lock *lock, char *key, size_t key_size)
 int64_t redlock_fencing_token(const redlock_lock *lock)
 {
     const struct redlock__lease *lease;
-    int64_t fence = REDLOCK_ERR_STATE;
-    int rc = lock_lease(lock);
+    int64_t fence = 0;
 
-    if (rc != 0)
-        return rc;
+    if (lock_lease(lock) != 0)
+        return 0;
     lease = lock->lease;
-    if (lease->fencing.enabled && lease->fencing.token != 0 &&
-        lease->state != REDLOCK__LEASE_ACQUIRING)
+    if (lease->state != REDLOCK__LEASE_ACQUIRING) /* The token may not be committed yet. */
         fence = lease->fencing.token;
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return fence;
 }
 
-int redlock_margin(const redlock_lock *lock)
+int redlock_spare_nodes(const redlock_lock *lock)
 {
-    int margin;
+    int count;
 
     if (lock_lease(lock) != 0)
         return -1;
-    margin = redlock__lease_margin(lock->lease, redlock__clock_ns());
+    count = redlock__lease_spare_nodes(lock->lease, redlock__clock_ns());
     (void)pthread_mutex_unlock(&lock->driver->mutex);
-    return margin;
+    return count;
 }
 
 int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
@@ -694,7 +731,7 @@ static int check_verifiable_locked(const redlock_lock *lock)
 }
 
 /* Run redlock_verify(), with the mutex released while the nodes reply. */
-static int verify_locked(const redlock_lock *lock, redlock_error *error)
+static int verify_locked(redlock_lock *lock, redlock_error *error)
 {
     struct redlock__driver *driver = lock->driver;
     struct redlock__inspection *inspection = NULL;
@@ -710,7 +747,7 @@ static int verify_locked(const redlock_lock *lock, redlock_error *error)
     redlock__wait_locked(driver, &call);
     rc = check_verifiable_locked(lock); /* The lock may have ended during the wait. */
     if (rc == 0) {
-        rc = redlock__engine_verify(driver->engine, lock->lease, inspection);
+        rc = redlock__engine_verify(driver->engine, lock->lease, inspection, driver->now_ns);
         rc = redlock__report_nodes(driver, lock->settings, inspection->nodes, rc, error);
     } else {
         rc = redlock__result(error, rc);
@@ -719,7 +756,7 @@ static int verify_locked(const redlock_lock *lock, redlock_error *error)
     return rc;
 }
 
-int redlock_verify(const redlock_lock *lock, redlock_error *error)
+int redlock_verify(redlock_lock *lock, redlock_error *error)
 {
     struct redlock__driver *driver;
     int cancel_state, rc = check_handle(lock);
@@ -743,8 +780,7 @@ size_t redlock_node_results(const redlock_lock *lock, redlock_node_result *resul
         return 0;
     redlock__read_late_replies(lock->driver);
     (void)pthread_mutex_lock(&lock->driver->mutex);
-    for (uint32_t i = 0; results != NULL && i < lock->settings->node_count && i < count; i++)
-        results[i] = redlock__node_result_locked(lock, lock->lease, i);
+    redlock__copy_node_results_locked(lock, lock->lease, results, count);
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return lock->settings->node_count;
 }

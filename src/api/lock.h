@@ -1,6 +1,5 @@
 /*
- * The steps of creating a lock handle, which api/acquire_all.c and api/permit.c share with
- * api/lock.c.
+ * The steps of creating a lock handle, which api/acquire_all.c shares with api/lock.c.
  */
 #ifndef REDLOCK__LOCK_H
 #define REDLOCK__LOCK_H

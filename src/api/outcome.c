@@ -4,9 +4,16 @@
 #include "api/outcome.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "util/error.h"
+
+enum {
+    KEY_ROOM = 64,     /* bytes of a message that are kept free for "cannot VERB 'KEY': " */
+    MIN_PART_LEN = 24, /* an address or a reason is not shortened further */
+    ELLIPSIS_LEN = 3
+};
 
 int redlock__fail_blocking(redlock_error *error)
 {
@@ -16,16 +23,29 @@ int redlock__fail_blocking(redlock_error *error)
         "redlock_start_*() form if it has one, or a client without external_loop.");
 }
 
+/* Append `text` to the message, shortened to `limit` bytes. */
+static void append_shortened(redlock_error *error, const char *text, size_t limit)
+{
+    if (strlen(text) <= limit)
+        redlock__error_append(error, "%s", text);
+    else
+        redlock__error_append(error, "%.*s...", (int)limit - ELLIPSIS_LEN, text);
+}
+
 void redlock__name_key(redlock_error *error, const char *verb, const void *key, size_t key_len)
 {
     char name[REDLOCK_TEXT_LEN], reason[REDLOCK_MESSAGE_LEN];
+    size_t room;
 
     if (error == NULL)
         return;
     redlock__copy_printable(name, sizeof name, key, key_len);
     memcpy(reason, error->message, strlen(error->message) + 1);
+    room = (size_t)redlock__max((int64_t)(sizeof reason - strlen(reason)), KEY_ROOM);
     error->message[0] = '\0';
-    redlock__error_append(error, "cannot %s '%s': %s", verb, name, reason);
+    redlock__error_append(error, "cannot %s '", verb);
+    append_shortened(error, name, room - strlen(error->message) - sizeof "': ");
+    redlock__error_append(error, "': %s", reason);
 }
 
 /* Return true unless node i has failed or may not vote. A node that has not replied or connected
@@ -114,6 +134,11 @@ static void append_advice(const struct redlock__driver *driver,
                           const struct redlock__outcome *outcome, int cause, redlock_error *error)
 {
     switch (cause) {
+    case REDLOCK_BUSY:
+        if (outcome->permits != 0)
+            redlock__error_append(error, ". No permit is free (limit %" PRIu32 ")",
+                                  outcome->permits);
+        break;
     case REDLOCK_NO_QUORUM:
         if (outcome->node_count > 1)
             redlock__error_append(error, " (%" PRIu32 " of %" PRIu32 " required)",
@@ -147,27 +172,48 @@ static const char *describe_vote(const redlock_node_result *node)
                                            : redlock_vote_name(node->vote);
 }
 
-/* Append the address and reason of each node that failed or refused to the error message. Adjacent
- * nodes with the same reason share one entry. */
-static void append_nodes(const struct redlock__outcome *outcome, redlock_error *error)
+/* Append one entry for the nodes in `rest` that have the same reason as the first of them, with
+ * each address and the reason shortened to `limit` bytes. Return the other nodes. */
+static uint32_t append_group(const struct redlock__outcome *outcome, uint32_t rest, size_t limit,
+                             redlock_error *error)
 {
-    const char *separator = ". Nodes: ";
+    const redlock_node_result *first = &outcome->nodes[redlock__first_node(rest)];
+    uint32_t count = 0;
 
     for (uint32_t i = 0; i < outcome->node_count; i++) {
-        const redlock_node_result *node = &outcome->nodes[i];
-
-        if (node->vote == REDLOCK_VOTE_NONE || node->vote == REDLOCK_VOTE_SKIPPED ||
-            node->vote == REDLOCK_VOTE_OURS)
+        if (!redlock__has_node(rest, i) || !have_same_reason(&outcome->nodes[i], first))
             continue;
-        redlock__error_append(error, "%s%s", separator, node->address);
-        separator = ", ";
-        if (i + 1 < outcome->node_count && have_same_reason(node, node + 1))
-            continue;
-        redlock__error_append(error, " (%s%s)",
-                              i > 0 && have_same_reason(node, node - 1) ? "on each: " : "",
-                              describe_vote(node));
-        separator = "; ";
+        redlock__error_append(error, "%s", count++ > 0 ? ", " : "");
+        append_shortened(error, outcome->nodes[i].address, limit);
+        rest &= ~redlock__node_bit(i);
     }
+    redlock__error_append(error, " (%s", count > 1 ? "on each: " : "");
+    append_shortened(error, describe_vote(first), limit);
+    redlock__error_append(error, ")");
+    return rest;
+}
+
+/* Append the address and reason of each node that failed or refused to the error message. If they
+ * do not fit, the longest ones lose their ends, which is where a reason has its remedy. */
+static void append_nodes(const struct redlock__outcome *outcome, redlock_error *error)
+{
+    size_t start = strlen(error->message), limit = REDLOCK_TEXT_LEN;
+    uint32_t failed = 0;
+
+    for (uint32_t i = 0; i < outcome->node_count; i++) {
+        redlock_vote vote = outcome->nodes[i].vote;
+
+        if (vote != REDLOCK_VOTE_NONE && vote != REDLOCK_VOTE_SKIPPED && vote != REDLOCK_VOTE_OURS)
+            failed |= redlock__node_bit(i);
+    }
+    do {
+        error->message[start] = '\0';
+        for (uint32_t rest = failed; rest != 0;) {
+            redlock__error_append(error, "%s", rest == failed ? ". Nodes: " : "; ");
+            rest = append_group(outcome, rest, limit, error);
+        }
+        limit -= limit / 8;
+    } while (strlen(error->message) + KEY_ROOM > sizeof error->message && limit >= MIN_PART_LEN);
 }
 
 /* Append the cause to the error message. If the only node has failed, say how, and mention no
@@ -215,8 +261,6 @@ int redlock__report_locked(const struct redlock__driver *driver,
         if (!has_nodes)
             append_nodes(outcome, error);
     }
-    for (uint32_t i = 0; i < outcome->node_count; i++)
-        redlock__error_add_node(error, &outcome->nodes[i]);
     return code;
 }
 

@@ -19,6 +19,7 @@ struct redlock__outcome {
     bool acquiring;      /* the operation was an acquire, and has ended */
     bool waited;         /* the operation was an acquire with a wait */
     bool held_here;      /* another lock of this client holds the key */
+    uint32_t permits;    /* of the semaphore that was to be acquired, or 0 */
     const char *summary; /* replaces the generic text of the cause; may be NULL */
     uint32_t node_count;
     const redlock_node_result *nodes;
@@ -27,11 +28,12 @@ struct redlock__outcome {
 /* Explain in `error` that a client with external_loop cannot block. Return ERR_STATE. */
 int redlock__fail_blocking(redlock_error *error);
 
-/* Start the message of `error`, unless it is NULL, with "cannot VERB 'KEY': ". */
+/* Start the message of `error`, unless it is NULL, with "cannot VERB 'KEY': ". The key is
+ * shortened if the message needs the room. */
 void redlock__name_key(redlock_error *error, const char *verb, const void *key, size_t key_len);
 
 /* Return an operation's code for the application: TIMED_OUT if its wait ran out, or else the most
- * specific cause. Fill `error`, which may be NULL, with a message and the per-node results. */
+ * specific cause. Fill `error`, which may be NULL, with a message. */
 int redlock__report_locked(const struct redlock__driver *driver,
                            const struct redlock__outcome *outcome, redlock_error *error);
 

@@ -19,40 +19,36 @@ static const char reserved[] = REDLOCK_RESERVED_PREFIX;
 
 /* ---- client options ----------------------------------------------------- */
 
-/* Copy a caller's struct of `size` bytes over the defaults in *full. It has at least `min` bytes if
- * `initializer` was called. A nonzero byte beyond `full_size` is an option of a newer version. */
-static int copy_versioned(void *full, size_t full_size, const void *from, size_t size, size_t min,
-                          const char *initializer, redlock_error *error)
+/* Check that the `count` reserved words of an options struct are zero, so that an option of a later
+ * version is never ignored. */
+static int check_reserved(const uint64_t *words, size_t count, const char *type,
+                          redlock_error *error)
 {
-    const unsigned char *bytes = from;
-
-    if (size < min || size > 65536)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
-                             "the options are not initialized. Call %s() first.", initializer);
-    for (size_t i = full_size; i < size; i++)
-        if (bytes[i] != 0)
-            return redlock__fail(error, REDLOCK_ERR_UNSUPPORTED,
-                                 "an option is set that libredlock %s does not know",
-                                 redlock_version());
-    memcpy(full, from, size < full_size ? size : full_size);
+    for (size_t i = 0; i < count; i++)
+        if (words[i] != 0)
+            return redlock__fail(
+                error, REDLOCK_ERR_UNSUPPORTED,
+                "%s has nonzero reserved bytes. Initialize the struct with {0}, and "
+                "set only the options that libredlock %s knows.",
+                type, redlock_version());
     return 0;
 }
 
-void redlock_options_init_sized(redlock_options *options, size_t size)
+/* Return `value`, or `fallback` if it is zero. */
+static int64_t or_default(int64_t value, int64_t fallback)
 {
-    redlock_options defaults;
+    return value != 0 ? value : fallback;
+}
 
-    if (options == NULL)
-        return;
-    memset(&defaults, 0, sizeof defaults);
-    defaults.size = size;
-    defaults.drift_ppm = 10000;
-    defaults.log_level = REDLOCK_LOG_INFO;
-    defaults.connect_timeout_ms = 1000;
-    defaults.response_timeout_ms = 2000;
-    defaults.replica_timeout_ms = 100;
-    defaults.max_clock_skew_ms = 300000;
-    redlock__copy_out(options, size, &defaults, sizeof defaults);
+/* Replace each zero that does not stand for itself with its default. */
+static void fill_defaults(redlock_options *options)
+{
+    options->drift_ppm = (int32_t)or_default(options->drift_ppm, REDLOCK__DEFAULT_DRIFT_PPM);
+    options->log_level = (int)or_default(options->log_level, REDLOCK_LOG_INFO);
+    options->connect_timeout_ms = or_default(options->connect_timeout_ms, 1000);
+    options->response_timeout_ms = or_default(options->response_timeout_ms, 2000);
+    options->replica_timeout_ms = or_default(options->replica_timeout_ms, 100);
+    options->max_clock_skew_ms = or_default(options->max_clock_skew_ms, 300000);
 }
 
 /* Return true if min <= value <= max. Otherwise explain the problem in `error`. */
@@ -70,7 +66,7 @@ static bool check_range(const char *name, int64_t value, int64_t min, int64_t ma
 /* Check the numeric options of a client with `n` nodes. */
 static int check_numbers(const redlock_options *options, uint32_t n, redlock_error *error)
 {
-    if (!check_range("drift_ppm", options->drift_ppm, 0, REDLOCK_MAX_DRIFT_PPM, error) ||
+    if (!check_range("drift_ppm", options->drift_ppm, -1, REDLOCK_MAX_DRIFT_PPM, error) ||
         !check_range("max_ttl_ms", options->max_ttl_ms, 0, REDLOCK_MAX_TTL_MS, error) ||
         !check_range("node_timeout_ms", options->node_timeout_ms, 0, REDLOCK__MAX_TIMEOUT_MS,
                      error) ||
@@ -256,7 +252,7 @@ static int fill_settings(struct redlock__settings *settings, const redlock_optio
     settings->quorum = options->quorum;
     settings->allow_eviction = options->allow_eviction != 0;
     settings->read_only = options->read_only != 0;
-    settings->drift_ppm = options->drift_ppm;
+    settings->drift_ppm = (uint32_t)redlock__max(options->drift_ppm, 0);
     settings->max_ttl_ms = options->max_ttl_ms;
     settings->node_timeout_ms = options->node_timeout_ms;
     settings->connect_timeout_ms = options->connect_timeout_ms;
@@ -339,18 +335,16 @@ int redlock__settings_parse(const char *uris, const redlock_options *options,
                             struct redlock__settings **settings, redlock_error *error)
 {
     const char *nodes[REDLOCK_MAX_NODES];
-    redlock_options full;
+    redlock_options full = options != NULL ? *options : (redlock_options){0};
     char *list;
-    int rc = 0;
+    int rc = check_reserved(full.reserved, sizeof full.reserved / sizeof full.reserved[0],
+                            "redlock_options", error);
 
-    if (uris == NULL)
-        uris = "";
-    redlock_options_init(&full);
-    if (options != NULL)
-        rc = copy_versioned(&full, sizeof full, options, options->size,
-                            offsetof(redlock_options, quorum), "redlock_options_init", error);
     if (rc != 0)
         return rc;
+    fill_defaults(&full);
+    if (uris == NULL)
+        uris = "";
     list = strdup(uris);
     if (list == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);
@@ -374,24 +368,6 @@ void redlock__settings_free(struct redlock__settings *settings)
 
 /* ---- lock options ------------------------------------------------------- */
 
-void redlock_lock_options_init_sized(redlock_lock_options *options, size_t size)
-{
-    redlock_lock_options defaults;
-
-    if (options == NULL)
-        return;
-    memset(&defaults, 0, sizeof defaults);
-    defaults.size = size;
-    defaults.retry_base_ms = 10;
-    defaults.retry_cap_ms = 150;
-    redlock__copy_out(options, size, &defaults, sizeof defaults);
-}
-
-int64_t redlock_max_validity_ms(int64_t ttl_ms, uint32_t drift_ppm)
-{
-    return ttl_ms < 1 ? 0 : redlock__max(0, redlock__usable_ms(ttl_ms, drift_ppm));
-}
-
 int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
                        int64_t min_validity_ms, redlock_error *error)
 {
@@ -407,7 +383,7 @@ int redlock__ttl_check(const struct redlock__settings *settings, int64_t ttl_ms,
                              " ms. Use a shorter TTL with automatic renewal, or first raise the "
                              "maximum on every client.",
                              ttl_ms, settings->max_ttl_ms);
-    if (redlock_max_validity_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
+    if (ttl_ms < 1 || redlock__usable_ms(ttl_ms, settings->drift_ppm) <= min_validity_ms)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "TTL %" PRId64 " ms leaves no validity after the clock drift "
                              "allowance and min_validity_ms. Use a longer TTL.",
@@ -419,21 +395,18 @@ int redlock__lock_options_check(const struct redlock__settings *settings,
                                 const redlock_lock_options *options, redlock_lock_options *checked,
                                 redlock_error *error)
 {
-    int rc = 0;
+    int rc;
 
-    redlock_lock_options_init(checked);
-    if (options != NULL)
-        rc = copy_versioned(checked, sizeof *checked, options, options->size,
-                            offsetof(redlock_lock_options, retry_base_ms),
-                            "redlock_lock_options_init", error);
+    *checked = options != NULL ? *options : (redlock_lock_options){0};
+    rc = check_reserved(checked->reserved, sizeof checked->reserved / sizeof checked->reserved[0],
+                        "redlock_lock_options", error);
     if (rc != 0)
         return rc;
-    checked->size = sizeof *checked;
+    checked->poll_ms = or_default(checked->poll_ms, 150);
     if (!check_range("wait_ms", checked->wait_ms, REDLOCK_WAIT_FOREVER, REDLOCK_MAX_WAIT_MS,
                      error) ||
-        !check_range("retry_base_ms", checked->retry_base_ms, 1, REDLOCK_MAX_WAIT_MS, error) ||
-        !check_range("retry_cap_ms", checked->retry_cap_ms, checked->retry_base_ms,
-                     REDLOCK_MAX_WAIT_MS, error) ||
+        !check_range("poll_ms", checked->poll_ms, 1, REDLOCK_MAX_WAIT_MS, error) ||
+        !check_range("permits", checked->permits, 0, REDLOCK_MAX_PERMITS, error) ||
         !check_range("min_validity_ms", checked->min_validity_ms, 0, REDLOCK_MAX_TTL_MS, error) ||
         !check_range("min_hold_ms", checked->min_hold_ms, 0, REDLOCK_MAX_TTL_MS, error) ||
         !check_range("max_hold_ms", checked->max_hold_ms, 0, REDLOCK_MAX_WAIT_MS, error))

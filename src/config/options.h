@@ -1,9 +1,5 @@
 /*
  * Validates and copies the application's options. This module does no I/O.
- *
- * An options struct starts with its size as compiled by the caller. Fields missing from an older
- * struct get their defaults. A newer struct is accepted only if its unknown fields are zero, so an
- * option is never silently ignored.
  */
 #ifndef REDLOCK__OPTIONS_H
 #define REDLOCK__OPTIONS_H
@@ -18,6 +14,7 @@
 #include "redlock_monitor.h"
 
 enum {
+    REDLOCK__DEFAULT_DRIFT_PPM = 10000,
     REDLOCK__MAX_CLIENT_NAME_LEN = 64, /* bytes in client_name */
     REDLOCK__MAX_TIMEOUT_MS = 600000,  /* limit for every timeout option: ten minutes */
     REDLOCK__MAX_REPLICAS = 64,        /* limit for the replicas option */
@@ -55,8 +52,8 @@ int redlock__settings_parse(const char *uris, const redlock_options *options,
 /* Wipe the passwords and free the settings, which may be NULL. */
 void redlock__settings_free(struct redlock__settings *settings);
 
-/* Copy the caller's lock options, which may be NULL, over the defaults and validate them. Return 0,
- * or an error that is explained in `error`. */
+/* Copy the caller's lock options, which may be NULL, fill in the defaults and validate them. Return
+ * 0, or an error that is explained in `error`. */
 int redlock__lock_options_check(const struct redlock__settings *settings,
                                 const redlock_lock_options *options, redlock_lock_options *checked,
                                 redlock_error *error);

@@ -768,14 +768,23 @@ void redlock__engine_free_inspection(struct redlock__engine *engine,
     redlock__inspector_free_if_done(&engine->inspector, inspection);
 }
 
-int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
-                           struct redlock__inspection *inspection)
+int redlock__engine_verify(struct redlock__engine *engine, struct redlock__lease *lease,
+                           struct redlock__inspection *inspection, int64_t now_ns)
 {
     uint32_t counted = lease->counted & redlock__scheduler_extend_nodes(&engine->scheduler, lease);
+    int rc = redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).text,
+                                        counted, lease->counted & engine->monitor.replicas,
+                                        engine->monitor.membership.quorum);
+    bool other_owner = false;
 
-    return redlock__inspection_verify(inspection, redlock__claim_value(lease->claim).text, counted,
-                                      lease->counted & engine->monitor.replicas,
-                                      engine->monitor.membership.quorum);
+    if (rc != REDLOCK_LOST)
+        return rc;
+    for (uint32_t i = 0; i < inspection->node_count; i++)
+        other_owner |= inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
+    redlock__lease_handle_missing_keys(lease, other_owner);
+    redlock__lease_table_schedule(&engine->leases, lease);
+    run_until_idle(engine, now_ns);
+    return rc;
 }
 
 int redlock__engine_poll_ready(struct redlock__engine *engine, int64_t until_ns, int64_t now_ns)

@@ -215,10 +215,11 @@ int redlock__engine_scan(struct redlock__engine *engine, const void *pattern, si
 /* Give up an inspection. It is freed as soon as no pending request refers to it. */
 void redlock__engine_free_inspection(struct redlock__engine *engine,
                                      struct redlock__inspection *inspection);
-/* Apply redlock__inspection_verify() to a held or imported lease. Nodes that granted the lock late
- * or have restarted do not count. */
-int redlock__engine_verify(const struct redlock__engine *engine, const struct redlock__lease *lease,
-                           struct redlock__inspection *inspection);
+
+/* Apply redlock__inspection_verify() to a held or imported lease, and lose the lease if the result
+ * is REDLOCK_LOST. Nodes that granted the lock late or have restarted do not count. */
+int redlock__engine_verify(struct redlock__engine *engine, struct redlock__lease *lease,
+                           struct redlock__inspection *inspection, int64_t now_ns);
 
 /* Return OK if a quorum can vote, ERR_MISCONFIGURED, or TIMED_OUT from until_ns on. Otherwise
  * return PENDING and arm a timer. Other timers reset it, so call this in every iteration. */

@@ -26,7 +26,7 @@ enum {
     CONTENDED_MS = 1000,  /* for this long, a client whose wake-up was taken assumes a queue */
     YIELD_DIVISOR = 8,    /* a yield without signs of waiters lasts this fraction of the hold */
     PAUSE_HANDOVERS = 64, /* local handovers between two pauses for clients that can only poll */
-    PAUSE_DIVISOR = 4,    /* such a pause lasts this fraction of retry_base_ms */
+    PAUSE_DIVISOR = 4,    /* such a pause lasts this fraction of the shortest delay */
     MAX_POPS = 16,        /* wake-ups that the waiters for a semaphore can take in one round trip */
     JITTER_STEPS = 1024
 };
@@ -58,10 +58,9 @@ struct redlock__wait {
     int64_t expiry_ns; /* when the owner's key expires, or REDLOCK__NEVER */
     uint32_t jitter;   /* random part of the current delay, below JITTER_STEPS */
 
-    int64_t turn_until_ns;        /* end of the turn that the last wake-up began */
-    int64_t unused_turn_until_ns; /* end of the last turn whose first attempt failed */
-    int64_t contended_until_ns;   /* other clients are assumed to be queued until this time */
-    int64_t pause_until_ns;       /* end of a pause for clients that can only poll */
+    int64_t turn_until_ns;      /* end of the turn that the last wake-up began */
+    int64_t contended_until_ns; /* other clients are assumed to be queued until this time */
+    int64_t pause_until_ns;     /* end of a pause for clients that can only poll */
 };
 
 /* Return the key's wait, allocating it if necessary. Return NULL if out of memory. */
@@ -122,13 +121,6 @@ static int64_t yield_end_ns(const struct redlock__lease *lease)
     return redlock__min(end_ns, redlock__max(lease->start_deadline_ns, final_phase_ns(lease)));
 }
 
-/* Return true if the attempt after a wake-up has failed, but the other waiters are still leaving
- * the lock to this client. */
-static bool has_unused_turn(const struct redlock__wait *wait)
-{
-    return wait->polled_ns < wait->unused_turn_until_ns;
-}
-
 /* Return the delay between the end of one poll and the next. */
 static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
                              const struct redlock__lease *lease)
@@ -141,10 +133,6 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
         redlock__min(lease->backoff.cap_ms, redlock__max(2 * lease->backoff.base_ms, waited_ms));
     int64_t min_ms = redlock__max(lease->backoff.base_ms, max_ms / 2);
 
-    if (has_unused_turn(wait)) {
-        min_ms = redlock__min(min_ms, REDLOCK__TURN_MS / 8);
-        max_ms = redlock__min(max_ms, REDLOCK__TURN_MS / 4);
-    }
     if (patient && wait->moving && listener >= REDLOCK__LISTENER_READY) {
         min_ms = redlock__max(min_ms, MAX_POLL_MS / 2);
         max_ms = redlock__max(max_ms, MAX_POLL_MS - REDLOCK__TURN_MS);
@@ -165,14 +153,12 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
  * 2. A waiter attempts at once when it has a candidate: a wake-up has arrived, or a poll has found
  *    the lock free with no handover under way. If the last attempt had no quorum, it backs off.
  * 3. A search for a permit without a wait polls once, and gives up when it has no more candidates.
- * 4. In the last two retry_cap_ms of a timed wait, a waiter for a lock attempts instead of polling,
- *    whenever its backoff ends. Its result then describes the nodes at the end of the wait. During
- *    its own turn, it attempts no later than it would have polled.
+ * 4. In the last two poll_ms of a timed wait, a waiter for a lock attempts instead of polling,
+ *    whenever its backoff ends. Its result then describes the nodes at the end of the wait.
  * 5. Otherwise it polls, just after the owner's key expires or after a random delay:
  *    - 500 to 750 ms while it listens and the lock is passing from waiter to waiter;
  *    - else a quarter to half of the time waited while it is blocked, up to a second;
- *    - at least half to all of the time waited, from retry_base_ms up to retry_cap_ms. That part
- *      is limited to a quarter of a turn just after a wake-up that came too early.
+ *    - at least half to all of the time waited, from 10 ms up to poll_ms.
  */
 static struct step next_step(const struct redlock__waiter *waiter,
                              const struct redlock__lease *lease, int64_t now_ns)
@@ -199,12 +185,8 @@ static struct step next_step(const struct redlock__waiter *waiter,
         if (wait->polled_ns < final_ns)
             poll_ns = redlock__min(poll_ns, final_ns);
     }
-    if (lease->limit == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns) {
-        int64_t retry_ns = redlock__max(final_ns, lease->backoff.retry_ns);
-
-        return (struct step){ACTION_ATTEMPT,
-                             has_unused_turn(wait) ? redlock__min(retry_ns, poll_ns) : retry_ns};
-    }
+    if (lease->limit == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns)
+        return (struct step){ACTION_ATTEMPT, redlock__max(final_ns, lease->backoff.retry_ns)};
     return (struct step){ACTION_POLL, poll_ns};
 }
 
@@ -327,7 +309,7 @@ static void end_wait(struct redlock__waiter *waiter, struct redlock__key *key, i
     redlock__probe_cancel(&wait->probe);
     wait->state = WAIT_IDLE;
     wait->candidates = wait->own_turns = (struct redlock__permits){0};
-    wait->turn_until_ns = wait->unused_turn_until_ns = 0;
+    wait->turn_until_ns = 0;
 }
 
 /* Return how many wake-ups the key's queue can use. That is none if the wait may be about to end,
@@ -493,10 +475,8 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
         redlock__permits_remove(&wait->unused, number);
         redlock__permits_remove(&wait->own_turns, number);
     } else if (lease->round.verdict == REDLOCK__ROUND_BUSY) {
-        if (lease->attempt.woken) {
+        if (lease->attempt.woken) /* The short delays of a new wait fit into this client's turn. */
             wait->since_ns = now_ns;
-            wait->unused_turn_until_ns = wait->turn_until_ns;
-        }
         wait->moving = false;
         if (lease->limit == 0 || wait->state == WAIT_SLEEPING)
             go_to_sleep(waiter, wait, REDLOCK__NEVER, now_ns);

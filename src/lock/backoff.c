@@ -7,6 +7,7 @@
 #include "util/random.h"
 
 enum {
+    BASE_MS = 10,       /* shortest delay, unless the cap is lower */
     TIMER_SLACK_MS = 5, /* allowance for a timer that fires late */
     MAX_REPEATS = 3,    /* of a single attempt */
     CAP_ATTEMPTS = 16,  /* a widened cap has room for this many attempts */
@@ -14,9 +15,10 @@ enum {
     MAX_TRIES = 40 /* enough doublings to reach any cap from 1 ms */
 };
 
-void redlock__backoff_init(struct redlock__backoff *backoff, int64_t base_ms, int64_t cap_ms)
+void redlock__backoff_init(struct redlock__backoff *backoff, int64_t cap_ms)
 {
-    *backoff = (struct redlock__backoff){.base_ms = base_ms, .cap_ms = cap_ms};
+    *backoff =
+        (struct redlock__backoff){.base_ms = redlock__min(BASE_MS, cap_ms), .cap_ms = cap_ms};
 }
 
 void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, int64_t now_ns)

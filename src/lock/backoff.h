@@ -22,8 +22,8 @@ struct redlock__backoff {
     bool single_attempt;   /* the acquire does not retry */
 };
 
-/* Set the bounds of the delay. */
-void redlock__backoff_init(struct redlock__backoff *backoff, int64_t base_ms, int64_t cap_ms);
+/* Set the longest delay, and the shortest to 10 ms if that is less. */
+void redlock__backoff_init(struct redlock__backoff *backoff, int64_t cap_ms);
 
 /* Start a wait whose first attempt is due at once. wait_ms is the timeout, 0 for a single attempt,
  * or REDLOCK_WAIT_FOREVER. */

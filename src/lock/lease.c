@@ -293,6 +293,12 @@ static void remove_from_counted_set(struct redlock__lease *lease, uint32_t nodes
         recheck_validity(lease, cause, now_ns);
 }
 
+void redlock__lease_handle_missing_keys(struct redlock__lease *lease, bool other_owner)
+{
+    assert(redlock__lease_has_counted_set(lease));
+    lose_lease(lease, REDLOCK_LOST, missing_key_cause(lease, lease->counted, other_owner));
+}
+
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                                       int64_t now_ns)
 {
@@ -308,7 +314,7 @@ void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t nod
         recheck_validity(lease, REDLOCK__LOSS_CLOCK_JUMP, now_ns);
 }
 
-int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns)
+int redlock__lease_spare_nodes(const struct redlock__lease *lease, int64_t now_ns)
 {
     uint32_t count = 0;
 
@@ -337,7 +343,7 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count, uint32_t quorum,
     lease->min_validity_ms = config->min_validity_ms;
     lease->min_hold_ms = config->min_hold_ms;
     lease->max_hold_ms = config->max_hold_ms;
-    redlock__backoff_init(&lease->backoff, config->retry_base_ms, config->retry_cap_ms);
+    redlock__backoff_init(&lease->backoff, config->poll_ms);
     lease->hold_limit_ns = REDLOCK__NEVER;
     lease->ttl_ms = config->ttl_ms;
     lease->renewal.enabled = config->renew || config->provisional;

@@ -117,8 +117,8 @@ enum {
 /* The validated options of one lock. */
 struct redlock__lease_config {
     int64_t ttl_ms;
-    int64_t wait_ms; /* 0 for a single attempt, or REDLOCK_WAIT_FOREVER for no limit */
-    int64_t retry_base_ms, retry_cap_ms;
+    int64_t wait_ms;         /* 0 for a single attempt, or REDLOCK_WAIT_FOREVER for no limit */
+    int64_t poll_ms;         /* longest delay between polls or attempts */
     int64_t min_validity_ms; /* the lock is held only while more than this remains */
     int64_t max_hold_ms;     /* limit on the total hold time, or 0 for none */
     int64_t min_hold_ms;     /* a release keeps the key until this time after the acquire */
@@ -361,6 +361,9 @@ struct redlock__lease_vote {
 void redlock__lease_handle_vote(struct redlock__lease *lease,
                                 const struct redlock__lease_vote *vote, int64_t now_ns);
 
+/* Lose a held or imported lease, because a read has shown that too few nodes have its key. */
+void redlock__lease_handle_missing_keys(struct redlock__lease *lease, bool other_owner);
+
 /* Move a node's expiry time earlier because its clock jumped forward by jump_ns, which may shorten
  * or lose the lease. The jump is also deducted from any expiry that the current round sets. */
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
@@ -390,7 +393,7 @@ void redlock__lease_retry_renewal(struct redlock__lease *lease, uint32_t respons
 
 /* Return how many more nodes can lose the key without breaking the lease's quorum, or -1 if the
  * lock is not held. */
-int redlock__lease_margin(const struct redlock__lease *lease, int64_t now_ns);
+int redlock__lease_spare_nodes(const struct redlock__lease *lease, int64_t now_ns);
 
 /* Return true if the lease relies on a quorum of nodes to keep its key: it is held, renewing or
  * imported, and no release has started. */

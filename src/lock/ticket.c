@@ -172,14 +172,14 @@ static bool read_nodes(const char *text, const struct redlock__ticket_list *list
     return *text == '\0';
 }
 
-int redlock_is_ticket(const char *text)
+bool redlock__is_ticket(const char *text)
 {
     uint8_t random[REDLOCK__VALUE_BYTES];
     int64_t field;
     int fields = 0;
 
     if (text == NULL || read_bytes(&text, random, sizeof random) != sizeof random || *text++ != ':')
-        return 0;
+        return false;
     while (fields < NUMBER_FIELDS && read_field(&text, INT64_MAX, &field))
         fields++;
     return fields == NUMBER_FIELDS;

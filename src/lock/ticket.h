@@ -56,6 +56,9 @@ bool redlock__ticket_run_changed(uint32_t before, uint32_t after);
 void redlock__ticket_format(const struct redlock__ticket *ticket,
                             const struct redlock__ticket_list *list, char text[REDLOCK_TICKET_LEN]);
 
+/* Return true if `text`, which may be NULL, starts like a ticket for any list of nodes. */
+bool redlock__is_ticket(const char *text);
+
 /* Parse the text of a detached lock. Returns 0, REDLOCK_ERR_ARGUMENT if the text is malformed, or
  * REDLOCK_ERR_MISCONFIGURED if it was made for another node list. `ticket` is written only on
  * success. */

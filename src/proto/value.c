@@ -64,8 +64,8 @@ const char *redlock_owner_label(const char *owner)
     return rest[0] == ':' && strlen(rest + 1) <= REDLOCK_MAX_LABEL_LEN ? rest + 1 : NULL;
 }
 
-int redlock_owner_is_released(const char *owner)
+bool redlock__value_is_released(const char *value)
 {
-    return redlock_owner_label(owner) != NULL &&
-           strspn(owner + REDLOCK__VALUE_DIGITS / 2, "0") == REDLOCK__VALUE_DIGITS / 2;
+    return redlock_owner_label(value) != NULL &&
+           strspn(value + REDLOCK__VALUE_DIGITS / 2, "0") == REDLOCK__VALUE_DIGITS / 2;
 }

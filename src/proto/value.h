@@ -29,6 +29,9 @@ struct redlock__value redlock__value_format(const uint8_t random[REDLOCK__VALUE_
  * second half of RANDOM is zero, and the label is kept. */
 struct redlock__value redlock__value_released(const char *value);
 
+/* Return true if `value`, which may be any text or NULL, is from redlock__value_released(). */
+bool redlock__value_is_released(const char *value);
+
 /* Return true if `text` has at most max_len characters, all printable ASCII. Values must be
  * printable, because replies are compared with them in printable form. */
 bool redlock__is_printable(const char *text, size_t max_len);

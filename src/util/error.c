@@ -3,12 +3,11 @@
  */
 #include "util/error.h"
 
-#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-_Static_assert(sizeof(redlock_error) <= 32768, "redlock.h promises this bound to bindings");
+_Static_assert(sizeof(redlock_error) <= 1280, "an error must fit on a small stack");
 
 static const struct {
     int rc;
@@ -70,7 +69,7 @@ int redlock__fail(redlock_error *error, int code, const char *format, ...)
         return code;
     error->code = code;
     error->cause = code;
-    error->node_count = 0;
+    memset(error->reserved, 0, sizeof error->reserved);
     error->key_index = 0;
     va_start(arguments, format);
     (void)vsnprintf(error->message, sizeof error->message, format, arguments);
@@ -98,18 +97,4 @@ void redlock__error_append(redlock_error *error, const char *format, ...)
     va_end(arguments);
     if (used >= sizeof error->message)
         memcpy(error->message + sizeof error->message - sizeof ellipsis, ellipsis, sizeof ellipsis);
-}
-
-void redlock__error_add_node(redlock_error *error, const redlock_node_result *node)
-{
-    if (error == NULL)
-        return;
-    assert(error->node_count < REDLOCK_MAX_NODES);
-    error->nodes[error->node_count++] = *node;
-}
-
-void redlock__copy_out(void *to, size_t to_size, const void *from, size_t from_size)
-{
-    memset(to, 0, to_size);
-    memcpy(to, from, to_size < from_size ? to_size : from_size);
 }

@@ -284,12 +284,11 @@ END_TEST
 
 START_TEST(test_initialized_servers_serve_plain_and_fenced_workloads)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_options options;
+    redlock_error error = {0};
+    redlock_options options = {0};
     redlock_client *client;
 
     servers_start(3);
-    redlock_options_init(&options);
     options.max_ttl_ms = options.node_timeout_ms = options.connect_timeout_ms = 60000;
     ck_assert_int_eq(uris_new_client(servers_uris(), 3, &options, &client, &error), REDLOCK_OK);
     ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),

@@ -67,11 +67,10 @@ void fixture_close(void)
 
 void fixture_enable_fencing(void)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_options options;
+    redlock_error error = {0};
+    redlock_options options = {0};
     redlock_client *client;
 
-    redlock_options_init(&options);
     options.max_ttl_ms = TTL_MS;
     options.node_timeout_ms = NODE_TIMEOUT_MS;
     ck_assert_int_eq(

@@ -370,14 +370,13 @@ END_TEST
 START_TEST(test_lack_of_descriptors_is_not_blamed_on_the_announced_address)
 {
     struct rlimit before, none;
-    redlock_options options;
+    redlock_options options = {0};
     redlock_error error = {0};
     redlock_client *client;
     redlock_lock *lock;
     int rc;
 
     start_cluster(3, 0);
-    redlock_options_init(&options);
     options.node_timeout_ms = options.connect_timeout_ms = 60000;
     ck_assert_int_eq(redlock_client_new(servers_uri(AWAY), &options, &client, NULL), REDLOCK_OK);
     ck_assert_int_eq(redlock_acquire(client, "b", 600000, NULL, &lock, NULL), REDLOCK_OK);
@@ -434,21 +433,19 @@ END_TEST
 /* Variants: 0, the request times out; 1, the wait ends first. */
 START_TEST(test_timeout_names_the_shard)
 {
-    redlock_options options;
-    redlock_lock_options lock_options;
+    redlock_options options = {0};
+    redlock_lock_options lock_options = {0};
     redlock_error error;
     redlock_client *client;
     redlock_lock *lock;
 
     start_cluster(3, 0);
-    redlock_options_init(&options);
     options.connect_timeout_ms = 60000;
     options.node_timeout_ms = _i == 0 ? 20 : 60000;
     ck_assert_int_eq(redlock_client_new(servers_uri(AWAY), &options, &client, NULL), REDLOCK_OK);
     AWAIT(redlock_acquire(client, "{sync}connect", 600000, NULL, &lock, NULL) == REDLOCK_OK);
     (void)redlock_release(lock, NULL);
     EXPECT_OK(HOME, "CLIENT", "PAUSE", "600000", "WRITE");
-    redlock_lock_options_init(&lock_options);
     lock_options.wait_ms = _i == 0 ? 0 : 20;
     ck_assert_int_ne(redlock_acquire(client, "sync", 600000, &lock_options, &lock, &error), 0);
     ck_assert_msg(strstr(error.message, servers_address(HOME)) != NULL &&
@@ -621,12 +618,11 @@ END_TEST
 /* Unless a periodic query intervenes, the client learns of each move from a MOVED reply. */
 START_TEST(test_single_attempt_follows_a_moved_slot)
 {
-    redlock_options options;
+    redlock_options options = {0};
     redlock_client *client;
     redlock_lock *lock;
 
     start_cluster(3, 0);
-    redlock_options_init(&options);
     options.node_timeout_ms = options.connect_timeout_ms = 60000;
     ck_assert_int_eq(redlock_client_new(servers_uri(AWAY), &options, &client, NULL), REDLOCK_OK);
     for (int i = 0, from = HOME, to = AWAY; i < 3; i++, from = to, to = HOME + AWAY - to) {

@@ -6,9 +6,8 @@ __typeof__(redlock_client_new) __real_redlock_client_new, __wrap_redlock_client_
 int __wrap_redlock_client_new(const char *uris, const redlock_options *given,
                               redlock_client **client, redlock_error *error)
 {
-    redlock_options options;
+    redlock_options options = {0};
 
-    redlock_options_init(&options);
     if (given)
         options = *given;
     options.node_timeout_ms = options.connect_timeout_ms = 30000;

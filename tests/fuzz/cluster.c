@@ -62,7 +62,7 @@ struct cluster *cluster_new(struct redlock__engine_config config, uint32_t serve
     set_topology(cluster, &nodes[0], topology);
     config.nodes = nodes;
     config.entropy = fill_random;
-    config.entropy_context = cluster;
+    config.context = cluster;
     cluster->engine = redlock__engine_new(&config, cluster->now_ns);
     FUZZ_CHECK(cluster->engine != NULL);
     return cluster;

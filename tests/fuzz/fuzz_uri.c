@@ -38,7 +38,7 @@ static bool has_secret_password(const char *uris)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *uris = strndup((const char *)data, size);
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     struct redlock__settings *settings;
 
     if (redlock__settings_parse(uris, NULL, &settings, &error) == 0) {

@@ -136,7 +136,7 @@ redlock_lock *hold_three(redlock_client *client)
     clear_other_owner(3);
     clear_other_owner(4);
     ck_assert_int_eq(servers_with_key("job"), 3);
-    ck_assert_int_eq(redlock_margin(lock), 0);
+    ck_assert_int_eq(redlock_spare_nodes(lock), 0);
     return lock;
 }
 
@@ -148,7 +148,7 @@ redlock_lock *hold_five(redlock_client *client)
     AWAIT(is_idle_with_nodes(client, N));
     request.options.renew = 1;
     lock = acquire(client, &request);
-    AWAIT(redlock_margin(lock) == 2);
+    AWAIT(redlock_spare_nodes(lock) == 2);
     return lock;
 }
 
@@ -228,5 +228,5 @@ void await_quarantine_start(const redlock_client *client, int i)
 
 void restore_margin(redlock_lock *lock)
 {
-    AWAIT(redlock_extend(lock, 0, NULL) == REDLOCK_OK && redlock_margin(lock) == N / 2);
+    AWAIT(redlock_extend(lock, 0, NULL) == REDLOCK_OK && redlock_spare_nodes(lock) == N / 2);
 }

@@ -165,7 +165,7 @@ static void use_closed_handle(redlock_lock *lock)
 
     ck_assert_int_eq(redlock_is_held(lock), 0);
     ck_assert_int_eq(redlock_deadline_ns(lock), 0);
-    ck_assert_int_eq(redlock_margin(lock), -1);
+    ck_assert_int_eq(redlock_spare_nodes(lock), -1);
     ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_NONE);
     ck_assert_int_eq(redlock_event_fd(lock), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_ERR_STATE);
@@ -594,7 +594,7 @@ static void process_again(void *context, int level, const char *line)
 START_TEST(test_process_is_rejected_in_a_log_callback)
 {
     redlock_options options = default_options();
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
 
     servers_kill(0); /* causes a log line */
     options.external_loop = 1;

@@ -113,7 +113,7 @@ START_TEST(test_queries_see_a_late_grant_as_soon_as_it_has_arrived)
     for (int i = 0; i < N; i++) /* A server sends all earlier replies before it handles this. */
         (void)servers_command(i, "PING", NULL);
     ck_assert_uint_eq(redlock_node_results(lock, results, N), N);
-    ck_assert_int_eq(redlock_margin(lock), N / 2);
+    ck_assert_int_eq(redlock_spare_nodes(lock), N / 2);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -121,7 +121,7 @@ END_TEST
 
 START_TEST(test_keys_are_binary_and_prefixed)
 {
-    redlock_lock_options binary;
+    redlock_lock_options binary = {0};
     redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client;
     redlock_lock *lock = NULL;
@@ -129,7 +129,6 @@ START_TEST(test_keys_are_binary_and_prefixed)
     options.prefix = "app:";
     client = new_client(servers_uris(), N, &options);
     AWAIT(count_ready_nodes(client) == N);
-    redlock_lock_options_init(&binary);
     binary.key_len = 4;
     assert_rc(redlock_acquire(client, "\0\r\n\xff", LONG_TTL_MS, &binary, &lock, test_error()),
               REDLOCK_OK);
@@ -283,7 +282,7 @@ START_TEST(test_lock_is_not_held_during_its_release)
         ck_assert_int_eq(redlock_deadline_ns(lock), 0);
         ck_assert_int_eq(redlock_remaining_ms(lock), 0);
         ck_assert_int_eq(redlock_is_held(lock), 0);
-        ck_assert_int_eq(redlock_margin(lock), -1);
+        ck_assert_int_eq(redlock_spare_nodes(lock), -1);
         ck_assert_int_eq(redlock_fencing_token(lock), REDLOCK_ERR_STATE);
         for (int i = 0; i < 3; i++)
             servers_resume(i);

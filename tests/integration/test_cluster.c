@@ -748,7 +748,7 @@ START_TEST(test_cluster_is_one_node_with_one_vote)
     for (int i = 0; i < SHARDS; i++) {
         lock = acquire_key(client, numbered_key(i, 0), &request);
         ck_assert(stores_key(i, numbered_key(i, 0)) && stores_key(SHARDS, numbered_key(i, 0)));
-        ck_assert_int_eq(redlock_margin(lock), 0);
+        ck_assert_int_eq(redlock_spare_nodes(lock), 0);
     }
 }
 END_TEST

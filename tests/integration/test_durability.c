@@ -111,7 +111,7 @@ START_TEST(test_disabling_aof_removes_the_vote)
     lock = hold_five(client);
     ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendonly", "no", NULL), "OK");
     AWAIT(is_ineligible(client, 0, "appendonly is off"));
-    ck_assert_int_eq(redlock_margin(lock), 1);
+    ck_assert_int_eq(redlock_spare_nodes(lock), 1);
     later = new_strict_client();
     AWAIT(is_ineligible(later, 0, "appendonly is off"));
     assert_rc(try_lock_key(later, "other"), REDLOCK_OK); /* the other nodes form a quorum */

@@ -20,7 +20,7 @@ enum {
     TTL_MS = 60000
 };
 
-static redlock_error error = REDLOCK_ERROR_INIT;
+static redlock_error error = {0};
 static redlock_options options;
 static redlock_lock_options lock_options;
 static redlock_client *client;
@@ -28,9 +28,9 @@ static redlock_client *client;
 static void start(void)
 {
     servers_start_with_clocks(NODES);
-    redlock_options_init(&options);
+    options = (redlock_options){0};
     options.node_timeout_ms = options.connect_timeout_ms = options.response_timeout_ms = TTL_MS;
-    redlock_lock_options_init(&lock_options);
+    lock_options = (redlock_lock_options){0};
     client = NULL;
 }
 
@@ -279,7 +279,7 @@ START_TEST(test_invalid_lock_options_are_named)
     memset(&lock_options, 0, sizeof lock_options);
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("redlock_lock_options_init()");
-    redlock_lock_options_init(&lock_options);
+    lock_options = (redlock_lock_options){0};
     ck_assert_int_eq(try_acquire(TTL_MS), 0);
 }
 END_TEST

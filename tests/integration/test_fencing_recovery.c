@@ -136,7 +136,7 @@ START_TEST(test_flush_detected_by_a_sample_starts_recovery)
 
     request.options.renew = 1;
     lock = acquire(client, &request);
-    AWAIT(redlock_margin(lock) == 2); /* losing the lock would stop the sampling */
+    AWAIT(redlock_spare_nodes(lock) == 2); /* losing the lock would stop the sampling */
     (void)servers_command(0, "FLUSHALL", NULL);
     AWAIT(count_voters(client) == N - 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), 0);

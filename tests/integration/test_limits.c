@@ -264,7 +264,7 @@ START_TEST(test_shortest_and_longest_keys_work)
     static char key[REDLOCK_MAX_KEY_LEN], prefix[REDLOCK_MAX_PREFIX_LEN + 1];
     redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client = tolerant_client(servers_uris(), N), *prefixed;
-    redlock_lock_options binary;
+    redlock_lock_options binary = {0};
     redlock_lock *lock = NULL;
 
     for (size_t i = 0; i < sizeof key; i++)
@@ -277,7 +277,6 @@ START_TEST(test_shortest_and_longest_keys_work)
     ck_assert_int_eq(try_binary_key(prefixed, key, sizeof key - sizeof prefix + 1), REDLOCK_OK);
     ck_assert_int_eq(try_binary_key(prefixed, key, sizeof key - sizeof prefix + 2),
                      REDLOCK_ERR_ARGUMENT);
-    redlock_lock_options_init(&binary);
     binary.key_len = 1;
     ck_assert_int_eq(redlock_acquire(client, key, 10000, &binary, &lock, test_error()), REDLOCK_OK);
     ck_assert_int_eq(try_binary_key(client, key, 2),

@@ -202,7 +202,7 @@ START_TEST(test_backlog_expiry_keeps_the_vote)
     samples = servers_count(0, "time");
     AWAIT(servers_count(0, "time") > samples + 1); /* the client has sampled the change */
     ck_assert(node_can_vote(client, 0));
-    ck_assert_int_eq(redlock_margin(lock), 2);
+    ck_assert_int_eq(redlock_spare_nodes(lock), 2);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }

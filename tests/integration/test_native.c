@@ -91,7 +91,7 @@ static redlock_lock *hold_on_all_nodes(redlock_client *client, int64_t ttl_ms)
 
     AWAIT(is_idle_with_nodes(client, N));
     assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
-    AWAIT(is_idle_with_nodes(client, N) && redlock_margin(lock) == N - QUORUM);
+    AWAIT(is_idle_with_nodes(client, N) && redlock_spare_nodes(lock) == N - QUORUM);
     return lock;
 }
 

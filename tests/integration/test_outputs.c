@@ -266,7 +266,7 @@ END_TEST
 
 START_TEST(test_invalid_administration_calls)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     int64_t wait_ms = -1;
 
     ck_assert_int_eq(redlock_initialize_nodes(NULL, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
@@ -281,13 +281,13 @@ START_TEST(test_options_and_error_text)
 {
     redlock_options options;
     redlock_lock_options lock;
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
 
     FILL(options);
-    redlock_options_init(&options);
+    options = (redlock_options){0};
     ASSERT_WRITTEN(options);
     FILL(lock);
-    redlock_lock_options_init(&lock);
+    lock = (redlock_lock_options){0};
     ASSERT_WRITTEN(lock);
     FILL(error.message);
     ck_assert_int_eq(redlock_client_new(servers_uri(0), &options, NULL, &error),

@@ -59,11 +59,11 @@ START_TEST(test_old_snapshot_costs_one_vote_for_one_quarantine)
     client = new_client(servers_uris(), N, &options);
     AWAIT(all_can_vote(client));
     lock = acquire(client, &request);
-    AWAIT(redlock_margin(lock) == 2);
+    AWAIT(redlock_spare_nodes(lock) == 2);
     crash_and_restart(0);
     ck_assert_int_eq(servers_with_key("libredlock:epoch"), N); /* the snapshot was loaded */
     await_quarantine_start(client, 0);
-    AWAIT(redlock_margin(lock) == 1);
+    AWAIT(redlock_spare_nodes(lock) == 1);
 
     later = new_client(servers_uris(), N, &options);
     await_quarantine_start(later, 0);

@@ -365,7 +365,7 @@ START_TEST(test_replica_options_are_validated)
 {
     redlock_options options = options_with_timeouts(TOLERANT_MS);
     redlock_client *client = NULL;
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
 
     options.replicas = 1;
     ck_assert_int_eq(redlock_client_new(join_uris(servers_uris(), 2), &options, &client, &error),

@@ -159,7 +159,7 @@ START_TEST(test_verify_cannot_decide_during_a_failover)
 
     request.options.renew = 1;
     lock = acquire(client, &request);
-    AWAIT(redlock_margin(lock) == N / 2);
+    AWAIT(redlock_spare_nodes(lock) == N / 2);
     for (int i = 0; i <= N / 2; i++)
         servers_command(i, "REPLICAOF", "127.0.0.1", "1", NULL);
     for (int i = 0; i <= N / 2; i++)

@@ -425,7 +425,7 @@ static void assert_no_client(const redlock_options *options, const char *option,
                              const char *why)
 {
     redlock_client *client = NULL;
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     char wanted[256];
 
     (void)snprintf(wanted, sizeof wanted, "%s %s: %s", option, file, why);

@@ -25,7 +25,8 @@ static uint32_t count_voters(struct sim *sim, uint32_t client)
 
 static int spare_votes(struct sim *sim, const struct sim_lock *lock)
 {
-    return redlock__lease_margin(lock->lease, sim_clock(&sim->clients[lock->client], sim->now_ns));
+    return redlock__lease_spare_nodes(lock->lease,
+                                      sim_clock(&sim->clients[lock->client], sim->now_ns));
 }
 
 /* ---- jumps -------------------------------------------------------------- */

@@ -28,9 +28,8 @@ static struct sim *create_held_lock(uint64_t seed)
 static struct redlock__lease_config default_wait(int64_t wait_ms)
 {
     struct redlock__lease_config config = sim_lock_config(10000);
-    redlock_lock_options defaults;
+    redlock_lock_options defaults = {0};
 
-    redlock_lock_options_init(&defaults);
     config.wait_ms = wait_ms;
     config.retry_base_ms = defaults.retry_base_ms;
     config.retry_cap_ms = defaults.retry_cap_ms;

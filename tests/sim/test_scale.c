@@ -160,7 +160,7 @@ static void create_world(uint32_t max_leases, uint32_t max_locks)
                                             .drift_ppm = 10000,
                                             .max_locks = max_locks,
                                             .entropy = entropy,
-                                            .entropy_context = &world.random};
+                                            .context = &world.random};
 
     memset(&world, 0, sizeof world);
     world.max_leases = max_leases;

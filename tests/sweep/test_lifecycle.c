@@ -182,10 +182,9 @@ static void use_lock_in_loop(redlock_client *client, struct lifecycle *run)
 
 static void use_lock(redlock_client *client, struct lifecycle *run)
 {
-    redlock_lock_options options;
+    redlock_lock_options options = {0};
     redlock_lock *lock;
 
-    redlock_lock_options_init(&options);
     if (run->options.max_ttl_ms != 0) {
         options.fence = 1;
         options.on_event = store_event;
@@ -265,11 +264,10 @@ static bool await_renewal(const redlock_lock *lock, struct lifecycle *run, int64
 static void renew_lock(redlock_client *client, struct lifecycle *run)
 {
     redlock_error *error = &run->error;
-    redlock_lock_options options;
+    redlock_lock_options options = {0};
     redlock_node_result node;
     redlock_lock *lock;
 
-    redlock_lock_options_init(&options);
     options.renew = 1;
     options.on_event = store_event;
     options.event_context = run;
@@ -345,11 +343,11 @@ static void release_to_waiter(redlock_lock *held, struct waiter *waiter, struct 
 
 static void wait_for_lock(redlock_client *owner, struct lifecycle *run)
 {
-    struct waiter waiter = {.run = run, .error = REDLOCK_ERROR_INIT};
+    struct waiter waiter = {.run = run, .error = {0}};
     redlock_error *error = &run->error;
     redlock_lock *held;
 
-    redlock_lock_options_init(&waiter.options);
+    waiter.options = (redlock_lock_options){0};
     waiter.options.wait_ms = REDLOCK_WAIT_FOREVER;
     waiter.options.retry_base_ms = 1;
     if (report_code(run, redlock_cancel_new(&waiter.options.cancel)) &&
@@ -405,7 +403,7 @@ static void start_servers(struct lifecycle *run)
     const char *user = run->setup == SETUP_EXTERNAL_LOOP ? "revoked" : "default";
     const char *host = run->setup == SETUP_STANDARD ? "localhost" : "127.0.0.1";
 
-    redlock_options_init(&run->options);
+    run->options = (redlock_options){0};
     run->options.node_timeout_ms = TIMEOUT_MS;
     run->options.connect_timeout_ms = TIMEOUT_MS;
     run->options.external_loop = run->setup == SETUP_EXTERNAL_LOOP;
@@ -601,7 +599,7 @@ static bool is_left_to_full_tier(const struct lifecycle *run, const struct injec
 
 START_TEST(test_every_failure_is_survived_or_reported)
 {
-    struct lifecycle run = {.setup = (enum setup)_i, .error = REDLOCK_ERROR_INIT};
+    struct lifecycle run = {.setup = (enum setup)_i, .error = {0}};
     long failures = 0;
 
     REQUIRE_TIER(lowest_tier(run.setup));
@@ -642,7 +640,7 @@ static void initialize_openssl(struct lifecycle *run)
 START_TEST(test_openssl_out_of_memory_is_survived_or_reported)
 {
     const struct injection injection = {"CRYPTO_malloc", ENOMEM, _i % 2 == 1, "memory"};
-    struct lifecycle run = {.setup = SETUP_TLS, .error = REDLOCK_ERROR_INIT};
+    struct lifecycle run = {.setup = SETUP_TLS, .error = {0}};
     bool has_certificate = _i >= 2;
     long failures;
 
@@ -668,7 +666,7 @@ START_TEST(test_openssl_out_of_memory_skips_no_verification)
 {
     static const char *const certificates[] = {"untrusted", "other"};
     static const struct injection injection = {"CRYPTO_malloc", ENOMEM, false, NULL};
-    struct lifecycle run = {.setup = SETUP_TLS, .error = REDLOCK_ERROR_INIT};
+    struct lifecycle run = {.setup = SETUP_TLS, .error = {0}};
     bool injected = true;
 
     REQUIRE_TIER(TEST_TIER_FULL);

@@ -83,9 +83,8 @@ struct db *bench_start_cluster(struct bench *bench, unsigned first)
 
 redlock_options bench_client_options(void)
 {
-    redlock_options options;
+    redlock_options options = {0};
 
-    redlock_options_init(&options);
     options.client_name = "redlock-bench";
     options.node_timeout_ms = TIMEOUT_MS;
     options.connect_timeout_ms = TIMEOUT_MS;
@@ -95,7 +94,7 @@ redlock_options bench_client_options(void)
 redlock_client *bench_new_client(struct bench *bench, const struct db *db,
                                  const redlock_options *options)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     redlock_client *client = NULL;
     const char *uris[REDLOCK_MAX_NODES];
 

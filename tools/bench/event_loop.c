@@ -80,7 +80,7 @@ static double run_tasks(struct loop *loop, const struct task *tasks, int64_t dur
 double measure_event_loop(struct bench *bench)
 {
     redlock_options options = bench_client_options();
-    struct loop loop = {.bench = bench, .error = REDLOCK_ERROR_INIT};
+    struct loop loop = {.bench = bench, .error = {0}};
     struct task tasks[MAX_WORKERS];
     double cycles_per_s;
 
@@ -91,7 +91,7 @@ double measure_event_loop(struct bench *bench)
     for (unsigned i = 0; i < MAX_WORKERS; i++) {
         tasks[i].loop = &loop;
         bench_format_key(bench, i, tasks[i].key);
-        redlock_lock_options_init(&tasks[i].options);
+        tasks[i].options = (redlock_lock_options){0};
         tasks[i].options.on_event = on_event;
         tasks[i].options.event_context = &tasks[i];
     }

@@ -60,7 +60,7 @@ static void start_cluster(struct bench *bench, struct fleet *fleet)
 static void connect_clients(struct bench *bench, struct fleet *fleet)
 {
     redlock_options options = bench_client_options();
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
 
     for (unsigned i = 0; i < bench->options.workers && !bench_is_stopping(bench); i++) {
         if (fleet->uri[0] == '\0')
@@ -75,10 +75,9 @@ static void connect_clients(struct bench *bench, struct fleet *fleet)
 
 static void acquire_locks(struct bench *bench, struct fleet *fleet)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_lock_options options;
+    redlock_error error = {0};
+    redlock_lock_options options = {0};
 
-    redlock_lock_options_init(&options);
     options.renew = 1;
     for (unsigned i = 0; i < bench->options.workers && !bench_is_stopping(bench); i++) {
         char key[BENCH_KEY_SIZE];
@@ -92,7 +91,7 @@ static void acquire_locks(struct bench *bench, struct fleet *fleet)
 
 static void release_locks(struct bench *bench, struct fleet *fleet)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
 
     for (unsigned i = 0; i < bench->options.workers && fleet->locks[i] != NULL; i++)
         if (redlock_release(fleet->locks[i], &error) != REDLOCK_OK)

@@ -33,10 +33,9 @@ struct side {
 static void *acquire_key(void *context)
 {
     struct holder *holder = context;
-    redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_lock_options options;
+    redlock_error error = {0};
+    redlock_lock_options options = {0};
 
-    redlock_lock_options_init(&options);
     options.wait_ms = holder->bench->options.duration_ms + BENCH_WAIT_MS;
     /* An owner holds its lock for as long as the waiters take to start. */
     if (redlock_acquire(holder->client, holder->key,
@@ -80,7 +79,7 @@ static int64_t await_key(struct side *side, unsigned i)
 /* Release key `i`, and return the time at which the release started. */
 static int64_t release_key(struct bench *bench, struct side *side, unsigned i)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     int64_t start_ns = clock_read_ns(CLOCK_REALTIME);
 
     if (side->is_redsync) {

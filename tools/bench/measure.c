@@ -43,7 +43,7 @@ struct trial {
 static bool run_cycle(struct worker *worker)
 {
     /* The message buffer is large, so it is not initialized for every cycle. */
-    static _Thread_local redlock_error error = REDLOCK_ERROR_INIT;
+    static _Thread_local redlock_error error = {0};
     struct trial *trial = worker->trial;
     struct bench *bench = trial->bench;
     redlock_lock *lock;
@@ -147,7 +147,7 @@ static void prepare_trial(struct trial *trial)
 
     trial->client_options = bench_client_options();
     trial->client_options.max_ttl_ms = subject->strict ? trial->bench->options.max_ttl_ms : 0;
-    redlock_lock_options_init(&trial->lock_options);
+    trial->lock_options = (redlock_lock_options){0};
     trial->lock_options.fence = subject->fenced;
     trial->lock_options.wait_ms = subject->contended ? BENCH_WAIT_MS : 0;
     if (subject->fault != FAULT_NONE)

@@ -50,7 +50,7 @@ static void *run_waiter(void *context)
 {
     struct waiter *waiter = context;
     struct trial *trial = waiter->trial;
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     int rc = REDLOCK_OK;
 
     while (rc == REDLOCK_OK) {
@@ -71,7 +71,7 @@ static void *run_waiter(void *context)
 static redlock_client *new_connected_client(struct bench *bench)
 {
     redlock_options options = bench_client_options();
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     redlock_client *client = bench_new_client(bench, bench->db, &options);
 
     if (client != NULL &&
@@ -145,7 +145,7 @@ struct crowd_measurement measure_crowd(struct bench *bench, const struct crowd *
         trial->crowd = crowd;
         bench->id++; /* The previous trial may have left keys on a minority of the nodes. */
         bench_format_key(bench, 0, trial->key);
-        redlock_lock_options_init(&trial->lock_options);
+        trial->lock_options = (redlock_lock_options){0};
         trial->lock_options.wait_ms = REDLOCK_WAIT_FOREVER;
         trial->lock_options.cancel = cancel;
         measurement = run_trial(trial);
@@ -169,14 +169,13 @@ double measure_busy_keys(struct bench *bench, unsigned keys, int64_t settle_ms, 
     }
 
     redlock_client *owner = new_connected_client(bench), *waiter = new_connected_client(bench);
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     int64_t ttl_ms =
         settle_ms + measure_ms + BENCH_WAIT_MS; /* The owner sends nothing meanwhile. */
-    redlock_lock_options options;
+    redlock_lock_options options = {0};
     struct counters start;
     struct load load;
 
-    redlock_lock_options_init(&options);
     options.wait_ms = REDLOCK_WAIT_FOREVER;
     for (unsigned i = 0; i < keys && !bench_is_stopping(bench); i++) {
         char key[BENCH_KEY_SIZE];

@@ -124,7 +124,7 @@ static void run_fenced(struct bench *bench)
 static const char *prepare_fenced(struct bench *bench)
 {
     redlock_options options = bench_client_options();
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
 
     options.max_ttl_ms = bench->options.max_ttl_ms;
     if (options.max_ttl_ms == 0)
@@ -397,11 +397,10 @@ static double heap_bytes(void)
 /* Acquire the configured number of renewed locks. Return the number that were acquired. */
 static unsigned acquire_locks(struct bench *bench, redlock_client *client, redlock_lock **locks)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_lock_options options;
+    redlock_error error = {0};
+    redlock_lock_options options = {0};
     unsigned count = 0;
 
-    redlock_lock_options_init(&options);
     options.renew = 1;
     while (count < bench->options.locks && !bench_is_stopping(bench)) {
         char key[BENCH_KEY_SIZE];

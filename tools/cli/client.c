@@ -28,9 +28,8 @@ static void log_line(void *context, int level, const char *line)
 static int create_handle(struct client *client, bool read_only)
 {
     const struct cli_args *args = client->args;
-    redlock_options options;
+    redlock_options options = {0};
 
-    redlock_options_init(&options);
     options.read_only = read_only;
     options.password = args->nodes.password;
     options.sentinel_password = args->nodes.sentinel_password;
@@ -138,7 +137,7 @@ int client_run(const struct cli_args *args,
 
 void client_lock_options(struct client *client, redlock_lock_options *options)
 {
-    redlock_lock_options_init(options);
+    *options = (redlock_lock_options){0};
     options->wait_ms = client->args->wait_ms;
     options->min_hold_ms = client->args->min_hold_ms;
     options->cancel = client->cancel;
@@ -220,7 +219,7 @@ int client_lacks_quorum(int rc)
 
 int client_outage_status(const struct client *client)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
 
     if (redlock_wait_ready(client->handle, 0, &error) != REDLOCK_OK &&
         error.cause == REDLOCK_ERR_AUTH)

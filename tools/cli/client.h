@@ -48,7 +48,7 @@ static inline int64_t client_reply_timeout_ms(const struct client *client)
 {
     const int64_t margin_ms = 100;
 
-    return redlock_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + margin_ms;
+    return redlock__cli_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + margin_ms;
 }
 
 /* Wait up to timeout_ms for the replies that follow the quorum, and store all node results. */

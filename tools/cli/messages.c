@@ -258,8 +258,8 @@ void message_summarize_nodes(const redlock_node_result *results, size_t count, c
 
 const char *message_held_by(const char *owner)
 {
-    return redlock_owner_is_released(owner) ? "kept for its minimum hold after a release by"
-                                            : "held by";
+    return redlock__cli_is_released(owner) ? "kept for its minimum hold after a release by"
+                                           : "held by";
 }
 
 const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN])
@@ -493,7 +493,7 @@ void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)
     format_set_text(json, "owner", start);
     if (label)
         format_set_text(json, "label", label);
-    if (redlock_owner_is_released(owner))
+    if (redlock__cli_is_released(owner))
         format_set(json, "released", json_integer(1));
     format_set(json, "remaining_ms", json_integer(remaining_ms));
 }

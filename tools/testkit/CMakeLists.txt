@@ -17,6 +17,7 @@ add_library(testkit STATIC
     db/lifecycle.c
     db/local.c
     db/owner.c
+    db/quarantine.c
     db/replication.c
     db/rundir.c
     db/state.c

@@ -27,11 +27,10 @@ static void use_locks(redlock_client *client)
 {
     redlock_node_result results[NODES];
     redlock_error error;
-    redlock_lock_options options;
+    redlock_lock_options options = {0};
     redlock_lock *lock;
     int rc;
 
-    redlock_lock_options_init(&options);
     rc = redlock_acquire(client, "key", 1000, &options, &lock, &error);
     assert(rc == REDLOCK_NO_QUORUM && error.code == rc && error.node_count == NODES);
     check_and_clear(error.nodes);
@@ -71,11 +70,10 @@ static void use_monitoring(redlock_client *client)
 
 int main(void)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_options options;
+    redlock_error error = {0};
+    redlock_options options = {0};
     redlock_client *client;
 
-    redlock_options_init(&options);
     options.max_ttl_ms = 5000;
     if (redlock_client_new(uris, &options, &client, &error) != REDLOCK_OK)
         return 1;

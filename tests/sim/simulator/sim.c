@@ -76,7 +76,7 @@ static void make_client(struct sim *sim, uint32_t c)
                                             .replicas = config->replicas,
                                             .replica_timeout_ms = SIM_REPLICA_TIMEOUT_MS,
                                             .entropy = fill_entropy,
-                                            .entropy_context = client};
+                                            .context = client};
     client->engine = redlock__engine_new(&engine, sim_clock(client, sim->now_ns));
     if (client->engine == NULL)
         abort();

@@ -242,7 +242,7 @@ void swarm_check_rolling_restart(struct swarm *swarm)
         sim_run(sim, swarm_between(swarm, 0, swarm_chance(swarm, 50) ? 100 : 4000) * SIM_MS);
         sim_start_server(sim, i, true);
         wait_ready(swarm);
-        if (redlock__lease_margin(lock->lease, sim_clock(&sim->clients[1], sim->now_ns)) !=
+        if (redlock__lease_spare_nodes(lock->lease, sim_clock(&sim->clients[1], sim->now_ns)) !=
             (int)(sim->config.n - sim_quorum(sim)))
             sim_violate(sim, SIM_CHECK_ROLLING, "the lock is not on every node after restart %u",
                         i);

@@ -17,12 +17,16 @@ redlock_error *test_error(void)
     return &error;
 }
 
+redlock_node_result *test_results(void)
+{
+    static _Thread_local redlock_node_result nodes[REDLOCK_MAX_NODES];
+
+    return nodes;
+}
+
 redlock_options default_options(void)
 {
-    redlock_options options;
-
-    redlock_options_init(&options);
-    return options;
+    return (redlock_options){0};
 }
 
 redlock_options options_with_timeouts(int64_t timeout_ms)
@@ -52,7 +56,7 @@ const char *join_uris(const char *const *uris, size_t n)
 redlock_client *new_client(const char *const *uris, size_t n, const redlock_options *options)
 {
     redlock_client *client = NULL;
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     int rc = redlock_client_new(join_uris(uris, n), options, &client, &error);
 
     ck_assert_msg(rc == 0, "%s: %s", redlock_strerror(rc), error.message);
@@ -71,24 +75,24 @@ redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeou
 
 struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms)
 {
-    struct lock_request request;
-
-    redlock_lock_options_init(&request.options);
-    request.ttl_ms = ttl_ms;
-    request.options.wait_ms = wait_ms;
-    return request;
+    return (struct lock_request){.ttl_ms = ttl_ms, .options.wait_ms = wait_ms};
 }
 
 void assert_rc(int rc, int wanted)
 {
-    char text[N * (REDLOCK_TEXT_LEN + 32)] = "";
-    size_t used = 0;
+    ck_assert_msg(rc == wanted, "'%s', not '%s'; the last message was: %s", redlock_strerror(rc),
+                  redlock_strerror(wanted), test_error()->message);
+}
 
-    for (int i = 0; rc != wanted && i < N; i++)
-        used += (size_t)snprintf(text + used, sizeof text - used, "; %s %s",
-                                 redlock_vote_name(results[i].vote), results[i].text);
-    ck_assert_msg(rc == wanted, "'%s', not '%s'%s", redlock_strerror(rc), redlock_strerror(wanted),
-                  text);
+/* Run redlock_acquire(), and fill `results` and test_error(). */
+static int acquire_with_results(redlock_client *client, const char *key,
+                                const struct lock_request *request, redlock_lock **lock)
+{
+    redlock_lock_options options = request->options;
+
+    options.node_results = results;
+    options.node_count = REDLOCK_MAX_NODES;
+    return redlock_acquire(client, key, request->ttl_ms, &options, lock, test_error());
 }
 
 redlock_lock *acquire_key(redlock_client *client, const char *key,
@@ -96,8 +100,7 @@ redlock_lock *acquire_key(redlock_client *client, const char *key,
 {
     redlock_lock *lock = NULL;
 
-    assert_rc(redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error()),
-              REDLOCK_OK);
+    assert_rc(acquire_with_results(client, key, request, &lock), REDLOCK_OK);
     return lock;
 }
 
@@ -115,7 +118,7 @@ redlock_lock *start_acquire(redlock_client *client, const char *key,
 int try_key(redlock_client *client, const char *key, const struct lock_request *request)
 {
     redlock_lock *lock = NULL;
-    int rc = redlock_acquire(client, key, request->ttl_ms, &request->options, &lock, test_error());
+    int rc = acquire_with_results(client, key, request, &lock);
 
     ck_assert((rc == 0) == (lock != NULL));
     return rc == 0 ? redlock_release(lock, test_error()) : rc;

@@ -23,10 +23,11 @@ struct lock_request {
     redlock_lock_options options;
 };
 
-/* Per-node results of this thread's last call that was given test_error(). */
-#define results (test_error()->nodes)
+/* Per-node results of this thread's last blocking acquire through this fixture. */
+#define results (test_results())
 
-/* Return this thread's error object, which fills `results`. */
+redlock_node_result *test_results(void);
+/* Return this thread's error object. */
 redlock_error *test_error(void);
 
 /* Return the default options, which select standard mode. */
@@ -41,7 +42,7 @@ redlock_client *new_client(const char *const *uris, size_t n, const redlock_opti
 redlock_client *client_of(const char *const *uris, size_t n, int64_t node_timeout_ms);
 /* Return a request with the given TTL and wait, and otherwise default options. */
 struct lock_request lock_request(int64_t ttl_ms, int64_t wait_ms);
-/* Assert that `rc` equals `wanted`. A failure prints the per-node `results`. */
+/* Assert that `rc` equals `wanted`. A failure prints the message in test_error(). */
 void assert_rc(int rc, int wanted);
 /* Acquire `key` or fail the test. The caller releases the lock. */
 redlock_lock *acquire_key(redlock_client *client, const char *key,

@@ -286,6 +286,12 @@ int servers_total(void)
     return count;
 }
 
+void servers_skip_quarantine(int n)
+{
+    for (int i = 0; i < n; i++)
+        ASSERT_DB(db_skip_quarantine(db, NODE(i)));
+}
+
 int servers_port(int i)
 {
     return db_port(db, NODE(i));

@@ -150,4 +150,7 @@ int servers_with_key(const char *key);
 const char *servers_black_hole(void); /* accepts connections but never replies */
 const char *servers_refused(void);    /* refuses connections */
 
+/* Let strict clients use the first `n` servers at once. No lock may be held on them. */
+void servers_skip_quarantine(int n);
+
 #endif

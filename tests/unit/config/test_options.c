@@ -9,17 +9,16 @@
 #include "config/options.h"
 #include "support.h"
 
-static redlock_error error = REDLOCK_ERROR_INIT;
+static redlock_error error = {0};
 
 static const char *uris; /* the node list of the test */
 
 /* Select the node list, and return the default options. */
 static redlock_options with_nodes(const char *list)
 {
-    redlock_options options;
+    redlock_options options = {0};
 
     uris = list;
-    redlock_options_init(&options);
     return options;
 }
 
@@ -642,7 +641,7 @@ START_TEST(test_lock_option_out_of_range)
     };
     redlock_lock_options options, checked;
 
-    redlock_lock_options_init(&options);
+    options = (redlock_lock_options){0};
     *(int64_t *)(void *)((char *)&options + fields[_i].offset) = fields[_i].value;
     ck_assert_int_eq(check_lock(&options, &checked), fields[_i].rc);
 }
@@ -679,7 +678,7 @@ START_TEST(test_fence_and_minimum_hold_depend_on_the_max_ttl)
 
     options.max_ttl_ms = cases[_i].max_ttl_ms;
     ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
-    redlock_lock_options_init(&lock);
+    lock = (redlock_lock_options){0};
     lock.fence = cases[_i].fence;
     lock.min_hold_ms = cases[_i].min_hold_ms;
     ck_assert_int_eq(redlock__lock_options_check(settings, &lock, &checked, &error),
@@ -726,7 +725,7 @@ START_TEST(test_lock_options_struct_is_versioned_by_size)
 
     ck_assert_int_eq(check_lock(NULL, &checked), 0);
     ck_assert_int_eq(checked.retry_cap_ms, 150);
-    redlock_lock_options_init(&options);
+    options = (redlock_lock_options){0};
     options.wait_ms = 5000;
     options.retry_base_ms = -1;
     options.size = offsetof(redlock_lock_options, retry_base_ms);
@@ -737,7 +736,7 @@ START_TEST(test_lock_options_struct_is_versioned_by_size)
     ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_ARGUMENT);
 
     memset(&newer, 0, sizeof newer);
-    redlock_lock_options_init(&newer.known);
+    newer.known = (redlock_lock_options){0};
     newer.known.size = sizeof newer;
     ck_assert_int_eq(check_lock(&newer.known, &checked), 0);
     newer.later[0] = 1;
@@ -831,7 +830,7 @@ START_TEST(test_max_hold_must_leave_validity)
 {
     redlock_lock_options options, checked;
 
-    redlock_lock_options_init(&options);
+    options = (redlock_lock_options){0};
     options.min_validity_ms = options.max_hold_ms = 1000;
     ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_ARGUMENT);
     options.max_hold_ms = 1100;

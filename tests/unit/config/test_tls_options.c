@@ -9,7 +9,7 @@
 #include "config/options.h"
 #include "support.h"
 
-static redlock_error error = REDLOCK_ERROR_INIT;
+static redlock_error error = {0};
 static const char mixed[] = "redis://a,rediss://b,unix:///run/c.sock";
 static const char plain[] = "redis://a,unix:///run/c.sock";
 
@@ -18,10 +18,9 @@ static const char *uris; /* the node list of the test */
 /* Select the node list, and return the default options. */
 static redlock_options with_nodes(const char *list)
 {
-    redlock_options options;
+    redlock_options options = {0};
 
     uris = list;
-    redlock_options_init(&options);
     return options;
 }
 

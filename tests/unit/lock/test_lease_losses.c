@@ -501,7 +501,7 @@ END_TEST
 
 static int margin(int64_t ms)
 {
-    return redlock__lease_margin(lease, at(ms));
+    return redlock__lease_spare_nodes(lease, at(ms));
 }
 
 START_TEST(test_margin_counts_spare_nodes)
@@ -546,8 +546,8 @@ START_TEST(test_margin_is_negative_after_expiry)
 {
     hold_all();
     int64_t end = redlock__held_until(lease->deadline_ns, 0);
-    ck_assert_int_eq(redlock__lease_margin(lease, end - 1), 2);
-    ck_assert_int_eq(redlock__lease_margin(lease, end), -1);
+    ck_assert_int_eq(redlock__lease_spare_nodes(lease, end - 1), 2);
+    ck_assert_int_eq(redlock__lease_spare_nodes(lease, end), -1);
 }
 END_TEST
 

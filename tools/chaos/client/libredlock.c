@@ -167,8 +167,8 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
 {
     struct library_client *client = (struct library_client *)base;
     struct library_lock *lock = calloc(1, sizeof *lock);
-    redlock_error error = REDLOCK_ERROR_INIT;
-    redlock_lock_options options;
+    redlock_error error = {0};
+    redlock_lock_options options = {0};
     int64_t earlier_attempts = count_attempts(client);
     char value[REDLOCK_OWNER_LEN];
     struct call_result result;
@@ -181,7 +181,6 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
     lock->base = (struct client_lock){.client = base, .id = request->id};
     (void)sem_init(&lock->closed, 0, 0);
 
-    redlock_lock_options_init(&options);
     options.wait_ms = request->wait_ms;
     options.renew = request->renew;
     options.fence = request->fence;
@@ -212,7 +211,7 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
 static struct call_result extend_lock(struct client_lock *base, int64_t ttl_ms)
 {
     struct library_lock *lock = (struct library_lock *)base;
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
 
     return convert_result(lock, redlock_extend(lock->redlock, ttl_ms, &error), error.nodes);
 }
@@ -220,7 +219,7 @@ static struct call_result extend_lock(struct client_lock *base, int64_t ttl_ms)
 static struct call_result release_lock(struct client_lock *base)
 {
     struct library_lock *lock = (struct library_lock *)base;
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     struct call_result result =
         convert_result(lock, redlock_release(lock->redlock, &error), error.nodes);
 
@@ -296,10 +295,9 @@ struct client *libredlock_client_new(const struct worker_spec *spec, client_even
 {
     struct library_client *client = calloc(1, sizeof *client);
     int64_t deadline_ns = history_now() + clock_ms_to_ns(CONNECT_TIMEOUT_MS);
-    redlock_error details = REDLOCK_ERROR_INIT;
-    redlock_options options;
+    redlock_error details = {0};
+    redlock_options options = {0};
 
-    redlock_options_init(&options);
     options.max_ttl_ms = spec->max_ttl_ms;
     options.drift_ppm = (uint32_t)spec->drift_ppm;
     options.node_timeout_ms = spec->node_timeout_ms;

@@ -61,12 +61,11 @@ static double measure_case(struct testbed *testbed, enum latency_case which)
     unsigned nodes = which == LATENCY_ONE_NODE ? 1 : COMPARE_NODES;
     const char *uris[COMPARE_NODES];
     redlock_client *client = NULL;
-    redlock_options options;
+    redlock_options options = {0};
     double median_ms = NAN;
 
     for (unsigned i = 0; i < nodes; i++)
         uris[i] = testbed->uris[i];
-    redlock_options_init(&options);
     options.connect_timeout_ms = options.node_timeout_ms = TIMEOUT_MS;
     link_refuse(testbed->links[0], which == LATENCY_NEAREST_DOWN);
     if (uris_new_client(uris, nodes, &options, &client, &testbed->error) == REDLOCK_OK &&
@@ -122,8 +121,7 @@ void latency_measure(json_t *networks, const char *server)
     struct db_options options = {
         .kind = DB_PROCESS, .nodes = COMPARE_NODES, .server = server, .real_clocks = true};
     char db_problem[REDLOCK_MESSAGE_LEN];
-    struct testbed testbed = {.db = db_new(&options, db_problem, sizeof db_problem),
-                              .error = REDLOCK_ERROR_INIT};
+    struct testbed testbed = {.db = db_new(&options, db_problem, sizeof db_problem), .error = {0}};
     struct proxy *proxy = proxy_start(0, NULL, NULL);
     const char *problem = testbed.db == NULL ? db_problem
                           : proxy == NULL    ? strerror(errno)

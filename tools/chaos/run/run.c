@@ -33,11 +33,10 @@ static int connect_client(const struct db *db, unsigned nodes, int64_t max_ttl_m
                           redlock_client **client, redlock_error *error)
 {
     const char *uris[SCENARIO_MAX_NODES];
-    redlock_options options;
+    redlock_options options = {0};
 
     for (unsigned i = 0; i < nodes; i++)
         uris[i] = db_uri(db, i + 1);
-    redlock_options_init(&options);
     options.max_ttl_ms = max_ttl_ms;
     options.connect_timeout_ms = options.node_timeout_ms = SETUP_TIMEOUT_MS;
     return uris_new_client(uris, nodes, &options, client, error);
@@ -45,7 +44,7 @@ static int connect_client(const struct db *db, unsigned nodes, int64_t max_ttl_m
 
 bool run_initialize_nodes(const struct db *db, unsigned nodes, int64_t max_ttl_ms)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     redlock_client *client = NULL;
     int rc = connect_client(db, nodes, max_ttl_ms, &client, &error);
 
@@ -73,7 +72,7 @@ static int await_quorum(const struct run *run, redlock_client *client, redlock_e
 /* Check that the user's nodes grant a lock. Returns false after printing an error. */
 static bool check_external_nodes(const struct run *run)
 {
-    redlock_error error = REDLOCK_ERROR_INIT;
+    redlock_error error = {0};
     redlock_client *client = NULL;
     redlock_lock *lock;
     int rc =

@@ -562,7 +562,7 @@ int command_doctor(const struct cli_args *args)
     standard.max_ttl_ms = 0;
     status = client_open(&client, &standard);
     data.quorum = client.quorum;
-    data.node_timeout_ms = redlock_node_timeout_ms(client.handle, PROBE_TTL_MS);
+    data.node_timeout_ms = redlock__cli_node_timeout_ms(client.handle, PROBE_TTL_MS);
     if (status == CLI_CONTINUE)
         status = probe_begin(&probe, &client);
     if (status == CLI_CONTINUE) {

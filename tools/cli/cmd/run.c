@@ -67,7 +67,7 @@ static void report_acquired(struct supervisor *supervisor, size_t i)
 
     client->key = client->args->keys[i];
     redlock_node_results(supervisor->locks[i], client->results, REDLOCK_MAX_NODES);
-    supervisor->margins[i] = redlock_margin(supervisor->locks[i]);
+    supervisor->margins[i] = redlock_spare_nodes(supervisor->locks[i]);
     if (supervisor->args->json) {
         json = supervise_new_event(supervisor, "acquired");
         format_set(&json, "deadline_ns", json_integer(supervise_deadline_ns(supervisor)));

@@ -176,7 +176,7 @@ static void get_reason(struct supervisor *supervisor, size_t i, char reason[SUPE
 static void report_margin(struct supervisor *supervisor, size_t i)
 {
     char key[FORMAT_QUOTED_LEN];
-    int margin = redlock_margin(supervisor->locks[i]);
+    int margin = redlock_spare_nodes(supervisor->locks[i]);
 
     if (margin == supervisor->margins[i] || margin < 0)
         return;
@@ -188,7 +188,7 @@ static void report_margin(struct supervisor *supervisor, size_t i)
 
 static void print_loss_event(const struct supervisor *supervisor, size_t i)
 {
-    redlock_error loss = REDLOCK_ERROR_INIT;
+    redlock_error loss = {0};
     json_t *json;
 
     if (!supervisor->args->json)
@@ -205,7 +205,7 @@ static void report_termination(struct supervisor *supervisor, const char *action
 {
     const struct cli_args *args = supervisor->args;
     char key[FORMAT_QUOTED_LEN], reason[SUPERVISE_REASON_LEN];
-    redlock_error loss = REDLOCK_ERROR_INIT;
+    redlock_error loss = {0};
     size_t i = find_earliest_lock(supervisor);
 
     format_quote(args->keys[i], key);
@@ -524,7 +524,7 @@ static void replace_late_watchdog(struct supervisor *supervisor)
 /* Report a lock that was lost before the command started, and end the main loop. */
 static void cancel_start(struct supervisor *supervisor)
 {
-    redlock_error loss = REDLOCK_ERROR_INIT;
+    redlock_error loss = {0};
     size_t i = find_earliest_lock(supervisor);
 
     supervisor->lock_ended = 1;

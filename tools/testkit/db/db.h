@@ -120,6 +120,9 @@ redisReply *db_command(struct db *db, unsigned node, const char *format, ...);
 /* Send a command as db_command() does, and treat an error reply as a failure. */
 int db_execute(struct db *db, unsigned node, const char *format, ...);
 
+/* Let strict clients use the node at once, by backdating its marker. No lock may be held on it. */
+int db_skip_quarantine(struct db *db, unsigned node);
+
 /* ---- faults; each has taken effect when the function returns ---- */
 
 /* A set of nodes is a mask of these bits. A fault reaches all of its nodes at once. */

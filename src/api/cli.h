@@ -1,0 +1,29 @@
+/*
+ * Functions for the redlock command, which links the library statically. They are not exported, and
+ * may change in any version. All are thread-safe and do not block.
+ */
+#ifndef REDLOCK__CLI_H
+#define REDLOCK__CLI_H
+
+#include <stdbool.h>
+
+#include "redlock.h"
+
+/* Return the client's node timeout for a lock with this TTL. */
+int64_t redlock__cli_node_timeout_ms(const redlock_client *client, int64_t ttl_ms);
+
+/* Return the TTL minus its allowance for clock drift, or 0 if that leaves nothing. */
+int64_t redlock__cli_max_validity_ms(int64_t ttl_ms, uint32_t drift_ppm);
+
+/* Return true if `owner` is the value of a released lock that stays for its minimum hold. */
+bool redlock__cli_is_released(const char *owner);
+
+/* Return true if `text` starts like a ticket, even a truncated one. */
+bool redlock__cli_is_ticket(const char *text);
+
+/* Write the address of the member that has `key` if `node` is a cluster, and otherwise "". Return
+ * false if the key is invalid. */
+bool redlock__cli_find_shard(redlock_client *client, uint32_t node, const char *key,
+                             char address[REDLOCK_ADDRESS_LEN]);
+
+#endif
