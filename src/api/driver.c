@@ -354,8 +354,9 @@ void redlock__read_late_replies(struct redlock__driver *driver)
 
 /* ---- the background thread ---------------------------------------------- */
 
-/* Return true if the leader is the same as at the previous check, and has not stalled. */
-static bool check_leader_locked(struct redlock__driver *driver)
+/* Record who leads. Return true if that is unchanged since the last call, and it has not stalled.
+ */
+static bool sample_leader_locked(struct redlock__driver *driver)
 {
     bool unchanged = driver->leader != NULL && driver->term == driver->checked_term;
 
@@ -366,7 +367,7 @@ static bool check_leader_locked(struct redlock__driver *driver)
 /* Return when the background thread must wake. A steady leader handles the timers by itself. */
 static int64_t background_deadline_locked(struct redlock__driver *driver)
 {
-    if (check_leader_locked(driver) && driver->async_count == 0)
+    if (sample_leader_locked(driver) && driver->async_count == 0)
         return redlock__after_ms(driver->now_ns, CHECK_MS);
     if (driver->leader_stalled) /* Followers now depend on this thread for their replies. */
         return redlock__after_ms(driver->now_ns, LATE_REPLY_MS);

@@ -729,7 +729,7 @@ uint32_t redlock__conn_pending_count(const struct redlock__conn *conn)
     return count_pending(conn) - conn->handshake_pending;
 }
 
-int64_t redlock__conn_handshake_ns(const struct redlock__conn *conn)
+int64_t redlock__conn_handshake_start_ns(const struct redlock__conn *conn)
 {
     return conn->handshake_ns;
 }

@@ -156,7 +156,7 @@ const char *redlock__conn_last_error(const struct redlock__conn *conn);
 uint32_t redlock__conn_pending_count(const struct redlock__conn *conn);
 
 /* Return when the latest handshake was queued. */
-int64_t redlock__conn_handshake_ns(const struct redlock__conn *conn);
+int64_t redlock__conn_handshake_start_ns(const struct redlock__conn *conn);
 
 /* Return how many times the connection has become READY. */
 uint64_t redlock__conn_connects(const struct redlock__conn *conn);

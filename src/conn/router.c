@@ -427,7 +427,7 @@ void redlock__router_break_loop(struct redlock__router *router, struct redlock__
     if (event->tag.redirections + 1 < REDLOCK__MAX_REDIRECTIONS ||
         event->reply.refusal != REDLOCK_REFUSAL_MOVED ||
         redlock__conn_phase(conn) != REDLOCK__CONN_READY || redlock__conn_awaits_reply(conn) ||
-        now_ns < redlock__after_ms(redlock__conn_handshake_ns(conn), REDLOCK__BACKOFF_CAP_MS))
+        now_ns < redlock__after_ms(redlock__conn_handshake_start_ns(conn), REDLOCK__BACKOFF_CAP_MS))
         return;
     redlock__conn_redirect(conn, redlock__conn_host(conn), now_ns);
     redlock__pool_mark_dirty(router->pool);
@@ -560,8 +560,8 @@ static bool should_move_on(const struct redlock__router *router,
                            const struct redlock__cluster *cluster, int64_t now_ns)
 {
     if (redlock__has_node(router->seeds_failed, cluster->node) &&
-        now_ns <
-            redlock__after_ms(redlock__conn_handshake_ns(cluster->conn), REDLOCK__BACKOFF_CAP_MS))
+        now_ns < redlock__after_ms(redlock__conn_handshake_start_ns(cluster->conn),
+                                   REDLOCK__BACKOFF_CAP_MS))
         return false;
     return redlock__slot_map_has_several_members(&cluster->map) ||
            router->pool->configs[cluster->node].seed_count > 0 ||

@@ -300,7 +300,7 @@ void redlock__claim_table_handle_event(struct redlock__claim_table *claims, uint
 
     /* A request stays pending after a timeout, until its late reply or a disconnect. */
     if (event->result != REDLOCK__RESULT_TIMEOUT)
-        redlock__claim_unref(claim);
+        redlock__claim_end_request(claim);
     apply_event_to_claim(claims, claim, nodes, event, now_ns);
     if (lease != NULL && !already_reported) {
         struct redlock__lease_vote vote = {.nodes = nodes,

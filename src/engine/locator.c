@@ -255,7 +255,7 @@ static void replace_silent_connections(struct redlock__locator *locator,
         struct redlock__conn *conn = service->sentinels[i].aux->conn;
 
         if (redlock__conn_phase(conn) == REDLOCK__CONN_READY && redlock__conn_awaits_reply(conn) &&
-            redlock__conn_handshake_ns(conn) < service->resumed_ns) {
+            redlock__conn_handshake_start_ns(conn) < service->resumed_ns) {
             redlock__conn_redirect(conn, redlock__conn_host(conn), now_ns);
             redlock__pool_mark_dirty(locator->pool);
         }

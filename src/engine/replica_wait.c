@@ -202,7 +202,7 @@ static bool send_wait(struct redlock__replica_wait *replicas, struct redlock__wr
         redlock__pool_request_aux(replicas->pool, writer->aux, &tag, &args, until_ns, now_ns);
 
     if (sent)
-        redlock__claim_ref(claim, 1);
+        redlock__claim_add_requests(claim, 1);
     return sent;
 }
 
@@ -243,7 +243,7 @@ static void handle_wait_event(struct redlock__replica_wait *replicas,
     bool already_reported = event->result == REDLOCK__RESULT_LATE || event->timed_out;
 
     if (event->result != REDLOCK__RESULT_TIMEOUT) {
-        redlock__claim_unref(claim);
+        redlock__claim_end_request(claim);
         mark_writer_idle(replicas, writer, now_ns);
     }
     if (claim->lease != NULL && !already_reported)

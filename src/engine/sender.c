@@ -144,7 +144,7 @@ static bool resend_as(const struct request *request, enum redlock__command comma
 {
     if (send_as(request, command, redlock__node_bit(node)) == 0)
         return false;
-    redlock__claim_unref(request->claim);
+    redlock__claim_end_request(request->claim);
     return true;
 }
 

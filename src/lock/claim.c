@@ -56,12 +56,12 @@ void redlock__claim_free(struct redlock__claim *claim)
     free(claim);
 }
 
-void redlock__claim_ref(struct redlock__claim *claim, uint32_t count)
+void redlock__claim_add_requests(struct redlock__claim *claim, uint32_t count)
 {
     claim->requests += count;
 }
 
-void redlock__claim_unref(struct redlock__claim *claim)
+void redlock__claim_end_request(struct redlock__claim *claim)
 {
     assert(claim->requests > 0);
     claim->requests--;

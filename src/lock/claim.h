@@ -99,10 +99,10 @@ struct redlock__claim *redlock__claim_import(struct redlock__lease *lease,
 void redlock__claim_free(struct redlock__claim *claim);
 
 /* Count `count` more pending requests, which keep the claim alive. */
-void redlock__claim_ref(struct redlock__claim *claim, uint32_t count);
+void redlock__claim_add_requests(struct redlock__claim *claim, uint32_t count);
 
 /* Count one pending request less. */
-void redlock__claim_unref(struct redlock__claim *claim);
+void redlock__claim_end_request(struct redlock__claim *claim);
 
 /* Stop passing votes to the lease. */
 void redlock__claim_forget_lease(struct redlock__claim *claim);

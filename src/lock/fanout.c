@@ -18,7 +18,7 @@ uint32_t redlock__fanout_send(struct redlock__router *router, struct redlock__cl
     args.key_len = claim->key->len;
     args.value = value.text;
     sent = redlock__router_request(router, nodes, &tag, &args, deadline_ns, now_ns);
-    redlock__claim_ref(claim, redlock__count_nodes(sent));
+    redlock__claim_add_requests(claim, redlock__count_nodes(sent));
     return sent;
 }
 
@@ -34,7 +34,7 @@ uint32_t redlock__fanout_send_aux(struct redlock__pool *pool, struct redlock__au
     args.value = value.text;
     if (!redlock__pool_request_aux(pool, aux, &tag, &args, deadline_ns, now_ns))
         return 0;
-    redlock__claim_ref(claim, 1);
+    redlock__claim_add_requests(claim, 1);
     return redlock__node_bit(aux->node);
 }
 

@@ -787,8 +787,8 @@ static void finish_extend(struct redlock__lease *lease, int64_t now_ns)
 
 /* Stop counting `nodes` if their reply to any extend, even an earlier one, shows that the key is
  * gone. A lease that is already below its quorum is lost on any vote. */
-static void check_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
-                           int64_t now_ns)
+static void handle_key_loss(struct redlock__lease *lease, uint32_t nodes, redlock_vote vote,
+                            int64_t now_ns)
 {
     if (!redlock__lease_has_counted_set(lease))
         return;
@@ -927,7 +927,7 @@ static void apply_vote(struct redlock__lease *lease, const struct redlock__lease
         (vote->command == REDLOCK__CMD_EXTEND && vote->vote == REDLOCK_VOTE_OURS))
         count_timely_grant(lease, vote, now_ns);
     if (vote->command == REDLOCK__CMD_EXTEND)
-        check_key_loss(lease, vote->nodes, vote->vote, now_ns);
+        handle_key_loss(lease, vote->nodes, vote->vote, now_ns);
     if (vote->round_no != lease->round_no)
         return;
     lease->interrupted |= vote->reconnecting;

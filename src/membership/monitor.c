@@ -410,7 +410,7 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     if (new_run || !identified || (lost && !info->replica))
         restore_keys(monitor, redlock__node_bit(node), 0);
     /* The replies may have waited in the network or in the socket of a paused process. */
-    monitor->sampled_ns[node] = redlock__conn_handshake_ns(monitor->pool->conns[node]);
+    monitor->sampled_ns[node] = redlock__conn_handshake_start_ns(monitor->pool->conns[node]);
     if (info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
     handle_comeback(monitor, node);

@@ -312,7 +312,7 @@ static void start_connect(struct redlock__io *io, uint32_t i)
 /* Store the result of connection i's name lookup if it has finished, and start the connect that
  * awaits it. A failed or overdue lookup falls back on earlier addresses, if any. If a late result
  * lacks the address in use, fail the connection so that it reconnects. */
-static void check_lookup(struct redlock__io *io, uint32_t i)
+static void collect_lookup(struct redlock__io *io, uint32_t i)
 {
     struct transport *transport = &io->transports[i];
     struct redlock__addresses found;
@@ -434,7 +434,7 @@ static void run_tasks(struct redlock__io *io, uint32_t i)
             close_connection(io, &io->transports[i], task == REDLOCK__TASK_ABORT);
     }
     if (io->transports[i].lookup != NULL)
-        check_lookup(io, i);
+        collect_lookup(io, i);
 }
 
 /* ---- polling ------------------------------------------------------------ */
@@ -556,7 +556,7 @@ void redlock__io_wake_unlocked(const struct redlock__io *io)
 /* ---- moving bytes ------------------------------------------------------- */
 
 /* Fail connection i if its TLS stream has failed or was closed by the server. */
-static void check_tls(struct redlock__io *io, uint32_t i)
+static void fail_if_tls_ended(struct redlock__io *io, uint32_t i)
 {
     const struct redlock__tls_stream *tls = io->transports[i].tls;
     enum redlock__tls_state state = redlock__tls_state(tls);
@@ -607,7 +607,7 @@ static void check_read_status(struct redlock__io *io, uint32_t i, int status)
     else if (status != 0)
         report_disconnect(io, i, "receive: ", status);
     else if (io->transports[i].tls != NULL)
-        check_tls(io, i);
+        fail_if_tls_ended(io, i);
 }
 
 /* Return the ciphertext to send next, and set *len. If none is left, first move up to one TLS
@@ -655,7 +655,7 @@ static void send_output(struct redlock__io *io, uint32_t i)
         ssize_t sent;
         if (len == 0) {
             if (tls != NULL)
-                check_tls(io, i);
+                fail_if_tls_ended(io, i);
             return;
         }
         sent = send(transport->fd, data, len, MSG_NOSIGNAL);

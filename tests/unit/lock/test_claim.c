@@ -284,11 +284,11 @@ END_TEST
 
 START_TEST(test_referenced_claim_is_not_done)
 {
-    redlock__claim_ref(claim, 1);
+    redlock__claim_add_requests(claim, 1);
     ck_assert(!redlock__claim_is_done(claim));
     abandon();
     ck_assert(!redlock__claim_is_done(claim));
-    redlock__claim_unref(claim);
+    redlock__claim_end_request(claim);
     ck_assert(redlock__claim_is_done(claim));
 }
 END_TEST
