@@ -5,7 +5,6 @@ add_library(cli_objects OBJECT
     cmd/doctor.c
     cmd/doctor_probe.c
     cmd/doctor_rules.c
-    cmd/init.c
     cmd/list.c
     cmd/lock.c
     cmd/run.c
@@ -32,6 +31,7 @@ add_library(cli_objects OBJECT
     supervisor/watchdog.c
     wait.c)
 target_compile_options(cli_objects PRIVATE ${force_posix})
+target_include_directories(cli_objects PRIVATE ${PROJECT_SOURCE_DIR}/src) # for api/cli.h
 target_link_libraries(cli_objects PUBLIC tools_common PkgConfig::jansson)
 
 add_executable(redlock_cli)

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/cli.h"
 #include "cli/exit_codes.h"
 #include "cli/format.h"
 #include "cli/help.h"
@@ -22,13 +23,17 @@
 #include "common/redact.h"
 #include "redlock_monitor.h"
 
+/* The library's defaults for the options that the commands also calculate with. */
+#define DEFAULT_CONNECT_TIMEOUT_MS 1000
+#define DEFAULT_DRIFT_PPM 10000
+#define DEFAULT_MAX_CLOCK_SKEW_MS 300000
+
 #define MAX_OPERANDS MAX_KEYS
-#define NOT_INIT (COMMAND_ALL & ~COMMAND_INIT)
 #define OPERAND 1 /* the result of getopt_long() for an argument that is not an option */
 #define FIRST_LONG_OPTION 256 /* its result for options[0] */
 #define UNSET (-2)
 #define VALUE_TEXT_LEN 24
-#define COMMAND_NAMES "run, acquire, extend, release, show, list, init, doctor, wait-ready"
+#define COMMAND_NAMES "run, acquire, extend, release, show, list, doctor, wait-ready"
 
 enum value_kind {
     VALUE_NONE,    /* a flag: counts how often it was given */
@@ -39,6 +44,7 @@ enum value_kind {
     VALUE_KEY,
     VALUE_NUMBER,
     VALUE_DURATION,
+    VALUE_SKEW, /* a duration or "off" */
     VALUE_WAIT, /* a duration, a number of seconds or "forever" */
     VALUE_NO_WAIT
 };
@@ -72,7 +78,6 @@ static const struct option_spec options[] = {
     {"max-ttl", 0, VALUE_DURATION, COMMAND_ALL, AT(max_ttl_ms), 1, REDLOCK_MAX_TTL_MS},
     {"allow-eviction", 0, VALUE_NONE, COMMAND_ALL, AT(allow_eviction), 0, 0},
     {"sample", 0, VALUE_DURATION, COMMAND_DOCTOR, AT(sample_ms), 1, REDLOCK_MAX_WAIT_MS},
-    {"assume-no-locks", 0, VALUE_NONE, COMMAND_INIT, AT(assume_no_locks), 0, 0},
     {"ttl", 0, VALUE_DURATION, WITH_TTL, AT(ttl_ms), 1, REDLOCK_MAX_TTL_MS},
     {"wait", 'w', VALUE_WAIT, WITH_WAIT, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
     {"timeout", 0, VALUE_WAIT, WITH_WAIT, AT(wait_ms), 0, REDLOCK_MAX_WAIT_MS},
@@ -94,10 +99,10 @@ static const struct option_spec options[] = {
     {"verbose", 'v', VALUE_NONE, COMMAND_ALL, AT(verbose), 0, 0},
     {"help", 'h', VALUE_NONE, COMMAND_ALL, AT(help), 0, 0},
     {"version", 'V', VALUE_NONE, COMMAND_ALL, AT(version), 0, 0},
-    {"fence", 0, VALUE_NONE, RUN_OR_ACQUIRE, AT(fence), 0, 0},
-    {"recover-fencing", 0, VALUE_NONE, COMMAND_INIT, AT(recover_fencing), 0, 0},
-    {"replicas", 0, VALUE_NUMBER, NOT_INIT, AT(replicas), 0, INT32_MAX},
-    {"replica-timeout", 0, VALUE_DURATION, NOT_INIT, AT(replica_timeout_ms), 1,
+    {"fence", 0, VALUE_NONE, RUN_OR_ACQUIRE | COMMAND_DOCTOR, AT(fence), 0, 0},
+    {"max-clock-skew", 0, VALUE_SKEW, COMMAND_ALL, AT(max_clock_skew_ms), 1, REDLOCK_MAX_WAIT_MS},
+    {"replicas", 0, VALUE_NUMBER, COMMAND_ALL, AT(replicas), 0, INT32_MAX},
+    {"replica-timeout", 0, VALUE_DURATION, COMMAND_ALL, AT(replica_timeout_ms), 1,
      REDLOCK_MAX_WAIT_MS},
     {"cacert", 0, VALUE_TEXT, COMMAND_ALL, AT(ca_file), 0, 0},
     {"cert", 0, VALUE_TEXT, COMMAND_ALL, AT(cert_file), 0, 0},
@@ -119,7 +124,6 @@ static const struct command_spec commands[] = {
     {"release", COMMAND_RELEASE, "a KEY and a TICKET, or --key and a TICKET for each key"},
     {"show", COMMAND_SHOW, "an optional KEY"},
     {"list", COMMAND_LIST, "an optional PATTERN; quote it for the shell"},
-    {"init", COMMAND_INIT, "no arguments; pass the node list with --node"},
     {"doctor", COMMAND_DOCTOR, "no arguments"},
     {"wait-ready", COMMAND_WAIT_READY, "no arguments; pass the node list with --node"},
 };
@@ -189,8 +193,9 @@ static int store_duration(const struct parser *parser, const struct option_spec 
     if (duration_parse(is_seconds ? seconds : value, ms, problem) != 0)
         return usage_error(parser, "--%s%s: %s", option->name, format_value(value, text), problem);
     if (*ms < option->min)
-        return usage_error(parser, "--%s%s: it must be at least %" PRId64 "ms", option->name,
-                           format_value(value, text), option->min);
+        return usage_error(parser, "--%s%s: it must be at least %" PRId64 "ms%s", option->name,
+                           format_value(value, text), option->min,
+                           option->kind == VALUE_SKEW ? "; or use 'off'" : "");
     if (*ms > option->max)
         return usage_error(parser, "--%s%s: it must be at most %s%s", option->name,
                            format_value(value, text), duration_text(option->max, limit),
@@ -256,6 +261,12 @@ static int store_option(struct parser *parser, const struct option_spec *option,
         parser->args->nonblock = 0;
         if (strcmp(value, "forever") == 0) {
             parser->args->wait_ms = REDLOCK_WAIT_FOREVER;
+            break;
+        }
+        return store_duration(parser, option, value, field);
+    case VALUE_SKEW:
+        if (strcmp(value, "off") == 0) {
+            parser->args->max_clock_skew_ms = -1;
             break;
         }
         return store_duration(parser, option, value, field);
@@ -453,11 +464,6 @@ static int check_max_ttl(const struct parser *parser)
     const char *option = is_hold ? "--min-hold" : "--ttl";
     char longest[DURATION_TEXT_LEN], limit[DURATION_TEXT_LEN];
 
-    if (args->max_ttl_ms == 0 && (args->fence || args->command == COMMAND_INIT))
-        return usage_error(parser,
-                           "%s needs the longest TTL that any client uses; pass for example "
-                           "--max-ttl 1m, or set REDLOCK_MAX_TTL",
-                           args->fence ? "--fence" : "init");
     if (args->max_ttl_ms == 0 || longest_ms <= args->max_ttl_ms)
         return CLI_CONTINUE;
     duration_argument(longest_ms, longest);
@@ -480,9 +486,6 @@ static int check_times(const struct parser *parser)
             parser,
             "TTL %s leaves no validity after the drift allowance; raise --ttl, for example to %s",
             duration_text(args->ttl_ms, ttl), duration_argument(default_ttl_ms(args), limit));
-    if (args->fence && args->replicas > 0)
-        return usage_error(parser, "--fence cannot be combined with --replicas, because a promoted "
-                                   "replica may lack the latest fencing token; remove one of them");
     if (args->grace_ms > args->ttl_ms / 2)
         return usage_error(parser, "--grace must be at most half of the TTL, %s",
                            duration_text(args->ttl_ms / 2, limit));
@@ -670,15 +673,14 @@ static int collect_max_ttl(const struct parser *parser)
 int args_parse(int argc, char **argv, struct cli_args *args)
 {
     struct parser parser = {.args = args, .argv = argv, .argc = argc};
-    redlock_options defaults = {0};
     int rc;
 
     *args = (struct cli_args){.ttl_ms = UNSET,
-                              .connect_timeout_ms = defaults.connect_timeout_ms,
-                              .replica_timeout_ms = defaults.replica_timeout_ms,
+                              .connect_timeout_ms = DEFAULT_CONNECT_TIMEOUT_MS,
                               .wait_ms = UNSET,
                               .grace_ms = UNSET,
-                              .drift_ppm = defaults.drift_ppm,
+                              .drift_ppm = DEFAULT_DRIFT_PPM,
+                              .max_clock_skew_ms = DEFAULT_MAX_CLOCK_SKEW_MS,
                               .busy_status = CLI_BUSY};
     nodes_init(&args->nodes);
     rc = parse_arguments(&parser);

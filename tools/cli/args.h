@@ -16,11 +16,10 @@ enum cli_command {
     COMMAND_EXTEND = 4,
     COMMAND_RELEASE = 8,
     COMMAND_SHOW = 16,
-    COMMAND_INIT = 32,
-    COMMAND_LIST = 64,
-    COMMAND_DOCTOR = 128,
-    COMMAND_WAIT_READY = 256,
-    COMMAND_ALL = 511
+    COMMAND_LIST = 32,
+    COMMAND_DOCTOR = 64,
+    COMMAND_WAIT_READY = 128,
+    COMMAND_ALL = 255
 };
 
 /* Points into argv and the environment; owns only `nodes`. */
@@ -44,14 +43,14 @@ struct cli_args {
     int64_t allow_eviction;
     int64_t grace_ms, kill_after_ms, min_hold_ms, max_hold_ms;
     int64_t drift_ppm;
+    int64_t max_clock_skew_ms; /* -1 for "off" */
     int64_t replicas, replica_timeout_ms;
-    int64_t sample_ms;                        /* doctor */
-    int64_t fence;                            /* run, acquire: with a fencing token */
-    int64_t assume_no_locks, recover_fencing; /* init */
-    int64_t limit;                            /* run, show: permits, or 0 for a lock */
-    int64_t service;                          /* run */
-    int64_t force;                            /* release */
-    int64_t busy_status;                      /* -E */
+    int64_t sample_ms;   /* doctor */
+    int64_t fence;       /* run, acquire, doctor: with a fencing token */
+    int64_t limit;       /* run, show: permits, or 0 for a lock */
+    int64_t service;     /* run */
+    int64_t force;       /* release */
+    int64_t busy_status; /* -E */
 
     int64_t json, quiet, verbose, help, version;
 };

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -34,7 +35,8 @@ static int create_handle(struct client *client, bool read_only)
     options.password = args->nodes.password;
     options.sentinel_password = args->nodes.sentinel_password;
     options.quorum = (uint32_t)args->quorum;
-    options.drift_ppm = (uint32_t)args->drift_ppm;
+    options.drift_ppm = args->drift_ppm == 0 ? -1 : (int32_t)args->drift_ppm;
+    options.max_clock_skew_ms = args->max_clock_skew_ms;
     options.max_ttl_ms = args->max_ttl_ms;
     options.allow_eviction = args->allow_eviction > 0;
     options.node_timeout_ms = args->node_timeout_ms;
@@ -75,7 +77,6 @@ static int open_client(struct client *client, const struct cli_args *args, bool 
 
     memset(client, 0, sizeof *client);
     client->args = args;
-    client->results = client->error.nodes;
     client->key = args->keys[0];
     rc = redlock_cancel_new(&client->cancel);
     if (rc == REDLOCK_OK)
@@ -142,6 +143,32 @@ void client_lock_options(struct client *client, redlock_lock_options *options)
     options->min_hold_ms = client->args->min_hold_ms;
     options->cancel = client->cancel;
     options->fence = client->args->fence > 0;
+}
+
+struct release {
+    struct client *client;
+    atomic_int result;
+};
+
+static void on_released(void *context, const redlock_lock *lock, int result)
+{
+    struct release *release = context;
+
+    (void)redlock_poll_result(lock, &release->client->error);
+    redlock_node_results(lock, release->client->results, REDLOCK_MAX_NODES);
+    atomic_store(&release->result, result);
+}
+
+int client_release(struct client *client, redlock_lock *lock)
+{
+    struct release release = {.client = client, .result = REDLOCK_PENDING};
+    int rc = redlock_start_release(lock, on_released, &release);
+
+    if (rc != REDLOCK_OK)
+        return rc;
+    while ((rc = atomic_load(&release.result)) == REDLOCK_PENDING)
+        clock_sleep_ns(CLIENT_REPLY_POLL_NS);
+    return rc;
 }
 
 void client_await_replies(const struct client *client, const redlock_lock *lock,
@@ -219,7 +246,7 @@ int client_lacks_quorum(int rc)
 
 int client_outage_status(const struct client *client)
 {
-    redlock_error error = {0};
+    redlock_error error;
 
     if (redlock_wait_ready(client->handle, 0, &error) != REDLOCK_OK &&
         error.cause == REDLOCK_ERR_AUTH)

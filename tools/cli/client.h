@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "api/cli.h"
 #include "cli/args.h"
 #include "cli/supervisor/self_pipe.h"
 #include "redlock_monitor.h"
@@ -17,8 +18,8 @@ struct client {
     redlock_client *handle;
     struct password_file *password_file; /* NULL without a password file */
     redlock_cancel_handle *cancel;
-    redlock_error error;          /* of the last operation */
-    redlock_node_result *results; /* error.nodes */
+    redlock_error error;                            /* of the last operation */
+    redlock_node_result results[REDLOCK_MAX_NODES]; /* of the last operation */
     size_t node_count, quorum;
     redlock_inspection conflict; /* the state of `key` after REDLOCK_BUSY */
     const char *key_problem;     /* the data at `key` that made the operation fail, or NULL */
@@ -43,12 +44,15 @@ int client_run(const struct cli_args *args,
 /* Initialize lock options from the command line. */
 void client_lock_options(struct client *client, redlock_lock_options *options);
 
+/* Like redlock_release(), but store the details in client->error and client->results. */
+int client_release(struct client *client, redlock_lock *lock);
+
 /* Return the time within which a connected node replies or times out, whatever the TTL. */
 static inline int64_t client_reply_timeout_ms(const struct client *client)
 {
-    const int64_t margin_ms = 100;
+    const int64_t slack_ms = 100;
 
-    return redlock__cli_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + margin_ms;
+    return redlock__cli_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + slack_ms;
 }
 
 /* Wait up to timeout_ms for the replies that follow the quorum, and store all node results. */

@@ -11,7 +11,6 @@ static const char general_page[] =
     "  redlock release KEY TICKET       release a lock\n"
     "  redlock show [KEY]               show the state of a lock or of the nodes\n"
     "  redlock list [PATTERN]           list locks and their owners\n"
-    "  redlock init                     initialize nodes for strict mode and fencing\n"
     "  redlock doctor                   diagnose the nodes and suggest fixes\n"
     "  redlock wait-ready               wait until the next node may be restarted\n"
     "\n"
@@ -48,8 +47,7 @@ static const char run_page[] =
     "      --key KEY            use instead of KEY; repeat to lock all keys or none\n"
     "      --limit N            let up to N commands with this KEY run at once\n"
     "      --label TEXT         name of this owner (default: HOST:PID)\n"
-    "      --fence              pass a fencing token to CMD in REDLOCK_FENCE;\n"
-    "                           requires --max-ttl and 'redlock init'\n"
+    "      --fence              pass a fencing token to CMD in REDLOCK_FENCE\n"
     "  -c, --command SCRIPT     run SCRIPT with $SHELL -c instead of CMD\n"
     "      --timeout DUR        same as --wait; both also accept plain seconds\n"
     "  -x, --exclusive          ignored, because every lock is exclusive\n"
@@ -99,8 +97,7 @@ static const char acquire_page[] =
     "      --label TEXT         name of this owner (default: HOST:PID)\n"
     "      --min-hold DUR       keep the key at least this long after the acquire,\n"
     "                           even if the lock is released earlier\n"
-    "      --fence              print a fencing token on a second line; requires\n"
-    "                           --max-ttl and 'redlock init'\n";
+    "      --fence              print a fencing token on a second line\n";
 
 static const char extend_page[] =
     "Usage: redlock extend [OPTION...] KEY TICKET\n"
@@ -149,26 +146,11 @@ static const char show_page[] =
     "      --limit N            show the N permits of the semaphore KEY; the status\n"
     "                           is 0 if any of them is held\n";
 
-static const char init_page[] =
-    "Usage: redlock init [OPTION...] --max-ttl DUR\n"
-    "Start fencing, and wait until every node can vote in strict mode and issue\n"
-    "fencing tokens. Standard mode does not need this. All nodes must be up. The\n"
-    "command is safe to repeat.\n"
-    "Exit status: 0 success, 69 a node is unavailable, 78 misconfigured nodes.\n"
-    "\n"
-    "  redlock init --max-ttl 1m\n"
-    "\n"
-    "      --assume-no-locks    skip the first quarantine, only on servers that no\n"
-    "                           client has used for locks. After a data loss, it\n"
-    "                           gives each held lock a second owner.\n"
-    "      --recover-fencing    restart fencing after a majority lost its data;\n"
-    "                           assumes that no server clock was set back\n";
-
 static const char doctor_page[] =
     "Usage: redlock doctor [OPTION...]\n"
     "Check the connectivity, settings, permissions, latency and clock of each node,\n"
     "and suggest fixes. The checks acquire temporary locks. With --max-ttl, they\n"
-    "also cover strict mode and the fencing state.\n"
+    "also cover strict mode.\n"
     "Exit status: 0 no errors, 1 errors found, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"
     "  redlock doctor\n"
@@ -178,21 +160,17 @@ static const char doctor_page[] =
 
 static const char wait_ready_page[] =
     "Usage: redlock wait-ready [OPTION...]\n"
-    "Wait until the next node may be restarted: every node grants a test lock, has\n"
-    "its fencing state in strict mode, and stores every lock that 'redlock list'\n"
-    "shows. This can take as long as the longest TTL. Pass the clients' nodes,\n"
-    "maximum TTL and timeouts. Locks of other libraries are not checked.\n"
+    "Wait until the next node may be restarted: every node grants a test lock, and\n"
+    "stores every lock that 'redlock list' shows. This can take as long as the\n"
+    "longest TTL, and in strict mode includes the quarantine of a new node. Pass the\n"
+    "clients' nodes, maximum TTL and timeouts. Locks of other libraries are not\n"
+    "checked.\n"
     "Exit status: 0 ready, 69 timed out, 78 a cluster, or a refused login or scan.\n"
     "\n"
     "  redlock wait-ready && ssh redis-a systemctl restart redis\n"
     "\n"
     "  -w, --wait DUR           maximum time to wait (default: forever)\n"
     "      --timeout DUR        same as --wait; both also accept plain seconds\n";
-
-static const char replicas_page[] =
-    "      --replicas N         with a single node, require N replicas to acknowledge\n"
-    "      --replica-timeout DUR\n"
-    "                           timeout for acknowledgments (default: 100ms)\n";
 
 static const char client_page[] =
     "\n"
@@ -209,7 +187,13 @@ static const char client_page[] =
     "      --drift-ppm N        clock drift allowance (default: 10000, or 1%)\n"
     "      --max-ttl DUR        use strict mode with this maximum TTL (default:\n"
     "                           REDLOCK_MAX_TTL)\n"
-    "      --allow-eviction     in strict mode, accept nodes that may evict locks\n";
+    "      --allow-eviction     in strict mode, accept nodes that may evict locks\n"
+    "      --max-clock-skew DUR\n"
+    "                           refuse --fence on a node whose clock is further from\n"
+    "                           the local one, or 'off' (default: 5m)\n"
+    "      --replicas N         with a single node, require N replicas to acknowledge\n"
+    "      --replica-timeout DUR\n"
+    "                           timeout for acknowledgments (default: 100ms)\n";
 
 static const char common_page[] =
     "\n"
@@ -240,15 +224,10 @@ static const struct {
     enum cli_command command;
     const char *text;
 } pages[] = {
-    {COMMAND_RUN, run_page},
-    {COMMAND_ACQUIRE, acquire_page},
-    {COMMAND_EXTEND, extend_page},
-    {COMMAND_RELEASE, release_page},
-    {COMMAND_SHOW, show_page},
-    {COMMAND_LIST, list_page},
-    {COMMAND_INIT, init_page},
-    {COMMAND_DOCTOR, doctor_page},
-    {COMMAND_WAIT_READY, wait_ready_page},
+    {COMMAND_RUN, run_page},       {COMMAND_ACQUIRE, acquire_page},
+    {COMMAND_EXTEND, extend_page}, {COMMAND_RELEASE, release_page},
+    {COMMAND_SHOW, show_page},     {COMMAND_LIST, list_page},
+    {COMMAND_DOCTOR, doctor_page}, {COMMAND_WAIT_READY, wait_ready_page},
 };
 
 void help_print(FILE *stream, enum cli_command command)
@@ -263,8 +242,6 @@ void help_print(FILE *stream, enum cli_command command)
         return;
     fputs(common_page, stream);
     fputs(client_page, stream);
-    if (command != COMMAND_INIT)
-        fputs(replicas_page, stream);
     fputs(syntax_page, stream);
     if (command == COMMAND_RUN)
         fputs(run_details_page, stream);

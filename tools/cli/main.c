@@ -28,8 +28,6 @@ static int run_command(const struct cli_args *args)
         return command_show(args);
     case COMMAND_LIST:
         return command_list(args);
-    case COMMAND_INIT:
-        return command_init(args);
     case COMMAND_DOCTOR:
         return command_doctor(args);
     case COMMAND_WAIT_READY:

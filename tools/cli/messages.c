@@ -382,9 +382,6 @@ static bool takes_permit(const struct client *client)
 
 static void report_misconfigured(const struct client *client, const char *key)
 {
-    struct node_status health;
-
-    node_status_read(client, &health);
     if (client->key_problem != NULL && takes_permit(client))
         message_print(client->args,
                       "a permit of %s %s. Choose another name, or find the permit with 'redlock "
@@ -393,10 +390,6 @@ static void report_misconfigured(const struct client *client, const char *key)
     else if (client->key_problem != NULL)
         message_print(client->args, "the key %s %s. Choose another key, or a --prefix", key,
                       client->key_problem);
-    else if (client->args->fence &&
-             node_status_count_fencing(&health, REDLOCK_FENCING_MISSING) >= client->quorum)
-        message_print(client->args, "%s: fencing requires initialized nodes; run 'redlock init'",
-                      key);
     else
         message_print(client->args, "%s: %s", key, redlock_strerror(REDLOCK_ERR_MISCONFIGURED));
     report_nodes(client);

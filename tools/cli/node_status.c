@@ -80,15 +80,6 @@ int64_t node_status_wait_ms(const struct node_status *health, size_t quorum)
     return min_ms;
 }
 
-size_t node_status_count_fencing(const struct node_status *health, redlock_fencing_state state)
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < health->count; i++)
-        count += health->nodes[i].state == REDLOCK_NODE_READY && health->nodes[i].fencing == state;
-    return count;
-}
-
 int node_status_is_unsuitable(const redlock_node_health *node)
 {
     switch (node->eligibility) {
@@ -145,21 +136,6 @@ static void print_clock(FILE *stream, const redlock_node_health *node)
     putc('\n', stream);
 }
 
-static const char *fencing_name(redlock_fencing_state state)
-{
-    switch (state) {
-    case REDLOCK_FENCING_READY:
-        return "ready";
-    case REDLOCK_FENCING_MISSING:
-        return "missing";
-    case REDLOCK_FENCING_FOREIGN:
-        return "foreign";
-    case REDLOCK_FENCING_UNKNOWN:
-        break;
-    }
-    return "unknown";
-}
-
 void node_status_print(FILE *stream, const struct cli_args *args, const struct node_status *health,
                        size_t i)
 {
@@ -171,8 +147,6 @@ void node_status_print(FILE *stream, const struct cli_args *args, const struct n
     format_escape(node->eligibility_text, strlen(node->eligibility_text),
                   text); /* may contain server text */
     fprintf(stream, INDENT "%s: %s\n", node->can_vote ? "can vote" : "cannot vote", text);
-    if (node->fencing != REDLOCK_FENCING_UNKNOWN)
-        fprintf(stream, INDENT "fencing state: %s\n", fencing_name(node->fencing));
     print_clock(stream, node);
     if (args->verbose)
         fprintf(stream, INDENT "run ID: %s\n", node->run_id[0] ? node->run_id : "unknown");
@@ -197,7 +171,6 @@ void node_status_add_json(json_t **json, const redlock_node_health *node)
     format_set(json, "can_vote", json_integer(node->state == REDLOCK_NODE_READY && node->can_vote));
     format_set(json, "can_vote_in_ms", json_integer(node->can_vote_in_ms));
     format_set_text(json, "eligibility", node->eligibility_text);
-    format_set_text(json, "fencing", fencing_name(node->fencing));
     format_set_text(json, "run_id", node->run_id);
     format_set(json, "offset_us", json_integer(node->offset_us));
     format_set(json, "offset_bound_us", json_integer(node->offset_bound_us));

@@ -32,10 +32,11 @@ static bool is_regular_file(const char *path)
     return path != NULL && stat(path, &info) == 0 && S_ISREG(info.st_mode);
 }
 
-/* Give the password in `path`, which may be NULL, to the selected `nodes`. After any failure the
+/* Give the password in `path`, which may be NULL, to `set`. After any failure the
  * previous password stays in use, because the file may be missing or empty while it is being
  * replaced. */
-static void reload_password(redlock_client *client, const char *path, size_t nodes)
+static void reload_password(redlock_client *client, const char *path,
+                            int (*set)(redlock_client *, const char *, redlock_error *))
 {
     char problem[NODES_PROBLEM_LEN];
     struct nodes current;
@@ -47,15 +48,16 @@ static void reload_password(redlock_client *client, const char *path, size_t nod
     nodes_init(&current);
     if (nodes_read_password(&current.password, path, problem) != 0)
         return;
-    rc = redlock_set_credentials(client, nodes, NULL, current.password, NULL);
+    rc = set(client, current.password, NULL);
     (void)rc; /* The next poll tries again. */
     nodes_clear(&current);
 }
 
 static void reload_passwords(const struct password_file *file)
 {
-    reload_password(file->client, file->args->password_file, REDLOCK_DEFAULT_PASSWORD_NODES);
-    reload_password(file->client, file->args->sentinel_password_file, REDLOCK_ALL_SENTINELS);
+    reload_password(file->client, file->args->password_file, redlock_set_password);
+    reload_password(file->client, file->args->sentinel_password_file,
+                    redlock_set_sentinel_password);
 }
 
 static void *poll_file(void *context)

@@ -24,8 +24,8 @@
 #define FIRST_INSPECTION_NS (300 * CLOCK_NS_PER_MS)
 #define MAX_INSPECTION_INTERVAL_NS (10000 * CLOCK_NS_PER_MS)
 #define QUARANTINE_POLL_MS 100
-#define QUARANTINE_MARGIN_MS 5000 /* for the sample that confirms the end of a quarantine */
-#define STACK_SIZE (1024 * 1024)  /* musl's default of 128 KiB leaves little margin */
+#define QUARANTINE_SLACK_MS 5000 /* for the sample that confirms the end of a quarantine */
+#define STACK_SIZE (1024 * 1024) /* musl's default of 128 KiB leaves little room */
 #define LOGIN_RETRY_MS 100
 #define OUTAGE_WAIT_MS 3000 /* of `run -n` */
 #define OUTAGE_RETRY_MS 250
@@ -57,7 +57,7 @@ static void record_failure(void *context, const redlock_error *reason)
     pthread_mutex_lock(&attempt->mutex);
     attempt->failure.key_index = reason->key_index;
     attempt->failure.outage = client_lacks_quorum(reason->cause);
-    memcpy(attempt->failure.nodes, reason->nodes, reason->node_count * sizeof reason->nodes[0]);
+    memcpy(attempt->failure.nodes, attempt->client->results, sizeof attempt->failure.nodes);
     pthread_mutex_unlock(&attempt->mutex);
 }
 
@@ -83,17 +83,16 @@ static int acquire_keys(struct attempt *attempt)
 
     rest.on_wait = record_failure;
     rest.wait_context = attempt;
+    rest.permits = (uint32_t)args->limit;
+    rest.node_results = client->results;
+    rest.node_count = client->node_count;
     /* A refused login ends the library's wait, but the password file may still be corrected. */
     for (;;) {
         /* The Sentinels may accept a new password just after the call has failed. */
         bool could_change = password_file_can_change(client->password_file);
 
-        if (args->limit > 0)
-            rc = redlock_acquire_permit(client->handle, args->keys[0], (uint32_t)args->limit,
-                                        args->ttl_ms, &rest, attempt->locks, &client->error);
-        else
-            rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms,
-                                     &rest, attempt->locks, &client->error);
+        rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms, &rest,
+                                 attempt->locks, &client->error);
         if (rc != REDLOCK_ERR_AUTH ||
             !(could_change || password_file_can_change(client->password_file)))
             break;
@@ -360,7 +359,7 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
     int rc;
 
     *signal_number = 0;
-    memset(client->error.nodes, 0, sizeof client->error.nodes);
+    memset(client->results, 0, sizeof client->results);
     if (options->wait_ms == REDLOCK_WAIT_FOREVER && is_held_by_outer_run(client)) {
         client->nested = 1;
         return REDLOCK_BUSY;
@@ -389,19 +388,13 @@ static int acquire_in_thread(struct client *client, const redlock_lock_options *
     return rc;
 }
 
-static void announce_quarantine(const struct client *client, const struct node_status *health,
-                                int64_t wait_ms)
+static void announce_quarantine(const struct client *client, int64_t wait_ms)
 {
-    char left[DURATION_TEXT_LEN], max_ttl[DURATION_TEXT_LEN];
+    char left[DURATION_TEXT_LEN];
     json_t *json;
 
     message_print(client->args, "waiting %s for quarantined nodes; pass --wait 0 to fail instead",
                   duration_text(wait_ms, left));
-    if (node_status_count_fencing(health, REDLOCK_FENCING_MISSING) == health->count)
-        message_print(client->args,
-                      "the nodes are new or have lost their data; to start fencing, run 'redlock "
-                      "init --max-ttl %s'",
-                      duration_argument(client->args->max_ttl_ms, max_ttl));
     if (client->args->json && !client->args->quiet) {
         json = json_object();
         format_set_text(&json, "event", "quarantined");
@@ -422,8 +415,8 @@ static int wait_for_quarantine(const struct client *client, const struct self_pi
     node_status_wait(client, &health);
     wait_ms = node_status_wait_ms(&health, client->quorum);
     if (wait_ms > 0)
-        announce_quarantine(client, &health, wait_ms);
-    end_ns = clock_now_ns() + clock_ms_to_ns(wait_ms + QUARANTINE_MARGIN_MS);
+        announce_quarantine(client, wait_ms);
+    end_ns = clock_now_ns() + clock_ms_to_ns(wait_ms + QUARANTINE_SLACK_MS);
     while (wait_ms > 0 && *signal_number == 0 && clock_now_ns() < end_ns) {
         *signal_number = client_sleep(events, clock_now_ns() + clock_ms_to_ns(QUARANTINE_POLL_MS));
         node_status_read(client, &health);

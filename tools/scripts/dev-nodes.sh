@@ -33,7 +33,7 @@ Options:
   --keep-data   stop: keep the data for the next start
   --dir DIR     state and data directory (default: $default_dir)
 
-The nodes are ready for standard mode. See 'redlock init --help' for strict mode.
+For strict mode, see docs/strict-mode.md.
 They have no password. Before Redis 7, that lets any local user write files as their user.
 REDLOCK_IMAGE selects the Docker image (default: redis:8, or an image built from the
 distribution's packages if no registry is reachable).

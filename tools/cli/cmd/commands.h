@@ -10,7 +10,6 @@ int command_acquire(const struct cli_args *args);
 int command_extend_or_release(const struct cli_args *args);
 int command_show(const struct cli_args *args);
 int command_list(const struct cli_args *args);
-int command_init(const struct cli_args *args);
 int command_doctor(const struct cli_args *args);
 int command_wait_ready(const struct cli_args *args);
 

@@ -3,7 +3,7 @@
  *
  * The handshake provides most of the information. Test locks cover acquiring, extending, releasing
  * and waking a second client. They use standard mode, and a read-only client adds the view of
- * strict mode, so doctor never starts a quarantine or changes the fencing state.
+ * strict mode, so doctor never starts a quarantine.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -130,7 +130,7 @@ static void try_shards(struct probe *probe, size_t i, uint32_t count, struct sha
 
         snprintf(tagged.key_prefix, sizeof tagged.key_prefix, "redlock-doctor-{%d}-", tag);
         probe_make_key(&tagged, key);
-        if (redlock_find_shard(probe->client->handle, i, key, shard, sizeof *tried) != REDLOCK_OK ||
+        if (!redlock__cli_find_shard(probe->client->handle, (uint32_t)i, key, shard) ||
             shard[0] == '\0')
             continue;
         while (k < shards->tried && strcmp(tried[k], shard) != 0)
@@ -317,7 +317,6 @@ static int add_strict_view(struct doctor_data *data)
         node->can_vote_in_ms = strict->can_vote_in_ms;
         node->durable = strict->durable;
         node->volatility = strict->volatility;
-        node->fencing = strict->fencing;
         memcpy(node->text, strict->text, sizeof node->text);
         memcpy(node->eligibility_text, strict->eligibility_text, sizeof node->eligibility_text);
     }
@@ -392,9 +391,6 @@ static void print_nodes(const struct doctor_data *data)
     node_status_print_mode(stdout, data->args);
     printf("%zu of %zu nodes can vote, quorum is %zu\n", node_status_count_voters(health),
            health->count, data->quorum);
-    if (data->args->max_ttl_ms > 0)
-        printf("%zu of %zu nodes have intact fencing state\n",
-               node_status_count_fencing(health, REDLOCK_FENCING_READY), health->count);
     for (size_t i = 0; i < health->count; i++)
         if ((int)strlen(health->nodes[i].address) > width)
             width = (int)strlen(health->nodes[i].address);

@@ -22,11 +22,10 @@
     "SET and only then in redis.conf"
 #define NEW_MARKERS                                                                                \
     "one node at a time, run 'redis-cli DEL libredlock:marker' and 'redlock wait-ready'"
-/* Without a spare node, the quarantine prevents a quorum, and the other nodes cannot restore the
- * fencing state. */
+/* Without a spare node, the quarantine prevents a quorum. */
 #define NEW_ONLY_MARKER                                                                            \
-    "run 'redis-cli DEL libredlock:marker', which stops new locks for one quarantine, and "        \
-    "'redlock init --recover-fencing'"
+    "run 'redis-cli DEL libredlock:marker' and 'redlock wait-ready'; new locks stop for one "      \
+    "quarantine"
 /* Clients with different node lists or prefixes do not exclude each other. */
 #define CHANGE_TOGETHER "; first stop all clients and wait for the longest TTL"
 #define REQUIRE_REPLICAS                                                                           \
@@ -143,7 +142,7 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
     case REDLOCK_ELIGIBILITY_EVICTING:
         break;
     case REDLOCK_ELIGIBILITY_QUARANTINED:
-        advice = "run 'redlock init', which waits until every node can vote";
+        advice = "run 'redlock wait-ready', which waits until every node can vote";
         break;
     case REDLOCK_ELIGIBILITY_CLOCK_JUMP:
         advice = "configure the time service to slew the clock (chrony: maxslewrate 5000)";
@@ -163,7 +162,7 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
     add_finding(findings, FINDING_ERROR, id, i, advice, "%s", node->eligibility_text);
 }
 
-/* Warn about settings that can make node i lose locks or fencing state. */
+/* Warn about settings that can make node i lose locks. */
 static void check_durability(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
@@ -215,14 +214,6 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
             "the settings are durable, but the marker is not, so %s; a client once saw a "
             "replica or a backup with 'redis-cli --rdb', or the settings were weaker or unreadable",
             effect);
-    if (node->fencing == REDLOCK_FENCING_READY && node->durable != 1 && data->health.count == 1)
-        add_finding(findings, FINDING_WARNING, "manual_fencing_recovery", i,
-                    "run 'redlock init --recover-fencing' after each restart, or use durable nodes "
-                    "without replicas",
-                    "fenced locks will stop working after a restart, because %s",
-                    node->replicas > 0
-                        ? "a restart cannot be distinguished from a failover to a replica"
-                        : "no other node can restore the fencing state");
 }
 
 /* Warn if a failover of node i can admit two owners. */
@@ -535,47 +526,6 @@ static void check_quorum(const struct doctor_data *data, struct findings *findin
                     n, data->tried ? "grant locks" : "can vote", needed);
 }
 
-static void check_fencing(const struct doctor_data *data, struct findings *findings)
-{
-    const struct node_status *health = &data->health;
-    size_t missing = node_status_count_fencing(health, REDLOCK_FENCING_MISSING);
-    char max_ttl[DURATION_TEXT_LEN];
-
-    if (missing == health->count) {
-        add_finding(findings, FINDING_WARNING, "not_initialized", ALL_NODES, NULL,
-                    "the nodes are not initialized or have lost their data, so fencing is "
-                    "unavailable; run 'redlock init --max-ttl %s'",
-                    duration_argument(data->args->max_ttl_ms, max_ttl));
-        return;
-    }
-    if (2 * missing >= health->count &&
-        node_status_count_fencing(health, REDLOCK_FENCING_READY) > 0) {
-        add_finding(findings, FINDING_ERROR, "fencing_lost", ALL_NODES,
-                    "if no server clock was set back, run 'redlock init --recover-fencing'",
-                    "%zu of %zu nodes have lost their fencing state, which is too many to restore "
-                    "it automatically",
-                    missing, health->count);
-        return;
-    }
-    for (size_t i = 0; i < health->count; i++) {
-        if (health->nodes[i].fencing == REDLOCK_FENCING_MISSING)
-            add_finding(findings, FINDING_WARNING, "no_fencing", i,
-                        "run 'redlock init', which waits until the state is restored",
-                        "the node has no fencing state, so it cannot issue fencing tokens");
-        else if (health->nodes[i].fencing == REDLOCK_FENCING_UNKNOWN && is_ready(data, i) &&
-                 health->nodes[i].can_vote)
-            add_finding(
-                findings, FINDING_WARNING, "no_fencing", i,
-                "if an ACL rule denies ZRANGE, grant +zrange ~libredlock:*",
-                "the fencing state cannot be read, so the node cannot issue fencing tokens");
-        else if (health->nodes[i].fencing == REDLOCK_FENCING_FOREIGN)
-            add_finding(findings, FINDING_ERROR, "foreign_fencing", i,
-                        "use the same node list and quorum on every client; if the other list is "
-                        "no longer in use, run 'redis-cli DEL libredlock:epoch' and 'redlock init'",
-                        "the fencing state belongs to another node list or quorum");
-    }
-}
-
 static void check_node_count(const struct doctor_data *data, struct findings *findings)
 {
     const redlock_node_health *first = &data->health.nodes[0];
@@ -648,8 +598,6 @@ void doctor_evaluate(const struct doctor_data *data, struct findings *findings)
         check_node(data, i, findings);
     check_clocks(data, findings);
     check_quorum(data, findings);
-    if (data->args->max_ttl_ms > 0 && !node_status_misconfigured(&data->health, data->quorum))
-        check_fencing(data, findings);
     check_node_count(data, findings);
     check_machines(data, findings);
     if (!data->tried)

@@ -55,7 +55,7 @@ static int list_as_json(struct client *client)
 {
     struct listing listing = {.locks = json_array()};
     int rc = redlock_list(client->handle, client->args->pattern, add_json_entry, &listing,
-                          &client->error);
+                          client->results, client->node_count, &client->error);
     int status = exit_status_for(client->args, rc);
     json_t *json = json_object();
 
@@ -72,8 +72,8 @@ static int list_as_json(struct client *client)
 static int list_as_table(struct client *client)
 {
     struct listing listing = {.client = client};
-    int rc =
-        redlock_list(client->handle, client->args->pattern, print_row, &listing, &client->error);
+    int rc = redlock_list(client->handle, client->args->pattern, print_row, &listing,
+                          client->results, client->node_count, &client->error);
     char failures[REDLOCK_MESSAGE_LEN];
 
     message_summarize_nodes(client->results, client->node_count, failures, sizeof failures);

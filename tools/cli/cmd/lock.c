@@ -82,8 +82,6 @@ static int detach_lock(struct client *client, redlock_lock *lock, struct grant *
     grant->validity_ms = redlock_remaining_ms(lock);
     grant->deadline_ns = redlock_deadline_ns(lock);
     grant->fence = redlock_fencing_token(lock);
-    if (grant->fence < 0) /* The lock has no fencing token. */
-        grant->fence = 0;
     return redlock_detach(lock, grant->ticket, sizeof grant->ticket, &client->error);
 }
 
@@ -100,7 +98,7 @@ static int release_ticket(struct client *client, const char *ticket)
     redlock_lock *lock;
     int rc = import_lock(client, ticket, &lock);
 
-    return rc == REDLOCK_OK ? redlock_release(lock, &client->error) : rc;
+    return rc == REDLOCK_OK ? client_release(client, lock) : rc;
 }
 
 static void report_grant(const struct client *client, const char *action, const struct grant *grant)
@@ -208,8 +206,10 @@ static int extend_lock(struct client *client, const char *ticket)
         return CLI_USAGE;
     }
     rc = import_lock(client, ticket, &lock);
-    if (rc == REDLOCK_OK)
+    if (rc == REDLOCK_OK) {
         rc = redlock_extend(lock, client->args->ttl_ms, &client->error);
+        redlock_node_results(lock, client->results, REDLOCK_MAX_NODES);
+    }
     if (rc == REDLOCK_OK)
         rc = detach_lock(client, lock, &grant);
     /* After other failures the old ticket stays valid: client_close() leaves the keys alone. */
@@ -243,7 +243,8 @@ static int release_lock(struct client *client, const char *ticket)
 
     if (!redlock_owner_label(ticket))
         return report_release(client, release_ticket(client, ticket));
-    rc = redlock_force_release(client->handle, client->key, 0, ticket, NULL, &client->error);
+    rc = redlock_force_release(client->handle, client->key, 0, ticket, NULL, client->results,
+                               client->node_count, &client->error);
     return report_release(client, rc == REDLOCK_BUSY ? REDLOCK_LOST : rc);
 }
 
@@ -298,7 +299,8 @@ static int force_release(struct client *client, const char *value)
     const struct cli_args *args = client->args;
     char key[FORMAT_QUOTED_LEN];
     redlock_inspection found;
-    int rc = redlock_force_release(client->handle, client->key, 0, value, &found, &client->error);
+    int rc = redlock_force_release(client->handle, client->key, 0, value, &found, client->results,
+                                   client->node_count, &client->error);
 
     format_quote(client->key, key);
     if (rc == REDLOCK_ERR_ARGUMENT)
@@ -314,9 +316,7 @@ static int force_release(struct client *client, const char *value)
         message_print(args, "%s is not locked", key);
     else
         message_print(
-            args, "%s was not released, because it has another value; %s", key,
-            value ? "pass the output of 'redis-cli GET KEY', or no VALUE for a libredlock lock"
-                  : "see 'redlock show -v KEY'");
+            args, "%s was not released, because it has another value; see 'redlock show KEY'", key);
     return exit_status_for(client->args, rc);
 }
 
@@ -331,7 +331,7 @@ static int update_locks(struct client *client)
 
         client->key = args->keys[i];
         client->key_problem = NULL;
-        memset(client->error.nodes, 0, sizeof client->error.nodes);
+        memset(client->results, 0, sizeof client->results);
         if (args->command == COMMAND_EXTEND)
             status = extend_lock(client, args->tickets[i]);
         else if (args->force)

@@ -67,7 +67,7 @@ static void report_acquired(struct supervisor *supervisor, size_t i)
 
     client->key = client->args->keys[i];
     redlock_node_results(supervisor->locks[i], client->results, REDLOCK_MAX_NODES);
-    supervisor->margins[i] = redlock_spare_nodes(supervisor->locks[i]);
+    supervisor->spare_nodes[i] = redlock_spare_nodes(supervisor->locks[i]);
     if (supervisor->args->json) {
         json = supervise_new_event(supervisor, "acquired");
         format_set(&json, "deadline_ns", json_integer(supervise_deadline_ns(supervisor)));
@@ -80,7 +80,7 @@ static void report_acquired(struct supervisor *supervisor, size_t i)
         if (supervisor->args->limit > 0)
             format_set(&json, "permit",
                        json_integer(permit_number(supervisor->args, supervisor->locks[i])));
-        format_set(&json, "margin", json_integer(supervisor->margins[i]));
+        format_set(&json, "spare_nodes", json_integer(supervisor->spare_nodes[i]));
         message_add_nodes(&json, client->results, client->node_count);
         format_print_json(json, STDERR_FILENO);
     }
@@ -127,6 +127,7 @@ static int await_renewal(const struct supervisor *supervisor, size_t i, int rc)
     else
         while ((rc = redlock_poll_result(supervisor->locks[i], &client->error)) == REDLOCK_PENDING)
             clock_sleep_ns(CLIENT_REPLY_POLL_NS);
+    redlock_node_results(supervisor->locks[i], client->results, REDLOCK_MAX_NODES);
     if (redlock_remaining_ms(supervisor->locks[i]) <= supervisor->args->grace_ms)
         return rc == REDLOCK_OK ? REDLOCK_EXPIRED : rc;
     if (rc == REDLOCK_OK || !has_node_error(client))
@@ -247,7 +248,7 @@ static void on_released(void *context, const redlock_lock *lock, int result)
     struct release *release = context;
     struct supervisor *supervisor = release->supervisor;
 
-    (void)redlock_poll_result(lock, &supervisor->client->error);
+    redlock_node_results(lock, supervisor->client->results, REDLOCK_MAX_NODES);
     report_release(supervisor, release->index, result);
     pthread_mutex_lock(&supervisor->mutex);
     release->done = true;

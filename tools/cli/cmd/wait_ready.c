@@ -3,8 +3,8 @@
  *
  * The command waits until every node grants locks, and then until the nodes agree on every lock.
  * The nodes cannot show whether an owner counts a key yet, so it finally waits for as long as a
- * renewing owner needs to confirm one. Connecting in strict mode starts the quarantine and the
- * recovery of fencing state, as it does in every other client.
+ * renewing owner needs to confirm one. Connecting in strict mode starts the quarantine of a
+ * new node, as it does in every other client.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -34,7 +34,6 @@ enum obstacle {
     OBSTACLE_CLUSTER,
     OBSTACLE_NO_REPLY,
     OBSTACLE_NO_VOTE,
-    OBSTACLE_FENCING,
     OBSTACLE_NO_GRANT,
     OBSTACLE_NO_SCAN,
     OBSTACLE_KEY
@@ -95,22 +94,7 @@ static enum obstacle find_obstacle(const struct readiness *readiness, size_t i)
         return OBSTACLE_NO_REPLY;
     if (!node->can_vote)
         return OBSTACLE_NO_VOTE;
-    /* Nodes that have all lost their fencing state look as if they never had any. */
-    if (readiness->client->args->max_ttl_ms != 0 && node->fencing != REDLOCK_FENCING_READY)
-        return OBSTACLE_FENCING;
     return OBSTACLE_NONE;
-}
-
-static const char *describe_fencing(const struct node_status *health,
-                                    const redlock_node_health *node)
-{
-    if (node->fencing != REDLOCK_FENCING_MISSING)
-        return "its fencing state cannot be used; 'redlock doctor' explains why";
-    if (node_status_count_fencing(health, REDLOCK_FENCING_READY) > health->count / 2)
-        return "its fencing state is being restored; if this persists, 'redlock doctor' explains "
-               "why";
-    return "too few nodes have their fencing state; if this persists and no server clock was set "
-           "back, run 'redlock init --recover-fencing'";
 }
 
 /* Return the reason why node i is not ready, or "". It may contain server text. */
@@ -126,8 +110,6 @@ static const char *describe_obstacle(const struct readiness *readiness, size_t i
         return result->text[0] ? result->text : "it is not connected";
     case OBSTACLE_NO_VOTE:
         return node->eligibility_text;
-    case OBSTACLE_FENCING:
-        return describe_fencing(&readiness->health, node);
     case OBSTACLE_NO_GRANT:
         return result->text[0] ? result->text : "it did not grant a test lock";
     case OBSTACLE_NO_SCAN:
@@ -169,12 +151,14 @@ static int probe_grants(struct readiness *readiness)
 {
     struct client *client = readiness->client;
     int64_t ttl_ms = client->args->max_ttl_ms != 0 ? client->args->max_ttl_ms : PROBE_TTL_MS;
+    redlock_lock_options options = {.node_results = client->results,
+                                    .node_count = client->node_count};
     redlock_lock *lock = NULL;
     char key[64];
     int rc;
 
     snprintf(key, sizeof key, PROBE_KEY "-%ld-%" PRId64, (long)getpid(), clock_now_ns());
-    rc = redlock_acquire(client->handle, key, ttl_ms, NULL, &lock, &client->error);
+    rc = redlock_acquire(client->handle, key, ttl_ms, &options, &lock, &client->error);
     if (rc == REDLOCK_OK) {
         client_await_replies(client, lock, client->results, client_reply_timeout_ms(client));
         redlock_release(lock, NULL);
@@ -230,7 +214,8 @@ static void forget_scan(struct readiness *readiness)
 static int scan_keys(struct readiness *readiness)
 {
     struct client *client = readiness->client;
-    int rc = redlock_list(client->handle, NULL, add_key_if_partial, readiness, &client->error);
+    int rc = redlock_list(client->handle, NULL, add_key_if_partial, readiness, client->results,
+                          client->node_count, &client->error);
 
     if (rc == REDLOCK_ERR_MEMORY || readiness->out_of_memory)
         return REDLOCK_ERR_MEMORY;

@@ -173,22 +173,22 @@ static void get_reason(struct supervisor *supervisor, size_t i, char reason[SUPE
 }
 
 /* Report a change in the number of node failures that the lock can tolerate. */
-static void report_margin(struct supervisor *supervisor, size_t i)
+static void report_spare_nodes(struct supervisor *supervisor, size_t i)
 {
     char key[FORMAT_QUOTED_LEN];
-    int margin = redlock_spare_nodes(supervisor->locks[i]);
+    int spare = redlock_spare_nodes(supervisor->locks[i]);
 
-    if (margin == supervisor->margins[i] || margin < 0)
+    if (spare == supervisor->spare_nodes[i] || spare < 0)
         return;
-    supervisor->margins[i] = margin;
-    print_event(supervisor, "margin", "margin", margin);
-    message_verbose(supervisor->args, "%s can tolerate %d more node failures",
-                    quoted_key(supervisor, key), margin);
+    supervisor->spare_nodes[i] = spare;
+    print_event(supervisor, "spare_nodes", "spare_nodes", spare);
+    message_verbose(supervisor->args, "%s has %d spare node%s", quoted_key(supervisor, key), spare,
+                    spare == 1 ? "" : "s");
 }
 
 static void print_loss_event(const struct supervisor *supervisor, size_t i)
 {
-    redlock_error loss = {0};
+    redlock_error loss;
     json_t *json;
 
     if (!supervisor->args->json)
@@ -205,7 +205,7 @@ static void report_termination(struct supervisor *supervisor, const char *action
 {
     const struct cli_args *args = supervisor->args;
     char key[FORMAT_QUOTED_LEN], reason[SUPERVISE_REASON_LEN];
-    redlock_error loss = {0};
+    redlock_error loss;
     size_t i = find_earliest_lock(supervisor);
 
     format_quote(args->keys[i], key);
@@ -295,7 +295,7 @@ static void handle_lock_event(struct supervisor *supervisor, const struct event 
         kill_timer_update(&supervisor->backup, event->deadline_ns, clock_now_ns());
         print_event(supervisor, "renewed", "deadline_ns", event->deadline_ns);
         message_verbose(supervisor->args, "%s renewed", quoted_key(supervisor, key));
-        report_margin(supervisor, i);
+        report_spare_nodes(supervisor, i);
         break;
     case EVENT_SHORTENED:
         kill_timer_update(&supervisor->backup, event->deadline_ns, clock_now_ns());
@@ -309,7 +309,7 @@ static void handle_lock_event(struct supervisor *supervisor, const struct event 
                     redlock_remaining_ms(supervisor->locks[i]));
         message_verbose(supervisor->args, "%s could not be renewed, trying again (%s)",
                         quoted_key(supervisor, key), reason);
-        report_margin(supervisor, i);
+        report_spare_nodes(supervisor, i);
         break;
     case EVENT_LOST:
         kill_timer_kill_by(&supervisor->backup,
@@ -524,7 +524,7 @@ static void replace_late_watchdog(struct supervisor *supervisor)
 /* Report a lock that was lost before the command started, and end the main loop. */
 static void cancel_start(struct supervisor *supervisor)
 {
-    redlock_error loss = {0};
+    redlock_error loss;
     size_t i = find_earliest_lock(supervisor);
 
     supervisor->lock_ended = 1;

@@ -20,7 +20,7 @@ struct supervisor {
     const struct self_pipe *events;
     redlock_lock *locks[MAX_KEYS]; /* in the order of args->keys */
     size_t lock_count;             /* 0 until all are acquired */
-    int margins[MAX_KEYS];         /* the last margin reported for each lock */
+    int spare_nodes[MAX_KEYS];     /* the last number reported for each lock */
     int64_t wait_ms, acquired_ns;  /* the length and the end of the wait for the locks */
     struct terminal terminal;
 
