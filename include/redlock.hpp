@@ -9,13 +9,12 @@
  *     write_report(); // The lock is released when the `if` ends.
  * @endcode
  *
- * Failures throw redlock::error. Each function has the thread safety and the blocking time of the C
- * function that it wraps, and native_handle() gives access to the rest of the C API. Threads may
- * share a client. Do not move, release or destroy a lock while another thread uses it.
+ * Failures throw redlock::error. Each function has the contract of the C function that it wraps,
+ * and native_handle() gives access to the rest of the C API. Threads may share a client and its
+ * locks, but must not move, release or destroy one that another thread is using.
  *
- * You may destroy a client before its locks, because each lock keeps the connections open. Do not
- * destroy the last remaining object, whether the client or a lock, in a callback such as an
- * on_lost() function. Its destructor waits for the callbacks to finish, so it would deadlock.
+ * A lock keeps its client's connections open, so it may outlive the client. Destroying the last of
+ * these objects calls redlock_client_free(), which would deadlock in a callback.
  */
 #ifndef REDLOCK_HPP
 #define REDLOCK_HPP
@@ -63,11 +62,7 @@ class error : public std::runtime_error
         return code_;
     }
 
-    /**
-     * Get the reason for the failure. After REDLOCK_TIMED_OUT, this is the result of the last
-     * attempt, which tells a busy lock (REDLOCK_BUSY) from an outage (REDLOCK_NO_QUORUM). Otherwise
-     * it is equal to code().
-     */
+    /** After REDLOCK_TIMED_OUT, get the result of the last attempt. Otherwise get code(). */
     int cause() const noexcept
     {
         return cause_;
@@ -95,10 +90,8 @@ using loss_function = std::function<void(const error &)>;
 /**
  * Passes the losses of one call's locks to their lock_options::on_lost() function.
  *
- * Note for maintainers: the locks from one acquire call share one loss_watch. It destroys their
- * on_lost() function as soon as all of them are released, because the variables that the function
- * has captured may then go out of scope. The loss_watch itself lives until the last
- * REDLOCK_EVENT_CLOSED, because the C library can send it events even after a release.
+ * The function is destroyed when the last of those locks ends, because the variables that it has
+ * captured may then go out of scope. The loss_watch lives until the last REDLOCK_EVENT_CLOSED.
  */
 class loss_watch
 {
@@ -116,11 +109,7 @@ class loss_watch
         watch->open_handles_++;
     }
 
-    /**
-     * Record that one lock has been released or detached (internal). Wait for a running on_lost()
-     * call, and drop the function if this was the last lock, so that the application can then
-     * destroy the variables that the function has captured.
-     */
+    /** Wait for a running on_lost() call, and drop the function if this was the last lock. */
     void remove_lock() noexcept
     {
         std::shared_ptr<loss_function> unused;
@@ -164,9 +153,8 @@ class loss_watch
 
 /** Client options, initialized to their defaults. ::redlock_options describes the fields. */
 struct client_options : redlock_options {
-    client_options() noexcept
+    client_options() noexcept : redlock_options()
     {
-        redlock_options_init(this);
     }
 };
 
@@ -175,9 +163,8 @@ struct lock_options {
     /** The C options, including those without a setter. `key_len` is ignored. */
     redlock_lock_options native;
 
-    lock_options() noexcept
+    lock_options() noexcept : native()
     {
-        redlock_lock_options_init(&native);
     }
 
     /** Keep trying for this time, or `forever`. Zero or a negative time makes one attempt. */
@@ -190,31 +177,28 @@ struct lock_options {
         return *this;
     }
 
-    /** Report the lock as lost this long before it expires, so that your work has time to stop. */
+    /** Report the lock as lost this long before its deadline. */
     lock_options &min_validity(milliseconds time) noexcept
     {
         native.min_validity_ms = time.count();
         return *this;
     }
 
-    /**
-     * Keep the key for this time after the acquire, even if the lock is released earlier. A short
-     * job that several hosts start on the same schedule then runs on only one of them.
-     */
+    /** Keep the key for this time after the acquire, even if the lock is released earlier. */
     lock_options &min_hold(milliseconds time) noexcept
     {
         native.min_hold_ms = time.count();
         return *this;
     }
 
-    /** Stop renewing and lose the lock after this time, so that a hung job cannot keep it. */
+    /** Stop renewing and lose the lock after this time. */
     lock_options &max_hold(milliseconds time) noexcept
     {
         native.max_hold_ms = time.count();
         return *this;
     }
 
-    /** Extend the lock in the background until it is released, so that it can outlast its TTL. */
+    /** Extend the lock in the background until it is released. */
     lock_options &renew(bool enabled = true) noexcept
     {
         native.renew = enabled;
@@ -222,8 +206,7 @@ struct lock_options {
     }
 
     /**
-     * Let another thread interrupt the acquire, or a later extend, by passing `handle` to
-     * redlock_cancel(). The handle must outlive the lock.
+     * Let redlock_cancel() interrupt the acquire and later extends. `handle` must outlive the lock.
      */
     lock_options &cancel(redlock_cancel_handle *handle) noexcept
     {
@@ -231,30 +214,30 @@ struct lock_options {
         return *this;
     }
 
-    /**
-     * Obtain a fencing token; see lock::fencing_token(). Requires strict mode, which the client
-     * option `max_ttl_ms` selects, and nodes that redlock_initialize_nodes() has prepared.
-     */
+    /** Obtain a fencing token; see lock::fencing_token(). */
     lock_options &fence(bool enabled = true) noexcept
     {
         native.fence = enabled;
         return *this;
     }
 
+    /** Make the key the name of a semaphore with `count` permits, and acquire any free one. */
+    lock_options &permits(std::uint32_t count) noexcept
+    {
+        native.permits = count;
+        return *this;
+    }
+
     /**
-     * Call `function` with the cause when the lock expires or is lost, so that it can interrupt
-     * your work. With acquire_all(), it is called for each key that is lost. The call can come
-     * late, so also check lock::is_held() before important steps.
+     * Call `function` with the cause on REDLOCK_EVENT_LOST, once for each lock. This replaces
+     * `native.on_event`.
      *
-     * The on_lost() function runs on the client's callback thread, possibly before the acquire has
-     * returned, so share data with it through atomics or a mutex. It must not throw, because an
-     * exception would terminate the program. Do not also set `native.on_event`, which on_lost()
-     * replaces.
+     * The function runs on the client's callback thread, possibly before the acquire has returned.
+     * If it throws, the program terminates.
      *
-     * The on_lost() function may refer to variables that were declared before the lock, because it
-     * never runs once the lock has been destroyed, released or detached. Those three operations
-     * wait for a running call of the function. To avoid a deadlock, unlock any mutex that the
-     * function takes before you destroy, release or detach the lock.
+     * It never runs once the lock has been destroyed, released or detached, so it may refer to
+     * variables that were declared before the lock. Those three operations wait for a running call,
+     * and would deadlock while you hold a mutex that the function takes.
      */
     lock_options &on_lost(std::function<void(const error &)> function)
     {
@@ -273,8 +256,8 @@ struct lock_options {
 /**
  * The only owner of one lock, which it releases on destruction. Move-only.
  *
- * Store the result of an acquire in a variable. A temporary would release its lock at the end of
- * the expression, before your work starts, so testing or extending a temporary does not compile.
+ * A temporary would release its lock at the end of the expression, so testing or extending one does
+ * not compile.
  */
 class [[nodiscard]] lock
 {
@@ -312,7 +295,7 @@ class [[nodiscard]] lock
     }
     explicit operator bool() const && = delete;
 
-    /** Check that the lock is still valid. It sends no request, so call it before each step. */
+    /** Check that the lock is still valid, without asking the nodes; see redlock_is_held(). */
     bool is_held() const &noexcept
     {
         return redlock_is_held(handle_) != 0;
@@ -332,17 +315,13 @@ class [[nodiscard]] lock
         return milliseconds(redlock_remaining_ms(handle_));
     }
 
-    /**
-     * Get the fencing token, a number that is larger than that of every earlier owner of the key.
-     * Send it with each write, so that the resource can reject earlier owners; see
-     * redlock_fencing_token(). Throws unless the lock was acquired with lock_options::fence().
-     */
+    /** Get the token; see redlock_fencing_token(). Throws REDLOCK_ERR_STATE if there is none. */
     std::int64_t fencing_token() const
     {
         std::int64_t token = redlock_fencing_token(handle_);
 
-        if (token < 0)
-            throw error(static_cast<int>(token), static_cast<int>(token),
+        if (token == 0)
+            throw error(REDLOCK_ERR_STATE, REDLOCK_ERR_STATE,
                         "the lock has no fencing token. Acquire it with lock_options::fence().");
         return token;
     }
@@ -353,7 +332,7 @@ class [[nodiscard]] lock
         detail::call(redlock_extend, handle_, ttl.count());
     }
 
-    /** Ask the nodes, and throw unless a quorum of them still stores the lock. */
+    /** Throw unless a quorum still stores the lock. A loss ends it; see redlock_verify(). */
     void verify() const &
     {
         detail::call(redlock_verify, handle_);
@@ -361,12 +340,8 @@ class [[nodiscard]] lock
     void verify() const && = delete;
 
     /**
-     * Release the lock, if any, and leave this object empty, even if the call throws. After an
-     * exception, check error::code():
-     * - REDLOCK_EXPIRED or REDLOCK_LOST: the lock ended early, so another owner may have run. Check
-     *   the work that you did under it.
-     * - REDLOCK_NO_QUORUM or REDLOCK_ERR_AUTH: too few nodes confirmed the release. Do not repeat
-     *   the call: the client retries by itself, and the keys expire with their TTL.
+     * Release the lock, if any, and throw any failure of redlock_release(), such as REDLOCK_LOST.
+     * This object is empty afterwards, even if the call throws.
      */
     void release()
     {
@@ -377,9 +352,8 @@ class [[nodiscard]] lock
     }
 
     /**
-     * Hand the lock to another process: stop renewing it, and return the ticket that the other
-     * process passes to client::take_over(). The key stays on the nodes, and this object becomes
-     * empty. If this throws, the object still owns the lock.
+     * Stop renewal, empty this object and return a ticket for client::take_over(); see
+     * redlock_detach(). If the call throws, this object still owns the lock.
      */
     [[nodiscard]] std::string detach()
     {
@@ -451,9 +425,8 @@ class client
     client &operator=(client &&) noexcept = default;
 
     /**
-     * Acquire a lock that expires after `ttl` unless it is extended; see redlock_acquire(). The key
-     * may contain any bytes. Throws after any failure, even if the lock is merely busy, so use
-     * try_acquire() if a busy lock is normal.
+     * Acquire a lock; see redlock_acquire(). The key may contain any bytes. Throws after any
+     * failure, including REDLOCK_BUSY.
      */
     lock acquire(std::string_view key, milliseconds ttl, lock_options options = {})
     {
@@ -465,10 +438,7 @@ class client
         return lock(handle_, handle, watch);
     }
 
-    /**
-     * Acquire a lock, or return an empty one if another owner still holds it when the wait ends.
-     * Every other failure throws, so an outage is never mistaken for a busy lock.
-     */
+    /** Like acquire(), but return an empty lock if the cause of the failure is REDLOCK_BUSY. */
     lock try_acquire(std::string_view key, milliseconds ttl, lock_options options = {})
     {
         redlock_error details;
@@ -484,8 +454,8 @@ class client
     }
 
     /**
-     * Acquire all keys and return their locks in the same order, or acquire none and throw. Calls
-     * with overlapping keys cannot deadlock; see redlock_acquire_all().
+     * Acquire all keys and return their locks in the same order, or acquire none and throw; see
+     * redlock_acquire_all().
      */
     [[nodiscard]] std::vector<lock> acquire_all(const std::vector<std::string> &keys,
                                                 milliseconds ttl, lock_options options = {})
@@ -509,39 +479,9 @@ class client
         return locks;
     }
 
-    /** Acquire one of the `limit` permits of a semaphore. Throws after any failure. */
-    lock acquire_permit(std::string_view name, std::uint32_t limit, milliseconds ttl,
-                        lock_options options = {})
-    {
-        redlock_lock *handle = nullptr;
-        auto watch = watch_loss(options);
-
-        detail::call(redlock_acquire_permit, native_handle(), pass_key(name, options), limit,
-                     ttl.count(), &options.native, &handle);
-        return lock(handle_, handle, watch);
-    }
-
-    /** Acquire a permit, or return an empty lock if all are in use. An outage throws. */
-    lock try_acquire_permit(std::string_view name, std::uint32_t limit, milliseconds ttl,
-                            lock_options options = {})
-    {
-        redlock_error details;
-        redlock_lock *handle = nullptr;
-        auto watch = watch_loss(options);
-
-        if (redlock_acquire_permit(native_handle(), pass_key(name, options), limit, ttl.count(),
-                                   &options.native, &handle, &details) == REDLOCK_OK)
-            return lock(handle_, handle, watch);
-        if (details.cause == REDLOCK_BUSY)
-            return lock();
-        throw error(details.code, details.cause, details.message);
-    }
-
     /**
-     * Become the only owner of a lock, given the ticket from lock::detach(); see redlock_import().
-     * Call lock::extend() before you rely on the lock, because it counts as held only once the
-     * nodes have confirmed it. Destroying the returned object releases the lock. To pass the lock
-     * to yet another process instead, call lock::detach() again.
+     * Take over a lock from the ticket of lock::detach(); see redlock_import(). The lock is not
+     * held until lock::extend() succeeds.
      */
     lock take_over(std::string_view key, const std::string &ticket, lock_options options = {})
     {
@@ -579,9 +519,8 @@ class client
     }
 
     /**
-     * Prepare a key for the C API (internal): store its length in `options` and return its bytes.
-     * An empty key is passed as "", because the C API reads a key of length 0 as a C string, and a
-     * string_view need not end with a NUL.
+     * Store a key's length in `options` and return its bytes. The C API reads a key of length 0 as
+     * a C string, which a string_view need not be.
      */
     static const char *pass_key(std::string_view key, lock_options &options) noexcept
     {
@@ -594,11 +533,9 @@ class client
 
 /**
  * A distributed mutex on one Redis key, for std::unique_lock, std::scoped_lock and their timed
- * forms. Threads may share it, and it is renewed while it is locked. It is not recursive, so a
- * thread that holds it must not lock it again.
+ * forms. Threads may share it, and it is renewed while it is locked. It is not recursive.
  *
- * Unlike a local mutex, a redlock::mutex can be lost while it is locked, for example during an
- * outage, and unlock() cannot report that. Check it before each step of the work:
+ * Unlike a local mutex, it can be lost while it is locked. Check it before each step of the work:
  *
  * @code
  * redlock::mutex report(client, "report", 30s);
@@ -613,19 +550,15 @@ class client
 class mutex
 {
   public:
-    /**
-     * Create a mutex for a key, without locking it. The `wait` and `renew` options are ignored,
-     * because each locking function sets its own wait and the lock is always renewed.
-     */
+    /** Create a mutex for a key, without locking it. Ignores the `wait` and `renew` options. */
     mutex(const client &nodes, std::string key, milliseconds ttl, lock_options options = {})
         : client_(nodes.handle_), key_(std::move(key)), ttl_(ttl), options_(options.renew())
     {
     }
 
     /**
-     * Wait until the lock is acquired, even while the nodes are unreachable. To limit the wait, use
-     * try_lock_for() instead. Throws if the wait is cancelled through lock_options::cancel(), or
-     * after an error that waiting cannot resolve, such as a wrong password.
+     * Wait until the lock is acquired, even while the nodes are unreachable. Throws if the wait is
+     * cancelled, or after an error that waiting cannot resolve, such as a wrong password.
      */
     void lock()
     {
@@ -680,11 +613,7 @@ class mutex
         local_.unlock();
     }
 
-    /**
-     * Get the underlying lock, to check that it is still held or to read its fencing token. Call
-     * this only on the thread that has locked the mutex, because locking and unlocking replace the
-     * underlying lock.
-     */
+    /** Get the underlying lock. Only the thread that has locked the mutex may call this. */
     const redlock::lock &current() const noexcept
     {
         return current_;

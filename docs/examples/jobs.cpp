@@ -79,8 +79,8 @@ static void report_or_explain(redlock::client &client)
 
 static void export_report(redlock::client &client)
 {
-    auto options = redlock::lock_options().wait(1min).renew();
-    auto permit = client.acquire_permit("export", 2, 10s, options);
+    auto options = redlock::lock_options().permits(2).wait(1min).renew();
+    auto permit = client.acquire("export", 10s, options);
 
     write_report(); // at most two processes are here at once
 }

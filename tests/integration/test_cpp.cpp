@@ -160,7 +160,7 @@ START_TEST(test_mutex_reports_a_loss_and_a_cancellation)
 
     mutex.current().throw_if_lost();
     servers_command(0, "SET", "a", "other", nullptr);
-    ck_assert_int_eq(redlock_extend(mutex.current().native_handle(), 0, nullptr), REDLOCK_LOST);
+    ck_assert_int_eq(catch_code([&] { mutex.current().verify(); }), REDLOCK_LOST);
     ck_assert_int_eq(catch_code([&] { mutex.current().throw_if_lost(); }), REDLOCK_LOST);
     guard.unlock();
     redlock_cancel(cancel);
@@ -173,12 +173,23 @@ END_TEST
 START_TEST(test_permits_are_locks)
 {
     auto client = make_client();
-    auto first = client.acquire_permit(std::string_view("abc", 1), 2, 10min);
-    auto second = client.try_acquire_permit("a", 2, 10min);
-    auto third = client.try_acquire_permit("a", 2, 10min);
+    auto options = redlock::lock_options().permits(2);
+    auto first = client.acquire(std::string_view("abc", 1), 10min, options);
+    auto second = client.try_acquire("a", 10min, options);
+    auto third = client.try_acquire("a", 10min, options);
 
     ck_assert(first.is_held() && second.is_held() && !third);
-    ck_assert_int_eq(catch_code([&] { return client.acquire_permit("a", 2, 1s); }), REDLOCK_BUSY);
+    ck_assert_int_eq(catch_code([&] { return client.acquire("a", 1s, options); }), REDLOCK_BUSY);
+}
+END_TEST
+
+START_TEST(test_fencing_tokens_increase)
+{
+    auto client = make_client();
+    auto options = redlock::lock_options().fence();
+    auto first = client.acquire("a", 10min, options).fencing_token();
+
+    ck_assert_int_gt(client.acquire("a", 10min, options).fencing_token(), first);
 }
 END_TEST
 
@@ -202,10 +213,8 @@ static redlock::lock acquire_with(int function, redlock::client &client,
     case 1:
         return client.try_acquire("a", 10min, options);
     case 2:
-        return client.acquire_permit("a", 2, 10min, options);
-    case 3:
-        return client.try_acquire_permit("a", 2, 10min, options);
-    case 4: /* The other lock is released first, and must not take the callback with it. */
+        return client.acquire("a", 10min, redlock::lock_options(options).permits(2));
+    case 3: /* The other lock is released first, and must not take the callback with it. */
         return std::move(client.acquire_all({"a", "b"}, 10min, options)[0]);
     default:
         auto lock = client.take_over("a", client.acquire("a", 10min).detach(), options);
@@ -320,7 +329,8 @@ int main()
     tcase_add_test(tcase, test_timed_mutex_is_false_during_a_quarantine);
     tcase_add_test(tcase, test_mutex_reports_a_loss_and_a_cancellation);
     tcase_add_test(tcase, test_permits_are_locks);
-    tcase_add_loop_test(tcase, test_loss_callback_gets_the_cause, 0, 6);
+    tcase_add_test(tcase, test_fencing_tokens_increase);
+    tcase_add_loop_test(tcase, test_loss_callback_gets_the_cause, 0, 5);
     tcase_add_test(tcase, test_loss_callback_serves_every_use_of_a_mutex);
     tcase_add_test(tcase, test_loss_callback_is_destroyed_when_its_lock_ends);
     tcase_add_test(tcase, test_release_waits_for_a_running_loss_callback);
