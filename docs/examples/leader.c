@@ -59,15 +59,16 @@ static void follow(redlock_client *client, char known[REDLOCK_OWNER_LEN])
 /* Alternate between following and leading until the process must stop. Return the exit status. */
 static int campaign(redlock_client *client)
 {
+    const redlock_lock_options options = {
+        .wait_ms = CAMPAIGN_MS,
+        .renew = 1,
+        .fence = 1,
+        .min_validity_ms = STEP_DOWN_MS,
+    };
     redlock_error error;
-    redlock_lock_options options = {0};
     redlock_lock *lock;
     char known[REDLOCK_OWNER_LEN] = "";
 
-    options.wait_ms = CAMPAIGN_MS;
-    options.renew = 1;
-    options.fence = 1;
-    options.min_validity_ms = STEP_DOWN_MS;
     while (!stopping) {
         int rc = redlock_acquire(client, KEY, TTL_MS, &options, &lock, &error);
 
@@ -89,7 +90,6 @@ int main(int argc, char **argv)
 {
     struct sigaction action = {.sa_handler = request_stop};
     redlock_error error;
-    redlock_options options = {0};
     redlock_client *client;
     int status;
 
@@ -101,8 +101,7 @@ int main(int argc, char **argv)
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGINT, &action, NULL);
 
-    options.max_ttl_ms = 60000; /* fencing needs strict mode */
-    options.label = argv[1];    /* followers read the name from the lock */
+    redlock_options options = {.label = argv[1]}; /* followers read the name from the lock */
     if (redlock_client_new(getenv("REDLOCK_NODES"), &options, &client, &error) != REDLOCK_OK) {
         fprintf(stderr, "%s\n", error.message);
         return EXIT_FAILURE;

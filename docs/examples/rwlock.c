@@ -64,23 +64,24 @@ static int rwlock_acquire(struct rwlock *lock, redlock_client *client, const cha
 {
     size_t needed = writer ? PERMITS : 1;
     int64_t give_up_ms = now_ms() + wait_ms;
-    redlock_lock_options options = {0};
+    redlock_lock_options options = {
+        .wait_ms = wait_ms,
+        .renew = 1, /* this also keeps the gate and the first permits during the wait */
+        .min_validity_ms = STOP_MS,
+    };
     redlock_lock *gate = NULL;
     int rc;
 
-    options.wait_ms = wait_ms;
-    options.renew = 1; /* this also keeps the gate and the first permits during the wait */
-    options.min_validity_ms = STOP_MS;
     lock->count = 0;
 
     /* The gate can use the same name, because the keys of the permits have a suffix. */
     rc = redlock_acquire(client, name, TTL_MS, &options, &gate, error);
+    options.permits = PERMITS;
     while (rc == REDLOCK_OK && lock->count < needed) {
         int64_t left_ms = give_up_ms - now_ms();
 
         options.wait_ms = left_ms > 0 ? left_ms : 0; /* with no time left, take only a free one */
-        rc = redlock_acquire_permit(client, name, PERMITS, TTL_MS, &options,
-                                    &lock->permits[lock->count], error);
+        rc = redlock_acquire(client, name, TTL_MS, &options, &lock->permits[lock->count], error);
         if (rc == REDLOCK_OK) {
             lock->count++;
             rc = rwlock_check(lock, error); /* an earlier permit may have been lost meanwhile */

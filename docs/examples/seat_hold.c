@@ -105,8 +105,12 @@ int main(int argc, char **argv)
 {
     bool hold = argc == 3 && strcmp(argv[1], "hold") == 0;
     bool confirm = argc == 5 && strcmp(argv[1], "confirm") == 0;
+    const redlock_options options = {
+        .prefix = "seat:",
+        .connect_timeout_ms = 5000, /* a slow checkout is better than a failed one */
+        .node_timeout_ms = 5000,
+    };
     redlock_error error;
-    redlock_options options = {0};
     redlock_client *client;
     bool ok;
 
@@ -114,9 +118,6 @@ int main(int argc, char **argv)
         fputs("usage: seat_hold hold SEAT | confirm SEAT TICKET CUSTOMER\n", stderr);
         return EXIT_FAILURE;
     }
-    options.prefix = "seat:";
-    options.connect_timeout_ms = 5000; /* a slow checkout is better than a failed one */
-    options.node_timeout_ms = 5000;
     if (redlock_client_new(getenv("REDLOCK_NODES"), &options, &client, &error) != REDLOCK_OK) {
         fprintf(stderr, "REDLOCK_NODES: %s\n", error.message);
         return EXIT_FAILURE;

@@ -40,17 +40,18 @@ static redlock_event_fn on_lock_event;
 
 static void request_lock(redlock_lock **slot)
 {
+    const redlock_lock_options options = {
+        .wait_ms = REDLOCK_WAIT_FOREVER,
+        .poll_ms = 2000,        /* a standby polls for many keys, so poll slowly */
+        .min_validity_ms = 500, /* time to finish a request */
+        .renew = 1,
+        .on_event = on_lock_event,
+        .event_context = slot,
+    };
     redlock_error error;
-    redlock_lock_options options = {0};
     char key[32];
 
     snprintf(key, sizeof key, "shard:%td", slot - locks);
-    options.wait_ms = REDLOCK_WAIT_FOREVER;
-    options.retry_cap_ms = 2000;   /* a standby polls for many keys, so poll slowly */
-    options.min_validity_ms = 500; /* time to finish a request */
-    options.renew = 1;
-    options.on_event = on_lock_event;
-    options.event_context = slot;
     if (redlock_start_acquire(client, key, TTL_MS, &options, slot, &error) != REDLOCK_OK)
         die(error.message);
 }
@@ -87,7 +88,7 @@ static void on_client_timeout(uv_timer_t *handle)
 /* Set the timer each time the loop is about to sleep, because any call can change the timeout. */
 static void on_prepare(uv_prepare_t *handle)
 {
-    int64_t timeout_ms = redlock_next_timeout_ms(client);
+    int timeout_ms = redlock_next_timeout_ms(client);
 
     uv_update_time(handle->loop);
     if (timeout_ms < 0)
@@ -253,13 +254,13 @@ int main(int argc, char **argv)
     static uv_prepare_t prepare;
     static uv_signal_t sigterm;
     uv_loop_t *loop = uv_default_loop();
+    const redlock_options options = {
+        .external_loop = 1, .node_timeout_ms = 5000, /* allow for bursts of one request per shard */
+    };
     redlock_error error;
-    redlock_options options = {0};
 
     if (argc != 2)
         die("usage: shard_service PORT");
-    options.external_loop = 1;
-    options.node_timeout_ms = 5000; /* allow for bursts of one request per shard */
     if (redlock_client_new(getenv("REDLOCK_NODES"), &options, &client, &error) != REDLOCK_OK)
         die(error.message);
 

@@ -1,6 +1,6 @@
 """A killed leader has one successor with a higher term. A leader steps down on loss and SIGTERM."""
 
-from fixture import Control, check_example, expect, require_ci_tier, run_documented
+from fixture import Control, check_example, expect, require_ci_tier
 
 
 def read_event(process):
@@ -18,7 +18,6 @@ def read_term(line):
 
 def test(sandbox):
     nodes = sandbox.start_nodes(3)
-    run_documented("redlock init")
     first = sandbox.start("./leader", "a")
     first_term = read_term(read_event(first))
     expect("has a term", first_term > 0, True)
@@ -43,4 +42,4 @@ def test(sandbox):
 
 
 require_ci_tier()
-check_example("leader", test, Control("leader.c", "options.fence = 1;", "", "has a term"))
+check_example("leader", test, Control("leader.c", ".fence = 1,", "", "has a term"))

@@ -56,5 +56,5 @@ def test(sandbox):
 require_ci_tier()
 require_library("libuv", "libuv1-dev")
 check_example("shard_service", test,
-              Control("shard_service.c", "options.renew = 1;", "", "renews the other locks"),
+              Control("shard_service.c", ".renew = 1,", "", "renews the other locks"),
               Control("shard_service.c", "!redlock_is_held(locks[shard])", "0", "refuses a lost shard"))
