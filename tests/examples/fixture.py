@@ -145,7 +145,7 @@ class Sandbox:
     def __enter__(self):
         self.path = pathlib.Path(tempfile.mkdtemp(prefix="redlock-example-"))
         self.processes = []
-        for file in [*EXAMPLES.glob("*.c"), *EXAMPLES.glob("*.cpp"), *EXAMPLES.glob("*.sql")]:
+        for file in EXAMPLES.glob("*.*"):
             shutil.copyfile(file, self.path / file.name)
         for text, name in NAMED_BLOCK.findall(GUIDES):
             (self.path / name).write_text(text)
@@ -176,6 +176,8 @@ class Sandbox:
 
 def build(name, flags=""):
     """Compile an example in the working directory with the command from its guide."""
+    if os.path.exists(f"{name}.py"):
+        return
     command = f"c++ {name}.cpp" if os.path.exists(f"{name}.cpp") else f"cc {name}.c"
     run("cc", "-c", TESTS / "long_timeouts.c", f"-I{DOCS.parent}/include")
     run_documented(command, f"{flags} long_timeouts.o -Wl,--wrap=redlock_client_new")
