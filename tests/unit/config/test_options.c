@@ -6,10 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/cli.h"
 #include "config/options.h"
 #include "support.h"
 
-static redlock_error error = {0};
+#define LENGTH(array) ((int)(sizeof(array) / sizeof(array)[0]))
+
+static redlock_error error;
 
 static const char *uris; /* the node list of the test */
 
@@ -440,22 +443,68 @@ END_TEST
 
 /* ---- client options ----------------------------------------------------- */
 
-START_TEST(test_defaults)
+START_TEST(test_null_and_zero_options_select_the_defaults)
 {
-    struct redlock__settings *settings = create_settings(three);
+    const redlock_options zero = {0};
+    struct redlock__settings *settings;
 
+    ck_assert_int_eq(redlock__settings_parse(three, _i == 0 ? NULL : &zero, &settings, NULL), 0);
     ck_assert_uint_eq(settings->node_count, 3);
     ck_assert_uint_eq(settings->quorum, 0); /* selects a majority */
     ck_assert_int_eq(settings->max_ttl_ms, 0);
     ck_assert_uint_eq(settings->drift_ppm, 10000);
-    ck_assert(!settings->allow_eviction && !settings->read_only);
+    ck_assert(!settings->allow_eviction && !settings->read_only && !settings->external_loop);
+    ck_assert(!settings->has_label && !settings->tls.enabled && settings->log == NULL);
+    ck_assert_int_eq(settings->log_level, REDLOCK_LOG_INFO);
+    ck_assert_int_eq(settings->node_timeout_ms, 0);
     ck_assert_int_eq(settings->connect_timeout_ms, 1000);
     ck_assert_int_eq(settings->response_timeout_ms, 2000);
+    ck_assert_uint_eq(settings->replicas, 0);
+    ck_assert_int_eq(settings->replica_timeout_ms, 100);
+    ck_assert_int_eq(settings->max_clock_skew_ms, 300000);
     ck_assert_str_eq(settings->prefix, "");
     ck_assert_str_eq(settings->client_name, "libredlock");
     ck_assert_str_eq(settings->endpoints[1].address, "b:7000/2");
-    ck_assert_int_eq(settings->node_timeout_ms, 0);
     redlock__settings_free(settings);
+}
+END_TEST
+
+START_TEST(test_options_replace_the_defaults)
+{
+    const redlock_options options = {.quorum = 3,
+                                     .drift_ppm = 1,
+                                     .allow_eviction = 1,
+                                     .log_level = REDLOCK_LOG_ERROR,
+                                     .connect_timeout_ms = 2,
+                                     .replica_timeout_ms = 4,
+                                     .max_clock_skew_ms = 5};
+    struct redlock__settings *settings;
+
+    ck_assert_int_eq(redlock__settings_parse(three, &options, &settings, NULL), 0);
+    ck_assert_uint_eq(settings->quorum, 3);
+    ck_assert_uint_eq(settings->drift_ppm, 1);
+    ck_assert(settings->allow_eviction);
+    ck_assert_int_eq(settings->log_level, REDLOCK_LOG_ERROR);
+    ck_assert_int_eq(settings->connect_timeout_ms, 2);
+    ck_assert_int_eq(settings->replica_timeout_ms, 4);
+    ck_assert_int_eq(settings->max_clock_skew_ms, 5);
+    redlock__settings_free(settings);
+}
+END_TEST
+
+START_TEST(test_minus_one_turns_off_the_drift_allowance_and_the_clock_check)
+{
+    redlock_options options = with_nodes(three);
+    struct redlock__settings *settings;
+
+    options.drift_ppm = -1;
+    options.max_clock_skew_ms = -1;
+    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
+    ck_assert_uint_eq(settings->drift_ppm, 0);
+    ck_assert_int_eq(settings->max_clock_skew_ms, -1);
+    redlock__settings_free(settings);
+    options.drift_ppm = -2;
+    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "drift_ppm is -2; it must be from -1");
 }
 END_TEST
 
@@ -525,7 +574,9 @@ START_TEST(test_number_out_of_range)
          REDLOCK_MAX_TTL_MS + 1},
         {"max_ttl_ms", offsetof(redlock_options, max_ttl_ms), 0, INT64_MIN, INT64_MAX},
         {"node_timeout_ms", offsetof(redlock_options, node_timeout_ms), 0, -1, INT64_MAX},
-        {"connect_timeout_ms", offsetof(redlock_options, connect_timeout_ms), 1, 0, INT64_MAX},
+        {"connect_timeout_ms", offsetof(redlock_options, connect_timeout_ms), 1, -1, INT64_MAX},
+        {"max_clock_skew_ms", offsetof(redlock_options, max_clock_skew_ms), REDLOCK_MAX_TTL_MS, -2,
+         REDLOCK_MAX_TTL_MS + 1},
         {"response_timeout_ms", offsetof(redlock_options, response_timeout_ms), 1, INT64_MIN,
          600001},
     };
@@ -567,45 +618,16 @@ START_TEST(test_strings_out_of_range)
 }
 END_TEST
 
-START_TEST(test_options_struct_is_versioned_by_size)
+START_TEST(test_reserved_client_options_must_be_zero)
 {
-    struct {
-        redlock_options known;
-        char later[64];
-    } newer;
-    redlock_options options = with_nodes(three);
-    struct redlock__settings *settings;
+    for (int i = 0; i < LENGTH(((redlock_options *)NULL)->reserved); i++) {
+        redlock_options options = with_nodes(three);
 
-    options.size = offsetof(redlock_options, connect_timeout_ms);
-    options.connect_timeout_ms = -5; /* beyond the size of the caller's struct */
-    options.quorum = 3;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
-    ck_assert_int_eq(settings->connect_timeout_ms, 1000);
-    ck_assert_uint_eq(settings->quorum, 3);
-    redlock__settings_free(settings);
-
-    options.size = offsetof(redlock_options, allow_eviction);
-    options.connect_timeout_ms = 1;
-    options.allow_eviction = 1;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
-    ck_assert(!settings->allow_eviction);
-    options.size = sizeof options;
-    redlock__settings_free(settings);
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
-    ck_assert(settings->allow_eviction);
-    redlock__settings_free(settings);
-
-    memset(&newer, 0, sizeof newer);
-    newer.known = with_nodes(three);
-    newer.known.size = sizeof newer;
-    ck_assert_int_eq(validate_options(&newer.known), 0);
-    newer.later[60] = 1;
-    assert_rejected(&newer.known, REDLOCK_ERR_UNSUPPORTED, "does not know");
-
-    options.size = 0;
-    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "redlock_options_init()");
-    options.size = SIZE_MAX;
-    assert_rejected(&options, REDLOCK_ERR_ARGUMENT, "redlock_options_init()");
+        options.reserved[i] = i == 0 ? 1 : UINT64_C(1) << 63;
+        assert_rejected(
+            &options, REDLOCK_ERR_UNSUPPORTED,
+            "redlock_options has nonzero reserved bytes. Initialize the struct with {0}");
+    }
 }
 END_TEST
 
@@ -632,16 +654,15 @@ START_TEST(test_lock_option_out_of_range)
         {offsetof(redlock_lock_options, wait_ms), REDLOCK_WAIT_FOREVER, 0},
         {offsetof(redlock_lock_options, wait_ms), REDLOCK_MAX_WAIT_MS, 0},
         {offsetof(redlock_lock_options, wait_ms), REDLOCK_MAX_WAIT_MS + 1, REDLOCK_ERR_ARGUMENT},
-        {offsetof(redlock_lock_options, retry_base_ms), 0, REDLOCK_ERR_ARGUMENT},
-        {offsetof(redlock_lock_options, retry_base_ms), 150, 0},
-        {offsetof(redlock_lock_options, retry_base_ms), 151, REDLOCK_ERR_ARGUMENT},
-        {offsetof(redlock_lock_options, retry_cap_ms), INT64_MAX, REDLOCK_ERR_ARGUMENT},
+        {offsetof(redlock_lock_options, poll_ms), -1, REDLOCK_ERR_ARGUMENT},
+        {offsetof(redlock_lock_options, poll_ms), 1, 0},
+        {offsetof(redlock_lock_options, poll_ms), REDLOCK_MAX_WAIT_MS, 0},
+        {offsetof(redlock_lock_options, poll_ms), REDLOCK_MAX_WAIT_MS + 1, REDLOCK_ERR_ARGUMENT},
         {offsetof(redlock_lock_options, max_hold_ms), -1, REDLOCK_ERR_ARGUMENT},
         {offsetof(redlock_lock_options, max_hold_ms), INT64_MAX, REDLOCK_ERR_ARGUMENT},
     };
-    redlock_lock_options options, checked;
+    redlock_lock_options options = {0}, checked;
 
-    options = (redlock_lock_options){0};
     *(int64_t *)(void *)((char *)&options + fields[_i].offset) = fields[_i].value;
     ck_assert_int_eq(check_lock(&options, &checked), fields[_i].rc);
 }
@@ -662,28 +683,31 @@ START_TEST(test_configured_max_ttl_limits_the_ttl)
 }
 END_TEST
 
-START_TEST(test_fence_and_minimum_hold_depend_on_the_max_ttl)
+START_TEST(test_configured_max_ttl_limits_the_minimum_hold)
 {
     static const struct {
         int64_t max_ttl_ms, min_hold_ms;
-        int fence;
-        const char *refusal;
-    } cases[] = {{0, 0, 1, "fence requires strict mode"},
-                 {0, 60001, 0, NULL},
-                 {60000, 60000, 1, NULL},
-                 {60000, 60001, 0, "exceeds the maximum TTL"}};
-    redlock_options options = with_nodes(three);
-    redlock_lock_options lock, checked;
+        int rc;
+    } cases[] = {{0, 60001, 0}, {60000, 60000, 0}, {60000, 60001, REDLOCK_ERR_ARGUMENT}};
+    const redlock_options options = {.max_ttl_ms = cases[_i].max_ttl_ms};
+    redlock_lock_options lock = {.min_hold_ms = cases[_i].min_hold_ms}, checked;
     struct redlock__settings *settings;
 
-    options.max_ttl_ms = cases[_i].max_ttl_ms;
-    ck_assert_int_eq(redlock__settings_parse(uris, &options, &settings, NULL), 0);
-    lock = (redlock_lock_options){0};
-    lock.fence = cases[_i].fence;
-    lock.min_hold_ms = cases[_i].min_hold_ms;
-    ck_assert_int_eq(redlock__lock_options_check(settings, &lock, &checked, &error),
-                     cases[_i].refusal != NULL ? REDLOCK_ERR_ARGUMENT : 0);
-    ck_assert(cases[_i].refusal == NULL || strstr(error.message, cases[_i].refusal) != NULL);
+    ck_assert_int_eq(redlock__settings_parse(three, &options, &settings, NULL), 0);
+    ck_assert_int_eq(redlock__lock_options_check(settings, &lock, &checked, &error), cases[_i].rc);
+    ck_assert(cases[_i].rc == 0 || strstr(error.message, "exceeds the maximum TTL") != NULL);
+    redlock__settings_free(settings);
+}
+END_TEST
+
+START_TEST(test_fencing_is_allowed_in_standard_mode_and_with_replicas)
+{
+    const redlock_options options = {.replicas = 1};
+    redlock_lock_options lock = {.fence = 1}, checked;
+    struct redlock__settings *settings;
+
+    ck_assert_int_eq(redlock__settings_parse("redis://a", &options, &settings, NULL), 0);
+    ck_assert_int_eq(redlock__lock_options_check(settings, &lock, &checked, NULL), 0);
     redlock__settings_free(settings);
 }
 END_TEST
@@ -715,32 +739,53 @@ START_TEST(test_ttl_range)
 }
 END_TEST
 
-START_TEST(test_lock_options_struct_is_versioned_by_size)
+START_TEST(test_null_and_zero_lock_options_select_the_defaults)
 {
-    struct {
-        redlock_lock_options known;
-        char later[64];
-    } newer;
-    redlock_lock_options options, checked;
+    const redlock_lock_options zero = {0};
+    redlock_lock_options checked;
 
-    ck_assert_int_eq(check_lock(NULL, &checked), 0);
-    ck_assert_int_eq(checked.retry_cap_ms, 150);
-    options = (redlock_lock_options){0};
-    options.wait_ms = 5000;
-    options.retry_base_ms = -1;
-    options.size = offsetof(redlock_lock_options, retry_base_ms);
+    memset(&checked, 1, sizeof checked);
+    ck_assert_int_eq(check_lock(_i == 0 ? NULL : &zero, &checked), 0);
+    ck_assert_int_eq(checked.poll_ms, 150);
+    ck_assert(checked.wait_ms == 0 && checked.min_validity_ms == 0);
+    ck_assert(checked.min_hold_ms == 0 && checked.max_hold_ms == 0);
+    ck_assert(!checked.renew && !checked.fence && checked.permits == 0);
+    ck_assert(checked.cancel == NULL && checked.on_event == NULL && checked.node_results == NULL);
+}
+END_TEST
+
+START_TEST(test_poll_interval_can_exceed_its_default)
+{
+    redlock_lock_options options = {.poll_ms = 200}, checked;
+
     ck_assert_int_eq(check_lock(&options, &checked), 0);
-    ck_assert_int_eq(checked.wait_ms, 5000);
-    ck_assert_int_eq(checked.retry_base_ms, 10);
-    options.size = sizeof options.size;
-    ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(checked.poll_ms, 200);
+}
+END_TEST
 
-    memset(&newer, 0, sizeof newer);
-    newer.known = (redlock_lock_options){0};
-    newer.known.size = sizeof newer;
-    ck_assert_int_eq(check_lock(&newer.known, &checked), 0);
-    newer.later[0] = 1;
-    ck_assert_int_eq(check_lock(&newer.known, &checked), REDLOCK_ERR_UNSUPPORTED);
+START_TEST(test_number_of_permits_is_limited)
+{
+    redlock_lock_options options = {.permits = REDLOCK_MAX_PERMITS}, checked;
+
+    ck_assert_int_eq(check_lock(&options, &checked), 0);
+    ck_assert_uint_eq(checked.permits, REDLOCK_MAX_PERMITS);
+    options.permits = _i == 0 ? REDLOCK_MAX_PERMITS + 1 : UINT32_MAX;
+    ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_ARGUMENT);
+    ck_assert_ptr_nonnull(strstr(error.message, "permits is"));
+}
+END_TEST
+
+START_TEST(test_reserved_lock_options_must_be_zero)
+{
+    redlock_lock_options checked;
+
+    for (int i = 0; i < LENGTH(checked.reserved); i++) {
+        redlock_lock_options options = {0};
+
+        options.reserved[i] = i == 0 ? 1 : UINT64_C(1) << 63;
+        ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_UNSUPPORTED);
+        ck_assert_ptr_nonnull(strstr(error.message, "redlock_lock_options has nonzero reserved"));
+    }
 }
 END_TEST
 
@@ -828,9 +873,8 @@ END_TEST
 
 START_TEST(test_max_hold_must_leave_validity)
 {
-    redlock_lock_options options, checked;
+    redlock_lock_options options = {0}, checked;
 
-    options = (redlock_lock_options){0};
     options.min_validity_ms = options.max_hold_ms = 1000;
     ck_assert_int_eq(check_lock(&options, &checked), REDLOCK_ERR_ARGUMENT);
     options.max_hold_ms = 1100;
@@ -847,9 +891,9 @@ START_TEST(test_effective_settings_are_reported)
     options.password = "default";
     ck_assert_int_eq(redlock_client_new(uris, &options, &client, NULL), 0);
     ck_assert_int_eq(redlock_quorum(client), 2);
-    ck_assert_int_eq(redlock_node_timeout_ms(client, 1), 20);
-    ck_assert_int_eq(redlock_node_timeout_ms(client, 2000), 100);
-    ck_assert_int_eq(redlock_node_timeout_ms(client, REDLOCK_MAX_TTL_MS), 500);
+    ck_assert_int_eq(redlock__cli_node_timeout_ms(client, 1), 20);
+    ck_assert_int_eq(redlock__cli_node_timeout_ms(client, 2000), 100);
+    ck_assert_int_eq(redlock__cli_node_timeout_ms(client, REDLOCK_MAX_TTL_MS), 500);
     redlock_health(client, nodes, 3);
     ck_assert(!nodes[0].uri_has_password && nodes[1].uri_has_password);
     redlock_client_free(client);
@@ -858,16 +902,14 @@ START_TEST(test_effective_settings_are_reported)
     options.node_timeout_ms = 7;
     ck_assert_int_eq(redlock_client_new(uris, &options, &client, NULL), 0);
     ck_assert_int_eq(redlock_quorum(client), 3);
-    ck_assert_int_eq(redlock_node_timeout_ms(client, 2000), 7);
+    ck_assert_int_eq(redlock__cli_node_timeout_ms(client, 2000), 7);
     redlock_client_free(client);
 
-    ck_assert_int_eq(redlock_max_validity_ms(10000, options.drift_ppm), 9898);
-    ck_assert_int_eq(redlock_max_validity_ms(1, options.drift_ppm), 0);
-    ck_assert_int_eq(redlock_max_validity_ms(INT64_MIN, options.drift_ppm), 0);
+    ck_assert_int_eq(redlock__cli_max_validity_ms(10000, REDLOCK__DEFAULT_DRIFT_PPM), 9898);
+    ck_assert_int_eq(redlock__cli_max_validity_ms(1, REDLOCK__DEFAULT_DRIFT_PPM), 0);
+    ck_assert_int_eq(redlock__cli_max_validity_ms(INT64_MIN, REDLOCK__DEFAULT_DRIFT_PPM), 0);
 }
 END_TEST
-
-#define LENGTH(array) ((int)(sizeof(array) / sizeof(array)[0]))
 
 static Suite *options_suite(void)
 {
@@ -890,17 +932,23 @@ static Suite *options_suite(void)
     tcase_add_test(endpoints, test_tickets_ignore_the_order_of_sentinels_and_members);
     tcase_add_test(endpoints, test_password_option_is_for_nodes_without_one);
     tcase_add_loop_test(endpoints, test_random_uris_are_handled_safely, 0, 10);
-    tcase_add_test(client, test_defaults);
+    tcase_add_loop_test(client, test_null_and_zero_options_select_the_defaults, 0, 2);
+    tcase_add_test(client, test_options_replace_the_defaults);
+    tcase_add_test(client, test_minus_one_turns_off_the_drift_allowance_and_the_clock_check);
     tcase_add_loop_test(client, test_response_timeout_is_at_least_the_node_timeout, 0, 3);
     tcase_add_test(client, test_node_count);
     tcase_add_test(client, test_quorum_is_at_least_a_majority);
-    tcase_add_loop_test(client, test_number_out_of_range, 0, 5);
+    tcase_add_loop_test(client, test_number_out_of_range, 0, 6);
     tcase_add_test(client, test_strings_out_of_range);
-    tcase_add_test(client, test_options_struct_is_versioned_by_size);
+    tcase_add_test(client, test_reserved_client_options_must_be_zero);
     tcase_add_loop_test(locks, test_lock_option_out_of_range, 0, 11);
     tcase_add_test(locks, test_configured_max_ttl_limits_the_ttl);
-    tcase_add_test(locks, test_lock_options_struct_is_versioned_by_size);
-    tcase_add_loop_test(locks, test_fence_and_minimum_hold_depend_on_the_max_ttl, 0, 4);
+    tcase_add_loop_test(locks, test_null_and_zero_lock_options_select_the_defaults, 0, 2);
+    tcase_add_test(locks, test_poll_interval_can_exceed_its_default);
+    tcase_add_loop_test(locks, test_number_of_permits_is_limited, 0, 2);
+    tcase_add_test(locks, test_reserved_lock_options_must_be_zero);
+    tcase_add_loop_test(locks, test_configured_max_ttl_limits_the_minimum_hold, 0, 3);
+    tcase_add_test(locks, test_fencing_is_allowed_in_standard_mode_and_with_replicas);
     tcase_add_test(locks, test_ttl_range);
     tcase_add_test(locks, test_full_key);
     tcase_add_loop_test(locks, test_fingerprint_depends_on_the_node_list, 0, 3);

@@ -167,9 +167,6 @@ START_TEST(test_default_is_no_tls)
     ck_assert(!settings->tls.enabled);
     ck_assert_ptr_null(settings->tls.ca_file);
     redlock__settings_free(settings);
-    options.size = offsetof(redlock_options, ca_file); /* a caller built with an older header */
-    options.ca_file = "not read";
-    ck_assert_int_eq(validate_options(&options), 0);
 }
 END_TEST
 

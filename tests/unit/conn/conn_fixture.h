@@ -24,7 +24,6 @@
     "*6\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$11\r\nappendfsync\r\n$6\r\nalways\r\n"               \
     "$25\r\nno-appendfsync-on-rewrite\r\n$2\r\nno\r\n"
 #define MARKER_REPLY "*2\r\n$0\r\n\r\n$16\r\n1700000000123456\r\n"
-#define FENCE_REPLY "*0\r\n" /* no epoch record */
 #define KEY_REPLY "$-1\r\n"
 #define TIME_REPLY "*2\r\n$10\r\n1700000000\r\n$6\r\n123456\r\n"
 #define INFO_REPLIES SERVER_REPLY REPLICATION_REPLY MEMORY_REPLY SETTINGS_REPLY KEY_REPLY TIME_REPLY

@@ -239,8 +239,7 @@ START_TEST(test_handshake_records_server_info)
     receive(HANDSHAKE_REPLIES);
     pull_all();
     for (int i = 0; i < REDLOCK__INFO_KINDS; i++) {
-        ck_assert_int_eq(info->known[i],
-                         i != REDLOCK__INFO_MARKER && i != REDLOCK__INFO_FENCE_STATE);
+        ck_assert_int_eq(info->known[i], i != REDLOCK__INFO_MARKER);
         ck_assert_str_eq(info->errors[i].text, "");
     }
     ck_assert_str_eq(info->run_id, RUN_ID);
@@ -259,10 +258,9 @@ static const struct {
     enum redlock__info_kind kind;
     const char *reply;
 } strict_replies[] = {
-    {REDLOCK__INFO_SERVER, SERVER_REPLY},     {REDLOCK__INFO_MARKER, MARKER_REPLY},
-    {REDLOCK__INFO_FENCE_STATE, FENCE_REPLY}, {REDLOCK__INFO_REPLICATION, REPLICATION_REPLY},
-    {REDLOCK__INFO_MEMORY, MEMORY_REPLY},     {REDLOCK__INFO_SETTINGS, SETTINGS_REPLY},
-    {REDLOCK__INFO_CLOCK, TIME_REPLY},
+    {REDLOCK__INFO_SERVER, SERVER_REPLY},           {REDLOCK__INFO_MARKER, MARKER_REPLY},
+    {REDLOCK__INFO_REPLICATION, REPLICATION_REPLY}, {REDLOCK__INFO_MEMORY, MEMORY_REPLY},
+    {REDLOCK__INFO_SETTINGS, SETTINGS_REPLY},       {REDLOCK__INFO_CLOCK, TIME_REPLY},
 };
 
 static const struct {

@@ -51,8 +51,7 @@ static inline void create_lease(void)
 
 static inline void setup(void)
 {
-    config =
-        (struct redlock__lease_config){.ttl_ms = TTL_MS, .retry_base_ms = 10, .retry_cap_ms = 100};
+    config = (struct redlock__lease_config){.ttl_ms = TTL_MS, .poll_ms = 100};
     for (uint32_t i = 0; i < MAX_N; i++)
         node_ppm[i] = DRIFT_PPM;
     random_state = 0;

@@ -147,6 +147,20 @@ START_TEST(test_backoff_stays_within_its_doubling_bounds)
 }
 END_TEST
 
+START_TEST(test_short_poll_interval_is_the_only_delay)
+{
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    config.poll_ms = 3;
+    start_acquire();
+    for (int64_t now_ms = 0; now_ms < 30; now_ms += 3) {
+        attempt(now_ms);
+        replies("xxx", now_ms);
+        ck_assert_int_eq(lease->backoff.retry_ns, at(now_ms + 3));
+        abandon();
+    }
+}
+END_TEST
+
 START_TEST(test_no_retry_without_time_for_an_attempt)
 {
     config.wait_ms = 15;
@@ -357,6 +371,7 @@ static void add_acquiring(TCase *t)
     tcase_add_test(t, test_min_validity_ends_the_hold_early);
     tcase_add_test(t, test_acquire_below_min_validity_fails_as_expired);
     tcase_add_test(t, test_backoff_stays_within_its_doubling_bounds);
+    tcase_add_test(t, test_short_poll_interval_is_the_only_delay);
     tcase_add_test(t, test_no_retry_without_time_for_an_attempt);
     tcase_add_loop_test(t, test_wait_timeout_reports_the_last_reason, 0, 2);
     tcase_add_test(t, test_wait_timeout_aborts_the_attempt);

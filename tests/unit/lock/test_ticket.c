@@ -152,10 +152,10 @@ START_TEST(test_ticket_is_told_from_a_key)
         NULL, "", "job", "0123456789abcdef0123456789abcdef:redlock",
         "0123456789abcdef0123456789abcdef:123e4567-e89b-12d3-a456-426614174000"};
 
-    ck_assert(
-        redlock_is_ticket("0123456789abcdef0123456789abcdef:0badcafe-3e8-0-0-0-19b--100000001\n7"));
+    ck_assert(redlock__is_ticket(
+        "0123456789abcdef0123456789abcdef:0badcafe-3e8-0-0-0-19b--100000001\n7"));
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
-        ck_assert(!redlock_is_ticket(keys[i]));
+        ck_assert(!redlock__is_ticket(keys[i]));
 }
 END_TEST
 

@@ -50,8 +50,7 @@ enum {
     NO_SERVER_INFO = 1 << (16 + REDLOCK__INFO_SERVER),
     NO_ROLE = 1 << (16 + REDLOCK__INFO_REPLICATION),
     NO_CONFIG = 1 << (16 + REDLOCK__INFO_SETTINGS),
-    NO_SCRIPTS = 1 << (16 + REDLOCK__INFO_MARKER),
-    NO_ZRANGE = 1 << (16 + REDLOCK__INFO_FENCE_STATE)
+    NO_SCRIPTS = 1 << (16 + REDLOCK__INFO_MARKER)
 };
 
 struct server {
@@ -273,30 +272,20 @@ END_TEST
 
 static const struct {
     struct server server;
-    bool initialized;
     redlock_eligibility kind;
     const char *reason;
 } reasons[] = {
-    {{"a", "", 0},
-     false,
-     REDLOCK_ELIGIBILITY_QUARANTINED,
-     "may include a held lock; can vote in 62 s"},
-    {{"a", "", 0}, true, REDLOCK_ELIGIBILITY_QUARANTINED, "failover or flush; can vote in 62 s"},
+    {{"a", "", 0}, REDLOCK_ELIGIBILITY_QUARANTINED, "failover or flush; can vote in 62 s"},
     {{"a", "", REFUSES_WRITE},
-     true,
      REDLOCK_ELIGIBILITY_UNREADABLE,
      "cannot write the marker: NOPERM no; grant"},
-    {{"a", MARKER(a, none, 1, 0, NEW), REFUSES_WRITE},
-     true,
-     REDLOCK_ELIGIBILITY_QUARANTINED,
-     "in 52 s"},
-    {{"a", DURABLE_MARKER, 0}, true, REDLOCK_ELIGIBILITY_QUARANTINED, "set appendonly yes"},
-    {{"b", DURABLE_MARKER, NO_CONFIG}, true, REDLOCK_ELIGIBILITY_QUARANTINED, "+config|get"},
+    {{"a", MARKER(a, none, 1, 0, NEW), REFUSES_WRITE}, REDLOCK_ELIGIBILITY_QUARANTINED, "in 52 s"},
+    {{"a", DURABLE_MARKER, 0}, REDLOCK_ELIGIBILITY_QUARANTINED, "set appendonly yes"},
+    {{"b", DURABLE_MARKER, NO_CONFIG}, REDLOCK_ELIGIBILITY_QUARANTINED, "+config|get"},
 };
 
 START_TEST(test_quarantine_is_explained)
 {
-    membership.initialized = reasons[_i].initialized;
     connect_node(0, reasons[_i].server);
     assert_eligibility(0, reasons[_i].kind, reasons[_i].reason);
 }
@@ -404,7 +393,6 @@ START_TEST(test_replica_from_before_a_new_marker_does_not_clear_its_flag)
 
     connect_node(0, (struct server){"a", PLAIN_MARKER, DURABLE | HAS_REPLICAS});
     deliver(REDLOCK__CMD_READ_MARKER, (struct server){"a", replaced, DURABLE | HAS_REPLICAS});
-    deliver(REDLOCK__CMD_FENCE_STATE, (struct server){"a", replaced, DURABLE | HAS_REPLICAS});
     sample((struct server){"a", replaced, DURABLE | (still_there ? HAS_REPLICAS : 0)});
     sample((struct server){"a", replaced, DURABLE});
     ck_assert_pstr_eq(plan_marker(), still_there ? MARKER(a, none, 2, 0, OLD) : NULL);
@@ -563,14 +551,14 @@ START_TEST(test_one_server_has_one_vote)
     connect_node(2, (struct server){"b", MARKER(b, none, 2, 0, OLD), 0});
     connect_node(3, healthy);
     connect_node(4, healthy);
-    redlock__membership_update(&membership, members, ALL);
+    redlock__membership_find_duplicates(&membership, members, ALL);
     assert_eligibility(1, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
     assert_eligibility(2, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
     assert_eligibility(3, REDLOCK_ELIGIBILITY_DUPLICATE, "the same server as n1 (run id a...)");
     assert_eligibility(4, REDLOCK_ELIGIBILITY_DUPLICATE, "the same server as n1");
-    redlock__membership_update(&membership, members, ALL & ~(1u << 1));
+    redlock__membership_find_duplicates(&membership, members, ALL & ~(1u << 1));
     assert_eligibility(3, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
-    redlock__membership_update(&membership, members, ALL & ~(1u << 3));
+    redlock__membership_find_duplicates(&membership, members, ALL & ~(1u << 3));
     assert_eligibility(3, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
 }
 END_TEST
@@ -580,64 +568,27 @@ START_TEST(test_nodes_without_run_ids_are_not_duplicates)
     membership.strict = false;
     connect_node(0, (struct server){"", "", NO_SERVER_INFO});
     connect_node(1, (struct server){"", "", NO_SERVER_INFO});
-    redlock__membership_update(&membership, members, ALL);
+    redlock__membership_find_duplicates(&membership, members, ALL);
     assert_eligibility(1, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
 }
 END_TEST
 
-#define EPOCH(group, n, quorum, marker)                                                            \
-    "group=000000000000000" #group " n=" #n " quorum=" #quorum " marker=000000000000000" #marker   \
-    " base=5"
-
-static void connect_with_epoch(uint32_t i, struct server server, const char *epoch)
+START_TEST(test_monitor_accepts_the_longest_node_list)
 {
-    struct redlock__server_info info = make_info(server);
+    static const struct redlock__conn_config configs[REDLOCK_MAX_NODES];
+    const struct redlock__membership settings = {.node_count = REDLOCK_MAX_NODES, .quorum = 16};
+    struct redlock__pool pool = {0};
+    struct redlock__alarm alarm = {REDLOCK__NEVER};
+    struct redlock__monitor monitor = {.pool = &pool, .alarm = &alarm};
 
-    strcpy(info.epoch_text, epoch);
-    redlock__member_handle_handshake(&members[i], &membership, &info, now);
-    redlock__membership_update(&membership, members, 0);
-}
-
-static const struct {
-    struct server server;
-    const char *epoch;
-    redlock_fencing_state state;
-} epochs[] = {
-    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_READY},
-    {{"b", DURABLE_MARKER, DURABLE}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_READY},
-    {{"a", PLAIN_MARKER, 0}, "", REDLOCK_FENCING_MISSING},
-    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 5, 3, 2), REDLOCK_FENCING_MISSING},
-    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 3, 2, 2), REDLOCK_FENCING_MISSING},
-    {{"b", PLAIN_MARKER, 0}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_MISSING},
-    {{"a", PLAIN_MARKER, PROMOTED}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_MISSING},
-    {{"a", PLAIN_MARKER, REPLICA}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_MISSING},
-    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 4, 3, 1), REDLOCK_FENCING_FOREIGN},
-    {{"a", PLAIN_MARKER, 0}, EPOCH(7, 5, 4, 1), REDLOCK_FENCING_FOREIGN},
-    {{"a", PLAIN_MARKER, 0}, "version=2", REDLOCK_FENCING_FOREIGN},
-    {{"a", PLAIN_MARKER, NO_ZRANGE}, "", REDLOCK_FENCING_UNKNOWN},
-    {{"a", PLAIN_MARKER, NO_ROLE}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_UNKNOWN},
-    {{"b", DURABLE_MARKER, NO_CONFIG}, EPOCH(7, 5, 3, 1), REDLOCK_FENCING_UNKNOWN},
-};
-
-START_TEST(test_fencing_state_must_match_the_marker_and_the_settings)
-{
-    connect_with_epoch(0, epochs[_i].server, epochs[_i].epoch);
-    ck_assert_int_eq(members[0].fencing, epochs[_i].state);
-    ck_assert_int_eq(membership.initialized, epochs[_i].epoch[0] != '\0');
-}
-END_TEST
-
-START_TEST(test_fencing_state_of_a_smaller_group_is_foreign)
-{
-    connect_with_epoch(0, healthy, EPOCH(7, 5, 3, 1));
-    connect_with_epoch(1, healthy, EPOCH(8, 5, 3, 1));
-    connect_with_epoch(2, healthy, EPOCH(8, 5, 3, 2)); /* lost state has no say */
-    ck_assert_uint_eq(membership.group, 7);
-    ck_assert_int_eq(members[1].fencing, REDLOCK_FENCING_FOREIGN);
-    connect_with_epoch(4, healthy, EPOCH(8, 5, 3, 1));
-    ck_assert_uint_eq(membership.group, 8);
-    ck_assert_int_eq(members[0].fencing, REDLOCK_FENCING_FOREIGN);
-    ck_assert_int_eq(members[1].fencing, REDLOCK_FENCING_READY);
+    ck_assert(redlock__pool_init(&pool, configs, REDLOCK_MAX_NODES, 0, false));
+    ck_assert(redlock__monitor_init(&monitor, &settings));
+    redlock__monitor_update(&monitor, 1);
+    redlock__monitor_sample_if_overdue(&monitor, 1);
+    ck_assert_uint_eq(redlock__monitor_voters(&monitor), 0);
+    ck_assert_int_eq(alarm.deadline_ns, REDLOCK__NEVER);
+    redlock__monitor_destroy(&monitor);
+    redlock__pool_destroy(&pool);
 }
 END_TEST
 
@@ -668,8 +619,6 @@ int main(void)
     tcase_add_test(t, test_node_is_young_until_its_uptime_reaches_the_ttl);
     tcase_add_test(t, test_one_server_has_one_vote);
     tcase_add_test(t, test_nodes_without_run_ids_are_not_duplicates);
-    tcase_add_loop_test(t, test_fencing_state_must_match_the_marker_and_the_settings, 0,
-                        LENGTH(epochs));
-    tcase_add_test(t, test_fencing_state_of_a_smaller_group_is_foreign);
+    tcase_add_test(t, test_monitor_accepts_the_longest_node_list);
     return test_run_suite(suite);
 }

@@ -26,7 +26,7 @@ static void assert_wire(struct redlock__bytes *bytes, const char *expected, size
 
 /* Every request for the arguments below. The scripts depend on their order. */
 static const struct redlock__args arguments = {
-    .key = "k", .key_len = 1, .value = "v", .texts = {"a", "b", "c"}, .numbers = {7, 8}};
+    .key = "k", .key_len = 1, .value = "v", .texts = {"a", "b"}, .numbers = {7, 8, 9, 10}};
 static const struct {
     const char *words, *script;
 } request_cases[REDLOCK__COMMANDS] = {
@@ -34,9 +34,9 @@ static const struct {
     [REDLOCK__CMD_SELECT] = {"SELECT 7", NULL},
     [REDLOCK__CMD_SETNAME] = {"CLIENT SETNAME a", NULL},
     [REDLOCK__CMD_SET] = {"SET k v NX PX 7", NULL},
-    [REDLOCK__CMD_FENCE_ACQUIRE] = {"EVAL %s 3 k libredlock:fence:{k} libredlock:epoch v 7 8 a",
+    [REDLOCK__CMD_FENCE_ACQUIRE] = {"EVAL %s 2 k libredlock:token:{000627} v 7 8 9 10",
                                     redlock__fence_acquire_script},
-    [REDLOCK__CMD_FENCE_COMMIT] = {"EVAL %s 3 k libredlock:fence:{k} libredlock:epoch v 7 a",
+    [REDLOCK__CMD_FENCE_COMMIT] = {"EVAL %s 2 k libredlock:token:{000627} v 7",
                                    redlock__fence_commit_script},
     [REDLOCK__CMD_EXTEND] = {"EVAL %s 1 k v 7 a", redlock__extend_script},
     [REDLOCK__CMD_RELEASE] = {"EVAL %s 1 k v", redlock__release_script},
@@ -73,9 +73,6 @@ static const struct {
     [REDLOCK__CMD_TIME] = {"TIME", NULL},
     [REDLOCK__CMD_READ_MARKER] = {"EVAL %s 1 libredlock:marker", redlock__marker_script},
     [REDLOCK__CMD_WRITE_MARKER] = {"EVAL %s 1 libredlock:marker a b 7", redlock__marker_script},
-    [REDLOCK__CMD_FENCE_STATE] = {"ZRANGE libredlock:epoch 0 -1 WITHSCORES", NULL},
-    [REDLOCK__CMD_FENCE_RECOVER] = {"EVAL %s 2 libredlock:epoch libredlock:marker a b 7 c",
-                                    redlock__fence_recover_script},
 };
 
 /* Check the encoding of `command` against a format for redisFormatCommand(). */
@@ -127,12 +124,11 @@ END_TEST
 
 START_TEST(test_longest_key_is_sent_whole_and_embedded_whole)
 {
-    static const char key[REDLOCK_MAX_KEY_LEN] = "a\0}\r\n{*";
+    static const char key[REDLOCK_MAX_KEY_LEN] = "a\0\r\n{*";
     struct redlock__args args = {.key = key, .key_len = sizeof key, .value = "v"};
 
-    assert_request(REDLOCK__CMD_FENCE_COMMIT, &args,
-                   "EVAL %s 3 %b libredlock:fence:{%b} libredlock:epoch v 0",
-                   redlock__fence_commit_script, key, sizeof key, key, sizeof key);
+    assert_request(REDLOCK__CMD_RELEASE_WAKE, &args, "EVAL %s 1 %b v {%b} 0 0",
+                   redlock__release_wake_script, key, sizeof key, key, sizeof key);
 }
 END_TEST
 
@@ -181,17 +177,17 @@ END_TEST
 
 START_TEST(test_fencing_scripts_use_only_permitted_commands)
 {
-    static const char *const scripts[] = {
-        redlock__fence_acquire_script, redlock__fence_commit_script, redlock__fence_recover_script};
-    static const char *const allowed[] = {"('GET'",    "('SET'",    "('DEL'",     "('ZADD'",
-                                          "('ZSCORE'", "('ZRANGE'", "('PEXPIRE'", "('%.0f'"};
-    for (size_t i = 0; i < 3; i++)
-        for (const char *at = scripts[i]; (at = strstr(at, "('")) != NULL; at++) {
-            size_t k = 0;
-            while (k < 8 && strncmp(at, allowed[k], strlen(allowed[k])) != 0)
-                k++;
-            ck_assert_msg(k < 8, "%.20s", at);
-        }
+    static const char *const scripts[] = {redlock__fence_acquire_script,
+                                          redlock__fence_commit_script};
+
+    for (size_t i = 0; i < 2; i++) {
+        ck_assert_ptr_nonnull(strstr(scripts[i], "call("));
+        for (const char *at = scripts[i]; (at = strstr(at, "call(")) != NULL; at++)
+            ck_assert_msg(strncmp(at, "call('GET'", 10) == 0 ||
+                              strncmp(at, "call('SET'", 10) == 0 ||
+                              strncmp(at, "call('TIME'", 11) == 0,
+                          "%.20s", at);
+    }
 }
 END_TEST
 
@@ -212,6 +208,7 @@ static struct redlock__reply decode(enum redlock__command command, const char *w
     ck_assert_int_eq(redisReaderFeed(reader, wire, strlen(wire)), REDIS_OK);
     ck_assert_int_eq(redisReaderGetReply(reader, &reply), REDIS_OK);
     ck_assert_ptr_nonnull(reply);
+    memset(&decoded, 1, sizeof decoded); /* exposes a field that is not set */
     redlock__decode_reply(command, reply, &decoded);
     freeReplyObject(reply);
     redisReaderFree(reader);
@@ -259,21 +256,14 @@ static const struct {
     {REDLOCK__CMD_WAKE_EXPIRE, ":0\r\n", REDLOCK_VOTE_OURS, 0, ""},
     {REDLOCK__CMD_WAKE_EXPIRE, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
     {REDLOCK__CMD_RELEASE, "*-1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply type nil"},
-    {REDLOCK__CMD_FENCE_ACQUIRE, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
-    {REDLOCK__CMD_FENCE_ACQUIRE, ":4503599627370496\r\n", REDLOCK_VOTE_OURS, INT64_C(1) << 52, ""},
-    {REDLOCK__CMD_FENCE_ACQUIRE, ":4503599627370497\r\n", REDLOCK_VOTE_ERROR, 0,
-     "unexpected reply integer 4503599627370497"},
-    {REDLOCK__CMD_FENCE_ACQUIRE, ":0\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 0"},
-    {REDLOCK__CMD_FENCE_ACQUIRE, ":-1\r\n", REDLOCK_VOTE_OTHER_OWNER, -1, ""},
-    {REDLOCK__CMD_FENCE_ACQUIRE, ":-2\r\n", REDLOCK_VOTE_ERROR, -2,
-     "the node has just lost its fencing state"},
-    {REDLOCK__CMD_FENCE_ACQUIRE, ":-3\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer -3"},
+    {REDLOCK__CMD_FENCE_ACQUIRE, "$-1\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
+    {REDLOCK__CMD_FENCE_ACQUIRE, ":1\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 1"},
     {REDLOCK__CMD_FENCE_ACQUIRE, "$1\r\n7\r\n", REDLOCK_VOTE_ERROR, 0,
      "unexpected reply type string"},
     {REDLOCK__CMD_FENCE_ACQUIRE, "+OK\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply status OK"},
     {REDLOCK__CMD_FENCE_COMMIT, ":1\r\n", REDLOCK_VOTE_OURS, 1, ""},
     {REDLOCK__CMD_FENCE_COMMIT, ":0\r\n", REDLOCK_VOTE_FREE, 0, ""},
-    {REDLOCK__CMD_FENCE_COMMIT, ":-1\r\n", REDLOCK_VOTE_FREE, -1, ""},
+    {REDLOCK__CMD_FENCE_COMMIT, ":-1\r\n", REDLOCK_VOTE_OTHER_OWNER, -1, ""},
     {REDLOCK__CMD_FENCE_COMMIT, ":2\r\n", REDLOCK_VOTE_ERROR, 0, "unexpected reply integer 2"},
     {REDLOCK__CMD_PTTL, ":1500\r\n", REDLOCK_VOTE_OTHER_OWNER, 1500, ""},
     {REDLOCK__CMD_PTTL, ":0\r\n", REDLOCK_VOTE_OTHER_OWNER, 0, ""},
@@ -326,6 +316,38 @@ START_TEST(test_replies_decode_to_the_expected_votes)
 }
 END_TEST
 
+START_TEST(test_proposal_is_a_token_above_the_previous_counter)
+{
+    static const struct {
+        const char *wire;
+        struct redlock__proposal expected; /* zero if the reply is an error */
+    } cases[] = {
+        {"*2\r\n:1\r\n:0\r\n", {1, 0}},
+        {"*2\r\n:8\r\n:7\r\n", {8, 7}},
+        {"*2\r\n:4503599627370496\r\n:1767225600000000\r\n", {INT64_C(1) << 52, 1767225600000000}},
+        {"*2\r\n:0\r\n:0\r\n", {0, 0}},
+        {"*2\r\n:7\r\n:7\r\n", {0, 0}},
+        {"*2\r\n:7\r\n:8\r\n", {0, 0}},
+        {"*2\r\n:7\r\n:-1\r\n", {0, 0}},
+        {"*2\r\n$1\r\n8\r\n:7\r\n", {0, 0}},
+        {"*2\r\n:8\r\n$1\r\n7\r\n", {0, 0}},
+        {"*2\r\n:8\r\n$-1\r\n", {0, 0}},
+        {"*0\r\n", {0, 0}},
+        {"*1\r\n:8\r\n", {0, 0}},
+        {"*3\r\n:8\r\n:7\r\n:6\r\n", {0, 0}},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct redlock__reply decoded = decode(REDLOCK__CMD_FENCE_ACQUIRE, cases[i].wire);
+        redlock_vote vote = cases[i].expected.token != 0 ? REDLOCK_VOTE_OURS : REDLOCK_VOTE_ERROR;
+
+        ck_assert_msg(decoded.vote == vote, "%s", cases[i].wire);
+        ck_assert_int_eq(decoded.proposal.token, cases[i].expected.token);
+        ck_assert_int_eq(decoded.proposal.previous, cases[i].expected.previous);
+    }
+}
+END_TEST
+
 START_TEST(test_only_release_scripts_report_wake_ups)
 {
     static const struct {
@@ -368,7 +390,7 @@ START_TEST(test_info_queries_fail_only_on_fatal_errors)
                                         "LOADING Redis is loading",
                                         "DENIED protected mode",
                                         "ERR max number of clients reached"};
-    for (int c = REDLOCK__CMD_INFO_SERVER; c <= REDLOCK__CMD_FENCE_RECOVER; c++) {
+    for (int c = REDLOCK__CMD_INFO_SERVER; c < REDLOCK__COMMANDS; c++) {
         for (size_t i = 0; i < sizeof(tolerated) / sizeof(tolerated[0]); i++) {
             struct redlock__reply decoded = decode((enum redlock__command)c, tolerated[i]);
             ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_OURS);
@@ -463,6 +485,8 @@ START_TEST(test_errors_are_classified)
         {"ASK 1 a:1", REDLOCK_REFUSAL_ASK},
         {"ASKING 1 a:1", REDLOCK_REFUSAL_OTHER},
         {"CLUSTERDOWN down", REDLOCK_REFUSAL_CLUSTER_DOWN},
+        {"CLOCKSKEW the Unix time is 1.000 on the node", REDLOCK_REFUSAL_CLOCK_SKEW},
+        {"BADCOUNTER libredlock:token:{000000} is x", REDLOCK_REFUSAL_BAD_COUNTER},
         {"", REDLOCK_REFUSAL_OTHER},
     };
 
@@ -504,7 +528,7 @@ END_TEST
 START_TEST(test_empty_replies_are_decoded_safely)
 {
     struct redlock__reply decoded;
-    for (int command = REDLOCK__CMD_AUTH; command <= REDLOCK__CMD_FENCE_RECOVER; command++) {
+    for (int command = REDLOCK__CMD_AUTH; command < REDLOCK__COMMANDS; command++) {
         redlock__decode_reply((enum redlock__command)command, NULL, &decoded);
         ck_assert_int_eq(decoded.vote, REDLOCK_VOTE_ERROR);
         ck_assert_str_eq(decoded.text, "no reply");
@@ -576,6 +600,7 @@ static Suite *command_suite(void)
 
     tcase_add_loop_test(replies, test_replies_decode_to_the_expected_votes, 0,
                         (int)(sizeof(reply_cases) / sizeof(reply_cases[0])));
+    tcase_add_test(replies, test_proposal_is_a_token_above_the_previous_counter);
     tcase_add_test(replies, test_only_release_scripts_report_wake_ups);
     tcase_add_loop_test(replies, test_error_keeps_its_text_and_is_never_a_vote, 0,
                         (int)(sizeof(errors) / sizeof(errors[0])));

@@ -333,110 +333,12 @@ START_TEST(test_malformed_marker_reply_is_rejected)
 }
 END_TEST
 
-/* ---- fencing state ------------------------------------------------------ */
-
-#define EPOCH "epoch record"
-
-START_TEST(test_fencing_state_may_be_present_or_absent)
-{
-    char longer[200];
-
-    feed_reply(REDLOCK__CMD_FENCE_STATE, "*0\r\n");
-    assert_known(REDLOCK__INFO_FENCE_STATE);
-    ck_assert_str_eq(info.epoch_text, "");
-    ck_assert_int_eq(info.high_water, -1);
-    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "0");
-    assert_known(REDLOCK__INFO_FENCE_STATE);
-    ck_assert_str_eq(info.epoch_text, EPOCH);
-    ck_assert_int_eq(info.high_water, 0);
-    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "4503599627370496");
-    ck_assert_int_eq(info.high_water, REDLOCK__FENCE_MAX);
-    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "1.7e+12");
-    ck_assert_int_eq(info.high_water, 1700000000000);
-    ck_assert_int_eq(info.fence_sent_ns, 1000);
-    memset(longer, 'x', sizeof(longer));
-    longer[sizeof(longer) - 1] = '\0';
-    feed_pair(REDLOCK__CMD_FENCE_STATE, longer, "7");
-    ck_assert_uint_eq(strlen(info.epoch_text), REDLOCK__EPOCH_LEN - 1);
-    feed_reply(REDLOCK__CMD_FENCE_STATE, "*0\r\n");
-    ck_assert_str_eq(info.epoch_text, "");
-    ck_assert_int_eq(info.high_water, -1);
-}
-END_TEST
-
-static const char *const bad_scores[] = {"",    "x",  "5x", "5 ", "-1", "4503599627370497",
-                                         "1.5", "inf"};
-
-START_TEST(test_invalid_high_water_mark_is_rejected)
-{
-    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
-    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, bad_scores[_i]);
-    assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
-    ck_assert_int_eq(info.high_water, -1);
-    ck_assert_str_eq(info.epoch_text, "");
-}
-END_TEST
-
-static const char *const bad_sets[] = {
-    ":5\r\n",
-    "$-1\r\n",
-    "$1\r\n5\r\n",
-    "*1\r\n$1\r\na\r\n",
-    "*2\r\n:1\r\n$1\r\n5\r\n",
-    "*2\r\n$1\r\na\r\n:5\r\n",
-    "*4\r\n$1\r\na\r\n$1\r\n5\r\n$1\r\nb\r\n$1\r\n6\r\n", /* two epoch records */
-};
-
-START_TEST(test_malformed_fencing_state_is_rejected)
-{
-    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "5");
-    feed_reply(REDLOCK__CMD_FENCE_STATE, bad_sets[_i]);
-    assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
-    ck_assert_int_eq(info.high_water, -1);
-    ck_assert_str_eq(info.epoch_text, "");
-}
-END_TEST
-
-START_TEST(test_epoch_with_a_nul_byte_is_rejected)
+START_TEST(test_marker_with_a_nul_byte_is_rejected)
 {
     static const char wire[] = "*2\r\n$3\r\na\0b\r\n$1\r\n5\r\n";
 
-    feed_bytes(REDLOCK__CMD_FENCE_STATE, wire, sizeof wire - 1);
-    assert_failed(REDLOCK__INFO_FENCE_STATE, MALFORMED);
-}
-END_TEST
-
-START_TEST(test_wrongtype_error_is_kept)
-{
-    feed_reply(REDLOCK__CMD_FENCE_STATE, "-WRONGTYPE not a set\r\n");
-    assert_failed(REDLOCK__INFO_FENCE_STATE, "WRONGTYPE not a set");
-}
-END_TEST
-
-START_TEST(test_recovery_updates_the_fencing_state)
-{
-    feed_reply(REDLOCK__CMD_FENCE_STATE, "*0\r\n");
-    info.fence_sent_ns = 7;
-    feed_pair(REDLOCK__CMD_FENCE_RECOVER, EPOCH, "6");
-    assert_known(REDLOCK__INFO_FENCE_STATE);
-    ck_assert_str_eq(info.epoch_text, EPOCH);
-    ck_assert_int_eq(info.high_water, 6);
-    ck_assert_int_eq(info.fence_sent_ns, 1000);
-    ck_assert_str_eq(info.epoch_write_error.text, "");
-    feed_reply(REDLOCK__CMD_FENCE_RECOVER, "*0\r\n"); /* the marker has changed */
-    ck_assert_str_eq(info.epoch_text, "");
-    ck_assert_int_eq(info.high_water, -1);
-}
-END_TEST
-
-START_TEST(test_denied_recovery_keeps_the_epoch)
-{
-    feed_pair(REDLOCK__CMD_FENCE_STATE, EPOCH, "6");
-    feed_reply(REDLOCK__CMD_FENCE_RECOVER, "-NOPERM no right\r\n");
-    ck_assert_str_eq(info.epoch_write_error.text, "NOPERM no right");
-    assert_known(REDLOCK__INFO_FENCE_STATE);
-    ck_assert_str_eq(info.epoch_text, EPOCH);
-    ck_assert_int_eq(info.high_water, 6);
+    feed_bytes(REDLOCK__CMD_READ_MARKER, wire, sizeof wire - 1);
+    assert_failed(REDLOCK__INFO_MARKER, MALFORMED);
 }
 END_TEST
 
@@ -504,7 +406,6 @@ static const struct {
     {REDLOCK__CMD_INFO_MEMORY, REDLOCK__INFO_MEMORY},
     {REDLOCK__CMD_SETTINGS, REDLOCK__INFO_SETTINGS},
     {REDLOCK__CMD_READ_MARKER, REDLOCK__INFO_MARKER},
-    {REDLOCK__CMD_FENCE_STATE, REDLOCK__INFO_FENCE_STATE},
     {REDLOCK__CMD_TIME, REDLOCK__INFO_CLOCK},
 };
 
@@ -589,13 +490,7 @@ static void add_reply_tests(TCase *t)
     tcase_add_loop_test(t, test_marker_is_stored_with_the_server_time, 0, 2);
     tcase_add_test(t, test_denied_write_keeps_the_marker);
     tcase_add_loop_test(t, test_malformed_marker_reply_is_rejected, 0, LENGTH(bad_marker_times));
-    tcase_add_test(t, test_fencing_state_may_be_present_or_absent);
-    tcase_add_loop_test(t, test_invalid_high_water_mark_is_rejected, 0, LENGTH(bad_scores));
-    tcase_add_loop_test(t, test_malformed_fencing_state_is_rejected, 0, LENGTH(bad_sets));
-    tcase_add_test(t, test_epoch_with_a_nul_byte_is_rejected);
-    tcase_add_test(t, test_wrongtype_error_is_kept);
-    tcase_add_test(t, test_recovery_updates_the_fencing_state);
-    tcase_add_test(t, test_denied_recovery_keeps_the_epoch);
+    tcase_add_test(t, test_marker_with_a_nul_byte_is_rejected);
     tcase_add_loop_test(t, test_time_is_read, 0, LENGTH(times));
     tcase_add_loop_test(t, test_malformed_time_is_rejected, 0, LENGTH(bad_times));
 }

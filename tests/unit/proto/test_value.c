@@ -41,10 +41,10 @@ START_TEST(test_released_value_is_recognized)
 {
     static const char held[] = "0123456789abcdef0000000000000001:redlock:web";
 
-    ck_assert(!redlock_owner_is_released(held));
-    ck_assert(redlock_owner_is_released(redlock__value_released(held).text));
-    ck_assert(!redlock_owner_is_released("0123456789abcdef0000000000000000"));
-    ck_assert(!redlock_owner_is_released(NULL));
+    ck_assert(!redlock__value_is_released(held));
+    ck_assert(redlock__value_is_released(redlock__value_released(held).text));
+    ck_assert(!redlock__value_is_released("0123456789abcdef0000000000000000"));
+    ck_assert(!redlock__value_is_released(NULL));
 }
 END_TEST
 
