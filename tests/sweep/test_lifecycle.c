@@ -12,9 +12,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fenced.h"
 #include "inject.h"
-#include "proto/fence.h"
+#include "locking.h"
 #include "redlock.h"
 #include "redlock_admin.h"
 #include "redlock_monitor.h"
@@ -32,6 +31,7 @@ enum {
     OPENSSL_SAMPLE_STEP = 151,
     SERVER_PAUSE_US = 8000, /* each check of the server opens a connection */
     HANG_S = 60,
+    POLL_MS = 20,
     PERMITS = 2,
     MAX_DESCRIPTOR = 128
 };
@@ -49,8 +49,6 @@ enum setup {
     SETUP_PERMIT_WAIT,   /* like SETUP_WAITING, for a permit */
     SETUP_REPLICA,       /* the replicas option */
     SETUP_QUORUM,        /* like SETUP_FENCED, with three nodes */
-    SETUP_INITIALIZE,    /* the initialization of two nodes */
-    SETUP_RECOVER,       /* the manual recovery of fencing state on two nodes */
     SETUP_COUNT
 };
 
@@ -146,12 +144,10 @@ static bool uses_permits(const struct lifecycle *run)
 
 /* Acquire the run's lock, or the one permit of its semaphore that prepare_run() left free. */
 static int acquire_one(redlock_client *client, const struct lifecycle *run,
-                       const redlock_lock_options *options, redlock_lock **lock,
-                       redlock_error *error)
+                       redlock_lock_options options, redlock_lock **lock, redlock_error *error)
 {
-    if (uses_permits(run))
-        return redlock_acquire_permit(client, run->key, PERMITS, TTL_MS, options, lock, error);
-    return redlock_acquire(client, run->key, TTL_MS, options, lock, error);
+    options.permits = uses_permits(run) ? PERMITS : 0;
+    return redlock_acquire(client, run->key, TTL_MS, &options, lock, error);
 }
 
 static int run_loop_until_done(redlock_client *client, const redlock_lock *lock,
@@ -160,7 +156,7 @@ static int run_loop_until_done(redlock_client *client, const redlock_lock *lock,
     while (redlock_poll_result(lock, error) == REDLOCK_PENDING) {
         struct pollfd fd = {.fd = redlock_fd(client), .events = POLLIN};
 
-        (void)poll(&fd, 1, (int)redlock_next_timeout_ms(client));
+        (void)poll(&fd, 1, redlock_next_timeout_ms(client));
         (void)redlock_process(client);
     }
     return error->code;
@@ -171,7 +167,7 @@ static void use_lock_in_loop(redlock_client *client, struct lifecycle *run)
     redlock_error *error = &run->error;
     redlock_lock *lock;
 
-    if (redlock_set_credentials(client, REDLOCK_ALL_NODES, "default", "any", error) != REDLOCK_OK ||
+    if (redlock_set_credentials(client, 0, "default", "any", error) != REDLOCK_OK ||
         redlock_start_acquire(client, run->key, TTL_MS, NULL, &lock, error) != REDLOCK_OK)
         return;
     if (run_loop_until_done(client, lock, error) == REDLOCK_OK &&
@@ -203,10 +199,10 @@ static void exhaust_permits(redlock_client *client, struct lifecycle *run)
 {
     redlock_lock *lock, *second;
 
-    if (acquire_one(client, run, NULL, &lock, &run->error) != REDLOCK_OK)
+    if (acquire_one(client, run, (redlock_lock_options){0}, &lock, &run->error) != REDLOCK_OK)
         return;
 
-    int rc = acquire_one(client, run, NULL, &second, &run->error);
+    int rc = acquire_one(client, run, (redlock_lock_options){0}, &second, &run->error);
 
     run->was_refused = rc == REDLOCK_BUSY;
     (void)redlock_release(lock, run->was_refused ? &run->error : NULL);
@@ -240,8 +236,8 @@ static void hand_over_lock(redlock_client *client, struct lifecycle *run)
         redlock_import(client, run->key, ticket, NULL, &imported, error) == REDLOCK_OK) {
         if (redlock_extend(imported, 0, error) == REDLOCK_OK &&
             redlock_verify(imported, error) == REDLOCK_OK &&
-            redlock_list(client, run->key, count_lock, run, error) == REDLOCK_OK)
-            error->code = redlock_force_release(client, run->key, 0, NULL, NULL, error);
+            redlock_list(client, run->key, count_lock, run, NULL, 0, error) == REDLOCK_OK)
+            error->code = redlock_force_release(client, run->key, 0, NULL, NULL, NULL, 0, error);
         (void)redlock_release(imported, NULL);
     }
     (void)redlock_release_all(locks, detached ? 1 : 2, NULL);
@@ -310,7 +306,7 @@ static void *run_waiter(void *context)
     struct waiter *waiter = context;
     redlock_lock *lock;
 
-    if (acquire_one(waiter->client, waiter->run, &waiter->options, &lock, &waiter->error) ==
+    if (acquire_one(waiter->client, waiter->run, waiter->options, &lock, &waiter->error) ==
         REDLOCK_OK)
         (void)redlock_release(lock, &waiter->error);
     waiter->done = true;
@@ -343,15 +339,13 @@ static void release_to_waiter(redlock_lock *held, struct waiter *waiter, struct 
 
 static void wait_for_lock(redlock_client *owner, struct lifecycle *run)
 {
-    struct waiter waiter = {.run = run, .error = {0}};
+    struct waiter waiter = {.run = run,
+                            .options = {.wait_ms = REDLOCK_WAIT_FOREVER, .poll_ms = POLL_MS}};
     redlock_error *error = &run->error;
     redlock_lock *held;
 
-    waiter.options = (redlock_lock_options){0};
-    waiter.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    waiter.options.retry_base_ms = 1;
     if (report_code(run, redlock_cancel_new(&waiter.options.cancel)) &&
-        acquire_one(owner, run, NULL, &held, error) == REDLOCK_OK &&
+        acquire_one(owner, run, (redlock_lock_options){0}, &held, error) == REDLOCK_OK &&
         create_client(run, &waiter.client))
         release_to_waiter(held, &waiter, run);
     redlock_client_free(waiter.client);
@@ -375,28 +369,12 @@ static void run_lifecycle(struct lifecycle *run)
         exhaust_permits(client, run);
     else if (has_waiter(run))
         wait_for_lock(client, run);
-    else if (run->setup == SETUP_INITIALIZE)
-        run->error.code =
-            redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &run->error);
-    else if (run->setup == SETUP_RECOVER)
-        run->error.code =
-            redlock_initialize_nodes(client, REDLOCK_RECOVER_FENCING, NULL, &run->error);
     else
         use_lock(client, run);
     redlock_client_free(client);
 }
 
 /* ---- servers ------------------------------------------------------------ */
-
-static void initialize_nodes(const struct lifecycle *run)
-{
-    redlock_client *client;
-
-    ck_assert_int_eq(redlock_client_new(run->uri, &run->options, &client, NULL), REDLOCK_OK);
-    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
-                     REDLOCK_OK);
-    redlock_client_free(client);
-}
 
 static void start_servers(struct lifecycle *run)
 {
@@ -407,7 +385,7 @@ static void start_servers(struct lifecycle *run)
     run->options.node_timeout_ms = TIMEOUT_MS;
     run->options.connect_timeout_ms = TIMEOUT_MS;
     run->options.external_loop = run->setup == SETUP_EXTERNAL_LOOP;
-    run->node_count = run->setup == SETUP_QUORUM ? 3 : run->setup >= SETUP_INITIALIZE ? 2 : 1;
+    run->node_count = run->setup == SETUP_QUORUM ? 3 : 1;
     if (run->setup == SETUP_TLS) {
         tls_files_make();
         tls_servers_start(1);
@@ -430,9 +408,9 @@ static void start_servers(struct lifecycle *run)
         run->options.replicas = 1;
         run->options.replica_timeout_ms = TIMEOUT_MS;
     }
-    if (run->setup == SETUP_FENCED || run->setup >= SETUP_QUORUM) {
+    if (run->setup == SETUP_FENCED || run->setup == SETUP_QUORUM) {
         run->options.max_ttl_ms = TTL_MS;
-        initialize_nodes(run);
+        servers_skip_quarantine(run->node_count);
     }
 }
 
@@ -456,12 +434,6 @@ static void prepare_run(struct lifecycle *run)
         ck_assert_str_eq(servers_command(0, "SET", permit_key(run, 1), "other", NULL), "OK");
     if (has_waiter(run) || uses_permits(run))
         servers_reset_counts();
-    for (int i = 0; run->setup >= SETUP_INITIALIZE && i < run->node_count; i++)
-        ck_assert_str_eq(servers_command(i, "FLUSHALL", NULL), "OK");
-    if (run->setup == SETUP_RECOVER) {
-        initialize_nodes(run);
-        ck_assert_str_eq(servers_command(0, "DEL", REDLOCK__HIGH_WATER_KEY, NULL), "1");
-    }
 }
 
 /* ---- checks ------------------------------------------------------------- */
@@ -495,9 +467,6 @@ static bool has_succeeded(const struct lifecycle *run)
         return run->was_refused && servers_with_key(permit_key(run, PERMITS)) == 0;
     case SETUP_PERMIT_WAIT:
         return servers_with_key(permit_key(run, PERMITS)) == 0;
-    case SETUP_INITIALIZE:
-    case SETUP_RECOVER:
-        return fenced_epoch(0) > 0 && fenced_epoch(1) > 0;
     default:
         return servers_with_key(run->key) <= run->node_count / 2;
     }
@@ -584,7 +553,7 @@ static bool is_always_called(const char *function, const struct lifecycle *run)
 
 static enum test_tier lowest_tier(enum setup setup)
 {
-    if (setup == SETUP_QUORUM || setup == SETUP_RECOVER)
+    if (setup == SETUP_QUORUM)
         return TEST_TIER_FULL;
     return setup >= SETUP_TLS ? TEST_TIER_CI : TEST_TIER_DEFAULT;
 }
@@ -599,7 +568,7 @@ static bool is_left_to_full_tier(const struct lifecycle *run, const struct injec
 
 START_TEST(test_every_failure_is_survived_or_reported)
 {
-    struct lifecycle run = {.setup = (enum setup)_i, .error = {0}};
+    struct lifecycle run = {.setup = (enum setup)_i};
     long failures = 0;
 
     REQUIRE_TIER(lowest_tier(run.setup));
@@ -640,7 +609,7 @@ static void initialize_openssl(struct lifecycle *run)
 START_TEST(test_openssl_out_of_memory_is_survived_or_reported)
 {
     const struct injection injection = {"CRYPTO_malloc", ENOMEM, _i % 2 == 1, "memory"};
-    struct lifecycle run = {.setup = SETUP_TLS, .error = {0}};
+    struct lifecycle run = {.setup = SETUP_TLS};
     bool has_certificate = _i >= 2;
     long failures;
 
@@ -666,7 +635,7 @@ START_TEST(test_openssl_out_of_memory_skips_no_verification)
 {
     static const char *const certificates[] = {"untrusted", "other"};
     static const struct injection injection = {"CRYPTO_malloc", ENOMEM, false, NULL};
-    struct lifecycle run = {.setup = SETUP_TLS, .error = {0}};
+    struct lifecycle run = {.setup = SETUP_TLS};
     bool injected = true;
 
     REQUIRE_TIER(TEST_TIER_FULL);
