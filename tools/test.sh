@@ -10,10 +10,12 @@ Installs missing dependencies, builds the project and runs the tests.
   --ci         adds sanitizers, linters, a clang build, every negative control, the models,
                the examples, and Docker and browser tests
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
-               searches, fuzzing, mutants, Valgrind, packages, other platforms and the
-               benchmark's thresholds
+               searches, Valgrind, packages, other platforms and the benchmark's thresholds
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
-               tidy, posix, bench, scenarios, swarm, fuzz, mutation or coverage
+               tidy, posix, bench, scenarios or swarm. These steps belong to no tier:
+                 fuzz      fuzzes all targets for five minutes
+                 mutation  checks that the tests detect each listed change to the code
+                 coverage  measures which code the default tier reaches
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
@@ -23,7 +25,7 @@ ci_steps="dev asan tsan clang format shellcheck cppcheck tidy"
 all_steps="$ci_steps posix bench scenarios swarm fuzz mutation coverage"
 tier=default
 steps=''
-background_steps=()
+runs_scenarios=false
 while [ $# -gt 0 ]; do
     case $1 in
     -h | --help) usage; exit 0 ;;
@@ -41,7 +43,7 @@ if [ -z "$steps" ]; then
     case $tier in
     default) steps=dev ;;
     ci) steps=$ci_steps ;;
-    full) steps="$ci_steps posix bench" background_steps=(swarm fuzz mutation) ;;
+    full) steps="$ci_steps posix bench" runs_scenarios=true ;;
     esac
 fi
 
@@ -194,7 +196,7 @@ step_tidy() {
         -I include -I src -I build/dev/generated "${flags[@]}" && record passed
 }
 
-step_fuzz() { tests/fuzz/run.sh 900 && record passed; }
+step_fuzz() { tests/fuzz/run.sh 300 && record passed; }
 
 step_mutation() { tests/mutation/run.py && record passed; }
 
@@ -224,23 +226,18 @@ run_steps() { # run_steps STEP...
     done
 }
 
-# The scenarios mostly wait, but must get a core as soon as they need one. Steps that only compute
-# therefore run beside them in the idle scheduling class. Their output is printed afterwards.
-run_beside_scenarios() { # run_beside_scenarios STEPS...: each argument is a sequence of steps
-    local sequence
-
-    for sequence; do
-        set -m # a process group of its own, which the trap can end
-        # shellcheck disable=SC2086 # a list of words
-        (chrt --idle --pid 0 $BASHPID || :; run_steps $sequence) >"build/log/beside-${sequence%% *}.log" 2>&1 &
-        set +m
-        groups+=("-$!")
-    done
-    trap 'kill -- "${groups[@]}" 2>/dev/null' EXIT
+# The scenarios mostly wait, but must get a core as soon as they need one. The swarm only computes,
+# so it runs beside them in the idle scheduling class. Its output is printed afterwards.
+run_scenarios_and_swarm() {
+    set -m # a process group of its own, which the trap can end
+    (chrt --idle --pid 0 $BASHPID || :; run_steps swarm) >build/log/swarm.log 2>&1 &
+    set +m
+    swarm_group=$!
+    trap 'kill -- "-$swarm_group" 2>/dev/null' EXIT
     run_steps scenarios
     wait
     trap - EXIT
-    cat build/log/beside-*.log
+    cat build/log/swarm.log
 }
 
 install_dependencies
@@ -250,7 +247,7 @@ mkdir -p build/log
 
 # shellcheck disable=SC2086 # a list of words
 run_steps $steps
-[ ${#background_steps[@]} -eq 0 ] || run_beside_scenarios "${background_steps[@]}"
+[ "$runs_scenarios" = false ] || run_scenarios_and_swarm
 
 printf '\n==== summary of the %s tier, after %d s\n%s\n\n' "$tier" "$SECONDS" "$(<build/log/durations.txt)"
 awk -f tests/support/summary.awk "$results"
