@@ -2,7 +2,7 @@
 """Check that the default tier detects small changes to the library and to `run` and `wait-ready`.
 
 Mutants are built in a copy of the sources in build/mutation. By default, they are those listed in
-killed.txt and equivalent.txt. The exit status is 1 unless exactly the equivalent ones survive.
+killed.txt. Those in equivalent.txt run only if they are named. The exit status is 1 if one survives.
 
 Each mutant first meets the tests that are closest to its file. Those that remain are compiled into
 one build, so that all other tests run only once. A failure there is traced to a mutant by bisection.
@@ -36,7 +36,6 @@ WAITING_TESTS = ["test_sim_order", "test_sim_wake", "test_sim_handover", "test_s
 CLOSE_TESTS = {
     "src/api/": ["test_integration_client", "test_integration_errors"],
     "src/api/acquire_all.c": ["test_integration_several_keys"],
-    "src/api/permit.c": ["test_integration_semaphore"],
     "src/conn/slot_map.c": ["test_sim_router"],
     "src/engine/": ["test_sim_engine"],
     "src/engine/listener.c": WAITING_TESTS,
@@ -133,14 +132,15 @@ def read_list(file_name, mutants):
     return ids
 
 
-def select_mutants(args, mutants, listed):
+def select_mutants(args, mutants, listed, equivalent):
     if unknown := set(args.ids) - mutants.keys():
         sys.exit(f"Unknown mutants: {' '.join(sorted(unknown))}. Editing a line changes its IDs; see --list.")
     if args.ids:
         ids = args.ids
     elif args.seed is not None:
         # Tests were written for the listed mutants, so those would inflate the kill rate.
-        ids = [id for id in mutants.keys() - listed if not str(mutants[id].path).startswith(tuple(args.outside))]
+        ids = [id for id in mutants.keys() - listed - equivalent
+               if not str(mutants[id].path).startswith(tuple(args.outside))]
         ids = sorted(ids, key=lambda id: hash_text(f"{args.seed} {id}"))[:args.count]
     elif len(listed) >= MIN_LISTED_MUTANTS:
         ids = listed
@@ -343,7 +343,7 @@ def main():
     mutants = {mutant.id: mutant for path in paths if str(path) not in OMITTED for mutant in generate_mutants(path)}
     equivalent = read_list("equivalent.txt", mutants)
     killers = read_list("killed.txt", mutants)
-    sample = select_mutants(args, mutants, killers.keys() | equivalent.keys())
+    sample = select_mutants(args, mutants, killers.keys(), equivalent.keys())
     print(f"Selected {len(sample)} of {len(mutants)} mutants", flush=True)
     if args.list:
         for mutant in sample:
@@ -361,8 +361,6 @@ def main():
     totals = collections.Counter()
 
     def report(verdict, mutant, details=""):
-        if verdict == "killed" and mutant.id in equivalent:
-            sys.exit(f"This mutant is not equivalent: {mutant.name}{details}")
         totals[verdict] += 1
         print(f"{verdict:10} {mutant.id} line {mutant.line:<4} {mutant.name}{details}", flush=True)
 
@@ -373,18 +371,16 @@ def main():
             report("invalid", mutant)
         elif programs == unmutated:  # for example in code for another platform
             report("no effect", mutant)
-        elif mutant.id in equivalent:
-            remaining.append(mutant)
         else:
             first = [killers[mutant.id]] if killers.get(mutant.id) in tests else list_close_tests(mutant, tests)
             remaining += hunt(tree, [mutant], first, report)
     for group in form_groups(remaining):
         print(f"Running all tests with {len(group)} mutants", flush=True)
         for mutant in hunt(tree, group, tests, report):
-            report("equivalent" if mutant.id in equivalent else "survived", mutant)
-    print(f"{totals['killed']} killed, {totals['equivalent']} equivalent, {totals['survived']} survived "
+            report("survived", mutant)
+    print(f"{totals['killed']} killed, {totals['survived']} survived "
           f"({totals['invalid']} more did not compile, and {totals['no effect']} compiled to the same programs)")
-    return 1 if totals["survived"] or totals["killed"] + totals["equivalent"] == 0 else 0
+    return 1 if totals["survived"] or totals["killed"] == 0 else 0
 
 
 if __name__ == "__main__":
