@@ -11,10 +11,8 @@
 
 #include "common/subprocess.h"
 #include "locking.h"
-#include "redlock_admin.h"
 #include "servers.h"
 #include "support.h"
-#include "testkit/uris.h"
 
 #define START(...)                                                                                 \
     subprocess_start(&bench,                                                                       \
@@ -260,8 +258,8 @@ START_TEST(test_own_servers_keep_their_data)
 {
     servers_start(3);
     (void)servers_command(0, "SET", "cached", "value", NULL);
-    START(THREE_NODES, "--json", "--workers=2", "cycle", "event-loop", "fenced", "minority-down",
-          "cluster", "fleet");
+    START("--node", three_node_list(), "--json", "--workers=2", "cycle", "event-loop", "fenced",
+          "minority-down", "cluster", "fleet");
     finish_with(0);
 
     json_t *document = json_loads(bench.output, 0, NULL);
@@ -273,31 +271,12 @@ START_TEST(test_own_servers_keep_their_data)
                                  "fenced", &reason, "metrics", "ratio", &ratio),
                      0);
     ck_assert(complete && ratio > 0);
-    assert_contains(reason, "redlock init");
+    assert_contains(reason, "counters");
     assert_contains(bench.errors, "skipped cluster: it starts its own cluster");
     assert_contains(bench.errors, "skipped fleet: ");
     json_decref(document);
     ck_assert_str_eq(servers_command(0, "GET", "cached", NULL), "value");
     ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "1");
-}
-END_TEST
-
-START_TEST(test_initialized_servers_serve_plain_and_fenced_workloads)
-{
-    redlock_error error = {0};
-    redlock_options options = {0};
-    redlock_client *client;
-
-    servers_start(3);
-    options.max_ttl_ms = options.node_timeout_ms = options.connect_timeout_ms = 60000;
-    ck_assert_int_eq(uris_new_client(servers_uris(), 3, &options, &client, &error), REDLOCK_OK);
-    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
-                     REDLOCK_OK);
-    redlock_client_free(client);
-    START("--node", three_node_list(), "--max-ttl=1m", "single-node", "fenced");
-    finish_with(0);
-    assert_contains(bench.output, "\nsingle-node: ");
-    assert_contains(bench.output, "\nfenced: ");
 }
 END_TEST
 
@@ -362,7 +341,7 @@ START_TEST(test_check_does_not_pass_without_checking)
     assert_contains(bench.errors, "found no threshold");
     START(FIVE_NODES, "--check", "fenced");
     finish_with(69);
-    assert_contains(bench.errors, "cannot check fenced: fencing needs --max-ttl");
+    assert_contains(bench.errors, "cannot check fenced: it would leave");
 }
 END_TEST
 
@@ -442,7 +421,6 @@ int main(void)
                         SERVERS_VERSIONS);
     tcase_add_test(tcase, test_unusable_redsync_program_is_reported);
     tcase_add_test(tcase, test_own_servers_keep_their_data);
-    tcase_add_test(tcase, test_initialized_servers_serve_plain_and_fenced_workloads);
     tcase_add_test(tcase, test_baseline_prefers_a_native_release);
     tcase_add_test(tcase, test_check_fails_when_a_threshold_is_missed);
     tcase_add_test(tcase, test_interrupt_releases_locks_and_prints_finished_rounds);

@@ -146,7 +146,6 @@ static void prepare_trial(struct trial *trial)
     const struct subject *subject = trial->subject;
 
     trial->client_options = bench_client_options();
-    trial->client_options.max_ttl_ms = subject->strict ? trial->bench->options.max_ttl_ms : 0;
     trial->lock_options = (redlock_lock_options){0};
     trial->lock_options.fence = subject->fenced;
     trial->lock_options.wait_ms = subject->contended ? BENCH_WAIT_MS : 0;

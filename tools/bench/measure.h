@@ -24,8 +24,7 @@ struct subject {
     bool separate_clients; /* give each thread its own client, as separate processes have */
     bool contended;        /* use one key for all threads, and hold it for 1 ms */
     bool new_keys;         /* use another key for each cycle, as uncontended redsync does */
-    bool strict;
-    bool fenced; /* needs strict */
+    bool fenced;           /* request a fencing token */
     enum fault fault;
 };
 

@@ -17,15 +17,23 @@ enum {
 };
 
 static const struct option long_options[] = {
-    {"node", required_argument, NULL, 'u'},     {"nodes", required_argument, NULL, 'n'},
-    {"workers", required_argument, NULL, 'w'},  {"waiters", required_argument, NULL, 'W'},
-    {"locks", required_argument, NULL, 'l'},    {"rounds", required_argument, NULL, 'r'},
-    {"duration", required_argument, NULL, 'd'}, {"ttl", required_argument, NULL, 't'},
-    {"max-ttl", required_argument, NULL, 'm'},  {"json", no_argument, NULL, 'j'},
-    {"check", no_argument, NULL, 'c'},          {"quiet", no_argument, NULL, 'q'},
-    {"version", no_argument, NULL, 'V'},        {"help", no_argument, NULL, 'h'},
-    {"rtt", required_argument, NULL, 'R'},      {"redsync", required_argument, NULL, 'g'},
-    {"shards", required_argument, NULL, 's'},   {0},
+    {"node", required_argument, NULL, 'u'},
+    {"nodes", required_argument, NULL, 'n'},
+    {"workers", required_argument, NULL, 'w'},
+    {"waiters", required_argument, NULL, 'W'},
+    {"locks", required_argument, NULL, 'l'},
+    {"rounds", required_argument, NULL, 'r'},
+    {"duration", required_argument, NULL, 'd'},
+    {"ttl", required_argument, NULL, 't'},
+    {"json", no_argument, NULL, 'j'},
+    {"check", no_argument, NULL, 'c'},
+    {"quiet", no_argument, NULL, 'q'},
+    {"version", no_argument, NULL, 'V'},
+    {"help", no_argument, NULL, 'h'},
+    {"rtt", required_argument, NULL, 'R'},
+    {"redsync", required_argument, NULL, 'g'},
+    {"shards", required_argument, NULL, 's'},
+    {0},
 };
 
 static void print_help(void)
@@ -46,7 +54,6 @@ static void print_help(void)
         "  --waiters N      clients in waiters, and keys in busy-keys (default: 1000)\n"
         "  --locks N        locks held by the renewal workload (default: 10000)\n"
         "  --ttl TIME       TTL of every lock (default: 10s)\n"
-        "  --max-ttl TIME   maximum TTL of your strict clients, for fenced with --node\n"
         "  --duration TIME  length of one measurement (default: 1s)\n"
         "  --rounds N       rounds per workload (default: 5)\n"
         "  --json           print the results and all samples as JSON\n"
@@ -148,8 +155,6 @@ static int apply_option(struct options *options, int option, const char *word)
         return parse_time("--ttl", MAX_DURATION_MINUTES, &options->ttl_ms);
     case 'R':
         return parse_time("--rtt", 1, &options->rtt_ms);
-    case 'm':
-        return parse_time("--max-ttl", REDLOCK_MAX_TTL_MS / 60000, &options->max_ttl_ms);
     case 'g':
         options->redsync = optarg;
         return OPTIONS_CONTINUE;
@@ -201,8 +206,6 @@ int options_parse(int argc, char **argv, struct options *options)
             "--nodes starts servers and --node uses yours, so give only one of them");
     if (options->nodes == 0)
         options->nodes = options->uri_count != 0 ? options->uri_count : DEFAULT_NODES;
-    if (options->max_ttl_ms == 0 && options->uri_count == 0)
-        options->max_ttl_ms = options->ttl_ms;
     if (options->selected == 0)
         options->selected = options->redsync != NULL ? ~0u : ~redsync_workloads();
     if (status == OPTIONS_CONTINUE && options->redsync == NULL &&

@@ -27,7 +27,6 @@ struct options {
     unsigned nodes, shards, workers, waiters, locks, rounds;
     int64_t duration_ms, ttl_ms;
     int64_t rtt_ms;      /* delay that a proxy adds to each round trip, or 0 for no proxy */
-    int64_t max_ttl_ms;  /* for strict mode; 0 if it is unknown for the user's servers */
     unsigned selected;   /* bit i selects workloads[i] */
     const char *redsync; /* the program that runs redsync, or NULL */
     bool json, check, quiet;

@@ -33,13 +33,8 @@ static int wait_for_turn(struct waiter *waiter, redlock_lock **lock, redlock_err
     const struct trial *trial = waiter->trial;
     int64_t ttl_ms = trial->bench->options.ttl_ms + trial->crowd->hold_ms;
     int64_t start_ns = clock_now_ns(), wait_ns;
-    int rc;
+    int rc = redlock_acquire(waiter->client, trial->key, ttl_ms, &trial->lock_options, lock, error);
 
-    if (trial->crowd->permits != 0)
-        rc = redlock_acquire_permit(waiter->client, trial->key, trial->crowd->permits, ttl_ms,
-                                    &trial->lock_options, lock, error);
-    else
-        rc = redlock_acquire(waiter->client, trial->key, ttl_ms, &trial->lock_options, lock, error);
     wait_ns = clock_now_ns() - start_ns;
     if (wait_ns > waiter->longest_wait_ns)
         waiter->longest_wait_ns = wait_ns;
@@ -148,6 +143,7 @@ struct crowd_measurement measure_crowd(struct bench *bench, const struct crowd *
         trial->lock_options = (redlock_lock_options){0};
         trial->lock_options.wait_ms = REDLOCK_WAIT_FOREVER;
         trial->lock_options.cancel = cancel;
+        trial->lock_options.permits = trial->crowd->permits;
         measurement = run_trial(trial);
     } else {
         (void)bench_fail(bench, "out of memory");

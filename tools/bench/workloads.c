@@ -9,7 +9,6 @@
 #include "bench/results.h"
 #include "bench/waiting.h"
 #include "common/clock.h"
-#include "redlock_admin.h"
 
 enum {
     HELD_TTLS = 3,
@@ -113,31 +112,19 @@ static void run_event_loop(struct bench *bench)
     record_throughput(bench, measure_pair(bench, library, baseline), 0.45);
 }
 
+/* On several nodes, a fenced cycle has three round trips instead of two, and runs a script in each.
+ */
 static void run_fenced(struct bench *bench)
 {
-    struct subject fenced = {.strict = true, .fenced = true}, plain = {.strict = true};
+    struct pair pair = measure_pair(bench, (struct subject){.fenced = true}, (struct subject){0});
 
-    record_latency(bench, measure_pair(bench, fenced, plain), 1.5);
+    record_latency(bench, pair, 2.3);
 }
 
-/* Initialize the temporary servers, but never the user's own. */
-static const char *prepare_fenced(struct bench *bench)
+/* Fencing counters never expire, and the benchmark must leave the user's servers as they were. */
+static const char *require_own_servers(struct bench *bench)
 {
-    redlock_options options = bench_client_options();
-    redlock_error error = {0};
-
-    options.max_ttl_ms = bench->options.max_ttl_ms;
-    if (options.max_ttl_ms == 0)
-        return "fencing needs --max-ttl, and nodes that 'redlock init' has initialized";
-    if (bench->options.uri_count != 0)
-        return NULL;
-
-    redlock_client *client = bench_new_client(bench, bench->db, &options);
-
-    if (redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error) != REDLOCK_OK)
-        (void)bench_fail(bench, "%s", error.message);
-    redlock_client_free(client);
-    return NULL;
+    return bench->options.uri_count != 0 ? "it would leave fencing counters on your servers" : NULL;
 }
 
 /* A lone thread never waits for a handover, so its throughput is the upper bound. */
@@ -460,7 +447,7 @@ const struct workload workloads[] = {
     {"event-loop", "the asynchronous API, against pipelined raw sockets",
      .run_round = run_event_loop},
     {"fenced", "locks with fencing tokens, against locks without", .run_round = run_fenced,
-     .prepare = prepare_fenced},
+     .prepare = require_own_servers},
     {"one-key-threads", "threads that compete for a key, against one thread",
      .run_round = run_one_key_threads},
     {"one-key-clients", "clients that compete for a key, against one client",
