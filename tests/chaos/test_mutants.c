@@ -1,7 +1,9 @@
 /*
  * Checks that each mutant has its defect and that libredlock does not. Every test runs twice:
- * with libredlock (_i == 0) and with the mutant (_i == 1).
+ * with libredlock (_i == 0) and with the mutant (_i == 1). The mutant unchecked-fence-commit needs
+ * a race, so the scenarios commit-race and unchecked-fence-commit are its two tests.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -14,9 +16,8 @@
 #include "worker_fixture.h"
 
 #define NO_QUORUM "{'rc': 'no_quorum'}"
+#define COUNTER "libredlock:token:{000627}" /* of the key "k" */
 #define MISCONFIGURED "{'rc': 'misconfigured'}"
-
-extern const char redlock__fence_commit_script[];
 
 static struct worker *start_client(bool broken, const char *mutant, json_t *spec)
 {
@@ -52,49 +53,30 @@ START_TEST(ignore_eviction_accepts_an_evicting_node)
 }
 END_TEST
 
-/* Acquire and release a lock on servers 1 and 2, of which server 2 has the higher counter. */
-static void acquire_with_skewed_counters(bool broken, const char *mutant)
+/* Set a server's counter to about a day ahead of the clock, and return its value. */
+static int64_t advance_counter(int server)
 {
-    struct worker *worker;
+    int64_t counter = (clock_read_ns(CLOCK_REALTIME) / CLOCK_NS_PER_S + 86400) * 1000000;
+    char text[24];
 
-    fixture_open(3);
-    fixture_enable_fencing();
-    (void)servers_command(2, "ZADD", "libredlock:fence:{k}", "4000000000000010", "n", NULL);
-    worker = start_client(broken, mutant, create_spec_without_node(0));
-    fixture_call(worker, ACQUIRE, "{'fence': 4000000000000011}");
-    fixture_call(worker, RELEASE, OK);
+    (void)snprintf(text, sizeof text, "%" PRId64, counter);
+    (void)servers_command(server, "SET", COUNTER, text, NULL);
+    return counter;
 }
 
 START_TEST(skip_fence_commit_lets_tokens_decrease)
 {
-    const json_t *reply;
+    struct worker *worker;
+    int64_t token;
 
-    acquire_with_skewed_counters(_i, "skip-fence-commit");
-    reply = fixture_call(fixture_start(create_spec_without_node(2)), ACQUIRE, OK);
-    ck_assert_int_eq(get_integer(reply, "fence") <= 4000000000000011, _i);
-}
-END_TEST
-
-/* Return true if server 1 has run the script. Server 0 computes the hash. */
-static bool has_run_script(const char *script)
-{
-    char hash[64];
-
-    (void)snprintf(hash, sizeof hash, "%s", servers_command(0, "SCRIPT", "LOAD", script, NULL));
-    return servers_command(1, "SCRIPT", "EXISTS", hash, NULL)[0] == '1';
-}
-
-START_TEST(unchecked_fence_commit_sends_a_patched_script)
-{
-    char patched[2048], *rejection;
-
-    (void)snprintf(patched, sizeof patched, "%s", redlock__fence_commit_script);
-    rejection = strstr(patched, "return -1");
-    ck_assert_ptr_nonnull(rejection);
-    rejection[strlen("return ")] = ' ';
-    acquire_with_skewed_counters(_i, "unchecked-fence-commit");
-    ck_assert_int_eq(has_run_script(patched), _i);
-    ck_assert_int_eq(has_run_script(redlock__fence_commit_script), !_i);
+    fixture_open(3);
+    fixture_enable_fencing();
+    token = advance_counter(2) + 1;
+    worker = start_client(_i, "skip-fence-commit", create_spec_without_node(0));
+    ck_assert_int_eq(get_integer(fixture_call(worker, ACQUIRE, OK), "fence"), token);
+    fixture_call(worker, RELEASE, OK);
+    worker = fixture_start(create_spec_without_node(2));
+    ck_assert_int_eq(get_integer(fixture_call(worker, ACQUIRE, OK), "fence") <= token, _i);
 }
 END_TEST
 
@@ -203,7 +185,6 @@ static Suite *create_suite(void)
     tcase_add_loop_test(tcase, minority_quorum_acquires_with_one_of_two_nodes, 0, 2);
     tcase_add_loop_test(tcase, ignore_eviction_accepts_an_evicting_node, 0, 2);
     tcase_add_loop_test(tcase, skip_fence_commit_lets_tokens_decrease, 0, 2);
-    tcase_add_loop_test(tcase, unchecked_fence_commit_sends_a_patched_script, 0, 2);
     tcase_add_loop_test(tcase, ignore_suspend_keeps_an_expired_lock, 0, 2);
     tcase_add_loop_test(tcase, count_duplicates_accepts_two_addresses_of_a_server, 0, 2);
     tcase_add_loop_test(tcase, no_connection_reset_closes_gracefully, 0, 2);

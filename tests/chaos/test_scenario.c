@@ -45,7 +45,7 @@ static const struct {
     {SETTINGS("'lock': {'ttl': 'ttl'}"), "lock.ttl: "},
     {SETTINGS("'lock': {'max_ttl': '1s'}"), "lock.max_ttl: "},
     {SETTINGS("'lock': {'mode': 'safe'}"), "lock.mode: unknown value"},
-    {SETTINGS("'lock': {'fencing': true}"), "lock.fencing: "},
+    {SETTINGS("'lock': {'fencing': 1}"), "lock.fencing: "},
     {SETTINGS("'lock': {'mutant': 'x'}"), "lock.mutant: "},
     {SETTINGS("'lock': {'wait_replicas': 1}"), "lock.wait_replicas: "},
     {SETTINGS("'topology': {'nodes': 32}"), "topology.nodes: "},

@@ -7,9 +7,7 @@
 #include <unistd.h>
 
 #include "chaos/history/history.h"
-#include "redlock_admin.h"
 #include "support.h"
-#include "testkit/uris.h"
 
 /* These times are long enough for a busy machine. */
 enum {
@@ -67,18 +65,7 @@ void fixture_close(void)
 
 void fixture_enable_fencing(void)
 {
-    redlock_error error = {0};
-    redlock_options options = {0};
-    redlock_client *client;
-
-    options.max_ttl_ms = TTL_MS;
-    options.node_timeout_ms = NODE_TIMEOUT_MS;
-    ck_assert_int_eq(
-        uris_new_client(servers_uris(), (size_t)fixture.server_count, &options, &client, &error),
-        REDLOCK_OK);
-    ck_assert_int_eq(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL),
-                     REDLOCK_OK);
-    redlock_client_free(client);
+    servers_skip_quarantine(fixture.server_count);
     fixture.fencing = true;
 }
 

@@ -23,7 +23,7 @@ int fixture_main(int argc, char **argv, Suite *(*create_suite)(void));
 void fixture_open(int server_count);
 void fixture_close(void);
 
-/* Initialize the servers. Later specs use strict mode and fencing. */
+/* Skip the servers' quarantine. Later specs use strict mode and fencing. */
 void fixture_enable_fencing(void);
 
 /* Return a new spec with the given fields. The default is a scripted worker for all servers. */

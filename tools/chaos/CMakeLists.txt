@@ -115,8 +115,8 @@ set_target_properties(redlock_chaos_mutant PROPERTIES OUTPUT_NAME redlock-chaos-
 target_include_directories(redlock_chaos_mutant PRIVATE ${PROJECT_SOURCE_DIR}/src)
 target_link_libraries(redlock_chaos_mutant PRIVATE chaos)
 foreach(function
-    redlock__membership_update redlock__server_info_update redlock__fence_choose redlock__encode
-    redlock__clock_ns setsockopt connect)
+    redlock__monitor_init redlock__membership_find_duplicates redlock__server_info_update
+    redlock__lease_handle_vote redlock__clock_ns setsockopt connect)
     target_link_options(redlock_chaos_mutant PRIVATE "LINKER:--wrap=${function}")
 endforeach()
 add_dependencies(redlock_chaos redlock_chaos_mutant)

@@ -94,6 +94,7 @@ static const char *get_result_name(int rc)
     }
 }
 
+/* Convert the result of a call. `nodes` is NULL if the call gives no results per node. */
 static struct call_result convert_result(const struct library_lock *lock, int rc,
                                          const redlock_node_result *nodes)
 {
@@ -101,7 +102,7 @@ static struct call_result convert_result(const struct library_lock *lock, int rc
 
     if (rc <= REDLOCK_ERR_ARGUMENT)
         (void)snprintf(result.text, sizeof result.text, "%s", redlock_strerror(rc));
-    for (size_t i = 0; i < get_client(lock)->node_count; i++) {
+    for (size_t i = 0; nodes != NULL && i < get_client(lock)->node_count; i++) {
         (void)json_array_append_new(
             result.nodes, json_pack("{s:i, s:s, s:s}", "node", (int)i + 1, "vote",
                                     redlock_vote_name(nodes[i].vote), "text", nodes[i].text));
@@ -168,7 +169,8 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
     struct library_client *client = (struct library_client *)base;
     struct library_lock *lock = calloc(1, sizeof *lock);
     redlock_error error = {0};
-    redlock_lock_options options = {0};
+    redlock_node_result nodes[REDLOCK_MAX_NODES] = {0};
+    redlock_lock_options options = {.node_results = nodes, .node_count = REDLOCK_MAX_NODES};
     int64_t earlier_attempts = count_attempts(client);
     char value[REDLOCK_OWNER_LEN];
     struct call_result result;
@@ -193,14 +195,13 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
                          &error);
     set_waiting(client, NULL);
 
-    result = convert_result(lock, rc == REDLOCK_TIMED_OUT ? error.cause : rc, error.nodes);
+    result = convert_result(lock, rc == REDLOCK_TIMED_OUT ? error.cause : rc, nodes);
     result.attempts = count_attempts(client) - earlier_attempts;
     if (rc != REDLOCK_OK) {
         free_lock(lock);
         return result;
     }
-    if (request->fence)
-        lock->base.fence = redlock_fencing_token(lock->redlock);
+    lock->base.fence = redlock_fencing_token(lock->redlock);
     if (redlock_owner(lock->redlock, value, sizeof value) == REDLOCK_OK)
         (void)snprintf(lock->base.owner, sizeof lock->base.owner, "%.*s", CLIENT_OWNER_LENGTH,
                        value);
@@ -211,17 +212,17 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
 static struct call_result extend_lock(struct client_lock *base, int64_t ttl_ms)
 {
     struct library_lock *lock = (struct library_lock *)base;
-    redlock_error error = {0};
+    redlock_node_result nodes[REDLOCK_MAX_NODES] = {0};
+    int rc = redlock_extend(lock->redlock, ttl_ms, NULL);
 
-    return convert_result(lock, redlock_extend(lock->redlock, ttl_ms, &error), error.nodes);
+    (void)redlock_node_results(lock->redlock, nodes, REDLOCK_MAX_NODES);
+    return convert_result(lock, rc, nodes);
 }
 
 static struct call_result release_lock(struct client_lock *base)
 {
     struct library_lock *lock = (struct library_lock *)base;
-    redlock_error error = {0};
-    struct call_result result =
-        convert_result(lock, redlock_release(lock->redlock, &error), error.nodes);
+    struct call_result result = convert_result(lock, redlock_release(lock->redlock, NULL), NULL);
 
     /* The history must list every event of a lock before the result of its release. */
     while (sem_wait(&lock->closed) != 0 && errno == EINTR)
@@ -299,7 +300,8 @@ struct client *libredlock_client_new(const struct worker_spec *spec, client_even
     redlock_options options = {0};
 
     options.max_ttl_ms = spec->max_ttl_ms;
-    options.drift_ppm = (uint32_t)spec->drift_ppm;
+    options.drift_ppm = spec->drift_ppm != 0 ? (int32_t)spec->drift_ppm : -1;
+    options.max_clock_skew_ms = spec->ignore_clock_skew ? -1 : 0;
     options.node_timeout_ms = spec->node_timeout_ms;
     options.replicas = (uint32_t)spec->replicas;
     options.client_name = spec->worker;

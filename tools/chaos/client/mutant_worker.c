@@ -3,7 +3,7 @@
  * internal functions with the linker's --wrap option, so the library itself has no such switches.
  */
 #include <stdio.h>
-#include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sysexits.h>
 #include <time.h>
@@ -14,10 +14,11 @@
 #include "chaos/client/mutants.h"
 #include "chaos/workload/worker.h"
 #include "common/clock.h"
+#include "lock/lease.h"
 #include "membership/member.h"
+#include "membership/monitor.h"
 #include "os/system.h"
 #include "proto/command.h"
-#include "proto/fence.h"
 #include "proto/server_info.h"
 
 static enum mutant mutant;
@@ -28,12 +29,21 @@ static enum mutant mutant;
     type __wrap_##name arguments;                                                                  \
     type __wrap_##name arguments
 
-WRAPPED(void, redlock__membership_update,
-        (struct redlock__membership * membership, struct redlock__member *members, uint32_t ready))
+WRAPPED(bool, redlock__monitor_init,
+        (struct redlock__monitor * monitor, const struct redlock__membership *settings))
 {
-    __real_redlock__membership_update(membership, members, ready);
+    struct redlock__membership changed = *settings;
+
     if (mutant == MUTANT_MINORITY_QUORUM)
-        membership->quorum = membership->node_count > 1 ? membership->node_count / 2 : 1;
+        changed.quorum = MAX(changed.node_count / 2, 1);
+    return __real_redlock__monitor_init(monitor, &changed);
+}
+
+WRAPPED(void, redlock__membership_find_duplicates,
+        (const struct redlock__membership *membership, struct redlock__member *members,
+         uint32_t ready))
+{
+    __real_redlock__membership_find_duplicates(membership, members, ready);
     for (uint32_t i = 0; i < membership->node_count && mutant == MUTANT_COUNT_DUPLICATES; i++)
         members[i].duplicate_of = NULL;
 }
@@ -47,35 +57,26 @@ WRAPPED(void, redlock__server_info_update,
         info->eviction_policy[0] = '\0';
 }
 
-WRAPPED(int64_t, redlock__fence_choose,
-        (const int64_t *tokens, uint32_t granted, uint32_t *committed))
+/* Pretend that all grants have proposed the highest token, so that none seems to need a commit. */
+static void level_proposals(struct redlock__lease *lease, struct redlock__proposal *latest)
 {
-    int64_t token = __real_redlock__fence_choose(tokens, granted, committed);
-
-    if (mutant == MUTANT_SKIP_FENCE_COMMIT)
-        *committed = granted;
-    return token;
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        latest->token = MAX(latest->token, lease->nodes[i].proposal.token);
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        if (lease->nodes[i].proposal.token != 0)
+            lease->nodes[i].proposal.token = latest->token;
 }
 
-/* Patch the Lua script inside an encoded request. */
-static void remove_counter_check(struct redlock__bytes *bytes)
+WRAPPED(void, redlock__lease_handle_vote,
+        (struct redlock__lease * lease, const struct redlock__lease_vote *vote, int64_t now_ns))
 {
-    static const char original[] = "then return -1 end", patched[] = "then return  1 end";
-    char *at = memmem(bytes->data, bytes->len, original, sizeof original - 1);
+    struct redlock__lease_vote changed = *vote;
 
-    _Static_assert(sizeof original == sizeof patched, "the request already contains the length");
-    if (at != NULL)
-        memcpy(at, patched, sizeof patched - 1);
-}
-
-WRAPPED(struct redlock__bytes *, redlock__encode,
-        (struct redlock__bytes * bytes, enum redlock__command command,
-         const struct redlock__args *args))
-{
-    (void)__real_redlock__encode(bytes, command, args);
-    if (mutant == MUTANT_UNCHECKED_FENCE_COMMIT && command == REDLOCK__CMD_FENCE_COMMIT)
-        remove_counter_check(bytes);
-    return bytes;
+    if (mutant == MUTANT_SKIP_FENCE_COMMIT && vote->proposal.token != 0)
+        level_proposals(lease, &changed.proposal);
+    if (mutant == MUTANT_UNCHECKED_FENCE_COMMIT)
+        changed.proposal.previous = 0;
+    __real_redlock__lease_handle_vote(lease, &changed, now_ns);
 }
 
 /* Ignore the options that discard unsent data when a connection closes or its process dies. */

@@ -10,7 +10,7 @@ enum mutant {
     MUTANT_MINORITY_QUORUM,        /* Needs one vote fewer than a majority. */
     MUTANT_IGNORE_EVICTION,        /* Accepts nodes that may evict locks. */
     MUTANT_SKIP_FENCE_COMMIT,      /* Does not commit its fencing token to a quorum. */
-    MUTANT_UNCHECKED_FENCE_COMMIT, /* Commits a token even if the node's counter is higher. */
+    MUTANT_UNCHECKED_FENCE_COMMIT, /* Counts a commit on a node that had reached the token. */
     MUTANT_IGNORE_SUSPEND,         /* Uses a clock that stops while the machine is suspended. */
     MUTANT_COUNT_DUPLICATES,       /* Counts two addresses of one server as two nodes. */
     MUTANT_NO_CONNECTION_RESET,    /* Lets an abandoned connection deliver its requests. */

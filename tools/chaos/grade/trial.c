@@ -178,7 +178,7 @@ static bool reset_nodes(struct candidate *candidate)
         if (db_execute(candidate->db, node, "FLUSHALL") != 0)
             return false;
     }
-    return !candidate->strict || run_initialize_nodes(candidate->db, TRIAL_NODES, MAX_TTL_MS);
+    return !candidate->strict || run_skip_quarantine(candidate->db, TRIAL_NODES);
 }
 
 void trial_start(struct trial *trial, struct candidate *candidate, const json_t *rule,

@@ -63,6 +63,7 @@ static json_t *make_spec(struct run *run, const char *role, unsigned g)
     (void)json_object_set_new(spec, "ttl_ms", json_integer(group->ttl_ms));
     (void)json_object_set_new(spec, "max_ttl_ms", json_integer(scenario->max_ttl_ms));
     (void)json_object_set_new(spec, "node_timeout_ms", json_integer(scenario->node_timeout_ms));
+    (void)json_object_set_new(spec, "ignore_clock_skew", json_boolean(scenario->ignore_clock_skew));
     (void)json_object_set_new(spec, "drift_ppm", json_integer(scenario->drift_ppm));
     (void)json_object_set_new(spec, "replicas", json_integer(scenario->wait_replicas));
     (void)json_object_set_new(spec, "max_fds", json_integer(group->max_fds));

@@ -13,7 +13,7 @@
 #include "chaos/run/internal.h"
 #include "chaos/workload/worker.h"
 #include "common/rng.h"
-#include "redlock_admin.h"
+#include "redlock.h"
 #include "testkit/uris.h"
 
 enum {
@@ -42,18 +42,15 @@ static int connect_client(const struct db *db, unsigned nodes, int64_t max_ttl_m
     return uris_new_client(uris, nodes, &options, client, error);
 }
 
-bool run_initialize_nodes(const struct db *db, unsigned nodes, int64_t max_ttl_ms)
+bool run_skip_quarantine(struct db *db, unsigned nodes)
 {
-    redlock_error error = {0};
-    redlock_client *client = NULL;
-    int rc = connect_client(db, nodes, max_ttl_ms, &client, &error);
-
-    if (rc == REDLOCK_OK)
-        rc = redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, &error);
-    redlock_client_free(client);
-    if (rc != REDLOCK_OK)
-        warnx("cannot initialize the nodes: %s", error.message);
-    return rc == REDLOCK_OK;
+    for (unsigned node = 1; node <= nodes; node++) {
+        if (db_skip_quarantine(db, node) != 0) {
+            warnx("%s", db_error(db));
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Wait until a quorum can vote. Nodes that no strict client has used are quarantined first. */
@@ -120,8 +117,7 @@ static bool prepare_servers(struct run *run)
         return false;
     }
     if (db_kind(run->db) != DB_EXTERNAL)
-        return !scenario->strict ||
-               run_initialize_nodes(run->db, scenario->nodes, scenario->max_ttl_ms);
+        return !scenario->strict || run_skip_quarantine(run->db, scenario->nodes);
     choose_key_prefix(run);
     return run->options->client != NULL || check_external_nodes(run);
 }

@@ -29,8 +29,8 @@ struct run_options {
  * EX_UNAVAILABLE or EX_SOFTWARE. An interruption is such a failure, but prints nothing. */
 int run_scenario(const struct scenario *scenario, const struct run_options *options);
 
-/* Do the equivalent of `redlock init` on fresh nodes. Returns false after printing an error. */
-bool run_initialize_nodes(const struct db *db, unsigned nodes, int64_t max_ttl_ms);
+/* Let strict clients use fresh nodes at once. Returns false after printing an error. */
+bool run_skip_quarantine(struct db *db, unsigned nodes);
 
 /* Return "process", "docker" or "external". */
 const char *runtime_name(enum db_kind kind);

@@ -197,18 +197,15 @@ static void read_mode(struct parser *parser, const struct section *section)
 {
     struct scenario *scenario = parser->scenario;
     const struct scenario_overrides *overrides = &parser->overrides;
-    bool fencing = section_bool(section, "fencing", true);
 
     scenario->strict = section_choice(section, "mode", "standard strict") == 1;
-    if (json_is_true(section_get(section, "fencing")) &&
-        (!scenario->strict || scenario->wait_replicas > 0))
-        section_fail(section, "fencing", "fencing needs \"mode\": \"strict\" and no wait_replicas");
     if (overrides->mode != MODE_DEFAULT || overrides->external_client ||
         overrides->external_servers)
         scenario->strict = overrides->mode == MODE_STRICT;
-    /* Fencing updates a key that all clients share, so it stays off on the user's servers. */
-    scenario->fencing =
-        fencing && scenario->strict && scenario->wait_replicas == 0 && !overrides->external_servers;
+    /* Fencing leaves counters behind, so it stays off on the user's servers. */
+    scenario->fencing = section_bool(section, "fencing", scenario->strict) &&
+                        !overrides->external_client && !overrides->external_servers;
+    scenario->ignore_clock_skew = section_bool(section, "ignore_clock_skew", false);
 }
 
 static int64_t override_ms(int64_t file_ms, int64_t option_ms)
@@ -223,7 +220,8 @@ static void read_lock(struct parser *parser, const struct section *root)
     struct section section = section_child(root, "lock");
     int64_t max_ttl_ms;
 
-    section_allow(&section, "mode ttl max_ttl node_timeout fencing wait_replicas drift_ppm mutant");
+    section_allow(&section, "mode ttl max_ttl node_timeout fencing ignore_clock_skew "
+                            "wait_replicas drift_ppm mutant");
     scenario->wait_replicas = section_count(&section, "wait_replicas", 0, scenario->replicas, 0);
     scenario->drift_ppm = section_count(&section, "drift_ppm", 0, 100000, 10000);
     read_mode(parser, &section);

@@ -105,7 +105,7 @@ struct scenario {
     unsigned nodes, replicas, sentinels; /* The servers are numbered in this order. */
     enum persistence persistence;
 
-    bool strict, fencing;
+    bool strict, fencing, ignore_clock_skew;
     int64_t ttl_ms, max_ttl_ms, quarantine_ms, node_timeout_ms;
     unsigned wait_replicas, drift_ppm;
     const char *mutant;

@@ -91,6 +91,7 @@ const char *spec_parse(json_t *json, struct worker_spec *spec)
         .key_prefix = get_string(json, "key_prefix", ""),
         .seed = (uint64_t)spec_get_integer(json, "seed", 0),
         .fence = !json_is_false(json_object_get(json, "fence")),
+        .ignore_clock_skew = json_is_true(json_object_get(json, "ignore_clock_skew")),
         .mutant = get_string(json, "mutant", NULL),
         .drift_ppm = spec_get_integer(json, "drift_ppm", 10000),
         .replicas = spec_get_integer(json, "replicas", 0),

@@ -39,7 +39,7 @@ struct worker_spec {
     int64_t hold_ms[2];  /* minimum and maximum */
     int64_t interval_ms; /* mean time between the starts of two acquires */
     uint64_t seed;
-    bool fence;
+    bool fence, ignore_clock_skew;
 
     /* The client. */
     struct spec_list client; /* the command line of an adapter, or empty for libredlock */
