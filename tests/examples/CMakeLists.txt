@@ -8,7 +8,7 @@ Libs: $<TARGET_FILE:redlock> -Wl,-rpath,$<TARGET_FILE_DIR:redlock>
 ")
 file(GENERATE OUTPUT redlock INPUT ${PROJECT_SOURCE_DIR}/tests/cli/shim/redlock.in)
 
-foreach(name cpp integration leader python rwlock seat_hold shard_service tutorial)
+foreach(name cpp fencing integration leader python rwlock seat_hold shard_service tutorial)
     add_test(NAME examples.${name} COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/check_${name}.py)
     set_tests_properties(examples.${name} PROPERTIES LABELS examples TIMEOUT 300 SKIP_RETURN_CODE 77
         ENVIRONMENT "LD_LIBRARY_PATH=$<TARGET_FILE_DIR:redlock>")
