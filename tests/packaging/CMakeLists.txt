@@ -1,6 +1,9 @@
 # These tests make their own builds, so they run one at a time.
 add_test(NAME packaging.manuals COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_manuals.sh)
 add_test(NAME packaging.debian COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_debian.sh)
+if(BUILD_SHARED_LIBS)
+    add_test(NAME packaging.abi COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_abi.py)
+endif()
 if(TARGET redlock_cli_static)
     add_test(NAME packaging.static COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_static.sh)
 endif()

@@ -10,7 +10,7 @@ Install missing dependencies with the system's package manager.
   --for test    also the dependencies of tools/test.sh: Check, g++, binutils, openssl and Python
   --for ci      also those of tools/test.sh --ci: clang, clang-format, clang-tidy, cppcheck, shellcheck,
                 Chromium, Go, redis-py, twemproxy, HAProxy, SQLite, PostgreSQL and libuv
-  --for full    also those of tools/test.sh --full: Valgrind, Doxygen, cross compilers
+  --for full    also those of tools/test.sh --full: Valgrind, Doxygen, abidiff, cross compilers
                 and QEMU
   --for package the dependencies of tools/scripts/build-packages.sh
   --for image   only the dependencies of tools/scripts/build-image.sh
@@ -110,6 +110,7 @@ case $purpose in package | full)
 esac
 if [ "$purpose" = full ]; then
     want groff-base command -v groff
+    want abigail-tools command -v abidiff
     want musl-tools command -v musl-gcc
     want "gcc-i686-linux-gnu libc6-dev-i386-cross" has_libc i686-linux-gnu-gcc
     want "gcc-aarch64-linux-gnu libc6-dev-arm64-cross" has_libc aarch64-linux-gnu-gcc
