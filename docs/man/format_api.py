@@ -106,7 +106,7 @@ def format_members(members):
 def format_declaration(member):
     declaration = text(member, "definition")
     if member.get("kind") == "function":
-        declaration = re.sub("^static ", "", declaration) + text(member, "argsstring")
+        declaration += text(member, "argsstring")
     declaration = declaration.replace("* ", "*") + ";"
     if len(declaration) <= SYNOPSIS_WIDTH:
         return declaration

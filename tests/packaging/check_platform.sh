@@ -91,9 +91,8 @@ redlock release job "$ticket"
 expect_status 42 redlock run --ttl 1h job -- sh -c 'exit 42'
 expect_status 64 redlock run --no-such-option job -- true
 
-redlock init --max-ttl 1h --assume-no-locks
-first=$(redlock run --ttl 1h --max-ttl 1h --fence job -- printenv REDLOCK_FENCE)
+first=$(redlock run --ttl 1h --fence job -- printenv REDLOCK_FENCE)
 dev_nodes kill 3
-second=$(redlock run --ttl 1h --max-ttl 1h --fence job -- printenv REDLOCK_FENCE)
+second=$(redlock run --ttl 1h --fence job -- printenv REDLOCK_FENCE)
 ((first > 2 ** 32 && second > first)) || fail "the fencing tokens are $first and $second"
 echo "check_platform: $platform passed"

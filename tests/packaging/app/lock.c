@@ -8,7 +8,7 @@
 
 #define EXPECT(condition) expect(condition, #condition)
 
-static redlock_error error = {0};
+static redlock_error error;
 
 static void expect(int condition, const char *text)
 {
@@ -20,13 +20,11 @@ static void expect(int condition, const char *text)
 
 int main(void)
 {
-    redlock_options options = {0};
+    redlock_options options = {.node_timeout_ms = TIMEOUT_MS, .connect_timeout_ms = TIMEOUT_MS};
     redlock_client *client;
     redlock_lock *lock;
     redlock_lock *rival;
 
-    options.node_timeout_ms = TIMEOUT_MS;
-    options.connect_timeout_ms = TIMEOUT_MS;
     EXPECT(redlock_client_new(getenv("REDLOCK_NODES"), &options, &client, &error) == REDLOCK_OK);
 
     EXPECT(redlock_acquire(client, "c", TTL_MS, NULL, &lock, &error) == REDLOCK_OK);
