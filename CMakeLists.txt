@@ -228,11 +228,14 @@ if(REDLOCK_BUILD_TESTS)
     add_subdirectory(tests)
 endif()
 
-# ---- manuals and packages -------------------------------------------------
+# ---- manuals, guides and packages -----------------------------------------
 
 if(REDLOCK_BUILD_MANUALS)
     include(tools/cmake/Manuals.cmake)
 endif()
+include(tools/cmake/Guides.cmake)
 if(top_level AND CPACK_GENERATOR STREQUAL DEB)
     include(tools/cmake/DebianPackages.cmake)
+elseif(REDLOCK_INSTALL)
+    redlock_install_guides(${CMAKE_INSTALL_DOCDIR} documentation)
 endif()

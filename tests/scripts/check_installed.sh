@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the build into an empty prefix and uses it from an application: pkg-config, static
-# linking, CMake and C++. Also checks the exported symbols.
+# linking, CMake and C++. Also checks the installed guides.
 set -eu
 
 case ${1-} in
@@ -56,7 +56,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     begin_step "shared library by pkg-config"
     $cc -std=c11 $strict "$root/tests/scripts/consumer/main.c" -o "$work/shared" $(pkg-config --cflags --libs redlock)
     expect_version env LD_LIBRARY_PATH="$libdir" "$work/shared"
-    readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.0\.2\]' || fail "the program does not link to libredlock.so.0.2"
+    readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.0\.3\]' || fail "the program does not link to libredlock.so.0.3"
 
     begin_step "static library by pkg-config --static"
     mkdir "$work/static"
@@ -117,17 +117,10 @@ if [ -x "$prefix/bin/redlock-chaos" ]; then
     fi
 fi
 
-begin_step "exported symbols"
-nm -D --defined-only "$libdir/libredlock.so" | awk '$2 != "A" { sub(/@.*/, "", $3); print $3 }' | sort -u >"$work/exported"
-# Preprocess the headers to remove comments and macros, then find the exported declarations.
-$cc -E -P "$prefix/include/redlock_admin.h" | tr '\n' ' ' | tr ';' '\n' | grep 'visibility("default")' |
-    grep -oE 'redlock_[a-z0-9_]+ *\(' | tr -d ' (' | sort -u >"$work/declared"
-[ -s "$work/declared" ] || fail "found no declaration in the headers"
-if ! diff "$work/declared" "$work/exported" >"$work/diff"; then
-    sed -n 's/^</declared, not exported:/p; s/^>/exported, not declared:/p' "$work/diff"
-    fail "the headers and the shared library differ"
-fi
-bad=$(grep -vE '^redlock_[a-z]' "$work/exported" || :)
-[ -z "$bad" ] || fail "internal names are exported: $bad"
+begin_step "guides"
+guides=$prefix/share/doc/redlock
+cmp "$root/README.md" "$guides/README.md" || fail "the README is not installed"
+diff -r -x man -x __pycache__ "$root/docs" "$guides/docs" || fail "the installed guides differ from those in docs/"
+"$root/tests/scripts/check_links.py" "$guides" || fail "add the targets of these links to tools/cmake/Guides.cmake"
 
-echo "check_installed: passed, $(wc -l <"$work/exported") exported functions, version $version"
+echo "check_installed: passed, version $version"

@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Check the local links and anchors of all Markdown files, and references to them in the sources."""
+"""Check the local links and anchors of all Markdown files, and references to them in the sources.
+
+usage: check_links.py [DIRECTORY]
+"""
 
 import pathlib
 import re
 import sys
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(sys.argv[1]) if sys.argv[1:] else pathlib.Path(__file__).resolve().parents[2]
 FOLDERS = [".ci", ".github", "docs", "include", "src", "tests", "tools"]
 CODE_BLOCK = re.compile(r"^ *```.*?^ *```", re.M | re.S)
 LINK = re.compile(r'(?:\]\(|\b(?:src|href)="|^\[[^]]+\]: +)([^)"\s]+)', re.M)

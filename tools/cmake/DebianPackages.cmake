@@ -53,7 +53,7 @@ foreach(component runtime development cli harness)
     install(FILES ${PROJECT_BINARY_DIR}/doc/${component}/copyright DESTINATION ${doc_dir} COMPONENT ${component})
     install(FILES CHANGELOG.md RENAME changelog DESTINATION ${doc_dir} COMPONENT ${component})
     if(NOT component STREQUAL runtime) # The manual pages refer to the guides.
-        install(DIRECTORY docs DESTINATION ${doc_dir} COMPONENT ${component} PATTERN man EXCLUDE)
+        redlock_install_guides(${doc_dir} ${component})
     endif()
 endforeach()
 
