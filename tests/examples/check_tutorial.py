@@ -55,8 +55,7 @@ def test_worker(sandbox):
 
 def test_fenced(sandbox):
     """The first owner stalls until the test closes its input, so the order of events is fixed."""
-    sandbox.start_nodes(3)
-    run_documented("redlock init")
+    sandbox.start_nodes(1)
     first = sandbox.start("./fenced", "1")
     first_token = int(re.search(r"\d+", first.read_line())[0])
     second = sandbox.start("./fenced", "2")
@@ -83,7 +82,7 @@ require_ci_tier()
 check_example("first", test_first)
 check_example("first", test_cron)
 check_example("worker", test_worker,
-              Control("worker.c", "options.renew = 1;", "", "renews"),
+              Control("worker.c", ".renew = 1,", "", "renews"),
               Control("worker.c", "!redlock_is_held(lock)", "0", "stops"))
 require_library("sqlite3", "libsqlite3-dev")
 check_example("fenced", test_fenced,
