@@ -22,6 +22,13 @@ static void fill_random(void *context, void *buffer, size_t len)
     }
 }
 
+static int64_t read_wall_clock(void *context)
+{
+    const struct cluster *cluster = context;
+
+    return (SIM_START_WALL_NS + cluster->now_ns) / 1000 + cluster->clock_error_us;
+}
+
 /* Make `node` and its server a Sentinel service or a Redis Cluster. */
 static void set_topology(struct cluster *cluster, struct redlock__conn_config *node,
                          enum topology topology)
@@ -62,6 +69,7 @@ struct cluster *cluster_new(struct redlock__engine_config config, uint32_t serve
     set_topology(cluster, &nodes[0], topology);
     config.nodes = nodes;
     config.entropy = fill_random;
+    config.wall_clock_us = read_wall_clock;
     config.context = cluster;
     cluster->engine = redlock__engine_new(&config, cluster->now_ns);
     FUZZ_CHECK(cluster->engine != NULL);

@@ -36,6 +36,7 @@ struct cluster {
     uint32_t node_count;
     uint32_t faulty; /* mask of the nodes that have lost data or sent a corrupted reply */
     int64_t now_ns;
+    int64_t clock_error_us; /* of the client's wall clock */
     uint64_t random_state;
     struct sim_server servers[CLUSTER_NODES];
     struct corruption corruptions[SIM_COMMANDS];
@@ -48,8 +49,8 @@ struct cluster {
     uint32_t unreachable; /* mask of the hosts that refuse connections */
 };
 
-/* Create an engine and its servers, which have the native commands of sim_server_kind(). The nodes
- * and the entropy source of `config` are filled in. */
+/* Create an engine and its servers, which have the native commands of sim_server_kind(). The nodes,
+ * the clock and the entropy source of `config` are filled in. */
 struct cluster *cluster_new(struct redlock__engine_config config, uint32_t server_kind,
                             enum topology topology);
 

@@ -11,8 +11,8 @@
 
 #include "cluster.h"
 #include "fuzz.h"
+#include "proto/fence.h"
 #include "proto/scan.h"
-#include "redlock_admin.h"
 
 enum {
     TTL_MS = 1000,
@@ -26,11 +26,9 @@ struct input {
 };
 
 struct application {
-    bool strict;
     struct redlock__lease *lease;
     struct redlock__inspection *inspection, *listing;
     struct redlock__scan scan;
-    struct redlock__admin_call *admin_call;
 };
 
 bool fuzz_reached_goal;
@@ -78,13 +76,11 @@ static struct corruption take_corruption(struct input *input)
 static void start_acquire(struct cluster *cluster, struct application *app, uint8_t flags)
 {
     struct redlock__lease_config config = {.ttl_ms = TTL_MS,
-                                           .retry_base_ms = 10,
-                                           .retry_cap_ms = 150,
+                                           .poll_ms = 150,
                                            .wait_ms = (flags & 1) ? 3 * TTL_MS : 0,
                                            .renew = flags & 2,
                                            .min_hold_ms = (flags & 64) ? TTL_MS / 2 : 0,
-                                           .fence = (flags & 4) && app->strict &&
-                                                    cluster->node_count > 1};
+                                           .fence = flags & 4};
     bool leave_keys = flags & 8; /* The new lease then finds the lock busy. */
 
     if (app->lease != NULL)
@@ -99,19 +95,6 @@ static void start_inspection(struct cluster *cluster, struct application *app)
         redlock__engine_free_inspection(cluster->engine, app->inspection);
     FUZZ_CHECK(
         redlock__engine_inspect(cluster->engine, "key", 3, cluster->now_ns, &app->inspection) == 0);
-}
-
-static void start_admin_call(struct cluster *cluster, struct application *app, uint8_t flags)
-{
-    int rc;
-
-    if (!app->strict)
-        return;
-    if (app->admin_call != NULL)
-        redlock__engine_free_admin(cluster->engine, app->admin_call);
-    app->admin_call = redlock__engine_start_admin(
-        cluster->engine, flags & (REDLOCK_ASSUME_NO_LOCKS | REDLOCK_RECOVER_FENCING),
-        cluster->now_ns, &rc);
 }
 
 /* Run one step, which is a letter followed by its arguments. Unknown letters are ignored. */
@@ -138,9 +121,6 @@ static void run_step(struct cluster *cluster, struct application *app, struct in
         if (app->listing == NULL)
             (void)redlock__engine_scan(cluster->engine, "*", 1, &app->scan, cluster->now_ns,
                                        &app->listing);
-        break;
-    case 'm':
-        start_admin_call(cluster, app, take_byte(input));
         break;
     case 'c': {
         enum sim_command command = take_command(input);
@@ -178,6 +158,9 @@ static void run_step(struct cluster *cluster, struct application *app, struct in
     case 't':
         cluster->now_ns += take_byte(input) * INT64_C(10000000);
         break;
+    case 'w':
+        cluster->clock_error_us = (int8_t)take_byte(input) * INT64_C(10000000);
+        break;
     case '.':
         cluster_round_trip(cluster);
         break;
@@ -202,6 +185,8 @@ static void check_lease(struct cluster *cluster, const struct redlock__lease *le
     FUZZ_CHECK(lease->deadline_ns < cluster->now_ns + TTL_MS * INT64_C(1000000));
     if (redlock__lease_is_held(lease, cluster->now_ns)) {
         cluster_check_validity(cluster, lease);
+        FUZZ_CHECK((lease->fencing.token > 0) == lease->fencing.enabled);
+        FUZZ_CHECK(lease->fencing.token <= REDLOCK__FENCE_MAX);
         fuzz_reached_goal |= lease->fencing.enabled && cluster->faulty != 0;
     }
 }
@@ -241,8 +226,6 @@ static void check_outputs(struct cluster *cluster, const struct application *app
         check_inspection(cluster, app->inspection);
     if (app->listing != NULL)
         check_node_results(cluster, app->listing->nodes);
-    if (app->admin_call != NULL)
-        check_node_results(cluster, app->admin_call->results);
 }
 
 static void check_health(const struct cluster *cluster)
@@ -290,10 +273,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                             .replicas = replicated,
                                             .replica_timeout_ms = 100,
                                             .max_ttl_ms = strict ? TTL_MS : 0,
+                                            .max_clock_skew_ms = 300000,
                                             .drift_ppm = 10000};
     struct cluster *cluster =
         cluster_new(config, (flags >> 2) & 3, (enum topology)(~flags >> 4 & 3));
-    struct application app = {.strict = strict};
+    struct application app = {0};
 
     for (uint32_t i = 0; i < cluster->node_count; i++)
         cluster->servers[i].durable = flags & 64;

@@ -28,8 +28,7 @@ static void check_round_trip(const struct redlock__ticket *ticket,
 static void import_and_extend(const struct redlock__ticket *ticket, bool key_exists)
 {
     struct redlock__engine_config engine_config = {.node_count = CLUSTER_NODES};
-    struct redlock__lease_config config = {
-        .ttl_ms = ticket->ttl_ms, .retry_base_ms = 10, .retry_cap_ms = 150};
+    struct redlock__lease_config config = {.ttl_ms = ticket->ttl_ms, .poll_ms = 150};
     struct cluster *cluster = cluster_new(engine_config, 0, TOPOLOGY_STANDALONE);
     struct redlock__engine *engine = cluster->engine;
     struct redlock__lease *lease;
