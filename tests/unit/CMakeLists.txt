@@ -4,6 +4,8 @@ if(REDLOCK_SANITIZE OR REDLOCK_COVERAGE)
 endif()
 redlock_tests(unit TIMEOUT 600)
 
+# Run an engine against model servers.
+target_link_libraries(test_unit_monitor PRIVATE fuzz_cluster)
 # Inject allocation failures.
 target_link_options(test_unit_conn_failures PRIVATE
     "LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc")

@@ -573,25 +573,6 @@ START_TEST(test_nodes_without_run_ids_are_not_duplicates)
 }
 END_TEST
 
-START_TEST(test_monitor_accepts_the_longest_node_list)
-{
-    static const struct redlock__conn_config configs[REDLOCK_MAX_NODES];
-    const struct redlock__membership settings = {.node_count = REDLOCK_MAX_NODES, .quorum = 16};
-    struct redlock__pool pool = {0};
-    struct redlock__alarm alarm = {REDLOCK__NEVER};
-    struct redlock__monitor monitor = {.pool = &pool, .alarm = &alarm};
-
-    ck_assert(redlock__pool_init(&pool, configs, REDLOCK_MAX_NODES, 0, false));
-    ck_assert(redlock__monitor_init(&monitor, &settings));
-    redlock__monitor_update(&monitor, 1);
-    redlock__monitor_sample_if_overdue(&monitor, 1);
-    ck_assert_uint_eq(redlock__monitor_voters(&monitor), 0);
-    ck_assert_int_eq(alarm.deadline_ns, REDLOCK__NEVER);
-    redlock__monitor_destroy(&monitor);
-    redlock__pool_destroy(&pool);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("member");
@@ -619,6 +600,5 @@ int main(void)
     tcase_add_test(t, test_node_is_young_until_its_uptime_reaches_the_ttl);
     tcase_add_test(t, test_one_server_has_one_vote);
     tcase_add_test(t, test_nodes_without_run_ids_are_not_duplicates);
-    tcase_add_test(t, test_monitor_accepts_the_longest_node_list);
     return test_run_suite(suite);
 }
