@@ -112,13 +112,13 @@ static void run_event_loop(struct bench *bench)
     record_throughput(bench, measure_pair(bench, library, baseline), 0.45);
 }
 
-/* On several nodes, a fenced cycle has three round trips instead of two, and runs a script in each.
- */
+/* A fenced cycle has three round trips instead of two, for a ratio of about 1.55. A fourth would
+ * exceed the threshold. */
 static void run_fenced(struct bench *bench)
 {
     struct pair pair = measure_pair(bench, (struct subject){.fenced = true}, (struct subject){0});
 
-    record_latency(bench, pair, 2.3);
+    record_latency(bench, pair, 1.9);
 }
 
 /* Fencing counters never expire, and the benchmark must leave the user's servers as they were. */
