@@ -166,7 +166,7 @@ static void run_waiters(struct bench *bench)
         double max_commands, min_rate; /* The rate is relative to that of the first crowd. */
     } sizes[] = {{bench->options.workers, 32, 0},
                  {(bench->options.waiters + 9) / 10, 35, 0},
-                 {bench->options.waiters, 75, 0.5}};
+                 {bench->options.waiters, 60, 0.5}};
     double first_rate = 0;
 
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
