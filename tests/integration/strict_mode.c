@@ -43,25 +43,6 @@ redlock_client *new_strict_client(void)
     return strict_client_of(servers_uris(), N);
 }
 
-int initialize_nodes(redlock_client *client, unsigned flags, int64_t *wait_ms)
-{
-    memset(results, 0, sizeof results);
-    return redlock_initialize_nodes(client, flags, wait_ms, test_error());
-}
-
-void initialize_list(const char *const *uris, size_t n)
-{
-    redlock_client *client = strict_client_of(uris, n);
-
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
-    redlock_client_free(client);
-}
-
-void initialize_all(void)
-{
-    initialize_list(servers_uris(), N);
-}
-
 bool marker_is_current(int i)
 {
     char run_id[REDLOCK_RUN_ID_LEN];
@@ -224,6 +205,14 @@ void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms)
 void await_quarantine_start(const redlock_client *client, int i)
 {
     AWAIT(is_quarantined(client, i) && node_health(client, i).pending == 0);
+}
+
+void outlast_quarantines(const redlock_client *client)
+{
+    for (int i = 0; i < N; i++)
+        await_quarantine_start(client, i);
+    skip_time(QUARANTINE_MS);
+    AWAIT(all_can_vote(client));
 }
 
 void restore_margin(redlock_lock *lock)

@@ -32,15 +32,6 @@ redlock_client *strict_client_of(const char *const *uris, size_t n);
 /* Create a strict-mode client for all N servers. The caller frees it. */
 redlock_client *new_strict_client(void);
 
-/* Call redlock_initialize_nodes() and return its result. Fills `results`. */
-int initialize_nodes(redlock_client *client, unsigned flags, int64_t *wait_ms);
-
-/* Initialize `n` nodes immediately, using a temporary client. */
-void initialize_list(const char *const *uris, size_t n);
-
-/* Initialize all N servers immediately. */
-void initialize_all(void);
-
 /* Return whether the marker of server `i` contains the server's current run ID. */
 bool marker_is_current(int i);
 
@@ -56,7 +47,7 @@ bool is_quarantined(const redlock_client *client, int i);
 /* Return whether all N nodes are connected and can vote. */
 bool all_can_vote(const redlock_client *client);
 
-/* Assert that node `i` returned `vote` in the last call, with a message that contains `words`. */
+/* Assert that node `i` has `vote` in `results`, with a message that contains `words`. */
 void assert_node_result(int i, redlock_vote vote, const char *words);
 
 /* Acquire `key` without waiting and release it. Returns the first failure, or REDLOCK_OK. */
@@ -90,6 +81,8 @@ void skip_time_holding(redlock_client *client, redlock_lock *lock, int64_t ms);
 /* Wait until the client has read the marker that starts the quarantine of node `i`. Time that is
  * skipped before then may not count. */
 void await_quarantine_start(const redlock_client *client, int i);
+/* Wait until the client has quarantined all N nodes, and skip time until they can vote. */
+void outlast_quarantines(const redlock_client *client);
 /* Extend the lock until all N nodes are in its counted set. */
 void restore_margin(redlock_lock *lock);
 

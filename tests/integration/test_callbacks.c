@@ -651,12 +651,11 @@ static void remove_obstacle(void *context, const redlock_error *reason)
     redlock_inspection found;
 
     ck_assert_int_eq(reason->code, ++*calls == 1 ? REDLOCK_NO_QUORUM : REDLOCK_BUSY);
-    ck_assert_uint_eq(reason->node_count, N);
     if (*calls == 1) {
         long attempts = servers_count_all("set");
 
         for (int i = 0; i < N; i++)
-            refusals += reason->nodes[i].refusal == REDLOCK_REFUSAL_NO_REPLICAS;
+            refusals += results[i].refusal == REDLOCK_REFUSAL_NO_REPLICAS;
         ck_assert_int_gt(refusals, N / 2);
         set_required_replicas("0");
         AWAIT(servers_count_all("set") > attempts); /* The acquire continues meanwhile. */
@@ -679,6 +678,8 @@ START_TEST(test_on_wait_receives_each_new_reason)
         (void)servers_command(i, "SET", "job", "other", "EX", "600", NULL);
     set_required_replicas("1");
     request.options.on_wait = remove_obstacle;
+    request.options.node_results = results;
+    request.options.node_count = N;
     request.options.wait_context = &calls;
     ck_assert_int_eq(redlock_acquire(client, "job", LONG_MS, &request.options, &lock, NULL), 0);
     ck_assert_int_eq(calls, 2);

@@ -283,7 +283,7 @@ START_TEST(test_lock_is_not_held_during_its_release)
         ck_assert_int_eq(redlock_remaining_ms(lock), 0);
         ck_assert_int_eq(redlock_is_held(lock), 0);
         ck_assert_int_eq(redlock_spare_nodes(lock), -1);
-        ck_assert_int_eq(redlock_fencing_token(lock), REDLOCK_ERR_STATE);
+        ck_assert_int_eq(redlock_fencing_token(lock), 0);
         for (int i = 0; i < 3; i++)
             servers_resume(i);
         AWAIT(redlock_poll_result(lock, NULL) != REDLOCK_PENDING);

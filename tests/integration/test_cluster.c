@@ -445,7 +445,8 @@ static int take_permit(redlock_client *taker, const char *name)
 {
     redlock_lock *permit;
 
-    return redlock_acquire_permit(taker, name, 2, UNREACHED_MS, NULL, &permit, test_error());
+    return redlock_acquire(taker, name, UNREACHED_MS, &(redlock_lock_options){.permits = 2},
+                           &permit, test_error());
 }
 
 START_TEST(test_semaphores_on_every_shard_keep_their_limit)
@@ -474,7 +475,7 @@ START_TEST(test_waiters_queue_on_the_shard_of_their_key)
     for (int i = 0; i < SHARDS; i++)
         held[i] = acquire_key(other, keys[i], &request);
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.retry_base_ms = request.options.retry_cap_ms = UNREACHED_MS;
+    request.options.poll_ms = UNREACHED_MS;
     for (int i = 0; i < SHARDS; i++) {
         awaited[i] = start_acquire(client, keys[i], &request);
         AWAIT(info_contains(i, "clients", "blocked_clients:1"));
@@ -566,7 +567,7 @@ static void expect_list(const char *expected)
 {
     char listed[16] = "";
 
-    assert_rc(redlock_list(other, NULL, append_key, listed, test_error()), REDLOCK_OK);
+    assert_rc(redlock_list(other, NULL, append_key, listed, NULL, 0, test_error()), REDLOCK_OK);
     ck_assert_str_eq(listed, expected);
 }
 
@@ -582,7 +583,8 @@ START_TEST(test_list_and_forced_release_reach_every_shard)
     slots_move_keys(slots_of_key(keys[2]), 1, 2, 0);
     expect_list("abc");
     for (int i = 0; i < SHARDS; i++)
-        assert_rc(redlock_force_release(other, keys[i], 0, NULL, NULL, test_error()), REDLOCK_OK);
+        assert_rc(redlock_force_release(other, keys[i], 0, NULL, NULL, NULL, 0, test_error()),
+                  REDLOCK_OK);
     expect_list("");
 }
 END_TEST
@@ -615,7 +617,8 @@ START_TEST(test_list_fails_if_a_stranger_has_taken_the_address_of_a_shard)
     AWAIT_WITHIN(SLOW_MS,
                  strstr(servers_command(SEED, "CLUSTER", "NODES", NULL), "noaddr") != NULL);
     other = connect_to(servers_uri(SEED));
-    assert_rc(redlock_list(other, NULL, append_key, listed, test_error()), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_list(other, NULL, append_key, listed, NULL, 0, test_error()),
+              REDLOCK_NO_QUORUM);
     ck_assert_msg(strstr(test_error()->message, "noaddr") != NULL, "%.900s", test_error()->message);
 }
 END_TEST
@@ -630,7 +633,8 @@ START_TEST(test_list_needs_a_seed_that_knows_a_shard)
     EXPECT_OK(0, "CLUSTER", "RESET", "SOFT");
     servers_make_cluster(1, 1, 0);
     client = connect_to(servers_uri(0));
-    assert_rc(redlock_list(client, NULL, append_key, listed, test_error()), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_list(client, NULL, append_key, listed, NULL, 0, test_error()),
+              REDLOCK_NO_QUORUM);
     ck_assert_msg(strstr(test_error()->message, "no hash slots") != NULL, "%.900s",
                   test_error()->message);
 
@@ -653,13 +657,14 @@ START_TEST(test_list_fails_without_one_shard)
     EXPECT_OK(1, "ACL", "SETUSER", "default", "-asking");
     slots_begin_migration(slots_of_key(keys[0]), 1, 0, 1);
     slots_move_keys(slots_of_key(keys[0]), 1, 0, 1);
-    if (redlock_list(other, NULL, append_key, listed, test_error()) == REDLOCK_OK)
+    if (redlock_list(other, NULL, append_key, listed, NULL, 0, test_error()) == REDLOCK_OK)
         ck_assert_str_eq(listed, keys[0]);
     listed[0] = '\0';
     slots_end_migration(slots_of_key(keys[0]), 1, 0, 1);
 
     servers_kill(2);
-    assert_rc(redlock_list(other, NULL, append_key, listed, test_error()), REDLOCK_NO_QUORUM);
+    assert_rc(redlock_list(other, NULL, append_key, listed, NULL, 0, test_error()),
+              REDLOCK_NO_QUORUM);
     ck_assert_msg(strstr(test_error()->message, servers_address(2)) != NULL, "%.900s",
                   test_error()->message);
     ck_assert_str_eq(listed, "");
@@ -679,7 +684,8 @@ START_TEST(test_locking_follows_redirects_if_the_slot_map_is_denied)
     (void)snprintf(uri, sizeof uri, "redis://app:secret@%s", servers_address(SEED));
     client = connect_to(uri);
     use_other_shards(-1);
-    ck_assert_int_ne(redlock_list(client, NULL, append_key, listed, test_error()), REDLOCK_OK);
+    ck_assert_int_ne(redlock_list(client, NULL, append_key, listed, NULL, 0, test_error()),
+                     REDLOCK_OK);
     ck_assert_msg(strstr(test_error()->message, "cluster|nodes") != NULL, "%.900s",
                   test_error()->message);
 }

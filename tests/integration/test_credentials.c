@@ -15,6 +15,12 @@ static void set_user(int node, const char *user, const char *password_rule)
                      "OK");
 }
 
+static void set_all_credentials(const char *user, const char *password)
+{
+    for (size_t i = 0; i < N; i++)
+        assert_rc(redlock_set_credentials(client, i, user, password, NULL), REDLOCK_OK);
+}
+
 static void disconnect_clients(int node)
 {
     (void)servers_command(node, "CLIENT", "KILL", "TYPE", "normal", NULL);
@@ -56,8 +62,7 @@ START_TEST(test_lock_survives_rotation)
         const char *user = round == 0 ? "alice" : NULL;
 
         memset(rule + 1, 'a' + round, REDLOCK_MAX_PASSWORD_LEN);
-        assert_rc(redlock_set_credentials(client, REDLOCK_ALL_NODES, user, rule + 1, NULL),
-                  REDLOCK_OK);
+        set_all_credentials(user, rule + 1);
         /* The servers do not know the new password yet. */
         assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
         AWAIT(is_idle_with_nodes(client, N));
@@ -94,8 +99,7 @@ START_TEST(test_waiting_connections_use_the_new_credentials)
         set_user(i, "alice", ">secret");
         ck_assert_str_eq(servers_command(i, "SET", "job", "other", "PX", "60000", NULL), "OK");
     }
-    assert_rc(redlock_set_credentials(client, REDLOCK_ALL_NODES, "alice", "secret", NULL),
-              REDLOCK_OK);
+    set_all_credentials("alice", "secret");
     lock = start_acquire(client, "job", &request);
     AWAIT(is_logged_in_anywhere("alice"));
     for (int i = 0; i < N; i++)
@@ -126,8 +130,7 @@ START_TEST(test_blocked_connection_reconnects_with_the_new_credentials)
         ck_assert_str_eq(servers_command(i, "SET", "job", "other", NULL), "OK");
     }
     /* The main connections stay logged in as the default user, so only the listener is killed. */
-    assert_rc(redlock_set_credentials(client, REDLOCK_ALL_NODES, "alice", "first", NULL),
-              REDLOCK_OK);
+    set_all_credentials("alice", "first");
     lock = start_acquire(client, "job", &request);
     AWAIT((node = find_wakeup_node()) >= 0);
     assert_rc(redlock_set_credentials(client, (size_t)node, "bob", "second", NULL), REDLOCK_OK);

@@ -16,7 +16,7 @@ START_TEST(test_durable_node_votes_right_after_restart)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all(); /* a quarantine would outlast AWAIT */
+    servers_skip_quarantine(N); /* a quarantine would outlast AWAIT */
     ck_assert_ptr_nonnull(strstr(servers_marker(0), " durable=1 "));
     client = new_strict_client();
     lock = hold_three(client);
@@ -50,7 +50,7 @@ START_TEST(test_promoted_replica_is_quarantined)
     redlock_lock *held, *second;
     char text[300];
 
-    initialize_all();
+    servers_skip_quarantine(N);
     servers_replicate(N, 0);
     servers_promote(N);
     (void)snprintf(text, sizeof text, "%s", servers_marker(0));
@@ -85,7 +85,7 @@ START_TEST(test_node_with_a_replica_is_not_durable)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     client = new_strict_client();
     lock = hold_five(client);
     servers_replicate(N, 0);
@@ -106,7 +106,7 @@ START_TEST(test_disabling_aof_removes_the_vote)
     redlock_client *client, *later;
     redlock_lock *lock;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     client = new_strict_client();
     lock = hold_five(client);
     ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendonly", "no", NULL), "OK");
@@ -129,7 +129,7 @@ START_TEST(test_relaxed_fsync_is_not_durable)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     client = new_strict_client();
     lock = hold_five(client);
     ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendfsync", "everysec", NULL), "OK");

@@ -65,14 +65,6 @@ static int try_acquire(int64_t ttl_ms)
 
 #define ASSERT_MESSAGE(part) ck_assert_msg(strstr(error.message, part) != NULL, "%s", error.message)
 
-static void init_nodes(void)
-{
-    int64_t wait_ms;
-
-    ck_assert_int_eq(
-        redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()), 0);
-}
-
 START_TEST(test_uri_list_is_validated)
 {
     char uris[1024] = "";
@@ -151,7 +143,7 @@ START_TEST(test_each_failed_operation_names_its_key)
         redlock_acquire(client, "taken", TTL_MS, NULL, &(redlock_lock *){NULL}, &error),
         REDLOCK_BUSY);
     ASSERT_MESSAGE("cannot lock 'taken': the lock is held by another owner");
-    ck_assert_int_eq(redlock_force_release(client, "other", 0, NULL, NULL, &error),
+    ck_assert_int_eq(redlock_force_release(client, "other", 0, NULL, NULL, NULL, 0, &error),
                      REDLOCK_EXPIRED);
     ASSERT_MESSAGE("cannot release 'other': the key does not exist");
 
@@ -216,8 +208,8 @@ END_TEST
 START_TEST(test_ttl_out_of_range)
 {
     options.max_ttl_ms = TTL_MS;
+    servers_skip_quarantine(NODES);
     connect_client();
-    init_nodes();
     ck_assert_int_eq(try_acquire(2), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("TTL 2 ms");
     ck_assert_int_eq(try_acquire(TTL_MS + 1), REDLOCK_ERR_ARGUMENT);
@@ -228,21 +220,6 @@ START_TEST(test_ttl_out_of_range)
     options.max_ttl_ms = TTL_MS + 1;
     connect_client();
     ck_assert_int_eq(try_acquire(TTL_MS + 1), 0);
-}
-END_TEST
-
-START_TEST(test_fencing_requires_strict_mode_and_initialized_nodes)
-{
-    connect_client();
-    lock_options.fence = 1;
-    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_ARGUMENT);
-    ASSERT_MESSAGE("max_ttl_ms");
-    options.max_ttl_ms = TTL_MS;
-    connect_client();
-    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_MISCONFIGURED);
-    ASSERT_MESSAGE("redlock init");
-    init_nodes();
-    ck_assert_int_eq(try_acquire(TTL_MS), 0);
 }
 END_TEST
 
@@ -276,9 +253,9 @@ START_TEST(test_invalid_lock_options_are_named)
     lock_options.max_hold_ms = -5;
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("max_hold_ms is -5");
-    memset(&lock_options, 0, sizeof lock_options);
-    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_ARGUMENT);
-    ASSERT_MESSAGE("redlock_lock_options_init()");
+    lock_options = (redlock_lock_options){.reserved = {1}};
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_UNSUPPORTED);
+    ASSERT_MESSAGE("redlock_lock_options has nonzero reserved bytes");
     lock_options = (redlock_lock_options){0};
     ck_assert_int_eq(try_acquire(TTL_MS), 0);
 }
@@ -301,8 +278,8 @@ START_TEST(test_imported_ttl_is_limited_to_the_maximum)
     ck_assert_int_eq(redlock_acquire(client, "job", 2 * TTL_MS, NULL, &lock, NULL), 0);
     ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), 0);
     options.max_ttl_ms = TTL_MS;
+    servers_skip_quarantine(NODES);
     connect_client();
-    init_nodes();
     ck_assert_int_eq(redlock_import(client, "job", ticket, NULL, &lock, NULL), 0);
     ck_assert_int_eq(redlock_start_extend(lock, 1, NULL), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_extend(lock, 2 * TTL_MS, &error), REDLOCK_ERR_ARGUMENT);
@@ -425,16 +402,18 @@ START_TEST(test_misuse_is_explained)
     ck_assert_int_eq(redlock_inspect(client, "job", 0, &inspection, NULL, 0, &error),
                      REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
-    ck_assert_int_eq(redlock_acquire_permit(client, "s", 2, TTL_MS, NULL, &lock, &error),
-                     REDLOCK_ERR_STATE);
+    ck_assert_int_eq(
+        redlock_acquire(client, "s", TTL_MS, &(redlock_lock_options){.permits = 2}, &lock, &error),
+        REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
     ck_assert_int_eq(redlock_acquire_all(client, (const char *[]){"a", "b"}, 2, TTL_MS, NULL,
                                          (redlock_lock *[2]){0}, &error),
                      REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
-    ck_assert_int_eq(redlock_list(client, NULL, ignore_lock, NULL, &error), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_list(client, NULL, ignore_lock, NULL, NULL, 0, &error),
+                     REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
-    ck_assert_int_eq(redlock_force_release(client, "job", 0, NULL, NULL, &error),
+    ck_assert_int_eq(redlock_force_release(client, "job", 0, NULL, NULL, NULL, 0, &error),
                      REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
 
@@ -454,10 +433,14 @@ static char log_text[65536];
 
 static void record_line(void *context, int level, const char *line)
 {
+    static const char *const levels[] = {[REDLOCK_LOG_ERROR] = "E",
+                                         [REDLOCK_LOG_WARNING] = "W",
+                                         [REDLOCK_LOG_INFO] = "I",
+                                         [REDLOCK_LOG_DEBUG] = "D"};
     size_t used = strlen(log_text);
 
     (void)context;
-    (void)snprintf(log_text + used, sizeof log_text - used, "%d %s\n", level, line);
+    (void)snprintf(log_text + used, sizeof log_text - used, "%s %s\n", levels[level], line);
 }
 
 static void await_log(const char *part)
@@ -484,7 +467,7 @@ START_TEST(test_log_and_results_explain_a_lock)
     connect_logging_client();
     lock_options.renew = 1;
     ck_assert_int_eq(redlock_start_acquire(client, "job", TTL_MS, &lock_options, &lock, NULL), 0);
-    await_log("3 app:job: acquire round 1 succeeded: ");
+    await_log("D app:job: acquire round 1 succeeded: ");
     ck_assert_int_eq(redlock_loss(lock, &error), REDLOCK_OK);
     ck_assert_int_eq(redlock_key(lock, key, sizeof key - 1), REDLOCK_ERR_ARGUMENT);
     ck_assert_int_eq(redlock_key(lock, key, sizeof key), 3);
@@ -493,17 +476,17 @@ START_TEST(test_log_and_results_explain_a_lock)
     for (int i = 0; i < NODES; i++)
         (void)servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
     skip_time(TTL_MS / 3);
-    await_log("1 the lock 'job' could not be renewed: too few nodes");
+    await_log("W the lock 'job' could not be renewed: too few nodes");
     await_log("NOREPLICAS");
     for (int i = 0; i < NODES; i++)
         (void)servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "0", NULL);
     skip_time(TTL_MS / 10);
-    await_log("2 the lock 'job' is being renewed again");
+    await_log("I the lock 'job' is being renewed again");
 
     for (int i = 0; i < NODES; i++)
         (void)servers_command(i, "SET", "app:job", "other", NULL);
     skip_time(TTL_MS / 3);
-    await_log("1 the lock 'job' was lost: another owner has its key");
+    await_log("W the lock 'job' was lost: another owner has its key");
     ck_assert_int_eq(redlock_loss(lock, &error), REDLOCK_LOST);
     ASSERT_MESSAGE("'job' was lost: another owner");
     ck_assert_int_eq(redlock_release(lock, &error), REDLOCK_LOST);
@@ -517,9 +500,9 @@ START_TEST(test_repeated_connection_error_is_a_warning_once)
 
     servers_kill(0);
     connect_logging_client();
-    (void)snprintf(line, sizeof line, "3 %s: ", servers_address(0));
+    (void)snprintf(line, sizeof line, "D %s: ", servers_address(0));
     await_log(line);
-    line[0] = '1';
+    line[0] = 'W';
     ck_assert_ptr_nonnull(strstr(log_text, line));
     ck_assert_ptr_null(strstr(strstr(log_text, line) + 1, line));
     servers_restart(0);
@@ -550,30 +533,26 @@ START_TEST(test_wait_succeeds_with_corrected_credentials)
     lock_options.wait_ms = REDLOCK_WAIT_FOREVER;
     connect_client();
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_ERR_AUTH);
-    ck_assert_int_eq(redlock_set_credentials(client, REDLOCK_ALL_NODES, NULL, "secret", NULL), 0);
+    ck_assert_int_eq(redlock_set_password(client, "secret", NULL), 0);
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_OK);
 }
 END_TEST
 
-START_TEST(test_internal_key_of_the_wrong_type_has_a_remedy)
+START_TEST(test_marker_of_the_wrong_type_has_a_remedy)
 {
-    const char *key = _i == 0 ? "libredlock:marker" : "libredlock:epoch";
-    char remedy[64];
-    int64_t wait_ms;
-
     for (int i = 0; i < NODES; i++)
-        (void)servers_command(i, "LPUSH", key, "x", NULL);
+        (void)servers_command(i, "LPUSH", "libredlock:marker", "x", NULL);
     options.max_ttl_ms = TTL_MS;
     connect_client();
-    ck_assert_int_lt(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, &error),
-                     REDLOCK_PENDING);
-    (void)snprintf(remedy, sizeof remedy, "run DEL %s", key);
-    ASSERT_MESSAGE(remedy);
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_NO_QUORUM);
+    ASSERT_MESSAGE("run DEL libredlock:marker");
     for (int i = 0; i < NODES; i++)
-        (void)servers_command(i, "DEL", key, NULL);
-    init_nodes();
-    lock_options.fence = 1;
-    ck_assert_int_eq(try_acquire(TTL_MS), 0);
+        (void)servers_command(i, "DEL", "libredlock:marker", NULL);
+    for (int i = 0; i < NODES; i++)
+        AWAIT(try_acquire(TTL_MS) != 0 && is_quarantined(client, i));
+    AWAIT(is_idle_with_nodes(client, NODES));
+    skip_time(QUARANTINE_MS);
+    AWAIT(try_acquire(TTL_MS) == 0);
 }
 END_TEST
 
@@ -591,7 +570,6 @@ int main(void)
     tcase_add_test(tcase, test_quarantine_ends_by_waiting);
     tcase_add_test(tcase, test_wait_ready_mentions_no_lock_or_lock_option);
     tcase_add_test(tcase, test_ttl_out_of_range);
-    tcase_add_test(tcase, test_fencing_requires_strict_mode_and_initialized_nodes);
     tcase_add_test(tcase, test_every_wait_times_out_with_one_code);
     tcase_add_test(tcase, test_invalid_lock_options_are_named);
     tcase_add_loop_test(tcase, test_log_level_filters_lines, REDLOCK_LOG_ERROR, REDLOCK_LOG_INFO);
@@ -603,7 +581,7 @@ int main(void)
     tcase_add_test(tcase, test_repeated_connection_error_is_a_warning_once);
     tcase_add_loop_test(tcase, test_permanent_error_ends_a_wait, 0, 3);
     tcase_add_test(tcase, test_wait_succeeds_with_corrected_credentials);
-    tcase_add_loop_test(tcase, test_internal_key_of_the_wrong_type_has_a_remedy, 0, 2);
+    tcase_add_test(tcase, test_marker_of_the_wrong_type_has_a_remedy);
     tcase_add_test(tcase, test_misuse_is_explained);
     return test_run_suite(suite);
 }

@@ -89,8 +89,7 @@ static void *run_worker(void *context)
     struct worker *worker = context;
     struct lock_request request = fenced_options(10000);
 
-    request.options.retry_base_ms = 1;
-    request.options.retry_cap_ms = 5;
+    request.options.poll_ms = 5;
     while (!worker->stop) {
         redlock_lock *lock = NULL;
         int64_t before;
@@ -160,7 +159,6 @@ START_TEST(test_tokens_increase_while_nodes_crash)
     int crashes = 0;
 
     servers_start_durable(N);
-    fenced_initialize_nodes(N);
     for (int i = 0; i < THREADS; i++)
         start_worker(&workers[i], fenced_client(servers_uris(), N));
     for (; get_progress() < (size_t)wanted; crashes++) {

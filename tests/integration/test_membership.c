@@ -1,42 +1,33 @@
 /*
- * Tests of node initialization, and of node lists that contain duplicates or replicas.
+ * Tests of markers, and of node lists that contain duplicates or replicas.
  */
 #include <check.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "fenced.h"
 #include "locking.h"
 #include "servers.h"
 #include "strict_mode.h"
 #include "support.h"
 
-START_TEST(test_init_is_idempotent)
+START_TEST(test_later_clients_keep_the_first_marker)
 {
     redlock_client *client = new_strict_client();
     char before[N][300];
-    int64_t epochs[N];
 
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++) {
-        ck_assert_int_eq(results[i].vote, REDLOCK_VOTE_OURS);
+        await_quarantine_start(client, i);
         ck_assert(marker_is_current(i));
         (void)snprintf(before[i], sizeof before[i], "%s", servers_marker(i));
-        epochs[i] = fenced_epoch(i);
-        ck_assert_int_gt(epochs[i], 0);
-        ck_assert(node_can_vote(client, i));
     }
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
     redlock_client_free(client);
     client = new_strict_client();
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
-    assert_rc(initialize_nodes(client, 0, NULL), REDLOCK_OK);
     for (int i = 0; i < N; i++) {
+        await_quarantine_start(client, i);
         ck_assert_str_eq(servers_marker(i), before[i]);
-        ck_assert_int_eq(fenced_epoch(i), epochs[i]);
         ck_assert_str_eq(servers_command(i, "TTL", "libredlock:marker", NULL), "-1");
-        ck_assert_str_eq(servers_command(i, "DBSIZE", NULL), "2"); /* marker and fencing state */
+        ck_assert_str_eq(servers_command(i, "DBSIZE", NULL), "1");
     }
     redlock_client_free(client);
 }
@@ -47,12 +38,12 @@ START_TEST(test_strict_mode_sends_no_extra_commands)
     static const char *const wanted[] = {
         "set:calls=1,", "eval:calls=2,",           "info:calls=3,", "config|get:calls=1,",
         "get:calls=",   "client|setname:calls=1,", "time:calls=2,", "config|resetstat:calls=1,",
-        "del:calls=1,", "zrange:calls=1,"};
+        "del:calls=1,"};
     struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     long gets = 0;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     servers_reset_counts();
     client = new_strict_client();
     AWAIT(is_idle_with_nodes(client, N));
@@ -81,8 +72,7 @@ START_TEST(test_strict_mode_sends_no_extra_commands)
 }
 END_TEST
 
-/* Assert that acquiring and (in strict mode) initializing fail, and that node `i` reports `words`.
- */
+/* Assert that an acquire fails, and that node `i` reports `words`. */
 static void assert_misconfigured(const char *const *uris, int64_t max_ttl_ms, int i,
                                  const char *words)
 {
@@ -90,15 +80,9 @@ static void assert_misconfigured(const char *const *uris, int64_t max_ttl_ms, in
     redlock_client *client = new_client(uris, N, &options);
 
     AWAIT(is_idle_with_nodes(client, N));
-    memset(results, 0, sizeof results);
     assert_rc(try_lock_key(client, "job"), REDLOCK_ERR_MISCONFIGURED);
     assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, words);
-    if (max_ttl_ms != 0) {
-        assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL),
-                  REDLOCK_ERR_MISCONFIGURED);
-        assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, words);
-    }
-    ck_assert_int_eq(servers_with_key("job") + servers_with_key("libredlock:epoch"), 0);
+    ck_assert_int_eq(servers_with_key("job"), 0);
     redlock_client_free(client);
 }
 
@@ -128,7 +112,7 @@ START_TEST(test_one_replica_only_loses_its_vote)
 {
     struct lock_request request = lock_request(MAX_TTL_MS, 0);
 
-    initialize_all();
+    servers_skip_quarantine(N);
     servers_replicate(4, 0);
     for (int strict = 0; strict <= 1; strict++) {
         redlock_options options = strict_options(strict * MAX_TTL_MS);
@@ -160,7 +144,7 @@ START_TEST(test_demoted_node_loses_its_vote)
     redlock_lock *held, *other = NULL;
     int64_t promoted_ms;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     client = new_strict_client();
     AWAIT(is_idle_with_nodes(client, N));
     skip_time(QUARANTINE_MS);
@@ -193,7 +177,7 @@ START_TEST(test_backlog_expiry_keeps_the_vote)
 
     servers_replicate(0, 1);
     servers_promote(0);
-    initialize_all();
+    servers_skip_quarantine(N);
     ck_assert_ptr_null(strstr(servers_marker(0), " promotion=none "));
     client = new_strict_client();
     lock = hold_five(client);
@@ -213,7 +197,7 @@ int main(void)
     Suite *suite = suite_create("membership");
     TCase *membership = test_add_case(suite, "membership", start_with_clocks, servers_stop);
 
-    tcase_add_test(membership, test_init_is_idempotent);
+    tcase_add_test(membership, test_later_clients_keep_the_first_marker);
     tcase_add_test(membership, test_strict_mode_sends_no_extra_commands);
     tcase_add_test(membership, test_duplicate_server_is_rejected);
     tcase_add_test(membership, test_one_replica_only_loses_its_vote);

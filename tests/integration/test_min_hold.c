@@ -76,7 +76,8 @@ START_TEST(test_early_release_keeps_the_key_without_an_owner)
     assert_rc(try_lock(client, &request), REDLOCK_BUSY);
     assert_rc(import_and_release(ticket), REDLOCK_LOST);
     assert_key_is_kept();
-    assert_rc(redlock_force_release(client, "job", 0, NULL, NULL, test_error()), REDLOCK_OK);
+    assert_rc(redlock_force_release(client, "job", 0, NULL, NULL, NULL, 0, test_error()),
+              REDLOCK_OK);
     ck_assert(!has_key(0));
 }
 END_TEST
@@ -149,8 +150,8 @@ START_TEST(test_strict_mode_refuses_a_minimum_above_the_maximum_ttl)
 {
     redlock_client_free(client);
     options.max_ttl_ms = request.ttl_ms = HOLD_MS - 1;
+    servers_skip_quarantine(1);
     client = new_client(servers_uris(), 1, &options);
-    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, NULL), REDLOCK_OK);
     assert_rc(try_lock(client, &request), REDLOCK_ERR_ARGUMENT);
     ck_assert_ptr_nonnull(strstr(test_error()->message, "minimum hold 600000 ms exceeds"));
     request.options.min_hold_ms--;

@@ -78,7 +78,7 @@ START_TEST(test_strict_mode_needs_allow_eviction_or_noeviction)
     servers_start(1);
     options = options_with_timeouts(TOLERANT_MS);
     options.max_ttl_ms = HOUR_MS;
-    initialize_list(servers_uris(), 1);
+    servers_skip_quarantine(1);
     (void)servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     (void)servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
     client = new_client(servers_uris(), 1, &options);
@@ -106,8 +106,8 @@ START_TEST(test_read_only_client_writes_nothing)
     client = new_client(servers_uris(), 1, &options);
     AWAIT(is_idle_with_nodes(client, 1));
     assert_rc(try_lock_key(client, "job"), REDLOCK_ERR_STATE);
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_ERR_STATE);
-    assert_rc(redlock_force_release(client, "job", 0, NULL, NULL, NULL), REDLOCK_ERR_STATE);
+    assert_rc(redlock_force_release(client, "job", 0, NULL, NULL, NULL, 0, NULL),
+              REDLOCK_ERR_STATE);
     ck_assert(!node_can_vote(client, 0));
     redlock_client_free(client);
     ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "0");

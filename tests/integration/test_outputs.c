@@ -44,12 +44,17 @@ static redlock_client *new_external_client(void)
     return new_client(servers_uris(), N, &options);
 }
 
+static void poison_results(void)
+{
+    memset(results, POISON, REDLOCK_MAX_NODES * sizeof results[0]);
+}
+
 static void start(void)
 {
     servers_start(N);
     client = client_of(servers_uris(), N, LONG_MS);
     AWAIT(is_idle_with_nodes(client, N));
-    FILL(results);
+    poison_results();
 }
 
 static void stop(void)
@@ -70,7 +75,7 @@ static int take_results(redlock_vote vote)
         ASSERT_WRITTEN(results[i].elapsed_us);
         count += results[i].vote == vote;
     }
-    FILL(results);
+    poison_results();
     return count;
 }
 
@@ -97,11 +102,9 @@ START_TEST(test_outputs_of_a_held_lock)
     char tickets[2][REDLOCK_TICKET_LEN];
 
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
-    ck_assert_int_eq(
-        redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-        REDLOCK_BUSY);
+    ck_assert_int_eq(try_lock(client, &request), REDLOCK_BUSY);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
-    ck_assert_int_eq(redlock_extend(lock, 0, test_error()), 0);
+    ck_assert_int_eq(extend_with_results(lock, 0), 0);
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
     ck_assert_uint_eq(redlock_node_results(lock, results, 1), N);
     ASSERT_UNTOUCHED(results[1]);
@@ -114,7 +117,7 @@ START_TEST(test_outputs_of_a_held_lock)
     ASSERT_UNTOUCHED(tickets[1]);
 
     ck_assert_int_eq(redlock_import(client, "job", tickets[0], NULL, &lock, NULL), 0);
-    ck_assert_int_eq(redlock_release(lock, test_error()), 0);
+    ck_assert_int_eq(release_with_results(lock), 0);
     ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
 }
 END_TEST
@@ -127,13 +130,11 @@ START_TEST(test_cancelled_calls_do_not_report_earlier_votes)
     ck_assert_int_eq(redlock_cancel_new(&request.options.cancel), 0);
     lock = acquire(client, &request);
     redlock_cancel(request.options.cancel);
-    FILL(results);
+    poison_results();
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_CANCELLED);
-    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    ck_assert_str_eq(test_error()->message, "cannot extend 'job': the operation was cancelled");
     ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_OK);
-    ck_assert_int_eq(
-        redlock_acquire(client, "job", request.ttl_ms, &request.options, &lock, test_error()),
-        REDLOCK_CANCELLED);
+    ck_assert_int_eq(try_lock(client, &request), REDLOCK_CANCELLED);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
     redlock_cancel_free(request.options.cancel);
 }
@@ -145,20 +146,15 @@ START_TEST(test_results_in_an_external_loop)
     struct lock_request request = lock_request(LONG_MS, 0);
     redlock_lock *lock;
 
-    ck_assert_int_eq(
-        redlock_acquire(external, "job", request.ttl_ms, &request.options, &lock, test_error()),
-        REDLOCK_ERR_STATE);
-    ck_assert_uint_eq(test_error()->node_count, 0);
-    ASSERT_UNTOUCHED(results);
+    ck_assert_int_eq(try_lock(external, &request), REDLOCK_ERR_STATE);
+    ASSERT_UNTOUCHED(results[0]);
     lock = start_acquire(external, "job", &request);
     AWAIT(redlock_process(external) == 0 && redlock_poll_result(lock, NULL) == 0 &&
           is_idle_with_nodes(external, N));
-    FILL(results);
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_ERR_STATE);
-    ck_assert_uint_eq(test_error()->node_count, 0);
-    ASSERT_UNTOUCHED(results);
+    ck_assert_uint_eq(redlock_node_results(lock, results, N), N);
+    ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_PENDING);
-    ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
     redlock_client_free(external);
 }
 END_TEST
@@ -185,20 +181,33 @@ START_TEST(test_inspection)
 }
 END_TEST
 
-START_TEST(test_init_and_client_queries)
+static void check_listed_lock(void *context, const char *key, size_t key_len,
+                              const redlock_inspection *lock)
 {
-    redlock_options options = options_with_timeouts(TOLERANT_MS);
-    redlock_stats stats;
-    int64_t wait_ms;
+    (void)context;
+    (void)key;
+    (void)key_len;
+    ASSERT_WRITTEN(*lock);
+}
 
-    options.max_ttl_ms = 60000;
-    redlock_client_free(client);
-    client = new_client(servers_uris(), N, &options);
-    FILL(wait_ms);
-    ck_assert_int_eq(
-        redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, &wait_ms, test_error()), 0);
-    ck_assert_int_eq(wait_ms, 0);
+START_TEST(test_administration_and_statistics)
+{
+    struct lock_request request = lock_request(LONG_MS, 0);
+    redlock_inspection released;
+    redlock_stats stats;
+
+    (void)acquire(client, &request);
+    poison_results();
+    ck_assert_int_eq(redlock_list(client, NULL, check_listed_lock, NULL, results, N + 1, NULL), 0);
+    ASSERT_UNTOUCHED(results[N]);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_OURS), N);
+
+    FILL(released);
+    ck_assert_int_eq(redlock_force_release(client, "job", 0, NULL, &released, results, N + 1, NULL),
+                     0);
+    ASSERT_WRITTEN(released);
+    ASSERT_UNTOUCHED(results[N]);
+    ck_assert_int_gt(take_results(REDLOCK_VOTE_OURS), N / 2);
 
     FILL(stats);
     ck_assert_int_eq(redlock_stats_get(client, &stats), 0);
@@ -219,11 +228,9 @@ static void assert_error_filled(const redlock_error *error, int rc)
     ck_assert_int_eq(error->code, rc);
     ASSERT_WRITTEN(error->cause);
     ck_assert_uint_le(error->key_index, 1);
-    ck_assert_uint_le(error->node_count, N);
     ck_assert_ptr_nonnull(memchr(error->message, '\0', sizeof error->message));
     ck_assert_ptr_null(strchr(error->message, POISON));
-    for (size_t i = 0; i < error->node_count; i++)
-        ASSERT_WRITTEN(error->nodes[i]);
+    ASSERT_WRITTEN(error->reserved);
 }
 
 START_TEST(test_error_needs_no_initializer)
@@ -250,48 +257,29 @@ START_TEST(test_error_needs_no_initializer)
     ASSERT_FILLS_ERROR(redlock_detach(lock, ticket, sizeof ticket, &error), 0);
     ASSERT_FILLS_ERROR(redlock_import(client, "job", ticket, NULL, &lock, &error), 0);
     ASSERT_FILLS_ERROR(redlock_release(lock, &error), 0);
-    ASSERT_FILLS_ERROR(redlock_force_release(client, "free", 0, NULL, NULL, &error),
+    ASSERT_FILLS_ERROR(redlock_force_release(client, "free", 0, NULL, NULL, NULL, 0, &error),
                        REDLOCK_EXPIRED);
     ASSERT_FILLS_ERROR(redlock_acquire_all(client, keys, 2, LONG_MS, NULL, locks, &error), 0);
     ASSERT_FILLS_ERROR(redlock_acquire_all(client, keys, 2, LONG_MS, NULL, others, &error),
                        REDLOCK_BUSY);
     ASSERT_FILLS_ERROR(redlock_release_all(locks, 2, &error), 0);
-    ASSERT_FILLS_ERROR(redlock_acquire_permit(client, "s", 1, LONG_MS, NULL, &lock, &error), 0);
-    ASSERT_FILLS_ERROR(redlock_acquire_permit(client, "s", 1, LONG_MS, NULL, others, &error),
+    ASSERT_FILLS_ERROR(
+        redlock_acquire(client, "s", LONG_MS, &(redlock_lock_options){.permits = 1}, &lock, &error),
+        0);
+    ASSERT_FILLS_ERROR(redlock_acquire(client, "s", LONG_MS, &(redlock_lock_options){.permits = 1},
+                                       others, &error),
                        REDLOCK_BUSY);
     ASSERT_FILLS_ERROR(redlock_start_extend(lock, 0, &error), 0);
     ASSERT_FILLS_ERROR(redlock_start_acquire(client, "c", LONG_MS, NULL, &lock, &error), 0);
 }
 END_TEST
 
-START_TEST(test_invalid_administration_calls)
+START_TEST(test_error_text_is_terminated)
 {
-    redlock_error error = {0};
-    int64_t wait_ms = -1;
+    redlock_error error;
 
-    ck_assert_int_eq(redlock_initialize_nodes(NULL, 0, NULL, NULL), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_initialize_nodes(client, 4, &wait_ms, NULL), REDLOCK_ERR_UNSUPPORTED);
-    ck_assert_int_eq(wait_ms, 0);
-    ck_assert_int_eq(redlock_initialize_nodes(client, 0, NULL, &error), REDLOCK_ERR_ARGUMENT);
-    ck_assert_ptr_nonnull(strstr(error.message, "Set max_ttl_ms"));
-}
-END_TEST
-
-START_TEST(test_options_and_error_text)
-{
-    redlock_options options;
-    redlock_lock_options lock;
-    redlock_error error = {0};
-
-    FILL(options);
-    options = (redlock_options){0};
-    ASSERT_WRITTEN(options);
-    FILL(lock);
-    lock = (redlock_lock_options){0};
-    ASSERT_WRITTEN(lock);
-    FILL(error.message);
-    ck_assert_int_eq(redlock_client_new(servers_uri(0), &options, NULL, &error),
-                     REDLOCK_ERR_ARGUMENT);
+    FILL(error);
+    ck_assert_int_eq(redlock_client_new(servers_uri(0), NULL, NULL, &error), REDLOCK_ERR_ARGUMENT);
     ck_assert_str_eq(error.message, "client must not be NULL");
 }
 END_TEST
@@ -307,8 +295,7 @@ int main(void)
     tcase_add_test(tcase, test_results_in_an_external_loop);
     tcase_add_test(tcase, test_inspection);
     tcase_add_test(tcase, test_error_needs_no_initializer);
-    tcase_add_test(tcase, test_init_and_client_queries);
-    tcase_add_test(tcase, test_invalid_administration_calls);
-    tcase_add_test(tcase, test_options_and_error_text);
+    tcase_add_test(tcase, test_administration_and_statistics);
+    tcase_add_test(tcase, test_error_text_is_terminated);
     return test_run_suite(suite);
 }

@@ -74,12 +74,12 @@ static void record_lock(void *context, const char *key, size_t key_len,
 static int list_locks(const char *pattern)
 {
     memset(&listed, 0, sizeof listed);
-    return redlock_list(client, pattern, record_lock, client, test_error());
+    return redlock_list(client, pattern, record_lock, client, results, NODES, test_error());
 }
 
 static int force_release(const char *key, const char *value)
 {
-    return redlock_force_release(client, key, 0, value, NULL, test_error());
+    return redlock_force_release(client, key, 0, value, NULL, NULL, 0, test_error());
 }
 
 /* Store `value` on a server at the keys from `prefix`1 to `prefix``count`. */
@@ -88,15 +88,6 @@ static void fill_server(int server, const char *prefix, const char *count, const
     ck_assert_ptr_null(servers_command(
         server, "EVAL", "for i = 1, ARGV[2] do redis.call('SET', ARGV[1] .. i, ARGV[3]) end", "0",
         prefix, count, value, NULL));
-}
-
-static void enable_fencing(void)
-{
-    options.max_ttl_ms = TTL_MS;
-    reconnect();
-    assert_rc(redlock_initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL, test_error()),
-              REDLOCK_OK);
-    request.options.fence = 1;
 }
 
 START_TEST(test_invalid_labels_are_refused)
@@ -116,7 +107,7 @@ START_TEST(test_label_survives_fencing_and_import)
     redlock_inspection inspection;
     redlock_lock *lock;
 
-    enable_fencing();
+    request.options.fence = 1;
     assert_rc(redlock_detach(acquire(client, &request), ticket, sizeof ticket, NULL), REDLOCK_OK);
     options.label = "importer";
     reconnect();
@@ -202,10 +193,12 @@ START_TEST(test_binary_key_is_listed_and_released)
 
     request.options.key_len = 3;
     lock = acquire_key(client, "a\0b", &request);
-    assert_rc(redlock_list(client, NULL, expect_binary_key, &count, test_error()), REDLOCK_OK);
+    assert_rc(redlock_list(client, NULL, expect_binary_key, &count, NULL, 0, test_error()),
+              REDLOCK_OK);
     ck_assert_int_eq(count, 1);
     assert_rc(force_release("a", NULL), REDLOCK_EXPIRED);
-    assert_rc(redlock_force_release(client, "a\0b", 3, NULL, NULL, test_error()), REDLOCK_OK);
+    assert_rc(redlock_force_release(client, "a\0b", 3, NULL, NULL, NULL, 0, test_error()),
+              REDLOCK_OK);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
 }
 END_TEST
@@ -423,7 +416,7 @@ START_TEST(test_forced_release_wakes_a_waiter_with_a_larger_fencing_token)
     redlock_lock *stuck, *next;
     redlock_inspection released;
 
-    enable_fencing();
+    request.options.fence = 1;
     stuck = acquire(client, &request);
     AWAIT(is_idle_with_nodes(client, NODES));
     waiter = new_client(uris, NODES, &options);
@@ -433,7 +426,8 @@ START_TEST(test_forced_release_wakes_a_waiter_with_a_larger_fencing_token)
               REDLOCK_OK);
     AWAIT(servers_with_key("libredlock:waiting:{job}") == 1 && is_idle_with_nodes(waiter, NODES));
 
-    assert_rc(redlock_force_release(client, "job", 0, NULL, &released, test_error()), REDLOCK_OK);
+    assert_rc(redlock_force_release(client, "job", 0, NULL, &released, NULL, 0, test_error()),
+              REDLOCK_OK);
     ck_assert_pstr_eq(redlock_owner_label(released.owner), LABEL);
     AWAIT(servers_count_all("lpush") ==
           1); /* It can overtake the release, so the waiter polls too. */

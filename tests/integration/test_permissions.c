@@ -14,16 +14,15 @@
  * NULL. Uses one command, so that a connecting client never sees a partial set. */
 static void grant_permissions(int i, const char *except)
 {
-    const char *r[] = {"+auth",    "+select", "+client|setname", "+info", "+config|get",
-                       "+get",     "+set",    "+pttl",           "+eval", "+del",
-                       "+pexpire", "+time",   "+zrange",         "+zadd"};
+    const char *r[] = {"+auth", "+select", "+client|setname", "+info", "+config|get", "+get",
+                       "+set",  "+pttl",   "+eval",           "+del",  "+pexpire",    "+time"};
 
     for (size_t k = 0; except != NULL && k < sizeof r / sizeof r[0]; k++)
         if (strcmp(except, r[k]) == 0)
             r[k] = "on"; /* a rule that has no effect here */
     ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "u", "reset", "on", ">pw", "~app:*",
                                      "~libredlock:*", r[0], r[1], r[2], r[3], r[4], r[5], r[6],
-                                     r[7], r[8], r[9], r[10], r[11], r[12], r[13], NULL),
+                                     r[7], r[8], r[9], r[10], r[11], NULL),
                      "OK");
 }
 
@@ -60,7 +59,7 @@ START_TEST(test_required_permissions_are_sufficient)
 
     grant_all(NULL);
     client = user_client();
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
+    outlast_quarantines(client);
     lock = acquire(client, &request);
     ck_assert_int_ge(servers_with_key("app:job"), 3);
     assert_rc(redlock_extend(lock, MAX_TTL_MS, test_error()), REDLOCK_OK);
@@ -87,7 +86,7 @@ START_TEST(test_required_permissions_are_sufficient)
 }
 END_TEST
 
-/* Assert that the user's client can neither lock nor initialize, and that it names `remedy`. */
+/* Assert that the user's client cannot lock, and that it names `remedy`. */
 static void assert_no_node_can_vote(const char *remedy)
 {
     redlock_client *client = user_client();
@@ -98,8 +97,6 @@ static void assert_no_node_can_vote(const char *remedy)
         assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, remedy);
         ck_assert_int_eq(node_health(client, i).eligibility, REDLOCK_ELIGIBILITY_UNREADABLE);
     }
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_NO_QUORUM);
-    ck_assert_msg(strstr(results[0].text, remedy) != NULL, "%s", results[0].text);
     redlock_client_free(client);
 }
 
@@ -116,26 +113,10 @@ END_TEST
 START_TEST(test_unreadable_marker_removes_the_vote)
 {
     grant_all(NULL);
-    initialize_all();
+    servers_skip_quarantine(N);
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "ACL", "SETUSER", "u", "resetkeys", "~app:*", NULL);
     assert_no_node_can_vote("~libredlock:*");
-}
-END_TEST
-
-START_TEST(test_unwritable_fencing_state_fails_init)
-{
-    redlock_client *client;
-
-    grant_all("+zadd");
-    client = user_client();
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_NO_QUORUM);
-    for (int i = 0; i < N; i++)
-        assert_node_result(i, REDLOCK_VOTE_ERROR, "+zadd");
-    skip_time(QUARANTINE_MS);
-    AWAIT(all_can_vote(client));
-    assert_rc(try_lock_key(client, "job"), REDLOCK_OK); /* plain locks need no fencing state */
-    redlock_client_free(client);
 }
 END_TEST
 
@@ -148,7 +129,7 @@ START_TEST(test_optional_permissions_can_be_denied)
 
     grant_all(permissions[_i]);
     client = user_client();
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
+    outlast_quarantines(client);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     lock = hold_five(client);
     crash_and_restart(0);
@@ -164,13 +145,22 @@ END_TEST
 
 START_TEST(test_denied_config_is_not_durable)
 {
+    static const char backdate[] =
+        "local marker = redis.call('GET', KEYS[1]):gsub('since=%d+', 'since=1000000000000000') "
+        "return redis.call('SET', KEYS[1], marker)";
     redlock_client *client;
 
     grant_all("+config|get");
     client = user_client();
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
-    for (int i = 0; i < N; i++)
+    for (int i = 0; i < N; i++) {
+        await_quarantine_start(client, i);
         ck_assert_ptr_nonnull(strstr(servers_marker(i), " durable=0 "));
+    }
+    redlock_client_free(client);
+    /* servers_skip_quarantine() would connect a client that may read the settings. */
+    ck_assert_str_eq(servers_command(0, "EVAL", backdate, "1", "libredlock:marker", NULL), "OK");
+    client = user_client();
+    AWAIT(node_can_vote(client, 0));
     crash_and_restart(0);
     grant_permissions(0, "+config|get");
     AWAIT(is_quarantined(client, 0));
@@ -184,7 +174,7 @@ START_TEST(test_denied_config_leaves_a_durable_marker_alone)
 {
     redlock_client *client, *other;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     crash_and_restart(0);
     grant_all("+config|get");
     client = user_client();
@@ -208,7 +198,6 @@ int main(void)
     tcase_add_test(permissions, test_required_permissions_are_sufficient);
     tcase_add_loop_test(permissions, test_denied_command_removes_the_vote, 0, 5);
     tcase_add_test(permissions, test_unreadable_marker_removes_the_vote);
-    tcase_add_test(permissions, test_unwritable_fencing_state_fails_init);
     tcase_add_loop_test(permissions, test_optional_permissions_can_be_denied, 0, 3);
     return test_run_suite(suite);
 }

@@ -12,7 +12,7 @@
 
 /* A node of a minimal quorum is demoted and promoted between two samples. It keeps its run ID
  * and connections and has a marker, but has lost the key. The contender detects this at its next
- * sample. The nodes are initialized in advance (_i == 0) or by the contender (_i == 1). */
+ * sample. The markers are written in advance (_i == 0) or by these clients (_i == 1). */
 START_TEST(test_brief_demotion_is_detected)
 {
     redlock_client *holder, *contender;
@@ -21,7 +21,7 @@ START_TEST(test_brief_demotion_is_detected)
     int64_t deadline_ms;
 
     if (_i == 0)
-        initialize_all();
+        servers_skip_quarantine(N);
     holder = new_strict_client();
     contender = new_strict_client();
     AWAIT(is_idle_with_nodes(contender, N) && is_idle_with_nodes(holder, N));
@@ -31,8 +31,6 @@ START_TEST(test_brief_demotion_is_detected)
     }
     skip_time(QUARANTINE_MS);
     AWAIT(all_can_vote(contender) && all_can_vote(holder));
-    assert_rc(initialize_nodes(contender, 0, NULL),
-              REDLOCK_OK); /* no effect if already initialized */
     held = hold_three(holder);
     deadline_ms = redlock_deadline_ns(held) / 1000000;
     servers_replicate(0, 3);
@@ -54,14 +52,15 @@ START_TEST(test_old_snapshot_costs_one_vote_for_one_quarantine)
     redlock_client *client, *later;
     redlock_lock *lock;
 
-    initialize_all();
+    servers_skip_quarantine(N);
+    ck_assert_str_eq(servers_command(0, "SET", "saved", "1", NULL), "OK");
     ck_assert_str_eq(servers_command(0, "SAVE", NULL), "OK");
     client = new_client(servers_uris(), N, &options);
     AWAIT(all_can_vote(client));
     lock = acquire(client, &request);
     AWAIT(redlock_spare_nodes(lock) == 2);
     crash_and_restart(0);
-    ck_assert_int_eq(servers_with_key("libredlock:epoch"), N); /* the snapshot was loaded */
+    ck_assert_int_eq(servers_with_key("saved"), 1); /* the snapshot was loaded */
     await_quarantine_start(client, 0);
     AWAIT(redlock_spare_nodes(lock) == 1);
 
@@ -97,7 +96,7 @@ START_TEST(test_forward_jump_quarantines_the_node_and_shortens_its_locks)
     int64_t lasting_ns, aside_ns, shorter_ms;
     redlock_client *client;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     client = new_client(servers_uris(), N, &options);
     AWAIT(is_idle_with_nodes(client, N));
     brief = hold_from(0, client, "brief", jump_ms / 2);

@@ -187,7 +187,7 @@ START_TEST(test_second_promotion_of_a_server_is_quarantined)
     redlock_client *client, *after;
     redlock_lock *lock;
 
-    initialize_list(servers_uris(), 1);
+    servers_skip_quarantine(1);
     swap_roles(REPLICA);
     redlock_client_free(outlast_quarantine(REPLICA));
     AWAIT(strstr(servers_marker(PRIMARY), " promotion=none ") == NULL && *servers_marker(PRIMARY));
@@ -349,7 +349,8 @@ START_TEST(test_key_sets_permits_and_tickets_need_the_replicas_too)
     assert_rc(redlock_acquire_all(client, (const char *[]){"a", "b"}, 2, LONG_TTL_MS, NULL, locks,
                                   test_error()),
               REDLOCK_NO_QUORUM);
-    assert_rc(redlock_acquire_permit(client, "s", 2, LONG_TTL_MS, NULL, locks, test_error()),
+    assert_rc(redlock_acquire(client, "s", LONG_TTL_MS, &(redlock_lock_options){.permits = 2},
+                              locks, test_error()),
               REDLOCK_NO_QUORUM);
     assert_rc(redlock_detach(acquire(plain, &request), ticket, sizeof ticket, NULL), REDLOCK_OK);
     assert_rc(redlock_import(client, "job", ticket, NULL, locks, NULL), REDLOCK_OK);
@@ -371,7 +372,7 @@ START_TEST(test_replica_options_are_validated)
     ck_assert_int_eq(redlock_client_new(join_uris(servers_uris(), 2), &options, &client, &error),
                      REDLOCK_ERR_ARGUMENT);
     ck_assert_str_eq(error.message, "replicas requires a single node, but 2 are configured");
-    options.replica_timeout_ms = 0;
+    options.replica_timeout_ms = -1;
     ck_assert_int_eq(redlock_client_new(servers_uri(0), &options, &client, &error),
                      REDLOCK_ERR_ARGUMENT);
 }

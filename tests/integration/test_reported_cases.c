@@ -93,10 +93,10 @@ START_TEST(test_unresolvable_and_refusing_nodes_are_tolerated)
     lock = acquire(client, &request);
     assert_last_two_are_down(results);
     AWAIT(servers_with_key("job") == 3);
-    assert_rc(redlock_extend(lock, 30000, test_error()), REDLOCK_OK);
+    assert_rc(extend_with_results(lock, 30000), REDLOCK_OK);
     assert_last_two_are_down(results);
     ck_assert_int_gt(redlock_remaining_ms(lock), 20000);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    assert_rc(release_with_results(lock), REDLOCK_OK);
     assert_last_two_are_down(results);
     AWAIT(servers_with_key("job") == 0);
     redlock_client_free(client);
@@ -119,14 +119,9 @@ START_TEST(test_release_returns_when_all_nodes_are_unreachable)
             servers_suspend(i);
     }
     assert_rc(redlock_release(lock, test_error()), REDLOCK_NO_QUORUM);
-    for (int i = 0; i < N; i++) {
-        if (results[i].vote == REDLOCK_VOTE_NONE)
-            continue;
-        ck_assert(results[i].vote == REDLOCK_VOTE_DOWN || results[i].vote == REDLOCK_VOTE_TIMEOUT);
-        ck_assert_str_ne(results[i].text, "");
-        unreachable++;
-    }
-    ck_assert_int_ge(unreachable, 3);
+    for (int i = 0; i < N; i++)
+        unreachable += strstr(test_error()->message, servers_address(i)) != NULL;
+    ck_assert_msg(unreachable >= 3, "%s", test_error()->message);
     redlock_client_free(client);
 }
 END_TEST
@@ -192,8 +187,7 @@ START_TEST(test_cancel_interrupts_the_backoff)
     struct waiter waiter = {client, lock_request(20000, REDLOCK_WAIT_FOREVER), 0};
     pthread_t id;
 
-    waiter.request.options.retry_base_ms = HOUR_MS;
-    waiter.request.options.retry_cap_ms = HOUR_MS;
+    waiter.request.options.poll_ms = HOUR_MS;
     ck_assert_int_eq(redlock_cancel_new(&waiter.request.options.cancel), 0);
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "SET", "job", "other", NULL);
@@ -328,7 +322,7 @@ START_TEST(test_node_that_may_evict_locks_is_rejected)
     redlock_client *client;
     redlock_lock *lock;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     (void)servers_command(2, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     (void)servers_command(2, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
     client = new_strict_client();

@@ -124,7 +124,7 @@ START_TEST(test_three_restarts_end_the_lease)
     redlock_lock *lock;
     int64_t first_ms;
 
-    initialize_all();
+    servers_skip_quarantine(N);
     client = new_strict_client();
     lock = hold_five(client);
     start_contender(&contender, lock);
@@ -162,7 +162,7 @@ static void begin_scenario(struct scenario *scenario, struct contender *contende
     redlock_options options = strict_options(max_ttl_ms);
 
     if (max_ttl_ms != 0)
-        initialize_all();
+        servers_skip_quarantine(N);
     contender->options.max_ttl_ms = max_ttl_ms;
     scenario->proxy = proxy_new(servers_port(0));
     uris[0] = proxy_uri(scenario->proxy);

@@ -17,7 +17,6 @@
 #define N1 "1700000000000001"
 #define N2 "1700000000000002"
 #define N3 "1700000000000003"
-#define N4 "1700000000000004"
 
 #define HOUR_MS "3600000"
 
@@ -168,190 +167,138 @@ END_TEST
 
 /* ---- fencing ------------------------------------------------------------ */
 
-struct fence_state {
-    const char *counter; /* NULL if the key does not exist */
-    const char *high_water;
-};
+/* Consecutive tokens in the year 2096, which are ahead of the server's clock. */
+#define F1 "4000000000000001"
+#define F2 "4000000000000002"
+#define F3 "4000000000000003"
 
-struct fence_case {
-    struct fence_state before;
-    const char *token;
-    const char *reply;
-    struct fence_state after;
-};
+#define RUN_GRANT(...)                                                                             \
+    COMMAND("EVAL", redlock__fence_acquire_script, "2", "lock", "counter", "ours", HOUR_MS,        \
+            __VA_ARGS__)
 
-static const struct fence_state initial_state = {N1, N1};
-
-/* Empty the server, then store `state` under the epoch record "epoch". */
-static void set_fence_state(struct fence_state state)
+static const char *run_commit(const char *token)
 {
-    COMMAND("FLUSHALL");
-    COMMAND("ZADD", "high-water", state.high_water, "epoch");
-    if (state.counter != NULL)
-        COMMAND("ZADD", "counter", state.counter, "n");
+    return COMMAND("EVAL", redlock__fence_commit_script, "2", "lock", "counter", "ours", token);
 }
 
-static void assert_fence_state(struct fence_state state)
+static long long read_time_us(void)
 {
-    ck_assert_pstr_eq(COMMAND("ZSCORE", "counter", "n"), state.counter);
-    ck_assert_pstr_eq(COMMAND("ZSCORE", "high-water", "epoch"), state.high_water);
+    long long seconds, microseconds;
+
+    ck_assert_int_eq(sscanf(COMMAND("TIME"), "%lld %lld", &seconds, &microseconds), 2);
+    return seconds * 1000000 + microseconds;
 }
 
-static const char *run_acquire(const char *min_token, const char *epoch)
-{
-    return COMMAND("EVAL", redlock__fence_acquire_script, "3", "lock", "counter", "high-water",
-                   "ours", HOUR_MS, min_token, epoch);
-}
-
-static const char *run_commit(const char *token, const char *epoch)
-{
-    return COMMAND("EVAL", redlock__fence_commit_script, "3", "lock", "counter", "high-water",
-                   "ours", token, epoch);
-}
-
-/* Try to replace the epoch record `expected` with "new". */
-static const char *run_recover(const char *expected, const char *number, const char *marker)
-{
-    return COMMAND("EVAL", redlock__fence_recover_script, "2", "high-water", "marker", expected,
-                   "new", number, marker);
-}
-
-START_TEST(test_acquire_proposes_a_token_above_the_counter)
-{
-    static const struct fence_case cases[] = {
-        {{N1, N3}, N1, N2, {N2, N3}},   /* minimum below counter + 1 */
-        {{N1, N3}, N2, N2, {N2, N3}},   /* minimum equal to counter + 1 */
-        {{N1, N3}, N3, N3, {N3, N3}},   /* minimum above it, and equal to the high-water mark */
-        {{N1, N3}, N4, N4, {N4, N4}},   /* above the high-water mark */
-        {{NULL, N3}, N1, N4, {N4, N4}}, /* the high-water mark replaces a missing counter */
-    };
-
-    for (size_t i = 0; i < LENGTH(cases); i++) {
-        set_fence_state(cases[i].before);
-        ck_assert_str_eq(run_acquire(cases[i].token, "epoch"), cases[i].reply);
-        assert_fence_state(cases[i].after);
-        ck_assert_str_eq(COMMAND("GET", "lock"), "ours");
-        ck_assert_int_gt(read_ttl_ms("lock"), 0);
-        ck_assert_int_gt(read_ttl_ms("counter"), 0);
-    }
-}
-END_TEST
-
-START_TEST(test_failed_acquire_writes_nothing)
-{
-    ck_assert_str_eq(run_acquire(N2, "epoch"), "-2");
-    ck_assert_str_eq(COMMAND("DBSIZE"), "0");
-
-    set_fence_state(initial_state);
-    ck_assert_str_eq(run_acquire(N2, "other epoch"), "-2");
-    ck_assert_str_eq(COMMAND("SET", "lock", "theirs", "NX"), "OK");
-    ck_assert_str_eq(run_acquire(N2, "epoch"), "-1");
-    ck_assert_str_eq(COMMAND("GET", "lock"), "theirs");
-    set_wrong_type("lock");
-    ck_assert_str_eq(run_acquire(N2, "epoch"), "-1");
-    assert_fence_state(initial_state);
-
-    for (int i = 0; i < 2; i++) {
-        set_fence_state(initial_state);
-        set_wrong_type(i == 0 ? "counter" : "high-water");
-        ck_assert(is_type_error(run_acquire(N2, "epoch")));
-        ck_assert_ptr_null(COMMAND("GET", "lock"));
-        ck_assert_str_eq(i == 0 ? COMMAND("ZSCORE", "high-water", "epoch")
-                                : COMMAND("ZSCORE", "counter", "n"),
-                         N1);
-    }
-}
-END_TEST
-
-START_TEST(test_commit_rejects_only_a_token_below_the_counter)
-{
-    static const struct fence_case cases[] = {
-        {{N2, N3}, N1, "-1", {N2, N3}},     /* below the counter */
-        {{N2, N3}, N2, "1", {N2, N3}},      /* equal to the counter */
-        {{N2, N3}, N3, "1", {N3, N3}},      /* above it, and equal to the high-water mark */
-        {{N2, N3}, N4, "1", {N4, N4}},      /* above the high-water mark */
-        {{NULL, N2}, N1, "-1", {NULL, N2}}, /* no counter: below the high-water mark */
-        {{NULL, N2}, N2, "1", {N2, N2}},    /* no counter: equal to it */
-        {{NULL, N2}, N3, "1", {N3, N3}},    /* no counter: above it */
-    };
-
-    for (size_t i = 0; i < LENGTH(cases); i++) {
-        set_fence_state(cases[i].before);
-        COMMAND("SET", "lock", "ours");
-        ck_assert_str_eq(run_commit(cases[i].token, "epoch"), cases[i].reply);
-        assert_fence_state(cases[i].after);
-        ck_assert_int_eq(read_ttl_ms("counter") > 0, strcmp(cases[i].reply, "1") == 0);
-    }
-}
-END_TEST
-
-START_TEST(test_commit_requires_the_lock_and_the_epoch)
-{
-    set_fence_state(initial_state);
-    ck_assert_str_eq(run_commit(N2, "epoch"), "0");
-    COMMAND("SET", "lock", "theirs");
-    ck_assert_str_eq(run_commit(N2, "epoch"), "0");
-    set_wrong_type("lock");
-    ck_assert(is_type_error(run_commit(N2, "epoch")));
-    COMMAND("SET", "lock", "ours");
-    ck_assert_str_eq(run_commit(N2, "other epoch"), "0");
-    assert_fence_state(initial_state);
-
-    set_wrong_type("counter");
-    ck_assert(is_type_error(run_commit(N2, "epoch")));
-    ck_assert_str_eq(COMMAND("ZSCORE", "high-water", "epoch"), N1);
-}
-END_TEST
-
-START_TEST(test_recovery_never_lowers_the_high_water_mark)
+START_TEST(test_grant_follows_a_counter_that_is_ahead_of_the_clock)
 {
     static const struct {
-        const char *number, *state;
-    } cases[] = {{"9", "new\n" N2 "\n"}, /* compared as numbers, not as text */
-                 {N1, "new\n" N2 "\n"},
-                 {N2, "new\n" N2 "\n"},
-                 {N3, "new\n" N3 "\n"}};
+        const char *counter, *proposal, *reply;
+    } cases[] = {{F1, F2, F2 "\n" F1 "\n"},
+                 {"3999999999999999", "4000000000000000", "4000000000000000\n3999999999999999\n"},
+                 {"4503599627370495", "4503599627370496", "4503599627370496\n4503599627370495\n"}};
 
-    COMMAND("SET", "marker", "current");
-    ck_assert_str_eq(run_recover("", N1, "current"), "new\n" N1 "\n");
     for (size_t i = 0; i < LENGTH(cases); i++) {
-        set_fence_state((struct fence_state){.high_water = N2});
-        COMMAND("SET", "marker", "current");
-        ck_assert_str_eq(run_recover("epoch", cases[i].number, "current"), cases[i].state);
-        ck_assert_str_eq(COMMAND("ZRANGE", "high-water", "0", "-1", "WITHSCORES"), cases[i].state);
+        COMMAND("FLUSHALL");
+        COMMAND("SET", "counter", cases[i].counter);
+        ck_assert_str_eq(RUN_GRANT(cases[i].proposal), cases[i].reply); /* exactly at the limit */
+        ck_assert_str_eq(COMMAND("GET", "counter"), cases[i].proposal);
+        ck_assert_str_eq(COMMAND("GET", "lock"), "ours");
+        ck_assert_int_gt(read_ttl_ms("lock"), 0);
+        ck_assert_int_eq(read_ttl_ms("counter"), -1);
     }
 }
 END_TEST
 
-START_TEST(test_refused_recovery_changes_nothing)
+START_TEST(test_grant_follows_the_clock_if_the_counter_is_missing_or_behind)
 {
-    set_fence_state(initial_state);
-    COMMAND("SET", "marker", "current");
-    COMMAND("ACL", "SETUSER", "default", _i == 0 ? "-zadd" : "-del");
-    ck_assert_int_eq(run_recover("epoch", N3, "current")[0], '-');
-    COMMAND("ACL", "SETUSER", "default", "+@all");
-    assert_fence_state(initial_state);
+    long long before_us = read_time_us(), proposal, previous;
+
+    if (_i == 1)
+        COMMAND("SET", "counter", N1);
+    ck_assert_int_eq(sscanf(RUN_GRANT(F1), "%lld %lld", &proposal, &previous), 2);
+    ck_assert_int_ge(proposal, before_us);
+    ck_assert_int_le(proposal, read_time_us());
+    ck_assert_int_eq(previous, _i == 1 ? atoll(N1) : 0);
+    ck_assert_int_eq(atoll(COMMAND("GET", "counter")), proposal);
 }
 END_TEST
 
-START_TEST(test_recovery_requires_unchanged_records)
+START_TEST(test_grant_compares_the_clocks)
 {
-    ck_assert_str_eq(run_recover("", N3, ""), "");
-    ck_assert_str_eq(run_recover("", N3, "flushed"), "");
-    ck_assert_str_eq(COMMAND("DBSIZE"), "0");
+    static const struct {
+        long long client_offset_s;
+        bool refused;
+    } cases[] = {{-400, true}, {400, true}, {-200, false}, {200, false}};
+    char client_us[24];
 
-    set_fence_state(initial_state);
-    COMMAND("SET", "marker", "current");
-    ck_assert_str_eq(run_recover("epoch", N3, ""), "");
-    ck_assert_str_eq(run_recover("epoch", N3, "outdated"), "");
-    ck_assert_str_eq(run_recover("other epoch", N3, "current"), "epoch\n" N1 "\n");
-    ck_assert_str_eq(run_recover("", N3, "current"), "epoch\n" N1 "\n");
-    COMMAND("ZADD", "high-water", N2, "second");
-    ck_assert_str_eq(run_recover("epoch", N3, "current"), "epoch\n" N1 "\nsecond\n" N2 "\n");
-    assert_fence_state(initial_state);
+    for (size_t i = 0; i < LENGTH(cases); i++) {
+        (void)snprintf(client_us, sizeof client_us, "%lld",
+                       read_time_us() + cases[i].client_offset_s * 1000000);
+        ck_assert_int_eq(strstr(RUN_GRANT(F1, client_us, "300000000"), "-CLOCKSKEW ") != NULL,
+                         cases[i].refused);
+        ck_assert_str_eq(COMMAND("DEL", "lock", "counter"), cases[i].refused ? "0" : "2");
+    }
+}
+END_TEST
 
-    set_wrong_type("high-water");
-    ck_assert(is_type_error(run_recover("", N3, "current")));
+START_TEST(test_failed_grant_writes_nothing)
+{
+    static const char *const bad_counters[] = {F2, "", "-1", "1.5", "1e3", "0x10", "nan", " 7"};
+
+    for (size_t i = 0; i < LENGTH(bad_counters); i++) {
+        COMMAND("SET", "counter", bad_counters[i]);
+        ck_assert_ptr_nonnull(strstr(RUN_GRANT(F2), "-BADCOUNTER counter is "));
+        ck_assert_str_eq(COMMAND("GET", "counter"), bad_counters[i]);
+    }
+    set_wrong_type("counter");
+    ck_assert(is_type_error(RUN_GRANT(F2)));
+
+    COMMAND("SET", "counter", F1);
+    ck_assert_str_eq(COMMAND("SET", "lock", "theirs", "NX"), "OK");
+    ck_assert_ptr_null(RUN_GRANT(F2));
+    ck_assert_str_eq(COMMAND("GET", "lock"), "theirs");
+    set_wrong_type("lock");
+    ck_assert_ptr_null(RUN_GRANT(F2));
+    ck_assert_str_eq(COMMAND("GET", "counter"), F1);
+}
+END_TEST
+
+START_TEST(test_read_only_counter_prevents_a_grant)
+{
+    COMMAND("SET", "counter", F1);
+    ck_assert_str_eq(COMMAND("ACL", "SETUSER", "default", "resetkeys", "~lock", "%R~counter"),
+                     "OK");
+    ck_assert_ptr_nonnull(strstr(RUN_GRANT(F2), "NOPERM"));
+    ck_assert_ptr_null(COMMAND("GET", "lock"));
+    ck_assert_str_eq(COMMAND("GET", "counter"), F1);
+}
+END_TEST
+
+/* The counter rises whether the lock is free (_i == 0), another owner's or ours. */
+START_TEST(test_commit_never_lowers_the_counter_and_reports_the_owner)
+{
+    static const char *const replies[] = {"0", "-1", "1"};
+    static const struct {
+        const char *before, *after;
+    } cases[] = {{NULL, F2}, {"9", F2}, {F1, F2}, {F2, F2}, {F3, F3}, {"text", F2}};
+
+    if (_i > 0)
+        COMMAND("SET", "lock", _i == 1 ? "theirs" : "ours");
+    for (size_t i = 0; i < LENGTH(cases); i++) {
+        if (cases[i].before != NULL)
+            COMMAND("SET", "counter", cases[i].before);
+        ck_assert_str_eq(run_commit(F2), replies[_i]);
+        ck_assert_pstr_eq(COMMAND("GET", "counter"), cases[i].after);
+        ck_assert_int_eq(read_ttl_ms("counter"), -1);
+    }
+}
+END_TEST
+
+START_TEST(test_commit_fails_on_a_key_of_the_wrong_type)
+{
+    COMMAND("SET", "lock", "ours");
+    set_wrong_type(_i == 0 ? "lock" : "counter");
+    ck_assert(is_type_error(run_commit(F2)));
 }
 END_TEST
 
@@ -366,14 +313,6 @@ static const char *get_marker(const char *reply)
 
     (void)snprintf(marker, sizeof marker, "%.*s", (int)strcspn(reply, "\n"), reply);
     return marker;
-}
-
-static long long read_time_us(void)
-{
-    long long seconds, microseconds;
-
-    ck_assert_int_eq(sscanf(COMMAND("TIME"), "%lld %lld", &seconds, &microseconds), 2);
-    return seconds * 1000000 + microseconds;
 }
 
 START_TEST(test_marker_is_replaced_only_if_it_matches)
@@ -418,13 +357,14 @@ int main(void)
     tcase_add_test(tcase, test_release_of_a_permit_keeps_one_wake_up_per_permit);
     tcase_add_loop_test(tcase, test_release_succeeds_and_reports_a_denied_wake_up, 0, 4);
     tcase_add_test(tcase, test_scan_stops_at_the_end_of_the_keyspace);
-    tcase_add_test(tcase, test_acquire_proposes_a_token_above_the_counter);
-    tcase_add_test(tcase, test_failed_acquire_writes_nothing);
-    tcase_add_test(tcase, test_commit_rejects_only_a_token_below_the_counter);
-    tcase_add_test(tcase, test_commit_requires_the_lock_and_the_epoch);
-    tcase_add_test(tcase, test_recovery_never_lowers_the_high_water_mark);
-    tcase_add_loop_test(tcase, test_refused_recovery_changes_nothing, 0, 2);
-    tcase_add_test(tcase, test_recovery_requires_unchanged_records);
+    tcase_add_test(tcase, test_grant_follows_a_counter_that_is_ahead_of_the_clock);
+    tcase_add_loop_test(tcase, test_grant_follows_the_clock_if_the_counter_is_missing_or_behind, 0,
+                        2);
+    tcase_add_test(tcase, test_grant_compares_the_clocks);
+    tcase_add_test(tcase, test_failed_grant_writes_nothing);
+    tcase_add_test(tcase, test_read_only_counter_prevents_a_grant);
+    tcase_add_loop_test(tcase, test_commit_never_lowers_the_counter_and_reports_the_owner, 0, 3);
+    tcase_add_loop_test(tcase, test_commit_fails_on_a_key_of_the_wrong_type, 0, 2);
     tcase_add_test(tcase, test_marker_is_replaced_only_if_it_matches);
     tcase_add_test(tcase, test_marker_takes_its_time_from_the_server);
     return test_run_suite(suite);

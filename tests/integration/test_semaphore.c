@@ -69,8 +69,10 @@ static void tear_down(void)
 
 static int take_permit(redlock_client *from, const char *name, uint32_t limit, redlock_lock **lock)
 {
-    return redlock_acquire_permit(from, name, limit, request.ttl_ms, &request.options, lock,
-                                  test_error());
+    redlock_lock_options options = request.options;
+
+    options.permits = limit;
+    return redlock_acquire(from, name, request.ttl_ms, &options, lock, test_error());
 }
 
 static void take_all_permits(uint32_t limit)
@@ -99,7 +101,7 @@ static void *run_waiter(void *context)
 static void rely_on_wakeups(void)
 {
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.retry_base_ms = request.options.retry_cap_ms = LONG_TTL_MS;
+    request.options.poll_ms = LONG_TTL_MS;
 }
 
 /* Start a thread that waits with a new client, and return once it is queued. */
@@ -126,7 +128,6 @@ START_TEST(test_invalid_semaphores_send_nothing)
     static char long_name[REDLOCK_MAX_KEY_LEN];
 
     memset(long_name, 'x', sizeof long_name - 1);
-    assert_rc(take_permit(client, "s", 0, locks), REDLOCK_ERR_ARGUMENT);
     assert_rc(take_permit(client, "s", REDLOCK_MAX_PERMITS + 1, locks), REDLOCK_ERR_ARGUMENT);
     assert_rc(take_permit(client, "s{}", 2, locks), REDLOCK_ERR_ARGUMENT);
     assert_rc(take_permit(client, long_name, 2, locks), REDLOCK_ERR_ARGUMENT);
@@ -238,13 +239,12 @@ END_TEST
 
 START_TEST(test_a_permit_has_the_prefix_and_a_fencing_token_and_leaves_its_name_free)
 {
-    redlock_options options = strict_options(UNREACHED_MS);
+    redlock_options options = strict_options(0);
     char key[REDLOCK_MAX_KEY_LEN];
 
     redlock_client_free(client);
     options.prefix = "app:";
     client = new_client(servers_uris(), N, &options);
-    assert_rc(initialize_nodes(client, REDLOCK_ASSUME_NO_LOCKS, NULL), REDLOCK_OK);
     request.options.fence = 1;
     request.options.key_len = 1;
     assert_rc(take_permit(client, "sX", 1, locks), REDLOCK_OK);

@@ -2,6 +2,7 @@
  * Detaching, importing and verifying locks, and waiting until a client is ready.
  */
 #include <pthread.h>
+#include <string.h>
 
 #include "locking.h"
 #include "servers.h"
@@ -34,6 +35,12 @@ static redlock_lock *acquire_on_all_nodes(void)
 
     AWAIT(is_idle_with_nodes(client, N));
     return lock;
+}
+
+/* Return whether the last error's message names server `i`. */
+static bool is_blamed(int i)
+{
+    return strstr(test_error()->message, servers_address(i)) != NULL;
 }
 
 START_TEST(test_import_keeps_the_ttl_and_ignores_the_node_order)
@@ -127,7 +134,7 @@ START_TEST(test_release_of_a_lost_import_deletes_its_keys)
 }
 END_TEST
 
-START_TEST(test_verify_notices_missing_keys_and_changes_nothing)
+START_TEST(test_verify_writes_nothing_and_ends_only_a_lost_lock)
 {
     redlock_lock *lock = acquire_on_all_nodes();
     int64_t deadline_ns = redlock_deadline_ns(lock);
@@ -136,18 +143,20 @@ START_TEST(test_verify_notices_missing_keys_and_changes_nothing)
     servers_command(1, "SET", "job", "other owner", NULL);
     servers_reset_counts();
     assert_rc(redlock_verify(lock, test_error()), REDLOCK_OK);
-    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_FREE);
-    ck_assert_int_eq(results[1].vote, REDLOCK_VOTE_OTHER_OWNER);
-    ck_assert_int_eq(results[2].vote, REDLOCK_VOTE_OURS);
     for (int i = 0; i < N; i++)
         ck_assert_int_eq(servers_count(i, "set") + servers_count(i, "eval"), 0);
 
     servers_kill(2);
     assert_rc(redlock_verify(lock, test_error()), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
+    ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_NONE);
     servers_command(3, "DEL", "job", NULL);
     assert_rc(redlock_verify(lock, test_error()), REDLOCK_LOST);
-    ck_assert_int_eq(redlock_deadline_ns(lock), deadline_ns);
-    (void)redlock_release(lock, NULL);
+    ck_assert_int_eq(redlock_is_held(lock), 0);
+    ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_LOST);
+    assert_rc(redlock_loss(lock, test_error()), REDLOCK_LOST);
+    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
 }
 END_TEST
 
@@ -190,7 +199,7 @@ START_TEST(test_verify_ignores_late_and_restored_keys)
     assert_rc(redlock_import(client, "job", ticket, NULL, &lock, NULL), REDLOCK_OK);
     assert_rc(redlock_verify(lock, test_error()), REDLOCK_LOST);
     for (int i = 0; i < N; i++)
-        ck_assert_int_eq(results[i].vote, i <= 2 ? REDLOCK_VOTE_INELIGIBLE : REDLOCK_VOTE_OURS);
+        ck_assert_msg(is_blamed(i) == (i <= 2), "%s", test_error()->message);
     (void)redlock_release(lock, NULL);
 }
 END_TEST
@@ -217,8 +226,7 @@ START_TEST(test_wait_ready_needs_a_quorum)
     /* The second wait usually sleeps while the other thread polls the sockets. */
     for (int round = 0; round < 2; round++)
         assert_rc(redlock_wait_ready(client, 20, test_error()), REDLOCK_TIMED_OUT);
-    ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
-    ck_assert_str_eq(results[0].address, servers_address(0));
+    ck_assert_msg(is_blamed(0), "%s", test_error()->message);
 
     servers_restart(0);
     ck_assert_int_eq(pthread_join(waiter, NULL), 0);
@@ -233,7 +241,7 @@ int main(void)
     TCase *tcase = test_add_case(suite, "tickets", set_up, tear_down);
 
     tcase_add_test(tcase, test_import_keeps_the_ttl_and_ignores_the_node_order);
-    tcase_add_test(tcase, test_verify_notices_missing_keys_and_changes_nothing);
+    tcase_add_test(tcase, test_verify_writes_nothing_and_ends_only_a_lost_lock);
     tcase_add_test(tcase, test_verify_cannot_decide_during_a_failover);
     tcase_add_test(tcase, test_verify_ignores_late_and_restored_keys);
     tcase_add_test(tcase, test_wait_ready_needs_a_quorum);

@@ -563,7 +563,7 @@ START_TEST(test_two_failed_handshakes_are_tolerated)
     redlock_client *client = new_client(uris, N, &options);
     redlock_lock *lock = acquire(client, &request);
 
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK);
+    assert_rc(extend_with_results(lock, 0), REDLOCK_OK);
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
     ck_assert_int_eq(results[4].vote, REDLOCK_VOTE_DOWN);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);

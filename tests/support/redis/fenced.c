@@ -51,10 +51,22 @@ int64_t fenced_last(void)
     return last_token;
 }
 
-int64_t fenced_counter(int i)
+void fenced_reset(void)
 {
-    char name[REDLOCK__COUNTER_KEY_LEN];
+    last_token = 0;
+}
+
+const char *fenced_counter_key(void)
+{
+    static char name[REDLOCK__COUNTER_KEY_LEN];
 
     redlock__counter_key("job", strlen("job"), name);
-    return strtoll(servers_command(i, "GET", name, NULL), NULL, 10);
+    return name;
+}
+
+int64_t fenced_counter(int i)
+{
+    const char *text = servers_command(i, "GET", fenced_counter_key(), NULL);
+
+    return text != NULL ? strtoll(text, NULL, 10) : 0;
 }

@@ -24,7 +24,11 @@ redlock_lock *fenced_acquire(redlock_client *client);
 int64_t fenced_cycle(redlock_client *client);
 /* Return the last fencing token that this fixture obtained. */
 int64_t fenced_last(void);
+/* Forget that token, before a test with new servers. */
+void fenced_reset(void);
 
+/* Return the name of the counter of "job". */
+const char *fenced_counter_key(void);
 /* Return the counter of "job" on server `i`, or 0 if there is none. */
 int64_t fenced_counter(int i);
 

@@ -134,6 +134,36 @@ int try_lock(redlock_client *client, const struct lock_request *request)
     return try_key(client, "job", request);
 }
 
+int extend_with_results(redlock_lock *lock, int64_t ttl_ms)
+{
+    int rc = redlock_extend(lock, ttl_ms, test_error());
+
+    (void)redlock_node_results(lock, results, REDLOCK_MAX_NODES);
+    return rc;
+}
+
+struct release_report {
+    redlock_node_result *nodes;
+    atomic_int result;
+};
+
+static void report_release(void *context, const redlock_lock *lock, int result)
+{
+    struct release_report *report = context;
+
+    (void)redlock_node_results(lock, report->nodes, REDLOCK_MAX_NODES);
+    report->result = result;
+}
+
+int release_with_results(redlock_lock *lock)
+{
+    struct release_report report = {results, REDLOCK_PENDING};
+
+    ck_assert_int_eq(redlock_start_release(lock, report_release, &report), REDLOCK_OK);
+    AWAIT_WITHIN(LONG_TTL_MS, report.result != REDLOCK_PENDING);
+    return report.result;
+}
+
 int has_key(int i)
 {
     return strcmp(servers_command(i, "EXISTS", "job", NULL), "1") == 0;

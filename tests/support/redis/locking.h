@@ -23,7 +23,7 @@ struct lock_request {
     redlock_lock_options options;
 };
 
-/* Per-node results of this thread's last blocking acquire through this fixture. */
+/* Per-node results of this thread's last acquire, extend or release through this fixture. */
 #define results (test_results())
 
 redlock_node_result *test_results(void);
@@ -55,6 +55,11 @@ int try_key(redlock_client *client, const char *key, const struct lock_request *
 /* Call acquire_key() or try_key() with the key "job". */
 redlock_lock *acquire(redlock_client *client, const struct lock_request *request);
 int try_lock(redlock_client *client, const struct lock_request *request);
+/* Extend a lock, fill `results` and test_error(), and return the result. */
+int extend_with_results(redlock_lock *lock, int64_t ttl_ms);
+/* Release a lock with redlock_start_release(), wait for it, fill `results`, and return the result.
+ */
+int release_with_results(redlock_lock *lock);
 /* Return whether the key "job" exists on server `i`. */
 int has_key(int i);
 /* Acquire `count` distinct keys into `locks` in batches of `at_once`, or fail the test. `count`
