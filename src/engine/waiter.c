@@ -154,7 +154,8 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
  *    the lock free with no handover under way. If the last attempt had no quorum, it backs off.
  * 3. A search for a permit without a wait polls once, and gives up when it has no more candidates.
  * 4. In the last two poll_ms of a timed wait, a waiter for a lock attempts instead of polling,
- *    whenever its backoff ends. Its result then describes the nodes at the end of the wait.
+ *    whenever its backoff ends. Its result then describes the nodes at the end of the wait. During
+ *    its own turn, it attempts no later than it would have polled.
  * 5. Otherwise it polls, just after the owner's key expires or after a random delay:
  *    - 500 to 750 ms while it listens and the lock is passing from waiter to waiter;
  *    - else a quarter to half of the time waited while it is blocked, up to a second;
@@ -185,8 +186,13 @@ static struct step next_step(const struct redlock__waiter *waiter,
         if (wait->polled_ns < final_ns)
             poll_ns = redlock__min(poll_ns, final_ns);
     }
-    if (lease->limit == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns)
-        return (struct step){ACTION_ATTEMPT, redlock__max(final_ns, lease->backoff.retry_ns)};
+    if (lease->limit == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns) {
+        int64_t retry_ns = redlock__max(final_ns, lease->backoff.retry_ns);
+
+        return (struct step){ACTION_ATTEMPT, poll_ns < wait->turn_until_ns
+                                                 ? redlock__min(retry_ns, poll_ns)
+                                                 : retry_ns};
+    }
     return (struct step){ACTION_POLL, poll_ns};
 }
 
