@@ -10,7 +10,6 @@ redlock_tests(sim TIMEOUT 3600 LIBRARIES test_simulator
 target_link_options(test_sim_bounds PRIVATE "LINKER:--wrap=redlock__conn_request")
 # Break rules of the library.
 target_link_options(test_sim_swarm_controls PRIVATE
-    "LINKER:--wrap=redlock__fence_choose,--wrap=redlock__recovery_advance"
     "LINKER:--wrap=redlock__lease_begin_attempt,--wrap=redlock__lease_handle_deadline"
     "LINKER:--wrap=redlock__lease_handle_vote,--wrap=redlock__lease_handle_data_loss"
     "LINKER:--wrap=redlock__lease_restore,--wrap=redlock__member_record_clock_jump"

@@ -2,7 +2,6 @@
  * The blocking bounds documented in redlock.h, measured in virtual time while a majority of the
  * nodes does not reply.
  */
-#include "redlock_admin.h"
 #include "scenario.h"
 #include "support.h"
 
@@ -77,31 +76,6 @@ START_TEST(test_acquire_is_bounded_with_and_without_a_wait)
     config.wait_ms = 30;
     ck_assert_int_eq(sim_wait(sim, sim_acquire(sim, 0, "k", &config, NULL)), REDLOCK_NO_QUORUM);
     ASSERT_WITHIN(sim, start_ns, config.wait_ms);
-    finish(sim);
-}
-END_TEST
-
-/* After several local handovers, a client leaves the key to other clients for retry_base_ms. */
-START_TEST(test_single_attempt_is_bounded_during_a_fairness_delay)
-{
-    struct sim *sim = new_sim();
-    struct redlock__lease_config config = sim_lock_config(TTL_MS);
-    struct sim_lock *lock = sim_lock_now(sim, 0, "k", TTL_MS);
-    int64_t start_ns;
-
-    config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_base_ms = config.retry_cap_ms = 5000;
-    while (!lock->running) {
-        struct sim_lock *next = sim_acquire(sim, 0, "k", &config, NULL);
-
-        ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
-        sim_run(sim, 10 * SIM_MS);
-        lock = next;
-    }
-    sim_cancel(sim, lock);
-    start_ns = sim->now_ns;
-    ck_assert_int_eq(sim_lock_now(sim, 0, "k", TTL_MS)->result, REDLOCK_OK);
-    ASSERT_WITHIN(sim, start_ns, CONNECT_MS + NODE_MS);
     finish(sim);
 }
 END_TEST
@@ -196,31 +170,6 @@ START_TEST(test_inspect_is_bounded_while_nodes_reconnect)
 }
 END_TEST
 
-/* The nodes reply just within their timeout, and fail at each stage in turn. */
-START_TEST(test_init_is_bounded_with_slow_nodes)
-{
-    const int64_t bound_ms = CONNECT_MS + 5 * MAX_NODE_MS;
-
-    for (int64_t fail_ms = 0; fail_ms < bound_ms; fail_ms += 100) {
-        struct sim *sim = new_sim();
-        struct redlock__admin_call *init;
-        int64_t end_ns;
-
-        sim->config.max_ttl_ms = 60000;
-        sim_start_client(sim, 0);
-        scenario_connect(sim);
-        end_ns = sim->now_ns + bound_ms * SIM_MS;
-        sim_latency(sim, 0, SIM_ALL, 240 * SIM_MS, 245 * SIM_MS);
-        init = sim_start_admin(sim, 0, REDLOCK_ASSUME_NO_LOCKS);
-        sim_run(sim, fail_ms * SIM_MS);
-        sim_run(sim, end_ns - fail_majority(sim, _i));
-        ck_assert(init->done);
-        ck_assert(fail_ms < 4 * MAX_NODE_MS || init->result == REDLOCK_OK);
-        finish(sim);
-    }
-}
-END_TEST
-
 static bool refuse_next_pttl, queues_are_full;
 
 bool __real_redlock__conn_request(struct redlock__conn *conn, const struct redlock__tag *tag,
@@ -290,14 +239,12 @@ int main(void)
     TCase *t = test_add_case(suite, "bounds", NULL, NULL);
 
     tcase_add_loop_test(t, test_acquire_is_bounded_with_and_without_a_wait, 0, FAULTS);
-    tcase_add_test(t, test_single_attempt_is_bounded_during_a_fairness_delay);
     tcase_add_loop_test(t, test_release_is_bounded, 0, FAULTS);
     tcase_add_loop_test(t, test_release_is_bounded_after_the_ttl_was_shortened, 0, FAULTS);
     tcase_add_loop_test(t, test_extend_is_bounded_around_a_renewal, 0, FAULTS);
     tcase_add_test(t, test_detach_waits_only_for_the_renewal_in_flight);
     tcase_add_test(t, test_detach_does_not_start_an_overdue_renewal);
     tcase_add_test(t, test_inspect_is_bounded_while_nodes_reconnect);
-    tcase_add_loop_test(t, test_init_is_bounded_with_slow_nodes, 0, FAULTS);
     tcase_add_test(t, test_inspect_completes_if_pttl_cannot_be_queued);
     tcase_add_test(t, test_requests_behind_a_full_queue_fail_in_the_same_call);
     return test_run_suite(suite);

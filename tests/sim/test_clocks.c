@@ -1,6 +1,6 @@
 /*
- * The effect of clock jumps, drift and local clock stalls on votes and validity. The nodes are
- * initialized, so all of them can vote from the start.
+ * The effect of clock jumps, drift and local clock stalls on votes and validity. All nodes can vote
+ * from the start.
  */
 #include "lock/validity.h"
 #include "scenario.h"
@@ -10,9 +10,9 @@ enum {
     MAX_TTL_MS = 30000
 };
 
-static struct sim *create_initialized(uint32_t n, uint32_t clients, uint64_t seed)
+static struct sim *create_strict(uint32_t n, uint32_t clients, uint64_t seed)
 {
-    return scenario_initialized(sim_defaults(n, clients, scenario_seed(seed)), MAX_TTL_MS, false);
+    return scenario_strict(sim_defaults(n, clients, scenario_seed(seed)), MAX_TTL_MS, false);
 }
 
 static uint32_t count_voters(struct sim *sim, uint32_t client)
@@ -33,7 +33,7 @@ static int spare_votes(struct sim *sim, const struct sim_lock *lock)
 
 START_TEST(test_forward_jump_costs_one_vote)
 {
-    struct sim *sim = create_initialized(5, 2, 7000 + (uint64_t)_i);
+    struct sim *sim = create_strict(5, 2, 7000 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 20000);
     int64_t deadline_ns = lock->lease->deadline_ns;
 
@@ -80,7 +80,7 @@ END_TEST
 
 START_TEST(test_backward_jump_costs_no_vote)
 {
-    struct sim *sim = create_initialized(5, 1, 7100 + (uint64_t)_i);
+    struct sim *sim = create_strict(5, 1, 7100 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 20000);
 
     sim_server_jump_clock(&sim->servers[0], -30 * SIM_S);
@@ -98,7 +98,7 @@ END_TEST
 /* Without a spare vote, the holder must get a LOST event. */
 START_TEST(test_forward_jump_ends_a_lock_with_a_bare_quorum)
 {
-    struct sim *sim = create_initialized(5, 2, 7200 + (uint64_t)_i);
+    struct sim *sim = create_strict(5, 2, 7200 + (uint64_t)_i);
 
     sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* not guaranteed until the next sample */
     sim_refuse(sim, 0, 3, true);
@@ -131,7 +131,7 @@ static void pause_machine(struct sim *sim, uint32_t client, int64_t for_ns)
 /* After a VM pause that stops the local clock, all nodes appear to have jumped. */
 START_TEST(test_local_clock_stall_shortens_validity_and_keeps_the_lock)
 {
-    struct sim *sim = create_initialized(5, 1, 7300 + (uint64_t)_i);
+    struct sim *sim = create_strict(5, 1, 7300 + (uint64_t)_i);
     struct sim_lock *lock = scenario_hold_all(sim, 20000);
     int64_t deadline_ns = lock->lease->deadline_ns;
 
@@ -149,7 +149,7 @@ END_TEST
 
 START_TEST(test_local_clock_stall_beyond_the_ttl_ends_the_lock)
 {
-    struct sim *sim = create_initialized(3, 2, 7400 + (uint64_t)_i);
+    struct sim *sim = create_strict(3, 2, 7400 + (uint64_t)_i);
 
     sim->checks &= ~(uint32_t)(SIM_CHECK_VALIDITY | SIM_CHECK_EXCLUSIVE);
     struct sim_lock *lock = sim_lock_now(sim, 0, "k", 5000);
@@ -168,7 +168,7 @@ END_TEST
 START_TEST(test_equal_jumps_on_all_nodes_restart_their_quarantine)
 {
     uint32_t n = _i == 0 ? 1 : 3;
-    struct sim *sim = create_initialized(n, 2, 7450);
+    struct sim *sim = create_strict(n, 2, 7450);
 
     for (uint32_t node = 0; node < n; node++)
         sim_restart_server(sim, node, false);
@@ -193,7 +193,7 @@ static const int64_t rates[] = {-90000, -20000, -5000, 5000, 20000, 50000, 90000
 
 START_TEST(test_drift_is_measured_and_not_mistaken_for_a_jump)
 {
-    struct sim *sim = create_initialized(3, 1, 7500 + (uint64_t)_i);
+    struct sim *sim = create_strict(3, 1, 7500 + (uint64_t)_i);
 
     sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY;
     sim_server_set_rate(&sim->servers[1], rates[_i], sim->now_ns);
@@ -214,7 +214,7 @@ END_TEST
 /* All nodes exceed the drift allowance. Validity is correct again once the rate is measured. */
 START_TEST(test_measured_drift_corrects_the_validity)
 {
-    struct sim *sim = create_initialized(3, 1, 7600 + (uint64_t)_i);
+    struct sim *sim = create_strict(3, 1, 7600 + (uint64_t)_i);
 
     for (uint32_t i = 0; i < 3; i++)
         sim_server_set_rate(&sim->servers[i], 20000 + 30000 * (_i % 2), sim->now_ns);
@@ -241,7 +241,7 @@ END_TEST
 
 START_TEST(test_measured_drift_shortens_a_held_lock)
 {
-    struct sim *sim = create_initialized(3, 1, 7800 + (uint64_t)_i);
+    struct sim *sim = create_strict(3, 1, 7800 + (uint64_t)_i);
 
     for (uint32_t i = 0; i < 3; i++)
         sim_server_set_rate(&sim->servers[i], 50000, sim->now_ns);
@@ -264,7 +264,7 @@ END_TEST
 /* In iteration 0, the other client follows the advice and keeps to the same maximum. */
 START_TEST(test_key_above_the_maximum_ttl_is_logged_once)
 {
-    struct sim *sim = create_initialized(3, 1, 7900 + (uint64_t)_i);
+    struct sim *sim = create_strict(3, 1, 7900 + (uint64_t)_i);
     struct redlock__lease_config config = sim_lock_config(1000);
 
     sim->log_pattern = "set the same maximum TTL on every client";

@@ -14,10 +14,9 @@ static uint64_t acquisitions;
 static void start_turn(struct sim *sim, uint32_t client)
 {
     struct redlock__lease_config config = sim_lock_config(10000);
-    redlock_lock_options defaults = {0};
 
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_cap_ms = defaults.retry_cap_ms;
+    config.poll_ms = 150;
     ck_assert_ptr_nonnull(sim_acquire(sim, client, "k", &config, NULL));
 }
 

@@ -7,18 +7,14 @@
 #include "support.h"
 
 enum {
-    WAITERS = 3,          /* clients 1 to 3 */
-    LONG_DELAY_MS = 3000, /* for the fairness delay of client 0 */
-    SHORT_DELAY_MS = 30   /* still longer than it takes to build the queue */
+    WAITERS = 3 /* clients 1 to 3 */
 };
 
-static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, int64_t base_ms,
-                                     int64_t cap_ms)
+static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, int64_t poll_ms)
 {
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_base_ms = base_ms;
-    config.retry_cap_ms = cap_ms;
+    config.poll_ms = poll_ms;
     struct sim_lock *lock = sim_acquire(sim, client, "k", &config, NULL);
     ck_assert_ptr_nonnull(lock);
     return lock;
@@ -31,14 +27,14 @@ struct queue {
     uint32_t node;
 };
 
-/* Create a queue of waiters that rarely poll. `delay_ms` is the owner's fairness delay. */
-static struct queue queue_new(uint64_t seed, int64_t delay_ms)
+/* Create a queue of waiters. */
+static struct queue queue_new(uint64_t seed)
 {
     struct queue queue = {.sim = scenario_new(5, 1 + WAITERS, seed)};
     struct sim *sim = queue.sim;
     queue.held = sim_lock_now(sim, 0, "k", 30000);
     for (uint32_t k = 1; k <= WAITERS; k++) {
-        queue.locks[k] = start_waiter(sim, k, 3000, 6000);
+        queue.locks[k] = start_waiter(sim, k, 6000);
         sim_run(sim, 5 * SIM_MS);
         ck_assert_uint_eq(scenario_count_blocked(sim), k);
     }
@@ -47,11 +43,11 @@ static struct queue queue_new(uint64_t seed, int64_t delay_ms)
     for (uint32_t k = 1; k <= WAITERS; k++) { /* each client takes a turn and queues again */
         ck_assert_int_eq(sim_wait(sim, queue.locks[k]), REDLOCK_OK);
         if (k == 1)
-            queue.locks[0] = start_waiter(sim, 0, delay_ms, 6000);
+            queue.locks[0] = start_waiter(sim, 0, 6000);
         sim_run(sim, 2 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, queue.locks[k]), REDLOCK_OK);
         sim_run(sim, 2 * SIM_MS); /* the client learns that it woke a waiter */
-        queue.locks[k] = start_waiter(sim, k, 3000, 6000);
+        queue.locks[k] = start_waiter(sim, k, 6000);
     }
     ck_assert_int_eq(sim_wait(sim, queue.locks[0]), REDLOCK_OK);
     queue.held = queue.locks[0];
@@ -92,7 +88,7 @@ static void queue_end(struct queue *queue)
 /* The replies to the release are delayed, so the wake-up cannot depend on them. */
 START_TEST(test_wake_up_is_sent_with_the_release)
 {
-    struct queue queue = queue_new(1900 + (uint64_t)_i, LONG_DELAY_MS);
+    struct queue queue = queue_new(1900 + (uint64_t)_i);
     struct sim *sim = queue.sim;
     uint64_t pushed = scenario_count_wakeups(sim);
     for (int i = 0; i < 5; i++)
@@ -116,15 +112,15 @@ END_TEST
  */
 START_TEST(test_wake_up_that_overtakes_the_release_is_not_lost)
 {
-    struct queue queue = queue_new(1920 + (uint64_t)_i, LONG_DELAY_MS);
+    struct queue queue = queue_new(1920 + (uint64_t)_i);
     struct sim *sim = queue.sim;
     for (uint32_t k = 1; k <= WAITERS; k++)
         queue_leave(&queue, k);
     sim_start_client(sim, 1); /* A new client polls, so its backoff grows quickly. */
-    queue.locks[1] = start_waiter(sim, 1, 10, 4000);
+    queue.locks[1] = start_waiter(sim, 1, 4000);
     sim_run(sim, 800 * SIM_MS);
     for (uint32_t k = 2; k <= WAITERS; k++) {
-        queue.locks[k] = start_waiter(sim, k, 3000, 6000);
+        queue.locks[k] = start_waiter(sim, k, 6000);
         sim_run(sim, 5 * SIM_MS);
     }
     uint64_t attempts = sim_stats(sim, 1).attempts;
@@ -146,23 +142,31 @@ START_TEST(test_wake_up_that_overtakes_the_release_is_not_lost)
 }
 END_TEST
 
-/* The other clients have long backoffs, so the probes are those of client 0. */
+/* Count the probes of client 0 in the integer that `sim->user` points to. */
+static void count_probes(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
+                         const struct sim_args *args, const struct sim_reply *reply)
+{
+    (void)args;
+    *(uint64_t *)sim->user += conn->client == 0 && command == SIM_PTTL && reply != NULL;
+}
+
 START_TEST(test_client_that_woke_another_queues_without_an_attempt_and_rarely_polls)
 {
-    struct queue queue = queue_new(2010 + (uint64_t)_i, SHORT_DELAY_MS);
+    struct queue queue = queue_new(2010 + (uint64_t)_i);
     struct sim *sim = queue.sim;
-    uint64_t attempts = sim_stats(sim, 0).attempts, probes;
+    uint64_t attempts = sim_stats(sim, 0).attempts, probes = 0;
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
-    queue.locks[0] = start_waiter(sim, 0, 10, 150);
+    queue.locks[0] = start_waiter(sim, 0, 150);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_uint_eq(scenario_count_blocked(sim), WAITERS);
-    probes = sim_count(sim, SIM_ALL, SIM_PTTL);
+    sim->user = &probes;
+    sim->on_command = count_probes;
     sim_run(sim, 490 * SIM_MS);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_PTTL), probes);
+    ck_assert_uint_eq(probes, 0);
     sim_run(sim, 2 * SIM_S);
-    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 1 + 3 * 3);
-    ck_assert_uint_le(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 1 + 3 * 9);
+    ck_assert_uint_ge(probes, 1 + 3 * 3);
+    ck_assert_uint_le(probes, 1 + 3 * 9);
     ck_assert_uint_eq(sim_stats(sim, 0).attempts, attempts);
     queue_leave(&queue, 0);
     ck_assert_int_eq(sim_release_now(sim, queue.locks[1]), REDLOCK_OK);
@@ -175,17 +179,19 @@ END_TEST
 /* The client knows that the key is contended, but may not run BLPOP. */
 START_TEST(test_waiter_without_wake_ups_keeps_a_short_backoff)
 {
-    struct queue queue = queue_new(2120 + (uint64_t)_i, SHORT_DELAY_MS);
+    struct queue queue = queue_new(2120 + (uint64_t)_i);
     struct sim *sim = queue.sim;
     for (uint32_t i = 0; i < 5; i++)
         sim_set_error(sim, i, SIM_BLPOP, "NOPERM no permissions to run it");
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
-    queue.locks[0] = start_waiter(sim, 0, 10, 600);
+    queue.locks[0] = start_waiter(sim, 0, 600);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
+    uint64_t probes = 0;
+    sim->user = &probes;
+    sim->on_command = count_probes;
     sim_run(sim, 170 * SIM_MS); /* delays of at most 20, 20, 40 and 80 ms */
-    ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_PTTL), probes + 4 * 3);
+    ck_assert_uint_ge(probes, 4 * 3);
     for (uint32_t k = 0; k <= WAITERS; k++)
         if (k != 1)
             queue_leave(&queue, k);
@@ -199,20 +205,18 @@ END_TEST
 /* A single attempt starts immediately, and a short wait makes an attempt before it ends. */
 START_TEST(test_fairness_delay_respects_the_wait_deadline)
 {
-    struct queue queue = queue_new(2140 + (uint64_t)_i, SHORT_DELAY_MS);
+    struct queue queue = queue_new(2140 + (uint64_t)_i);
     struct sim *sim = queue.sim;
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = _i % 2 == 0 ? 0 : 200;
-    config.retry_base_ms = 3000;
-    config.retry_cap_ms = 6000;
+    config.poll_ms = 6000;
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, queue.locks[1]), REDLOCK_OK);
     int64_t since_ns = sim->now_ns;
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
     ck_assert_ptr_nonnull(lock);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_BUSY);
-    ck_assert_int_le(sim->now_ns - since_ns,
-                     (redlock__max(config.wait_ms, SHORT_DELAY_MS) + 5) * SIM_MS);
+    ck_assert_int_le(sim->now_ns - since_ns, (redlock__max(config.wait_ms, 30) + 5) * SIM_MS);
     sim_free_lock(sim, lock, false);
     ck_assert_int_eq(sim_release_now(sim, queue.locks[1]), REDLOCK_OK);
     queue_serve(&queue, 2);
@@ -224,7 +228,7 @@ END_TEST
 /* Client 0 still assumes that others are queued, but they have finished. */
 START_TEST(test_single_attempt_takes_a_free_lock_just_after_a_handover)
 {
-    struct queue queue = queue_new(2160, SHORT_DELAY_MS);
+    struct queue queue = queue_new(2160);
     struct sim *sim = queue.sim;
     ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
     queue_serve(&queue, 1);
@@ -269,8 +273,8 @@ START_TEST(test_poll_is_one_command_while_the_lock_changes_hands)
 {
     struct sim *sim = scenario_new(5, 1, 2190);
     for (uint32_t i = 0; i < 5; i++)
-        sim_set_other_owner(sim, i, "k", SHORT_DELAY_MS);
-    struct sim_lock *lock = start_waiter(sim, 0, 10, 150);
+        sim_set_other_owner(sim, i, "k", 30);
+    struct sim_lock *lock = start_waiter(sim, 0, 150);
     run_with_turn_keys(sim, 1000);
     uint64_t probes = sim_count(sim, SIM_ALL, SIM_PTTL);
     run_with_turn_keys(sim, 10000);
@@ -289,7 +293,7 @@ START_TEST(test_blpop_is_retried_once_a_second_after_a_temporary_error)
         sim_set_other_owner(sim, i, "k", 0);
         sim_set_error(sim, i, SIM_BLPOP, "OOM command not allowed when used memory > 'maxmemory'");
     }
-    (void)start_waiter(sim, 0, 10, 150);
+    (void)start_waiter(sim, 0, 150);
     sim_run(sim, 3 * SIM_S);
     ck_assert_uint_ge(sim_count(sim, SIM_ALL, SIM_BLPOP), 2);
     for (int i = 0; i < (int)sim->config.n; i++)
@@ -304,7 +308,7 @@ END_TEST
 /* The waiters have left. The unused wake-up expires, or costs the next waiter one attempt. */
 START_TEST(test_unused_wake_up_leaves_no_keys)
 {
-    struct queue queue = queue_new(1950 + (uint64_t)_i, LONG_DELAY_MS);
+    struct queue queue = queue_new(1950 + (uint64_t)_i);
     struct sim *sim = queue.sim;
     for (uint32_t k = 1; k <= WAITERS; k++)
         queue_leave(&queue, k);
@@ -315,11 +319,11 @@ START_TEST(test_unused_wake_up_leaves_no_keys)
     ck_assert_uint_eq(sim_key_nodes(sim, "libredlock:wake:{k}"), UINT32_C(1) << queue.node);
     if (_i % 2 == 0) { /* no waiter is left, so there is no fairness delay */
         int64_t since_ns = sim->now_ns;
-        struct sim_lock *lock = start_waiter(sim, 0, 10, 1000);
+        struct sim_lock *lock = start_waiter(sim, 0, 1000);
         ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
         ck_assert_int_le(sim->now_ns - since_ns, 2 * SIM_MS);
         uint64_t attempts = sim_stats(sim, 1).attempts;
-        queue.locks[1] = start_waiter(sim, 1, 3000, 6000);
+        queue.locks[1] = start_waiter(sim, 1, 6000);
         sim_run(sim, 100 * SIM_MS);
         ck_assert_uint_le(sim_stats(sim, 1).attempts, attempts + 2);
         ck_assert_uint_eq(scenario_count_blocked(sim), 1);
@@ -337,7 +341,7 @@ END_TEST
 /* The client learns that its wake-up was unused either before or during its next acquire. */
 START_TEST(test_unused_wake_up_cancels_the_fairness_delay)
 {
-    struct queue queue = queue_new(2060 + (uint64_t)_i, LONG_DELAY_MS);
+    struct queue queue = queue_new(2060 + (uint64_t)_i);
     struct sim *sim = queue.sim;
     bool already = _i % 2 != 0;
     for (uint32_t k = 1; k <= WAITERS; k++)
@@ -352,7 +356,7 @@ START_TEST(test_unused_wake_up_cancels_the_fairness_delay)
     if (!already)
         sim_run(sim, 2 * SIM_MS);
     int64_t since_ns = sim->now_ns;
-    struct sim_lock *lock = start_waiter(sim, 0, 3000, 6000);
+    struct sim_lock *lock = start_waiter(sim, 0, 6000);
     if (already) {
         sim_run(sim, 20 * SIM_MS);
         ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_PENDING);
@@ -379,7 +383,7 @@ START_TEST(test_release_without_a_connection_causes_no_fairness_delay)
     sim_cut(sim, 0, SIM_ALL, false);
     sim_run(sim, 10 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_NO_QUORUM);
-    struct sim_lock *lock = start_waiter(sim, 0, 10, 150);
+    struct sim_lock *lock = start_waiter(sim, 0, 150);
     sim_run(sim, 5 * SIM_MS);
     ck_assert_int_eq(lock->lease->acquire.last_reason, REDLOCK_NO_QUORUM);
     sim_heal(sim);
@@ -388,7 +392,7 @@ START_TEST(test_release_without_a_connection_causes_no_fairness_delay)
 }
 END_TEST
 
-/* A client pauses after 64 local handovers, for a quarter of retry_base_ms. */
+/* A client pauses after 64 local handovers, for 2.5 ms. */
 START_TEST(test_uncontended_fairness_delays_are_rare_and_short)
 {
     enum {
@@ -398,12 +402,12 @@ START_TEST(test_uncontended_fairness_delays_are_rare_and_short)
     struct sim_lock *locks[TURNS];
     uint32_t gaps = 0;
     for (int k = 0; k < TURNS; k++)
-        locks[k] = start_waiter(sim, 0, 100, 200);
+        locks[k] = start_waiter(sim, 0, 200);
     for (int k = 0; k < TURNS; k++) {
         int64_t since_ns = sim->now_ns;
         ck_assert_int_eq(sim_wait(sim, locks[k]), REDLOCK_OK);
-        gaps += sim->now_ns - since_ns >= 15 * SIM_MS;
-        ck_assert_int_le(sim->now_ns - since_ns, 30 * SIM_MS);
+        gaps += sim->now_ns - since_ns >= 1500 * SIM_US;
+        ck_assert_int_le(sim->now_ns - since_ns, 4 * SIM_MS);
         ck_assert_int_eq(sim_release_now(sim, locks[k]), REDLOCK_OK);
     }
     ck_assert_uint_eq(gaps, 2);
@@ -414,7 +418,7 @@ END_TEST
 
 START_TEST(test_waiting_key_is_not_refreshed_at_every_turn)
 {
-    struct queue queue = queue_new(2000 + (uint64_t)_i, LONG_DELAY_MS);
+    struct queue queue = queue_new(2000 + (uint64_t)_i);
     struct sim *sim = queue.sim;
     uint64_t refreshes = sim_count(sim, (int)queue.node, SIM_WAITING), turns = 0;
     uint64_t pops = sim_count(sim, (int)queue.node, SIM_BLPOP);
@@ -423,7 +427,7 @@ START_TEST(test_waiting_key_is_not_refreshed_at_every_turn)
         struct sim_lock *next = queue.locks[k];
         uint32_t previous = queue.held->client;
         ck_assert_int_eq(sim_release_now(sim, queue.held), REDLOCK_OK);
-        queue.locks[previous] = start_waiter(sim, previous, 10, 1000);
+        queue.locks[previous] = start_waiter(sim, previous, 1000);
         ck_assert_int_eq(sim_wait(sim, next), REDLOCK_OK);
         queue.held = next;
         sim_run(sim, 4 * SIM_MS);

@@ -14,8 +14,8 @@ enum {
     TTL_MS = 5000
 };
 
-/* Create nodes with round-trip times of 1, 2, 5, 10 and 20 ms. Their fencing counters differ by
- * `counter_step`; unequal counters force a second round in a fenced acquire. */
+/* Create nodes with round-trip times of 1, 2, 5, 10 and 20 ms. Their fencing counters are ahead of
+ * the clocks, and differ by `counter_step`. Equal ones spare a fenced acquire its second round. */
 static struct sim *create_unequal_nodes(int64_t counter_step)
 {
     static const int64_t round_trip_ms[NODES] = {1, 2, 5, 10, 20};
@@ -29,7 +29,9 @@ static struct sim *create_unequal_nodes(int64_t counter_step)
         int64_t one_way_ns = round_trip_ms[i] * SIM_MS / 2;
 
         sim_latency(sim, SIM_ALL, (int)i, one_way_ns, one_way_ns);
-        sim_init_fencing(sim, i, i * counter_step);
+        sim_write_marker(sim, i, false);
+        sim_set_counter(sim, i, "k",
+                        (SIM_START_WALL_NS + 3600 * SIM_S) / SIM_US + i * counter_step);
     }
     sim_run(sim, 100 * SIM_MS);
     return sim;

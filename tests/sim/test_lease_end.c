@@ -1,6 +1,8 @@
 /*
  * The end of a lease: when its keys are deleted, and which reason the application gets.
  */
+#include <string.h>
+
 #include "scenario.h"
 #include "support.h"
 
@@ -205,7 +207,7 @@ START_TEST(test_waiter_acquires_when_the_min_hold_ends)
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_OK);
     ck_assert_int_ge(sim->now_ns, end_ns);
-    ck_assert_int_le(sim->now_ns, end_ns + config.retry_cap_ms * SIM_MS);
+    ck_assert_int_le(sim->now_ns, end_ns + config.poll_ms * SIM_MS);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
 }
@@ -229,6 +231,51 @@ START_TEST(test_late_release_and_failed_attempt_ignore_the_min_hold)
 }
 END_TEST
 
+/* Verify a lock as redlock_verify() does. */
+static int verify_lock(struct sim *sim, struct sim_lock *lock)
+{
+    struct sim_client *client = &sim->clients[lock->client];
+    struct redlock__inspection *inspection;
+    int rc = redlock__engine_inspect(client->engine, lock->key, strlen(lock->key),
+                                     sim_clock(client, sim->now_ns), &inspection);
+
+    ck_assert_int_eq(rc, REDLOCK_OK);
+    sim_drive(sim, lock->client);
+    sim_run(sim, 600 * SIM_MS);
+    ck_assert(inspection->started && inspection->pending == 0);
+    rc = redlock__engine_verify(client->engine, lock->lease, inspection,
+                                sim_clock(client, sim->now_ns));
+    redlock__engine_free_inspection(client->engine, inspection);
+    sim_drive(sim, lock->client);
+    return rc;
+}
+
+START_TEST(test_verify_ends_the_lock_only_if_its_keys_are_gone)
+{
+    struct sim *sim = scenario_new(3, 1, 1);
+    struct sim_lock *lock = scenario_hold_all(sim, 10000);
+
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the test deletes keys */
+    sim_delete_key(sim, 0, "k");
+    ck_assert_int_eq(verify_lock(sim, lock), REDLOCK_OK);
+    sim_pause_server(sim, 1);
+    ck_assert_int_eq(verify_lock(sim, lock), REDLOCK_NO_QUORUM);
+    ck_assert(sim_held(sim, lock));
+    sim_resume_server(sim, 1);
+    sim_delete_key(sim, 1, "k");
+    if (_i == 1)
+        sim_set_other_owner(sim, 1, "k", 0);
+    ck_assert_int_eq(verify_lock(sim, lock), REDLOCK_LOST);
+    ck_assert(!sim_held(sim, lock));
+    ck_assert_uint_eq(lock->lost, 1);
+    ck_assert_int_eq(lock->lease->loss,
+                     _i == 1 ? REDLOCK__LOSS_OTHER_OWNER : REDLOCK__LOSS_MISSING_KEY);
+    ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_LOST);
+    sim_run(sim, 10 * SIM_MS);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease end");
@@ -244,5 +291,6 @@ int main(void)
     tcase_add_test(tcase, test_min_hold_applies_to_a_lost_lock);
     tcase_add_loop_test(tcase, test_waiter_acquires_when_the_min_hold_ends, 0, 2);
     tcase_add_test(tcase, test_late_release_and_failed_attempt_ignore_the_min_hold);
+    tcase_add_loop_test(tcase, test_verify_ends_the_lock_only_if_its_keys_are_gone, 0, 2);
     return test_run_suite(suite);
 }

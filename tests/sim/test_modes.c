@@ -3,7 +3,6 @@
  */
 #include <string.h>
 
-#include "redlock_admin.h"
 #include "scenario.h"
 #include "support.h"
 
@@ -319,13 +318,14 @@ END_TEST
 
 /* ---- nodes that strict clients also use --------------------------------- */
 
-START_TEST(test_standard_client_ignores_markers_and_fencing_state)
+START_TEST(test_standard_client_ignores_markers)
 {
     struct sim *sim = create_nodes(ALL, 0);
 
     sim->config.max_ttl_ms = TTL_MS;
     sim_start_client(sim, 1);
-    ck_assert_int_eq(scenario_init(sim, 1, REDLOCK_ASSUME_NO_LOCKS), REDLOCK_OK);
+    scenario_connect(sim);
+    ck_assert_uint_eq(sim_key_nodes(sim, REDLOCK__MARKER_KEY), (1 << NODES) - 1);
     sim_kill_client(sim, 1);
     sim_run(sim, SIM_S);
     for (uint32_t i = 0; i < NODES; i++) {
@@ -335,7 +335,7 @@ START_TEST(test_standard_client_ignores_markers_and_fencing_state)
     sim_run(sim, SIM_S);
     (void)scenario_hold_all(sim, HOUR_MS);
     sim_run(sim, 5 * SIM_S);
-    for (enum sim_command command = SIM_READ_MARKER; command <= SIM_RECOVER; command++)
+    for (enum sim_command command = SIM_READ_MARKER; command <= SIM_WRITE_MARKER; command++)
         ck_assert_uint_eq(sim_count(sim, SIM_ALL, command), 0);
     finish(sim);
 }
@@ -376,7 +376,7 @@ int main(void)
     tcase_add_test(tcase, test_holder_with_a_longer_ttl_is_not_protected);
     tcase_add_loop_test(tcase, test_result_and_duration_of_an_attempt, 0, ATTEMPTS * REPLY_ORDERS);
     tcase_add_test(tcase, test_young_nodes_count_once_the_lock_is_held);
-    tcase_add_test(tcase, test_standard_client_ignores_markers_and_fencing_state);
+    tcase_add_test(tcase, test_standard_client_ignores_markers);
     tcase_add_test(tcase, test_importer_with_a_lower_maximum_does_not_shorten_the_lock);
     return test_run_suite(suite);
 }

@@ -27,7 +27,7 @@ static struct sim_lock *start_acquire(struct sim *sim, uint32_t client, int64_t 
     struct sim_lock *lock;
 
     config.wait_ms = wait_ms;
-    config.retry_cap_ms = 150;
+    config.poll_ms = 150;
     config.renew = true;
     config.limit = crowd.limit;
     lock = sim_acquire(sim, client, crowd.limit != 0 ? "s:{permit}:" : "k", &config, NULL);
@@ -176,7 +176,7 @@ START_TEST(test_waiter_that_is_woken_too_early_retries_within_its_turn)
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 10000), *lock;
 
     config.wait_ms = _i % 2 == 0 ? REDLOCK_WAIT_FOREVER : 60000;
-    config.retry_base_ms = config.retry_cap_ms = 60000;
+    config.poll_ms = 60000;
     lock = sim_acquire(sim, 1, "k", &config, NULL);
     sim_run(sim, SIM_S);
     for (uint32_t i = 0; i < NODES; i++)
@@ -393,10 +393,11 @@ START_TEST(test_successful_wake_ups_do_not_shorten_the_retry_delay)
     held = start_acquire(sim, 0, 0);
     ck_assert_int_eq(sim_wait(sim, held), REDLOCK_OK);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_base_ms = config.retry_cap_ms = 5000;
+    config.poll_ms = 5000;
     first = sim_acquire(sim, 1, "s:{permit}:", &config, NULL);
     (void)sim_acquire(sim, 1, "s:{permit}:", &config, NULL);
-    sim_run(sim, 100 * SIM_MS);
+    sim_run(sim, 2500 * SIM_MS);
+    scenario_await_poll(sim, SIM_MGET);
     polls = sim_count(sim, 0, SIM_MGET);
     ck_assert_int_eq(sim_release(sim, held), REDLOCK_OK);
     ck_assert_int_eq(sim_wait(sim, first), REDLOCK_OK);

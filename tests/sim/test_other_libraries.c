@@ -28,11 +28,9 @@ static struct sim *create_held_lock(uint64_t seed)
 static struct redlock__lease_config default_wait(int64_t wait_ms)
 {
     struct redlock__lease_config config = sim_lock_config(10000);
-    redlock_lock_options defaults = {0};
 
     config.wait_ms = wait_ms;
-    config.retry_base_ms = defaults.retry_base_ms;
-    config.retry_cap_ms = defaults.retry_cap_ms;
+    config.poll_ms = 150;
     return config;
 }
 
@@ -61,7 +59,7 @@ START_TEST(test_handover_delay_grows_with_the_wait_up_to_a_second)
 
     for (int64_t run = 0; run < RUNS; run++) {
         int64_t hold_ms = 5 + run * run;
-        int64_t poll_ms = redlock__max(config.retry_cap_ms, redlock__min(hold_ms / 2, 1000));
+        int64_t poll_ms = redlock__max(config.poll_ms, redlock__min(hold_ms / 2, 1000));
 
         ck_assert_int_lt(measure_handover((uint64_t)run, &config, hold_ms),
                          (poll_ms + 10) * SIM_MS);
@@ -82,7 +80,7 @@ START_TEST(test_final_attempt_cuts_a_long_backoff_short)
 {
     struct redlock__lease_config config = default_wait(3000);
 
-    config.retry_base_ms = config.retry_cap_ms = 2000;
+    config.poll_ms = 2000;
     (void)measure_handover(1, &config, config.wait_ms - 15);
 }
 END_TEST

@@ -13,7 +13,7 @@ static struct sim_lock *start_waiter(struct sim *sim, uint32_t client, int64_t w
 {
     struct redlock__lease_config config = sim_lock_config(10000);
     config.wait_ms = wait_ms;
-    config.retry_cap_ms = cap_ms;
+    config.poll_ms = cap_ms;
     struct sim_lock *lock = sim_acquire(sim, client, "k", &config, NULL);
     ck_assert_ptr_nonnull(lock);
     return lock;
@@ -310,12 +310,12 @@ START_TEST(test_wait_reports_its_last_attempt_and_not_a_later_outage)
     struct redlock__lease_config config = sim_lock_config(10000);
 
     set_everywhere(sim, 0);
-    config.wait_ms = config.retry_base_ms = config.retry_cap_ms = 5000;
+    config.wait_ms = config.poll_ms = 5000;
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
-    sim_run(sim, 10 * SIM_MS);
+    sim_run(sim, 4 * SIM_MS);
     for (uint32_t i = 0; i < 3; i++)
         sim_stop_server(sim, i);
-    sim_run(sim, 10 * SIM_MS);
+    sim_run(sim, 4 * SIM_MS);
     sim_pause_client(sim, 0);
     sim_run(sim, 10 * SIM_S);
     sim_resume_client(sim, 0);

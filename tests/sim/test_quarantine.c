@@ -20,11 +20,11 @@ static const char no_permission[] = "NOPERM this user has no permissions to run 
 
 static struct sim *sim;
 
-/* Create initialized nodes. Client OTHER is not running. */
+/* Create nodes that can vote. Client OTHER is not running. */
 static void create_nodes(bool durable, int seed)
 {
-    sim = scenario_initialized(sim_defaults(N, 2, scenario_seed(8000 + (uint64_t)seed)), MAX_TTL_MS,
-                               durable);
+    sim = scenario_strict(sim_defaults(N, 2, scenario_seed(8000 + (uint64_t)seed)), MAX_TTL_MS,
+                          durable);
     sim_kill_client(sim, OTHER);
 }
 
@@ -117,7 +117,6 @@ START_TEST(test_snapshot_with_an_old_marker_costs_one_node_one_quarantine)
     ck_assert_int_eq(sim_try(sim, OTHER, "other", MAX_TTL_MS), REDLOCK_OK);
     assert_votes_in(OTHER, QUARANTINE_MS);
     ck_assert(sim_held(sim, lock));
-    ck_assert_int_eq(scenario_health(sim, OTHER, 0).fencing, REDLOCK_FENCING_READY);
     for (int i = 1; i < N; i++)
         ck_assert_uint_eq(sim_count(sim, i, SIM_WRITE_MARKER), 0);
 }
@@ -159,7 +158,7 @@ START_TEST(test_idle_client_with_stale_replication_info_keeps_a_good_marker)
 {
     create_nodes(false, 0);
     sim_server_promote(&sim->servers[0]);
-    sim_init_fencing(sim, 0, 0);
+    sim_write_marker(sim, 0, false);
     start_client(CLIENT);
     sim_server_promote(&sim->servers[0]);
     start_client(OTHER);
@@ -177,7 +176,7 @@ END_TEST
 
 /* ---- durable nodes ------------------------------------------------------ */
 
-START_TEST(test_durable_restart_keeps_the_marker_and_the_fencing_state)
+START_TEST(test_durable_restart_keeps_the_marker)
 {
     create_nodes(true, 0);
     int64_t issued = scenario_take_token(sim, CLIENT);
@@ -185,11 +184,10 @@ START_TEST(test_durable_restart_keeps_the_marker_and_the_fencing_state)
     for (uint32_t i = 0; i < N; i++)
         sim_restart_server(sim, i, true);
     sim_start_client(sim, OTHER);
-    ck_assert_int_eq(scenario_take_token(sim, OTHER), issued + 1);
+    ck_assert_int_gt(scenario_take_token(sim, OTHER), issued);
     after = scenario_marker(sim, 0);
     ck_assert_str_ne(after.run_id, before.run_id);
     ck_assert(after.id == before.id && after.since_us == before.since_us && after.durable);
-    ck_assert_uint_eq(sim_count(sim, SIM_ALL, SIM_RECOVER), 0);
 }
 END_TEST
 
@@ -201,7 +199,7 @@ START_TEST(test_client_without_config_waits_alone_and_keeps_a_durable_marker)
     start_client(CLIENT);
     assert_votes_in(CLIENT, QUARANTINE_MS);
     ck_assert_int_gt(scenario_take_token(sim, CLIENT), 0);
-    ck_assert_uint_eq(sim_count(sim, 0, SIM_GRANT), 0);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_GRANT), 1);
     ck_assert_uint_eq(sim_count(sim, 0, SIM_WRITE_MARKER), 0);
 
     sim_heal(sim); /* The first client does not repeat a denied command. */
@@ -329,14 +327,14 @@ END_TEST
 
 /* ---- permissions -------------------------------------------------------- */
 
-/* Node 0 lacks a marker or fencing state, or has a marker to keep or to mark as not durable. */
+/* Node 0 lacks a marker, or has one to keep or to mark as not durable. */
 START_TEST(test_read_only_client_writes_nothing)
 {
     create_nodes(true, 0);
     sim_kill_client(sim, CLIENT);
-    if (_i < 2)
-        sim_delete_key(sim, 0, _i == 0 ? REDLOCK__MARKER_KEY : REDLOCK__HIGH_WATER_KEY);
-    else if (_i == 2)
+    if (_i == 0)
+        sim_delete_key(sim, 0, REDLOCK__MARKER_KEY);
+    else if (_i == 1)
         sim_restart_server(sim, 0, true);
     else
         sim->servers[0].replicas = 1;
@@ -344,7 +342,7 @@ START_TEST(test_read_only_client_writes_nothing)
     start_client(CLIENT);
     run_ms(2 * QUARANTINE_MS);
     ck_assert_int_eq(scenario_health(sim, CLIENT, 0).can_vote, _i != 0);
-    ck_assert_uint_eq(sim_count(sim, 0, SIM_WRITE_MARKER) + sim_count(sim, 0, SIM_RECOVER), 0);
+    ck_assert_uint_eq(sim_count(sim, 0, SIM_WRITE_MARKER), 0);
 }
 END_TEST
 
@@ -385,7 +383,7 @@ int main(void)
     tcase_add_test(t, test_new_marker_withdraws_the_vote_from_a_held_lock);
     tcase_add_test(t, test_delayed_marker_starts_the_quarantine_when_it_arrives);
     tcase_add_test(t, test_idle_client_with_stale_replication_info_keeps_a_good_marker);
-    tcase_add_test(t, test_durable_restart_keeps_the_marker_and_the_fencing_state);
+    tcase_add_test(t, test_durable_restart_keeps_the_marker);
     tcase_add_test(t, test_client_without_config_waits_alone_and_keeps_a_durable_marker);
     tcase_add_loop_test(t, test_new_marker_is_durable_only_without_any_weakness, 0, WEAKNESSES);
     tcase_add_loop_test(t, test_weakness_clears_the_durable_flag, NO_FSYNC, HAS_REPLICA + 1);
@@ -393,7 +391,7 @@ int main(void)
     tcase_add_loop_test(t, test_clock_jump_during_a_quarantine_moves_the_marker, 0, 21);
     tcase_add_test(t, test_later_clock_jump_quarantines_the_node_only_for_its_witness);
     tcase_add_test(t, test_marker_from_the_future_costs_one_quarantine);
-    tcase_add_loop_test(t, test_read_only_client_writes_nothing, 0, 4);
+    tcase_add_loop_test(t, test_read_only_client_writes_nothing, 0, 3);
     tcase_add_loop_test(t, test_node_without_a_usable_marker_never_votes, 0, LENGTH(unreadable));
     return test_run_suite(suite);
 }

@@ -2,7 +2,6 @@
  * A long-lived client follows changes in a node's condition. It recovers from temporary server
  * errors, and it does not rely on outdated server info.
  */
-#include "redlock_admin.h"
 #include "scenario.h"
 #include "support.h"
 
@@ -22,32 +21,14 @@ static const char *const errors[] = {
     "ERR upstream failure", /* from a proxy; unknown to the library */
 };
 
-static int run_init(struct sim *sim)
-{
-    return scenario_init(sim, 0, REDLOCK_ASSUME_NO_LOCKS);
-}
-
 /* Create durable nodes with native commands, and two clients in strict mode. */
-static struct sim *create_uninitialized(void)
+static struct sim *create_strict(void)
 {
     struct sim_config config = sim_defaults(NODES, 2, scenario_seed(1));
     struct sim *sim;
 
-    config.max_ttl_ms = TTL_MS;
     config.native = REDLOCK__CAN_SET_IFEQ | REDLOCK__CAN_DELEX;
-    sim = sim_new(&config);
-    for (uint32_t i = 0; i < NODES; i++)
-        sim->servers[i].durable = true;
-    scenario_connect(sim);
-    return sim;
-}
-
-static struct sim *create_initialized(void)
-{
-    struct sim *sim = create_uninitialized();
-
-    ck_assert_int_eq(run_init(sim), REDLOCK_OK);
-    sim_start_client(sim, 1);
+    sim = scenario_strict(config, TTL_MS, true);
     sim_run(sim, 3 * SIM_S);
     return sim;
 }
@@ -106,7 +87,7 @@ static void start_occasion(struct sim *sim, enum occasion occasion)
 /* Fail `command` with `error` for a while, then assert that the client fully recovers. */
 static void check_recovery(enum sim_command command, const char *error, enum occasion occasion)
 {
-    struct sim *sim = create_initialized();
+    struct sim *sim = create_strict();
     int64_t quarantine_ns = occasion == AFTER_DATA_LOSS ? (TTL_MS + 3000) * SIM_MS : 0;
 
     sim_kill_client(sim, 1);
@@ -154,7 +135,7 @@ END_TEST
 
 START_TEST(test_lease_survives_busy_nodes)
 {
-    struct sim *sim = create_initialized();
+    struct sim *sim = create_strict();
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, TTL_MS);
 
     sim_run(sim, SIM_S);
@@ -175,7 +156,7 @@ static const enum sim_command durability_reads[] = {SIM_READ_MARKER, SIM_INFO_RE
  * stopped, because it would update the markers. */
 static struct sim *restart_with_failing_read(enum sim_command command)
 {
-    struct sim *sim = create_initialized();
+    struct sim *sim = create_strict();
 
     sim_kill_client(sim, 1);
     set_error(sim, command, "ERR upstream failure");
@@ -185,7 +166,7 @@ static struct sim *restart_with_failing_read(enum sim_command command)
     return sim;
 }
 
-/* A quarantine would last 21 seconds, and fencing would then need a manual recovery. */
+/* A quarantine would last 21 seconds. */
 START_TEST(test_failed_read_does_not_quarantine_durable_nodes)
 {
     struct sim *sim = restart_with_failing_read(durability_reads[_i]);
@@ -241,18 +222,6 @@ START_TEST(test_repeated_read_does_not_trust_nodes_that_changed)
 }
 END_TEST
 
-START_TEST(test_init_can_be_repeated_after_an_error)
-{
-    struct sim *sim = create_uninitialized();
-
-    set_error(sim, SIM_RECOVER, errors[_i]);
-    ck_assert_int_eq(run_init(sim), REDLOCK_NO_QUORUM);
-    set_error(sim, SIM_RECOVER, NULL);
-    ck_assert_int_eq(run_init(sim), REDLOCK_OK);
-    scenario_end(sim);
-}
-END_TEST
-
 /* Pass a lock from client 0 to a waiting client 1. Return the delay after the release. */
 static int64_t measure_handover_ns(struct sim *sim, const char *key)
 {
@@ -262,7 +231,7 @@ static int64_t measure_handover_ns(struct sim *sim, const char *key)
 
     sim_run(sim, 10 * SIM_MS);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_base_ms = config.retry_cap_ms = 2000;
+    config.poll_ms = 2000;
     waiter = sim_acquire(sim, 1, key, &config, NULL);
     sim_run(sim, 20 * SIM_MS);
     ck_assert_int_eq(sim_release_now(sim, holder), REDLOCK_OK);
@@ -304,7 +273,7 @@ enum flush_variant {
 
 START_TEST(test_idle_client_gets_no_quorum_from_flushed_nodes)
 {
-    struct sim *sim = create_initialized();
+    struct sim *sim = create_strict();
     struct redlock__lease_config config = sim_lock_config(TTL_MS);
     struct sim_lock *lock;
 
@@ -335,13 +304,15 @@ START_TEST(test_idle_client_gets_no_quorum_from_flushed_nodes)
 }
 END_TEST
 
-START_TEST(test_client_that_missed_the_initialization_notices_a_flush)
+START_TEST(test_client_that_wrote_the_markers_notices_a_flush)
 {
-    struct sim *sim = create_uninitialized();
+    struct sim_config config = sim_defaults(NODES, 2, scenario_seed(1));
+    struct sim *sim;
 
+    config.max_ttl_ms = TTL_MS;
+    sim = scenario_with(&config);
     sim_run(sim, TTL_MS * SIM_MS + 2 * RECOVERY_NS);
     ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
-    ck_assert_int_eq(run_init(sim), REDLOCK_OK);
     sim_server_flush(&sim->servers[0]);
     sim_server_flush(&sim->servers[1]);
     sim_run(sim, RECOVERY_NS);
@@ -353,7 +324,7 @@ END_TEST
 
 START_TEST(test_client_paused_in_its_handshake_notices_a_flush)
 {
-    struct sim *sim = create_initialized();
+    struct sim *sim = create_strict();
 
     sim->config.connect_timeout_ms = sim->config.response_timeout_ms = 10000;
     sim_latency(sim, 0, SIM_ALL, SIM_MS, SIM_MS);
@@ -372,7 +343,7 @@ END_TEST
 
 START_TEST(test_idle_client_gets_no_quorum_after_a_clock_jump)
 {
-    struct sim *sim = create_initialized();
+    struct sim *sim = create_strict();
 
     sim_server_jump_clock(&sim->servers[0], 5 * SIM_S);
     sim_server_jump_clock(&sim->servers[1], 5 * SIM_S);
@@ -385,7 +356,7 @@ END_TEST
 
 START_TEST(test_marker_check_adds_no_round_trip)
 {
-    struct sim *sim = create_initialized();
+    struct sim *sim = create_strict();
     int64_t start_ns = sim->now_ns;
     uint64_t checks = sim_count(sim, 0, SIM_READ_MARKER);
 
@@ -407,7 +378,7 @@ static void set_majority_evicting(struct sim *sim, bool evicting)
 
 START_TEST(test_eviction_policy_changes_are_noticed_without_config)
 {
-    struct sim *sim = create_initialized();
+    struct sim *sim = create_strict();
     bool new_client = _i == 1;
 
     set_error(sim, SIM_CONFIG_GET, "ERR unknown command 'CONFIG'");
@@ -427,12 +398,11 @@ END_TEST
 
 START_TEST(test_node_that_hides_its_replicas_votes_but_is_not_durable)
 {
-    struct sim *sim = create_uninitialized();
+    struct sim *sim = create_strict();
 
     for (uint32_t i = 0; i < NODES; i++)
         sim->servers[i].role_only = true;
     sim_start_client(sim, 0);
-    ck_assert_int_eq(run_init(sim), REDLOCK_OK);
     ck_assert_int_eq(run_cycle(sim, "k", true), REDLOCK_OK);
 
     sim_restart_server(sim, 0, true);
@@ -497,12 +467,11 @@ int main(void)
     tcase_add_loop_test(t, test_failed_read_does_not_quarantine_durable_nodes, 0,
                         LENGTH(durability_reads));
     tcase_add_loop_test(t, test_repeated_read_does_not_trust_nodes_that_changed, 0, CHANGES);
-    tcase_add_loop_test(t, test_init_can_be_repeated_after_an_error, 0, LENGTH(errors));
     tcase_add_loop_test(t, test_wake_ups_resume_after_an_error, 0, LENGTH(wake_commands));
 
     t = test_add_case(suite, "changes", NULL, NULL);
     tcase_add_loop_test(t, test_idle_client_gets_no_quorum_from_flushed_nodes, 0, FLUSH_VARIANTS);
-    tcase_add_test(t, test_client_that_missed_the_initialization_notices_a_flush);
+    tcase_add_test(t, test_client_that_wrote_the_markers_notices_a_flush);
     tcase_add_test(t, test_client_paused_in_its_handshake_notices_a_flush);
     tcase_add_test(t, test_idle_client_gets_no_quorum_after_a_clock_jump);
     tcase_add_test(t, test_marker_check_adds_no_round_trip);

@@ -143,7 +143,7 @@ START_TEST(test_wait_connection_reveals_a_promotion)
     struct sim *sim;
 
     config.replicas = 1;
-    sim = scenario_initialized(config, 10000, false);
+    sim = scenario_strict(config, 10000, false);
     sim->servers[0].replicas = 1;
     sim_server_promote(&sim->servers[0]);
     ck_assert_int_eq(sim_try(sim, 0, "k", 10000), REDLOCK_NO_QUORUM);

@@ -20,7 +20,7 @@ static struct sim *create_nodes(uint32_t n, bool strict)
 {
     struct sim_config config = sim_defaults(n, 2, scenario_seed(1));
 
-    return strict ? scenario_initialized(config, TTL_MS, false) : scenario_with(&config);
+    return strict ? scenario_strict(config, TTL_MS, false) : scenario_with(&config);
 }
 
 static struct sim_lock *hold_renewed(struct sim *sim)
@@ -429,7 +429,7 @@ END_TEST
 
 START_TEST(test_durable_node_without_the_key_has_no_vote)
 {
-    struct sim *sim = scenario_initialized(sim_defaults(1, 1, scenario_seed(1)), TTL_MS, true);
+    struct sim *sim = scenario_strict(sim_defaults(1, 1, scenario_seed(1)), TTL_MS, true);
     struct sim_lock *lock = hold_renewed(sim);
 
     allow_key_loss(sim);

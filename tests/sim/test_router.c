@@ -499,18 +499,20 @@ START_TEST(test_releases_do_not_pile_up_where_no_set_has_run)
 }
 END_TEST
 
-/* Start an acquire of "a" on three nodes. Its SET reaches the cluster's previous owner, whose MOVED
- * is delayed until sim_deliver(). Return when the client knows the new owner. */
-static struct sim_lock *acquire_with_delayed_redirection(struct sim *sim)
+/* Start an acquire of "a" on three nodes. Its SET or fenced grant reaches the cluster's previous
+ * owner, whose MOVED is delayed until sim_deliver(). Return when the client knows the new owner. */
+static struct sim_lock *acquire_with_delayed_redirection(struct sim *sim, bool fence)
 {
+    struct redlock__lease_config config = sim_lock_config(LONG_TTL_MS);
     struct sim_lock *lock;
 
     assert_prompt(sim, "a");
     sim_run(sim, PROMPT_MS * SIM_MS);
     sim_delay(sim, 0, (int)sim_primary(sim, 2), SIM_DOWN);
     move_key(sim, "a", 1);
-    lock = sim_lock_now(sim, 0, "a", LONG_TTL_MS);
-    ck_assert_int_eq(lock->result, REDLOCK_OK);
+    config.fence = fence;
+    lock = sim_acquire(sim, 0, "a", &config, NULL);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     sim_run(sim, 1100 * SIM_MS);
     return lock;
 }
@@ -523,11 +525,11 @@ START_TEST(test_release_or_extend_that_overtakes_a_redirected_set_leaves_no_key)
 
     config.node_timeout_ms = 1500;
     sim = scenario_with(&config);
-    lock = acquire_with_delayed_redirection(sim);
-    if (_i != 0)
+    lock = acquire_with_delayed_redirection(sim, _i >= 3);
+    if (_i % 3 != 0)
         ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, PROMPT_MS * SIM_MS);
-    if (_i == 2) {
+    if (_i % 3 == 2) {
         sim_deliver(sim, SIM_ALL, SIM_ALL);
         sim_run(sim, PROMPT_MS * SIM_MS);
     }
@@ -549,7 +551,7 @@ START_TEST(test_waiter_blocks_on_the_shard_of_its_key)
     struct sim_lock *owner = sim_lock_now(sim, 0, "a", LONG_TTL_MS), *waiter;
 
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_base_ms = config.retry_cap_ms = 500;
+    config.poll_ms = 500;
     waiter = sim_acquire(sim, 1, "a", &config, NULL);
     sim_run(sim, 100 * SIM_MS);
     if (_i == 1)
@@ -1058,7 +1060,7 @@ int main(void)
     tcase_add_loop_test(t, test_release_is_repeated_until_the_cluster_is_up, 0, 2);
     tcase_add_loop_test(t, test_releases_do_not_pile_up_where_no_set_has_run, 0, 6);
     tcase_add_loop_test(t, test_release_or_extend_that_overtakes_a_redirected_set_leaves_no_key, 0,
-                        3);
+                        6);
     tcase_add_loop_test(t, test_waiter_blocks_on_the_shard_of_its_key, 0, 3);
     tcase_add_test(t, test_owner_yields_to_a_waiter_while_another_shard_is_frozen);
     tcase_add_test(t, test_waiter_respects_a_turn_while_another_shard_is_frozen);

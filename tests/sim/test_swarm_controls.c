@@ -11,8 +11,6 @@
 
 #include "lock/key_table.h"
 #include "lock/validity.h"
-#include "membership/recovery.h"
-#include "proto/fence.h"
 #include "proto/marker.h"
 #include "scenario.h"
 #include "support.h"
@@ -29,13 +27,16 @@ static enum defect {
     FORGETS_REPORTED_DEADLINE,
     IMPORTS_RESTORED_KEYS,
     IGNORES_LATE_GRANTS,
-    NEVER_RESTORES_FENCING,
+    NEVER_ACCEPTS_A_MARKER,
     IGNORES_MAXIMUM_HOLD,
     KEEPS_VOTES_WITHOUT_KEYS,
     WITHDRAWS_WITHOUT_A_CHECK,
     IGNORES_CLOCK_JUMPS,
     SKIPS_THE_CHECK,
     IGNORES_PROMOTIONS,
+    SKIPS_THE_COMMIT,
+    COMMITS_WITHOUT_A_GRANT,
+    IGNORES_THE_PREVIOUS_COUNTER,
     CORRUPTS_A_LEASE,
     CORRUPTS_A_CLAIM,
     CORRUPTS_A_KEY
@@ -54,7 +55,6 @@ typedef void loss_fn(struct redlock__lease *lease, uint32_t node, enum redlock__
 typedef void jump_fn(struct redlock__member *member, int64_t now_ns);
 typedef redlock_event pull_fn(struct redlock__engine *engine, struct redlock__lease **lease);
 typedef void restore_fn(struct redlock__lease *lease, uint32_t nodes);
-typedef void recovery_fn(struct redlock__recovery *recovery, int64_t now_ns);
 typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
                         const char *promotion);
 
@@ -66,7 +66,6 @@ jump_fn __real_redlock__member_record_clock_jump, __wrap_redlock__member_record_
 loss_fn __real_redlock__lease_handle_data_loss, __wrap_redlock__lease_handle_data_loss;
 pull_fn __real_redlock__engine_pull_event, __wrap_redlock__engine_pull_event;
 restore_fn __real_redlock__lease_restore, __wrap_redlock__lease_restore;
-recovery_fn __real_redlock__recovery_advance, __wrap_redlock__recovery_advance;
 current_fn __real_redlock__marker_is_current, __wrap_redlock__marker_is_current;
 
 void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
@@ -95,6 +94,16 @@ void __wrap_redlock__lease_begin_attempt(struct redlock__lease *lease, struct re
     __real_redlock__lease_begin_attempt(lease, claim, young, grant_timeout_ns, now_ns);
 }
 
+/* Make it seem that every node so far has proposed the highest token, which needs no commit. */
+static void equalize_proposals(struct redlock__lease *lease, struct redlock__proposal *latest)
+{
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        latest->token = redlock__max(latest->token, lease->nodes[i].proposal.token);
+    for (uint32_t i = 0; i < lease->node_count; i++)
+        if (lease->nodes[i].proposal.token != 0)
+            lease->nodes[i].proposal.token = latest->token;
+}
+
 void __wrap_redlock__lease_handle_vote(struct redlock__lease *lease,
                                        const struct redlock__lease_vote *vote, int64_t now_ns)
 {
@@ -103,7 +112,15 @@ void __wrap_redlock__lease_handle_vote(struct redlock__lease *lease,
     if (defect == KEEPS_VOTES_WITHOUT_KEYS && vote->command == REDLOCK__CMD_EXTEND &&
         vote->vote == REDLOCK_VOTE_FREE)
         copy.vote = REDLOCK_VOTE_TIMEOUT;
+    if (defect == SKIPS_THE_COMMIT && vote->proposal.token != 0)
+        equalize_proposals(lease, &copy.proposal);
+    if (defect == COMMITS_WITHOUT_A_GRANT && vote->command == REDLOCK__CMD_FENCE_COMMIT)
+        lease->nodes[redlock__first_node(vote->nodes)].proposal.token |= 1;
+    if (defect == IGNORES_THE_PREVIOUS_COUNTER)
+        copy.proposal.previous = 0;
     __real_redlock__lease_handle_vote(lease, &copy, now_ns);
+    if (defect == SKIPS_THE_COMMIT)
+        lease->fencing.uncommitted = 0;
     if (defect < CORRUPTS_A_LEASE || !redlock__lease_has_deadline(lease))
         return;
     if (defect == CORRUPTS_A_LEASE)
@@ -146,15 +163,11 @@ void __wrap_redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes)
         __real_redlock__lease_restore(lease, nodes);
 }
 
-void __wrap_redlock__recovery_advance(struct redlock__recovery *recovery, int64_t now_ns)
-{
-    if (defect != NEVER_RESTORES_FENCING)
-        __real_redlock__recovery_advance(recovery, now_ns);
-}
-
 bool __wrap_redlock__marker_is_current(const struct redlock__marker *marker, const char *run_id,
                                        const char *promotion)
 {
+    if (defect == NEVER_ACCEPTS_A_MARKER && marker->since_us != 0)
+        return false;
     return defect == IGNORES_PROMOTIONS
                ? strcmp(marker->run_id, run_id) == 0
                : __real_redlock__marker_is_current(marker, run_id, promotion);
@@ -186,10 +199,9 @@ END_TEST
 
 START_TEST(test_finds_a_client_that_never_recovers)
 {
-    struct swarm_control control = {
-        .mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART, .always_fence = true};
+    struct swarm_control control = {.mode = SWARM_STRICT, .faults = 1 << SWARM_EMPTY_RESTART};
 
-    defect = NEVER_RESTORES_FENCING;
+    defect = NEVER_ACCEPTS_A_MARKER;
     swarm_assert_violation(SIM_CHECK_RECOVERY, control);
 }
 END_TEST
@@ -290,91 +302,33 @@ END_TEST
 
 /* ---- simpler fencing schemes -------------------------------------------- */
 
-typedef int64_t choose_fn(const int64_t *numbers, uint32_t granted, uint32_t *committed);
-
-choose_fn __real_redlock__fence_choose, __wrap_redlock__fence_choose;
-
-static choose_fn *choose;
-
-int64_t __wrap_redlock__fence_choose(const int64_t *numbers, uint32_t granted, uint32_t *committed)
-{
-    return choose != NULL ? choose(numbers, granted, committed)
-                          : __real_redlock__fence_choose(numbers, granted, committed);
-}
-
-/* Return the sum of the proposals and skip the commit round. */
-static int64_t choose_sum(const int64_t *numbers, uint32_t granted, uint32_t *committed)
-{
-    int64_t sum = 0;
-    for (uint32_t i = 0; granted >> i != 0; i++)
-        sum += (granted >> i & 1) != 0 ? numbers[i] : 0;
-    *committed = granted;
-    return sum;
-}
-
-/* Return the highest proposal and skip the commit round. */
-static int64_t choose_maximum(const int64_t *numbers, uint32_t granted, uint32_t *committed)
-{
-    int64_t token = __real_redlock__fence_choose(numbers, granted, committed);
-    *committed = granted;
-    return token;
-}
-
-/* Return the median proposal and skip the commit round. */
-static int64_t choose_middle(const int64_t *numbers, uint32_t granted, uint32_t *committed)
-{
-    int64_t best = INT64_MAX;
-    *committed = granted;
-    for (uint32_t i = 0; granted >> i != 0; i++) {
-        uint32_t below = 0;
-        for (uint32_t j = 0; granted >> j != 0; j++)
-            below += (granted >> j & 1) != 0 && numbers[j] <= numbers[i];
-        if ((granted >> i & 1) != 0 && below >= redlock__count_nodes(granted) / 2 + 1)
-            best = redlock__min(best, numbers[i]);
-    }
-    return best;
-}
-
-/* Return a timestamp from imperfectly synchronized clocks. */
-static int64_t choose_time(const int64_t *numbers, uint32_t granted, uint32_t *committed)
-{
-    static uint64_t calls;
-    (void)numbers;
-    *committed = granted;
-    return INT64_C(1700000000000) + (int64_t)(++calls * 7 % 1000);
-}
+#define CHANGING_QUORUMS (1 << SWARM_DELAY | 1 << SWARM_MESSAGE | 1 << SWARM_EVICTION)
 
 static const struct {
-    choose_fn *choose;
+    enum defect defect;
     struct swarm_control control;
 } schemes[] = {
-    {choose_sum, {0}},
-    {choose_maximum, {0}},
-    {choose_middle, {0}},
-    {choose_time, {0}},
-    {NULL, {.commit_mode = SIM_COMMIT_NO_WRITE}},
-    {NULL, {.commit_mode = SIM_COMMIT_NO_OWNER_CHECK, .crowded = true}},
-    {NULL, {.commit_mode = SIM_COMMIT_LOWERS, .crowded = true}},
-    {NULL, {.commit_mode = SIM_COMMIT_NO_HIGH_WATER, .faults = 1 << SWARM_COUNTER_EXPIRY}},
-    {NULL, {.trust_restarts = true, .faults = 1 << SWARM_EMPTY_RESTART}},
+    {NO_DEFECT, {.script_defect = SIM_GRANT_NO_CLOCK, .faults = 1 << SWARM_EMPTY_RESTART}},
+    {NO_DEFECT, {.script_defect = SIM_GRANT_NO_COUNTER, .faults = 1 << SWARM_CLOCK_JUMP}},
+    {SKIPS_THE_COMMIT, {.faults = CHANGING_QUORUMS}},
+    {NO_DEFECT, {.script_defect = SIM_COMMIT_NO_WRITE, .faults = CHANGING_QUORUMS}},
+    {NO_DEFECT, {.script_defect = SIM_COMMIT_LOWERS, .faults = CHANGING_QUORUMS, .crowded = true}},
+    {NO_DEFECT,
+     {.script_defect = SIM_COMMIT_NO_OWNER_CHECK, .faults = CHANGING_QUORUMS, .crowded = true}},
 };
 
 START_TEST(test_finds_tokens_out_of_order_in_a_simpler_scheme)
 {
     struct swarm_control control = schemes[_i].control;
 
-    choose = schemes[_i].choose;
-    control.mode = SWARM_STRICT;
+    defect = schemes[_i].defect;
+    control.mode = SWARM_STANDARD;
     control.always_fence = true;
-    control.faults |= 1 << SWARM_EVICTION | 1 << SWARM_DELAY;
-    if (!control.crowded)
-        control.faults |= 1 << SWARM_MESSAGE;
     uint64_t seed = swarm_assert_violation(SIM_CHECK_FENCING, control);
 
     /* The scheme is the cause, and not the faults. */
-    choose = NULL;
-    control.commit_mode = SIM_COMMIT_CORRECT;
-    control.trust_restarts = false;
+    defect = NO_DEFECT;
+    control.script_defect = SIM_NO_DEFECT;
     control.checks = SIM_CHECK_FENCING;
     struct swarm_result result = swarm_run(seed, &control);
     ck_assert_str_eq(result.violation, "");
@@ -390,7 +344,6 @@ END_TEST
 static void restore_library(void)
 {
     defect = NO_DEFECT;
-    choose = NULL;
 }
 
 int main(void)

@@ -12,8 +12,7 @@ static const struct swarm_control topologies = {.topology = SWARM_SENTINEL_OR_CL
 START_TEST(test_guarantees_hold_under_random_faults)
 {
     swarm_assert_guarantees(&topologies,
-                            SIM_CHECK_ALL &
-                                ~(SIM_CHECK_FENCING | SIM_CHECK_QUARANTINE | SIM_CHECK_ROLLING));
+                            SIM_CHECK_ALL & ~(SIM_CHECK_QUARANTINE | SIM_CHECK_ROLLING));
 }
 END_TEST
 

@@ -103,8 +103,7 @@ START_TEST(test_local_handovers_yield_to_another_client)
     ck_assert_int_eq(sim_wait(sim, locks[0]), REDLOCK_OK);
     struct redlock__lease_config config = sim_lock_config(10000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_base_ms = 3;
-    config.retry_cap_ms = 6;
+    config.poll_ms = 6;
     other = sim_acquire(sim, 1, "k", &config, NULL);
     sim_run(sim, 20 * SIM_MS);
     int turns = 0;
@@ -180,7 +179,7 @@ START_TEST(test_unlimited_wait_has_bounded_traffic_and_state)
     struct sim *sim = scenario_new(5, 1, 1290);
     struct redlock__lease_config config = sim_lock_config(10000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_cap_ms = 1000;
+    config.poll_ms = 1000;
     for (uint32_t i = 0; i < 5; i++)
         sim_set_other_owner(sim, i, "k", 0); /* no expiry */
     struct sim_lock *lock = sim_acquire(sim, 0, "k", &config, NULL);
@@ -209,7 +208,7 @@ START_TEST(test_lock_of_a_dead_holder_is_acquired_at_its_expiry)
     sim_kill_client(sim, 0);
     struct redlock__lease_config config = sim_lock_config(1000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_cap_ms = 5000; /* the waiter must use PTTL to retry on time */
+    config.poll_ms = 5000; /* the waiter must use PTTL to retry on time */
     struct sim_lock *lock = sim_acquire(sim, 1, "k", &config, NULL);
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_ge(sim->now_ns - granted_ns, 2990 * SIM_MS);
@@ -288,7 +287,7 @@ START_TEST(test_outage_is_not_reported_as_busy_behind_a_local_waiter)
 
     sim_set_error(sim, 0, SIM_SET, "OOM command not allowed");
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_base_ms = config.retry_cap_ms = 1000;
+    config.poll_ms = 1000;
     (void)sim_acquire(sim, 0, "k", &config, NULL);
     sim_run(sim, 10 * SIM_MS);
     config.wait_ms = 100 * _i;

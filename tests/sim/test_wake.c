@@ -14,13 +14,12 @@ enum {
     WAITERS = 6 /* clients 1 to 6 */
 };
 
-/* Start a waiter with a backoff of 3 to 6 s, so that a prompt acquire proves a wake-up. */
+/* Start a waiter whose polls are apart by half to all of the time that it has waited. */
 static struct sim_lock *start_slow_waiter(struct sim *sim, uint32_t client, int64_t wait_ms)
 {
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = wait_ms;
-    config.retry_base_ms = 3000;
-    config.retry_cap_ms = 6000;
+    config.poll_ms = 6000;
     struct sim_lock *lock = sim_acquire(sim, client, "k", &config, NULL);
     ck_assert_ptr_nonnull(lock);
     return lock;
@@ -81,7 +80,8 @@ START_TEST(test_lost_wake_up_costs_one_backoff)
     struct sim *sim = scenario_new(5, 2, 1430 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
     struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
-    sim_run(sim, 100 * SIM_MS);
+    sim_run(sim, 3 * SIM_S);
+    scenario_await_poll(sim, SIM_PTTL);
     for (uint32_t i = 0; i < 5; i++)
         sim_set_error(sim, i, SIM_LPUSH, "OOM command not allowed when used memory > 'maxmemory'.");
     ck_assert_int_eq(sim_release_now(sim, held), REDLOCK_OK);
@@ -146,7 +146,7 @@ END_TEST
 /* The wake-up node does not vote for the owner, which is strict, but is connected to it. */
 START_TEST(test_release_wakes_on_a_node_that_never_had_the_key)
 {
-    struct sim *sim = scenario_initialized(sim_defaults(5, 2, 1560 + (uint64_t)_i), 30000, false);
+    struct sim *sim = scenario_strict(sim_defaults(5, 2, 1560 + (uint64_t)_i), 30000, false);
     uint32_t node = (uint32_t)_i % 5;
 
     sim_restart_server(sim, node, false);
@@ -157,7 +157,7 @@ START_TEST(test_release_wakes_on_a_node_that_never_had_the_key)
         struct sim_lock *held = sim_lock_now(sim, 0, key, 30000), *lock;
 
         config.wait_ms = REDLOCK_WAIT_FOREVER;
-        config.retry_base_ms = config.retry_cap_ms = 3000;
+        config.poll_ms = 3000;
         lock = sim_acquire(sim, 1, key, &config, NULL);
         sim_run(sim, 20 * SIM_MS);
         ck_assert(!sim_node_has_lock(sim, node, held));
@@ -274,7 +274,7 @@ START_TEST(test_keys_beyond_the_connection_limit_are_polled)
     struct sim_lock *held[KEYS], *locks[KEYS];
     struct redlock__lease_config config = sim_lock_config(30000);
     config.wait_ms = REDLOCK_WAIT_FOREVER;
-    config.retry_cap_ms = 150;
+    config.poll_ms = 150;
     for (int k = 0; k < KEYS; k++) {
         char key[8] = {(char)('a' + k / 26), (char)('a' + k % 26)};
         held[k] = sim_lock_now(sim, 0, key, 30000);

@@ -34,8 +34,7 @@ static int64_t blocking_bound_ms(const struct sim *sim, int64_t ttl_ms, bool fen
 
 struct redlock__lease_config sim_lock_config(int64_t ttl_ms)
 {
-    return (struct redlock__lease_config){
-        .ttl_ms = ttl_ms, .retry_base_ms = 10, .retry_cap_ms = 100};
+    return (struct redlock__lease_config){.ttl_ms = ttl_ms, .poll_ms = 100};
 }
 
 /* A round that starts late after a pause gets its full timeout. Wait deadlines do not move. */
@@ -244,18 +243,6 @@ void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys)
     *at = lock->next;
     free(lock);
     sim_drive(sim, client);
-}
-
-struct redlock__admin_call *sim_start_admin(struct sim *sim, uint32_t client, unsigned flags)
-{
-    int rc;
-    struct redlock__admin_call *call =
-        redlock__engine_start_admin(sim->clients[client].engine, flags, clock_of(sim, client), &rc);
-
-    if (call == NULL)
-        abort();
-    sim_drive(sim, client);
-    return call;
 }
 
 static bool operation_has_ended(struct sim *sim, void *context)

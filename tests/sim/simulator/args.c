@@ -6,7 +6,6 @@
 #include <strings.h>
 
 #include "proto/command.h"
-#include "proto/fence.h"
 #include "proto/server_info.h"
 #include "server.h"
 
@@ -84,9 +83,6 @@ enum sim_command sim_classify(const struct sim_args *args)
         {"BLPOP", SIM_BLPOP}, {"LPUSH", SIM_LPUSH},       {"PEXPIRE", SIM_PEXPIRE},
         {"WAIT", SIM_WAIT},   {"ASKING", SIM_ASKING},     {"MGET", SIM_MGET},
     };
-    if (sim_arg_is_keyword(args, 0, "ZRANGE") && sim_arg_equals(args, 1, REDLOCK__HIGH_WATER_KEY) &&
-        args->count == 5)
-        return SIM_READ_EPOCH;
     if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_starts_with(args, 1, "libredlock:waiting:"))
         return SIM_WAITING;
     if (sim_arg_is_keyword(args, 0, "SET") && sim_arg_is_keyword(args, 3, "IFEQ"))
@@ -110,13 +106,11 @@ enum sim_command sim_classify(const struct sim_args *args)
     if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 1, redlock__marker_script))
         return args->count == 4 ? SIM_READ_MARKER : SIM_WRITE_MARKER;
     if (sim_arg_is_keyword(args, 0, "EVAL") &&
-        sim_arg_equals(args, 1, redlock__fence_recover_script) && args->count == 9)
-        return SIM_RECOVER;
-    if (sim_arg_is_keyword(args, 0, "EVAL") &&
-        sim_arg_equals(args, 1, redlock__fence_acquire_script) && args->count == 10)
+        sim_arg_equals(args, 1, redlock__fence_acquire_script) &&
+        (args->count == 8 || args->count == 10))
         return SIM_GRANT;
     if (sim_arg_is_keyword(args, 0, "EVAL") &&
-        sim_arg_equals(args, 1, redlock__fence_commit_script) && args->count == 9)
+        sim_arg_equals(args, 1, redlock__fence_commit_script) && args->count == 7)
         return SIM_COMMIT;
     if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 2, "1") && args->count >= 5) {
         if (sim_arg_equals(args, 1, redlock__extend_script) &&
@@ -142,7 +136,7 @@ enum sim_command sim_classify(const struct sim_args *args)
 
 bool sim_has_key(enum sim_command command)
 {
-    return (command >= SIM_SET && command <= SIM_RELEASE) ||
+    return (command >= SIM_SET && command <= SIM_COMMIT) ||
            (command >= SIM_WAITING && command <= SIM_PEXPIRE);
 }
 
@@ -169,8 +163,6 @@ const char *sim_command_name(enum sim_command command)
                                         [SIM_TIME] = "time",
                                         [SIM_READ_MARKER] = "read-marker",
                                         [SIM_WRITE_MARKER] = "write-marker",
-                                        [SIM_READ_EPOCH] = "read-epoch",
-                                        [SIM_RECOVER] = "recover",
                                         [SIM_WAITING] = "waiting",
                                         [SIM_BLPOP] = "blpop",
                                         [SIM_LPUSH] = "lpush",

@@ -255,7 +255,8 @@ void sim_check_redirect(struct sim *sim, const struct sim_conn *conn, enum sim_c
     uint32_t hash = 0;
 
     /* The other commands are the same in every poll or renewal, whose rate the caller chooses. */
-    if (command != SIM_SET && command != SIM_RELEASE && command != SIM_BLPOP)
+    if (command != SIM_SET && command != SIM_GRANT && command != SIM_RELEASE &&
+        command != SIM_BLPOP)
         return;
     if (command == SIM_RELEASE)
         limit *= count_senders(&sim->clients[conn->client], args);

@@ -24,6 +24,11 @@ int64_t sim_clock(const struct sim_client *client, int64_t now_ns)
     return client->clock_ns + sim_scale(now_ns, client->rate_ppm);
 }
 
+int64_t sim_wall_us(const struct sim_client *client)
+{
+    return (SIM_START_WALL_NS + client->sim->now_ns + client->wall_error_ns) / SIM_US;
+}
+
 int64_t sim_client_duration_ns(const struct sim *sim, int64_t duration_ms)
 {
     return sim_scale(duration_ms * SIM_MS, 2 * (int64_t)sim->config.drift_ppm);

@@ -21,13 +21,13 @@ struct sim *scenario_with(const struct sim_config *config)
     return sim;
 }
 
-struct sim *scenario_initialized(struct sim_config config, int64_t max_ttl_ms, bool durable)
+struct sim *scenario_strict(struct sim_config config, int64_t max_ttl_ms, bool durable)
 {
     config.max_ttl_ms = max_ttl_ms;
     struct sim *sim = sim_new(&config);
     for (uint32_t i = 0; i < config.n; i++) {
         sim->servers[i].durable = durable;
-        sim_init_fencing(sim, i, 0);
+        sim_write_marker(sim, i, durable);
     }
     scenario_connect(sim);
     return sim;
@@ -105,7 +105,8 @@ struct sim_lock *scenario_hold_key(struct sim *sim, uint32_t client, const char 
 
 int64_t scenario_take_token(struct sim *sim, uint32_t client)
 {
-    struct redlock__lease_config config = sim_lock_config(sim->clients[client].max_ttl_ms);
+    int64_t max_ttl_ms = sim->clients[client].max_ttl_ms;
+    struct redlock__lease_config config = sim_lock_config(max_ttl_ms != 0 ? max_ttl_ms : 10000);
     config.fence = true;
     struct sim_lock *lock = sim_acquire(sim, client, "k", &config, NULL);
     int64_t token = sim_wait(sim, lock);
@@ -119,40 +120,6 @@ int64_t scenario_take_token(struct sim *sim, uint32_t client)
     }
     sim_run(sim, 5 * SIM_MS);
     return token;
-}
-
-static bool is_init_done(struct sim *sim, void *context)
-{
-    (void)sim;
-    return ((const struct redlock__admin_call *)context)->done;
-}
-
-int scenario_finish_init(struct sim *sim, uint32_t client, struct redlock__admin_call *call)
-{
-    ck_assert(sim_run_until(sim, is_init_done, call, 60 * SIM_S));
-    int result = call->result;
-    redlock__engine_free_admin(sim->clients[client].engine, call);
-    return result;
-}
-
-int scenario_init(struct sim *sim, uint32_t client, unsigned flags)
-{
-    return scenario_finish_init(sim, client, sim_start_admin(sim, client, flags));
-}
-
-void scenario_await_init(struct sim *sim, uint32_t client, unsigned flags)
-{
-    int result = REDLOCK_PENDING;
-
-    /* One wait covers the quarantine, and another the recovery of fencing state. */
-    for (int calls = 0; calls < 3 && result == REDLOCK_PENDING; calls++) {
-        struct redlock__admin_call *call = sim_start_admin(sim, client, flags);
-
-        if (sim_run_until(sim, is_init_done, call, 60 * SIM_S) && call->result == REDLOCK_PENDING)
-            sim_run(sim, call->wait_ms * SIM_MS);
-        result = scenario_finish_init(sim, client, call);
-    }
-    ck_assert_int_eq(result, REDLOCK_OK);
 }
 
 redlock_node_health scenario_health(struct sim *sim, uint32_t client, uint32_t node)
@@ -174,15 +141,6 @@ struct redlock__marker scenario_marker(struct sim *sim, uint32_t node)
     return marker;
 }
 
-struct redlock__epoch scenario_epoch(struct sim *sim, uint32_t node)
-{
-    const char *text = sim_value(sim, node, REDLOCK__HIGH_WATER_KEY);
-    struct redlock__epoch epoch;
-
-    ck_assert_msg(text != NULL && redlock__epoch_parse(text, &epoch), "node %u has no epoch", node);
-    return epoch;
-}
-
 void scenario_outlive_flaps(struct sim *sim)
 {
     struct sim_lock *lock = scenario_hold_renewed(sim, 0, 1500);
@@ -200,6 +158,16 @@ void scenario_outlive_flaps(struct sim *sim)
     ck_assert_int_eq(sim_release_now(sim, lock), REDLOCK_OK);
     sim_run(sim, 10 * SIM_MS);
     scenario_end(sim);
+}
+
+void scenario_await_poll(struct sim *sim, enum sim_command command)
+{
+    uint64_t probes = sim_count(sim, SIM_ALL, command);
+    int64_t until_ns = sim->now_ns + 10 * SIM_S;
+
+    while (sim_count(sim, SIM_ALL, command) == probes)
+        ck_assert(sim_step(sim, until_ns));
+    sim_run(sim, 5 * SIM_MS);
 }
 
 uint32_t scenario_wake_node(struct sim *sim)

@@ -8,7 +8,6 @@
 
 #include <check.h>
 
-#include "proto/fence.h"
 #include "proto/marker.h"
 #include "sim.h"
 
@@ -27,8 +26,8 @@ struct sim *scenario_new(uint32_t n, uint32_t clients, uint64_t seed);
 /* Create a simulation from `config` and let its clients connect. */
 struct sim *scenario_with(const struct sim_config *config);
 
-/* Create a strict-mode simulation with initialized nodes, and let its clients connect. */
-struct sim *scenario_initialized(struct sim_config config, int64_t max_ttl_ms, bool durable);
+/* Create a strict-mode simulation whose nodes can vote at once, and let its clients connect. */
+struct sim *scenario_strict(struct sim_config config, int64_t max_ttl_ms, bool durable);
 
 /* Run long enough for the clients to connect. */
 void scenario_connect(struct sim *sim);
@@ -55,26 +54,17 @@ struct sim_lock *scenario_hold_key(struct sim *sim, uint32_t client, const char 
 /* Acquire and release "k" with fencing. Return the token, or the negative result of the acquire. */
 int64_t scenario_take_token(struct sim *sim, uint32_t client);
 
-/* Run until a call from sim_start_admin() is done, free it, and return its result. */
-int scenario_finish_init(struct sim *sim, uint32_t client, struct redlock__admin_call *call);
-
-/* Run redlock_initialize_nodes() once, and return its result. */
-int scenario_init(struct sim *sim, uint32_t client, unsigned flags);
-
-/* Repeat redlock_initialize_nodes() after each wait that it asks for, and assert success. */
-void scenario_await_init(struct sim *sim, uint32_t client, unsigned flags);
-
 /* Return a client's view of a node. */
 redlock_node_health scenario_health(struct sim *sim, uint32_t client, uint32_t node);
 
 /* Return a node's marker, which must exist. */
 struct redlock__marker scenario_marker(struct sim *sim, uint32_t node);
 
-/* Return a node's epoch record, which must exist. */
-struct redlock__epoch scenario_epoch(struct sim *sim, uint32_t node);
-
 /* Assert that a renewed lock survives eight brief outages of all links, then free `sim`. */
 void scenario_outlive_flaps(struct sim *sim);
+
+/* Run until a poll has just ended, which must be within 10 s. `command` is its probe. */
+void scenario_await_poll(struct sim *sim, enum sim_command command);
 
 /* Return the node on which the waiters for "k" block. */
 uint32_t scenario_wake_node(struct sim *sim);

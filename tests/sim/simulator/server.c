@@ -19,6 +19,11 @@ int64_t sim_server_wall_ms(const struct sim_server *server, int64_t now_ns)
     return (server->wall_ns + sim_scale(now_ns, server->rate_ppm)) / 1000000;
 }
 
+int64_t sim_server_wall_us(const struct sim_server *server, int64_t now_ns)
+{
+    return (server->wall_ns + sim_scale(now_ns, server->rate_ppm)) / 1000;
+}
+
 void sim_server_jump_clock(struct sim_server *server, int64_t step_ns)
 {
     server->wall_ns += step_ns;
@@ -154,19 +159,10 @@ struct sim_entry *sim_server_set(struct sim_server *server, const char *key, con
     return e;
 }
 
-struct sim_entry *sim_server_set_score(struct sim_server *server, const char *key,
-                                       const char *member, int64_t score, int64_t now_ns)
-{
-    struct sim_entry *e = sim_server_set(server, key, member, 0, now_ns);
-    e->other_type = e->sorted = true;
-    e->score = score;
-    return e;
-}
-
 void sim_server_init(struct sim_server *server, uint32_t number)
 {
     memset(server, 0, sizeof(*server));
-    server->wall_ns = INT64_C(1700000000000000000);
+    server->wall_ns = SIM_START_WALL_NS;
     server->number = number;
     sim_server_start(server, 0);
 }
@@ -449,17 +445,13 @@ static void execute_script(struct sim_server *server, struct sim_peer *peer,
     sim_reply_integer(reply, release ? release_result(server, peer, args, 1, now_ns) : 1);
 }
 
-/* Execute GET, PTTL or ZRANGE. */
+/* Execute GET or PTTL. */
 static void execute_read(struct sim_server *server, struct sim_peer *peer, enum sim_command command,
                          const struct sim_args *args, int64_t now_ns, struct sim_reply *reply)
 {
     struct sim_entry *e = args->count < 2 ? NULL
                                           : sim_server_find(server, peer->database, args->data[1],
                                                             args->len[1], now_ns);
-    if (sim_arg_is_keyword(args, 0, "ZRANGE")) {
-        sim_reply_scores(e, reply);
-        return;
-    }
     if (command == SIM_PTTL) {
         int64_t left_ms = e == NULL ? -2
                           : e->when_ms == INT64_MAX
@@ -498,7 +490,7 @@ bool sim_server_pop(struct sim_server *server, uint32_t database, const char *ke
     struct sim_entry *e = sim_server_find(server, database, key, key_len, now_ns);
     char number[8];
 
-    if (e == NULL || !e->other_type || e->sorted)
+    if (e == NULL || !e->other_type)
         return false;
     (void)snprintf(number, sizeof number, "%d", e->value[0]);
     memmove(e->value, e->value + 1, strlen(e->value));
@@ -606,7 +598,6 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
         execute_set(server, peer, args, now_ns, reply);
         break;
     case SIM_GET:
-    case SIM_READ_EPOCH:
     case SIM_PTTL:
         execute_read(server, peer, command, args, now_ns, reply);
         break;
@@ -634,9 +625,6 @@ static void execute_command(struct sim_server *server, struct sim_peer *peer,
     case SIM_READ_MARKER:
     case SIM_WRITE_MARKER:
         sim_execute_marker(server, peer, args, now_ns, reply);
-        break;
-    case SIM_RECOVER:
-        sim_execute_recover(server, peer, args, now_ns, reply);
         break;
     case SIM_GRANT:
         sim_execute_grant(server, peer, args, now_ns, reply);
@@ -674,7 +662,7 @@ enum sim_command sim_server_execute(struct sim_server *server, struct sim_peer *
 {
     enum sim_command command = sim_classify(args);
     server->count[command]++;
-    if (command < SIM_INFO_SERVER || command > SIM_RECOVER) /* lock traffic only */
+    if (command < SIM_INFO_SERVER || command > SIM_WRITE_MARKER) /* lock traffic only */
         server->commands++;
     if (!reject_command(server, peer, command, args, now_ns, reply))
         execute_command(server, peer, command, args, now_ns, reply);

@@ -13,6 +13,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The Unix time at which every simulation starts. */
+#define SIM_START_WALL_NS INT64_C(1700000000000000000)
+
 enum {
     SIM_MAX_ARGS = 72, /* MGET of 64 permits */
     SIM_MAX_ENTRIES = 256
@@ -40,8 +43,6 @@ enum sim_command {
     SIM_TIME,
     SIM_READ_MARKER,
     SIM_WRITE_MARKER,
-    SIM_READ_EPOCH,
-    SIM_RECOVER,
     SIM_WAITING, /* SET of libredlock:waiting:... */
     SIM_BLPOP,
     SIM_LPUSH,
@@ -75,7 +76,7 @@ enum sim_command sim_classify(const struct sim_args *args);
 /* Return the name of a command for traces. */
 const char *sim_command_name(enum sim_command command);
 
-/* Return true if a command has a key in standard mode, which a cluster routes by. */
+/* Return true if a command has a key, which a cluster routes by. */
 bool sim_has_key(enum sim_command command);
 
 /* Return true if argument `i` equals `text`, ignoring case. */
@@ -96,7 +97,7 @@ uint32_t sim_required_capability(const struct sim_args *args);
 /* Return the index of the key argument of a command that has one. */
 size_t sim_key_index(const struct sim_args *args);
 
-/* Return the index of the lock value in an acquire, extend or release. */
+/* Return the index of the lock value in an acquire, commit, extend or release. */
 size_t sim_value_index(const struct sim_args *args);
 
 struct sim_entry {
@@ -104,20 +105,20 @@ struct sim_entry {
     size_t key_len;
     uint32_t database;
     int64_t when_ms;  /* expiry by the wall clock, or INT64_MAX */
-    bool other_type;  /* a sorted set, or a list whose elements are the bytes of `value` */
-    bool sorted;      /* a sorted set whose only member is `value` */
-    int64_t score;    /* score of the sorted set's member */
+    bool other_type;  /* a list whose elements are the bytes of `value` */
     bool set_by_test; /* written by the test instead of a client */
     bool late;        /* written on a connection that the client had closed */
     bool refused;     /* a release of this key got an error reply */
 };
 
-enum sim_commit_mode {
-    SIM_COMMIT_CORRECT,
+/* Faulty fencing scripts, for negative controls. */
+enum sim_script_defect {
+    SIM_NO_DEFECT,
+    SIM_GRANT_NO_CLOCK,        /* proposes the counter plus one */
+    SIM_GRANT_NO_COUNTER,      /* proposes the time */
     SIM_COMMIT_NO_WRITE,       /* reports success without updating the counter */
     SIM_COMMIT_NO_OWNER_CHECK, /* does not check the owner of the lock */
-    SIM_COMMIT_LOWERS,         /* overwrites a higher counter */
-    SIM_COMMIT_NO_HIGH_WATER   /* restarts a missing counter from zero */
+    SIM_COMMIT_LOWERS          /* overwrites a higher counter */
 };
 
 struct sim_server {
@@ -137,21 +138,21 @@ struct sim_server {
     bool evicting;          /* reports an eviction policy, but never evicts */
     bool role_only;         /* INFO replication has no other field */
     bool replica;
-    const char *mode;                 /* reported as redis_mode, or NULL */
-    int64_t replicas, second_offset;  /* reported by INFO replication */
-    uint32_t replid2;                 /* reported as master_replid2 */
-    uint32_t native;                  /* REDLOCK__CAN_* commands that this version has */
-    uint32_t forbidden;               /* REDLOCK__CAN_* commands that the user may not run */
-    bool unknown;                     /* report forbidden commands as unknown */
-    bool script_lowers_ttl;           /* negative control: the extend script can lower a TTL */
-    uint64_t natives, scripts;        /* extends and releases executed, by method */
-    enum sim_commit_mode commit_mode; /* correct, or a negative control */
-    const char *password;             /* NULL if none is required */
-    const char *error[SIM_COMMANDS];  /* injected error without the "-", or NULL */
-    uint64_t count[SIM_COMMANDS];     /* commands received, including refused ones */
-    uint64_t commands;                /* total without server info, markers and epochs */
-    int64_t last_extend;              /* last extend: 1 extended, 0 missing, -1 other owner */
-    const char *violation;            /* describes an illegal command received, or NULL */
+    const char *mode;                /* reported as redis_mode, or NULL */
+    int64_t replicas, second_offset; /* reported by INFO replication */
+    uint32_t replid2;                /* reported as master_replid2 */
+    uint32_t native;                 /* REDLOCK__CAN_* commands that this version has */
+    uint32_t forbidden;              /* REDLOCK__CAN_* commands that the user may not run */
+    bool unknown;                    /* report forbidden commands as unknown */
+    bool script_lowers_ttl;          /* negative control: the extend script can lower a TTL */
+    uint64_t natives, scripts;       /* extends and releases executed, by method */
+    enum sim_script_defect script_defect;
+    const char *password;            /* NULL if none is required */
+    const char *error[SIM_COMMANDS]; /* injected error without the "-", or NULL */
+    uint64_t count[SIM_COMMANDS];    /* commands received, including refused ones */
+    uint64_t commands;               /* total without server info and markers */
+    int64_t last_extend;             /* last extend: 1 extended, 0 missing, -1 other owner */
+    const char *violation;           /* describes an illegal command received, or NULL */
     size_t entry_count;
     struct sim_entry entries[SIM_MAX_ENTRIES];
 };
@@ -193,6 +194,9 @@ void sim_server_destroy(struct sim_server *server);
 /* Return the server's wall clock at simulation time `now_ns`. */
 int64_t sim_server_wall_ms(const struct sim_server *server, int64_t now_ns);
 
+/* Return the same in microseconds, as TIME does. */
+int64_t sim_server_wall_us(const struct sim_server *server, int64_t now_ns);
+
 /* Make the wall clock jump by `step_ns`. */
 void sim_server_jump_clock(struct sim_server *server, int64_t step_ns);
 
@@ -216,9 +220,12 @@ struct sim_entry *sim_server_find(struct sim_server *server, uint32_t database, 
 struct sim_entry *sim_server_set(struct sim_server *server, const char *key, const char *value,
                                  int64_t ttl_ms, int64_t now_ns);
 
-/* Replace `key` in database 0 with a sorted set of one member. */
-struct sim_entry *sim_server_set_score(struct sim_server *server, const char *key,
-                                       const char *member, int64_t score, int64_t now_ns);
+/* Return the fencing counter of the hash slot of `key`, or 0 if it is missing. */
+int64_t sim_server_counter(struct sim_server *server, uint32_t database, const char *key);
+
+/* Set the fencing counter of the hash slot of `key`, or delete it if `counter` is 0. */
+void sim_server_set_counter(struct sim_server *server, uint32_t database, const char *key,
+                            int64_t counter, int64_t now_ns);
 
 /* Delete `key`. Return false if it has no entry. */
 bool sim_server_delete(struct sim_server *server, const char *key);
@@ -251,9 +258,6 @@ void sim_reply_integer(struct sim_reply *reply, int64_t value);
 /* Reply with a bulk string. */
 void sim_reply_bulk(struct sim_reply *reply, const char *text);
 
-/* Reply with the member and score of a sorted set, or with an empty array if `entry` is NULL. */
-void sim_reply_scores(const struct sim_entry *entry, struct sim_reply *reply);
-
 /* Reply with the INFO section that `command` requests. */
 void sim_reply_info(const struct sim_server *server, enum sim_command command, int64_t now_ns,
                     struct sim_reply *reply);
@@ -268,15 +272,11 @@ void sim_reply_config(const struct sim_server *server, struct sim_reply *reply);
 void sim_execute_marker(struct sim_server *server, struct sim_peer *peer,
                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
 
-/* Write a new epoch unless the epoch or the marker changed. */
-void sim_execute_recover(struct sim_server *server, struct sim_peer *peer,
-                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
-
-/* Set a lock key and reply with a proposed fencing token, -1 if busy, or -2 for a wrong epoch. */
+/* Execute fence_acquire.lua. */
 void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
                        const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
 
-/* Commit a fencing token. Reply with 1, 0 for a wrong owner or epoch, or -1 if it is too low. */
+/* Execute fence_commit.lua. */
 void sim_execute_commit(struct sim_server *server, struct sim_peer *peer,
                         const struct sim_args *args, int64_t now_ns, struct sim_reply *reply);
 

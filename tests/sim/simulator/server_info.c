@@ -47,15 +47,10 @@ void sim_reply_info(const struct sim_server *server, enum sim_command command, i
     sim_reply_bulk(reply, text);
 }
 
-static int64_t wall_us(const struct sim_server *server, int64_t now_ns)
-{
-    return (server->wall_ns + sim_scale(now_ns, server->rate_ppm)) / 1000;
-}
-
 void sim_reply_time(const struct sim_server *server, int64_t now_ns, struct sim_reply *reply)
 {
     char seconds[24], micros[24];
-    int64_t us = wall_us(server, now_ns);
+    int64_t us = sim_server_wall_us(server, now_ns);
 
     (void)snprintf(seconds, sizeof(seconds), "%" PRId64, us / 1000000);
     (void)snprintf(micros, sizeof(micros), "%" PRId64, us % 1000000);
@@ -80,7 +75,7 @@ void sim_execute_marker(struct sim_server *server, struct sim_peer *peer,
 {
     struct sim_entry *entry =
         sim_server_find(server, peer->database, args->data[3], args->len[3], now_ns);
-    int64_t now_us = wall_us(server, now_ns);
+    int64_t now_us = sim_server_wall_us(server, now_ns);
     char now[24], marker[256];
 
     (void)snprintf(now, sizeof(now), "%" PRId64, now_us);

@@ -25,6 +25,7 @@ struct sim_config sim_defaults(uint32_t n, uint32_t clients, uint64_t seed)
                                .drift_ppm = 10000,
                                .connect_timeout_ms = 1000,
                                .response_timeout_ms = 2000,
+                               .max_clock_skew_ms = 300000,
                                .latency_min_ns = 100 * SIM_US,
                                .latency_max_ns = 500 * SIM_US,
                                .native = sim_server_kind(kind),
@@ -39,11 +40,17 @@ static void fill_entropy(void *context, void *buf, size_t len)
         to[i] = (unsigned char)(sim_random(&client->entropy) >> 24);
 }
 
-/* Create the engine of client `c`. A restarted client keeps its clock. */
+static int64_t read_wall_clock(void *context)
+{
+    return sim_wall_us(context);
+}
+
+/* Create the engine of client `c`. A restarted client keeps its clocks. */
 static void make_client(struct sim *sim, uint32_t c)
 {
     const struct sim_config *config = &sim->config;
     struct sim_client *client = &sim->clients[c];
+    client->sim = sim;
     client->entropy.state = sim_random(&sim->random);
     client->random.state = sim_random(&sim->random);
     client->lateness_ns = config->lateness_ns;
@@ -75,7 +82,9 @@ static void make_client(struct sim *sim, uint32_t c)
                                             .node_timeout_ms = config->node_timeout_ms,
                                             .replicas = config->replicas,
                                             .replica_timeout_ms = SIM_REPLICA_TIMEOUT_MS,
+                                            .max_clock_skew_ms = config->max_clock_skew_ms,
                                             .entropy = fill_entropy,
+                                            .wall_clock_us = read_wall_clock,
                                             .context = client};
     client->engine = redlock__engine_new(&engine, sim_clock(client, sim->now_ns));
     if (client->engine == NULL)
@@ -339,19 +348,24 @@ uint64_t sim_write_marker(struct sim *sim, uint32_t node, bool durable)
     return id;
 }
 
-void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number)
+/* Return the server of a node that is responsible for the fencing counter of `key`. */
+static struct sim_server *server_for_counter(struct sim *sim, uint32_t node, const char *key)
 {
-    struct sim_server *server = &sim->servers[node];
-    struct redlock__epoch epoch = {.group = 7,
-                                   .node_count = sim->config.n,
-                                   .quorum = sim_quorum(sim),
-                                   .marker_id = sim_write_marker(sim, node, server->durable),
-                                   .number = number};
-    char text[REDLOCK__EPOCH_LEN];
+    char name[REDLOCK__COUNTER_KEY_LEN];
 
-    redlock__epoch_format(&epoch, text);
-    sim_server_set_score(server, REDLOCK__HIGH_WATER_KEY, text, number, sim->now_ns)->database =
-        sim->config.database;
+    redlock__counter_key(key, strlen(key), name);
+    return server_for_key(sim, node, name);
+}
+
+int64_t sim_counter(struct sim *sim, uint32_t node, const char *key)
+{
+    return sim_server_counter(server_for_counter(sim, node, key), sim->config.database, key);
+}
+
+void sim_set_counter(struct sim *sim, uint32_t node, const char *key, int64_t counter)
+{
+    sim_server_set_counter(server_for_counter(sim, node, key), sim->config.database, key, counter,
+                           sim->now_ns);
 }
 
 uint32_t sim_quorum(const struct sim *sim)

@@ -205,8 +205,10 @@ struct sim_lock {
 };
 
 struct sim_client {
-    struct redlock__engine *engine;             /* NULL after the client has exited */
-    int64_t clock_ns, rate_ppm;                 /* clock at simulation time 0, and its rate error */
+    struct redlock__engine *engine; /* NULL after the client has exited */
+    int64_t clock_ns, rate_ppm;     /* clock at simulation time 0, and its rate error */
+    int64_t wall_error_ns;          /* how far its wall clock is ahead of the true time */
+    const struct sim *sim;
     struct sim_conn *conns[REDLOCK__MAX_CONNS]; /* open connections by index */
     bool paused, closing;
     bool restricted;       /* its user may not run CONFIG GET */
@@ -233,7 +235,8 @@ struct sim_config {
     uint32_t drift_ppm;
     int64_t node_timeout_ms, connect_timeout_ms, response_timeout_ms;
     int64_t max_ttl_ms; /* 0: standard mode */
-    uint32_t replicas;  /* replicas per node; clients wait for all of them */
+    int64_t max_clock_skew_ms;
+    uint32_t replicas; /* replicas per node; clients wait for all of them */
     int64_t latency_min_ns, latency_max_ns;
     bool allow_eviction, read_only;
     const char *label;
@@ -389,9 +392,6 @@ void sim_cancel(struct sim *sim, struct sim_lock *lock);
 /* Free a lock. Its keys are released in the background unless `leave_keys` is set. */
 void sim_free_lock(struct sim *sim, struct sim_lock *lock, bool leave_keys);
 
-/* Start redlock_initialize_nodes() with its `flags`. The client must have no other such call. */
-struct redlock__admin_call *sim_start_admin(struct sim *sim, uint32_t client, unsigned flags);
-
 /* Run until the lock's operation completes, and return its result. */
 int sim_wait(struct sim *sim, struct sim_lock *lock);
 
@@ -415,6 +415,9 @@ int sim_release_now(struct sim *sim, struct sim_lock *lock);
 
 /* Return the client's clock at simulation time `now_ns`. */
 int64_t sim_clock(const struct sim_client *client, int64_t now_ns);
+
+/* Return the client's current Unix time in microseconds. */
+int64_t sim_wall_us(const struct sim_client *client);
 
 /* Return the longest simulation time in which any client's clock advances by `duration_ms`. */
 int64_t sim_client_duration_ns(const struct sim *sim, int64_t duration_ms);
@@ -539,8 +542,11 @@ void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_
 /* Write a current, backdated marker, so that the node votes at once. Return the marker's ID. */
 uint64_t sim_write_marker(struct sim *sim, uint32_t node, bool durable);
 
-/* Write a node's marker and epoch `number`, as redlock_initialize_nodes() does. */
-void sim_init_fencing(struct sim *sim, uint32_t node, int64_t number);
+/* Return a node's fencing counter for `key`, or 0 if it is missing. */
+int64_t sim_counter(struct sim *sim, uint32_t node, const char *key);
+
+/* Set a node's fencing counter for `key`, or delete it if `counter` is 0. */
+void sim_set_counter(struct sim *sim, uint32_t node, const char *key, int64_t counter);
 
 /* Return the configured quorum, or a majority if that is larger. */
 uint32_t sim_quorum(const struct sim *sim);

@@ -37,7 +37,7 @@ static void draw_workload(struct swarm *swarm)
 {
     static const enum swarm_mode modes[] = {SWARM_STANDARD, SWARM_STANDARD, SWARM_STANDARD,
                                             SWARM_STRICT,   SWARM_STRICT,   SWARM_STRICT,
-                                            SWARM_STRICT,   SWARM_STRICT,   SWARM_UNINITIALIZED};
+                                            SWARM_STRICT,   SWARM_STRICT,   SWARM_NEW_NODES};
 
     swarm->mode = modes[swarm_pick(swarm, sizeof modes / sizeof modes[0])];
     if (swarm->control->mode != SWARM_ANY_MODE)
@@ -55,8 +55,10 @@ static void draw_workload(struct swarm *swarm)
     }
     if (swarm->mode == SWARM_STANDARD && swarm_chance(swarm, 35))
         swarm->max_ttl_ms = 60000; /* a key that is not deleted outlives the run */
-    if (swarm->mode != SWARM_STANDARD)
-        swarm->fence_percent = swarm->control->always_fence ? 100 : 50 * swarm_pick(swarm, 3);
+    if (swarm_chance(swarm, 60))
+        swarm->fence_percent = swarm_chance(swarm, 50) ? 50 : 100;
+    if (swarm->control->always_fence)
+        swarm->fence_percent = 100;
 }
 
 /* Draw the client options and the properties of the network. */
@@ -65,7 +67,7 @@ static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
     static const uint32_t sizes[] = {1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7};
     uint32_t n =
         swarm->control->crowded ? 3 : sizes[swarm_pick(swarm, sizeof sizes / sizeof sizes[0])];
-    struct sim_config config = sim_defaults(n, swarm->clients + 2, seed);
+    struct sim_config config = sim_defaults(n, swarm->clients + 1, seed);
 
     config.early = swarm_chance(swarm, 50);
     config.slice = swarm_chance(swarm, 10);
@@ -83,8 +85,10 @@ static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
         config.drift_ppm = (uint32_t)swarm_between(swarm, 100, 50000);
     if (swarm_chance(swarm, 15))
         config.quorum = (uint32_t)swarm_between(swarm, redlock__majority(n), n);
-    if (n == 1 && swarm->fence_percent == 0 && swarm_chance(swarm, 40))
+    if (n == 1 && swarm_chance(swarm, 40))
         config.replicas = 1;
+    if (swarm_chance(swarm, 25)) /* The clocks start up to two seconds apart. */
+        config.max_clock_skew_ms = swarm_chance(swarm, 60) ? -1 : swarm_between(swarm, 1000, 3000);
     if (swarm->mode != SWARM_STANDARD)
         config.max_ttl_ms = swarm->max_ttl_ms;
     if (swarm->control->topology != SWARM_STANDALONE)
@@ -97,7 +101,8 @@ static void draw_nodes(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     bool mixed = swarm_chance(swarm, 50);
-    bool needs_scripts = swarm->mode != SWARM_STANDARD;
+    bool restricted; /* some clients may not read the settings of the nodes */
+    bool needs_scripts = swarm->mode != SWARM_STANDARD || swarm->fence_percent == 100;
     uint32_t kind = swarm_pick(swarm, 4), durable_percent = swarm_chance(swarm, 40) ? 80 : 0;
 
     for (uint32_t i = 0; i < sim->config.n; i++) {
@@ -114,17 +119,13 @@ static void draw_nodes(struct swarm *swarm)
         server->durable = swarm_chance(swarm, durable_percent);
         if (swarm_chance(swarm, 25))
             server->replicas = 1;
-        if (server->durable && server->replicas == 0)
-            swarm->durable_nodes |= UINT32_C(1) << i;
         server->evicting = sim->config.allow_eviction;
         server->started_wall_s -= swarm_chance(swarm, 80) ? 1000 : 0;
-        server->commit_mode = swarm->control->commit_mode;
+        server->script_defect = swarm->control->script_defect;
     }
-    swarm->restricted = durable_percent != 0 && swarm_chance(swarm, 30);
+    restricted = durable_percent != 0 && swarm_chance(swarm, 30);
     for (uint32_t c = 0; c < swarm->clients; c++)
-        sim->clients[c].restricted = swarm->restricted && swarm_chance(swarm, 70);
-    if (swarm->restricted) /* Such a client cannot create a durable marker. */
-        swarm->durable_nodes = 0;
+        sim->clients[c].restricted = restricted && swarm_chance(swarm, 70);
 }
 
 /* Give the clocks rate errors within the drift allowance, often the worst ones. */
@@ -157,19 +158,14 @@ static bool await_operator(struct swarm *swarm)
     return !swarm->operator_busy;
 }
 
-/* Run `redlock init`, or write the state that it left before any replica was attached. */
-static void initialize_nodes(struct swarm *swarm)
+/* Write the markers that clients left long ago, before any replica was attached. */
+static void skip_quarantine(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
     bool outdated = false;
 
-    if (swarm_chance(swarm, 30)) {
-        swarm_start_init(swarm, REDLOCK_ASSUME_NO_LOCKS);
-        (void)await_operator(swarm);
-        return;
-    }
     for (uint32_t i = 0; i < sim->config.n; i++) {
-        sim_init_fencing(sim, i, 0);
+        sim_write_marker(sim, i, sim->servers[i].durable);
         outdated |= sim->servers[i].durable && sim->servers[i].replicas != 0;
     }
     if (outdated) /* "Quarantine": a client must see a replica before it is promoted */
@@ -178,7 +174,7 @@ static void initialize_nodes(struct swarm *swarm)
 
 static void trace_setup(const struct swarm *swarm)
 {
-    static const char *const modes[] = {"", "standard", "strict", "uninitialized strict"};
+    static const char *const modes[] = {"", "standard", "strict", "new nodes in strict"};
     struct sim *sim = swarm->sim;
     const struct sim_config *config = &sim->config;
 
@@ -199,15 +195,6 @@ static void trace_setup(const struct swarm *swarm)
 
 /* ---- recovery ----------------------------------------------------------- */
 
-/* Set up fencing as an operator would, but only if the clients cannot restore it themselves. */
-static void repair_fencing(struct swarm *swarm)
-{
-    if (swarm->fence_percent == 0 || (!swarm->restricted && swarm_fencing_can_recover(swarm)))
-        return;
-    swarm_start_init(swarm, 0);
-    (void)await_operator(swarm);
-}
-
 /* Acquire, extend and release a free lock. Return true if all succeed and every node grants it. */
 static bool probe_client(struct swarm *swarm, uint32_t client)
 {
@@ -217,7 +204,7 @@ static bool probe_client(struct swarm *swarm, uint32_t client)
     struct sim_lock *lock;
     bool recovered;
 
-    config.fence = swarm->fence_percent != 0;
+    config.fence = swarm->fence_percent != 0 && swarm_can_fence(swarm, client, key);
     lock = sim_acquire(sim, client, key, &config, NULL);
     recovered = sim_wait(sim, lock) == REDLOCK_OK;
     sim_run(sim, sim->config.latency_max_ns);
@@ -231,7 +218,6 @@ static bool probe_client(struct swarm *swarm, uint32_t client)
 static void check_recovery(struct swarm *swarm)
 {
     struct sim *sim = swarm->sim;
-    /* The quarantine is followed by samples that restore the epoch. */
     int64_t quarantine_ms = swarm->mode == SWARM_STANDARD ? 0 : 8000;
     int64_t deadline_ns = sim->now_ns + (SWARM_RECONNECT_MS + quarantine_ms) * SIM_MS;
     uint32_t pending = (UINT32_C(1) << swarm->clients) - 1;
@@ -288,7 +274,6 @@ static void finish_run(struct swarm *swarm)
     sim_run(sim, SIM_S);
     if (!await_operator(swarm))
         return;
-    repair_fencing(swarm);
     if (sim->clients[0].engine == NULL)
         swarm_restart_client(swarm, 0);
     check_recovery(swarm);
@@ -338,17 +323,15 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
     if (control->checks != 0)
         sim->checks = control->checks;
     sim_kill_client(sim, swarm.clients); /* the operator's client runs only during a procedure */
-    sim_kill_client(sim, swarm.clients + 1); /* the stray client */
     draw_nodes(&swarm);
     draw_clock_rates(&swarm);
     trace_setup(&swarm);
-    if (swarm.mode == SWARM_UNINITIALIZED) { /* skip most of the first quarantine */
-        swarm.fencing_lost = swarm.emptied_nodes = (UINT32_C(1) << config.n) - 1;
-        if (swarm.fence_percent != 0)
-            swarm_start_init(&swarm, 0);
+    if (swarm.fence_percent != 0)
+        swarm_start_fencing(&swarm);
+    if (swarm.mode == SWARM_NEW_NODES) { /* skip most of the first quarantine */
         sim_run(sim, (swarm.max_ttl_ms + swarm_between(&swarm, 900, 2000)) * SIM_MS);
     } else if (swarm.mode != SWARM_STANDARD) {
-        initialize_nodes(&swarm);
+        skip_quarantine(&swarm);
     }
 
     swarm.end_ns = sim->now_ns + ACTIONS * swarm.think_ns / 2 / swarm.worker_count;

@@ -4,20 +4,19 @@
  * swarm.c sets up a run and checks the recovery at its end. swarm_workload.c plays the
  * applications, and swarm_operator.c the operator. swarm_faults.c injects faults and records which
  * assumptions of docs/protocol.md they break. swarm_history.c and check.c verify every guarantee
- * whose assumptions still hold. swarm_topology.c has the faults for runs in which node 0 is a
- * Sentinel service or a cluster.
+ * whose assumptions still hold, and swarm_fencing.c does so for tokens. swarm_topology.c has the
+ * faults for runs in which node 0 is a Sentinel service or a cluster.
  */
 #ifndef SIM_SWARM_H
 #define SIM_SWARM_H
 
-#include "redlock_admin.h"
 #include "sim.h"
 
 enum swarm_mode {
     SWARM_ANY_MODE,
     SWARM_STANDARD,
-    SWARM_STRICT,       /* with initialized nodes */
-    SWARM_UNINITIALIZED /* strict mode with nodes that start empty */
+    SWARM_STRICT,   /* with nodes that can vote at once */
+    SWARM_NEW_NODES /* strict mode with nodes that start empty */
 };
 
 enum swarm_fault {
@@ -30,6 +29,7 @@ enum swarm_fault {
     SWARM_ERROR,
     SWARM_CLIENT_PAUSE,
     SWARM_CLIENT_CRASH,
+    SWARM_CLIENT_CLOCK, /* its wall clock is wrong for a while */
     SWARM_NODE_PAUSE,
     SWARM_RESTART, /* with all data */
     SWARM_EMPTY_RESTART,
@@ -40,12 +40,10 @@ enum swarm_fault {
     SWARM_SWITCHOVER, /* the same, but the replica has every write */
     SWARM_FLUSH,
     SWARM_EVICTION,
-    SWARM_COUNTER_EXPIRY,
+    SWARM_COUNTER_EVICTION,
     SWARM_CLOCK_JUMP,
-    SWARM_INIT, /* the operator repeats `redlock init` */
     SWARM_MAX_TTL_CHANGE,
     SWARM_REPLACEMENT,
-    SWARM_STRAY_CLIENT, /* a client with another quorum or node count asks for a fenced lock */
     SWARM_STANDALONE_KINDS,
 
     SWARM_DEAD_HOST = SWARM_STANDALONE_KINDS,
@@ -89,14 +87,15 @@ struct swarm_control {
     uint64_t faults; /* mask of SWARM_BIT(enum swarm_fault), or 0 to draw it */
     uint32_t checks; /* mask of SIM_CHECK_*, or 0 for all */
     bool always_fence;
+    enum swarm_choice counters_ahead; /* of the clocks, at the start */
     bool crowded; /* four busy clients, three nodes and many faults, which makes races likely */
     bool often_detach;
     bool overtaking;         /* three nodes, long timeouts, and keys that outlive the run */
     bool ignore_assumptions; /* require mutual exclusion after any data loss */
-    bool trust_restarts;     /* give a restarted node a backdated marker and epoch 0 */
+    bool trust_restarts;     /* give a restarted node a backdated marker */
     bool no_wakeups;         /* releases wake no client, so that waiters race */
     bool keep_old_server;    /* do not stop a server that is replaced */
-    enum sim_commit_mode commit_mode;
+    enum sim_script_defect script_defect;
 };
 
 struct swarm_result {
@@ -139,6 +138,14 @@ enum {
     SWARM_RECONNECT_MS = 4000 /* allows for a timeout, the reconnect backoff and a sample */
 };
 
+/* What one node has done for a fenced attempt. */
+struct swarm_grant {
+    int64_t clock_us; /* the node's time at the grant, or 0 without a grant */
+    int64_t counter;  /* highest counter that the attempt's grant and commit have left */
+    int64_t fallen;   /* lowest counter that a later fault has left, or `counter` */
+    bool stray;       /* it was a superseded or foreign primary */
+};
+
 /* The history of one attempt's random value, across all processes that have owned it. */
 struct swarm_value {
     struct swarm_value *next; /* the previous attempt */
@@ -151,6 +158,7 @@ struct swarm_value {
     int64_t acquired_ns; /* when the acquire succeeded, or 0 */
     int64_t promised_ns; /* latest deadline reported to any holder */
     int64_t fence;
+    struct swarm_grant grants[SIM_MAX_NODES];
     bool detached;
     bool ended;      /* an importer has lost the lock, which deletes its keys like a release */
     bool restored;   /* a snapshot brought one of its keys back */
@@ -206,11 +214,10 @@ struct swarm {
     struct swarm_result result;
 
     enum swarm_mode mode;
-    bool restricted;    /* some clients may not read the settings of the nodes */
     int64_t max_ttl_ms; /* longest TTL that the workers request */
     int64_t think_ns;   /* longest pause between a worker's actions */
     int64_t end_ns;     /* end of the workload and the faults */
-    uint32_t clients;   /* application clients; the operator's and the stray client follow them */
+    uint32_t clients;   /* application clients; the operator's client follows them */
 
     /* swarm_workload.c */
     struct swarm_worker workers[SWARM_MAX_WORKERS];
@@ -226,27 +233,20 @@ struct swarm {
     bool operator_busy;
     bool replaces_another; /* another replacement follows the current one */
     int64_t new_max_ttl_ms, rollout_pause_ms;
-    unsigned init_flags;
-    struct redlock__admin_call *init_call;
-    uint64_t faults_before_call;
 
     /* swarm_faults.c */
-    uint32_t durable_nodes; /* nodes that have kept every write and never had a replica */
     struct swarm_injection injections[SWARM_MAX_FAULTS];
     uint32_t injection_count;
     struct swarm_injection *armed; /* begins when a node executes `armed_command`; may be NULL */
     enum sim_command armed_command;
     struct swarm_loss losses[2 * SWARM_MAX_FAULTS];
     uint32_t loss_count;
-    uint32_t emptied_nodes; /* nodes that have had a data loss */
     uint32_t damaged_nodes; /* nodes that have had a data loss, an eviction or a forward jump */
     bool restarts_hidden;   /* a client may not notice at once that a node has older data */
     struct sim_server *snapshots[SIM_MAX_NODES]; /* also the data of the replicas */
     uint32_t snapshot_percent;                   /* probability that a snapshot is refreshed */
     uint32_t former_runs[SIM_MAX_NODES]; /* the run of a former primary that is a replica, or 0 */
     int64_t disturbed_until_ns[SIM_MAX_CLIENTS][SIM_MAX_NODES];
-    uint32_t fencing_lost; /* nodes whose fencing state a fault has invalidated */
-    bool clock_set_back;
 
     /* swarm_topology.c */
     struct swarm_topology topology;
@@ -273,16 +273,8 @@ void swarm_stop_workers(struct swarm *swarm);
 /* Replace a client with a new process. Its locks are not released. */
 void swarm_restart_client(struct swarm *swarm, uint32_t client);
 
-/* Let a client with another quorum or node count ask for a fenced lock, which must fail. */
-void swarm_run_stray_client(struct swarm *swarm);
-
-/* Return true if a majority of the nodes has never lost its fencing state. */
-bool swarm_fencing_can_recover(const struct swarm *swarm);
-
-/* Run `redlock init` until it succeeds. Like the next two, this needs an idle operator. */
-void swarm_start_init(struct swarm *swarm, unsigned flags);
-
-/* Raise or lower the maximum TTL, one client at a time. */
+/* Raise or lower the maximum TTL, one client at a time. Like the next function, this needs an idle
+ * operator. */
 void swarm_start_max_ttl_change(struct swarm *swarm);
 
 /* Replace a node with an empty server at another address, one client at a time. */
@@ -291,9 +283,6 @@ void swarm_start_replacement(struct swarm *swarm, uint32_t node);
 /* Restart every node in turn, and check that a renewed lock survives. The faults must have ended.
  */
 void swarm_check_rolling_restart(struct swarm *swarm);
-
-/* Make the operator abort an init that uses REDLOCK_ASSUME_NO_LOCKS and repeat it without. */
-void swarm_withdraw_assumption(struct swarm *swarm);
 
 /* Draw the kinds of fault and schedule them. All faults end by `end_ns`. */
 void swarm_schedule_faults(struct swarm *swarm);
@@ -359,6 +348,25 @@ void swarm_record_deadline(struct swarm *swarm, struct sim_lock *lock);
 
 /* Record that the application is about to release a lock. */
 void swarm_record_release(struct swarm *swarm, const struct sim_lock *lock);
+
+/* ---- swarm_fencing.c ---------------------------------------------------- */
+
+/* Draw the wall clocks of the clients, and the counters with which the nodes start. */
+void swarm_start_fencing(struct swarm *swarm);
+
+/* Record that a server has granted a fenced lock or executed a commit. */
+void swarm_record_counter(struct swarm *swarm, const struct sim_conn *conn,
+                          enum sim_command command, struct swarm_value *value);
+
+/* Record that a fault may just have lowered the counters of a node. */
+void swarm_record_counter_loss(struct swarm *swarm, uint32_t node);
+
+/* Check that a new token is unique, and above those returned before its attempt began. */
+void swarm_check_token(struct swarm *swarm, const struct swarm_value *value);
+
+/* Return true if every node must grant `key` with fencing to a client, once the faults have ended.
+ */
+bool swarm_can_fence(struct swarm *swarm, uint32_t client, const char *key);
 
 /* ---- swarm_order.c ------------------------------------------------------ */
 

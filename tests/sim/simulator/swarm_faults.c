@@ -101,11 +101,6 @@ static void record_data_loss(struct swarm *swarm, uint32_t node, int64_t noticed
     if (sim->config.max_ttl_ms == 0)
         noticed_ns = INT64_MAX;
     record_key_loss(swarm, node, noticed_ns > sim->now_ns ? noticed_ns : 0);
-    swarm->fencing_lost |= UINT32_C(1) << node;
-    swarm->emptied_nodes |= UINT32_C(1) << node;
-    swarm->durable_nodes &= ~(UINT32_C(1) << node); /* The new marker may not say durable. */
-    if (redlock__count_nodes(swarm->emptied_nodes) == sim->config.n)
-        swarm_withdraw_assumption(swarm);
     swarm->losses[swarm->loss_count++] = (struct swarm_loss){
         node, sim->servers[node].number, sim->now_ns, noticed_ns, swarm->max_ttl_ms};
 }
@@ -191,13 +186,6 @@ static void expect_check(struct swarm *swarm, const struct swarm_injection *faul
     int64_t reconnect_ns = sim_client_duration_ns(sim, redlock__min(2 * down_ms + 50, 1250));
 
     expect_detection(swarm, fault, reconnect_ns + get_check_ns(swarm));
-}
-
-/* "Limits": tokens can decrease if a majority loses its data and clocks were set back. */
-static void update_fencing_assumption(struct swarm *swarm)
-{
-    if (swarm->fence_percent != 0 && swarm->clock_set_back && !swarm_fencing_can_recover(swarm))
-        swarm->result.waived |= SIM_CHECK_FENCING;
 }
 
 /* Exempt the lock keys on a node from the cleanup check, because a fault prolonged their lives. */
@@ -309,6 +297,19 @@ static void crash_client(struct swarm *swarm, struct swarm_injection *fault)
     swarm_restart_client(swarm, fault->client);
 }
 
+/* Set a client's wall clock to a time that may be beyond the limit, or decades off. */
+static void skew_client_clock(struct swarm *swarm, struct swarm_injection *fault)
+{
+    int64_t limit_ns = (swarm_chance(swarm, 80) ? 600 : 1000000000) * SIM_S;
+
+    swarm->sim->clients[fault->client].wall_error_ns = swarm_between(swarm, -limit_ns, limit_ns);
+}
+
+static void correct_client_clock(struct swarm *swarm, struct swarm_injection *fault)
+{
+    swarm->sim->clients[fault->client].wall_error_ns = 0;
+}
+
 /* ---- node faults -------------------------------------------------------- */
 
 static void begin_errors(struct swarm *swarm, struct swarm_injection *fault)
@@ -369,8 +370,6 @@ static bool is_durable(const struct sim_server *server)
 static void stop_node(struct swarm *swarm, struct swarm_injection *fault)
 {
     sim_stop_server(swarm->sim, fault->node);
-    if ((swarm->durable_nodes >> fault->node & 1) == 0)
-        swarm->fencing_lost |= UINT32_C(1) << fault->node;
 }
 
 static void start_node(struct swarm *swarm, struct swarm_injection *fault)
@@ -383,7 +382,7 @@ static void start_node(struct swarm *swarm, struct swarm_injection *fault)
     if (fault->kind == SWARM_WRONG_BOOT_CLOCK)
         sim->servers[fault->node].started_wall_s -= 300;
     if (swarm->control->trust_restarts)
-        sim_init_fencing(sim, fault->node, 0);
+        sim_write_marker(sim, fault->node, sim->servers[fault->node].durable);
     /* A lock without renewal trusts a node whose settings are durable. */
     if (!swarm->restarts_hidden && !sim->servers[fault->node].durable)
         expect_check(swarm, fault);
@@ -394,6 +393,7 @@ static void stop_and_empty_node(struct swarm *swarm, struct swarm_injection *fau
     stop_node(swarm, fault);
     record_data_loss(swarm, fault->node, swarm->sim->now_ns);
     sim_server_flush(&swarm->sim->servers[fault->node]);
+    swarm_record_counter_loss(swarm, fault->node);
 }
 
 /* "Restarts while a lock is held": an extend cannot reveal an earlier loss of the key that no
@@ -410,7 +410,7 @@ static void record_restored_key(struct swarm *swarm, struct swarm_value *value, 
     swarm->result.waived |= SIM_CHECK_CONTINUITY;
 }
 
-/* Put a node's snapshot in place, including the marker and the fencing state that it has. */
+/* Put a node's snapshot in place, including the marker and the counters that it has. */
 static void load_snapshot(struct swarm *swarm, uint32_t node, int64_t noticed_ns)
 {
     struct sim_server *server = &swarm->sim->servers[node];
@@ -424,6 +424,7 @@ static void load_snapshot(struct swarm *swarm, uint32_t node, int64_t noticed_ns
     }
     record_data_loss(swarm, node, noticed_ns);
     sim_server_copy_keys(server, snapshot);
+    swarm_record_counter_loss(swarm, node);
     waive_cleanup(swarm, server);
 }
 
@@ -475,8 +476,8 @@ static void fail_back(struct swarm *swarm, struct swarm_injection *fault)
 
     if (server->replicas == 0 || server->down)
         return;
-    /* "Limits": if the connections stay open, old keys and counters count until the next sample. */
-    if (swarm->fence_percent == 0 && swarm_chance(swarm, 40)) {
+    /* "Limits": if the connections stay open, old keys count until the next sample. */
+    if (swarm_chance(swarm, 40)) {
         swarm->restarts_hidden = true;
         load_snapshot(swarm, fault->node, get_noticed_ns(sim));
         disturb_links(swarm, fault, INT64_MAX);
@@ -496,7 +497,6 @@ static void switch_over(struct swarm *swarm, struct swarm_injection *fault)
 
     if (server->replicas == 0 || server->down)
         return;
-    swarm->fencing_lost |= UINT32_C(1) << fault->node;
     sim_server_promote(server);
 }
 
@@ -528,6 +528,7 @@ static void flush_node(struct swarm *swarm, struct swarm_injection *fault)
     if (swarm->mode != SWARM_STANDARD)
         expect_detection(swarm, fault, get_sample_ns(sim) + get_check_ns(swarm));
     sim_server_flush(&sim->servers[fault->node]);
+    swarm_record_counter_loss(swarm, fault->node);
 }
 
 /* Delete the lock keys on a node, which breaks assumption A4. */
@@ -538,9 +539,10 @@ static void evict_keys(struct swarm *swarm, struct swarm_injection *fault)
     sim_delete_key(swarm->sim, fault->node, "b");
 }
 
-static void expire_counter(struct swarm *swarm, struct swarm_injection *fault)
+static void evict_counter(struct swarm *swarm, struct swarm_injection *fault)
 {
-    sim_delete_key(swarm->sim, fault->node, "libredlock:fence:{a}");
+    sim_set_counter(swarm->sim, fault->node, "a", 0);
+    swarm_record_counter_loss(swarm, fault->node);
 }
 
 /* Make a node's clock jump. A forward jump breaks assumption A2. */
@@ -552,7 +554,6 @@ static void jump_clock(struct swarm *swarm, struct swarm_injection *fault)
     sim_server_expire(server, swarm->sim->now_ns);
     if (swarm_chance(swarm, 30)) {
         jump_ms = -jump_ms;
-        swarm->clock_set_back = true;
         waive_cleanup(swarm, server);
     } else {
         record_key_loss(swarm, fault->node, INT64_MAX);
@@ -564,17 +565,7 @@ static void jump_clock(struct swarm *swarm, struct swarm_injection *fault)
     sim_server_jump_clock(server, jump_ms * SIM_MS);
 }
 
-/* ---- operator and stray client ------------------------------------------ */
-
-/* Repeat init. A deployment script may claim that no lock is held, unless all nodes are empty. */
-static void repeat_init(struct swarm *swarm, struct swarm_injection *fault)
-{
-    bool has_state = redlock__count_nodes(swarm->emptied_nodes) < swarm->sim->config.n;
-
-    (void)fault;
-    if (swarm->mode != SWARM_STANDARD && !swarm->operator_busy)
-        swarm_start_init(swarm, has_state && swarm_chance(swarm, 70) ? REDLOCK_ASSUME_NO_LOCKS : 0);
-}
+/* ---- operator ----------------------------------------------------------- */
 
 static void change_max_ttl(struct swarm *swarm, struct swarm_injection *fault)
 {
@@ -607,13 +598,7 @@ void swarm_record_replacement(struct swarm *swarm, uint32_t node)
     swarm->former_runs[node] = 0;
     if (swarm->snapshots[node] != NULL)
         sim_server_flush(swarm->snapshots[node]);
-    update_fencing_assumption(swarm);
-}
-
-static void run_stray_client(struct swarm *swarm, struct swarm_injection *fault)
-{
-    (void)fault;
-    swarm_run_stray_client(swarm);
+    swarm_record_counter_loss(swarm, node);
 }
 
 /* ---- scheduling --------------------------------------------------------- */
@@ -642,6 +627,8 @@ static const struct {
     [SWARM_ERROR] = {"transient errors", NODE, begin_errors, end_errors, false},
     [SWARM_CLIENT_PAUSE] = {"pause", CLIENT, pause_client, resume_client, false},
     [SWARM_CLIENT_CRASH] = {"crash", CLIENT, crash_client, NULL, false},
+    [SWARM_CLIENT_CLOCK] = {"wrong wall clock of a client", NO_LINK, skew_client_clock,
+                            correct_client_clock, false},
     [SWARM_NODE_PAUSE] = {"pause", NODE, pause_node, resume_node, false},
     [SWARM_RESTART] = {"restart with all data", NODE, stop_node, start_node, false},
     [SWARM_EMPTY_RESTART] = {"empty restart", NODE, stop_and_empty_node, start_node, false},
@@ -653,12 +640,10 @@ static const struct {
     [SWARM_SWITCHOVER] = {"lossless failback", NODE, switch_over, NULL, true},
     [SWARM_FLUSH] = {"flush", NODE, flush_node, NULL, true},
     [SWARM_EVICTION] = {"eviction", NODE, evict_keys, NULL, false},
-    [SWARM_COUNTER_EXPIRY] = {"fencing counter expiry", NODE, expire_counter, NULL, false},
+    [SWARM_COUNTER_EVICTION] = {"eviction of a counter", NODE, evict_counter, NULL, false},
     [SWARM_CLOCK_JUMP] = {"clock jump", NODE, jump_clock, NULL, true},
-    [SWARM_INIT] = {"repeated init", NO_LINK, repeat_init, NULL, false},
     [SWARM_MAX_TTL_CHANGE] = {"new maximum TTL", NO_LINK, change_max_ttl, NULL, false},
     [SWARM_REPLACEMENT] = {"replacement", NO_LINK, replace_server, NULL, false},
-    [SWARM_STRAY_CLIENT] = {"stray client", NO_LINK, run_stray_client, NULL, false},
     [SWARM_DEAD_HOST] = {"dead host", HOST, swarm_stop_host, swarm_revive_host, false},
     [SWARM_PLANNED_FAILOVER] = {"planned failover", LAYOUT, swarm_plan_failover, NULL, true},
     [SWARM_FAILOVER] = {"lossless failover", HOST, swarm_fail_primary, swarm_revive_host, true},
@@ -719,7 +704,8 @@ static void begin_fault(struct sim *sim, void *context)
         fault->server = fault->node;
     else if (fault->server < SIM_MEMBER || fault->server == SIM_FOREIGN)
         fault->server = swarm_draw_host(swarm);
-    if (sim_has_hosts(sim) && kinds[fault->kind].scope != LAYOUT)
+    if (sim_has_hosts(sim) && kinds[fault->kind].scope != LAYOUT &&
+        kinds[fault->kind].scope != NO_LINK)
         swarm_unsettle(swarm,
                        end_ns + aftermath_ns +
                            (sim->config.connect_timeout_ms + 2 * REDLOCK__BACKOFF_CAP_MS) * SIM_MS);
@@ -729,7 +715,6 @@ static void begin_fault(struct sim *sim, void *context)
     if (kinds[fault->kind].scope != NO_LINK)
         disturb_links(swarm, fault, kinds[fault->kind].lasting ? INT64_MAX : end_ns + aftermath_ns);
     kinds[fault->kind].begin(swarm, fault);
-    update_fencing_assumption(swarm);
     if (kinds[fault->kind].end != NULL)
         sim_at(sim, end_ns - sim->now_ns, end_fault, fault);
 }

@@ -38,7 +38,7 @@ static struct swarm_value *find_or_add_value(struct swarm *swarm, uint32_t clien
     memcpy(value->text, text, sizeof text);
     memcpy(value->key, args->data[key], args->len[key]);
     value->client = client;
-    value->ttl_ms = sim_arg_integer(args, sim_arg_is_keyword(args, 0, "SET") ? 5 : 7);
+    value->ttl_ms = sim_arg_integer(args, sim_arg_is_keyword(args, 0, "SET") ? 5 : 6);
     value->exposure.started_ns = swarm->sim->now_ns;
     value->next = swarm->values;
     swarm->values = value;
@@ -84,13 +84,16 @@ void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim
     bool acquires = command == SIM_SET || command == SIM_GRANT;
     struct swarm_value *value;
 
-    if (!acquires && command != SIM_RELEASE && command != SIM_EXTEND)
+    if (!acquires && command != SIM_COMMIT && command != SIM_RELEASE && command != SIM_EXTEND)
         return;
     value = find_or_add_value(sim->user, conn->client, args);
     if (reply != NULL && conn->node >= SIM_MEMBER && reply->data[0] == '-')
         return; /* The client may repeat the command on another host. */
     if (reply != NULL && conn->node >= SIM_MEMBER)
         swarm_record_host_command(sim->user, conn->node, value);
+    if (reply != NULL && reply->data[0] == (command == SIM_GRANT ? '*' : ':') &&
+        (command == SIM_GRANT || command == SIM_COMMIT))
+        swarm_record_counter(sim->user, conn, command, value);
     if (acquires && reply == NULL)
         record_contention(sim, value);
     else if (acquires)
@@ -102,27 +105,6 @@ void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim
 }
 
 /* ---- lock events -------------------------------------------------------- */
-
-/* Check that a new fencing token is unique, and above those returned before its attempt began. */
-static void check_fencing_order(struct swarm *swarm, const struct swarm_value *value)
-{
-    struct sim *sim = swarm->sim;
-
-    if (value->fence <= 0)
-        sim_violate(sim, SIM_CHECK_FENCING, "client %u got no fencing token", value->client);
-    if ((swarm->result.waived & SIM_CHECK_FENCING) != 0)
-        return;
-    for (const struct swarm_value *other = swarm->values; other != NULL; other = other->next) {
-        if (other == value || other->fence == 0 || strcmp(other->key, value->key) != 0)
-            continue;
-        sim->applied |= SIM_CHECK_FENCING;
-        if (other->fence == value->fence ||
-            (other->fence > value->fence && other->acquired_ns <= value->exposure.started_ns))
-            sim_violate(sim, SIM_CHECK_FENCING, "%s got token %lld (%.8s) after %lld (%.8s)",
-                        value->key, (long long)value->fence, value->text, (long long)other->fence,
-                        other->text);
-    }
-}
 
 /* Check that a new lock counts no node on which a lost lock could still be running. */
 static void check_quarantine(struct swarm *swarm, const struct sim_lock *lock)
@@ -292,7 +274,7 @@ static void record_success(struct swarm *swarm, struct sim_lock *lock)
         check_quarantine(swarm, lock);
         check_clock_jumps(swarm, lock);
         if (lock->lease->fencing.enabled)
-            check_fencing_order(swarm, value);
+            swarm_check_token(swarm, value);
         return;
     }
     swarm->result.extended++;

@@ -15,92 +15,6 @@ static void prolong_run(struct swarm *swarm, int64_t duration_ms)
         swarm->end_ns = redlock__max(swarm->end_ns, sim->now_ns + duration_ms * SIM_MS);
 }
 
-/* ---- redlock init ------------------------------------------------------- */
-
-static void call_init(struct sim *sim, void *context);
-
-static void finish_init(struct swarm *swarm)
-{
-    sim_kill_client(swarm->sim, swarm->clients);
-    swarm->operator_busy = false;
-    swarm->init_flags = 0;
-    if (swarm->faults_before_call == swarm->result.faults)
-        swarm->fencing_lost = 0;
-    if (swarm->replaces_another && swarm->sim->now_ns < swarm->end_ns)
-        swarm_start_replacement(swarm, swarm_pick(swarm, swarm->sim->config.n));
-}
-
-/* Collect the result of the operator's call, and repeat a call that is pending or failed. */
-static void poll_init(struct sim *sim, void *context)
-{
-    struct swarm *swarm = context;
-    int result;
-    int64_t wait_ms;
-
-    if (sim->now_ns < swarm->end_ns && swarm_chance(swarm, 3)) {
-        sim_trace(sim, "fault: the operator's process crashes, and the command is run again");
-        sim_kill_client(sim, swarm->clients);
-    }
-    if (sim->clients[swarm->clients].engine == NULL) {
-        call_init(sim, swarm);
-        return;
-    }
-    if (!swarm->init_call->done) {
-        sim_at(sim, swarm_between(swarm, 1, 20) * SIM_MS, poll_init, swarm);
-        return;
-    }
-    result = swarm->init_call->result;
-    wait_ms = result == REDLOCK_PENDING ? swarm->init_call->wait_ms : 500;
-    sim_trace(sim, "operator: result: %s", redlock_strerror(result));
-    for (uint32_t i = 0; result != REDLOCK_OK && i < sim->config.n; i++)
-        sim_trace(sim, "operator: node %u: %s", i, swarm->init_call->results[i].text);
-    redlock__engine_free_admin(sim->clients[swarm->clients].engine, swarm->init_call);
-    if (result == REDLOCK_ERR_MISCONFIGURED) {
-        if (swarm_fencing_can_recover(swarm))
-            sim_violate(sim, SIM_CHECK_RECOVERY, "init fails, although fencing can recover");
-        swarm->init_flags |= REDLOCK_RECOVER_FENCING;
-    }
-    if (result == REDLOCK_OK)
-        finish_init(swarm);
-    else
-        sim_at(sim, wait_ms * SIM_MS, call_init, swarm);
-}
-
-static void call_init(struct sim *sim, void *context)
-{
-    struct swarm *swarm = context;
-
-    sim_trace(sim, "operator (client %u): init, flags %u", swarm->clients, swarm->init_flags);
-    sim->clients[swarm->clients].lists_old_server = false;
-    if (sim->clients[swarm->clients].engine == NULL)
-        sim_start_client(sim, swarm->clients);
-    swarm->faults_before_call = swarm->result.faults;
-    swarm->init_call = sim_start_admin(sim, swarm->clients, swarm->init_flags);
-    sim_at(sim, 0, poll_init, swarm);
-}
-
-bool swarm_fencing_can_recover(const struct swarm *swarm)
-{
-    uint32_t n = swarm->sim->config.n;
-
-    return n - redlock__count_nodes(swarm->fencing_lost) >= redlock__majority(n);
-}
-
-void swarm_start_init(struct swarm *swarm, unsigned flags)
-{
-    swarm->operator_busy = true;
-    swarm->init_flags = flags;
-    call_init(swarm->sim, swarm);
-}
-
-void swarm_withdraw_assumption(struct swarm *swarm)
-{
-    if ((swarm->init_flags & REDLOCK_ASSUME_NO_LOCKS) == 0)
-        return;
-    swarm->init_flags &= ~REDLOCK_ASSUME_NO_LOCKS;
-    sim_kill_client(swarm->sim, swarm->clients);
-}
-
 /* ---- roll-outs ---------------------------------------------------------- */
 
 /* Restart one client that has old settings, and come back later. Return false if there is none. */
@@ -167,18 +81,32 @@ void swarm_start_max_ttl_change(struct swarm *swarm)
     await_longer_locks(swarm->sim, swarm);
 }
 
-/* Give every client the new node list, and then wait until the new server has recovered. */
+/* Poll as `redlock wait-ready` does, and then perhaps replace another node. */
+static void await_new_node(struct sim *sim, void *context)
+{
+    struct swarm *swarm = context;
+
+    for (uint32_t i = 0; i < sim->config.n; i++)
+        if (!scenario_health(sim, swarm->clients, i).can_vote) {
+            sim_at(sim, 100 * SIM_MS, await_new_node, swarm);
+            return;
+        }
+    sim_kill_client(sim, swarm->clients);
+    swarm->operator_busy = false;
+    if (swarm->replaces_another && sim->now_ns < swarm->end_ns)
+        swarm_start_replacement(swarm, swarm_pick(swarm, sim->config.n));
+}
+
+/* Give every client the new node list, and then wait until the new server can vote. */
 static void roll_out_node_list(struct sim *sim, void *context)
 {
     struct swarm *swarm = context;
 
-    (void)sim;
     if (update_next_client(swarm, roll_out_node_list))
         return;
-    if (swarm->mode == SWARM_STANDARD)
-        swarm->operator_busy = false;
-    else
-        swarm_start_init(swarm, 0);
+    sim->clients[swarm->clients].lists_old_server = false;
+    sim_start_client(sim, swarm->clients);
+    await_new_node(sim, swarm);
 }
 
 void swarm_start_replacement(struct swarm *swarm, uint32_t node)

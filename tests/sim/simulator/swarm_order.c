@@ -2,8 +2,6 @@
  * The order of waiters. Almost any fault excuses a wrong order, so the check runs when the faults
  * have ended, with the clients and the servers in the state that the faults have left.
  */
-#include <string.h>
-
 #include "proto/server_info.h"
 #include "swarm.h"
 #include "util/arith.h"
@@ -29,14 +27,6 @@ static const char *select_key(uint32_t limit)
     return limit != 0 ? SWARM_SEMAPHORE : "a";
 }
 
-/* Return true if the migration of the key's slot has stalled. Clients then poll instead of
- * queueing, because a listener does not follow an ASK redirection. */
-static bool is_migrating(const struct sim *sim, const char *key)
-{
-    return sim->config.topology.shards != 0 &&
-           sim->topology.truth.targets[sim_range_of(key, strlen(key))] != SIM_NO_HOST;
-}
-
 /* Return true if a past fault has left the client a connection that silently drops its traffic. */
 static bool has_dead_connection(const struct sim *sim, uint32_t client)
 {
@@ -56,7 +46,7 @@ static struct sim_lock *arrive(struct swarm *swarm, uint32_t client, uint32_t li
 
     /* A dead connection is noticed only when an attempt times out. The next one joins the queue. */
     if (has_dead_connection(swarm->sim, client))
-        arrival_ms += sim_node_timeout_ms(swarm->sim, config.ttl_ms) + config.retry_cap_ms;
+        arrival_ms += sim_node_timeout_ms(swarm->sim, config.ttl_ms) + config.poll_ms;
     config.wait_ms = REDLOCK_WAIT_FOREVER;
     config.renew = true;
     config.limit = limit;
@@ -93,7 +83,8 @@ void swarm_check_order(struct swarm *swarm)
     uint32_t applied = sim->applied, limit = swarm_pick(swarm, 2);
     int64_t latency_ns = sim->config.latency_max_ns;
 
-    if (!allows_scripts(sim) || is_migrating(sim, select_key(limit)) ||
+    /* During a stalled migration clients poll, because a listener does not follow an ASK. */
+    if (!allows_scripts(sim) || sim_is_migrating(sim, select_key(limit)) ||
         swarm->max_ttl_ms < MIN_TTL_MS) {
         swarm->result.waived |= SIM_CHECK_ORDER;
         return;

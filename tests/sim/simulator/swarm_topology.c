@@ -234,6 +234,9 @@ static bool fail_over(struct swarm *swarm, uint32_t primary, unsigned flags)
     }
     swarm->topology.changes++;
     sim_fail_over(sim, sim_shard_of(primary), flags, draw_lag_ns(swarm));
+    /* With `replicas`, the counter of every token is on both hosts. */
+    if ((flags & SIM_LOSSY) != 0 && sim->config.replicas == 0)
+        swarm_record_counter_loss(swarm, 0);
     return true;
 }
 
@@ -414,6 +417,7 @@ void swarm_end_migration(struct swarm *swarm, struct swarm_injection *fault)
     waive_imported_keys(swarm, fault->range);
     swarm_unsettle(swarm, sim->now_ns);
     sim_abort_migration(sim, fault->range);
+    swarm_record_counter_loss(swarm, 0);
 }
 
 static void deliver_replies(struct sim *sim, void *context)
@@ -591,6 +595,7 @@ void swarm_start_topology(struct swarm *swarm)
         struct redlock__lease_config config = sim_lock_config(swarm_between(swarm, 2000, 6000));
 
         config.renew = true;
+        config.fence = swarm_chance(swarm, swarm->fence_percent);
         config.wait_ms = REDLOCK_WAIT_FOREVER;
         (void)sim_acquire(sim, SWARM_JOB_CLIENT, job_keys[i], &config, NULL);
     }

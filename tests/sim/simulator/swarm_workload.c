@@ -18,8 +18,7 @@ static struct redlock__lease_config draw_lock_options(struct swarm *swarm, int64
     struct redlock__lease_config config = {.ttl_ms = ttl_ms};
     int64_t think_ms = swarm->think_ns / SIM_MS;
 
-    config.retry_base_ms = swarm_between(swarm, 1, think_ms);
-    config.retry_cap_ms = swarm_between(swarm, think_ms, 4 * think_ms);
+    config.poll_ms = swarm_between(swarm, think_ms, 4 * think_ms);
     config.renew = swarm_chance(swarm, 40);
     config.fence = swarm_chance(swarm, swarm->fence_percent);
     if (swarm_chance(swarm, 30))
@@ -215,28 +214,6 @@ void swarm_restart_client(struct swarm *swarm, uint32_t client)
     sim_start_client(swarm->sim, client);
 }
 
-void swarm_run_stray_client(struct swarm *swarm)
-{
-    struct sim *sim = swarm->sim;
-    struct sim_config config = sim->config;
-    struct redlock__lease_config options = sim_lock_config(100);
-    uint32_t stray = swarm->clients + 1;
-
-    if (config.n < 3 || swarm->fence_percent == 0)
-        return;
-    if (sim_quorum(sim) < config.n && swarm_chance(swarm, 50)) {
-        sim->config.quorum = config.n;
-    } else {
-        sim->config.n = 2;
-        sim->config.quorum = 0;
-    }
-    sim_start_client(sim, stray);
-    sim->config = config;
-    options.fence = true;
-    options.wait_ms = REDLOCK_WAIT_FOREVER;
-    (void)sim_acquire(sim, stray, "s", &options, NULL);
-}
-
 /* Perform a worker's next action and schedule the following one. Client 0 is short-lived. */
 static void step_worker(struct sim *sim, void *context)
 {
@@ -276,11 +253,6 @@ static void on_event(struct sim *sim, struct sim_lock *lock, redlock_event event
 {
     struct swarm *swarm = sim->user;
 
-    if (lock->client > swarm->clients) {
-        if (lock->lease->result == REDLOCK_OK)
-            sim_violate(sim, SIM_CHECK_FENCING, "a client with other settings got a token");
-        return;
-    }
     swarm_record_event(swarm, lock, event);
     if (sim->now_ns >= swarm->end_ns || lock->running || lock->lease->provisional ||
         !swarm_chance(swarm, 25))
@@ -310,7 +282,6 @@ void swarm_start_workers(struct swarm *swarm)
 
 void swarm_stop_workers(struct swarm *swarm)
 {
-    sim_kill_client(swarm->sim, swarm->clients + 1);
     for (uint32_t i = 0; i < swarm->worker_count; i++)
         if (swarm->workers[i].lock != NULL)
             free_lock(swarm, &swarm->workers[i], false);

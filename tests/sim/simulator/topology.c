@@ -60,6 +60,12 @@ uint32_t sim_home_of(struct sim *sim, const char *key, int64_t at_ns)
     return owner;
 }
 
+bool sim_is_migrating(const struct sim *sim, const char *key)
+{
+    return is_cluster(sim) &&
+           sim->topology.truth.targets[sim_range_of(key, strlen(key))] != SIM_NO_HOST;
+}
+
 bool sim_is_impostor(const struct sim *sim, uint32_t host)
 {
     return host == SIM_FOREIGN ||
@@ -143,9 +149,10 @@ static void reply_cluster_nodes(struct sim *sim, uint32_t host, struct sim_reply
     sim_reply_bulk(reply, text.data);
 }
 
-/* Reply with MOVED, ASK or the member's error and return true, unless the member serves the key. */
-static bool redirect(struct sim *sim, uint32_t host, const char *key, size_t len, bool asking,
-                     struct sim_reply *reply)
+/* Reply with MOVED, ASK or the member's error and return true, unless the member serves the key.
+ * It lacks `missing` of the command's `key_count` keys, which are all in the same slot. */
+static bool redirect(struct sim *sim, uint32_t host, const char *key, size_t len, size_t key_count,
+                     size_t missing, bool asking, struct sim_reply *reply)
 {
     const struct sim_host *self = &sim->topology.hosts[host];
     uint32_t slot = redlock__key_slot(key, len);
@@ -157,14 +164,35 @@ static bool redirect(struct sim *sim, uint32_t host, const char *key, size_t len
         append(reply, "-%s\r\n", self->reset ? "CLUSTERDOWN Hash slot not served" : self->error);
         return true;
     }
-    if (next == SIM_NO_HOST || (asking && target == host) ||
-        (owner == host && sim_server_find(&sim->servers[host], 0, key, len, sim->now_ns) != NULL))
+    if (next == SIM_NO_HOST || (owner == host && missing == 0) ||
+        (asking && target == host && (key_count == 1 || missing == 0)))
         return false;
+    if ((asking && target == host) || (owner == host && missing < key_count)) {
+        append(reply, "-TRYAGAIN Multiple keys request during rehashing of slot\r\n");
+        return true;
+    }
     append(reply, "-%s %u 10.0.0.%u:%u\r\n", owner == host ? "ASK" : "MOVED", slot, next,
            BASE_PORT + next);
     sim->topology.asked += owner == host;
     sim->topology.moved += owner != host;
     return true;
+}
+
+/* Apply redirect() to a command. Only the fencing scripts are modelled with several keys. */
+static bool redirect_command(struct sim *sim, uint32_t host, enum sim_command command,
+                             const struct sim_args *args, bool asking, struct sim_reply *reply)
+{
+    size_t key = sim_key_index(args), missing = 0;
+    size_t key_count = command == SIM_GRANT || command == SIM_COMMIT ? 2 : 1;
+
+    for (size_t i = key; i < key + key_count; i++) {
+        if (redlock__key_slot(args->data[i], args->len[i]) !=
+            redlock__key_slot(args->data[key], args->len[key]))
+            sim_violate(sim, SIM_CHECK_WIRE, "the keys of a script are in different hash slots");
+        missing += sim_server_find(&sim->servers[host], 0, args->data[i], args->len[i],
+                                   sim->now_ns) == NULL;
+    }
+    return redirect(sim, host, args->data[key], args->len[key], key_count, missing, asking, reply);
 }
 
 static bool answer_as_sentinel(struct sim *sim, uint32_t host, enum sim_command command,
@@ -216,7 +244,6 @@ bool sim_topology_answer(struct sim *sim, struct sim_conn *conn, enum sim_comman
                          const struct sim_args *args, struct sim_reply *reply)
 {
     const struct sim_server *server = conn->server;
-    size_t key = sim_key_index(args);
     bool asking = conn->peer.asking;
 
     conn->peer.asking = false;
@@ -238,7 +265,7 @@ bool sim_topology_answer(struct sim *sim, struct sim_conn *conn, enum sim_comman
         conn->peer.asking = true;
         append(reply, "+OK\r\n");
     } else if (sim_has_key(command) &&
-               redirect(sim, conn->node, args->data[key], args->len[key], asking, reply)) {
+               redirect_command(sim, conn->node, command, args, asking, reply)) {
         sim_check_redirect(sim, conn, command, args);
     }
     return reply->len != 0;
@@ -261,7 +288,7 @@ static void unblock_waiters(struct sim *sim, uint32_t host)
             append(&reply, "-UNBLOCKED force unblock from blocking operation, instance state "
                            "changed (master -> replica?)\r\n");
         else if (view->owners[sim_range_of(key->data, key->len)] == host ||
-                 !redirect(sim, host, key->data, key->len, true, &reply))
+                 !redirect(sim, host, key->data, key->len, 1, 1, true, &reply))
             continue;
         sim_net_unblock(sim, conn, &reply);
     }

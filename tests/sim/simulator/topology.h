@@ -95,6 +95,9 @@ uint32_t sim_range_of(const char *key, size_t len);
 /* Return the host that has `key`, or that would store it, at `at_ns`. */
 uint32_t sim_home_of(struct sim *sim, const char *key, int64_t at_ns);
 
+/* Return true if node 0 is a cluster, and the slot of `key` is migrating. */
+bool sim_is_migrating(const struct sim *sim, const char *key);
+
 /* Return true if a host accepts writes although it is no primary of node 0. */
 bool sim_is_impostor(const struct sim *sim, uint32_t host);
 
