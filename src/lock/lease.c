@@ -915,6 +915,33 @@ static void finish_restore(struct redlock__lease *lease, uint32_t nodes)
     lease->renewal.restoring &= ~nodes;
 }
 
+/* Return true if `vote` becomes the result of `node`. A refusal of the fenced grant outranks the
+ * reply to the commit, which would hide the reason. It may be read after the commit has begun. */
+static bool is_node_result(const struct redlock__lease *lease,
+                           const struct redlock__lease_vote *vote, uint32_t node)
+{
+    if (lease->round_command != REDLOCK__CMD_FENCE_COMMIT)
+        return vote->round_no == lease->round_no;
+    if (vote->round_no == lease->round_no)
+        return lease->nodes[node].refusal == REDLOCK_REFUSAL_NONE;
+    return vote->round_no + 1 == lease->round_no && vote->refusal != REDLOCK_REFUSAL_NONE;
+}
+
+/* Store `vote` in the per-node results that the application can read. */
+static void record_results(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
+                           int64_t now_ns)
+{
+    for (uint32_t rest = vote->nodes; rest != 0; rest &= rest - 1) {
+        uint32_t node = redlock__first_node(rest);
+
+        if (!is_node_result(lease, vote, node))
+            continue;
+        redlock__lease_record_vote(lease, redlock__node_bit(node), vote->vote, vote->text, now_ns);
+        lease->nodes[node].refusal = vote->refusal;
+        redlock__lease_record_peer(lease, node, vote->peer);
+    }
+}
+
 /* Apply a vote that has passed check_fencing_vote(). */
 static void apply_vote(struct redlock__lease *lease, const struct redlock__lease_vote *vote,
                        int64_t now_ns)
@@ -928,14 +955,10 @@ static void apply_vote(struct redlock__lease *lease, const struct redlock__lease
         count_timely_grant(lease, vote, now_ns);
     if (vote->command == REDLOCK__CMD_EXTEND)
         handle_key_loss(lease, vote->nodes, vote->vote, now_ns);
+    record_results(lease, vote, now_ns);
     if (vote->round_no != lease->round_no)
         return;
     lease->interrupted |= vote->reconnecting;
-    redlock__lease_record_vote(lease, vote->nodes, vote->vote, vote->text, now_ns);
-    for (uint32_t rest = vote->nodes; rest != 0; rest &= rest - 1) {
-        lease->nodes[redlock__first_node(rest)].refusal = vote->refusal;
-        redlock__lease_record_peer(lease, redlock__first_node(rest), vote->peer);
-    }
     if (redlock__round_vote(&lease->round, vote->nodes, vote->vote))
         finish_round(lease, vote->random, now_ns);
     else if (lease->state == REDLOCK__LEASE_RELEASING &&

@@ -198,6 +198,37 @@ START_TEST(test_commit_does_not_count_after_a_refused_grant)
 }
 END_TEST
 
+/* The refusal is read before (_i == 0) or after the commit round has begun. */
+START_TEST(test_commit_does_not_hide_why_a_grant_was_refused)
+{
+    struct redlock__lease_vote refusal = {.nodes = 0x10,
+                                          .command = REDLOCK__CMD_FENCE_ACQUIRE,
+                                          .vote = REDLOCK_VOTE_ERROR,
+                                          .refusal = REDLOCK_REFUSAL_CLOCK_SKEW,
+                                          .text = "CLOCKSKEW",
+                                          .random = &random_state};
+    struct redlock__lease_vote commit = {.nodes = 0x10,
+                                         .command = REDLOCK__CMD_FENCE_COMMIT,
+                                         .vote = REDLOCK_VOTE_FREE,
+                                         .text = "",
+                                         .random = &random_state};
+
+    fenced_attempt();
+    refusal.round_no = grant_round;
+    if (_i == 0)
+        redlock__lease_handle_vote(lease, &refusal, at(5));
+    for (uint32_t node = 0; node < 3; node++)
+        deliver_grant(node, 7 + node, 10);
+    begin_commit();
+    if (_i == 1)
+        redlock__lease_handle_vote(lease, &refusal, at(15));
+    commit.round_no = lease->round_no;
+    redlock__lease_handle_vote(lease, &commit, at(20));
+    assert_refused(4, "CLOCKSKEW");
+    ck_assert_int_eq(lease->nodes[4].refusal, REDLOCK_REFUSAL_CLOCK_SKEW);
+}
+END_TEST
+
 /* The token is 8, and the node's counter was 7, 8 or 9. */
 START_TEST(test_commit_counts_only_if_the_counter_was_below_the_token)
 {
@@ -416,6 +447,7 @@ int main(void)
     tcase_add_test(t, test_commit_counts_after_a_late_grant);
     tcase_add_test(t, test_commit_does_not_count_without_the_grant);
     tcase_add_test(t, test_commit_does_not_count_after_a_refused_grant);
+    tcase_add_loop_test(t, test_commit_does_not_hide_why_a_grant_was_refused, 0, 2);
     tcase_add_loop_test(t, test_commit_counts_only_if_the_counter_was_below_the_token, 0, 3);
     tcase_add_loop_test(t, test_commit_counts_only_if_the_node_has_the_lock, 0, 2);
     tcase_add_loop_test(t, test_commit_without_a_quorum_fails_the_attempt, 0, 4);
