@@ -1,10 +1,13 @@
 /*
- * Tests of the ACL permissions that strict mode needs, and of the errors when one is missing.
+ * Tests of the ACL permissions that strict mode and fencing need, and of the errors when one is
+ * missing.
  */
 #include <check.h>
+#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "fenced.h"
 #include "locking.h"
 #include "servers.h"
 #include "strict_mode.h"
@@ -50,6 +53,16 @@ static void grant_all(const char *except)
         grant_permissions(i, except);
 }
 
+static void assert_nothing_was_denied(void)
+{
+    for (int i = 0; i < N; i++) {
+        const char *log = servers_command(i, "ACL", "LOG", NULL);
+
+        ck_assert_msg(strstr(log, "reason\ncommand") == NULL && strstr(log, "reason\nkey") == NULL,
+                      "%s", log);
+    }
+}
+
 START_TEST(test_required_permissions_are_sufficient)
 {
     struct lock_request request = lock_request(MAX_TTL_MS, 0);
@@ -75,12 +88,7 @@ START_TEST(test_required_permissions_are_sufficient)
     skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(node_can_vote(client, 0) && marker_is_current(0));
     restore_margin(lock);
-    for (int i = 0; i < N; i++) { /* no command or key was denied */
-        const char *log = servers_command(i, "ACL", "LOG", NULL);
-
-        ck_assert_msg(strstr(log, "reason\ncommand") == NULL && strstr(log, "reason\nkey") == NULL,
-                      "%s", log);
-    }
+    assert_nothing_was_denied();
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -117,6 +125,76 @@ START_TEST(test_unreadable_marker_removes_the_vote)
     for (int i = 0; i < N; i++)
         (void)servers_command(i, "ACL", "SETUSER", "u", "resetkeys", "~app:*", NULL);
     assert_no_node_can_vote("~libredlock:*");
+}
+END_TEST
+
+/* Add the space-separated `rules` to user "u" on every server. */
+static void add_rules(const char *rules)
+{
+    char command[1024];
+
+    (void)snprintf(command, sizeof command, "ACL SETUSER %%s %s", rules);
+    for (int i = 0; i < N; i++) {
+        redisContext *connection = servers_connect(i);
+        redisReply *reply = redisCommand(connection, command, "u");
+
+        ck_assert_pstr_eq(reply->str, "OK");
+        freeReplyObject(reply);
+        redisFree(connection);
+    }
+}
+
+/* Add the rules of the guide's first line that has `text`, from that text on. */
+static void add_documented_rules(const char *text)
+{
+    FILE *guide = fopen(REDLOCK_SOURCE_DIR "/docs/access-control.md", "r");
+    char line[512] = "";
+
+    ck_assert_ptr_nonnull(guide);
+    while (strstr(line, text) == NULL)
+        ck_assert_ptr_nonnull(fgets(line, sizeof line, guide));
+    (void)fclose(guide);
+    line[strcspn(line, "\n")] = '\0';
+    add_rules(strstr(line, text));
+}
+
+/* The guide has a general rule (_i == 0), and one that isolates applications. */
+START_TEST(test_documented_rules_allow_fencing)
+{
+    struct lock_request request = fenced_options(0);
+    redlock_client *client;
+
+    add_rules("on >pw");
+    add_documented_rules("~app:* ~libredlock:* ");
+    if (_i == 1) {
+        add_rules("resetkeys ~app:*");
+        add_documented_rules("~libredlock:wake:");
+    }
+    client = user_client();
+    outlast_quarantines(client);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, N));
+    assert_nothing_was_denied();
+    redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_denied_counter_stops_only_fenced_locks)
+{
+    struct lock_request request = fenced_options(0);
+    redlock_client *client;
+
+    grant_all(NULL);
+    add_rules("resetkeys ~app:* ~libredlock:marker");
+    client = user_client();
+    outlast_quarantines(client);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
+    ck_assert_msg(strstr(test_error()->message, "grant +eval +get +set +time ~libredlock:token:*"),
+                  "%s", test_error()->message);
+    assert_rc(try_lock_key(client, "plain"), REDLOCK_OK);
+    add_rules("~libredlock:token:*");
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    redlock_client_free(client);
 }
 END_TEST
 
@@ -198,6 +276,8 @@ int main(void)
     tcase_add_test(permissions, test_required_permissions_are_sufficient);
     tcase_add_loop_test(permissions, test_denied_command_removes_the_vote, 0, 5);
     tcase_add_test(permissions, test_unreadable_marker_removes_the_vote);
+    tcase_add_loop_test(permissions, test_documented_rules_allow_fencing, 0, 2);
+    tcase_add_test(permissions, test_denied_counter_stops_only_fenced_locks);
     tcase_add_loop_test(permissions, test_optional_permissions_can_be_denied, 0, 3);
     return test_run_suite(suite);
 }
