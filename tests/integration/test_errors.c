@@ -80,6 +80,19 @@ START_TEST(test_uri_list_is_validated)
 }
 END_TEST
 
+START_TEST(test_zero_options_work_and_reserved_bytes_are_refused)
+{
+    options = (redlock_options){.reserved = {1}};
+    ck_assert_int_eq(redlock_client_new(servers_uri(0), &options, &client, &error),
+                     REDLOCK_ERR_UNSUPPORTED);
+    ASSERT_MESSAGE("redlock_options has nonzero reserved bytes");
+    memset(&options, 0, sizeof options);
+    memset(&lock_options, 0, sizeof lock_options);
+    connect_client();
+    AWAIT(try_acquire(TTL_MS) == 0); /* A loaded machine can miss the default timeouts. */
+}
+END_TEST
+
 START_TEST(test_missing_or_wrong_password)
 {
     for (int i = 0; i < NODES; i++)
@@ -121,6 +134,34 @@ START_TEST(test_outage_is_not_blamed_on_one_password)
     ASSERT_MESSAGE(servers_address(2));
     ASSERT_MESSAGE("refused");
     ASSERT_MESSAGE("(on each: ");
+}
+END_TEST
+
+START_TEST(test_five_different_causes_are_all_named)
+{
+    static const char *const causes[N] = {"NOAUTH", "replica", "DB index", "refused",
+                                          "no such socket"};
+    char with_database[64];
+    const char *uris[N] = {servers_uri(0), servers_uri(1), with_database, servers_refused(),
+                           "unix:///nonexistent/redis.sock"};
+
+    (void)snprintf(with_database, sizeof with_database, "%s/99", servers_uri(2));
+    (void)servers_command(0, "CONFIG", "SET", "requirepass", "secret", NULL);
+    (void)servers_command(1, "REPLICAOF", "127.0.0.1", "1", NULL);
+    client = new_client(uris, N, &options);
+    for (int i = 0; i < N; i++)
+        AWAIT(i == 1 ? is_ineligible(client, i, causes[i])
+                     : node_health(client, i).text[0] != '\0');
+    lock_options.node_results = results;
+    lock_options.node_count = N;
+    ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_NO_QUORUM);
+    for (int i = 0; i < N; i++) {
+        char entry[REDLOCK_ADDRESS_LEN + REDLOCK_TEXT_LEN + 3];
+
+        ck_assert_msg(strstr(results[i].text, causes[i]) != NULL, "%s", results[i].text);
+        (void)snprintf(entry, sizeof entry, "%s (%s)", results[i].address, results[i].text);
+        ASSERT_MESSAGE(entry);
+    }
 }
 END_TEST
 
@@ -562,9 +603,11 @@ int main(void)
     TCase *tcase = test_add_case(suite, "errors", start, stop);
 
     tcase_add_test(tcase, test_uri_list_is_validated);
+    tcase_add_test(tcase, test_zero_options_work_and_reserved_bytes_are_refused);
     tcase_add_loop_test(tcase, test_missing_or_wrong_password, 0, 2);
     tcase_add_test(tcase, test_missing_key_is_explained);
     tcase_add_test(tcase, test_outage_is_not_blamed_on_one_password);
+    tcase_add_test(tcase, test_five_different_causes_are_all_named);
     tcase_add_test(tcase, test_each_failed_operation_names_its_key);
     tcase_add_loop_test(tcase, test_failure_of_the_only_node_mentions_no_quorum, 0, 2);
     tcase_add_test(tcase, test_quarantine_ends_by_waiting);
