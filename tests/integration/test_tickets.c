@@ -1,6 +1,7 @@
 /*
  * Detaching, importing and verifying locks, and waiting until a client is ready.
  */
+#include <hiredis/hiredis.h>
 #include <pthread.h>
 #include <string.h>
 
@@ -179,6 +180,48 @@ START_TEST(test_verify_cannot_decide_during_a_failover)
 }
 END_TEST
 
+static void assert_verify_keeps_the_lock(redlock_lock *lock, int wanted)
+{
+    assert_rc(redlock_verify(lock, test_error()), wanted);
+    ck_assert_int_eq(redlock_is_held(lock), 1);
+    assert_rc(redlock_loss(lock, test_error()), REDLOCK_OK);
+}
+
+START_TEST(test_verify_keeps_the_lock_if_the_login_fails)
+{
+    redlock_lock *lock = acquire_on_all_nodes();
+
+    for (int i = 0; i <= N / 2; i++) {
+        redisContext *connection = servers_connect(i);
+
+        freeReplyObject(redisCommand(connection, "CONFIG SET requirepass secret"));
+        freeReplyObject(redisCommand(connection, "CLIENT KILL TYPE normal"));
+        redisFree(connection);
+        AWAIT(strstr(node_health(client, i).text, "NOAUTH") != NULL);
+    }
+    assert_verify_keeps_the_lock(lock, REDLOCK_ERR_AUTH);
+    assert_rc(redlock_set_password(client, "secret", test_error()), REDLOCK_OK);
+    AWAIT(redlock_verify(lock, NULL) == REDLOCK_OK);
+}
+END_TEST
+
+START_TEST(test_verify_keeps_the_lock_during_a_quarantine)
+{
+    redlock_lock *lock;
+
+    redlock_client_free(client);
+    servers_skip_quarantine(N);
+    client = new_strict_client();
+    lock = hold_five(client);
+    for (int i = 0; i < 2; i++) {
+        crash_and_restart(i);
+        await_quarantine_start(client, i);
+    }
+    servers_kill(2);
+    assert_verify_keeps_the_lock(lock, REDLOCK_QUARANTINED);
+}
+END_TEST
+
 START_TEST(test_verify_ignores_late_and_restored_keys)
 {
     char owner[REDLOCK_OWNER_LEN], ticket[REDLOCK_TICKET_LEN];
@@ -243,6 +286,8 @@ int main(void)
     tcase_add_test(tcase, test_import_keeps_the_ttl_and_ignores_the_node_order);
     tcase_add_test(tcase, test_verify_writes_nothing_and_ends_only_a_lost_lock);
     tcase_add_test(tcase, test_verify_cannot_decide_during_a_failover);
+    tcase_add_test(tcase, test_verify_keeps_the_lock_if_the_login_fails);
+    tcase_add_test(tcase, test_verify_keeps_the_lock_during_a_quarantine);
     tcase_add_test(tcase, test_verify_ignores_late_and_restored_keys);
     tcase_add_test(tcase, test_wait_ready_needs_a_quorum);
     tcase_add_test(tcase, test_release_of_a_lost_import_deletes_its_keys);
