@@ -272,6 +272,46 @@ START_TEST(test_the_first_permit_is_random)
 }
 END_TEST
 
+static int count_held(int count)
+{
+    int held = 0;
+
+    for (int i = 0; i < count; i++)
+        held += redlock_is_held(locks[i]);
+    return held;
+}
+
+/* Only three of the waiters hold a permit at a time, and each release serves another one. */
+START_TEST(test_ten_asynchronous_waiters_share_three_permits_in_an_external_loop)
+{
+    enum {
+        WAITERS = 10
+    };
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+
+    redlock_client_free(client);
+    options.external_loop = 1;
+    client = new_client(servers_uris(), N, &options);
+    request.options.permits = PERMITS;
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
+    for (int i = 0; i < WAITERS; i++)
+        locks[i] = start_acquire(client, "s", &request);
+    for (int left = WAITERS; left > 0; left--) {
+        int wanted = left < PERMITS ? left : PERMITS, held = 0;
+
+        AWAIT(redlock_process(client) == 0 && count_held(left) >= wanted &&
+              is_idle_with_nodes(client, N));
+        ck_assert_int_eq(count_held(left), wanted);
+        while (!redlock_is_held(locks[held]))
+            held++;
+        ck_assert_int_eq(redlock_next_event(locks[held]), REDLOCK_EVENT_DONE);
+        assert_rc(redlock_poll_result(locks[held], test_error()), REDLOCK_OK);
+        assert_rc(redlock_release(locks[held], test_error()), REDLOCK_PENDING);
+        locks[held] = locks[left - 1];
+    }
+}
+END_TEST
+
 START_TEST(test_an_outage_is_not_a_full_semaphore)
 {
     for (int i = 0; i < 3; i++)
@@ -544,6 +584,7 @@ int main(void)
     tcase_add_test(tcase,
                    test_a_permit_has_the_prefix_and_a_fencing_token_and_leaves_its_name_free);
     tcase_add_test(tcase, test_the_first_permit_is_random);
+    tcase_add_test(tcase, test_ten_asynchronous_waiters_share_three_permits_in_an_external_loop);
 
     tcase_set_timeout(wakeups, 300);
     tcase_add_test(wakeups, test_the_longest_name_with_the_most_permits);
