@@ -315,6 +315,12 @@ static const struct {
     {NO_DEFECT, {.script_defect = SIM_COMMIT_LOWERS, .faults = CHANGING_QUORUMS, .crowded = true}},
     {NO_DEFECT,
      {.script_defect = SIM_COMMIT_NO_OWNER_CHECK, .faults = CHANGING_QUORUMS, .crowded = true}},
+    {COMMITS_WITHOUT_A_GRANT,
+     {.faults = 1 << SWARM_RACE, .crowded = true, .counters_ahead = SWARM_ALWAYS}},
+    {IGNORES_THE_PREVIOUS_COUNTER,
+     {.faults = 1 << SWARM_RACE, .crowded = true, .counters_ahead = SWARM_ALWAYS}},
+    /* This is the limit of the promise, and not a defect. */
+    {NO_DEFECT, {.ignore_assumptions = true, .faults = 1 << SWARM_EMPTY_RESTART}},
 };
 
 START_TEST(test_finds_tokens_out_of_order_in_a_simpler_scheme)
@@ -329,6 +335,7 @@ START_TEST(test_finds_tokens_out_of_order_in_a_simpler_scheme)
     /* The scheme is the cause, and not the faults. */
     defect = NO_DEFECT;
     control.script_defect = SIM_NO_DEFECT;
+    control.ignore_assumptions = false;
     control.checks = SIM_CHECK_FENCING;
     struct swarm_result result = swarm_run(seed, &control);
     ck_assert_str_eq(result.violation, "");

@@ -382,6 +382,9 @@ void sim_net_send(struct sim *sim, struct sim_conn *conn, const char *data, size
         if (used == 0 || used == SIZE_MAX)
             return;
         enum sim_command command = sim_classify(&args);
+        if (sim->config.proxy && (!sim_has_key(command) || command == SIM_BLPOP) &&
+            command != SIM_AUTH && command != SIM_PING)
+            sim_violate(sim, SIM_CHECK_WIRE, "a proxy received %s", sim_command_name(command));
         if (sim->on_command != NULL)
             sim->on_command(sim, conn, command, &args, NULL);
         queue_command(sim, conn, conn->entering.data, used, command);

@@ -61,6 +61,7 @@ static void make_client(struct sim *sim, uint32_t c)
         struct redlock__conn_config *node = &sim->node_configs[c][i];
         snprintf(node->address, sizeof(node->address), "node%u", i);
         node->password = config->password;
+        node->proxy = config->proxy;
         node->client_name = "sim";
         node->database = config->database;
         node->connect_timeout_ns = config->connect_timeout_ms * SIM_MS;
@@ -133,6 +134,7 @@ struct sim *sim_new(const struct sim_config *config)
         for (uint32_t i = 0; i < sim->server_count; i++) {
             sim->links[c][i].min_ns = config->latency_min_ns;
             sim->links[c][i].max_ns = config->latency_max_ns;
+            sim->links[c][i].proxy = config->proxy;
             sim->links[c][i].slice = config->slice;
         }
         sim_at(sim, 0, begin_client, (void *)(uintptr_t)c);

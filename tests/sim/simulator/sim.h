@@ -239,6 +239,7 @@ struct sim_config {
     uint32_t replicas; /* replicas per node; clients wait for all of them */
     int64_t latency_min_ns, latency_max_ns;
     bool allow_eviction, read_only;
+    bool proxy; /* every node is behind a proxy, and has ?proxy=1 */
     const char *label;
     const char *password;
     uint32_t database;

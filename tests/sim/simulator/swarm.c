@@ -93,6 +93,10 @@ static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
         config.max_ttl_ms = swarm->max_ttl_ms;
     if (swarm->control->topology != SWARM_STANDALONE)
         swarm_draw_topology(swarm, &config);
+    else if (swarm->mode == SWARM_STANDARD && config.database == 0 && config.replicas == 0)
+        swarm->restarts_hidden = config.proxy = swarm_chance(swarm, 20);
+    if (swarm->control->faults == SWARM_BIT(SWARM_RACE)) /* Attempts must outlast the slow links. */
+        config.node_timeout_ms = 100;
     return config;
 }
 
@@ -102,7 +106,8 @@ static void draw_nodes(struct swarm *swarm)
     struct sim *sim = swarm->sim;
     bool mixed = swarm_chance(swarm, 50);
     bool restricted; /* some clients may not read the settings of the nodes */
-    bool needs_scripts = swarm->mode != SWARM_STANDARD || swarm->fence_percent == 100;
+    bool needs_scripts =
+        swarm->mode != SWARM_STANDARD || sim->config.proxy || swarm->fence_percent == 100;
     uint32_t kind = swarm_pick(swarm, 4), durable_percent = swarm_chance(swarm, 40) ? 80 : 0;
 
     for (uint32_t i = 0; i < sim->config.n; i++) {
@@ -185,6 +190,8 @@ static void trace_setup(const struct swarm *swarm)
               "setup: maximum TTL %lld ms; timeouts: node %lld, connect %lld, response %lld ms",
               (long long)swarm->max_ttl_ms, (long long)config->node_timeout_ms,
               (long long)config->connect_timeout_ms, (long long)config->response_timeout_ms);
+    if (config->proxy)
+        sim_trace(sim, "setup: the nodes are behind proxies");
     if (sim_has_hosts(sim))
         sim_trace(sim, "setup: node 0 has %u Sentinels and %u shards; the seed is host %u",
                   config->topology.sentinels, config->topology.shards, config->topology.seed);
@@ -280,7 +287,8 @@ static void finish_run(struct swarm *swarm)
     check_cleanup(swarm);
     if (swarm_chance(swarm, 25))
         swarm_check_order(swarm);
-    if (!sim_has_hosts(sim) && sim->config.n > sim_quorum(sim) && swarm_chance(swarm, 20))
+    if (!sim_has_hosts(sim) && !sim->config.proxy && sim->config.n > sim_quorum(sim) &&
+        swarm_chance(swarm, 20))
         swarm_check_rolling_restart(swarm);
 }
 

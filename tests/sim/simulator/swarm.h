@@ -41,6 +41,7 @@ enum swarm_fault {
     SWARM_FLUSH,
     SWARM_EVICTION,
     SWARM_COUNTER_EVICTION,
+    SWARM_RACE, /* fenced keys vanish at once, grants lose their replies, and latencies change */
     SWARM_CLOCK_JUMP,
     SWARM_MAX_TTL_CHANGE,
     SWARM_REPLACEMENT,
@@ -91,7 +92,7 @@ struct swarm_control {
     bool crowded; /* four busy clients, three nodes and many faults, which makes races likely */
     bool often_detach;
     bool overtaking;         /* three nodes, long timeouts, and keys that outlive the run */
-    bool ignore_assumptions; /* require mutual exclusion after any data loss */
+    bool ignore_assumptions; /* require exclusion and rising tokens after any data loss */
     bool trust_restarts;     /* give a restarted node a backdated marker */
     bool no_wakeups;         /* releases wake no client, so that waiters race */
     bool keep_old_server;    /* do not stop a server that is replaced */
@@ -239,6 +240,7 @@ struct swarm {
     uint32_t injection_count;
     struct swarm_injection *armed; /* begins when a node executes `armed_command`; may be NULL */
     enum sim_command armed_command;
+    uint32_t races; /* faults of the kind SWARM_RACE that are in progress */
     struct swarm_loss losses[2 * SWARM_MAX_FAULTS];
     uint32_t loss_count;
     uint32_t damaged_nodes; /* nodes that have had a data loss, an eviction or a forward jump */
@@ -296,7 +298,7 @@ void swarm_stop_node(struct swarm *swarm, uint32_t node, bool keep_data);
 /* Record that an empty server has just taken the place of `node`. */
 void swarm_record_replacement(struct swarm *swarm, uint32_t node);
 
-/* Begin the fault that waits for a node to execute `command`, if any. */
+/* Begin the fault that waits for a node to execute `command`, if any, and apply SWARM_RACE. */
 void swarm_trigger_fault(struct swarm *swarm, const struct sim_conn *conn,
                          enum sim_command command);
 

@@ -12,6 +12,7 @@
 #include "swarm.h"
 
 enum {
+    RACE_MS = 10,         /* during a race, the highest latency and the time between its changes */
     SLOW_LINK_MS = 300,   /* highest one-way latency of a slow link */
     VISIBLE_JUMP_MS = 300 /* a smaller jump between two samples may pass for slewing */
 };
@@ -174,7 +175,9 @@ static int64_t get_check_ns(const struct swarm *swarm)
 static void expect_detection(struct swarm *swarm, const struct swarm_injection *fault,
                              int64_t delay_ns)
 {
-    sim_at(swarm->sim, delay_ns, require_detection, &swarm->injections[fault - swarm->injections]);
+    if (!swarm->sim->config.proxy) /* It hides INFO and TIME. */
+        sim_at(swarm->sim, delay_ns, require_detection,
+               &swarm->injections[fault - swarm->injections]);
 }
 
 /* Require owners to check a node that has just started, as soon as they have reconnected. Their
@@ -545,6 +548,49 @@ static void evict_counter(struct swarm *swarm, struct swarm_injection *fault)
     swarm_record_counter_loss(swarm, fault->node);
 }
 
+/* Make each link fast or slow at random, and repeat that while a race lasts. */
+static void shuffle_latencies(struct sim *sim, void *context)
+{
+    struct swarm *swarm = context;
+
+    if (swarm->races == 0)
+        return;
+    for (int c = 0; c < (int)swarm->clients; c++)
+        for (int i = 0; i < (int)sim->config.n; i++)
+            sim_latency(sim, c, i, 0, swarm_chance(swarm, 40) ? RACE_MS * SIM_MS : 200 * SIM_US);
+    sim_at(sim, swarm_between(swarm, 1, RACE_MS * SIM_MS), shuffle_latencies, swarm);
+}
+
+/* Let the rounds of fenced attempts interleave, which their keys would otherwise prevent. */
+static void begin_race(struct swarm *swarm, struct swarm_injection *fault)
+{
+    (void)fault;
+    if (swarm->races++ == 0)
+        shuffle_latencies(swarm->sim, swarm);
+}
+
+static void end_race(struct swarm *swarm, struct swarm_injection *fault)
+{
+    struct sim *sim = swarm->sim;
+
+    (void)fault;
+    if (--swarm->races == 0)
+        sim_latency(sim, SIM_ALL, SIM_ALL, sim->config.latency_min_ns, sim->config.latency_max_ns);
+}
+
+/* Evict the key that a node has just granted, or lose the reply. */
+static void disrupt_grant(struct swarm *swarm, const struct sim_conn *conn)
+{
+    if (swarm_chance(swarm, 50)) {
+        sim_trace(swarm->sim, "fault: node %u evicts its lock keys", conn->node);
+        evict_keys(swarm, &(struct swarm_injection){.node = conn->node});
+    } else if (swarm_chance(swarm, 40)) {
+        sim_trace(swarm->sim, "fault: the grant loses its reply in a reset");
+        sim_disarm(swarm->sim, (int)conn->client, (int)conn->node);
+        sim_trigger(swarm->sim, (int)conn->client, (int)conn->node, SIM_GRANT, 1, SIM_CUT_AT_REPLY);
+    }
+}
+
 /* Make a node's clock jump. A forward jump breaks assumption A2. */
 static void jump_clock(struct swarm *swarm, struct swarm_injection *fault)
 {
@@ -609,6 +655,7 @@ enum scope {
     NODE,
     HOST,   /* one host of node 0 */
     LAYOUT, /* node 0; a fault that draws its own host, and by itself interrupts no service */
+    ALL_LINKS,
     NO_LINK
 };
 
@@ -641,6 +688,7 @@ static const struct {
     [SWARM_FLUSH] = {"flush", NODE, flush_node, NULL, true},
     [SWARM_EVICTION] = {"eviction", NODE, evict_keys, NULL, false},
     [SWARM_COUNTER_EVICTION] = {"eviction of a counter", NODE, evict_counter, NULL, false},
+    [SWARM_RACE] = {"race", ALL_LINKS, begin_race, end_race, false},
     [SWARM_CLOCK_JUMP] = {"clock jump", NODE, jump_clock, NULL, true},
     [SWARM_MAX_TTL_CHANGE] = {"new maximum TTL", NO_LINK, change_max_ttl, NULL, false},
     [SWARM_REPLACEMENT] = {"replacement", NO_LINK, replace_server, NULL, false},
@@ -668,7 +716,7 @@ static void trace_fault(struct sim *sim, const char *prefix, const struct swarm_
 {
     const char *name = kinds[fault->kind].name;
 
-    if (kinds[fault->kind].scope == NO_LINK || kinds[fault->kind].scope == LAYOUT)
+    if (kinds[fault->kind].scope >= LAYOUT)
         sim_trace(sim, "%s: %s", prefix, name);
     else if (fault->clients == SIM_ALL)
         sim_trace(sim, "%s: %s, node %u", prefix, name, fault->server);
@@ -734,6 +782,8 @@ void swarm_trigger_fault(struct swarm *swarm, const struct sim_conn *conn, enum 
 {
     struct swarm_injection *fault = swarm->armed;
 
+    if (swarm->races != 0 && command == SIM_GRANT)
+        disrupt_grant(swarm, conn);
     if (fault == NULL || (swarm->armed_command != command && swarm->armed_command != SIM_ANY))
         return;
     swarm->armed = NULL;
@@ -775,8 +825,8 @@ static void schedule_fault(struct swarm *swarm, enum swarm_fault kind)
         fault.node = swarm_pick(swarm, n);
     }
     fault.kind = kind;
-    fault.clients = scope == NODE || scope == HOST || scope == LAYOUT ? SIM_ALL : 0;
-    fault.nodes = scope == CLIENT ? SIM_ALL : 0;
+    fault.clients = scope >= NODE && scope != NO_LINK ? SIM_ALL : 0;
+    fault.nodes = scope == CLIENT || scope == ALL_LINKS ? SIM_ALL : 0;
     for (uint32_t i = 0; i < count; i++) {
         fault.duration_ns = swarm_between(swarm, 0, longest_ns);
         add_injection(swarm, fault,

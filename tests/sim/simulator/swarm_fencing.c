@@ -86,7 +86,8 @@ void swarm_check_token(struct swarm *swarm, const struct swarm_value *value)
 
         if (other == value || other->fence == 0 || strcmp(other->key, value->key) != 0)
             continue;
-        if (may_fall(sim, other, value) || (!precedes && may_fall(sim, value, other))) {
+        if (!swarm->control->ignore_assumptions &&
+            (may_fall(sim, other, value) || (!precedes && may_fall(sim, value, other)))) {
             swarm->result.waived |= SIM_CHECK_FENCING;
             continue;
         }

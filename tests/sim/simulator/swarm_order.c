@@ -84,7 +84,7 @@ void swarm_check_order(struct swarm *swarm)
     int64_t latency_ns = sim->config.latency_max_ns;
 
     /* During a stalled migration clients poll, because a listener does not follow an ASK. */
-    if (!allows_scripts(sim) || sim_is_migrating(sim, select_key(limit)) ||
+    if (!allows_scripts(sim) || sim->config.proxy || sim_is_migrating(sim, select_key(limit)) ||
         swarm->max_ttl_ms < MIN_TTL_MS) {
         swarm->result.waived |= SIM_CHECK_ORDER;
         return;
