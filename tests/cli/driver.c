@@ -19,6 +19,7 @@
 
 #include "common/proc.h"
 #include "common/subprocess.h"
+#include "servers.h"
 
 static const char *cli_path;
 
@@ -43,12 +44,9 @@ void driver_set_nodes(const char *const *uris, size_t count)
         setenv("REDLOCK_NODES", list, 1);
 }
 
-void driver_init_nodes(const char *max_ttl)
+void driver_use_strict_mode(int count, const char *max_ttl)
 {
-    static struct driver driver;
-    int status = RUN(&driver, "init", "--assume-no-locks", "--max-ttl", max_ttl);
-
-    ck_assert_msg(status == 0, "init: %d\n%s", status, driver.err.bytes);
+    servers_skip_quarantine(count);
     setenv("REDLOCK_MAX_TTL", max_ttl, 1);
 }
 

@@ -49,8 +49,8 @@ void driver_use(const char *path);
 /* Set REDLOCK_NODES, or unset it if `uris` is NULL. */
 void driver_set_nodes(const char *const *uris, size_t count);
 
-/* Initialize unused nodes for strict mode, and set REDLOCK_MAX_TTL for later commands. */
-void driver_init_nodes(const char *max_ttl);
+/* Skip the quarantine of the first `count` servers, and set REDLOCK_MAX_TTL for later commands. */
+void driver_use_strict_mode(int count, const char *max_ttl);
 
 /* Start the CLI with NULL-terminated arguments. */
 void driver_start(struct driver *driver, const char *const *args);

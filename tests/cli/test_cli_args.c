@@ -77,14 +77,13 @@ static const struct usage_case usage_cases[] = {
     {{"acquire", "k", "--ttl", "1m30s", "--max-ttl", "1m"}, "--ttl 90s exceeds"},
     {{"acquire", "k", "--max-ttl", "60"}, "the unit is missing"},
     {{"acquire", "k", "--sample", "1s"}, "acquire has no option --sample"},
-    {{"show", "k", "--assume-no-locks"}, "show has no option --assume-no-locks"},
+    {{"show", "k", "--fence"}, "show has no option --fence"},
     {{"show", "libredlock:k"}, "is reserved"},
     {{"show", ""}, "1 to 4096 bytes"},
-    {{"init", "redis://user:Xyzzy@h"}, "pass the node list with --node"},
-    {{"init"}, "init needs the longest TTL"},
-    {{"acquire", "--fence", "k"}, "--fence needs the longest TTL"},
+    {{"wait-ready", "redis://user:Xyzzy@h"}, "pass the node list with --node"},
+    {{"acquire", "k", "--max-clock-skew", "0s"}, "at least 1ms; or use 'off'"},
     {{"extend", "k", "0123456789abcdef0123456789abcdef:redlock:web1"}, "not the lock's value"},
-    {{"init", "--ttl", "1s"}, "init has no option --ttl"},
+    {{"doctor", "--ttl", "1s"}, "doctor has no option --ttl"},
     {{"run", "k", "--grace", "6s", "true"}, "at most half of the TTL"},
     {{"run", "k", "--max-hold", "2s", "true"}, "longer than the grace period"},
     {{"run", "k", "--drift-ppm", "500000", "true"}, "lower --grace"},
@@ -399,8 +398,8 @@ END_TEST
 
 START_TEST(test_help_of_every_command)
 {
-    static const char *const names[] = {"run",  "acquire", "extend", "release",   "show",
-                                        "init", "list",    "doctor", "wait-ready"};
+    static const char *const names[] = {"run",  "acquire", "extend", "release",
+                                        "show", "list",    "doctor", "wait-ready"};
 
     driver_set_nodes(NULL, 0);
     ck_assert_int_eq(RUN(&driver, "--help"), 0);

@@ -1,6 +1,5 @@
 /* What the commands say while an owner runs and strict nodes have lost its key. */
 #include <check.h>
-#include <signal.h>
 #include <string.h>
 
 #include "driver.h"
@@ -14,7 +13,7 @@ static void lose_key(int count, int lost)
 {
     servers_start(count);
     driver_set_nodes(servers_uris(), (size_t)count);
-    driver_init_nodes("10m");
+    driver_use_strict_mode(count, "10m");
     for (int i = 0; i < count; i++)
         servers_command(i, "SET", "k", "0123456789abcdef0123456789abcdef:redlock:owner", "PX",
                         "600000", NULL);
@@ -74,31 +73,6 @@ START_TEST(test_one_quarantined_node_can_hide_a_bare_quorum)
 }
 END_TEST
 
-START_TEST(test_no_command_suggests_skipping_the_quarantine)
-{
-    static const char *const commands[][5] = {{"acquire", "k"},
-                                              {"acquire", "--fence", "--json", "k"},
-                                              {"show"},
-                                              {"show", "k"},
-                                              {"list"},
-                                              {"doctor"},
-                                              {"wait-ready", "-w", "0"}};
-
-    lose_key(1, 1);
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        ck_assert_int_ne(driver_run(&driver, commands[i]), 0);
-        expect_no_output("assume");
-    }
-    for (int i = 0; i < 2; i++) {
-        driver_start(&driver, i == 0 ? ARGS("init") : ARGS("run", "-n", "k", "true"));
-        driver_expect(&driver, i == 0 ? "quarantined node" : "redlock init");
-        kill(driver.pid, SIGTERM);
-        ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
-        expect_no_output("assume");
-    }
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("cli data loss");
@@ -106,7 +80,6 @@ int main(void)
 
     tcase_add_loop_test(tests, test_a_lost_key_is_unknown, 0, sizeof losses / sizeof losses[0]);
     tcase_add_loop_test(tests, test_one_quarantined_node_can_hide_a_bare_quorum, 0, 2);
-    tcase_add_test(tests, test_no_command_suggests_skipping_the_quarantine);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

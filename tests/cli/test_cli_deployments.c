@@ -245,7 +245,7 @@ static void expect_unsupported(const char *product)
     driver_assert_output(&driver, product);
     expect_no_output("grant +");
     EXPECT_EXIT(MISCONFIGURED, "acquire", "--wait", "10m", "k");
-    EXPECT_EXIT(MISCONFIGURED, "init", "--max-ttl", "1m");
+    EXPECT_EXIT(MISCONFIGURED, "acquire", "--max-ttl", "1m", "k");
     driver_assert_output(&driver, product);
     ck_assert_int_ne(RUN(&driver, "doctor", "--sample", "1ms"), 0);
     driver_assert_output(&driver, product);
@@ -281,8 +281,8 @@ START_TEST(test_unusable_cluster_is_explained)
     start_service(ARGS("redis-server", config_path));
     EXPECT_EXIT(NO_QUORUM, "run", "-w0", "k", "--", "true");
     driver_assert_output(&driver, "CLUSTERDOWN Hash slot not served");
-    EXPECT_EXIT(MISCONFIGURED, "init", "--max-ttl", "1m");
-    driver_assert_output(&driver, "strict mode and fencing do not support Redis Cluster");
+    EXPECT_EXIT(MISCONFIGURED, "acquire", "--max-ttl", "1m", "k");
+    driver_assert_output(&driver, "strict mode does not support Redis Cluster");
     use_node(SERVICE, "/1");
     EXPECT_EXIT(MISCONFIGURED, "run", "-n", "k", "--", "true");
     driver_assert_output(&driver, "SELECT is not allowed in cluster mode");
@@ -312,7 +312,7 @@ START_TEST(test_disabled_eval_is_not_blamed_on_permissions)
         SKIP("this server does not need EVAL");
     servers_start_with(1, ARGS("--rename-command", "EVAL", ""));
     use_node(PRIMARY, "");
-    ck_assert_int_ne(RUN(&driver, "doctor", "--sample", "1ms"), 0);
+    ck_assert_int_ne(RUN(&driver, "doctor", "--fence", "--sample", "1ms"), 0);
     driver_assert_output(&driver, "ERR unknown command");
     driver_assert_output(&driver, "; fencing needs a server that runs EVAL");
     expect_no_output("grant +");

@@ -21,10 +21,10 @@ static void set_up(void)
 {
     servers_start_durable(N);
     driver_set_nodes(servers_uris(), N);
-    driver_init_nodes("1m");
+    driver_use_strict_mode(N, "1m");
 }
 
-static void set_up_uninitialized(void)
+static void set_up_standard(void)
 {
     servers_start(N);
     driver_set_nodes(servers_uris(), N);
@@ -34,7 +34,7 @@ static void set_up_clocks(void)
 {
     servers_start_with_clocks(N);
     driver_set_nodes(servers_uris(), N);
-    driver_init_nodes("1m");
+    driver_use_strict_mode(N, "1m");
 }
 
 /* Expect the JSON output to contain a finding about node i. */
@@ -68,7 +68,6 @@ START_TEST(test_healthy_nodes_have_no_errors_or_leftover_keys)
 {
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
     driver_assert_output(&driver, "5 of 5 nodes can vote, quorum is 3");
-    driver_assert_output(&driver, "5 of 5 nodes have intact fencing state");
     ck_assert_int_eq(driver_count(driver.out.bytes, "  can vote "), N);
     ck_assert_int_eq(driver_count(driver.out.bytes, "  durable "), N);
     driver_assert_output(&driver, "\nNo errors found.\n");
@@ -83,7 +82,7 @@ START_TEST(test_healthy_nodes_have_no_errors_or_leftover_keys)
     ck_assert_str_eq(driver.out.bytes, "");
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "KEYS", "redlock-doctor*", NULL), "");
-        ck_assert_str_eq(servers_command(i, "KEYS", "libredlock:fence:*", NULL), "");
+        ck_assert_str_eq(servers_command(i, "KEYS", "libredlock:token:*", NULL), "");
     }
 }
 END_TEST
@@ -118,7 +117,6 @@ static const struct {
     {"-eval", "error", "command_refused", "'eval' command; grant +eval +get +del", 1},
     {"-pexpire", "error", "command_refused", "; grant +eval +get +pttl +pexpire", 1},
     {"-del", "error", "command_refused", "; grant +eval +get +del", 1},
-    {"-zrange", "warning", "no_fencing", "cannot issue fencing tokens", 0},
     {"-time", "error", "cannot_vote", "+time", 1},
     {"-config", "warning", "durability_unknown", "grant +config|get", 0},
     {"-info", "error", "cannot_vote", "grant +info", 1},
@@ -235,7 +233,6 @@ START_TEST(test_empty_restart)
     servers_restart(FAULTY);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
     expect_finding("error", "cannot_vote", FAULTY);
-    expect_finding("warning", "no_fencing", FAULTY);
     ck_assert_int_eq(count_errors(), 1);
     ck_assert_str_eq(servers_marker(FAULTY), "");
 }
@@ -243,10 +240,10 @@ END_TEST
 
 /* ---- the whole deployment ------------------------------------------------ */
 
-START_TEST(test_uninitialized_nodes)
+START_TEST(test_new_strict_nodes_are_checked_without_starting_their_quarantine)
 {
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), 69);
-    driver_assert_output(&driver, "the nodes are not initialized");
+    driver_assert_output(&driver, "-> run 'redlock wait-ready'");
     driver_assert_output(&driver, "0 of 5 nodes can vote and the quorum is 3");
     ck_assert_int_eq(servers_with_key("libredlock:marker"), 0);
 }
@@ -258,7 +255,7 @@ START_TEST(test_node_count_warnings)
                                            "even_node_count"};
 
     driver_set_nodes(servers_uris(), (size_t)_i);
-    driver_init_nodes("1m");
+    driver_use_strict_mode(_i, "1m");
     ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
     for (int i = 1; i < 5; i++)
         if (warnings[i] != NULL)
@@ -302,10 +299,10 @@ END_TEST
 START_TEST(test_signal_interrupts_sampling)
 {
     START(&driver, "doctor", "--sample", "1h");
-    WAIT_UNTIL(strcmp(servers_command(0, "DBSIZE", NULL), "3") == 0);
+    WAIT_UNTIL(strcmp(servers_command(0, "DBSIZE", NULL), "2") == 0);
     kill(driver.pid, SIGINT);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
-    ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "2");
+    ck_assert_str_eq(servers_command(0, "DBSIZE", NULL), "1");
 }
 END_TEST
 
@@ -353,7 +350,7 @@ START_TEST(test_single_sentinel_without_replicas)
     ck_assert_int_eq(count_findings("single_sentinel"), 1);
     ck_assert_int_eq(count_findings("single_node"), 1);
     ck_assert_int_eq(count_findings("unsafe_failover"), 0);
-    driver_init_nodes("1m");
+    driver_use_strict_mode(1, "1m");
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
 
     servers_kill(1);
@@ -377,8 +374,8 @@ START_TEST(test_healthy_cluster_gets_only_true_warnings)
     driver_assert_output(&driver, "cluster with 3 known shards");
 
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), MISCONFIGURED);
-    driver_assert_output(&driver, "do not support Redis Cluster");
-    ck_assert_int_eq(driver_count(driver.out.bytes, "redlock init"), 0);
+    driver_assert_output(&driver, "does not support Redis Cluster");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "redlock wait-ready"), 0);
 
     servers_command(0, "ACL", "SETUSER", "default", "-cluster", NULL);
     ck_assert_int_eq(RUN(&driver, "doctor"), 0);
@@ -389,7 +386,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("cli doctor");
-    TCase *tcase = test_add_case(suite, "initialized", set_up, servers_stop);
+    TCase *tcase = test_add_case(suite, "strict", set_up, servers_stop);
 
     tcase_add_test(tcase, test_healthy_nodes_have_no_errors_or_leftover_keys);
     tcase_add_test(tcase, test_unreachable_nodes);
@@ -403,8 +400,8 @@ int main(void)
     tcase_add_loop_test(tcase, test_missing_permission, 0,
                         (int)(sizeof permissions / sizeof permissions[0]));
 
-    tcase = test_add_case(suite, "uninitialized", set_up_uninitialized, servers_stop);
-    tcase_add_test(tcase, test_uninitialized_nodes);
+    tcase = test_add_case(suite, "standard", set_up_standard, servers_stop);
+    tcase_add_test(tcase, test_new_strict_nodes_are_checked_without_starting_their_quarantine);
     tcase_add_loop_test(tcase, test_node_count_warnings, 1, 5);
     tcase_add_test(tcase, test_denied_wakeups_are_found_despite_a_slow_handshake);
 

@@ -1,4 +1,5 @@
-/* Fencing tokens: their output, their order across processes, and recovery after data loss. */
+/* Fencing tokens: their output, their order across processes, and the checks of clocks and
+ * counters. */
 #include <check.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,22 +13,19 @@ enum {
     N = 5
 };
 
+#define YEAR_2020_US 1577836800000000LL
+#define COUNTER "libredlock:token:{000627}" /* of the key "k" */
+
 #define PERMISSIONS                                                                                \
     "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire", "+time",         \
-        "+zadd", "+zscore", "+zrange", "+client|setname"
+        "+client|setname"
 
 static struct driver driver;
 
-static void set_up_uninitialized(void)
+static void set_up(void)
 {
     servers_start_with_clocks(N);
     driver_set_nodes(servers_uris(), N);
-}
-
-static void set_up(void)
-{
-    set_up_uninitialized();
-    driver_init_nodes("1m");
 }
 
 /* Return the fencing token that acquire printed. Copy the lock's ticket unless `ticket` is NULL. */
@@ -54,11 +52,15 @@ static long long number_after(const char *text, const char *name)
     return strtoll(at + strlen(name), NULL, 10);
 }
 
-/* Return the number above which node 0 issues tokens. */
-static long long epoch(void)
+/* Expect a fenced acquire of "k" to print a token above `earlier`, and return it. */
+static long long take_higher_fence(long long earlier, char ticket[REDLOCK_TICKET_LEN])
 {
-    return number_after(servers_command(0, "ZRANGE", "libredlock:epoch", "0", "-1", NULL),
-                        " base=");
+    long long fence;
+
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--fence", "k"), 0);
+    fence = take_fence(ticket);
+    ck_assert_int_gt(fence, earlier);
+    return fence;
 }
 
 static void expire_lock(void)
@@ -78,10 +80,10 @@ static void await_free(void)
 START_TEST(test_acquire_prints_a_second_line)
 {
     char ticket[REDLOCK_TICKET_LEN];
+    long long fence = YEAR_2020_US;
 
-    for (long long k = 1; k <= 3; k++) {
-        ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-        ck_assert_int_eq(take_fence(ticket), epoch() + k);
+    for (int k = 0; k < 3; k++) {
+        fence = take_higher_fence(fence, ticket);
         ck_assert_str_eq(driver.err.bytes, "");
         ck_assert_int_eq(RUN(&driver, "extend", "k", ticket), 0);
         driver_copy_ticket(&driver, ticket);
@@ -89,7 +91,7 @@ START_TEST(test_acquire_prints_a_second_line)
         await_free();
     }
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), 0);
-    ck_assert_int_eq(number_after(driver.out.bytes, "\"fence\":"), epoch() + 4);
+    ck_assert_int_gt(number_after(driver.out.bytes, "\"fence\":"), fence);
     expire_lock();
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "fence"));
@@ -100,15 +102,18 @@ END_TEST
 
 START_TEST(test_run_exports_the_fencing_token)
 {
-    for (int k = 1; k <= 3; k++) {
+    long long fence = YEAR_2020_US;
+
+    for (int k = 0; k < 3; k++) {
         char expected[32];
 
         ck_assert_int_eq(RUN(&driver, "run", "--json", "--fence", "k", "--", "sh", "-c",
                              "echo \"number $REDLOCK_FENCE\""),
                          0);
-        (void)snprintf(expected, sizeof expected, "number %lld\n", epoch() + k);
+        ck_assert_int_gt(driver_last_number(&driver, "fence"), fence);
+        fence = driver_last_number(&driver, "fence");
+        (void)snprintf(expected, sizeof expected, "number %lld\n", fence);
         ck_assert_str_eq(driver.out.bytes, expected);
-        ck_assert_int_eq(driver_last_number(&driver, "fence"), epoch() + k);
         await_free();
     }
 }
@@ -130,30 +135,10 @@ START_TEST(test_other_commands_reject_fencing_options)
 {
     ck_assert_int_eq(RUN(&driver, "extend", "--fence", "k", "t"), USAGE);
     driver_assert_output(&driver, "extend has no option --fence");
-    ck_assert_int_eq(RUN(&driver, "init", "--fence"), USAGE);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--recover-fencing", "k"), USAGE);
-    driver_assert_output(&driver, "acquire has no option --recover-fencing");
 }
 END_TEST
 
 /* ---- fencing is unavailable ---------------------------------------------- */
-
-START_TEST(test_fencing_requires_initialized_nodes)
-{
-    for (int i = 0; i < N; i++)
-        (void)servers_command(i, "DEL", "libredlock:epoch", NULL);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
-    driver_assert_output(&driver, "fencing requires initialized nodes; run 'redlock init'");
-    ck_assert_int_eq(RUN(&driver, "run", "--fence", "k", "--", "true"), MISCONFIGURED);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--fence", "k"), MISCONFIGURED);
-    driver_assert_output(&driver, "\"result\":\"misconfigured\"");
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    ck_assert_int_eq(RUN(&driver, "init"), 0);
-    expire_lock();
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-    ck_assert_int_eq(take_fence(NULL), epoch() + 1);
-}
-END_TEST
 
 static void allow_everywhere(const char *rule)
 {
@@ -172,19 +157,6 @@ START_TEST(test_missing_eval_permission_is_named)
 }
 END_TEST
 
-/* Return the number of nodes on which the fencing counter `key` has the value `expected`. */
-static int count_counters(const char *key, long long expected)
-{
-    int count = 0;
-
-    for (int i = 0; i < N; i++) {
-        const char *score = servers_command(i, "ZSCORE", key, "n", NULL);
-
-        count += score != NULL && (long long)strtod(score, NULL) == expected;
-    }
-    return count;
-}
-
 /* The rule from docs/access-control.md. */
 START_TEST(test_documented_permissions_are_sufficient)
 {
@@ -195,9 +167,9 @@ START_TEST(test_documented_permissions_are_sufficient)
     for (int i = 0; i < N; i++) {
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "on", ">secret", "~app:*",
                                          "~libredlock:wake:{app:*", "~libredlock:waiting:{app:*",
-                                         "~libredlock:turn:{app:*", "~libredlock:fence:{app:*",
-                                         "~libredlock:marker", "~libredlock:epoch",
-                                         "~libredlock:unused", PERMISSIONS, NULL),
+                                         "~libredlock:turn:{app:*", "~libredlock:token:*",
+                                         "~libredlock:marker", "~libredlock:unused", PERMISSIONS,
+                                         NULL),
                          "OK");
         (void)snprintf(uris[i], sizeof uris[i], "redis://locks:secret@127.0.0.1:%d",
                        servers_port(i));
@@ -207,13 +179,12 @@ START_TEST(test_documented_permissions_are_sufficient)
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "standard"), 0);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "ACL", "LOG", NULL), "");
-    driver_init_nodes("1m");
+    driver_use_strict_mode(N, "1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "--fence", "k"), 0);
-    ck_assert_int_eq(take_fence(ticket), epoch() + 1);
+    ck_assert_int_gt(take_fence(ticket), YEAR_2020_US);
     ck_assert_int_eq(RUN(&driver, "extend", "--prefix", "app:", "k", ticket), 0);
     ck_assert_int_eq(RUN(&driver, "release", "--prefix", "app:", "k", ticket), 0);
     WAIT_UNTIL(servers_with_key("app:k") == 0);
-    ck_assert_int_gt(count_counters("libredlock:fence:{app:k}", epoch() + 1), N / 2);
     for (int i = 0; i < N; i++)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "resetkeys", "~app:*",
                                          "~libredlock:marker", "%R~libredlock:*", NULL),
@@ -227,100 +198,28 @@ END_TEST
 
 /* ---- data loss ----------------------------------------------------------- */
 
-/* The servers time a quarantine from the first contact, so moving their clocks then ends it. */
-static void skip_quarantine(void)
+START_TEST(test_tokens_increase_after_empty_restarts)
 {
-    RUN(&driver, "show");
-    for (int i = 0; i < N; i++)
-        servers_clock_step(i, 70000);
-    ck_assert_int_eq(RUN(&driver, "show"), 0);
-    driver_assert_output(&driver, "5 of 5 nodes can vote");
-}
+    long long before = take_higher_fence(YEAR_2020_US, NULL);
 
-START_TEST(test_majority_data_loss_needs_manual_recovery)
-{
-    long long base;
-
-    driver_init_nodes("1m");
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-    for (int i = 0; i < 3; i++) {
-        servers_kill(i);
-        servers_restart(i);
-    }
-    skip_quarantine();
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
-    ck_assert_int_eq(driver_count(driver.err.bytes, "redlock init --recover-fencing"), 3);
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    ck_assert_int_eq(RUN(&driver, "doctor"), 1);
-    driver_assert_output(&driver, "set back, run 'redlock init --recover-fencing'");
-    ck_assert_int_eq(RUN(&driver, "init"), MISCONFIGURED);
-    driver_assert_output(&driver, "--recover-fencing");
-    ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), 0);
     expire_lock();
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-    ck_assert_int_gt(take_fence(NULL), epoch());
-    base = epoch();
-    ck_assert_int_eq(RUN(&driver, "init", "--recover-fencing"), 0);
-    ck_assert_int_eq(epoch(), base);
-}
-END_TEST
-
-/* Short-lived clients are enough to complete the recovery. */
-START_TEST(test_minority_data_loss_recovers_automatically)
-{
-    long long issued;
-
-    driver_init_nodes("1m");
-    for (int k = 0; k < 3; k++) {
-        ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-        expire_lock();
-    }
-    issued = take_fence(NULL);
-    servers_kill(0);
-    servers_restart(0);
-    skip_quarantine();
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-    ck_assert_int_ge(epoch(), issued);
-}
-END_TEST
-
-START_TEST(test_tokens_increase_after_total_data_loss)
-{
-    long long before;
-
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-    before = take_fence(NULL);
-    for (int i = 0; i < N; i++) {
+    for (int i = 0; i < _i; i++) {
         servers_kill(i);
         servers_restart(i);
     }
-    driver_init_nodes("1m");
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-    ck_assert_int_gt(take_fence(NULL), before);
-    ck_assert_int_gt(before, 1000000000000000LL);
+    take_higher_fence(before, NULL);
 }
 END_TEST
 
 START_TEST(test_replacing_the_only_node)
 {
-    int64_t init_start_ms;
     long long before;
 
     driver_set_nodes(servers_uris(), 1);
-    driver_init_nodes("1m");
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--fence", "k"), 0);
-    before = take_fence(NULL);
+    before = take_higher_fence(YEAR_2020_US, NULL);
     servers_kill(0);
     driver_set_nodes(servers_uris() + 1, 1);
-
-    /* init waits for its maximum TTL. Load cannot break this lower bound. */
-    init_start_ms = servers_now_ms();
-    ck_assert_int_eq(RUN(&driver, "init", "--max-ttl", "2s"), 0);
-    ck_assert_int_ge(servers_now_ms() - init_start_ms, 2000);
-
-    servers_clock_step(1, 70000); /* ends the quarantine for a maximum TTL of 1m */
-    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--fence", "k"), 0);
-    ck_assert_int_gt(take_fence(NULL), before);
+    take_higher_fence(before, NULL);
 }
 END_TEST
 
@@ -340,42 +239,19 @@ static long long take_fence_from(int first, int second)
 /* The new server and server 2 both missed a token. */
 START_TEST(test_tokens_increase_after_a_replacement)
 {
-    long long missed;
+    long long missed = take_fence_from(0, 1);
 
-    driver_set_nodes(servers_uris(), 3);
-    driver_init_nodes("1m");
-    missed = take_fence_from(0, 1);
-    servers_kill(0);
-    driver_set_nodes(servers_uris() + 1, 3);
-    ck_assert_int_eq(RUN(&driver, "show"), 0);
-    servers_clock_step(3, 70000); /* ends its quarantine */
-    ck_assert_int_eq(RUN(&driver, "init"), 0);
     ck_assert_int_gt(take_fence_from(3, 2), missed);
 }
 END_TEST
 
-/* Follows "Changing the quorum or the number of nodes" in docs/operations.md. */
-static void change_node_count(size_t count)
-{
-    for (int i = 0; i < 3; i++)
-        servers_command(i, "DEL", "libredlock:epoch", NULL);
-    driver_set_nodes(servers_uris(), count);
-    driver_init_nodes("1m");
-}
-
 START_TEST(test_tokens_increase_after_the_node_count_changes)
 {
-    long long before, after;
+    long long fence = take_fence_from(1, 2);
 
-    driver_set_nodes(servers_uris(), 3);
-    driver_init_nodes("1m");
-    before = take_fence_from(1, 2);
-    for (size_t count = 1; count <= 3; count += 2) {
-        change_node_count(count);
-        ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), 0);
-        after = take_fence(NULL);
-        ck_assert_int_gt(after, before);
-        before = after;
+    for (size_t count = 1; count <= N; count += 2) {
+        driver_set_nodes(servers_uris(), count);
+        fence = take_higher_fence(fence, NULL);
         expire_lock();
     }
 }
@@ -386,7 +262,6 @@ START_TEST(test_extend_takes_ttl_and_fencing_token_from_the_ticket)
     char ticket[REDLOCK_TICKET_LEN];
     int64_t fence;
 
-    driver_init_nodes("1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "47s", "--fence", "k"), 0);
     fence = take_fence(ticket);
     ck_assert_int_eq(RUN(&driver, "extend", "--json", "k", ticket), 0);
@@ -401,24 +276,19 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("cli fence");
-    TCase *initialized = test_add_case(suite, "initialized", set_up, servers_stop);
-    TCase *uninitialized =
-        test_add_case(suite, "uninitialized", set_up_uninitialized, servers_stop);
+    TCase *tests = test_add_case(suite, "five nodes", set_up, servers_stop);
 
-    tcase_add_test(initialized, test_acquire_prints_a_second_line);
-    tcase_add_test(initialized, test_run_exports_the_fencing_token);
-    tcase_add_test(initialized, test_inherited_fencing_token_is_unset);
-    tcase_add_test(initialized, test_other_commands_reject_fencing_options);
-    tcase_add_test(initialized, test_fencing_requires_initialized_nodes);
-    tcase_add_test(initialized, test_missing_eval_permission_is_named);
-    tcase_add_test(initialized, test_tokens_increase_after_total_data_loss);
-    tcase_add_test(uninitialized, test_extend_takes_ttl_and_fencing_token_from_the_ticket);
-    tcase_add_test(uninitialized, test_documented_permissions_are_sufficient);
-    tcase_add_test(uninitialized, test_majority_data_loss_needs_manual_recovery);
-    tcase_add_test(uninitialized, test_minority_data_loss_recovers_automatically);
-    tcase_add_test(uninitialized, test_replacing_the_only_node);
-    tcase_add_test(uninitialized, test_tokens_increase_after_a_replacement);
-    tcase_add_test(uninitialized, test_tokens_increase_after_the_node_count_changes);
+    tcase_add_test(tests, test_acquire_prints_a_second_line);
+    tcase_add_test(tests, test_run_exports_the_fencing_token);
+    tcase_add_test(tests, test_inherited_fencing_token_is_unset);
+    tcase_add_test(tests, test_other_commands_reject_fencing_options);
+    tcase_add_test(tests, test_missing_eval_permission_is_named);
+    tcase_add_loop_test(tests, test_tokens_increase_after_empty_restarts, 1, N + 1);
+    tcase_add_test(tests, test_extend_takes_ttl_and_fencing_token_from_the_ticket);
+    tcase_add_test(tests, test_documented_permissions_are_sufficient);
+    tcase_add_test(tests, test_replacing_the_only_node);
+    tcase_add_test(tests, test_tokens_increase_after_a_replacement);
+    tcase_add_test(tests, test_tokens_increase_after_the_node_count_changes);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

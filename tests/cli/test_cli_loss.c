@@ -180,14 +180,14 @@ START_TEST(test_lock_survives_a_minority_failure)
 }
 END_TEST
 
-START_TEST(test_margin_change_is_reported)
+START_TEST(test_change_of_spare_nodes_is_reported)
 {
     START_WORKERS("-");
-    WAIT_UNTIL(driver_last_number(&driver, "margin") == 1);
+    WAIT_UNTIL(driver_last_number(&driver, "spare_nodes") == 1);
     servers_kill(0);
     for (int i = 0; i < 3; i++) /* until the key on that node has expired */
         virtual_time_renew();
-    driver_expect_json(&driver, "{'event': 'margin', 'key': 'k', 'margin': 0}");
+    driver_expect_json(&driver, "{'event': 'spare_nodes', 'key': 'k', 'spare_nodes': 0}");
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
 }
@@ -624,7 +624,7 @@ static Suite *loss_suite(void)
     tcase_add_test(lost, test_majority_paused);
     tcase_add_test(lost, test_majority_killed);
     tcase_add_test(lost, test_lock_survives_a_minority_failure);
-    tcase_add_test(lost, test_margin_change_is_reported);
+    tcase_add_test(lost, test_change_of_spare_nodes_is_reported);
     tcase_add_test(lost, test_long_node_timeout_is_honored);
     tcase_add_test(lost, test_overwritten_key_ends_the_command);
     tcase_add_test(lost, test_loss_kills_the_command_immediately);

@@ -55,7 +55,7 @@ static void start_job(const struct plan *plan)
     servers_start_with(plan->nodes, plan->is_persistent ? persistence : NULL);
     driver_set_nodes(servers_uris(), (size_t)plan->nodes);
     if (plan->is_strict)
-        driver_init_nodes(plan->ttl);
+        driver_use_strict_mode(plan->nodes, plan->ttl);
     START(&job, "run", "--ttl", plan->ttl, "k", "--", worker_program(), "--worker",
           worker_board_path(), "-");
     worker_wait(board, 1);

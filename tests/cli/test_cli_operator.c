@@ -129,7 +129,7 @@ START_TEST(test_list_shows_only_matching_locks)
 }
 END_TEST
 
-START_TEST(test_forced_release_warns_and_keeps_fencing_state)
+START_TEST(test_forced_release_warns_and_tokens_keep_increasing)
 {
     servers_kill(0);
     ck_assert_int_eq(
@@ -393,7 +393,7 @@ int main(void)
     tcase_add_test(tests, test_label_option_survives_an_extend);
     tcase_add_test(tests, test_hostile_labels_and_keys_are_escaped);
     tcase_add_test(tests, test_list_shows_only_matching_locks);
-    tcase_add_test(tests, test_forced_release_warns_and_keeps_fencing_state);
+    tcase_add_test(tests, test_forced_release_warns_and_tokens_keep_increasing);
     tcase_add_loop_test(tests, test_output_of_a_fenced_acquire_works_as_a_ticket, 0, 2);
     tcase_add_test(tests, test_forced_release_of_other_data_needs_its_value);
     tcase_add_test(tests, test_key_of_another_type_is_explained);

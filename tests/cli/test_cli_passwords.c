@@ -18,11 +18,11 @@ static struct worker_board *board;
 
 static void set_up(void)
 {
-    servers_start_with(3, ARGS("--requirepass", PASSWORD));
+    servers_start(3);
     driver_set_nodes(servers_uris(), 3);
-    setenv("REDLOCK_PASSWORD", PASSWORD, 1);
-    driver_init_nodes("1m");
-    unsetenv("REDLOCK_PASSWORD");
+    driver_use_strict_mode(3, "1m");
+    for (int i = 0; i < 3; i++)
+        servers_command(i, "CONFIG", "SET", "requirepass", PASSWORD, NULL);
     board = worker_board_new();
 }
 
@@ -85,7 +85,7 @@ START_TEST(test_password_file_is_read_again)
     for (int i = 0; i < 3; i++)
         servers_command(i, "ACL", "SETUSER", "app", "on", "~*", "+@all", ">old", NULL);
     setenv("REDLOCK_PASSWORD", "old", 1);
-    driver_init_nodes("1m");
+    driver_use_strict_mode(3, "1m");
     START(&driver, "run", "--ttl", "1m", "--password-file", driver_file("old\n", path), "k", "--",
           worker_program(), "--worker", worker_board_path(), "-");
     worker_wait(board, 1);
@@ -242,7 +242,7 @@ START_TEST(test_usage_errors_do_not_print_the_password)
     expect_secret_kept();
     ck_assert_int_eq(RUN(&driver, "show", "k", "--node", secret, "--node", secret), 78);
     expect_secret_kept();
-    ck_assert_int_eq(RUN(&driver, "init", secret), 64);
+    ck_assert_int_eq(RUN(&driver, "wait-ready", secret), 64);
     expect_secret_kept();
     driver_file("redis://user:" PASSWORD "@h:nonsense", path);
     ck_assert_int_eq(RUN(&driver, "show", "k", "--nodes-file", path), 64);
@@ -257,9 +257,9 @@ END_TEST
 START_TEST(test_wrong_password_exits_78)
 {
     const char *const *const commands[] = {
-        ARGS("show"),   ARGS("show", "k"), ARGS("show", "--json", "k"),
-        ARGS("doctor"), ARGS("list"),      ARGS("release", "--force", "k"),
-        ARGS("init")};
+        ARGS("show"),        ARGS("show", "k"), ARGS("show", "--json", "k"),
+        ARGS("doctor"),      ARGS("list"),      ARGS("release", "--force", "k"),
+        ARGS("acquire", "k")};
 
     setenv("REDLOCK_PASSWORD", PASSWORD "x", 1);
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {

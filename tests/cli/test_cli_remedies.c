@@ -1,12 +1,10 @@
 /*
  * Provoke an error, follow the remedy that it suggests, and check that the message goes away.
  *
- * Remedies that need TLS, a proxy or several steps of `redlock init` are tested with those
- * features.
+ * Remedies that need TLS or a proxy are tested with those features.
  */
 #include <check.h>
 #include <hiredis/hiredis.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +14,7 @@
 #include "support.h"
 
 /* The scripts run in a shell. $A, $B and $C are the URIs of new servers, the node list is $A, and
- * `redis` sends a command to $A. */
+ * `redis` sends a command to $A. If `provoke` contains STRICT, the first quarantine is skipped. */
 struct remedy {
     const char *provoke; /* script that prints the advice */
     const char *advice;
@@ -30,7 +28,8 @@ struct remedy {
 #define LOCK "redlock run -w 0 --ttl 10m k true"
 #define DOCTOR "redlock doctor"
 #define STRICT "export REDLOCK_MAX_TTL=10m; "
-#define INIT STRICT "redlock init --assume-no-locks; "
+#define NOT_DURABLE CONFIG("appendfsync no") "redlock show; " /* which updates the marker */
+#define NEW_MARKER "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1s; \"$CLI\" wait-ready; "
 #define THREE_NODES "REDLOCK_NODES=$A,$B,$C; "
 #define ACL(rules) "redis ACL SETUSER default " rules "; "
 #define CONFIG(setting) "redis CONFIG SET " setting "; "
@@ -55,18 +54,14 @@ static const struct remedy remedies[] = {
     {"redlock acquire libredlock:k", "use another key", LOCK},
     {"redlock release k", "ticket that acquire printed",
      "redlock release k $(redlock acquire --ttl 10m k)"},
-    {INIT "redlock acquire --fence --replicas 1 k", "remove one",
-     STRICT "redlock acquire --fence k"},
     {"redlock show --nodes-file redis://:secret@host", "with --node", "redlock show --node $A"},
     {"redlock show --node $A --nodes-file f", "not both", "redlock show --node $A"},
-    {"redlock init $A", "with --node", "redlock init --node $A --max-ttl 1m --assume-no-locks"},
-    {"redlock acquire --fence k", "set REDLOCK_MAX_TTL", INIT "redlock acquire --fence k"},
+    {"redlock doctor $A", "takes no arguments", "redlock doctor --node $A"},
     {"export REDLOCK_MAX_TTL=0; " LOCK, "or unset", LOCK},
 
     /* Node lists and credentials. */
     {"REDLOCK_NODES=$A,$A; " LOCK, "only once", LOCK},
     {"REDLOCK_NODES=$A,redis://localhost:${A##*:}; " DOCTOR, "only once", DOCTOR},
-    {THREE_NODES INIT DOCTOR " --node $A", "same node list", THREE_NODES STRICT DOCTOR},
     {DOCTOR " --node redis://127.0.0.1:1", "check the URI", DOCTOR},
     {DOCTOR, "three or five nodes", THREE_NODES DOCTOR},
     {"REDLOCK_NODES=$A,$B; " DOCTOR, "odd number", THREE_NODES DOCTOR},
@@ -89,13 +84,13 @@ static const struct remedy remedies[] = {
      ACL("allkeys") LOCK},
     {ACL("-eval") "redlock acquire --ttl 10m k >$FILE; redlock extend k $(cat $FILE)",
      "grant +eval", ACL("+eval") "redlock extend k $(cat $FILE)"},
-    {INIT ACL("-zscore") "redlock acquire --fence --ttl 10m k",
-     "grant +eval +get +set +pexpire +zadd +zscore ~libredlock:*",
-     ACL("+zscore") STRICT "redlock acquire --fence --ttl 10m k"},
+    {ACL("-time") "redlock acquire --fence --ttl 10m k",
+     "grant +eval +get +set +time ~libredlock:token:*",
+     ACL("+time") "redlock acquire --fence --ttl 10m k"},
     {ACL("-time") DOCTOR, "grant +time", ACL("+time") DOCTOR},
     {ACL("-config") DOCTOR, "grant +config|get", ACL("'+config|get'") DOCTOR},
     {ACL("-blpop") DOCTOR, "grant +blpop", ACL("+blpop") DOCTOR},
-    {INIT ACL("-info") DOCTOR " --max-ttl 10m", "+info", ACL("+info") DOCTOR " --max-ttl 10m"},
+    {STRICT ACL("-info") DOCTOR " --max-ttl 10m", "+info", ACL("+info") DOCTOR " --max-ttl 10m"},
 
     /* Server settings and state. */
     {THREE_NODES "redis SET k other EX 600; redlock show k", "exists on 1 of 3 nodes",
@@ -110,12 +105,10 @@ static const struct remedy remedies[] = {
     {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
      CONFIG("min-replicas-to-write 0") DOCTOR},
     {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
-    {CONFIG("appendfsync no") INIT DOCTOR, "one quarantine, and 'redlock init --recover-fencing'",
-     CONFIG("appendfsync always") "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1ms; "
-                                  "redlock init --recover-fencing; " DOCTOR},
-    {CONFIG("appendfsync no") INIT CONFIG("appendfsync always") DOCTOR, "but the marker is not",
-     "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1ms; redlock init "
-     "--recover-fencing; " DOCTOR},
+    {STRICT NOT_DURABLE DOCTOR, "'redlock wait-ready'; new locks stop for one quarantine",
+     CONFIG("appendfsync always") NEW_MARKER DOCTOR},
+    {STRICT NOT_DURABLE CONFIG("appendfsync always") DOCTOR, "but the marker is not",
+     NEW_MARKER DOCTOR},
     {"redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; until redis-cli -u $A INFO | grep -q "
      "connected_slaves:1; do sleep 0.01; done; REDLOCK_NODES=$A,$C; " DOCTOR,
      "remove the replicas",
@@ -128,12 +121,12 @@ static const struct remedy remedies[] = {
      "redis SCRIPT KILL; until redis-cli -u $A PING | grep -q PONG; do sleep 0.01; done; " DOCTOR},
 
     /* Strict mode. */
-    {INIT "redlock run --min-hold 1h k true", "--min-hold 1h exceeds the maximum TTL of 10m",
+    {STRICT "redlock run --min-hold 1h k true", "--min-hold 1h exceeds the maximum TTL of 10m",
      "redlock run --max-ttl 1h --min-hold 1h k true"},
-    {INIT CONFIG("appendonly no") "redlock show", "set appendonly yes",
+    {STRICT CONFIG("appendonly no") "redlock show", "set appendonly yes",
      CONFIG("appendonly yes") "until redis-cli -u $A INFO | grep -q aof_rewrite_in_progress:0; do "
                               "sleep 0.01; done; redlock show --max-ttl 10m"},
-    {INIT "redlock acquire --ttl 1h k", "shorter --ttl", LOCK},
+    {STRICT "redlock acquire --ttl 1h k", "shorter --ttl", LOCK},
 };
 
 static struct driver driver;
@@ -193,6 +186,8 @@ START_TEST(test_remedy_removes_the_error)
 
     servers_start_durable(count);
     export_uris(count);
+    if (strstr(remedy->provoke, STRICT))
+        servers_skip_quarantine(count);
     expect_advice(remedy->provoke, remedy->advice);
     expect_fixed(remedy->follow, remedy->advice);
 }
@@ -202,7 +197,8 @@ START_TEST(test_several_nodes_are_made_durable_with_wait_ready)
 {
     servers_start(3);
     export_uris(3);
-    expect_advice(THREE_NODES INIT DOCTOR, "DEL libredlock:marker' and 'redlock wait-ready'");
+    servers_skip_quarantine(3);
+    expect_advice(THREE_NODES STRICT DOCTOR, "DEL libredlock:marker' and 'redlock wait-ready'");
 }
 END_TEST
 
@@ -310,19 +306,6 @@ START_TEST(test_raising_the_node_timeout_removes_the_finding)
 }
 END_TEST
 
-START_TEST(test_waiting_on_uninitialized_nodes_suggests_init)
-{
-    servers_start(1);
-    export_uris(1);
-    START(&driver, "run", "-n", "--max-ttl", "10m", "--node-timeout", "1m", "--connect-timeout",
-          "1m", "--node", servers_uris()[0], "k", "true");
-    driver_expect(&driver, "run 'redlock init --max-ttl 10m'");
-    kill(driver.pid, SIGTERM);
-    driver_wait(&driver);
-    ck_assert_int_eq(run_script(INIT "redlock run -n --max-ttl 10m --ttl 10m k true"), 0);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("cli remedies");
@@ -338,7 +321,6 @@ int main(void)
     tcase_add_test(tcase, test_raising_maxclients_removes_the_finding);
     tcase_add_test(tcase, test_waiting_for_a_loading_node_removes_the_finding);
     tcase_add_test(tcase, test_raising_the_node_timeout_removes_the_finding);
-    tcase_add_test(tcase, test_waiting_on_uninitialized_nodes_suggests_init);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

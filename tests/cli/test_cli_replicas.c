@@ -23,12 +23,12 @@ static const char *value_at(int i, const char *key)
     return value != NULL ? value : "";
 }
 
-/* Initialize before adding the replica, to avoid a warning about durability. */
+/* Write the marker before adding the replica, to avoid a warning about durability. */
 static void set_up(void)
 {
     servers_start(2);
     driver_set_nodes(servers_uris(), 1);
-    driver_init_nodes("1m");
+    driver_use_strict_mode(1, "1m");
     servers_replicate(REPLICA, PRIMARY);
     (void)servers_command(PRIMARY, "SET", "probe", "1", NULL); /* shows when replication is live */
     WAIT_UNTIL(strcmp(value_at(REPLICA, "probe"), "1") == 0);

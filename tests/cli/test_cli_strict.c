@@ -49,18 +49,16 @@ static void advance_clocks(int count, int64_t ms)
         servers_clock_step(i, ms);
 }
 
-START_TEST(test_init_needs_a_maximum_and_prints_the_client_setting)
+START_TEST(test_the_maximum_ttl_selects_strict_mode)
 {
     expect_run(0, "standard mode, no maximum TTL\n", ARGS("show"));
-    expect_no_finding("not_initialized");
-    expect_run(NO_QUORUM, "run 'redlock init --max-ttl 90s'", ARGS("doctor", "--max-ttl", "90s"));
-    expect_run(USAGE, "--max-ttl 1m", ARGS("init", "--assume-no-locks"));
-    expect_run(0, "export REDLOCK_MAX_TTL=90s\n",
-               ARGS("init", "--assume-no-locks", "--max-ttl", "90s"));
+    expect_no_finding("cannot_vote");
+    expect_run(NO_QUORUM, "run 'redlock wait-ready'", ARGS("doctor", "--max-ttl", "90s"));
+    servers_skip_quarantine(N);
     expect_run(0, "standard mode", ARGS("show"));
     setenv("REDLOCK_MAX_TTL", "90s", 1);
     expect_run(0, "strict mode, maximum TTL 90s\n", ARGS("show"));
-    expect_no_finding("not_initialized");
+    expect_no_finding("cannot_vote");
 }
 END_TEST
 
@@ -77,7 +75,7 @@ START_TEST(test_raising_the_maximum_allows_a_longer_ttl)
 {
     const char *const *job = ARGS("run", "-n", "--ttl", "10m", "k", "--", "true");
 
-    driver_init_nodes("1m");
+    driver_use_strict_mode(N, "1m");
     expect_run(USAGE, "set --max-ttl 10m on every client", job);
     setenv("REDLOCK_MAX_TTL", "10m", 1);
     expect_run(0, "", job);
@@ -88,7 +86,7 @@ START_TEST(test_default_ttl_is_never_refused)
 {
     char ticket[REDLOCK_TICKET_LEN];
 
-    driver_init_nodes("3s");
+    driver_use_strict_mode(N, "3s");
     expect_run(0, "\"ttl_ms\":10000", ARGS("run", "--json", "--max-ttl", "1m", "k", "true"));
     expect_run(0, "\"ttl_ms\":9000", ARGS("run", "--json", "--max-ttl", "9s", "k", "true"));
     setenv("REDLOCK_MAX_TTL", "8s", 1);
@@ -101,7 +99,7 @@ END_TEST
 
 START_TEST(test_quarantine_lasts_for_the_maximum_ttl)
 {
-    driver_init_nodes("1h");
+    driver_use_strict_mode(N, "1h");
     expect_run(0, "", ARGS("acquire", "--ttl", "1h", "k"));
     servers_kill(2);
     restart_nodes(2);
@@ -118,12 +116,10 @@ START_TEST(test_eviction_is_a_warning_unless_the_mode_is_strict)
     servers_command(0, "CONFIG", "SET", "maxmemory", "100mb", NULL);
     servers_command(0, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", NULL);
     expect_run(0, "volatile-lru may evict locks", ARGS("doctor"));
-    expect_run(MISCONFIGURED, "volatile-lru", ARGS("init", "--assume-no-locks", "--max-ttl", "1m"));
-    expect_run(0, "", ARGS("init", "--assume-no-locks", "--max-ttl", "1m", "--allow-eviction"));
-    setenv("REDLOCK_MAX_TTL", "1m", 1);
+    driver_use_strict_mode(N, "1m");
     expect_run(0, "--allow-eviction", ARGS("show"));
     expect_run(0, "2 of 3 nodes can vote", ARGS("show"));
-    expect_run(MISCONFIGURED, "", ARGS("acquire", "--quorum", "3", "k"));
+    expect_run(MISCONFIGURED, "volatile-lru", ARGS("acquire", "--quorum", "3", "k"));
     expect_run(0, "", ARGS("acquire", "--quorum", "3", "--allow-eviction", "k"));
     servers_command(0, "CONFIG", "SET", "maxmemory-policy", "noeviction", NULL);
     expect_no_finding("eviction");
@@ -132,7 +128,7 @@ END_TEST
 
 START_TEST(test_only_nonblocking_run_waits_for_a_quarantine)
 {
-    driver_init_nodes("1h");
+    driver_use_strict_mode(N, "1h");
     restart_nodes(2);
     expect_run(NO_QUORUM, "", ARGS("run", "--wait", "0", "k", "--", "true"));
     expect_run(NO_QUORUM, "", ARGS("acquire", "-n", "k"));
@@ -147,7 +143,7 @@ START_TEST(test_nonblocking_run_tries_once_after_the_quarantine)
 {
     int held = _i;
 
-    driver_init_nodes("1m");
+    driver_use_strict_mode(N, "1m");
     restart_nodes(2);
     for (int i = 0; i < N && held; i++)
         servers_command(i, "SET", "k", "other", "EX", "3600", NULL);
@@ -157,30 +153,12 @@ START_TEST(test_nonblocking_run_tries_once_after_the_quarantine)
 }
 END_TEST
 
-START_TEST(test_doctor_warns_if_fencing_cannot_recover_automatically)
-{
-    servers_stop();
-    servers_start_durable(2);
-    driver_set_nodes(servers_uris(), 1);
-    driver_init_nodes("1m");
-    expect_no_finding("manual_fencing_recovery");
-    servers_replicate(1, 0);
-    expect_run(0, "run 'redlock init --recover-fencing' after each restart", ARGS("doctor"));
-
-    expect_run(0, "", ARGS("show")); /* records that the node is no longer durable */
-    restart_nodes(1);
-    expect_run(MISCONFIGURED, "--recover-fencing", ARGS("init", "--max-ttl", "1ms"));
-    expect_run(0, "", ARGS("init", "--max-ttl", "1ms", "--recover-fencing"));
-    expect_run(0, "fencing state: ready", ARGS("show", "--max-ttl", "1ms"));
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("cli strict");
     TCase *tests = test_add_case(suite, "strict", set_up, servers_stop);
 
-    tcase_add_test(tests, test_init_needs_a_maximum_and_prints_the_client_setting);
+    tcase_add_test(tests, test_the_maximum_ttl_selects_strict_mode);
     tcase_add_test(tests, test_an_invalid_environment_setting_is_refused);
     tcase_add_test(tests, test_raising_the_maximum_allows_a_longer_ttl);
     tcase_add_test(tests, test_default_ttl_is_never_refused);
@@ -188,7 +166,6 @@ int main(void)
     tcase_add_test(tests, test_eviction_is_a_warning_unless_the_mode_is_strict);
     tcase_add_test(tests, test_only_nonblocking_run_waits_for_a_quarantine);
     tcase_add_loop_test(tests, test_nonblocking_run_tries_once_after_the_quarantine, 0, 2);
-    tcase_add_test(tests, test_doctor_warns_if_fencing_cannot_recover_automatically);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

@@ -36,9 +36,7 @@ START_TEST(test_acquire_extend_release_and_run)
     const char *ca = tls_file("ca.crt");
     char ticket[REDLOCK_TICKET_LEN];
 
-    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--cacert", ca),
-                     0);
-    setenv("REDLOCK_MAX_TTL", "1m", 1);
+    driver_use_strict_mode(N, "1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--cacert", ca, "k"), 0);
     ck_assert_str_eq(driver.err.bytes, "");
     driver_copy_ticket(&driver, ticket);
@@ -77,9 +75,6 @@ START_TEST(test_certificate_and_name)
 
     for (int i = 0; i < N; i++)
         tls_servers_use(i, "other", "yes");
-    ck_assert_int_eq(RUN(&driver, "init", "--assume-no-locks", "--max-ttl", "1m", "--cacert", ca,
-                         "--cert", cert, "--key-file", key, "--sni", "other.example"),
-                     0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--cacert", ca, "--cert", cert, "--key-file", key,
                          "--sni", "other.example", "k"),
                      0);

@@ -89,19 +89,20 @@ START_TEST(test_a_restart_starts_the_wait_for_owners_again)
 }
 END_TEST
 
-START_TEST(test_quarantine_is_started_and_fencing_state_is_awaited)
+/* The last iteration is a new deployment. */
+START_TEST(test_quarantine_is_started_and_awaited)
 {
-    servers_kill(0);
-    servers_restart(0);
-    servers_command(0, "ACL", "SETUSER", "default", "-zadd", NULL);
+    for (int i = 0; i < _i; i++) {
+        servers_kill(i);
+        servers_restart(i);
+    }
     START(&driver, "wait-ready");
-    WAIT_UNTIL(servers_marker(0)[0] != '\0');
+    for (int i = 0; i < _i; i++)
+        WAIT_UNTIL(servers_marker(i)[0] != '\0');
     driver_expect(&driver, "waiting for 127.0.0.1");
-    keep_waiting_for(24);
-    driver_expect(&driver, "its fencing state is being restored");
-    ck_assert_int_eq(driver_count(driver.err.bytes, OWNERS_NOTICE), 0);
-    servers_command(0, "ACL", "SETUSER", "default", "+zadd", NULL);
     keep_waiting_for(8);
+    ck_assert_int_eq(driver_count(driver.err.bytes, OWNERS_NOTICE), 0);
+    keep_waiting_for(16);
     driver_expect(&driver, OWNERS_NOTICE);
     kill(driver.pid, SIGINT);
     ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
@@ -168,18 +169,6 @@ START_TEST(test_a_flush_during_the_owners_time_is_noticed)
     await_reads(3); /* The quarantine starts when the command has read the marker. */
     keep_waiting_for(16);
     expect_success(2);
-}
-END_TEST
-
-START_TEST(test_lost_fencing_state_of_most_or_all_nodes_has_a_remedy)
-{
-    for (int i = 0; i < _i; i++)
-        servers_command(i, "DEL", "libredlock:epoch", NULL);
-    START(&driver, "wait-ready");
-    expect_obstacle("init --recover-fencing");
-    ck_assert_int_eq(RUN(&other, "init", "--recover-fencing"), 0);
-    virtual_time_advance(MINUTE_NS);
-    expect_success(1);
 }
 END_TEST
 
@@ -365,7 +354,7 @@ START_TEST(test_durability_is_restored_after_a_backup)
     wait_ready_beside_job();
     ck_assert_ptr_nonnull(strstr(servers_marker(0), " durable=1 "));
     RUN(&driver, "doctor");
-    driver_assert_output(&driver, "3 of 3 nodes have intact fencing state");
+    ck_assert_int_eq(driver_count(driver.out.bytes, "  durable "), N);
     ck_assert_ptr_null(strstr(driver.out.bytes, "not durable"));
     expect_job_to_hold_its_lock();
 }
@@ -388,14 +377,12 @@ int main(void)
     TCase *durable = test_add_case(suite, "durable", set_up_durable, virtual_time_tear_down);
 
     tcase_add_test(tests, test_a_restart_starts_the_wait_for_owners_again);
-    tcase_add_test(tests, test_quarantine_is_started_and_fencing_state_is_awaited);
+    tcase_add_loop_test(tests, test_quarantine_is_started_and_awaited, 1, N + 1);
     tcase_add_test(tests, test_timeout_names_the_nodes_that_are_not_ready);
     tcase_add_loop_test(tests, test_a_node_that_refuses_writes_is_not_ready, 0,
                         sizeof refusals / sizeof refusals[0]);
     tcase_add_loop_test(tests, test_a_node_that_is_down_or_a_replica_is_not_ready, 0, 2);
     tcase_add_test(tests, test_a_flush_during_the_owners_time_is_noticed);
-    tcase_add_loop_test(tests, test_lost_fencing_state_of_most_or_all_nodes_has_a_remedy, N - 1,
-                        N + 1);
     tcase_add_loop_test(tests, test_a_node_that_lacks_a_held_lock_is_not_ready, 0, 2);
     tcase_add_test(tests, test_two_nodes_are_compared);
     tcase_add_test(tests, test_owners_get_time_for_the_pauses_between_rounds);

@@ -41,7 +41,7 @@ void virtual_time_start(void)
 void virtual_time_set_up(void)
 {
     driver_set_nodes(servers_uris(), (size_t)servers_total());
-    driver_init_nodes(VIRTUAL_TTL);
+    driver_use_strict_mode(servers_total(), VIRTUAL_TTL);
     virtual_time_start();
 }
 

@@ -20,7 +20,7 @@
 /* Put every process that is started later on virtual time. */
 void virtual_time_start(void);
 
-/* Make the running servers the CLI's nodes, initialize them for VIRTUAL_TTL, and call
+/* Make the running servers the CLI's nodes, use strict mode with VIRTUAL_TTL, and call
  * virtual_time_start(). */
 void virtual_time_set_up(void);
 
