@@ -283,10 +283,11 @@ END_TEST
 
 START_TEST(test_show_prints_owner_and_time)
 {
-    char ticket[REDLOCK_TICKET_LEN];
+    char ticket[REDLOCK_TICKET_LEN], line[REDLOCK_OWNER_LEN + 32];
+    const char *value = NULL;
 
     ck_assert_int_eq(RUN(&driver, "show", "k"), 1);
-    expect_out("'k': free");
+    ck_assert_str_eq(driver.out.bytes, "'k': free\n");
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
     driver_copy_ticket(&driver, ticket);
     ck_assert_int_eq(RUN(&driver, "show", "-v", "k"), 0);
@@ -294,13 +295,17 @@ START_TEST(test_show_prints_owner_and_time)
     expect_out(" s left");
     for (int i = 0; i < N; i++)
         expect_out(servers_address(i));
-    *strchr(ticket, ':') = '\0';
-    ck_assert_ptr_null(strstr(driver.out.bytes, ticket)); /* the value is abbreviated */
+    ck_assert_ptr_null(strstr(driver.out.bytes, ticket));
+    for (int i = 0; i < N && value == NULL; i++)
+        value = servers_command(i, "GET", "k", NULL);
+    snprintf(line, sizeof line, " s left\nvalue: %s\n", value);
+    expect_out(line);
     ck_assert_int_eq(RUN(&driver, "show", "-q", "k"), 0);
     ck_assert_str_eq(driver.out.bytes, "");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
     driver_expect_json(&driver, "{'command': 'show', 'key': 'k', 'state': 'held', 'status': 0}");
     expect_out("\"votes\":");
+    driver_expect_json(&driver, "{'key': 'k', 'value': '%s'}", value);
     ck_assert_ptr_null(strstr(driver.out.bytes, ticket));
 }
 END_TEST

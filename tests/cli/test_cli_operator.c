@@ -51,7 +51,7 @@ START_TEST(test_default_label_is_host_and_pid)
     snprintf(expected, sizeof expected, "held by %s:%d on ", host, (int)owner.pid);
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
     driver_assert_output(&driver, expected);
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 1);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\n"), 2);
     ck_assert_int_eq(RUN(&driver, "run", "-n", "k", "true"), 75);
     driver_assert_output(&driver, expected);
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);

@@ -224,7 +224,9 @@ START_TEST(test_clearing_a_stuck_lock_spares_the_next_owner)
 {
     servers_start(1);
     export_uris(1);
-    ck_assert_int_eq(run_script("redlock acquire --ttl 10m k; redis-cli -u $A GET k >$FILE"), 0);
+    ck_assert_int_eq(
+        run_script("redlock acquire --ttl 10m k; redlock show k | sed -n 's/^value: //p' >$FILE"),
+        0);
     if (_i == 1)
         ck_assert_int_eq(run_script("redis DEL k; redlock acquire --ttl 10m k"), 0);
     ck_assert_int_eq(run_script("redlock release --force k \"$(cat $FILE)\""), _i == 1 ? 75 : 0);

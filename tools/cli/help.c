@@ -116,11 +116,11 @@ static const char release_page[] =
     "command as REDLOCK_OWNER also works as a TICKET here.\n"
     "\n"
     "  redlock release deploy \"$ticket\"\n"
-    "  redlock release --force deploy\n"
+    "  redlock release --force deploy \"$value\"\n"
     "\n"
-    "      --force              delete the current owner's lock; the owner may keep\n"
-    "                           running until its deadline. Another library's lock\n"
-    "                           needs its stored VALUE.\n"
+    "      --force              delete the lock with the VALUE that show printed, or\n"
+    "                           without VALUE that of whoever owns it now. The owner\n"
+    "                           may keep running until its deadline.\n"
     "      --key KEY            use instead of KEY; repeat, with one TICKET per key\n";
 
 static const char list_page[] =
@@ -134,8 +134,8 @@ static const char list_page[] =
 
 static const char show_page[] =
     "Usage: redlock show [OPTION...] [KEY]\n"
-    "Show the owner and remaining time of the lock KEY. With -v or without KEY,\n"
-    "show the state of each node.\n"
+    "Show the owner, remaining time and value of the lock KEY. With -v or without\n"
+    "KEY, show the state of each node.\n"
     "Exit status with KEY: 0 held, 1 not held, 69 unknown, 78 other data or no TTL.\n"
     "Without KEY: 0 a quorum can vote, 69 no quorum, 78 misconfigured nodes.\n"
     "\n"

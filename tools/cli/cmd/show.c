@@ -54,11 +54,17 @@ static void print_key_state(const redlock_node_result *node)
         printf("%s\n", redlock_vote_name(node->vote));
 }
 
+/* Return true if a node stores a value that `redlock release --force` can take. */
+static bool has_value(const redlock_inspection *found)
+{
+    return found->votes > 0 && found->owner[0] != '\0';
+}
+
 static void print_lock(const struct client *client, const redlock_inspection *found,
                        const redlock_node_result *nodes)
 {
     struct node_status health;
-    char key[FORMAT_QUOTED_LEN], held[MESSAGE_LOCK_LEN];
+    char key[FORMAT_QUOTED_LEN], held[MESSAGE_LOCK_LEN], value[FORMAT_QUOTED_LEN];
     size_t keys = 0;
 
     for (size_t i = 0; i < client->node_count; i++)
@@ -82,6 +88,8 @@ static void print_lock(const struct client *client, const redlock_inspection *fo
         printf("%s: free\n", key);
     else
         printf("%s: %s\n", key, message_format_lock(client, found, held));
+    if (has_value(found))
+        printf("value: %s\n", format_escape(found->owner, strlen(found->owner), value));
     if (!client->args->verbose && found->state != REDLOCK_LOCK_UNKNOWN) {
         message_unsuitable_nodes(client);
         return;
@@ -112,6 +120,8 @@ static int print_lock_json(const struct client *client, const redlock_inspection
         format_set(&json, "semaphore", json_integer(1));
     if (found->state == REDLOCK_LOCK_HELD)
         message_add_owner(&json, found->owner, found->remaining_ms);
+    if (has_value(found))
+        format_set_text(&json, "value", found->owner);
     for (size_t i = 0; i < client->node_count; i++) {
         json_t *entry = json_object();
 
