@@ -3,11 +3,20 @@
  */
 #include "api/cli.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "api/client.h"
 #include "lock/validity.h"
+#include "os/system.h"
+#include "proto/fence.h"
+#include "proto/topology.h"
 #include "proto/value.h"
+
+enum {
+    MAX_COUNTER_BATCH = 512 /* hash slots whose counters are read in one round trip */
+};
 
 int64_t redlock__cli_node_timeout_ms(const redlock_client *client, int64_t ttl_ms)
 {
@@ -40,4 +49,56 @@ bool redlock__cli_find_shard(redlock_client *client, uint32_t node, const char *
     redlock__engine_find_shard(client->driver.engine, node, full.text, full.len, address);
     (void)pthread_mutex_unlock(&client->driver.mutex);
     return true;
+}
+
+/* Raise `highest` to the counter `key` in a node's result. Return false if the node did not say
+ * whether it has one. */
+static bool record_counter(const redlock_node_result *node, const char *key, int64_t max_token,
+                           struct redlock__cli_counter *highest)
+{
+    size_t digits = strspn(node->owner, "0123456789");
+    int64_t value_us = strtoll(node->owner, NULL, 10);
+
+    if (node->vote != REDLOCK_VOTE_OTHER_OWNER && node->refusal != REDLOCK_REFUSAL_WRONG_TYPE)
+        return node->vote == REDLOCK_VOTE_FREE || node->vote == REDLOCK_VOTE_INELIGIBLE;
+    if (digits == 0 || node->owner[digits] != '\0' || value_us >= max_token)
+        value_us = INT64_MAX;
+    if (value_us > highest->value_us) {
+        highest->value_us = value_us;
+        (void)snprintf(highest->key, sizeof highest->key, "%s", key);
+    }
+    return true;
+}
+
+/* Unlike a scan, this needs no further permission, and its cost does not grow with the database. */
+bool redlock__cli_read_counters(redlock_client *client, uint32_t *slot,
+                                struct redlock__cli_counter *highest)
+{
+    struct redlock__driver *driver = &client->driver;
+    struct redlock__inspection *inspections[MAX_COUNTER_BATCH];
+    char key[REDLOCK__COUNTER_KEY_LEN];
+    int64_t max_token =
+        redlock__fence_limits(redlock__wall_ns() / 1000, client->settings->max_clock_skew_ms)
+            .max_token;
+    /* The batches double from one, so that a user without access does not flood the ACL log. */
+    uint32_t wanted = (uint32_t)redlock__min(redlock__max(*slot, 1), MAX_COUNTER_BATCH), count = 0;
+    int cancel_state = redlock__enter(driver);
+    bool complete;
+
+    for (; count < wanted; count++) {
+        redlock__slot_counter_key(*slot + count, key);
+        if (redlock__engine_inspect(driver->engine, key, strlen(key), redlock__clock_ns(),
+                                    &inspections[count]) != 0)
+            break;
+    }
+    complete = count == wanted;
+    for (uint32_t k = 0; k < count; k++) {
+        redlock__wait_locked(driver, &(struct redlock__call){.inspection = inspections[k]});
+        redlock__slot_counter_key((*slot)++, key);
+        for (uint32_t i = 0; i < client->settings->node_count; i++)
+            complete &= record_counter(&inspections[k]->nodes[i], key, max_token, &highest[i]);
+        redlock__engine_free_inspection(driver->engine, inspections[k]);
+    }
+    redlock__leave(driver, cancel_state);
+    return complete && *slot < REDLOCK__HASH_SLOTS;
 }

@@ -1,6 +1,6 @@
 /*
  * Functions for the redlock command, which links the library statically. They are not exported, and
- * may change in any version. All are thread-safe and do not block.
+ * may change in any version. All are thread-safe, and do not block unless they say so.
  */
 #ifndef REDLOCK__CLI_H
 #define REDLOCK__CLI_H
@@ -25,5 +25,17 @@ bool redlock__cli_is_ticket(const char *text);
  * false if the key is invalid. */
 bool redlock__cli_find_shard(redlock_client *client, uint32_t node, const char *key,
                              char address[REDLOCK_ADDRESS_LEN]);
+
+/* The highest fencing counter that was found on a node. */
+struct redlock__cli_counter {
+    char key[32];     /* "" if there is none */
+    int64_t value_us; /* INT64_MAX if a fenced acquire would refuse it */
+};
+
+/* Read the fencing counters of some hash slots from *slot on, advance *slot, and raise `highest`,
+ * which has an entry for each node. Return false after the last slot, or if a node has failed or
+ * refused. Blocks like redlock_inspect(). */
+bool redlock__cli_read_counters(redlock_client *client, uint32_t *slot,
+                                struct redlock__cli_counter *highest);
 
 #endif

@@ -25,7 +25,10 @@ struct redlock__fence_limits {
     int64_t max_skew_us; /* by how much a node's time may differ from it, or -1 */
 };
 
-/* Write the name of the counter for a lock's full key. It is in the same hash slot as that key. */
+/* Write the name of the counter of a hash slot. The name hashes to that slot. */
+void redlock__slot_counter_key(uint32_t slot, char name[REDLOCK__COUNTER_KEY_LEN]);
+
+/* Write the name of the counter for a lock's full key. */
 void redlock__counter_key(const void *key, size_t key_len, char name[REDLOCK__COUNTER_KEY_LEN]);
 
 /* Return the limits for an attempt that begins at the Unix time wall_us. A negative max_skew_ms

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "driver.h"
 #include "proxy.h"
@@ -26,7 +27,7 @@ static void set_up(void)
 
 static void set_up_standard(void)
 {
-    servers_start(N);
+    servers_start_with_clocks(N);
     driver_set_nodes(servers_uris(), N);
 }
 
@@ -306,6 +307,80 @@ START_TEST(test_signal_interrupts_sampling)
 }
 END_TEST
 
+/* ---- fencing ------------------------------------------------------------- */
+
+static int count_counters(int i)
+{
+    return driver_count(servers_command(i, "KEYS", "libredlock:token:*", NULL), "libredlock:");
+}
+
+START_TEST(test_only_the_fence_option_tests_fencing)
+{
+    servers_clock_step(FAULTY, 600000);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
+    ck_assert_int_eq(driver_count_json(&driver, "{'id': 'command_refused'}"), 0);
+    ck_assert_int_eq(count_counters(0), 0);
+
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence"), 1);
+    expect_finding("error", "command_refused", FAULTY);
+    driver_assert_output(&driver, "CLOCKSKEW");
+    ck_assert_int_eq(count_counters(0), 1);
+
+    servers_clock_step(FAULTY, -600000);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence"), 0);
+    ck_assert_ptr_null(strstr(driver.out.bytes, "counter"));
+}
+END_TEST
+
+/* The counters of the first and the last hash slot. */
+static const char *const counters[] = {"libredlock:token:{242353}", "libredlock:token:{261460}"};
+
+START_TEST(test_counter_ahead_of_the_clock)
+{
+    char value[32];
+
+    snprintf(value, sizeof value, "%lld000000", (long long)time(NULL) + 3600);
+    servers_command(FAULTY, "SET", counters[_i], value, NULL);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    expect_finding("warning", "counter_ahead", FAULTY);
+    ck_assert_int_eq(driver_count_json(&driver, "{'id': 'counter_ahead'}"), 1);
+    driver_assert_output(&driver, counters[_i]);
+    ck_assert_str_eq(servers_command(FAULTY, "GET", counters[_i], NULL), value);
+
+    for (int i = 0; i < N; i++)
+        servers_clock_step(i, 3600000);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_ptr_null(strstr(driver.out.bytes, "counter"));
+}
+END_TEST
+
+START_TEST(test_implausible_counters)
+{
+    servers_command(0, "SET", counters[0], "4503599627370000", NULL);
+    servers_command(1, "SET", counters[0], "12x", NULL);
+    servers_command(2, "RPUSH", counters[0], "12", NULL);
+    servers_command(3, "SET", counters[0], "12", NULL);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    for (int i = 0; i < 3; i++) {
+        expect_finding("warning", "bad_counter", i);
+        servers_command(i, "DEL", counters[0], NULL);
+    }
+    ck_assert_int_eq(driver_count_json(&driver, "{'id': 'bad_counter'}"), 3);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_ptr_null(strstr(driver.out.bytes, "counter"));
+}
+END_TEST
+
+START_TEST(test_denied_counters_are_asked_for_once)
+{
+    servers_command(FAULTY, "ACL", "SETUSER", "default", "resetkeys", "~redlock-doctor*",
+                    "~libredlock:[^t]*", "~libredlock:turn:*", NULL);
+    ck_assert_int_eq(RUN(&driver, "doctor"), 0);
+    ck_assert_int_eq(
+        driver_count(servers_command(FAULTY, "ACL", "LOG", NULL), "\nlibredlock:token:"), 1);
+}
+END_TEST
+
 /* ---- Sentinel and Cluster ------------------------------------------------ */
 
 static int count_findings(const char *id)
@@ -370,7 +445,9 @@ START_TEST(test_healthy_cluster_gets_only_true_warnings)
     ck_assert_int_eq(count_findings("cluster_unchecked"), 1);
     ck_assert_int_eq(driver_count_json(&driver, "{'level': 'warning'}"), 2);
 
-    ck_assert_int_eq(RUN(&driver, "doctor", "--prefix", "{foo}:"), 0);
+    servers_command(2, "SET", counters[1], "bad", NULL);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--fence", "--prefix", "{foo}:"), 0);
+    driver_assert_output(&driver, counters[1]);
     driver_assert_output(&driver, "cluster with 3 known shards");
 
     ck_assert_int_eq(RUN(&driver, "doctor", "--max-ttl", "1m"), MISCONFIGURED);
@@ -409,6 +486,12 @@ int main(void)
     tcase_add_test(tcase, test_clock_offset);
     tcase_add_test(tcase, test_a_clock_that_runs_too_fast);
     tcase_add_test(tcase, test_signal_interrupts_sampling);
+
+    tcase = test_add_case(suite, "fencing", set_up_standard, servers_stop);
+    tcase_add_test(tcase, test_only_the_fence_option_tests_fencing);
+    tcase_add_loop_test(tcase, test_counter_ahead_of_the_clock, 0, 2);
+    tcase_add_test(tcase, test_implausible_counters);
+    tcase_add_test(tcase, test_denied_counters_are_asked_for_once);
 
     tcase = test_add_case(suite, "topologies", NULL, servers_stop);
     tcase_add_test(tcase, test_sentinel_failover_is_unsafe_unless_every_replica_is_required);

@@ -156,6 +156,7 @@ static const char doctor_page[] =
     "  redlock doctor\n"
     "  redlock doctor --sample 15s\n"
     "\n"
+    "      --fence              also test fencing, which leaves a counter behind\n"
     "      --sample DUR         measure clock rates this long (needs at least 10s)\n";
 
 static const char wait_ready_page[] =

@@ -3,7 +3,8 @@
  *
  * The handshake provides most of the information. Test locks cover acquiring, extending, releasing
  * and waking a second client. They use standard mode, and a read-only client adds the view of
- * strict mode, so doctor never starts a quarantine.
+ * strict mode, so doctor never starts a quarantine. A fenced lock leaves a counter behind, so the
+ * test locks are fenced only on request.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -210,6 +211,7 @@ static void try_waking(struct probe *probe, struct client *other, int64_t pause_
     redlock_lock_options options;
 
     client_lock_options(probe->client, &options);
+    options.fence = 0;
     for (int i = 0; i < WAKE_KEYS && probe->signal_number == 0; i++) {
         char key[PROBE_KEY_LEN];
 
@@ -272,6 +274,16 @@ static void refresh_health(const struct client *client, struct doctor_data *data
     }
 }
 
+static void read_counters(struct probe *probe, struct doctor_data *data)
+{
+    uint32_t slot = 0;
+
+    while (probe->signal_number == 0 &&
+           redlock__cli_read_counters(probe->client->handle, &slot, data->counters))
+        probe_sleep(probe, 0);
+    data->wall_us = clock_read_ns(CLOCK_REALTIME) / 1000;
+}
+
 static bool can_lock(const struct doctor_data *data)
 {
     return !node_status_misconfigured(&data->health, data->quorum) &&
@@ -292,6 +304,7 @@ static void test_nodes(struct probe *probe, struct doctor_data *data)
     try_lock(probe, data);
     try_waiting(probe, data);
     refresh_health(client, data);
+    read_counters(probe, data);
 }
 
 /* Add what a strict client sees to the health of the nodes that can vote in standard mode. Return

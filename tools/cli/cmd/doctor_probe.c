@@ -87,6 +87,7 @@ void probe_sample(struct probe *probe)
     probe_make_key(probe, key);
     client_lock_options(probe->client, &options);
     options.renew = 1;
+    options.fence = 0;
     rc = probe_acquire(probe, key, &options, results, &lock);
     if (rc == REDLOCK_OK) {
         if (isatty(STDERR_FILENO))

@@ -474,17 +474,45 @@ static void check_clock(const struct doctor_data *data, size_t i, int64_t common
                     absolute_value(node->clock_jump_us) / 1000);
 }
 
+/* Warn if a loss of data would lower the fencing tokens of node i, or if it refuses to issue some.
+ */
+static void check_counter(const struct doctor_data *data, size_t i, struct findings *findings)
+{
+    const redlock_node_health *node = &data->health.nodes[i];
+    const struct redlock__cli_counter *counter = &data->counters[i];
+    int64_t clock_us = data->wall_us + (node->offset_bound_us >= 0 ? node->offset_us : 0);
+    char text[DURATION_TEXT_LEN];
+
+    if (counter->value_us == INT64_MAX)
+        add_finding(findings, FINDING_WARNING, "bad_counter", i,
+                    "unless the local clock is wrong, delete that key with 'redis-cli DEL'",
+                    "the fencing counter %s is not a plausible token, so the node refuses the "
+                    "fenced locks of its hash slot",
+                    counter->key);
+    else if (counter->key[0] != '\0' && counter->value_us > clock_us &&
+             offset_is_large(counter->value_us - clock_us, node->offset_bound_us))
+        add_finding(findings, FINDING_WARNING, "counter_ahead", i,
+                    "correct any wrong clock, and keep the nodes and their data until the clocks "
+                    "have passed the counter; do not delete it",
+                    "the fencing counter %s is %s ahead of the clock, so a loss of data would make "
+                    "tokens fall",
+                    counter->key, duration_text((counter->value_us - clock_us) / 1000, text));
+}
+
 static void check_clocks(const struct doctor_data *data, struct findings *findings)
 {
     int64_t common_us = common_offset(data);
     char text[DURATION_TEXT_LEN];
 
-    for (size_t i = 0; i < data->health.count; i++)
-        if (is_ready(data, i))
-            check_clock(data, i, common_us, findings);
+    for (size_t i = 0; i < data->health.count; i++) {
+        if (!is_ready(data, i))
+            continue;
+        check_clock(data, i, common_us, findings);
+        check_counter(data, i, findings);
+    }
     if (offset_is_large(common_us, 0))
         add_finding(findings, FINDING_WARNING, "local_clock_offset", ALL_NODES,
-                    "synchronize the local clock; locks are not affected",
+                    "synchronize the local clock; only fenced locks depend on it",
                     "this machine's clock is %s %s the nodes",
                     duration_text(absolute_value(common_us) / 1000, text),
                     common_us < 0 ? "ahead of" : "behind");
