@@ -1,5 +1,6 @@
 /* The acquire, extend, release and show commands, and their behaviour during outages. */
 #include <check.h>
+#include <hiredis/hiredis.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -204,6 +205,41 @@ START_TEST(test_three_of_five_killed_is_69_and_lists_each)
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 69);
     expect_out("\"result\":\"no_quorum\"");
     ck_assert_str_eq(driver.err.bytes, "");
+}
+END_TEST
+
+START_TEST(test_five_different_failures_are_all_named)
+{
+    static const char *const reasons[N] = {"connection refused", "NOAUTH", "WRONGPASS",
+                                           "'select' command", "max number of clients"};
+    char uris[N][80], ticket[REDLOCK_TICKET_LEN];
+    const char *const commands[][3] = {{"acquire", "k"},        {"release", "k", ticket},
+                                       {"extend", "k", ticket}, {"release", "--force", "k"},
+                                       {"show", "k"},           {"list"}};
+    redisContext *only_client = servers_connect(4);
+
+    unsetenv("REDLOCK_MAX_TTL");
+    for (int i = 0; i < N; i++)
+        snprintf(uris[i], sizeof uris[i], "redis://%s%s/1", i == 2 ? "app:pw@" : "",
+                 servers_address(i));
+    driver_set_nodes(ARGS(uris[0], uris[1], uris[2], uris[3], uris[4]), N);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
+    driver_copy_ticket(&driver, ticket);
+    servers_kill(0);
+    servers_command(1, "CONFIG", "SET", "requirepass", "pw", NULL);
+    servers_command(3, "ACL", "SETUSER", "default", "-select", NULL);
+    servers_command(4, "CONFIG", "SET", "maxclients", "1", NULL);
+    for (size_t c = 0; c < 2 * (sizeof commands / sizeof commands[0]); c++) {
+        const char *const *command = commands[c / 2];
+        const char *format = c % 2 == 0 ? "--prefix=" : "--json";
+
+        ck_assert_int_eq(RUN(&driver, format, command[0], command[1], command[2]), NO_QUORUM);
+        for (int i = 0; i < N; i++) {
+            driver_assert_output(&driver, servers_address(i));
+            driver_assert_output(&driver, reasons[i]);
+        }
+    }
+    redisFree(only_client);
 }
 END_TEST
 
@@ -448,6 +484,7 @@ int main(void)
     tcase_add_test(five, test_prefix_is_part_of_the_key);
     tcase_add_test(five, test_two_of_five_killed_works);
     tcase_add_test(five, test_three_of_five_killed_is_69_and_lists_each);
+    tcase_add_test(five, test_five_different_failures_are_all_named);
     tcase_add_test(five, test_waiting_run_reports_an_outage);
     tcase_add_test(five, test_denied_command_ends_the_wait);
     tcase_add_loop_test(five, test_waiting_run_reports_node_errors, 0, 2);

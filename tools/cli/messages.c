@@ -475,6 +475,24 @@ void message_failure(const struct client *client, int rc)
     }
 }
 
+void message_list_failure(const struct client *client, int rc)
+{
+    static const char summary[] = "cannot list locks, so it is unknown which are held";
+    char failures[FAILURES_LEN];
+
+    if (client->node_count == 1 || !client_lacks_quorum(rc)) {
+        message_print_always("%s: %s", summary, client->error.message);
+        return;
+    }
+    /* The library's message would shorten the reasons of many nodes. */
+    if (rc == REDLOCK_ERR_AUTH)
+        message_print_always("%s: %s", summary, message_auth_failed(client));
+    else
+        message_print_always("%s: it needs %zu of %zu nodes%s", summary, client->quorum,
+                             client->node_count, count_failures(client, failures));
+    print_nodes(client);
+}
+
 /* ---- JSON ---------------------------------------------------------------- */
 
 void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)

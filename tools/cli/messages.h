@@ -37,6 +37,9 @@ int message_print_json(const struct cli_args *args, json_t *json, int status);
 /* Explain why a lock operation failed with `rc`. An outage is printed even with --quiet. */
 void message_failure(const struct client *client, int rc);
 
+/* Explain why redlock_list() failed with `rc`, even with --quiet. */
+void message_list_failure(const struct client *client, int rc);
+
 /* Warn about each node that cannot vote until the operator corrects it, such as a replica. */
 void message_unsuitable_nodes(const struct client *client);
 

@@ -8,6 +8,7 @@
 #include "redlock_admin.h"
 
 #define ROW_FORMAT "%-30s  %-24s  %-5s  %s%s\n"
+#define FAILURES_LEN 4096
 
 struct listing {
     const struct client *client;
@@ -74,12 +75,11 @@ static int list_as_table(struct client *client)
     struct listing listing = {.client = client};
     int rc = redlock_list(client->handle, client->args->pattern, print_row, &listing,
                           client->results, client->node_count, &client->error);
-    char failures[REDLOCK_MESSAGE_LEN];
+    char failures[FAILURES_LEN];
 
     message_summarize_nodes(client->results, client->node_count, failures, sizeof failures);
     if (rc != REDLOCK_OK)
-        message_print_always("cannot list locks, so it is unknown which are held: %s",
-                             client->error.message);
+        message_list_failure(client, rc);
     else if (failures[0])
         message_print(client->args, "warning: some nodes were not scanned or cannot vote: %s",
                       failures);
