@@ -196,6 +196,85 @@ START_TEST(test_documented_permissions_are_sufficient)
 }
 END_TEST
 
+/* ---- clocks and counters ------------------------------------------------- */
+
+START_TEST(test_clock_skew_is_refused_with_both_times)
+{
+    const char *times;
+    double node, client;
+
+    for (int i = 0; i < 2; i++)
+        servers_clock_step(i, -600000);
+    take_higher_fence(YEAR_2020_US, NULL);
+    expire_lock();
+    servers_clock_step(2, -600000);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
+    times = strstr(driver.err.bytes, "CLOCKSKEW the Unix time is ");
+    ck_assert_ptr_nonnull(times);
+    node = strtod(strstr(times, " is ") + strlen(" is "), NULL);
+    client = strtod(strstr(times, " and ") + strlen(" and "), NULL);
+    ck_assert(node > YEAR_2020_US / 1e6 && client - node > 300 && client - node < 601);
+    driver_assert_output(&driver, "on the client; correct the clock that is wrong");
+    ck_assert_int_eq(RUN(&driver, "run", "-w0", "--fence", "--json", "k", "true"), NO_QUORUM);
+    driver_assert_output(&driver, "CLOCKSKEW the Unix time is ");
+    ck_assert_int_eq(RUN(&driver, "acquire", "plain"), 0);
+}
+END_TEST
+
+START_TEST(test_max_clock_skew_changes_the_limit)
+{
+    for (int i = 0; i < N; i++)
+        servers_clock_step(i, 240000);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "a"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "--max-clock-skew", "1m", "b"), NO_QUORUM);
+    for (int i = 0; i < N; i++)
+        servers_clock_step(i, 3600000);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "b"), NO_QUORUM);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "--max-clock-skew", "2h", "b"), 0);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "--max-clock-skew", "off", "c"), 0);
+}
+END_TEST
+
+START_TEST(test_deleting_a_bad_counter_restores_fencing)
+{
+    long long before;
+
+    driver_set_nodes(servers_uris(), 1);
+    before = take_higher_fence(YEAR_2020_US, NULL);
+    expire_lock();
+    servers_command(0, "SET", COUNTER, "4503599627370000", NULL);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
+    driver_assert_output(&driver, "BADCOUNTER " COUNTER " is 4503599627370000");
+    driver_assert_output(&driver, "delete the key on this node");
+    servers_command(0, "DEL", COUNTER, NULL);
+    take_higher_fence(before, NULL);
+}
+END_TEST
+
+/* ---- deployments --------------------------------------------------------- */
+
+/* The iterations use one server, five, Sentinel and a cluster. */
+START_TEST(test_new_deployment_issues_tokens_without_setup)
+{
+    long long fence = YEAR_2020_US;
+
+    if (_i < 2)
+        servers_start(_i == 0 ? 1 : N);
+    else if (_i == 2)
+        servers_start_sentinel(1, 1);
+    else
+        servers_start_cluster(3, 0);
+    driver_set_nodes(_i == 2 ? ARGS(servers_sentinel_uri()) : servers_uris(), _i == 1 ? N : 1);
+    for (int k = 0; k < 2; k++) {
+        ck_assert_int_eq(RUN(&driver, "run", "--fence", "job", "--", "printenv", "REDLOCK_FENCE"),
+                         0);
+        ck_assert_str_eq(driver.err.bytes, "");
+        ck_assert_int_gt(number_after(driver.out.bytes, ""), fence);
+        fence = number_after(driver.out.bytes, "");
+    }
+}
+END_TEST
+
 /* ---- data loss ----------------------------------------------------------- */
 
 START_TEST(test_tokens_increase_after_empty_restarts)
@@ -289,6 +368,12 @@ int main(void)
     tcase_add_test(tests, test_replacing_the_only_node);
     tcase_add_test(tests, test_tokens_increase_after_a_replacement);
     tcase_add_test(tests, test_tokens_increase_after_the_node_count_changes);
+    tcase_add_test(tests, test_clock_skew_is_refused_with_both_times);
+    tcase_add_test(tests, test_max_clock_skew_changes_the_limit);
+    tcase_add_test(tests, test_deleting_a_bad_counter_restores_fencing);
+
+    tests = test_add_case(suite, "deployments", NULL, servers_stop);
+    tcase_add_loop_test(tests, test_new_deployment_issues_tokens_without_setup, 0, 4);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }
