@@ -571,10 +571,10 @@ int command_doctor(const struct cli_args *args)
     standard.max_ttl_ms = 0;
     status = client_open(&client, &standard);
     data.quorum = client.quorum;
-    data.node_timeout_ms = redlock__cli_node_timeout_ms(client.handle, PROBE_TTL_MS);
     if (status == CLI_CONTINUE)
         status = probe_begin(&probe, &client);
     if (status == CLI_CONTINUE) {
+        data.node_timeout_ms = redlock__cli_node_timeout_ms(client.handle, PROBE_TTL_MS);
         node_status_wait(&client, &data.health);
         await_sentinels(&probe, &data.health);
         for (size_t i = 0; i < data.health.count && can_lock(&data); i++)
