@@ -91,8 +91,9 @@ static int run_worker(struct worker_board *board, char **flags)
     self->beat = clock_now_ns();
     self->pid = getpid();
     if (strchr(own_flags, 'o')) {
-        while (self[1].pid == 0)
-            clock_sleep_ns(CLOCK_NS_PER_MS);
+        for (int later = 1; flags[self - board->workers + later] != NULL; later++)
+            while (self[later].pid == 0)
+                clock_sleep_ns(CLOCK_NS_PER_MS);
         return 0;
     }
     if (strchr(own_flags, 't')) {
