@@ -967,8 +967,9 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
  * @retval REDLOCK_LOST         Too few nodes store it. This ends the lock, as a failed renewal
  *                              would: it reads as not held, and REDLOCK_EVENT_LOST is raised.
  * @retval REDLOCK_EXPIRED      The lock has reached its deadline.
- * @retval REDLOCK_NO_QUORUM    Too few nodes replied to decide, or a failover is in progress. The
- *                              lock keeps its deadline, so you can try again.
+ * @retval REDLOCK_NO_QUORUM    Too few nodes replied to decide, or a failover or a renewal has made
+ *                              their replies outdated. The lock keeps its deadline, so you can try
+ *                              again.
  * @retval REDLOCK_QUARANTINED  The same, because nodes may have lost data.
  * @retval REDLOCK_ERR_AUTH     The same, because nodes rejected the credentials.
  * @retval REDLOCK_ERR_STATE    The lock has not been acquired or is being released, or the client

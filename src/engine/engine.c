@@ -779,6 +779,8 @@ int redlock__engine_verify(struct redlock__engine *engine, struct redlock__lease
 
     if (rc != REDLOCK_LOST)
         return rc;
+    if (lease->round.start_ns > inspection->start_ns) /* A renewal may have restored keys since. */
+        return REDLOCK_NO_QUORUM;
     for (uint32_t i = 0; i < inspection->node_count; i++)
         other_owner |= inspection->nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     redlock__lease_handle_missing_keys(lease, other_owner);

@@ -231,8 +231,8 @@ START_TEST(test_late_release_and_failed_attempt_ignore_the_min_hold)
 }
 END_TEST
 
-/* Verify a lock as redlock_verify() does. */
-static int verify_lock(struct sim *sim, struct sim_lock *lock)
+/* Read a lock's key on every node, as redlock_verify() does first. */
+static struct redlock__inspection *inspect_lock(struct sim *sim, struct sim_lock *lock)
 {
     struct sim_client *client = &sim->clients[lock->client];
     struct redlock__inspection *inspection;
@@ -243,11 +243,25 @@ static int verify_lock(struct sim *sim, struct sim_lock *lock)
     sim_drive(sim, lock->client);
     sim_run(sim, 600 * SIM_MS);
     ck_assert(inspection->started && inspection->pending == 0);
-    rc = redlock__engine_verify(client->engine, lock->lease, inspection,
-                                sim_clock(client, sim->now_ns));
+    return inspection;
+}
+
+/* Return the result of redlock_verify() for the replies in `inspection`, and free that. */
+static int judge_lock(struct sim *sim, struct sim_lock *lock,
+                      struct redlock__inspection *inspection)
+{
+    struct sim_client *client = &sim->clients[lock->client];
+    int rc = redlock__engine_verify(client->engine, lock->lease, inspection,
+                                    sim_clock(client, sim->now_ns));
+
     redlock__engine_free_inspection(client->engine, inspection);
     sim_drive(sim, lock->client);
     return rc;
+}
+
+static int verify_lock(struct sim *sim, struct sim_lock *lock)
+{
+    return judge_lock(sim, lock, inspect_lock(sim, lock));
 }
 
 START_TEST(test_verify_ends_the_lock_only_if_its_keys_are_gone)
@@ -276,6 +290,27 @@ START_TEST(test_verify_ends_the_lock_only_if_its_keys_are_gone)
 }
 END_TEST
 
+/* Two nodes have the key at every moment, but the replies show it on only one that still counts. */
+START_TEST(test_verify_keeps_a_lock_that_was_renewed_after_the_replies)
+{
+    struct sim *sim = scenario_new(3, 1, 1);
+    struct sim_lock *lock = scenario_hold_renewed(sim, 0, 10000);
+    struct redlock__inspection *inspection;
+
+    sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the test deletes keys */
+    sim_run(sim, 10 * SIM_MS);
+    sim_delete_key(sim, 0, "k");
+    inspection = inspect_lock(sim, lock);
+    sim_run(sim, 10000 * SIM_MS);
+    sim_delete_key(sim, 1, "k");
+    sim_set_other_owner(sim, 1, "k", 0);
+    sim_run(sim, 5000 * SIM_MS);
+    ck_assert_int_eq(judge_lock(sim, lock, inspection), REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(verify_lock(sim, lock), REDLOCK_OK);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease end");
@@ -292,5 +327,6 @@ int main(void)
     tcase_add_loop_test(tcase, test_waiter_acquires_when_the_min_hold_ends, 0, 2);
     tcase_add_test(tcase, test_late_release_and_failed_attempt_ignore_the_min_hold);
     tcase_add_loop_test(tcase, test_verify_ends_the_lock_only_if_its_keys_are_gone, 0, 2);
+    tcase_add_test(tcase, test_verify_keeps_a_lock_that_was_renewed_after_the_replies);
     return test_run_suite(suite);
 }
