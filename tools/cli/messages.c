@@ -480,7 +480,8 @@ void message_list_failure(const struct client *client, int rc)
     static const char summary[] = "cannot list locks, so it is unknown which are held";
     char failures[FAILURES_LEN];
 
-    if (client->node_count == 1 || !client_lacks_quorum(rc)) {
+    if (client->node_count == 1 ||
+        (rc != REDLOCK_NO_QUORUM && rc != REDLOCK_QUARANTINED && rc != REDLOCK_ERR_AUTH)) {
         message_print_always("%s: %s", summary, client->error.message);
         return;
     }
