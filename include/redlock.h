@@ -545,7 +545,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
  * Replace the `password` option, for example when an access token is rotated.
  *
  * Established connections and held locks are not affected. The client uses the new password when
- * it next connects, and only then finds out whether it is valid.
+ * it next connects, and only then finds out whether it is valid. A node that has refused the old
+ * one is retried within 100 ms, and an acquire without a wait can fail until then.
  *
  * Thread-safe. Does not block.
  *
@@ -781,8 +782,9 @@ struct redlock_lock_options {
 
     /**
      * Array that receives each node's result of a blocking acquire, in the order of the node list,
-     * even if the acquire fails. It is also filled before each call of `on_wait`, and is not used
-     * after the acquire returns. For other operations, call redlock_node_results().
+     * even if the acquire fails, unless its arguments are refused. It is also filled before each
+     * call of `on_wait`, and is not used after the acquire returns. For other operations, call
+     * redlock_node_results().
      */
     redlock_node_result *node_results;
 
