@@ -305,7 +305,7 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
     if (redlock__member_lost_durability(member))
         return make_eligibility(REDLOCK_ELIGIBILITY_QUARANTINED, false, REDLOCK__NEVER,
                                 "its marker says durable, but appendonly is off, so a restart "
-                                "would lose locks; set appendonly yes");
+                                "would lose locks; run CONFIG SET appendonly yes");
     if (now_ns >= end_ns)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "it has lost no lock that could still be held");

@@ -123,7 +123,7 @@ static const struct remedy remedies[] = {
     /* Strict mode. */
     {STRICT "redlock run --min-hold 1h k true", "--min-hold 1h exceeds the maximum TTL of 10m",
      "redlock run --max-ttl 1h --min-hold 1h k true"},
-    {STRICT CONFIG("appendonly no") "redlock show", "set appendonly yes",
+    {STRICT CONFIG("appendonly no") "redlock show", "SET appendonly yes",
      CONFIG("appendonly yes") "until redis-cli -u $A INFO | grep -q aof_rewrite_in_progress:0; do "
                               "sleep 0.01; done; redlock show --max-ttl 10m"},
     {STRICT "redlock acquire --ttl 1h k", "shorter --ttl", LOCK},

@@ -280,7 +280,7 @@ static const struct {
      REDLOCK_ELIGIBILITY_UNREADABLE,
      "cannot write the marker: NOPERM no; grant"},
     {{"a", MARKER(a, none, 1, 0, NEW), REFUSES_WRITE}, REDLOCK_ELIGIBILITY_QUARANTINED, "in 52 s"},
-    {{"a", DURABLE_MARKER, 0}, REDLOCK_ELIGIBILITY_QUARANTINED, "set appendonly yes"},
+    {{"a", DURABLE_MARKER, 0}, REDLOCK_ELIGIBILITY_QUARANTINED, "SET appendonly yes"},
     {{"b", DURABLE_MARKER, NO_CONFIG}, REDLOCK_ELIGIBILITY_QUARANTINED, "+config|get"},
 };
 
