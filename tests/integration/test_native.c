@@ -353,7 +353,7 @@ START_TEST(test_native_extend_pins_the_ttl)
     assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), REDLOCK_OK);
     assert_rc(redlock_import(client, "job", ticket, NULL, &lock, test_error()), REDLOCK_OK);
     servers_reset_counts();
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_NO_QUORUM);
+    assert_rc(extend_with_results(lock, 0), REDLOCK_NO_QUORUM);
     assert_errors_name_eval();
     assert_counts("set", 0);
     assert_rc(redlock_release(lock, test_error()),
