@@ -17,6 +17,7 @@ enum {
     ASK_AGAIN_MS_PER_MEMBER = 100, /* if that is longer, because each member adds to the reply */
     MAX_ASK_AGAIN_MS = 5000,
     ASK_AGAIN_SOON_MS = 100, /* after a failure or a redirection; doubles up to ASK_AGAIN_MS */
+    LOOP_REDIRECTIONS = 2,   /* a request that is redirected again after this many is in a loop */
     MAX_MEMBER_CONNS = 128,  /* per client; beyond this, an idle one is closed for each new one */
     MAX_WAITING = REDLOCK__CONN_MAX_PENDING /* pending requests at which no more may wait */
 };
@@ -49,7 +50,7 @@ struct redlock__cluster {
     bool in_trouble;                      /* something has failed or moved since the query */
     bool changed;                         /* see redlock__router_advance() */
     bool trusts_seed; /* the main connection has come back to a seed, as no member would do */
-    bool is_balanced; /* the main connection's address has also led to another member */
+    bool is_balanced; /* the main connection's address may also lead to another member */
     uint32_t
         last_source; /* the member that the main connection has left; skipped in the first pass */
     uint32_t next_member; /* the member that the main connection tries next */
@@ -79,6 +80,15 @@ static bool announces(const struct redlock__cluster_member *member,
     return redlock__host_equals(host, &member->name) || redlock__host_equals(host, &member->ip);
 }
 
+/* Return true if both the main connection and its address lead to member i. */
+static bool is_at_main_address(const struct redlock__cluster *cluster, uint32_t i)
+{
+    return i == REDLOCK__ANY_MEMBER ||
+           (i == cluster->map.source &&
+            (!cluster->is_balanced ||
+             announces(&cluster->map.members[i], get_main_address(cluster))));
+}
+
 /* Return the address for a new connection to member i. The one that reached it is the best, because
  * NAT may hide the announced ones. Of those the name comes first, because certificates contain it.
  */
@@ -87,9 +97,7 @@ static const struct redlock__host *choose_address(const struct redlock__cluster 
 {
     const struct redlock__cluster_member *member = &cluster->map.members[i];
 
-    if (i == REDLOCK__ANY_MEMBER ||
-        (i == cluster->map.source && member->aux == NULL &&
-         (!cluster->is_balanced || announces(member, get_main_address(cluster)))))
+    if (member->aux == NULL && is_at_main_address(cluster, i))
         return get_main_address(cluster);
     if (member->aux != NULL && redlock__conn_phase(member->aux->conn) == REDLOCK__CONN_READY)
         return redlock__conn_host(member->aux->conn);
@@ -123,7 +131,7 @@ static uint32_t connect_member(struct redlock__router *router, struct redlock__c
 
     if (member->aux != NULL)
         return redlock__pool_aux_index(router->pool, member->aux);
-    if (i == REDLOCK__ANY_MEMBER || i == cluster->map.source)
+    if (is_at_main_address(cluster, i))
         return cluster->node;
     for (uint32_t k = 1; k < cluster->map.count && router->member_conns >= MAX_MEMBER_CONNS; k++)
         if (is_idle(cluster, (i + k) % cluster->map.count))
@@ -394,6 +402,18 @@ static void close_if_misdirected(struct redlock__router *router, struct redlock_
     redlock__pool_mark_dirty(router->pool);
 }
 
+/* Replace an auxiliary connection that may have reached the wrong server. Usually the cluster is at
+ * fault, so this must be rare and must not drop other requests. */
+static void replace_doubtful_connection(struct redlock__router *router, struct redlock__conn *conn,
+                                        int64_t now_ns)
+{
+    if (redlock__conn_phase(conn) != REDLOCK__CONN_READY || redlock__conn_awaits_reply(conn) ||
+        now_ns < redlock__after_ms(redlock__conn_handshake_start_ns(conn), REDLOCK__BACKOFF_CAP_MS))
+        return;
+    redlock__conn_redirect(conn, redlock__conn_host(conn), now_ns);
+    redlock__pool_mark_dirty(router->pool);
+}
+
 /* Learn from the outcome of a request on `conn`. If it is a redirection, return the member that it
  * names, and otherwise REDLOCK__ANY_MEMBER. */
 static uint32_t learn_from_reply(struct redlock__router *router, struct redlock__cluster *cluster,
@@ -406,6 +426,9 @@ static uint32_t learn_from_reply(struct redlock__router *router, struct redlock_
 
     if (reply->vote == REDLOCK_VOTE_TIMEOUT || reply->vote == REDLOCK_VOTE_ERROR)
         cluster->in_trouble |= !redlock__refusal_is_permanent(reply->refusal);
+    /* A server that has been removed from the cluster redirects nothing. */
+    if (reply->refusal == REDLOCK_REFUSAL_CLUSTER_DOWN && conn != cluster->conn && from != NULL)
+        replace_doubtful_connection(router, conn, now_ns);
     if ((reply->refusal != REDLOCK_REFUSAL_MOVED && reply->refusal != REDLOCK_REFUSAL_ASK) ||
         !redlock__parse_redirect(reply->text, &slot, &host))
         return REDLOCK__ANY_MEMBER;
@@ -422,15 +445,10 @@ static uint32_t learn_from_reply(struct redlock__router *router, struct redlock_
 void redlock__router_break_loop(struct redlock__router *router, struct redlock__conn *conn,
                                 const struct redlock__conn_event *event, int64_t now_ns)
 {
-    /* The last two redirections of a request come from both ends of the loop. Usually the members
-     * are at fault, so reconnecting must be rare and must not drop other requests. */
-    if (event->tag.redirections + 1 < REDLOCK__MAX_REDIRECTIONS ||
-        event->reply.refusal != REDLOCK_REFUSAL_MOVED ||
-        redlock__conn_phase(conn) != REDLOCK__CONN_READY || redlock__conn_awaits_reply(conn) ||
-        now_ns < redlock__after_ms(redlock__conn_handshake_start_ns(conn), REDLOCK__BACKOFF_CAP_MS))
-        return;
-    redlock__conn_redirect(conn, redlock__conn_host(conn), now_ns);
-    redlock__pool_mark_dirty(router->pool);
+    /* The request may time out long before its last redirection. */
+    if (event->tag.redirections >= LOOP_REDIRECTIONS &&
+        event->reply.refusal == REDLOCK_REFUSAL_MOVED)
+        replace_doubtful_connection(router, conn, now_ns);
 }
 
 /* Handle the outcome of a request on `conn`. Return true if the request needs no further
@@ -598,6 +616,9 @@ static void handle_map(struct redlock__router *router, struct redlock__cluster *
     if (quality == REDLOCK__MAP_CREDIBLE ||
         (quality == REDLOCK__MAP_ISOLATED && map->id[0] == '\0'))
         redlock__slot_map_apply(map, reply->page);
+    for (uint32_t i = 1; i < map->count && quality == REDLOCK__MAP_CREDIBLE; i++)
+        cluster->is_balanced |= i != map->source && map->members[i].listed &&
+                                announces(&map->members[i], get_main_address(cluster));
     if (map->members[map->source].aux == NULL)
         handle_reconnect(cluster, map->source);
     if (quality == REDLOCK__MAP_CREDIBLE) {
@@ -830,7 +851,7 @@ static bool has_useless_connection(const struct redlock__cluster *cluster, uint3
     if (member->aux == NULL || redlock__is_linked(&member->aux->readable_link))
         return false;
     phase = redlock__conn_phase(member->aux->conn);
-    if (i == cluster->map.source && phase != REDLOCK__CONN_READY)
+    if (is_at_main_address(cluster, i) && phase != REDLOCK__CONN_READY)
         return true; /* The main connection has reached it first. */
     /* A member without slots is needed only during a migration, so the client does not reconnect.
      */

@@ -99,8 +99,8 @@ const struct redlock__host *redlock__router_learn(struct redlock__router *router
                                                   const struct redlock__reply *reply,
                                                   int64_t now_ns);
 
-/* Reconnect the auxiliary connection `conn` if `event` ends a loop of redirections. If it was meant
- * for the target of a migration, that is the only sign that it has reached another member. */
+/* Reconnect the auxiliary connection `conn` if `event` shows a loop of redirections. If it was
+ * meant for the target of a migration, that is the only sign that it has reached another member. */
 void redlock__router_break_loop(struct redlock__router *router, struct redlock__conn *conn,
                                 const struct redlock__conn_event *event, int64_t now_ns);
 

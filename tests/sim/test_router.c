@@ -802,7 +802,11 @@ START_TEST(test_connection_that_misses_the_target_of_a_migration_is_replaced)
     struct sim_config config = cluster_config(1);
     struct sim *sim;
 
-    config.replicas = (uint32_t)_i;
+    config.replicas = (uint32_t)_i % 2;
+    if (_i >= 2) { /* A request times out long before its last redirection. */
+        config.latency_min_ns = config.latency_max_ns = SIM_MS;
+        config.node_timeout_ms = 20;
+    }
     sim = scenario_with(&config);
     sim_begin_migration(sim, range_of("a"), SPARE);
     for (int i = 0; i < 2; i++) /* This leaves a WAIT connection to each side. */
@@ -814,6 +818,56 @@ START_TEST(test_connection_that_misses_the_target_of_a_migration_is_replaced)
     sim->topology.hosts[sim_primary(sim, SPARE)].leads_to = SIM_NO_HOST;
     scenario_await_within(sim, join_queue(sim, 0, "a"), 3 * SIM_S);
     ck_assert_pstr_eq(sim_violation(sim), NULL);
+    sim_free(sim);
+}
+END_TEST
+
+/* Such a server redirects nothing. */
+START_TEST(test_connection_to_a_removed_member_is_replaced)
+{
+    struct sim_config config = cluster_config(1);
+    uint32_t removed = SEED + 3, host;
+    struct sim *sim;
+
+    config.replicas = (uint32_t)_i;
+    sim = scenario_with(&config);
+    host = sim_primary(sim, 2);
+    assert_prompt(sim, "a");
+    sim_set_reset(sim, removed, true, 0);
+    sim->topology.hosts[host].leads_to = removed;
+    sim_cut(sim, 0, (int)host, false);
+    sim_run(sim, 100 * SIM_MS);
+    ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_NO_QUORUM);
+    sim->topology.hosts[host].leads_to = SIM_NO_HOST;
+    scenario_await_within(sim, join_queue(sim, 0, "a"), 3 * SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
+/* Client 1 has reached the primary of "a" through the address of another member. */
+START_TEST(test_waiter_queues_although_the_main_connection_is_misdirected)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim_lock *owner, *waiter;
+    struct sim *sim;
+
+    config.topology.names = (enum sim_names)_i;
+    sim = scenario_with(&config);
+    ck_assert_int_eq(sim_try(sim, 1, keys[1], TTL_MS), REDLOCK_OK);
+    sim->topology.hosts[sim_primary(sim, 1)].leads_to = sim_primary(sim, 2);
+    sim_refuse(sim, 1, SEED, true);
+    sim_refuse(sim, 1, SEED + 1, true);
+    sim_cut(sim, 1, SEED, false);
+    sim_run(sim, SIM_S);
+    ck_assert_uint_eq(sim_conn_of(sim, 1, 0)->node, sim_primary(sim, 2));
+    sim->topology.hosts[sim_primary(sim, 1)].leads_to = SIM_NO_HOST;
+    sim_heal(sim);
+    owner = sim_lock_now(sim, 0, "a", LONG_TTL_MS);
+    waiter = join_queue(sim, 1, "a");
+    sim_run(sim, 100 * SIM_MS);
+    ck_assert_uint_eq(scenario_count_blocked(sim), 1);
+    ck_assert_int_eq(sim_release_now(sim, owner), REDLOCK_OK);
+    scenario_await_within(sim, waiter, PROMPT_MS * SIM_MS);
     sim_free(sim);
 }
 END_TEST
@@ -1084,7 +1138,9 @@ int main(void)
     tcase_add_loop_test(t, test_first_attempt_succeeds_after_sleeping_through_a_crash, 0,
                         2 * SHARDS);
     tcase_add_test(t, test_scan_waits_for_a_new_map_after_an_idle_period);
-    tcase_add_loop_test(t, test_connection_that_misses_the_target_of_a_migration_is_replaced, 0, 2);
+    tcase_add_loop_test(t, test_connection_that_misses_the_target_of_a_migration_is_replaced, 0, 4);
+    tcase_add_loop_test(t, test_connection_to_a_removed_member_is_replaced, 0, 2);
+    tcase_add_loop_test(t, test_waiter_queues_although_the_main_connection_is_misdirected, 0, 3);
     tcase_add_test(t, test_waiter_backs_off_from_a_dead_member);
     tcase_add_test(t, test_client_searches_quickly_again_once_an_outage_is_over);
     tcase_add_test(t, test_checker_finds_a_loop_of_redirections);
