@@ -102,6 +102,7 @@ static void handle_phase_change(struct redlock__engine *engine, uint32_t i, int6
         redlock__monitor_update(&engine->monitor, now_ns);
     if (new_phase == REDLOCK__CONN_READY) {
         redlock__listener_handle_handshake(&engine->listeners, i);
+        redlock__listener_close_idle(&engine->listeners, i, now_ns);
         if (redlock__has_node(engine->locator.nodes, i)) /* BLPOP and WAIT follow the primary. */
             redlock__pool_reconnect_aux(&engine->pool, i, now_ns);
         if (redlock__has_node(engine->pool.clusters, i))

@@ -222,6 +222,18 @@ static void disconnect(struct redlock__listener_table *table, struct redlock__li
     listener->pops = 0;
 }
 
+void redlock__listener_close_idle(struct redlock__listener_table *table, uint32_t node,
+                                  int64_t now_ns)
+{
+    for (uint32_t i = 0; i < REDLOCK__MAX_LISTENERS; i++) {
+        struct redlock__listener *listener = &table->entries[i];
+
+        if (listener->state == REDLOCK__LISTENER_IDLE && listener->aux != NULL &&
+            listener->aux->node == node)
+            disconnect(table, listener, now_ns);
+    }
+}
+
 static void make_idle(struct redlock__listener_table *table, struct redlock__listener *listener,
                       int64_t now_ns)
 {

@@ -67,6 +67,11 @@ struct redlock__listener_table {
  * on the node if it is unsupported. */
 void redlock__listener_handle_handshake(struct redlock__listener_table *table, uint32_t node);
 
+/* Close the idle connections to a node whose main connection has had to be replaced. They may have
+ * failed silently too, which a BLPOP would not reveal. */
+void redlock__listener_close_idle(struct redlock__listener_table *table, uint32_t node,
+                                  int64_t now_ns);
+
 /* Return the key's wake-up node, or the node count if the key is reachable on none. */
 uint32_t redlock__wakeup_node(const struct redlock__listener_table *table,
                               const struct redlock__key *key);

@@ -147,6 +147,33 @@ START_TEST(test_timeout_keeps_a_connection_that_is_in_use)
 }
 END_TEST
 
+/* BLPOP has no timeout, so the waiter would not notice that the idle connection is dead too. */
+START_TEST(test_waiter_does_not_reuse_a_connection_from_before_a_reconnect)
+{
+    struct sim_config setup = sim_defaults(1, 2, scenario_seed(1));
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    struct sim *sim;
+
+    setup.response_timeout_ms = 600;
+    sim = scenario_with(&setup);
+    config.wait_ms = REDLOCK_WAIT_FOREVER;
+    for (int round = 0; round < 2; round++) {
+        struct sim_lock *owner = sim_lock_now(sim, 0, "k", TTL_MS);
+        struct sim_lock *waiter = sim_acquire(sim, 1, "k", &config, NULL);
+
+        sim_run(sim, SIM_S);
+        ck_assert_uint_eq(scenario_count_blocked(sim), 1);
+        ck_assert_int_eq(sim_release_now(sim, owner), REDLOCK_OK);
+        scenario_await_within(sim, waiter, 5 * SIM_MS);
+        ck_assert_int_eq(sim_release_now(sim, waiter), REDLOCK_OK);
+        sim_run(sim, 1100 * SIM_MS); /* The unused wake-up expires. */
+        sim_black_hole(sim, 1, 0, true);
+        sim_black_hole(sim, 1, 0, false);
+    }
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stale_connections");
@@ -159,5 +186,6 @@ int main(void)
     tcase_add_loop_test(t, test_silent_drop_fails_one_call, 0, 4);
     tcase_add_test(t, test_set_that_is_late_by_less_than_the_read_timeout_is_released);
     tcase_add_test(t, test_timeout_keeps_a_connection_that_is_in_use);
+    tcase_add_test(t, test_waiter_does_not_reuse_a_connection_from_before_a_reconnect);
     return test_run_suite(suite);
 }
