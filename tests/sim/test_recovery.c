@@ -233,7 +233,8 @@ static int64_t measure_handover_ns(struct sim *sim, const char *key)
     config.wait_ms = REDLOCK_WAIT_FOREVER;
     config.poll_ms = 2000;
     waiter = sim_acquire(sim, 1, key, &config, NULL);
-    sim_run(sim, 20 * SIM_MS);
+    sim_run(sim, 200 * SIM_MS);
+    scenario_await_poll(sim, SIM_PTTL);
     ck_assert_int_eq(sim_release_now(sim, holder), REDLOCK_OK);
     released_ns = sim->now_ns;
     ck_assert_int_eq(sim_wait(sim, waiter), REDLOCK_OK);

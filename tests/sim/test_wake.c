@@ -206,7 +206,8 @@ START_TEST(test_freed_lock_wakes_the_next_waiter)
     struct sim_lock *held = sim_acquire(sim, 0, "k", &config, NULL);
     ck_assert_int_eq(sim_wait(sim, held), REDLOCK_OK);
     struct sim_lock *lock = start_slow_waiter(sim, 1, REDLOCK_WAIT_FOREVER);
-    sim_run(sim, 50 * SIM_MS);
+    sim_run(sim, 200 * SIM_MS);
+    scenario_await_poll(sim, SIM_PTTL);
     sim_free_lock(sim, held, false);
     scenario_await_within(sim, lock, 20 * SIM_MS);
     scenario_release_and_end(sim, lock);
@@ -217,7 +218,7 @@ START_TEST(test_timed_out_waiter_consumes_no_wake_up)
 {
     struct sim *sim = scenario_new(5, 3, 1510 + (uint64_t)_i);
     struct sim_lock *held = sim_lock_now(sim, 0, "k", 30000);
-    struct sim_lock *first = start_slow_waiter(sim, 1, 4000); /* longer than the minimum backoff */
+    struct sim_lock *first = start_slow_waiter(sim, 1, 4000);
     sim_run(sim, 50 * SIM_MS);
     struct sim_lock *second = start_slow_waiter(sim, 2, REDLOCK_WAIT_FOREVER);
     ck_assert_int_eq(sim_wait(sim, first), REDLOCK_BUSY);
