@@ -75,6 +75,8 @@ function checkComparison() {
   expectText('#answer', answer.costs_note);
   for (const {text} of answer.choices) expectText('#choices', text);
   for (const {title} of [...answer.faults, ...answer.costs]) expectText('#sides', title);
+  for (const title of answer.columns) expectText('#sides', title);
+  expectText('#sides .repaired', 'fencing');
   for (const {cases} of networks) expectText('#networks', cases[2].text);
   for (const {description} of terms) expectText('#terms', description);
   expect(findAll('#matrix tbody td').map(td => td.dataset.outcome).sort().join() ===

@@ -191,9 +191,62 @@ START_TEST(fencing_is_said_to_work_only_if_it_did)
     add_pair("paused-owner", LATE_WRITE, LATE_WRITE);
     add_run("paused-owner", "1-fenced", FENCED);
     add_run("paused-owner", "5-fenced", five[_i]);
-    ck_assert_ptr_nonnull(strstr(get_choice(FENCING), "when the owner freezes"));
+    ck_assert_ptr_nonnull(strstr(get_choice(FENCING), "if a late write"));
+    ck_assert_int_eq(strstr(get_choice(FENCING), "when the owner freezes") != NULL, _i != 2);
     ck_assert_int_eq(strstr(get_choice(FENCING), "rejects") != NULL, _i == 0);
     ck_assert_int_eq(strstr(get_choice(FENCING), "however") != NULL, _i == 1);
+}
+END_TEST
+
+static const json_t *get_answer_cell(size_t row, size_t column)
+{
+    const json_t *rows = json_object_get(get_result("answer"), "faults");
+
+    return json_array_get(json_object_get(json_array_get(rows, row), "cells"), column);
+}
+
+static void select_plan(char **names, int count)
+{
+    json_decref(plan);
+    plan = plan_load(names, count, false);
+}
+
+START_TEST(the_answer_marks_the_cells_that_fencing_repairs_and_names_its_limit)
+{
+    select_plan((char *[]){"paused-owner", "loss-behind"}, 2);
+    add_pair("paused-owner", LATE_WRITE, LATE_WRITE);
+    add_run("paused-owner", "1-fenced", FENCED);
+    add_run("paused-owner", "5-fenced", FENCED);
+    add_pair("loss-behind", TWO_OWNERS, TWO_OWNERS);
+    add_run("loss-behind", "1-fenced", TWO_OWNERS);
+    add_run("loss-behind", "5-fenced", TWO_OWNERS);
+    ck_assert_str_eq(get_cell("loss-behind", "5-fenced", "text"), "Token too small");
+    ck_assert_str_eq(get_cell("loss-behind", "5-fenced", "note"), "Two owners");
+    ck_assert_str_eq(get_cell("paused-owner", "5-fsync", "note"), "");
+    ck_assert(doc_get_flag(get_answer_cell(0, 1), "repaired"));
+    ck_assert(!doc_get_flag(get_answer_cell(1, 1), "repaired"));
+    ck_assert_str_eq(doc_get_text(get_answer_cell(1, 1), "note"), "Fencing fails too");
+    ck_assert_ptr_nonnull(
+        strstr(get_choice(FENCING), "lock expires. It fails, however, when data is lost"));
+}
+END_TEST
+
+START_TEST(the_answer_includes_sentinel_and_the_fault_that_only_it_suffers_from)
+{
+    select_plan((char *[]){"crash-1", "hang-1", "replica-lag"}, 3);
+    add_pair("crash-1", DOWN, OK);
+    add_pair("hang-1", DOWN, OK);
+    add_pair("replica-lag", DOWN, OK);
+    add_run("crash-1", "1-repl", PAUSE);
+    add_run("hang-1", "1-repl", PAUSE);
+    add_run("replica-lag", "1-repl", TWO_OWNERS);
+    ck_assert_str_eq(get_choice(1),
+                     "if locking must resume by itself when one server crashes, and you can accept "
+                     "two owners when a server crashes while replicas lag.");
+    ck_assert_str_eq(get_choice(2), "if locking must continue when one server crashes.");
+    ck_assert_str_eq(doc_get_text(get_answer_cell(1, 1), "outcome"), "two");
+    ck_assert_str_eq(doc_get_text(get_answer_cell(1, 2), "outcome"), "ok");
+    ck_assert_ptr_null(get_answer_cell(2, 0));
 }
 END_TEST
 
@@ -210,15 +263,14 @@ END_TEST
 START_TEST(the_output_begins_with_the_faults_that_lack_a_result)
 {
     char *names[] = {"crash-1", "crash-2", "clock-1", "1-fsync", "5-fsync"};
-    const char *expected = _i == 0 ? "\nONE NODE OR FIVE?"
+    const char *expected = _i == 0 ? "\nOne node or five?"
                                    : "\nINCOMPLETE: There is no result for 3 of 6 runs, so the "
                                      "advice may overlook these faults: crash-1,\n  clock-1. ";
     char *text;
     size_t size;
     FILE *stream = open_memstream(&text, &size);
 
-    json_decref(plan);
-    plan = plan_load(names, 5, false);
+    select_plan(names, 5);
     add_pair("crash-1", DOWN, _i == 0 ? OK : INCONCLUSIVE);
     add_pair("crash-2", DOWN, OK);
     if (_i == 0)
@@ -255,6 +307,8 @@ int main(void)
     tcase_add_loop_test(tests, the_advice_names_the_faults_in_which_a_deployment_did_better, 0, 2);
     tcase_add_test(tests, a_minor_fault_reaches_the_advice_if_its_result_is_new);
     tcase_add_loop_test(tests, fencing_is_said_to_work_only_if_it_did, 0, 3);
+    tcase_add_test(tests, the_answer_marks_the_cells_that_fencing_repairs_and_names_its_limit);
+    tcase_add_test(tests, the_answer_includes_sentinel_and_the_fault_that_only_it_suffers_from);
     tcase_add_test(tests, inconclusive_and_missing_runs_support_no_advice);
     tcase_add_loop_test(tests, the_output_begins_with_the_faults_that_lack_a_result, 0, 2);
     tcase_add_loop_test(tests, a_ratio_is_withheld_if_the_machine_and_not_the_network_took_the_time,

@@ -13,9 +13,11 @@ DATA = ROOT / "docs/comparison.json"
 PICTURE = ROOT / "docs/comparison.png"
 GUIDE = ROOT / "docs/choosing.md"
 PLAN = ROOT / "tools/chaos/compare/comparison.json"
+TIMES_COMMAND = "redlock-chaos compare clock-1 1-fsync 1-repl 5-fsync"
 
 # A generated block is "<!-- comparison: KIND [GROUP, ...] -->", its text, and "<!-- end -->".
 BLOCK = re.compile(r"(<!-- comparison: (\w+) ([^>]*)-->\n).*?(<!-- end -->)", re.DOTALL)
+PAGE_DATA = re.compile(r'(?<=<script id="data" type="application/json">).*?(?=</script>)')
 
 
 def format_table(header, rows):
@@ -23,7 +25,7 @@ def format_table(header, rows):
 
 
 def format_cell(cell):
-    mark = {"two": "**", "late": "**", "down": "*"}.get(cell.get("outcome"), "")
+    mark = {"two": "**", "late": "**", "fallen": "**", "down": "*"}.get(cell.get("outcome"), "")
     note = cell.get("note", "")
     return f"{mark}{cell['text']}{mark}" + (note and f"; {note[0].lower()}{note[1:]}")
 
@@ -31,9 +33,8 @@ def format_cell(cell):
 def render_answer(data, _groups):
     answer = data["answer"]
     choices = "\n".join(f"- **{choice['title']}** {choice['text']}" for choice in answer["choices"])
-    tables = [format_table([heading, "One node", "Five nodes"],
-                           [[row["title"], format_cell(row["one"]), format_cell(row["five"])]
-                            for row in answer[key]])
+    tables = [format_table([heading, *answer["columns"]],
+                           [[row["title"], *map(format_cell, row["cells"])] for row in answer[key]])
               for heading, key in (("What happens when", "faults"), ("What it costs", "costs"))]
     return "\n\n".join([answer["setup"], choices, *tables, answer["costs_note"]])
 
@@ -66,28 +67,46 @@ def render_block(data, match):
     return f"{opening}\n{render(data, groups)}\n\n{closing}"
 
 
-def import_report(directory):
-    """Replace the data with the comparison in a report, leaving out the runs."""
-    data = json.loads((directory / "report.json").read_text("utf-8"))["comparison"]
+def read_comparison(directory):
+    return json.loads((directory / "report.json").read_text("utf-8"))["comparison"]
+
+
+def read_full_comparison(directory):
+    data = read_comparison(directory)
     plan = json.loads(PLAN.read_text("utf-8"))
     if (any(len(data[key]) != len(plan[key]) for key in ("faults", "deployments", "networks"))
             or any(cell["outcome"] == "unknown" for fault in data["faults"] for cell in fault["cells"].values())):
         sys.exit(f"{directory} is incomplete; run the full `redlock-chaos compare` on an idle machine")
+    return data
 
-    # Put each innermost object and array on one line, which keeps diffs readable.
+
+def read_lock_times(directory):
+    """Return the published data with the lock times of a report."""
+    data, new = json.loads(DATA.read_text("utf-8")), read_comparison(directory)
+    if (len(new["networks"]) != len(data["networks"])
+            or new.get("answer", {}).get("columns") != data["answer"]["columns"]):
+        sys.exit(f"{directory} is incomplete; run `{TIMES_COMMAND}` on an idle machine")
+    data["networks"], data["answer"]["costs"] = new["networks"], new["answer"]["costs"]
+    return data
+
+
+def write_data(data):
+    """Leave out the runs, and put each innermost object and array on one line, which keeps diffs readable."""
     text = re.sub(r'\n *"run": \d+,', "", json.dumps(data, indent=1))
     DATA.write_text(re.sub(r"\{[^{}]*\}|\[[^][{]*\]", lambda match: " ".join(match[0].split()), text) + "\n")
 
 
-def take_picture(directory):
-    """Photograph the first screen of the report."""
+def take_picture(directory, data):
+    """Photograph the first screen of the report, with the given comparison."""
+    report = json.loads((directory / "report.json").read_text("utf-8")) | {"comparison": data}
+    html = PAGE_DATA.sub(lambda _: json.dumps(report).replace("<", "\\u003c"),
+                         (directory / "report.html").read_text("utf-8"), count=1)
     with tempfile.TemporaryDirectory() as work:
         page = Path(work) / "page.html"
-        page.write_text((directory / "report.html").read_text("utf-8")
-                        + "<style>#answer ~ *, footer { display: none }</style>", "utf-8")
+        page.write_text(html + "<style>#answer ~ *, footer { display: none }</style>", "utf-8")
         subprocess.run(["chromium", "--headless", "--no-sandbox", "--hide-scrollbars", "--disable-lcd-text",
                         "--host-resolver-rules=MAP * ~NOTFOUND", f"--user-data-dir={work}/profile",
-                        "--window-size=1040,860", "--force-device-scale-factor=1.5",
+                        "--window-size=1040,1090", "--force-device-scale-factor=1.5",
                         f"--screenshot={PICTURE}", page.as_uri()], check=True, capture_output=True)
 
 
@@ -98,11 +117,16 @@ def main():
     action.add_argument("report", nargs="?", type=Path,
                         help="output directory of `redlock-chaos compare`, from which to replace "
                              "the data and the picture first (needs Chromium)")
+    parser.add_argument("--times", action="store_true",
+                        help=f"take only the lock times from the report, for which `{TIMES_COMMAND}` is enough")
     args = parser.parse_args()
+    if args.times and not args.report:
+        parser.error("--times needs a report")
 
     if args.report:
-        import_report(args.report)
-        take_picture(args.report)
+        data = read_lock_times(args.report) if args.times else read_full_comparison(args.report)
+        write_data(data)
+        take_picture(args.report, data)
     data = json.loads(DATA.read_text("utf-8"))
     old = GUIDE.read_text("utf-8")
     new, blocks = BLOCK.subn(lambda match: render_block(data, match), old)

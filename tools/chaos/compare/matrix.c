@@ -61,13 +61,15 @@ static void add_results(json_t *cell, const json_t *plan, const json_t *run, boo
     if (isnan(outage_ms))
         return;
     doc_set(cell, "late_write", json_boolean(late));
-    if (!late && get_total(run, "writes.stale_rejected") > 0)
+    if (late && fencing)
+        add_outcome(cell, plan, "fallen", 0);
+    else if (get_total(run, "writes.stale_rejected") > 0)
         add_outcome(cell, plan, "fenced", 0);
     /* The overlap ends when the rival gives up its lock, but the former owner stays a danger to
      * later owners. Its length would therefore understate the damage. */
     if (get_total(run, "mutex.locks_lost") > 0)
         add_outcome(cell, plan, "two", 0);
-    else if (late)
+    else if (late && !fencing)
         add_outcome(cell, plan, "late", 0);
 
     /* Slow probes are not an outage. A probe must have failed, or none may succeed any more. */

@@ -1,15 +1,15 @@
 // Fills comparison.html. The helpers and the call of renderComparison() are in report.js.
 'use strict';
 
-function appendCell(row, {outcome, text, note, run}) {
+function appendCell(row, {outcome, text, note, repaired, run}) {
   const keepDurationWhole = words => words.replace(/ (\S+) s$/, ' $1\u00a0s');
   const link = row.append('td').attr('data-outcome', outcome)
       .append('a').attr('href', run === undefined ? null : `#run-${run}`).text(keepDurationWhole(text));
 
-  if (note) link.append('small').text(keepDurationWhole(note));
+  if (note) link.append('small').classed('repaired', repaired === true).text(keepDurationWhole(note));
 }
 
-function renderAnswer({setup, choices, faults, costs, costs_note}) {
+function renderAnswer({setup, choices, columns, faults, costs, costs_note}) {
   d3.select('#setup').text(setup);
   d3.select('#costs-note').text(costs_note);
   for (const {title, text} of choices) {
@@ -21,12 +21,11 @@ function renderAnswer({setup, choices, faults, costs, costs_note}) {
     const body = d3.select('#sides').append('tbody');
 
     body.append('tr').attr('class', 'heading').selectAll('th')
-        .data([heading, 'One node', 'Five nodes']).enter().append('th').text(String);
-    for (const {title, one, five} of rows) {
+        .data([heading, ...columns]).enter().append('th').text(String);
+    for (const {title, cells} of rows) {
       const row = body.append('tr');
       row.append('th').text(title);
-      appendCell(row, one);
-      appendCell(row, five);
+      for (const cell of cells) appendCell(row, cell);
     }
   }
 }
@@ -72,7 +71,7 @@ function renderDefinitions(selector, items) {
 }
 
 function renderComparison({gaps, answer, networks, faults, deployments, outcomes, terms, settings}) {
-  d3.select('h1').text(answer ? 'One node or five?' : 'Lock deployments under the same faults');
+  d3.select('h1').text(answer ? answer.title : 'Lock deployments under the same faults');
   d3.select('#comparison').property('hidden', false);
   d3.select('#ttl').text(formatDuration(settings.ttl_ms));
   d3.select('#gaps').property('hidden', !gaps).text(gaps);
