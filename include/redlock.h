@@ -33,7 +33,8 @@
  * @par Threads and signals
  * Threads may share a client and its locks. Releasing or detaching a lock frees it, so no other
  * thread may be using it then, except its own callback. A thread that acquires, extends and
- * releases locks needs a stack of 32 KB, or 64 KB with TLS.
+ * releases locks needs a stack of 32 KB. Allow 64 KB with TLS, whose need depends on OpenSSL. In an
+ * x86-64 release build, the calls used at most 20 KB, both without TLS and with OpenSSL 3.0.
  *
  * Only redlock_cancel() is async-signal-safe. The library's threads (`redlock-io`,
  * `redlock-events` and `redlock-dns`) block all signals.
