@@ -289,7 +289,7 @@ static void append_fencing_remedy(struct redlock__reply *reply)
     else if (redlock__refusal_rejects_command(reply->refusal))
         remedy = "fencing needs a server that runs EVAL";
     else if (reply->refusal == REDLOCK_REFUSAL_CLOCK_SKEW)
-        remedy = "correct the clock that is wrong";
+        remedy = "correct the clock that is wrong, but a node's only while no lock is held";
     else if (reply->refusal == REDLOCK_REFUSAL_BAD_COUNTER)
         remedy = "that is not a plausible token, so delete the key on this node";
     if (remedy != NULL)

@@ -215,6 +215,7 @@ START_TEST(test_clock_skew_is_refused_with_both_times)
     client = strtod(strstr(times, " and ") + strlen(" and "), NULL);
     ck_assert(node > YEAR_2020_US / 1e6 && client - node > 300 && client - node < 601);
     driver_assert_output(&driver, "on the client; correct the clock that is wrong");
+    driver_assert_output(&driver, "only while no lock is held");
     ck_assert_int_eq(RUN(&driver, "run", "-w0", "--fence", "--json", "k", "true"), NO_QUORUM);
     driver_assert_output(&driver, "CLOCKSKEW the Unix time is ");
     ck_assert_int_eq(RUN(&driver, "acquire", "plain"), 0);
