@@ -303,9 +303,10 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
 
     assert(member->marker_status != REDLOCK__MARKER_UNKNOWN);
     if (redlock__member_lost_durability(member))
-        return make_eligibility(REDLOCK_ELIGIBILITY_QUARANTINED, false, REDLOCK__NEVER,
-                                "its marker says durable, but appendonly is off, so a restart "
-                                "would lose locks; run CONFIG SET appendonly yes");
+        return make_eligibility(
+            REDLOCK_ELIGIBILITY_QUARANTINED, false, REDLOCK__NEVER,
+            "its marker says durable, but appendonly is off, so a restart "
+            "would lose locks; run CONFIG SET appendonly yes, and then set it in redis.conf");
     if (now_ns >= end_ns)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "it has lost no lock that could still be held");
