@@ -31,6 +31,9 @@
 #define REQUIRE_REPLICAS                                                                           \
     "require every replica with --replicas, which stops locking while one is down, "               \
     "or use three independent nodes" CHANGE_TOGETHER
+#define AVOID_REPLICAS "accept the risk, or use standalone servers without replicas" CHANGE_TOGETHER
+#define SLEW_CLOCK                                                                                 \
+    "let the time service step the clock only at startup (untested; chrony: makestep)"
 #define LIST_SENTINELS "list at least three Sentinels in the URI, as ?addr=HOST:PORT&addr=HOST:PORT"
 #define ALL_NODES REDLOCK_MAX_NODES
 
@@ -115,7 +118,8 @@ static const char *remedy_for(redlock_refusal refusal)
         return "check that no failover has replaced this primary, and reconnect its replicas; set "
                "min-replicas-to-write 0 only if it never had any";
     case REDLOCK_REFUSAL_BUSY:
-        return "stop the running script with 'redis-cli SCRIPT KILL'";
+        return "wait for the running script, or stop it with 'redis-cli SCRIPT KILL' if it has not "
+               "written yet";
     case REDLOCK_REFUSAL_LOADING:
         return "wait until the node has loaded its data";
     case REDLOCK_REFUSAL_CLUSTER_DOWN:
@@ -145,7 +149,7 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
         advice = "run 'redlock wait-ready', which waits until every node can vote";
         break;
     case REDLOCK_ELIGIBILITY_CLOCK_JUMP:
-        advice = "configure the time service to slew the clock (chrony: maxslewrate 5000)";
+        advice = SLEW_CLOCK;
         break;
     case REDLOCK_ELIGIBILITY_REPLICA:
         id = "replica";
@@ -228,14 +232,12 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
         add_finding(findings, FINDING_WARNING, "replicas", i,
                     node->topology == REDLOCK_TOPOLOGY_STANDALONE
                         ? "remove the replicas; lock nodes do not need them"
-                        : "use standalone servers without replicas, or accept the risk",
+                        : AVOID_REPLICAS,
                     "the node has replicas, and a failover can admit two owners of a lock that "
                     "only a bare majority has");
     else if (required == 0 && node->topology == REDLOCK_TOPOLOGY_CLUSTER)
         add_finding(findings, FINDING_WARNING, "unsafe_failover", i,
-                    data->health.count > 1
-                        ? "use standalone servers without replicas, or accept the risk"
-                        : REQUIRE_REPLICAS,
+                    data->health.count > 1 ? AVOID_REPLICAS : REQUIRE_REPLICAS,
                     "if the shards have replicas, a failover can admit two owners");
     else if (required < node->replicas)
         add_finding(findings, FINDING_WARNING, "unsafe_failover", i, REQUIRE_REPLICAS,
@@ -460,15 +462,15 @@ static void check_clock(const struct doctor_data *data, size_t i, int64_t common
                     duration_text(absolute_value(offset_us) / 1000, text),
                     offset_us < 0 ? "behind" : "ahead of");
     if (node->rate_bound_ppm >= 0 && ppm - node->rate_bound_ppm > data->args->drift_ppm)
-        add_finding(
-            findings, FINDING_ERROR, "clock_rate", i,
-            "limit the slew rate (chrony: maxslewrate 5000), or raise --drift-ppm on every client",
-            "the clock runs %" PRId64 " ppm %s (+-%" PRId32 "), but the allowed drift is %" PRId64
-            " ppm",
-            ppm, node->rate_ppm < 0 ? "slow" : "fast", node->rate_bound_ppm, data->args->drift_ppm);
+        add_finding(findings, FINDING_ERROR, "clock_rate", i,
+                    "limit the slew rate (untested; chrony: maxslewrate 5000), or raise "
+                    "--drift-ppm on every client",
+                    "the clock runs %" PRId64 " ppm %s (+-%" PRId32
+                    "), but the allowed drift is %" PRId64 " ppm",
+                    ppm, node->rate_ppm < 0 ? "slow" : "fast", node->rate_bound_ppm,
+                    data->args->drift_ppm);
     if (node->clock_jump_age_ms >= 0 && node->eligibility != REDLOCK_ELIGIBILITY_CLOCK_JUMP)
-        add_finding(findings, FINDING_WARNING, "clock_jump", i,
-                    "configure the time service to slew the clock (chrony: maxslewrate 5000)",
+        add_finding(findings, FINDING_WARNING, "clock_jump", i, SLEW_CLOCK,
                     "the clock jumped %s by %" PRId64 " ms",
                     node->clock_jump_us < 0 ? "back" : "forward",
                     absolute_value(node->clock_jump_us) / 1000);
@@ -492,8 +494,8 @@ static void check_counter(const struct doctor_data *data, size_t i, struct findi
     else if (counter->key[0] != '\0' && counter->value_us > clock_us &&
              offset_is_large(counter->value_us - clock_us, node->offset_bound_us))
         add_finding(findings, FINDING_WARNING, "counter_ahead", i,
-                    "correct any wrong clock, and keep the nodes and their data until the clocks "
-                    "have passed the counter; do not delete it",
+                    "keep the nodes and their data until the clocks have passed the counter, and "
+                    "do not delete it",
                     "the fencing counter %s is %s ahead of the clock, so a loss of data would make "
                     "tokens fall",
                     counter->key, duration_text((counter->value_us - clock_us) / 1000, text));
@@ -612,7 +614,7 @@ static void check_machines(const struct doctor_data *data, struct findings *find
         if (count == 1 || health->count - count >= data->quorum)
             continue;
         add_finding(findings, FINDING_WARNING, "same_machine", ALL_NODES,
-                    "in production, run each node on its own machine",
+                    "in production, run each node on its own machine" CHANGE_TOGETHER,
                     "%zu of %zu nodes run on %.*s and can fail together", count, health->count,
                     (int)length, host);
         return;
