@@ -181,6 +181,22 @@ START_TEST(test_denied_wakeups_are_found_despite_a_slow_handshake)
 }
 END_TEST
 
+START_TEST(test_timeout_is_reported_although_the_node_replies_later)
+{
+    struct proxy *node = proxy_new(servers_port(0));
+    const char *uri = proxy_uri(node);
+
+    driver_set_nodes(&uri, 1);
+    proxy_set_at(node, "PTTL", 1, PROXY_REPLIES, PROXY_HOLD);
+    START(&driver, "doctor", "--json", "--node-timeout", "500ms");
+    proxy_await_command(node, "SET", 1); /* The measurement of the latency has timed out. */
+    proxy_set(node, PROXY_REPLIES, PROXY_PASS);
+    ck_assert_int_gt(driver_wait(&driver), 0);
+    driver_expect_json(&driver, "{'level': 'error', 'id': 'timeout'}");
+    proxy_free(node);
+}
+END_TEST
+
 START_TEST(test_wakeups_are_denied)
 {
     for (int i = 0; i < N; i++)
@@ -481,6 +497,7 @@ int main(void)
     tcase_add_test(tcase, test_new_strict_nodes_are_checked_without_starting_their_quarantine);
     tcase_add_loop_test(tcase, test_node_count_warnings, 1, 5);
     tcase_add_test(tcase, test_denied_wakeups_are_found_despite_a_slow_handshake);
+    tcase_add_test(tcase, test_timeout_is_reported_although_the_node_replies_later);
 
     tcase = test_add_case(suite, "clocks", set_up_clocks, servers_stop);
     tcase_add_test(tcase, test_clock_offset);

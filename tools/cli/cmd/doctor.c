@@ -40,10 +40,9 @@ static void measure_latency(const struct probe *probe, struct doctor_data *data)
 
     probe_make_key(probe, key);
     for (int sample = 0; sample < LATENCY_SAMPLES && timeouts == 0; sample++) {
-        redlock_node_result nodes[REDLOCK_MAX_NODES];
+        redlock_node_result *nodes = data->results[PROBE_READ];
         redlock_inspection found;
 
-        memset(nodes, 0, sizeof nodes);
         if (redlock_inspect(client->handle, key, strlen(key), &found, nodes, client->node_count,
                             NULL) != REDLOCK_OK)
             return;

@@ -308,7 +308,7 @@ static void check_latency(const struct doctor_data *data, size_t i, struct findi
         add_finding(findings, FINDING_ERROR, "slow", i, advice,
                     "the latency is %" PRId64 " ms, and the node timeout is %" PRId64 " ms",
                     us / 1000, ms);
-    else if (us < 0 ? data->health.nodes[i].pending > 0 : has_timed_out(data, i))
+    else if (has_timed_out(data, i))
         add_finding(findings, FINDING_ERROR, "timeout", i, advice, "no reply within %" PRId64 " ms",
                     ms);
 }

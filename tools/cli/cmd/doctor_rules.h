@@ -14,6 +14,7 @@ enum probe_step {
     PROBE_EXTEND,
     PROBE_RELEASE,
     PROBE_IMPORT, /* an extend of an imported lock */
+    PROBE_READ,   /* the last one that measured the latency */
     PROBE_STEPS
 };
 
