@@ -160,12 +160,27 @@ static void record_shadows(struct swarm *swarm, uint32_t primary)
     }
 }
 
+/* Waive both locks if the target of a migration has served a key that its source still has. It
+ * admits any ASKING, even one that a wrong address has diverted from another member. */
+static void waive_diverted_asking(struct swarm *swarm, uint32_t host, struct swarm_value *value)
+{
+    struct sim *sim = swarm->sim;
+
+    if ((swarm->topology.mistaken >> host & 1) == 0 ||
+        sim->topology.truth.targets[sim_range_of(value->key, strlen(value->key))] != host ||
+        sim_home_of(sim, value->key, sim->now_ns) == host)
+        return;
+    waive_lock(swarm, value);
+    waive_lock(swarm, swarm_find_value(swarm, sim_value(sim, 0, value->key)));
+}
+
 void swarm_record_host_command(struct swarm *swarm, uint32_t host, struct swarm_value *value)
 {
     const struct swarm_topology *topology = &swarm->topology;
 
     if ((topology->shadowed >> sim_range_of(value->key, strlen(value->key)) & 1) != 0)
         waive_lock(swarm, value);
+    waive_diverted_asking(swarm, host, value);
     if (!sim_is_impostor(swarm->sim, host))
         return;
     if (host != SIM_FOREIGN && !topology->may_stray &&
