@@ -267,6 +267,7 @@ static bool submit_request(struct redlock__router *router, struct redlock__clust
         return false;
     }
     cluster->pending++;
+    cluster->map.members[i].wanted_ns = now_ns;
     if (!redlock__list_is_empty(waiting) || (conn != NULL && is_connecting(conn, now_ns))) {
         redlock__list_append(waiting, &copy->link);
         cluster->expiry_ns = redlock__min(cluster->expiry_ns, copy->deadline_ns);
@@ -843,7 +844,8 @@ bool redlock__router_pull(struct redlock__router *router, int64_t now_ns, uint32
 }
 
 /* Return true if member i's own connection should be closed. */
-static bool has_useless_connection(const struct redlock__cluster *cluster, uint32_t i)
+static bool has_useless_connection(const struct redlock__cluster *cluster, uint32_t i,
+                                   int64_t now_ns)
 {
     const struct redlock__cluster_member *member = &cluster->map.members[i];
     enum redlock__conn_phase phase;
@@ -853,6 +855,9 @@ static bool has_useless_connection(const struct redlock__cluster *cluster, uint3
     phase = redlock__conn_phase(member->aux->conn);
     if (is_at_main_address(cluster, i) && phase != REDLOCK__CONN_READY)
         return true; /* The main connection has reached it first. */
+    /* Closing it would forget its backoff, and the next redirection would connect at once. */
+    if (member->listed && now_ns < redlock__after_ms(member->wanted_ns, REDLOCK__BACKOFF_CAP_MS))
+        return false;
     /* A member without slots is needed only during a migration, so the client does not reconnect.
      */
     return is_idle(cluster, i) &&
@@ -868,7 +873,7 @@ bool redlock__router_advance(struct redlock__router *router, uint32_t node, int6
     if (changed || now_ns >= cluster->expiry_ns) {
         cluster->expiry_ns = REDLOCK__NEVER;
         for (uint32_t i = 0; i < cluster->map.count; i++) {
-            if (has_useless_connection(cluster, i))
+            if (has_useless_connection(cluster, i, now_ns))
                 close_member(router, cluster, i, now_ns);
             flush_member(router, cluster, i, now_ns);
         }

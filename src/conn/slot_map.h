@@ -33,6 +33,7 @@ struct redlock__cluster_member {
      * empty. */
     struct redlock__aux_conn *aux; /* NULL until it is needed */
     struct redlock__list waiting;  /* requests that wait for its connection */
+    int64_t wanted_ns;             /* when the latest request for it found it unconnected */
     uint32_t phase_changes;        /* of `aux`, as last handled */
     bool uses_ip;                  /* its name has failed */
     bool suspect;                  /* its connection has failed, so it may have restarted */

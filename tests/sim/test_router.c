@@ -822,6 +822,23 @@ START_TEST(test_connection_that_misses_the_target_of_a_migration_is_replaced)
 }
 END_TEST
 
+/* Without a map, a member loses its slots whenever its connection fails. */
+START_TEST(test_redirections_to_a_wrong_address_respect_the_backoff)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+
+    config.topology.denies_map = true;
+    sim = scenario_with(&config);
+    sim->topology.hosts[sim_primary(sim, 2)].leads_to = sim_primary(sim, 1);
+    for (int i = 0; i < 100; i++)
+        ck_assert_int_eq(sim_try(sim, 0, "a", TTL_MS), REDLOCK_NO_QUORUM);
+    sim->topology.hosts[sim_primary(sim, 2)].leads_to = SIM_NO_HOST;
+    scenario_await_within(sim, join_queue(sim, 0, "a"), 2 * SIM_S);
+    scenario_end(sim);
+}
+END_TEST
+
 /* Such a server redirects nothing. */
 START_TEST(test_connection_to_a_removed_member_is_replaced)
 {
@@ -1139,6 +1156,7 @@ int main(void)
                         2 * SHARDS);
     tcase_add_test(t, test_scan_waits_for_a_new_map_after_an_idle_period);
     tcase_add_loop_test(t, test_connection_that_misses_the_target_of_a_migration_is_replaced, 0, 4);
+    tcase_add_test(t, test_redirections_to_a_wrong_address_respect_the_backoff);
     tcase_add_loop_test(t, test_connection_to_a_removed_member_is_replaced, 0, 2);
     tcase_add_loop_test(t, test_waiter_queues_although_the_main_connection_is_misdirected, 0, 3);
     tcase_add_test(t, test_waiter_backs_off_from_a_dead_member);
