@@ -8,8 +8,8 @@
  * A Sentinel client's connection to the primary bypasses the proxy, so that owner notices a restart
  * and gives up its lock. The check then confirms that the key is still on the primary. Before a
  * clock jump, "reconnect" makes that owner read the clock, so that its next reading comes too late.
- * "free-probe" deletes the probe's key on a promoted replica. If that missed the release and its
- * clock is behind, the key would outlast the run, and one busy key would look like an outage.
+ * "free-probe" deletes the probe's key on a promoted replica. If that missed the release, the
+ * one busy key would look like an outage.
  */
 #ifndef CHAOS_COMPARE_PLAN_H
 #define CHAOS_COMPARE_PLAN_H
