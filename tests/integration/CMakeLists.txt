@@ -11,7 +11,8 @@ endif()
 
 redlock_tests(integration TIMEOUT 900 LIBRARIES test_redis)
 
-target_compile_definitions(test_integration_stack PRIVATE IS_SANITIZED=$<BOOL:${REDLOCK_SANITIZE}>)
+string(COMPARE NOTEQUAL "${REDLOCK_SANITIZE}" "" is_sanitized)
+target_compile_definitions(test_integration_stack PRIVATE IS_SANITIZED=${is_sanitized})
 target_link_options(test_integration_helpers INTERFACE "LINKER:--wrap=redlock__clock_ns")
 target_link_options(test_integration_errors PRIVATE "LINKER:--wrap=calloc")
 target_link_options(test_integration_system_calls PRIVATE "LINKER:--wrap=send")
