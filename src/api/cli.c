@@ -51,8 +51,8 @@ bool redlock__cli_find_shard(redlock_client *client, uint32_t node, const char *
     return true;
 }
 
-/* Raise `highest` to the counter `key` in a node's result. Return false if the node did not say
- * whether it has one. */
+/* Raise `highest` to the counter `key` in a node's result. Return false if the node has refused
+ * or timed out. A node that is down costs nothing, and must not hide the counters of the others. */
 static bool record_counter(const redlock_node_result *node, const char *key, int64_t max_token,
                            struct redlock__cli_counter *highest)
 {
@@ -60,7 +60,8 @@ static bool record_counter(const redlock_node_result *node, const char *key, int
     int64_t value_us = strtoll(node->owner, NULL, 10);
 
     if (node->vote != REDLOCK_VOTE_OTHER_OWNER && node->refusal != REDLOCK_REFUSAL_WRONG_TYPE)
-        return node->vote == REDLOCK_VOTE_FREE || node->vote == REDLOCK_VOTE_INELIGIBLE;
+        return node->vote == REDLOCK_VOTE_FREE || node->vote == REDLOCK_VOTE_INELIGIBLE ||
+               node->vote == REDLOCK_VOTE_DOWN;
     if (digits == 0 || node->owner[digits] != '\0' || value_us >= max_token)
         value_us = INT64_MAX;
     if (value_us > highest->value_us) {

@@ -33,8 +33,8 @@ struct redlock__cli_counter {
 };
 
 /* Read the fencing counters of some hash slots from *slot on, advance *slot, and raise `highest`,
- * which has an entry for each node. Return false after the last slot, or if a node has failed or
- * refused. Blocks like redlock_inspect(). */
+ * which has an entry for each node. Return false after the last slot, or if a node has timed out
+ * or refused. Blocks like redlock_inspect(). */
 bool redlock__cli_read_counters(redlock_client *client, uint32_t *slot,
                                 struct redlock__cli_counter *highest);
 

@@ -387,6 +387,15 @@ START_TEST(test_implausible_counters)
 }
 END_TEST
 
+START_TEST(test_counters_are_read_while_another_node_is_down)
+{
+    servers_command(0, "SET", counters[1], "12x", NULL);
+    servers_kill(1);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
+    expect_finding("warning", "bad_counter", 0);
+}
+END_TEST
+
 START_TEST(test_denied_counters_are_asked_for_once)
 {
     servers_command(FAULTY, "ACL", "SETUSER", "default", "resetkeys", "~redlock-doctor*",
@@ -508,6 +517,7 @@ int main(void)
     tcase_add_test(tcase, test_only_the_fence_option_tests_fencing);
     tcase_add_loop_test(tcase, test_counter_ahead_of_the_clock, 0, 2);
     tcase_add_test(tcase, test_implausible_counters);
+    tcase_add_test(tcase, test_counters_are_read_while_another_node_is_down);
     tcase_add_test(tcase, test_denied_counters_are_asked_for_once);
 
     tcase = test_add_case(suite, "topologies", NULL, servers_stop);
