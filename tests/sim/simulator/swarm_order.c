@@ -37,6 +37,19 @@ static bool has_dead_connection(const struct sim *sim, uint32_t client)
     return false;
 }
 
+/* Return true if a past fault can still cost a waiter its place. With `replicas`, only the release
+ * finds a dead connection, and a release that times out ends the owner's yield. Without a slot map,
+ * a connection to the wrong member makes the client forget where the queue is. */
+static bool has_latent_fault(const struct swarm *swarm)
+{
+    const struct sim *sim = swarm->sim;
+
+    for (uint32_t client = 0; client < swarm->clients && sim->config.replicas != 0; client++)
+        if (has_dead_connection(sim, client))
+            return true;
+    return sim->config.topology.denies_map && swarm->topology.mistaken != 0;
+}
+
 /* Start to wait for the lock or the only permit that the workload has used, and join its queue. */
 static struct sim_lock *arrive(struct swarm *swarm, uint32_t client, uint32_t limit)
 {
@@ -85,7 +98,7 @@ void swarm_check_order(struct swarm *swarm)
 
     /* During a stalled migration clients poll, because a listener does not follow an ASK. */
     if (!allows_scripts(sim) || sim->config.proxy || sim_is_migrating(sim, select_key(limit)) ||
-        swarm->max_ttl_ms < MIN_TTL_MS) {
+        swarm->max_ttl_ms < MIN_TTL_MS || has_latent_fault(swarm)) {
         swarm->result.waived |= SIM_CHECK_ORDER;
         return;
     }
