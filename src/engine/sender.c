@@ -46,6 +46,9 @@ static uint32_t native_commands(const struct request *request,
 {
     if (request->command == REDLOCK__CMD_EXTEND && request->claim->imported_value != NULL)
         return 0;
+    /* Only the main connection repeats an INFO that has failed. */
+    if (request->aux != NULL && !info->known[REDLOCK__INFO_SERVER])
+        info = redlock__conn_server_info(request->sender->pool->conns[request->aux->node]);
     return info->native_commands &
            (request->ttl_ms > 0 ? REDLOCK__CAN_SET_IFEQ
                                 : REDLOCK__CAN_DELIFEQ | REDLOCK__CAN_DELEX);

@@ -839,6 +839,22 @@ START_TEST(test_redirections_to_a_wrong_address_respect_the_backoff)
 }
 END_TEST
 
+/* Unlike the main connection, a WAIT connection does not repeat INFO. */
+START_TEST(test_wait_connection_without_a_version_extends_without_scripts)
+{
+    struct sim_config config = cluster_config(1);
+    struct sim *sim;
+
+    config.replicas = 1;
+    config.native = sim_server_kind(2);
+    sim = scenario_with(&config);
+    sim->servers[sim_primary(sim, 2)].forbidden = REDLOCK__CAN_EVAL;
+    sim_set_error(sim, sim_primary(sim, 2), SIM_INFO_SERVER, "ERR upstream failure");
+    assert_prompt(sim, "a");
+    scenario_end(sim);
+}
+END_TEST
+
 /* Such a server redirects nothing. */
 START_TEST(test_connection_to_a_removed_member_is_replaced)
 {
@@ -1157,6 +1173,7 @@ int main(void)
     tcase_add_test(t, test_scan_waits_for_a_new_map_after_an_idle_period);
     tcase_add_loop_test(t, test_connection_that_misses_the_target_of_a_migration_is_replaced, 0, 4);
     tcase_add_test(t, test_redirections_to_a_wrong_address_respect_the_backoff);
+    tcase_add_test(t, test_wait_connection_without_a_version_extends_without_scripts);
     tcase_add_loop_test(t, test_connection_to_a_removed_member_is_replaced, 0, 2);
     tcase_add_loop_test(t, test_waiter_queues_although_the_main_connection_is_misdirected, 0, 3);
     tcase_add_test(t, test_waiter_backs_off_from_a_dead_member);
