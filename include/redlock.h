@@ -741,10 +741,10 @@ struct redlock_lock_options {
     int64_t min_hold_ms;
 
     /**
-     * Longest delay between two polls of a waiting acquire. A release by this library wakes a
-     * waiter at once, so polls matter mainly after an expiry or another library's release. The
-     * delay can grow to one second while the client expects to be woken, or while competing
-     * clients split the vote. Default: 150.
+     * Longest delay between two polls of a waiting acquire. The delays start at about a tenth of
+     * it. A release by this library wakes a waiter at once, so polls matter mainly after an expiry
+     * or another library's release. The delay can grow to one second while the client expects to
+     * be woken, or while competing clients split the vote. Default: 150.
      */
     int64_t poll_ms;
 

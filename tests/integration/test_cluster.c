@@ -475,7 +475,7 @@ START_TEST(test_waiters_queue_on_the_shard_of_their_key)
     for (int i = 0; i < SHARDS; i++)
         held[i] = acquire_key(other, keys[i], &request);
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.poll_ms = UNREACHED_MS;
+    request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
     for (int i = 0; i < SHARDS; i++) {
         awaited[i] = start_acquire(client, keys[i], &request);
         AWAIT(info_contains(i, "clients", "blocked_clients:1"));

@@ -101,7 +101,7 @@ static void *run_waiter(void *context)
 static void rely_on_wakeups(void)
 {
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.poll_ms = LONG_TTL_MS;
+    request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
 }
 
 /* Start a thread that waits with a new client, and return once it is queued. */

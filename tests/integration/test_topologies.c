@@ -121,7 +121,7 @@ START_TEST(test_waiter_queues_on_the_new_primary)
     held = acquire(owner, &request);
     connect_to(_i == WITH_SENTINELS ? servers_sentinel_uri() : servers_uri(PRIMARY));
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.poll_ms = UNREACHED_MS;
+    request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
     awaited = start_acquire(client, "job", &request);
     AWAIT(has_waiter(PRIMARY));
     fail_over((enum topology)_i);

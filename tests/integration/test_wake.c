@@ -289,7 +289,7 @@ START_TEST(test_documented_permissions_allow_wake_ups)
     (void)snprintf(uri, sizeof uri, "redis://locks:pw@127.0.0.1:%d", servers_port(0));
     client = client_of(list, 1, UNREACHED_MS);
     waiter.client = client_of(list, 1, UNREACHED_MS);
-    waiter.request.options.poll_ms = 600000;
+    waiter.request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
     lock = acquire(client, &request);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(servers_count_all("blpop") >= 1);
@@ -350,7 +350,7 @@ START_TEST(test_async_release_wakes_a_waiter)
     struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
     pthread_t id;
 
-    waiter.request.options.poll_ms = 60000;
+    waiter.request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(servers_count_all("blpop") >= 1);
     ck_assert_int_eq(release_async(client, lock), 0);
