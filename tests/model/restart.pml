@@ -3,7 +3,8 @@
  *
  * Properties:
  * - A rival never has a quorum while the owner considers the lock valid, once the owner has checked
- *   the nodes that lost data. Strict mode promises this before the check too.
+ *   the nodes that lost data. Strict mode promises this before the check too, unless a clock jump
+ *   has ended a quarantine early.
  * - The owner's extend never succeeds after the rival has held the lock.
  * - The owner gives up a vote only if the node has lost the key.
  *
@@ -42,6 +43,7 @@ typedef Node {
 
 Node node[NODES];
 bool strict;
+bool skipped; /* a quarantine has ended early */
 byte losses;  /* in standard mode */
 bool rival_held;
 
@@ -70,7 +72,7 @@ inline withdraw_vote(i) {
 }
 
 inline lose_data(i) {
-    strict || losses < STANDARD_LOSSES ->
+    (strict && !skipped) || (!strict && losses < STANDARD_LOSSES) ->
     losses = (strict -> 0 : losses + 1);
     if
     :: node[i].ttl = 0
@@ -81,6 +83,13 @@ inline lose_data(i) {
     withdraw_vote(i);
 #endif
     node[i].unchecked = true
+}
+
+/* A node's clock jumps forward during its quarantine, and no client sees the jump. */
+inline skip_quarantine(i) {
+    node[i].quarantine > 0 ->
+    node[i].quarantine = 0;
+    skipped = true
 }
 
 inline execute_extend(i) {
@@ -121,6 +130,7 @@ active proctype model() {
     :: atomic { true -> EACH_NODE(tick_node) }
     :: atomic { ANY_NODE(save_copy) }
     :: atomic { ANY_NODE(lose_data) }
+    :: atomic { ANY_NODE(skip_quarantine) }
     :: atomic {
         HELD ->
         EACH_NODE(execute_extend);
@@ -131,7 +141,7 @@ active proctype model() {
     }
     :: atomic {
         COUNT(GRANTS_RIVAL) >= QUORUM ->
-        assert(!HELD || (COUNT(UNCHECKED) > 0 && !strict));
+        assert(!HELD || (COUNT(UNCHECKED) > 0 && (!strict || skipped)));
         rival_held = true
     }
     od
