@@ -741,10 +741,10 @@ struct redlock_lock_options {
     int64_t min_hold_ms;
 
     /**
-     * Longest delay between two polls of a waiting acquire. The delays start at about a tenth of
-     * it. A release by this library wakes a waiter at once, so polls matter mainly after an expiry
-     * or another library's release. The delay can grow to one second while the client expects to
-     * be woken, or while competing clients split the vote. Default: 150.
+     * A waiting acquire polls its key, at first after about 10 ms, and then with delays that grow
+     * to this time. While it expects to be woken, or while competing clients split the vote, they
+     * can instead grow to one second. A release by this library normally wakes a waiter at once, so
+     * polls matter mainly after an expiry or another library's release. Default: 150.
      */
     int64_t poll_ms;
 

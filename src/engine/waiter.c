@@ -22,13 +22,12 @@
 #include "util/random.h"
 
 enum {
-    MAX_POLL_MS = 1000,      /* longest delay of a blocked waiter, unless its backoff is longer */
-    FIRST_POLL_DIVISOR = 15, /* the first delay is this fraction of poll_ms */
-    CONTENDED_MS = 1000,     /* for this long, a client whose wake-up was taken assumes a queue */
-    YIELD_DIVISOR = 8,       /* a yield without signs of waiters lasts this fraction of the hold */
-    PAUSE_HANDOVERS = 64,    /* local handovers between two pauses for clients that can only poll */
-    PAUSE_DIVISOR = 4,       /* such a pause lasts this fraction of the shortest delay */
-    MAX_POPS = 16, /* wake-ups that the waiters for a semaphore can take in one round trip */
+    MAX_POLL_MS = 1000,   /* longest delay of a blocked waiter, unless its backoff is longer */
+    CONTENDED_MS = 1000,  /* for this long, a client whose wake-up was taken assumes a queue */
+    YIELD_DIVISOR = 8,    /* a yield without signs of waiters lasts this fraction of the hold */
+    PAUSE_HANDOVERS = 64, /* local handovers between two pauses for clients that can only poll */
+    PAUSE_DIVISOR = 4,    /* such a pause lasts this fraction of the shortest delay */
+    MAX_POPS = 16,        /* wake-ups that the waiters for a semaphore can take in one round trip */
     JITTER_STEPS = 1024
 };
 
@@ -130,11 +129,9 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
     enum redlock__listener_state listener = redlock__listener_state(waiter->listeners, lease->key);
     bool patient = wait->polled_ns < final_phase_ns(lease);
     int64_t waited_ms = (wait->polled_ns - wait->since_ns) / REDLOCK__MS;
-    bool own_turn = wait->polled_ns < wait->turn_until_ns;
-    int64_t first_ms = redlock__max(lease->backoff.base_ms,
-                                    own_turn ? 0 : lease->backoff.cap_ms / FIRST_POLL_DIVISOR);
-    int64_t max_ms = redlock__min(lease->backoff.cap_ms, redlock__max(2 * first_ms, waited_ms));
-    int64_t min_ms = redlock__max(first_ms, max_ms / 2);
+    int64_t max_ms =
+        redlock__min(lease->backoff.cap_ms, redlock__max(2 * lease->backoff.base_ms, waited_ms));
+    int64_t min_ms = redlock__max(lease->backoff.base_ms, max_ms / 2);
 
     if (patient && wait->moving && listener >= REDLOCK__LISTENER_READY) {
         min_ms = redlock__max(min_ms, MAX_POLL_MS / 2);
@@ -162,8 +159,7 @@ static int64_t poll_delay_ns(const struct redlock__waiter *waiter,
  * 5. Otherwise it polls, just after the owner's key expires or after a random delay:
  *    - 500 to 750 ms while it listens and the lock is passing from waiter to waiter;
  *    - else a quarter to half of the time waited while it is blocked, up to a second;
- *    - at least half to all of the time waited, from a fifteenth of poll_ms up to poll_ms.
- *      During its own turn, the delays start at 10 ms.
+ *    - at least half to all of the time waited, from 10 ms up to poll_ms.
  */
 static struct step next_step(const struct redlock__waiter *waiter,
                              const struct redlock__lease *lease, int64_t now_ns)

@@ -465,7 +465,6 @@ START_TEST(test_semaphores_on_every_shard_keep_their_limit)
 }
 END_TEST
 
-/* The waiters poll too rarely to find their locks without a wake-up. */
 START_TEST(test_waiters_queue_on_the_shard_of_their_key)
 {
     redlock_lock *held[SHARDS], *awaited[SHARDS];
@@ -475,7 +474,6 @@ START_TEST(test_waiters_queue_on_the_shard_of_their_key)
     for (int i = 0; i < SHARDS; i++)
         held[i] = acquire_key(other, keys[i], &request);
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
     for (int i = 0; i < SHARDS; i++) {
         awaited[i] = start_acquire(client, keys[i], &request);
         AWAIT(info_contains(i, "clients", "blocked_clients:1"));
@@ -486,6 +484,8 @@ START_TEST(test_waiters_queue_on_the_shard_of_their_key)
         assert_rc(redlock_release(held[i], test_error()), REDLOCK_OK);
         assert_rc(await_result(awaited[i]), REDLOCK_OK);
     }
+    ck_assert_int_eq(servers_count(0, "lpush"), 1);
+    ck_assert_int_eq(servers_count(1, "lpush"), 2);
 }
 END_TEST
 

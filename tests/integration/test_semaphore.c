@@ -55,7 +55,7 @@ static void set_up(void)
     set_up_nodes(N);
 }
 
-/* With one node, a wake-up cannot overtake its release, after which only polling would help. */
+/* With one node, a wake-up cannot overtake its release, so the numbers of attempts are exact. */
 static void set_up_one_node(void)
 {
     set_up_nodes(1);
@@ -95,13 +95,6 @@ static void *run_waiter(void *context)
 
     waiter->rc = take_permit(waiter->client, "s", waiter->limit, &waiter->lock);
     return NULL;
-}
-
-/* Make later requests wait and never poll, so that only a wake-up gives them a permit. */
-static void rely_on_wakeups(void)
-{
-    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
 }
 
 /* Start a thread that waits with a new client, and return once it is queued. */
@@ -384,7 +377,7 @@ START_TEST(test_a_wait_can_be_cancelled)
     struct waiter waiter;
 
     take_all_permits(PERMITS);
-    rely_on_wakeups();
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
     assert_rc(redlock_cancel_new(&request.options.cancel), REDLOCK_OK);
     start_waiter(&waiter, PERMITS);
     redlock_cancel(request.options.cancel);
@@ -395,18 +388,19 @@ START_TEST(test_a_wait_can_be_cancelled)
 }
 END_TEST
 
-START_TEST(test_waiters_take_freed_permits_in_order_without_polling)
+START_TEST(test_waiters_take_freed_permits_in_order)
 {
     struct waiter waiters[2];
 
     take_all_permits(MANY_PERMITS);
-    rely_on_wakeups();
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
     for (int i = 0; i < 2; i++)
         start_waiter(&waiters[i], MANY_PERMITS);
     for (int i = 0; i < 2; i++) {
         assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
         expect_result(&waiters[i], REDLOCK_OK);
         ck_assert_uint_eq(stats_of(waiters[i].client).attempts, 2);
+        ck_assert_int_eq(servers_count(0, "lpush"), i + 1);
         AWAIT(count_blocked() == 1 - i);
         redlock_client_free(waiters[i].client);
     }
@@ -418,7 +412,7 @@ START_TEST(test_permits_that_are_freed_together_reach_different_waiters)
     struct waiter waiters[PERMITS];
 
     take_all_permits(PERMITS);
-    rely_on_wakeups();
+    request.options.wait_ms = REDLOCK_WAIT_FOREVER;
     request.options.min_hold_ms = UNREACHED_MS;
     for (int i = 0; i < PERMITS; i++)
         start_waiter(&waiters[i], PERMITS);
@@ -426,6 +420,7 @@ START_TEST(test_permits_that_are_freed_together_reach_different_waiters)
         assert_rc(redlock_start_release(locks[i], NULL, NULL), REDLOCK_OK);
     for (int i = 0; i < PERMITS; i++)
         expect_result(&waiters[i], REDLOCK_OK);
+    ck_assert_int_eq(servers_count(0, "lpush"), PERMITS);
     for (int i = 0; i < PERMITS; i++) {
         ck_assert_uint_eq(stats_of(waiters[i].client).locks, 1);
         redlock_client_free(waiters[i].client);
@@ -589,7 +584,7 @@ int main(void)
     tcase_set_timeout(wakeups, 300);
     tcase_add_test(wakeups, test_the_longest_name_with_the_most_permits);
     tcase_add_test(wakeups, test_a_wait_can_be_cancelled);
-    tcase_add_test(wakeups, test_waiters_take_freed_permits_in_order_without_polling);
+    tcase_add_test(wakeups, test_waiters_take_freed_permits_in_order);
     tcase_add_test(wakeups, test_permits_that_are_freed_together_reach_different_waiters);
     tcase_add_test(wakeups, test_without_a_wait_one_probe_covers_all_permits);
     tcase_add_test(wakeups, test_without_mget_each_permit_is_attempted);

@@ -109,7 +109,6 @@ START_TEST(test_renewing_lock_survives_a_failover)
 }
 END_TEST
 
-/* The waiter polls too rarely to find the lock without a wake-up from the new primary. */
 START_TEST(test_waiter_queues_on_the_new_primary)
 {
     redlock_client *owner;
@@ -121,7 +120,6 @@ START_TEST(test_waiter_queues_on_the_new_primary)
     held = acquire(owner, &request);
     connect_to(_i == WITH_SENTINELS ? servers_sentinel_uri() : servers_uri(PRIMARY));
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
     awaited = start_acquire(client, "job", &request);
     AWAIT(has_waiter(PRIMARY));
     fail_over((enum topology)_i);
@@ -130,6 +128,7 @@ START_TEST(test_waiter_queues_on_the_new_primary)
     assert_rc(redlock_release(held, test_error()), REDLOCK_OK);
     AWAIT(redlock_is_held(awaited));
     ck_assert(has_key(REPLICA));
+    ck_assert_int_eq(servers_count(REPLICA, "lpush"), 1);
     redlock_client_free(owner);
 }
 END_TEST

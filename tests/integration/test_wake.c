@@ -156,50 +156,33 @@ START_TEST(test_sixteen_processes_take_turns)
 }
 END_TEST
 
-/* Take the lock once, on one node and without polling, as process number `self` in the queue. */
-static void wait_for_one_turn(int self)
+/* The key stays taken, so polls find nothing, and only a wake-up causes a further attempt. */
+START_TEST(test_sixteen_clients_are_woken_in_order)
 {
-    redlock_client *client = client_of(servers_uris(), 1, UNREACHED_MS);
-    struct lock_request request = lock_request(30000, REDLOCK_WAIT_FOREVER);
-    redlock_stats stats;
-    redlock_lock *lock;
+    struct lock_request request = waiting_request(REDLOCK_WAIT_FOREVER);
+    redlock_client *clients[PROCESSES];
 
-    request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
-    lock = acquire(client, &request);
-    if (atomic_fetch_add(&shared->acquired, 1) != self)
-        atomic_fetch_add(&shared->overtaken, 1);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    (void)redlock_stats_get(client, &stats);
-    atomic_fetch_add(&shared->failed, (long)(stats.attempts - stats.acquired));
-    redlock_client_free(client);
-}
-
-/* With several nodes, a wake-up can overtake the release. With one node, the order is exact. */
-START_TEST(test_sixteen_processes_are_woken_in_order)
-{
     (void)servers_command(0, "SET", "job", "other", NULL);
     for (int k = 0; k < PROCESSES; k++) {
         char blocked[32];
 
-        if (fork() == 0) {
-            wait_for_one_turn(k);
-            _exit(0);
-        }
+        clients[k] = client_of(servers_uris(), 1, UNREACHED_MS);
+        (void)start_acquire(clients[k], "job", &request);
         (void)snprintf(blocked, sizeof blocked, "blocked_clients:%d\r", k + 1);
         AWAIT(strstr(servers_command(0, "INFO", "clients", NULL), blocked) != NULL);
     }
-    (void)servers_command(0, "DEL", "job", NULL);
-    (void)servers_command(0, "LPUSH", "libredlock:wake:{job}", "1", NULL);
-    await_children(PROCESSES);
-    ck_assert_int_eq(shared->overtaken, 0);
-    ck_assert_int_eq(shared->failed, PROCESSES); /* one attempt each before joining the queue */
+    for (int woken = 0; woken < PROCESSES; woken++) {
+        (void)servers_command(0, "LPUSH", "libredlock:wake:{job}", "1", NULL);
+        AWAIT(stats_of(clients[woken]).attempts > 1);
+        for (int k = 0; k < PROCESSES; k++)
+            ck_assert_uint_eq(stats_of(clients[k]).attempts, k <= woken ? 2 : 1);
+    }
+    for (int k = 0; k < PROCESSES; k++)
+        redlock_client_free(clients[k]);
 }
 END_TEST
 
 /* ---- overhead and fallbacks ---------------------------------------------- */
-
-/* A test that rules out polling uses one node. With several, a wake-up can overtake the release,
- * and then only a poll finds the lock. */
 
 static _Atomic int warnings;
 
@@ -270,8 +253,7 @@ START_TEST(test_release_works_without_access_to_internal_keys)
 }
 END_TEST
 
-/* Uses the permissions from docs/access-control.md. The backoff is too long for polling to succeed.
- */
+/* Uses the permissions from docs/access-control.md. */
 START_TEST(test_documented_permissions_allow_wake_ups)
 {
     char uri[64];
@@ -289,13 +271,14 @@ START_TEST(test_documented_permissions_allow_wake_ups)
     (void)snprintf(uri, sizeof uri, "redis://locks:pw@127.0.0.1:%d", servers_port(0));
     client = client_of(list, 1, UNREACHED_MS);
     waiter.client = client_of(list, 1, UNREACHED_MS);
-    waiter.request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
     lock = acquire(client, &request);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(servers_count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
+    ck_assert_int_ge(servers_count(0, "lpush"), 1);
+    ck_assert_str_eq(servers_command(0, "ACL", "LOG", NULL), "");
     redlock_client_free(waiter.client);
     redlock_client_free(client);
 }
@@ -350,7 +333,6 @@ START_TEST(test_async_release_wakes_a_waiter)
     struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
     pthread_t id;
 
-    waiter.request.options.poll_ms = REDLOCK_MAX_WAIT_MS;
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(servers_count_all("blpop") >= 1);
     ck_assert_int_eq(release_async(client, lock), 0);
@@ -369,7 +351,7 @@ int main(void)
     TCase *plain = test_add_case(suite, "plain", start, stop);
 
     tcase_add_test(contention, test_sixteen_processes_take_turns);
-    tcase_add_test(contention, test_sixteen_processes_are_woken_in_order);
+    tcase_add_test(contention, test_sixteen_clients_are_woken_in_order);
     tcase_add_test(plain, test_denied_blpop_warns_once_and_polls);
     tcase_add_test(plain, test_release_works_without_access_to_internal_keys);
     tcase_add_test(plain, test_documented_permissions_allow_wake_ups);

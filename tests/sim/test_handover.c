@@ -190,7 +190,7 @@ START_TEST(test_waiter_without_wake_ups_keeps_a_short_backoff)
     uint64_t probes = 0;
     sim->user = &probes;
     sim->on_command = count_probes;
-    sim_run(sim, 650 * SIM_MS); /* delays of at most 80, 80, 160 and 320 ms */
+    sim_run(sim, 170 * SIM_MS); /* delays of at most 20, 20, 40 and 80 ms */
     ck_assert_uint_ge(probes, 4 * 3);
     for (uint32_t k = 0; k <= WAITERS; k++)
         if (k != 1)

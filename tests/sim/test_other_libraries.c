@@ -67,6 +67,17 @@ START_TEST(test_handover_delay_grows_with_the_wait_up_to_a_second)
 }
 END_TEST
 
+/* The first poll also finds a release that came before the waiter had joined the queue. */
+START_TEST(test_first_polls_are_early_whatever_the_longest_delay)
+{
+    struct redlock__lease_config config = default_wait(REDLOCK_WAIT_FOREVER);
+
+    config.poll_ms = 60000;
+    ck_assert_int_lt(measure_handover(1, &config, 5), 30 * SIM_MS);
+    ck_assert_int_lt(measure_handover(1, &config, 300), 330 * SIM_MS);
+}
+END_TEST
+
 START_TEST(test_final_attempt_survives_a_late_timer)
 {
     struct redlock__lease_config config = default_wait(3000);
@@ -91,6 +102,7 @@ int main(void)
     TCase *tcase = test_add_case(suite, "waiting", NULL, NULL);
 
     tcase_add_test(tcase, test_handover_delay_grows_with_the_wait_up_to_a_second);
+    tcase_add_test(tcase, test_first_polls_are_early_whatever_the_longest_delay);
     tcase_add_test(tcase, test_final_attempt_survives_a_late_timer);
     tcase_add_test(tcase, test_final_attempt_cuts_a_long_backoff_short);
     return test_run_suite(suite);
