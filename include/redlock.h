@@ -22,7 +22,7 @@
  *
  * Strict mode, which `max_ttl_ms` selects, also covers restarts that lose data. Nothing can stop a
  * paused process from writing after its deadline. If that would corrupt data, see
- * redlock_fencing_token(). docs/safety.md has all assumptions.
+ * redlock_fencing_token(). docs/safety.md explains these conditions.
  *
  * @par Results
  * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK or a negative
@@ -102,8 +102,8 @@ typedef struct redlock_error redlock_error;
  *   `?addr=host[:port]&addr=...`. Strict mode is not available.
  * - A Sentinel service: `redis+sentinel://[[user][:password]@]host[:port]/service[/database]`,
  *   with up to six more Sentinels as `?addr=...`. The port defaults to 26379. The user and password
- *   are the primary's; `sentinel_user=` and `sentinel_password=` give those of the Sentinels. The
- *   URI after a `sentinel_password=` must have a scheme.
+ *   are the primary's; `sentinel_user=` and `sentinel_password=` give those of the Sentinels. If a
+ *   URI has `sentinel_password=`, write the next node with its scheme, and not as `host:port`.
  * - A proxy such as twemproxy: its `redis://` URI with `?proxy=1`.
  *
  * For TLS, write `rediss` in place of `redis`. `valkey://` and `valkeys://` are synonyms of
@@ -177,8 +177,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @retval REDLOCK_TIMED_OUT          `wait_ms` has passed. A wait retries after the four failures
  *                                    above, and redlock_error::cause has the last one.
  * @retval REDLOCK_CANCELLED          redlock_cancel() was called on the `cancel` handle.
- * @retval REDLOCK_ERR_AUTH           Rejected credentials prevent a quorum, or ACL rules deny a
- *                                    command that a wait needs.
+ * @retval REDLOCK_ERR_AUTH           Rejected credentials prevent a quorum, or, during a wait, ACL
+ *                                    rules deny the acquire on too many nodes.
  * @retval REDLOCK_ERR_ARGUMENT       The key or an option is invalid, the TTL leaves no validity,
  *                                    or the TTL or `min_hold_ms` exceeds `max_ttl_ms`.
  * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice, or too many nodes are unsuitable,
@@ -453,8 +453,8 @@ struct redlock_options {
 
     /**
      * A node refuses an acquire with `fence` if its clock differs from the client's by more than
-     * this. Set -1 on a device that does not know the time, which also accepts tokens that are more
-     * than 20 years ahead of its clock. Default: 300000, which is five minutes.
+     * this. Set -1 on a device that does not know the time. That also turns off the check for
+     * counters that are far ahead; see docs/fencing.md. Default: 300000, which is five minutes.
      */
     int64_t max_clock_skew_ms;
 
@@ -501,9 +501,9 @@ struct redlock_options {
 
     /**
      * PEM file of trusted CAs. Verification cannot be disabled, but a server's own certificate in
-     * this file is accepted whatever its issuer and name. This file, `cert_file` and `key_file` are
-     * read again for new connections, so give absolute paths. Default: the system trust store,
-     * which is read once.
+     * this file is accepted whatever its issuer, and whatever its name unless `server_name` is set.
+     * This file, `cert_file` and `key_file` are read again for new connections, so give absolute
+     * paths. Default: the system trust store, which is read once.
      */
     const char *ca_file;
 
@@ -710,8 +710,9 @@ struct redlock_lock_options {
     int64_t wait_ms;
 
     /**
-     * Set to 1 to extend the lock in the background, after each third of its TTL, until it is
-     * released. A renewal can fail, so check redlock_is_held() or handle REDLOCK_EVENT_LOST.
+     * Set to 1 to extend the lock in the background until it is released. The interval is a third
+     * of the TTL that remains after subtracting `min_validity_ms`. A renewal can fail, so check
+     * redlock_is_held() or handle REDLOCK_EVENT_LOST.
      *
      * Renewal also restores the key on nodes that have lost it, while a quorum has it. Only a
      * renewed lock survives a Sentinel failover, or promptly notices that a cluster has lost it.
@@ -754,9 +755,9 @@ struct redlock_lock_options {
      * usually takes up to three round trips, and at most as long as `permits` + 2 acquires.
      *
      * A permit is an ordinary lock whose key, such as `export:{permit}:2`, redlock_key() returns.
-     * Only the fencing tokens of the same permit are comparable. The first `{` of the prefix and
-     * the name must not be followed by `}`. The nodes do not store the number of permits, so every
-     * client must use the same one. Default: an ordinary lock.
+     * Only the fencing tokens of the same permit are comparable. The prefixed name must not have
+     * an empty hash tag, `{}`. The nodes do not store the number of permits, so every client must
+     * use the same one. Default: an ordinary lock.
      */
     uint32_t permits;
 
@@ -967,8 +968,8 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
  * @param lock   A held or imported lock.
  * @param error  Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK           A quorum of the nodes still stores the lock.
- * @retval REDLOCK_LOST         Too few nodes store it. This ends the lock, as a failed renewal
- *                              would: it reads as not held, and REDLOCK_EVENT_LOST is raised.
+ * @retval REDLOCK_LOST         Too few nodes store it. This ends the lock: it reads as not held,
+ *                              and REDLOCK_EVENT_LOST is raised.
  * @retval REDLOCK_EXPIRED      The lock has reached its deadline.
  * @retval REDLOCK_NO_QUORUM    Too few nodes replied to decide, or a failover or a renewal has made
  *                              their replies outdated. The lock keeps its deadline, so you can try
@@ -1245,8 +1246,9 @@ REDLOCK_API int redlock_next_timeout_ms(const redlock_client *client);
  *
  * With `external_loop`, no other function sends requests or renews locks. A lock's validity counts
  * from the start of its acquire or extend, but the node timeout only from when the request is sent.
- * A new connection needs three calls within the connect timeout. While callbacks remain,
- * redlock_fd() stays readable and redlock_next_timeout_ms() returns 0.
+ * Setting up a connection takes three calls of this function, and fails if your loop makes fewer
+ * within the connect timeout. While callbacks remain, redlock_fd() stays readable and
+ * redlock_next_timeout_ms() returns 0.
  *
  * One thread at a time. Does not block.
  *

@@ -73,9 +73,9 @@ typedef enum redlock_lock_state {
 /**
  * The state of a key, from redlock_inspect() or redlock_list().
  *
- * The fields describe the value that most nodes store, which is not a holder's unless `state` says
- * so. If it is on fewer nodes than a quorum, `remaining_ms` is the time until its last copy
- * expires.
+ * The fields describe the most common value on the nodes. Its owner is known to hold the lock only
+ * if `state` is REDLOCK_LOCK_HELD. If the value is on fewer nodes than a quorum, `remaining_ms` is
+ * the time until its last copy expires.
  */
 typedef struct redlock_inspection {
     redlock_lock_state state; /**< Whether the lock is held. */
