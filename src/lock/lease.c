@@ -996,7 +996,7 @@ static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t re
         redlock__lease_record_vote(lease, bit, REDLOCK_VOTE_DOWN,
                                    cause == REDLOCK__LOSS_NO_INFO
                                        ? "the node refused INFO during a reconnect"
-                                       : "the node restarted or was flushed after the request",
+                                       : "the node restarted, was flushed or was reconfigured",
                                    now_ns);
     remove_from_counted_set(lease, removed, cause, now_ns);
     if (redlock__round_vote(&lease->round, bit, REDLOCK_VOTE_DOWN))

@@ -345,7 +345,7 @@ START_TEST(test_data_loss_withdraws_a_grant)
     lose_data(0, 2);
     ck_assert_int_eq(lease->nodes[0].vote, REDLOCK_VOTE_DOWN);
     ck_assert_str_eq(redlock__lease_vote_text(lease, 0),
-                     "the node restarted or was flushed after the request");
+                     "the node restarted, was flushed or was reconfigured");
     replies("..o", 3);
     ck_assert_int_eq(lease->state,
                      REDLOCK__LEASE_ACQUIRING); /* only two of the three grants remain */
