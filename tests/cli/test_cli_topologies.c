@@ -501,7 +501,7 @@ START_TEST(test_wait_ready_refuses_a_cluster)
 {
     start_cluster(1, 0);
     EXPECT_EXIT(MISCONFIGURED, "wait-ready", "--timeout", "0");
-    driver_assert_output(&driver, "cannot judge the health of a cluster; run 'redis-cli --cluster");
+    driver_assert_output(&driver, "cannot judge the health of a cluster; follow \"Restarting a");
     ck_assert_ptr_null(strstr(driver.err.bytes, "grant locks"));
 }
 END_TEST
@@ -530,6 +530,27 @@ START_TEST(test_job_runs_from_any_seed_and_survives_cluster_failover)
     AWAIT(count_keys(HOME_REPLICA) == 1);
     servers_fail_over_cluster(HOME_REPLICA);
     expect_job_to_follow(HOME_REPLICA);
+    end_job(HOME_REPLICA);
+}
+END_TEST
+
+static bool is_synchronized(int i)
+{
+    return strstr(servers_command(i, "INFO", "replication", NULL), "master_link_status:up") != NULL;
+}
+
+/* Follows "Restarting a cluster" in docs/sentinel-and-cluster.md, without persistence. */
+START_TEST(test_job_survives_the_restart_of_its_primary)
+{
+    start_cluster(3, 1);
+    start_job();
+    servers_fail_over_cluster(HOME_REPLICA);
+    AWAIT_WITHIN(60000, is_synchronized(HOME));
+    servers_kill(HOME);
+    servers_restart(HOME);
+    AWAIT_WITHIN(60000, is_synchronized(HOME));
+    expect_job_to_follow(HOME_REPLICA);
+    ck_assert_int_eq(count_keys(HOME), 1);
     end_job(HOME_REPLICA);
 }
 END_TEST
@@ -711,6 +732,7 @@ int main(void)
     tcase_add_test(cluster, test_wait_ready_refuses_a_cluster);
     tcase_add_test(cluster, test_permits_can_be_taken_and_listed_on_several_shards);
     tcase_add_test(cluster, test_job_runs_from_any_seed_and_survives_cluster_failover);
+    tcase_add_test(cluster, test_job_survives_the_restart_of_its_primary);
     tcase_add_test(cluster, test_job_survives_a_crash_of_its_seed_and_primary);
     tcase_add_test(cluster, test_job_survives_a_migration_of_its_slot);
     tcase_add_test(cluster, test_single_attempt_follows_a_moved_slot);
