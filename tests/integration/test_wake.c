@@ -258,11 +258,9 @@ START_TEST(test_documented_permissions_allow_wake_ups)
 {
     char uri[64];
     const char *list[] = {uri};
-    struct lock_request request = lock_request(60000, 0);
-    struct waiter waiter = {.request = waiting_request(REDLOCK_WAIT_FOREVER), .rc = 1};
-    redlock_client *client;
-    redlock_lock *lock;
-    pthread_t id;
+    struct lock_request request = waiting_request(REDLOCK_WAIT_FOREVER);
+    redlock_client *client, *other;
+    redlock_lock *lock, *awaited;
 
     (void)servers_command(0, "ACL", "SETUSER", "locks", "on", ">pw", "~job", "~libredlock:*",
                           "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del",
@@ -270,16 +268,15 @@ START_TEST(test_documented_permissions_allow_wake_ups)
                           "+client|setname", NULL);
     (void)snprintf(uri, sizeof uri, "redis://locks:pw@127.0.0.1:%d", servers_port(0));
     client = client_of(list, 1, UNREACHED_MS);
-    waiter.client = client_of(list, 1, UNREACHED_MS);
+    other = client_of(list, 1, UNREACHED_MS);
     lock = acquire(client, &request);
-    ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
+    awaited = start_acquire(other, "job", &request);
     AWAIT(servers_count_all("blpop") >= 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
-    (void)pthread_join(id, NULL);
-    ck_assert_int_eq(waiter.rc, REDLOCK_OK);
-    ck_assert_int_ge(servers_count(0, "lpush"), 1);
+    AWAIT(redlock_is_held(awaited));
+    ck_assert_int_eq(servers_count(0, "lpush"), 1);
     ck_assert_str_eq(servers_command(0, "ACL", "LOG", NULL), "");
-    redlock_client_free(waiter.client);
+    redlock_client_free(other);
     redlock_client_free(client);
 }
 END_TEST
@@ -328,17 +325,14 @@ START_TEST(test_async_release_wakes_a_waiter)
 {
     redlock_client *client = client_of(servers_uris(), 1, UNREACHED_MS);
     redlock_client *other = client_of(servers_uris(), 1, UNREACHED_MS);
-    struct lock_request request = lock_request(60000, 0);
+    struct lock_request request = waiting_request(REDLOCK_WAIT_FOREVER);
     redlock_lock *lock = acquire(client, &request);
-    struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
-    pthread_t id;
+    redlock_lock *awaited = start_acquire(other, "job", &request);
 
-    ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
     AWAIT(servers_count_all("blpop") >= 1);
     ck_assert_int_eq(release_async(client, lock), 0);
-    (void)pthread_join(id, NULL);
-    ck_assert_int_eq(waiter.rc, REDLOCK_OK);
-    ck_assert_int_ge(servers_count_all("lpush"), 1); /* the waiter's release may also notify */
+    AWAIT(redlock_is_held(awaited));
+    ck_assert_int_eq(servers_count(0, "lpush"), 1);
     redlock_client_free(other);
     redlock_client_free(client);
 }
