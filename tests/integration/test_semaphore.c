@@ -388,22 +388,27 @@ START_TEST(test_a_wait_can_be_cancelled)
 }
 END_TEST
 
-START_TEST(test_waiters_take_freed_permits_in_order)
+/* The permits stay taken, so polls find nothing, and only a wake-up causes a further attempt. */
+START_TEST(test_waiters_are_woken_in_order)
 {
-    struct waiter waiters[2];
+    redlock_client *waiters[2];
 
     take_all_permits(MANY_PERMITS);
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
-    for (int i = 0; i < 2; i++)
-        start_waiter(&waiters[i], MANY_PERMITS);
+    request.options.permits = MANY_PERMITS;
     for (int i = 0; i < 2; i++) {
-        assert_rc(redlock_release(locks[i], test_error()), REDLOCK_OK);
-        expect_result(&waiters[i], REDLOCK_OK);
-        ck_assert_uint_eq(stats_of(waiters[i].client).attempts, 2);
-        ck_assert_int_eq(servers_count(0, "lpush"), i + 1);
-        AWAIT(count_blocked() == 1 - i);
-        redlock_client_free(waiters[i].client);
+        waiters[i] = connect_client();
+        (void)start_acquire(waiters[i], "s", &request);
+        AWAIT(count_blocked() == i + 1);
     }
+    for (int woken = 0; woken < 2; woken++) {
+        (void)servers_command(0, "LPUSH", "libredlock:wake:s:{permit}:", "1", NULL);
+        AWAIT(stats_of(waiters[woken]).attempts > 1);
+        for (int i = 0; i < 2; i++)
+            ck_assert_uint_eq(stats_of(waiters[i]).attempts, i <= woken ? 2 : 1);
+    }
+    for (int i = 0; i < 2; i++)
+        redlock_client_free(waiters[i]);
 }
 END_TEST
 
@@ -584,7 +589,7 @@ int main(void)
     tcase_set_timeout(wakeups, 300);
     tcase_add_test(wakeups, test_the_longest_name_with_the_most_permits);
     tcase_add_test(wakeups, test_a_wait_can_be_cancelled);
-    tcase_add_test(wakeups, test_waiters_take_freed_permits_in_order);
+    tcase_add_test(wakeups, test_waiters_are_woken_in_order);
     tcase_add_test(wakeups, test_permits_that_are_freed_together_reach_different_waiters);
     tcase_add_test(wakeups, test_without_a_wait_one_probe_covers_all_permits);
     tcase_add_test(wakeups, test_without_mget_each_permit_is_attempted);
