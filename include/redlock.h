@@ -744,8 +744,9 @@ struct redlock_lock_options {
     /**
      * A waiting acquire polls its key, at first after about 10 ms, and then with delays that grow
      * to this time. While it expects to be woken, or while competing clients split the vote, they
-     * can instead grow to one second. A release by this library normally wakes a waiter at once, so
-     * polls matter mainly after an expiry or another library's release. Default: 150.
+     * can grow to one second even if this time is shorter. A release by this library normally wakes
+     * a waiter at once, so polls matter mainly after an expiry or another library's release.
+     * Default: 150.
      */
     int64_t poll_ms;
 
