@@ -480,7 +480,10 @@ START_TEST(test_healthy_cluster_gets_only_true_warnings)
     ck_assert_int_eq(driver_count(driver.out.bytes, "redlock wait-ready"), 0);
 
     servers_command(0, "ACL", "SETUSER", "default", "-cluster", NULL);
-    ck_assert_int_eq(RUN(&driver, "doctor"), 0);
+    ck_assert_int_eq(RUN(&driver, "doctor"), MISCONFIGURED);
+    driver_assert_output(&driver, "grant +cluster|nodes");
+    ck_assert_int_eq(RUN(&driver, "run", "k", "true"), MISCONFIGURED);
+    driver_assert_output(&driver, "permission denied");
     driver_assert_output(&driver, "grant +cluster|nodes");
 }
 END_TEST

@@ -673,7 +673,7 @@ END_TEST
 
 /* ---- Discovery ---------------------------------------------------------- */
 
-START_TEST(test_locking_follows_redirects_if_the_slot_map_is_denied)
+START_TEST(test_denied_slot_map_names_the_permission)
 {
     char listed[16] = "", uri[64];
 
@@ -682,11 +682,13 @@ START_TEST(test_locking_follows_redirects_if_the_slot_map_is_denied)
     for (int i = 0; i < SHARDS; i++)
         EXPECT_OK(i, "ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-cluster");
     (void)snprintf(uri, sizeof uri, "redis://app:secret@%s", servers_address(SEED));
-    client = connect_to(uri);
-    use_other_shards(-1);
-    ck_assert_int_ne(redlock_list(client, NULL, append_key, listed, NULL, 0, test_error()),
-                     REDLOCK_OK);
-    ck_assert_msg(strstr(test_error()->message, "cluster|nodes") != NULL, "%.900s",
+    assert_rc(redlock_client_new(uri, &(redlock_options){.connect_timeout_ms = 60000}, &client,
+                                 test_error()),
+              REDLOCK_OK);
+    assert_rc(try_lock_key(client, "job"), REDLOCK_ERR_AUTH);
+    assert_rc(redlock_list(client, NULL, append_key, listed, NULL, 0, test_error()),
+              REDLOCK_ERR_AUTH);
+    ck_assert_msg(strstr(test_error()->message, "grant +cluster|nodes") != NULL, "%.900s",
                   test_error()->message);
 }
 END_TEST
@@ -853,7 +855,7 @@ int main(void)
                         n);
     tcase_add_loop_test(features, test_list_needs_a_seed_that_knows_a_shard, 0, n);
     tcase_add_loop_test(features, test_list_fails_without_one_shard, 0, n);
-    tcase_add_loop_test(discovery, test_locking_follows_redirects_if_the_slot_map_is_denied, 0, n);
+    tcase_add_loop_test(discovery, test_denied_slot_map_names_the_permission, 0, n);
     tcase_add_loop_test(discovery, test_further_seed_replaces_a_dead_one, 0, n);
     tcase_add_test(discovery, test_first_call_passes_over_a_frozen_seed);
     tcase_add_loop_test(discovery, test_client_returns_to_the_only_member_after_its_seed_has_left,

@@ -244,6 +244,11 @@ int client_lacks_quorum(int rc)
     return rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED || rc == REDLOCK_ERR_AUTH;
 }
 
+bool client_is_denial(redlock_refusal refusal)
+{
+    return refusal == REDLOCK_REFUSAL_DENIED_COMMAND || refusal == REDLOCK_REFUSAL_DENIED_KEY;
+}
+
 int client_outage_status(const struct client *client)
 {
     redlock_error error;

@@ -78,6 +78,9 @@ int client_sleep(const struct self_pipe *events, int64_t until_ns);
 /* Return 1 if the result means that too few nodes could vote, for any reason. */
 int client_lacks_quorum(int rc);
 
+/* Return true if an ACL rule has caused a node's refusal. */
+bool client_is_denial(redlock_refusal refusal);
+
 /* Return the exit status for a missing quorum: CLI_MISCONFIGURED if rejected credentials are the
  * cause, otherwise CLI_NO_QUORUM. */
 int client_outage_status(const struct client *client);

@@ -413,12 +413,12 @@ const char *message_auth_failed(const struct client *client)
 {
     struct node_status health;
 
+    node_status_read(client, &health);
     for (size_t i = 0; i < client->node_count; i++)
-        if (client->results[i].refusal == REDLOCK_REFUSAL_DENIED_COMMAND ||
-            client->results[i].refusal == REDLOCK_REFUSAL_DENIED_KEY)
+        if (client_is_denial(client->results[i].refusal) ||
+            client_is_denial(health.nodes[i].refusal))
             return "permission denied. Grant the user the command or key that the nodes refuse; "
                    "see docs/access-control.md.";
-    node_status_read(client, &health);
     for (size_t i = 0; i < health.count; i++)
         if (health.nodes[i].sentinels > 0 && health.nodes[i].sentinels_answering == 0)
             return "authentication failed. Check sentinel_user and sentinel_password in the URI, "

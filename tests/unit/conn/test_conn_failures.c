@@ -568,23 +568,23 @@ static const struct {
     struct redlock__host host;
     const char *peer;
     bool announced;
-} members[] = {{{"first", 1}, "first:1", false}, {{"", 1}, "first:1", false},
-               {{"", 0}, "first:1", false},      {{"second", 2}, "second:2", false},
-               {{"first", 2}, "first:2", true},  {{"", 3}, "first:3", true}};
+} members[] = {{{"first", 1, ""}, "first:1", false}, {{"", 1, ""}, "first:1", false},
+               {{"", 0, ""}, "first:1", false},      {{"second", 2, ""}, "second:2", false},
+               {{"first", 2, ""}, "first:2", true},  {{"", 3, ""}, "first:3", true}};
 
 START_TEST(test_only_an_address_outside_the_uri_counts_as_announced)
 {
     struct redlock__conn_config config = default_config;
 
     (void)snprintf(config.address, sizeof config.address, "first:1");
-    config.seeds = &(const struct redlock__host){"second", 2};
+    config.seeds = &(const struct redlock__host){"second", 2, ""};
     config.seed_count = 1;
     setup_with(&config);
     redlock__conn_redirect(conn, &members[_i].host, now);
     ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
     redlock__conn_fail(conn, "refused", now);
     /* The error stays with the server that failed when the connection moves on. */
-    redlock__conn_redirect(conn, &(const struct redlock__host){"next", 4}, now);
+    redlock__conn_redirect(conn, &(const struct redlock__host){"next", 4, ""}, now);
     ck_assert_str_eq(redlock__conn_peer(conn), members[_i].peer);
     ck_assert_int_eq(strstr(redlock__conn_last_error(conn), "the cluster announces") != NULL,
                      members[_i].announced);

@@ -74,13 +74,51 @@ END_TEST
 
 START_TEST(test_redirection_finds_a_member_by_name_or_address)
 {
-    struct redlock__host name = {"b.example", 1}, ip = {"10.0.0.2", 1}, unknown = {"10.0.0.9", 1};
-    uint32_t added = redlock__slot_map_find(&map, &unknown);
+    struct redlock__host name = {"b.example", 1, ""}, ip = {"10.0.0.2", 1, ""};
 
     ck_assert_uint_eq(redlock__slot_map_find(&map, &name), map.owners[100]);
     ck_assert_uint_eq(redlock__slot_map_find(&map, &ip), map.owners[100]);
+}
+END_TEST
+
+START_TEST(test_next_map_replaces_a_member_that_only_a_redirection_has_named)
+{
+    uint32_t added = redlock__slot_map_find(&map, &(struct redlock__host){"10.0.0.9", 1, ""});
+
+    ck_assert_str_eq(map.members[added].ip.member_id, "");
     redlock__slot_map_apply(&map, THREE_SHARDS X("master", "5"));
-    ck_assert_uint_eq(map.owners[5], added);
+    ck_assert(!map.members[added].listed);
+    ck_assert_str_eq(map.members[map.owners[5]].ip.member_id, "x");
+}
+END_TEST
+
+START_TEST(test_members_at_one_address_stay_apart)
+{
+    uint32_t former = map.owners[200];
+
+    redlock__slot_map_apply(
+        &map, A("myself,master", "0-199")
+                  C("master,fail", "") "y 10.0.0.3:1@2 master - 0 0 2 connected 200-16383\n");
+    ck_assert_uint_ne(map.owners[200], former);
+    ck_assert_str_eq(map.members[map.owners[200]].name.member_id, "y");
+    ck_assert_uint_eq(redlock__slot_map_find(&map, &map.members[former].ip), map.owners[200]);
+}
+END_TEST
+
+static const struct {
+    const char *text;
+    bool from_b;
+} senders[] = {
+    {A("master", "0") B("myself,master", "1"), true},
+    {THREE_SHARDS, false},                       /* another member */
+    {X("myself,master", "0-16383"), false},      /* another cluster */
+    {"x 10.0.0.2:1@2 myself - 0 0 1 up", false}, /* a new server at the same address */
+    {A("master", "0") B("master", "1"), true},   /* a proxy without a line of its own */
+    {"a 10.0.0.2:1@2 myself - 0 0 1 up 0\n" B("master", "1"), true}}; /* a proxy for all shards */
+
+START_TEST(test_reply_shows_whether_its_sender_is_the_wanted_member)
+{
+    ck_assert_int_eq(redlock__map_is_from_other_member(senders[_i].text, "b"), !senders[_i].from_b);
 }
 END_TEST
 
@@ -134,5 +172,9 @@ int main(void)
     tcase_add_test(t, test_redirection_finds_a_member_by_name_or_address);
     tcase_add_test(t, test_entries_of_former_members_are_reused);
     tcase_add_test(t, test_damaged_replies_leave_a_consistent_map);
+    tcase_add_test(t, test_next_map_replaces_a_member_that_only_a_redirection_has_named);
+    tcase_add_test(t, test_members_at_one_address_stay_apart);
+    tcase_add_loop_test(t, test_reply_shows_whether_its_sender_is_the_wanted_member, 0,
+                        (int)(sizeof senders / sizeof senders[0]));
     return test_run_suite(suite);
 }

@@ -359,8 +359,7 @@ static void check_shards(const struct doctor_data *data, size_t i, struct findin
     size_t first = findings->count;
 
     if (shards->tried == 0 && data->tried)
-        add_finding(findings, FINDING_WARNING, "shards_unknown", i,
-                    "if an ACL rule denies CLUSTER NODES, grant +cluster|nodes +asking",
+        add_finding(findings, FINDING_WARNING, "shards_unknown", i, NULL,
                     "the cluster named no shards, so they were not checked");
     for (uint32_t k = 0; k < shards->failed && k < SHARD_FAILURES_MAX; k++) {
         const char *remedy = remedy_for_probe(data, PROBE_LOCK, shards->failures[k].refusal);
