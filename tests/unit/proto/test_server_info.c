@@ -109,6 +109,23 @@ START_TEST(test_product_and_version_are_read)
 }
 END_TEST
 
+static const struct {
+    const char *text;
+    enum redlock__server_mode mode;
+} modes[] = {{redis7_server, REDLOCK__SERVER_STANDALONE},
+             {"redis_mode:cluster\r\n", REDLOCK__SERVER_CLUSTER},
+             {"server_mode:sentinel\r\n", REDLOCK__SERVER_SENTINEL},
+             {"redict_version:7.3.6\r\nredict_mode:cluster\r\n", REDLOCK__SERVER_CLUSTER},
+             {"gcc_mode:fast\r\nredict_mode:sentinel", REDLOCK__SERVER_SENTINEL},
+             {"config_file:/etc/redis_mode:cluster\r\n", REDLOCK__SERVER_STANDALONE}};
+
+START_TEST(test_mode_is_read_whatever_the_product)
+{
+    feed_string(REDLOCK__CMD_INFO_SERVER, modes[_i].text);
+    ck_assert_int_eq(info.mode, modes[_i].mode);
+}
+END_TEST
+
 START_TEST(test_negative_uptime_is_zero)
 {
     feed_string(REDLOCK__CMD_INFO_SERVER, "run_id:" RUN_ID "\r\nuptime_in_seconds:-3600\r\n");
@@ -513,5 +530,6 @@ int main(void)
     add_reply_tests(replies);
     add_error_tests(errors);
 
+    tcase_add_loop_test(t, test_mode_is_read_whatever_the_product, 0, LENGTH(modes));
     return test_run_suite(suite);
 }
