@@ -182,7 +182,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @retval REDLOCK_ERR_ARGUMENT       The key or an option is invalid, the TTL leaves no validity,
  *                                    or the TTL or `min_hold_ms` exceeds `max_ttl_ms`.
  * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice, or too many nodes are unsuitable,
- *                                    such as replicas.
+ *                                    such as Sentinels in a `redis://` URI. A replica counts as an
+ *                                    outage instead, because a failover may be in progress.
  * @retval REDLOCK_ERR_STATE          The client has `read_only` or `external_loop`.
  * @retval REDLOCK_ERR_UNSUPPORTED    The options' `reserved` bytes are not zero.
  * @retval REDLOCK_ERR_LIMIT          The client has REDLOCK_MAX_LOCKS locks.

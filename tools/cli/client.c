@@ -249,6 +249,11 @@ bool client_is_denial(redlock_refusal refusal)
     return refusal == REDLOCK_REFUSAL_DENIED_COMMAND || refusal == REDLOCK_REFUSAL_DENIED_KEY;
 }
 
+bool client_is_misconfigured(const struct client *client)
+{
+    return redlock_wait_ready(client->handle, 0, NULL) == REDLOCK_ERR_MISCONFIGURED;
+}
+
 int client_outage_status(const struct client *client)
 {
     redlock_error error;

@@ -81,6 +81,9 @@ int client_lacks_quorum(int rc);
 /* Return true if an ACL rule has caused a node's refusal. */
 bool client_is_denial(redlock_refusal refusal);
 
+/* Return true if an acquire would fail because the node list is wrong. */
+bool client_is_misconfigured(const struct client *client);
+
 /* Return the exit status for a missing quorum: CLI_MISCONFIGURED if rejected credentials are the
  * cause, otherwise CLI_NO_QUORUM. */
 int client_outage_status(const struct client *client);

@@ -29,7 +29,8 @@ int64_t node_status_wait_ms(const struct node_status *health, size_t quorum);
 /* Return 1 if the node cannot vote because of the kind of server that it is, such as a replica. */
 int node_status_is_unsuitable(const redlock_node_health *node);
 
-/* Return 1 if a server is listed twice, or if unsuitable nodes by themselves rule out a quorum. */
+/* Return 1 if a server is listed twice, or if unsuitable nodes by themselves rule out a quorum.
+ * Unlike client_is_misconfigured(), this counts replicas, which doctor reports as a mistake. */
 int node_status_misconfigured(const struct node_status *health, size_t quorum);
 
 /* Print the eligibility and clock of node i if it is connected. --verbose adds the run ID. */

@@ -238,7 +238,7 @@ static const struct {
     bool votes_in_standard_mode;
     const char *reason;
 } unsuitable[] = {
-    {{"a", "", REPLICA}, REDLOCK_ELIGIBILITY_REPLICA, false, "a server that is not a replica"},
+    {{"a", "", REPLICA}, REDLOCK_ELIGIBILITY_REPLICA, false, "list its primary"},
     {{"a", "", SENTINEL}, REDLOCK_ELIGIBILITY_UNSUPPORTED, false, "Sentinel"},
     {{"a", "", CLUSTER}, REDLOCK_ELIGIBILITY_UNSUPPORTED, true, "set no maximum TTL"},
     {{"a", "", EVICTS}, REDLOCK_ELIGIBILITY_EVICTING, true, "volatile-lru may evict locks"},

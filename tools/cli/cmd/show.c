@@ -187,7 +187,7 @@ static void print_nodes(const struct client *client, const struct node_status *h
     node_status_print_mode(stdout, client->args);
     printf("%zu of %zu nodes can vote, quorum is %zu", node_status_count_voters(health),
            health->count, client->quorum);
-    if (node_status_misconfigured(health, client->quorum))
+    if (client_is_misconfigured(client))
         printf("; the nodes are misconfigured");
     else if (ms > 0)
         printf("; a quorum can vote in %s", duration_text(ms, left));
@@ -234,7 +234,7 @@ static int show_nodes(const struct client *client)
     int status = CLI_OK;
 
     node_status_wait(client, &health);
-    if (node_status_misconfigured(&health, client->quorum))
+    if (client_is_misconfigured(client))
         status = CLI_MISCONFIGURED;
     else if (node_status_count_voters(&health) < client->quorum)
         status = client_outage_status(client);
