@@ -174,6 +174,29 @@ START_TEST(test_waiter_does_not_reuse_a_connection_from_before_a_reconnect)
 }
 END_TEST
 
+/* The address leads to the new primary, but the old connection still ends at the demoted one. The
+ * loop covers a sample that reveals the replica, and READONLY for a user without INFO. */
+START_TEST(test_acquire_succeeds_after_a_planned_failover_behind_one_address)
+{
+    struct sim *sim = create_idle(1);
+    struct redlock__lease_config config = sim_lock_config(TTL_MS);
+    uint64_t disconnects = sim_stats(sim, 1).disconnects;
+    struct sim_lock *lock;
+
+    if (_i == 1)
+        sim_set_error(sim, 0, SIM_INFO_REPLICATION, "NOPERM no permissions to run the command");
+    sim->servers[0].replica = true;
+    sim_set_error(sim, 0, SIM_SET, "READONLY You can't write against a read only replica.");
+    lock = sim_acquire(sim, 1, "k", &config, NULL);
+    for (int i = 0; i < 1000 && sim_stats(sim, 1).disconnects == disconnects; i++)
+        sim_run(sim, 10 * SIM_US);
+    sim->servers[0].replica = false;
+    sim_heal(sim);
+    scenario_await_within(sim, lock, 10 * SIM_MS);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stale_connections");
@@ -187,5 +210,6 @@ int main(void)
     tcase_add_test(t, test_set_that_is_late_by_less_than_the_read_timeout_is_released);
     tcase_add_test(t, test_timeout_keeps_a_connection_that_is_in_use);
     tcase_add_test(t, test_waiter_does_not_reuse_a_connection_from_before_a_reconnect);
+    tcase_add_loop_test(t, test_acquire_succeeds_after_a_planned_failover_behind_one_address, 0, 2);
     return test_run_suite(suite);
 }
