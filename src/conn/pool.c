@@ -82,6 +82,16 @@ void redlock__pool_reconnect_now(struct redlock__pool *pool, int64_t now_ns)
     pool->dirty |= REDLOCK__ALL_DIRTY;
 }
 
+void redlock__pool_start_afresh(struct redlock__pool *pool, int64_t now_ns)
+{
+    for (uint32_t i = 0; i < pool->conn_count; i++) {
+        if (pool->conns[i] == NULL || !redlock__conn_start_afresh(pool->conns[i], now_ns))
+            continue;
+        redlock__pool_mark_readable(pool, i);
+        pool->dirty |= REDLOCK__ALL_DIRTY;
+    }
+}
+
 uint32_t redlock__pool_request(struct redlock__pool *pool, uint32_t nodes,
                                const struct redlock__tag *tag, const struct redlock__args *args,
                                int64_t deadline_ns, int64_t now_ns)

@@ -86,6 +86,11 @@ uint32_t redlock__pool_wrong_uris(const struct redlock__pool *pool);
 /* Skip the backoff of every main connection that is DOWN and has not tried to connect recently. */
 void redlock__pool_reconnect_now(struct redlock__pool *pool, int64_t now_ns);
 
+/* Call redlock__conn_start_afresh() on every connection. This is for the end of an idle period,
+ * when the client's failures may be out of date, and so happens at most every REDLOCK__UNUSED_MS.
+ */
+void redlock__pool_start_afresh(struct redlock__pool *pool, int64_t now_ns);
+
 /* Encode tag->command with `args` and queue it on the main connections of `nodes`. Return the nodes
  * that took it. A node does not if it is not READY, memory runs out or its queue is full. */
 uint32_t redlock__pool_request(struct redlock__pool *pool, uint32_t nodes,

@@ -197,6 +197,23 @@ START_TEST(test_acquire_succeeds_after_a_planned_failover_behind_one_address)
 }
 END_TEST
 
+/* The node is down, drops packets or is a replica, and the loop varies when that ends. */
+START_TEST(test_first_call_of_an_idle_client_succeeds_as_soon_as_an_outage_is_over)
+{
+    struct sim *sim = create_idle(1);
+
+    sim_refuse(sim, 1, 0, _i % 3 == 0);
+    sim->servers[0].replica = _i % 3 == 2;
+    sim_cut(sim, 1, 0, false);
+    sim_black_hole(sim, 1, 0, _i % 3 == 1);
+    sim_run(sim, 10 * SIM_S + _i / 3 * 50 * SIM_MS);
+    sim->servers[0].replica = false;
+    sim_heal(sim);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stale_connections");
@@ -211,5 +228,7 @@ int main(void)
     tcase_add_test(t, test_timeout_keeps_a_connection_that_is_in_use);
     tcase_add_test(t, test_waiter_does_not_reuse_a_connection_from_before_a_reconnect);
     tcase_add_loop_test(t, test_acquire_succeeds_after_a_planned_failover_behind_one_address, 0, 2);
+    tcase_add_loop_test(t, test_first_call_of_an_idle_client_succeeds_as_soon_as_an_outage_is_over,
+                        0, 3 * 40);
     return test_run_suite(suite);
 }
