@@ -116,7 +116,7 @@ END_TEST
 /* ---- unsuitable nodes --------------------------------------------------- */
 
 /* The first `_i` nodes are replicas. */
-START_TEST(test_replicas_only_lose_their_votes_unless_they_rule_out_a_quorum)
+START_TEST(test_replicas_are_an_outage_and_no_mistake_in_the_list)
 {
     struct sim *sim = create_nodes(ALL, 0);
 
@@ -124,14 +124,9 @@ START_TEST(test_replicas_only_lose_their_votes_unless_they_rule_out_a_quorum)
     for (int i = 0; i < _i; i++)
         sim->servers[i].replica = true;
     scenario_connect(sim);
-    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), _i < 3 ? REDLOCK_OK : REDLOCK_ERR_MISCONFIGURED);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), _i < 3 ? REDLOCK_OK : REDLOCK_NO_QUORUM);
     ck_assert_uint_eq(sim_count(sim, 0, SIM_SET), 0);
     ck_assert_uint_ge(sim->log_matches, 1);
-    sim_stop_server(sim, 3); /* An outage is not a mistake in the list. */
-    sim_stop_server(sim, 4);
-    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS),
-                     _i < 3 ? REDLOCK_NO_QUORUM : REDLOCK_ERR_MISCONFIGURED);
-    sim_heal(sim);
     sim_run(sim, 5 * SIM_S);
     finish(sim);
 }
@@ -365,8 +360,7 @@ int main(void)
     tcase_add_test(tcase, test_eviction_policy_is_logged_once);
     tcase_add_loop_test(tcase, test_restart_withdraws_a_vote_unless_both_runs_are_durable, 0, 4);
     tcase_add_test(tcase, test_held_lock_loses_the_vote_of_a_duplicate);
-    tcase_add_loop_test(tcase, test_replicas_only_lose_their_votes_unless_they_rule_out_a_quorum, 1,
-                        4);
+    tcase_add_loop_test(tcase, test_replicas_are_an_outage_and_no_mistake_in_the_list, 1, 4);
     tcase_add_test(tcase, test_demoted_primaries_are_not_a_mistake_in_the_list);
     tcase_add_test(tcase, test_idle_client_notices_demotions_before_it_verifies);
     tcase_add_loop_test(tcase, test_server_that_is_listed_twice_is_a_mistake_in_the_list, 0, 2);

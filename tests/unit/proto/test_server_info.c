@@ -497,6 +497,7 @@ static void add_reply_tests(TCase *t)
 {
     tcase_add_loop_test(t, test_info_server_is_read, 0, 3);
     tcase_add_loop_test(t, test_product_and_version_are_read, 0, 5);
+    tcase_add_loop_test(t, test_mode_is_read_whatever_the_product, 0, LENGTH(modes));
     tcase_add_test(t, test_negative_uptime_is_zero);
     tcase_add_loop_test(t, test_missing_server_fields_are_unknown, 0, LENGTH(partial_servers));
     tcase_add_loop_test(t, test_eviction_policy_is_read, 0, LENGTH(policies));
@@ -530,6 +531,5 @@ int main(void)
     add_reply_tests(replies);
     add_error_tests(errors);
 
-    tcase_add_loop_test(t, test_mode_is_read_whatever_the_product, 0, LENGTH(modes));
     return test_run_suite(suite);
 }
