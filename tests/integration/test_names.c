@@ -1,14 +1,17 @@
 /*
  * Host names: failover, resolver outages and external event loops.
  *
- * This program replaces getaddrinfo(). Every name resolves to 127.0.0.1 and `target_port`.
+ * This program replaces getaddrinfo(). Every name resolves to 127.0.0.1 and `target_port`,
+ * after as many addresses at `silent_port` as `silent_count` says.
  */
+#include <arpa/inet.h>
 #include <check.h>
 #include <dlfcn.h>
 #include <netdb.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "async.h"
 #include "locking.h"
@@ -32,7 +35,7 @@ enum {
 };
 
 static const char *const uris[] = {"redis://node.test"};
-static atomic_int target_port, dns_state;
+static atomic_int target_port, dns_state, silent_port, silent_count;
 
 int getaddrinfo(const char *restrict name, const char *restrict port,
                 const struct addrinfo *restrict hints, struct addrinfo **restrict found)
@@ -46,8 +49,12 @@ int getaddrinfo(const char *restrict name, const char *restrict port,
         (void)poll(NULL, 0, 1);
     if (dns_state == DNS_FAILS)
         return EAI_AGAIN;
-    (void)snprintf(target, sizeof target, "%d", atomic_load(&target_port));
     *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
+    for (int i = 0; i < silent_count; i++, found = &(*found)->ai_next) {
+        (void)snprintf(target, sizeof target, "%d", atomic_load(&silent_port));
+        ck_assert_int_eq(real("127.0.0.1", target, hints, found), 0);
+    }
+    (void)snprintf(target, sizeof target, "%d", atomic_load(&target_port));
     return real("127.0.0.1", target, hints, found);
 }
 
@@ -56,6 +63,7 @@ static void set_up(void)
     servers_start(2);
     target_port = servers_port(OLD_PRIMARY);
     dns_state = DNS_WORKS;
+    silent_count = 0;
 }
 
 static redlock_client *connect_client(void)
@@ -135,6 +143,55 @@ START_TEST(test_slow_lookup_replaces_an_outdated_address)
 }
 END_TEST
 
+/* Listen with a full backlog, so that the kernel drops further connection requests. */
+static void open_silent_port(int fds[2])
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof address;
+
+    fds[0] = socket(AF_INET, SOCK_STREAM, 0);
+    fds[1] = socket(AF_INET, SOCK_STREAM, 0);
+    ck_assert_int_eq(bind(fds[0], (struct sockaddr *)&address, len), 0);
+    ck_assert_int_eq(listen(fds[0], 0), 0);
+    ck_assert_int_eq(getsockname(fds[0], (struct sockaddr *)&address, &len), 0);
+    ck_assert_int_eq(connect(fds[1], (struct sockaddr *)&address, len), 0);
+    silent_port = ntohs(address.sin_port);
+}
+
+START_TEST(test_first_acquire_passes_over_addresses_that_drop_packets)
+{
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    redlock_client *client;
+    int fds[2];
+
+    open_silent_port(fds);
+    silent_count = _i;
+    options.connect_timeout_ms = 4000 * _i; /* The last address gets two seconds. */
+    client = new_client(uris, 1, &options);
+    assert_rc(try_lock_key(client, "job"), REDLOCK_OK);
+    redlock_client_free(client);
+    close(fds[0]);
+    close(fds[1]);
+}
+END_TEST
+
+START_TEST(test_error_names_a_slow_lookup)
+{
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    redlock_client *client;
+
+    dns_state = DNS_HANGS;
+    options.connect_timeout_ms = 100;
+    client = new_client(uris, 1, &options);
+    AWAIT(node_health(client, 0).text[0] != '\0');
+    assert_rc(try_lock_key(client, "job"), REDLOCK_NO_QUORUM);
+    ck_assert_ptr_nonnull(
+        strstr(test_error()->message, "name lookup did not finish within 100 ms"));
+    dns_state = DNS_WORKS;
+    redlock_client_free(client);
+}
+END_TEST
+
 START_TEST(test_lookup_wakes_an_external_loop)
 {
     redlock_options options = options_with_timeouts(UNREACHED_MS);
@@ -166,5 +223,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_lease_survives_a_resolver_outage, DNS_FAILS, DNS_HANGS + 1);
     tcase_add_test(tcase, test_slow_lookup_replaces_an_outdated_address);
     tcase_add_test(tcase, test_lookup_wakes_an_external_loop);
+    tcase_add_loop_test(tcase, test_first_acquire_passes_over_addresses_that_drop_packets, 1, 3);
+    tcase_add_test(tcase, test_error_names_a_slow_lookup);
     return test_run_suite(suite);
 }
