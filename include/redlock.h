@@ -177,8 +177,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @retval REDLOCK_TIMED_OUT          `wait_ms` has passed. A wait retries after the four failures
  *                                    above, and redlock_error::cause has the last one.
  * @retval REDLOCK_CANCELLED          redlock_cancel() was called on the `cancel` handle.
- * @retval REDLOCK_ERR_AUTH           Rejected credentials prevent a quorum, or, during a wait, ACL
- *                                    rules deny the acquire on too many nodes.
+ * @retval REDLOCK_ERR_AUTH           Rejected credentials or ACL rules prevent a quorum.
  * @retval REDLOCK_ERR_ARGUMENT       The key or an option is invalid, the TTL leaves no validity,
  *                                    or the TTL or `min_hold_ms` exceeds `max_ttl_ms`.
  * @retval REDLOCK_ERR_MISCONFIGURED  A server is listed twice, or too many nodes are unsuitable,
@@ -212,7 +211,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_acquire(redlock_client *client, const c
  * @retval REDLOCK_LOST       The nodes had lost the key, so another owner may have run.
  * @retval REDLOCK_NO_QUORUM  Too few nodes confirmed the release. Do not repeat the call: the
  *                            client retries by itself, and the keys expire with their TTL.
- * @retval REDLOCK_ERR_AUTH   The same, because nodes rejected the credentials.
+ * @retval REDLOCK_ERR_AUTH   The same, because credentials or ACL rules denied access.
  * @retval REDLOCK_PENDING    With `external_loop`, the release has been queued.
  * @retval REDLOCK_ERR_STATE  A callback tried to release a lock that is already being released.
  * @return For the handle of a failed redlock_start_acquire(), the result of that acquire.
@@ -821,7 +820,7 @@ struct redlock_lock_options {
  * @retval REDLOCK_LOST          The nodes had lost the key.
  * @retval REDLOCK_NO_QUORUM     Too few nodes confirmed the extend. The lock stays valid until its
  *                               deadline, so you can try again.
- * @retval REDLOCK_ERR_AUTH      The same, because nodes rejected the credentials.
+ * @retval REDLOCK_ERR_AUTH      The same, because credentials or ACL rules denied access.
  * @retval REDLOCK_CANCELLED     redlock_cancel() was called, or another thread released the lock
  *                               while its callback ran this call.
  * @retval REDLOCK_ERR_STATE     Another operation of the lock is running, its acquire failed, it is
@@ -977,7 +976,7 @@ REDLOCK_API int redlock_key(const redlock_lock *lock, char *key, size_t key_size
  *                              their replies outdated. The lock keeps its deadline, so you can try
  *                              again.
  * @retval REDLOCK_QUARANTINED  The same, because nodes may have lost data.
- * @retval REDLOCK_ERR_AUTH     The same, because nodes rejected the credentials.
+ * @retval REDLOCK_ERR_AUTH     The same, because credentials or ACL rules denied access.
  * @retval REDLOCK_ERR_STATE    The lock has not been acquired or is being released, or the client
  *                              has `external_loop`.
  * @retval REDLOCK_ERR_MEMORY   An allocation failed.

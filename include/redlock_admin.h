@@ -52,7 +52,7 @@ typedef void redlock_list_fn(void *context, const char *key, size_t key_len,
  * @retval REDLOCK_OK           A quorum of the nodes was scanned.
  * @retval REDLOCK_NO_QUORUM    Too few nodes that can vote completed the scan.
  * @retval REDLOCK_QUARANTINED  The same, because nodes may have lost data.
- * @retval REDLOCK_ERR_AUTH     The same, because nodes rejected the credentials.
+ * @retval REDLOCK_ERR_AUTH     The same, because credentials or ACL rules denied access.
  * @retval REDLOCK_ERR_STATE    The client has `external_loop`.
  * @retval REDLOCK_ERR_MEMORY   An allocation failed.
  */
@@ -92,7 +92,7 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_list(redlock_client *client, const char
  *                               NULL and the key is not a lock of this library.
  * @retval REDLOCK_NO_QUORUM     Too few nodes answered the read or confirmed the deletion.
  * @retval REDLOCK_QUARANTINED   The same, because nodes may have lost data.
- * @retval REDLOCK_ERR_AUTH      The same, because nodes rejected the credentials.
+ * @retval REDLOCK_ERR_AUTH      The same, because credentials or ACL rules denied access.
  * @retval REDLOCK_ERR_STATE     The client has `read_only` or `external_loop`.
  * @retval REDLOCK_ERR_LIMIT     The client has REDLOCK_MAX_LOCKS locks.
  * @retval REDLOCK_ERR_MEMORY    An allocation failed.

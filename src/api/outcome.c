@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "proto/refusal.h"
 #include "util/error.h"
 
 enum {
@@ -70,20 +71,29 @@ static int64_t quarantine_ms(const struct redlock__driver *driver, uint32_t i, r
     return health.can_vote_in_ms;
 }
 
+/* Return true if node i has refused the credentials, or an ACL rule denies what the call needs. */
+static bool denies_access(const struct redlock__driver *driver, uint32_t i,
+                          const redlock_node_result *result)
+{
+    if (result->vote == REDLOCK_VOTE_DOWN || result->vote == REDLOCK_VOTE_INELIGIBLE)
+        return redlock__engine_is_denied(driver->engine, i);
+    return result->vote == REDLOCK_VOTE_ERROR && redlock__refusal_is_acl(result->refusal);
+}
+
 /* Explain a missed quorum. Return QUARANTINED if nodes that temporarily may not vote, as after a
- * restart, would complete it. Return ERR_AUTH if nodes that failed authentication are also needed
- * and would suffice, and NO_QUORUM otherwise. */
+ * restart, would complete it. Return ERR_AUTH if nodes that deny access are also needed and would
+ * suffice, and NO_QUORUM otherwise. */
 static int classify_no_quorum(const struct redlock__driver *driver,
                               const struct redlock__outcome *outcome)
 {
-    uint32_t healthy = 0, quarantined = 0, unauthenticated = 0;
+    uint32_t healthy = 0, quarantined = 0, denying = 0;
     uint32_t quorum = redlock__engine_quorum(driver->engine);
 
     for (uint32_t i = 0; i < outcome->node_count; i++) {
         redlock_vote vote = outcome->nodes[i].vote;
 
-        if (vote == REDLOCK_VOTE_DOWN && redlock__engine_auth_failed(driver->engine, i))
-            unauthenticated++;
+        if (denies_access(driver, i, &outcome->nodes[i]))
+            denying++;
         else if (quarantine_ms(driver, i, vote) > 0)
             quarantined++;
         else if (may_be_healthy(driver, i, vote))
@@ -91,7 +101,7 @@ static int classify_no_quorum(const struct redlock__driver *driver,
     }
     if (quarantined > 0 && healthy + quarantined >= quorum)
         return REDLOCK_QUARANTINED;
-    if (unauthenticated > 0 && healthy + quarantined + unauthenticated >= quorum)
+    if (denying > 0 && healthy + quarantined + denying >= quorum)
         return REDLOCK_ERR_AUTH;
     return REDLOCK_NO_QUORUM;
 }

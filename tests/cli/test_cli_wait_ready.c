@@ -148,6 +148,17 @@ START_TEST(test_a_node_that_refuses_writes_is_not_ready)
 }
 END_TEST
 
+/* The loop covers a rule on one node, and on all of them. */
+START_TEST(test_a_denied_test_lock_ends_the_wait)
+{
+    for (int i = 0; i < (_i == 0 ? 1 : N); i++)
+        servers_command(i, "ACL", "SETUSER", "default", "resetkeys", "~libredlock:*", NULL);
+    ck_assert_int_eq(RUN(&driver, "wait-ready"), MISCONFIGURED);
+    driver_assert_output(&driver, "permission denied");
+    driver_assert_output(&driver, "NOPERM");
+}
+END_TEST
+
 START_TEST(test_a_node_that_is_down_or_a_replica_is_not_ready)
 {
     if (_i == 0)
@@ -381,6 +392,7 @@ int main(void)
     tcase_add_test(tests, test_timeout_names_the_nodes_that_are_not_ready);
     tcase_add_loop_test(tests, test_a_node_that_refuses_writes_is_not_ready, 0,
                         sizeof refusals / sizeof refusals[0]);
+    tcase_add_loop_test(tests, test_a_denied_test_lock_ends_the_wait, 0, 2);
     tcase_add_loop_test(tests, test_a_node_that_is_down_or_a_replica_is_not_ready, 0, 2);
     tcase_add_test(tests, test_a_flush_during_the_owners_time_is_noticed);
     tcase_add_loop_test(tests, test_a_node_that_lacks_a_held_lock_is_not_ready, 0, 2);

@@ -77,8 +77,7 @@ static int64_t restore_ms(const struct readiness *readiness)
 static bool has_replied(const redlock_node_result *result)
 {
     if (result->vote == REDLOCK_VOTE_ERROR)
-        return result->refusal == REDLOCK_REFUSAL_DENIED_COMMAND ||
-               result->refusal == REDLOCK_REFUSAL_DENIED_KEY;
+        return client_is_denial(result->refusal);
     return result->vote != REDLOCK_VOTE_DOWN && result->vote != REDLOCK_VOTE_TIMEOUT;
 }
 
@@ -268,6 +267,18 @@ static int compare_keys(struct readiness *readiness)
     return rc;
 }
 
+/* Return true if a node will not become ready without other credentials or permissions. */
+static bool is_denied(const struct readiness *readiness)
+{
+    const struct client *client = readiness->client;
+
+    for (size_t i = 0; i < client->node_count; i++)
+        if (readiness->obstacles[i] == OBSTACLE_NO_GRANT &&
+            client_is_denial(client->results[i].refusal))
+            return true;
+    return client_outage_status(client) == CLI_MISCONFIGURED;
+}
+
 /* Read the state of the nodes, print what has changed and update end_ns. Return the library's
  * result. */
 static int poll_nodes(struct readiness *readiness)
@@ -316,7 +327,7 @@ static int poll_nodes(struct readiness *readiness)
                       "confirm their keys",
                       duration_text(restore_ms(readiness), wait));
     }
-    return client_outage_status(client) == CLI_MISCONFIGURED ? REDLOCK_ERR_AUTH : REDLOCK_OK;
+    return is_denied(readiness) ? REDLOCK_ERR_AUTH : REDLOCK_OK;
 }
 
 /* Wait until the nodes have stayed ready until end_ns, and return the result. A terminating signal
