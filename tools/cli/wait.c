@@ -27,7 +27,9 @@
 #define QUARANTINE_SLACK_MS 5000 /* for the sample that confirms the end of a quarantine */
 #define STACK_SIZE (1024 * 1024) /* musl's default of 128 KiB leaves little room */
 #define LOGIN_RETRY_MS 100
-#define OUTAGE_WAIT_MS 3000 /* of `run -n` */
+#define MIN_OUTAGE_WAIT_MS 3000 /* of `run -n` */
+#define MAX_OUTAGE_WAIT_MS                                                                         \
+    60000 /* twice the time that Sentinel needs by default to notice a crash */
 #define OUTAGE_RETRY_MS 250
 #define SPLIT_RETRIES 5
 #define SPLIT_BACKOFF_MS 10 /* doubles with each retry */
@@ -425,16 +427,27 @@ static int wait_for_quarantine(const struct client *client, const struct self_pi
     return wait_ms == 0 && *signal_number == 0;
 }
 
+/* Return how long `run -n` retries during an outage. A host that retried for the whole minimum hold
+ * could run the job again after another host that was not affected. */
+static int64_t outage_wait_ms(const struct cli_args *args)
+{
+    int64_t half_hold_ms = args->min_hold_ms / 2;
+
+    if (half_hold_ms > MAX_OUTAGE_WAIT_MS)
+        return MAX_OUTAGE_WAIT_MS;
+    return half_hold_ms > MIN_OUTAGE_WAIT_MS ? half_hold_ms : MIN_OUTAGE_WAIT_MS;
+}
+
 int wait_for_locks(struct client *client, const redlock_lock_options *options,
                    const struct self_pipe *events, redlock_lock **locks, int *signal_number)
 {
     const struct cli_args *args = client->args;
-    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(OUTAGE_WAIT_MS);
+    int64_t end_ns = clock_now_ns() + clock_ms_to_ns(outage_wait_ms(args));
     int rc = acquire_in_thread(client, options, events, locks, signal_number);
 
     if (args->command != COMMAND_RUN || !args->nonblock)
         return rc;
-    /* All hosts start a scheduled job at once, so a brief outage would make all of them skip it. */
+    /* All hosts start a scheduled job at once, so a failover would make all of them skip it. */
     while (rc == REDLOCK_NO_QUORUM && *signal_number == 0 && clock_now_ns() < end_ns) {
         *signal_number = client_sleep(events, clock_now_ns() + clock_ms_to_ns(OUTAGE_RETRY_MS));
         if (*signal_number == 0)
