@@ -516,6 +516,40 @@ START_TEST(test_nonblocking_run_survives_a_brief_outage)
 }
 END_TEST
 
+static long count_refusals(void)
+{
+    static const char field[] = "errorstat_NOREPLICAS:count=";
+    const char *found = strstr(servers_command(0, "INFO", "errorstats", NULL), field);
+
+    return found != NULL ? strtol(found + strlen(field), NULL, 10) : 0;
+}
+
+/* Both minimum holds give a minute of retries. In the last two iterations, the outage lasts. */
+START_TEST(test_minimum_hold_lets_a_nonblocking_run_outlast_a_failover)
+{
+    bool lasts = _i >= 2;
+    long refusals;
+
+    unsetenv("REDLOCK_MAX_TTL");
+    refuse_writes(true);
+    START(&driver, "run", "-n", "-E", "0", "--ttl", VIRTUAL_TTL, "--min-hold",
+          _i % 2 == 0 ? "2m" : "10m", "k", "echo", "ran");
+    WAIT_UNTIL(count_refusals() > 0);
+    virtual_time_advance(35000 * MILLISECOND_NS);
+    refusals = count_refusals();
+    WAIT_UNTIL(count_refusals() >= refusals + 2);
+    if (lasts) {
+        virtual_time_advance(25000 * MILLISECOND_NS);
+        refusals = count_refusals();
+    } else {
+        refuse_writes(false);
+    }
+    ck_assert_int_eq(driver_wait(&driver), lasts ? NO_QUORUM : 0);
+    ck_assert_str_eq(driver.out.bytes, lasts ? "" : "ran\n");
+    ck_assert(!lasts || count_refusals() <= refusals + 2);
+}
+END_TEST
+
 START_TEST(test_orphan_is_reaped_while_the_command_runs)
 {
     ck_assert_int_eq(RUN(&driver, "run", "--ttl", VIRTUAL_TTL, "k", "sh", "-ec",
@@ -619,6 +653,7 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_acquire_honors_the_wait_option);
     tcase_add_test(tests, test_conflict_exit_code);
     tcase_add_test(tests, test_nonblocking_run_survives_a_brief_outage);
+    tcase_add_loop_test(tests, test_minimum_hold_lets_a_nonblocking_run_outlast_a_failover, 0, 4);
     tcase_add_test(tests, test_orphan_is_reaped_while_the_command_runs);
     tcase_add_test(tests, test_max_hold_ends_the_command);
     tcase_add_test(tests, test_events_are_printed_in_order);
