@@ -8,8 +8,8 @@
  * The clients have different maximum TTLs, and each maximum covers both clients' TTLs. One write of
  * a marker may be delayed without limit. Drift is always at its worst: a lock lasts its whole TTL,
  * and a quarantine ends DRIFT ticks early. A client reads the marker together with its SET, so the
- * model omits the documented risk in the second after a flush. It also omits durable nodes. The
- * node's clock may jump forward during a quarantine, while a client is sampling it.
+ * model omits the documented risk in the second after a flush. The node's clock may jump forward
+ * during a quarantine, while a client is sampling it.
  *
  * BROKEN_NO_QUARANTINE      The node votes as soon as it has a current marker.
  * BROKEN_UNCOVERED_TTL      One client's maximum TTL is below the TTL that the other uses.

@@ -9,11 +9,13 @@
  * - The owner gives up a vote only if the node has lost the key.
  *
  * A node comes back empty, or with a copy in which the key has an older expiry. The copy is a
- * snapshot or a replica's data. Standard mode has one such loss, and strict mode any number.
+ * snapshot, a replica's data or an older copy of the disk. The last can happen to node 0 too,
+ * although its settings are durable. Standard mode has one such loss, and strict mode any number.
  *
  * BROKEN_CHECK_BY_GET      The check reads the key instead of extending it.
  * BROKEN_TRUSTS_QUARANTINE A quarantined node keeps its vote although it lacks the key.
  * BROKEN_BLIND_WITHDRAWAL  The owner withdraws the vote of a promoted node without checking it.
+ * BROKEN_TRUSTS_DURABLE    Strict mode does not quarantine a durable node that still has its marker.
  * BROKEN_SECOND_RESTART    A standard node loses data twice. This breaks an assumption instead of a
  *                          rule, and shows why that mode is best effort.
  */
@@ -26,6 +28,12 @@
 #define STANDARD_LOSSES 2
 #else
 #define STANDARD_LOSSES 1
+#endif
+
+#ifdef BROKEN_TRUSTS_DURABLE
+#define TRUSTED(i) (i == 0)
+#else
+#define TRUSTED(i) false
 #endif
 
 typedef Node {
@@ -75,10 +83,11 @@ inline lose_data(i) {
     (strict && !skipped) || (!strict && losses < STANDARD_LOSSES) ->
     losses = (strict -> 0 : losses + 1);
     if
-    :: node[i].ttl = 0
-    :: node[i].ttl = node[i].copy_ttl
+    :: node[i].ttl = 0;
+        node[i].quarantine = (strict -> QUARANTINE : 0)
+    :: node[i].ttl = node[i].copy_ttl;
+        node[i].quarantine = (strict && !TRUSTED(i) -> QUARANTINE : 0)
     fi;
-    node[i].quarantine = (strict -> QUARANTINE : 0);
 #ifdef BROKEN_BLIND_WITHDRAWAL
     withdraw_vote(i);
 #endif
