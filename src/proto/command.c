@@ -190,7 +190,7 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
         .info = REDLOCK__INFO_MARKER, .direct_only = true},
     [REDLOCK__CMD_WRITE_MARKER] = {
-        .words = {"EVAL", redlock__marker_script, "1", REDLOCK__MARKER_KEY, TEXT, TEXT, NUMBER},
+        .words = {"EVAL", redlock__marker_script, "1", REDLOCK__MARKER_KEY, TEXT, TEXT},
         .decoder = REDLOCK__DECODE_OPTIONAL, .handler = REDLOCK__HANDLER_MONITOR,
         .info = REDLOCK__INFO_MARKER, .direct_only = true},
 };

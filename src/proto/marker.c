@@ -11,23 +11,20 @@ void redlock__marker_format_head(const struct redlock__marker *marker,
                                  char text[REDLOCK__MARKER_LEN])
 {
     (void)snprintf(text, REDLOCK__MARKER_LEN,
-                   "run=%s promotion=%s id=%016" PRIx64 " durable=%d since=", marker->run_id,
-                   marker->promotion, marker->id, marker->durable);
+                   "run=%s promotion=%s id=%016" PRIx64 " since=", marker->run_id,
+                   marker->promotion, marker->id);
 }
 
 bool redlock__marker_parse(const char *text, struct redlock__marker *marker)
 {
     struct redlock__marker parsed = {0};
     char canonical[REDLOCK__MARKER_LEN];
-    unsigned durable;
     size_t used;
 
     if (sscanf(text,
-               "run=%40[0-9a-zA-Z] promotion=%63[0-9a-zA-Z+] id=%16" SCNx64
-               " durable=%1u since=%16" SCNd64,
-               parsed.run_id, parsed.promotion, &parsed.id, &durable, &parsed.since_us) != 5)
+               "run=%40[0-9a-zA-Z] promotion=%63[0-9a-zA-Z+] id=%16" SCNx64 " since=%16" SCNd64,
+               parsed.run_id, parsed.promotion, &parsed.id, &parsed.since_us) != 4)
         return false;
-    parsed.durable = durable == 1;
     redlock__marker_format_head(&parsed, canonical);
     used = strlen(canonical);
     (void)snprintf(canonical + used, sizeof canonical - used, "%" PRId64, parsed.since_us);

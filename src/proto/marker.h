@@ -26,7 +26,6 @@ struct redlock__marker {
     char run_id[REDLOCK_RUN_ID_LEN];
     char promotion[REDLOCK__PROMOTION_LEN]; /* as in struct redlock__server_info */
     uint64_t id;      /* random and nonzero; changes whenever data may have been lost */
-    bool durable;     /* the node syncs every write to disk and does not replicate */
     int64_t since_us; /* T, as Unix time on the server's clock */
 };
 

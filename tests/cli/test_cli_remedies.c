@@ -28,8 +28,6 @@ struct remedy {
 #define LOCK "redlock run -w 0 --ttl 10m k true"
 #define DOCTOR "redlock doctor"
 #define STRICT "export REDLOCK_MAX_TTL=10m; "
-#define NOT_DURABLE CONFIG("appendfsync no") "redlock show; " /* which updates the marker */
-#define NEW_MARKER "redis DEL libredlock:marker; export REDLOCK_MAX_TTL=1s; \"$CLI\" wait-ready; "
 #define THREE_NODES "REDLOCK_NODES=$A,$B,$C; "
 #define ACL(rules) "redis ACL SETUSER default " rules "; "
 #define CONFIG(setting) "redis CONFIG SET " setting "; "
@@ -105,10 +103,6 @@ static const struct remedy remedies[] = {
     {CONFIG("min-replicas-to-write 1") DOCTOR, "min-replicas-to-write 0",
      CONFIG("min-replicas-to-write 0") DOCTOR},
     {CONFIG("appendfsync no") DOCTOR, "appendfsync always", CONFIG("appendfsync always") DOCTOR},
-    {STRICT NOT_DURABLE DOCTOR, "'redlock wait-ready'; new locks stop for one quarantine",
-     CONFIG("appendfsync always") NEW_MARKER DOCTOR},
-    {STRICT NOT_DURABLE CONFIG("appendfsync always") DOCTOR, "but the marker is not",
-     NEW_MARKER DOCTOR},
     {"redis-cli -u $B REPLICAOF 127.0.0.1 ${A##*:}; until redis-cli -u $A INFO | grep -q "
      "connected_slaves:1; do sleep 0.01; done; REDLOCK_NODES=$A,$C; " DOCTOR,
      "remove the replicas",
@@ -123,9 +117,6 @@ static const struct remedy remedies[] = {
     /* Strict mode. */
     {STRICT "redlock run --min-hold 1h k true", "--min-hold 1h exceeds the maximum TTL of 10m",
      "redlock run --max-ttl 1h --min-hold 1h k true"},
-    {STRICT CONFIG("appendonly no") "redlock show", "SET appendonly yes",
-     CONFIG("appendonly yes") "until redis-cli -u $A INFO | grep -q aof_rewrite_in_progress:0; do "
-                              "sleep 0.01; done; redlock show --max-ttl 10m"},
     {STRICT "redlock acquire --ttl 1h k", "shorter --ttl", LOCK},
 };
 
@@ -190,15 +181,6 @@ START_TEST(test_remedy_removes_the_error)
         servers_skip_quarantine(count);
     expect_advice(remedy->provoke, remedy->advice);
     expect_fixed(remedy->follow, remedy->advice);
-}
-END_TEST
-
-START_TEST(test_several_nodes_are_made_durable_with_wait_ready)
-{
-    servers_start(3);
-    export_uris(3);
-    servers_skip_quarantine(3);
-    expect_advice(THREE_NODES STRICT DOCTOR, "DEL libredlock:marker' and 'redlock wait-ready'");
 }
 END_TEST
 
@@ -315,7 +297,6 @@ int main(void)
 
     tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
                         sizeof remedies / sizeof remedies[0]);
-    tcase_add_test(tcase, test_several_nodes_are_made_durable_with_wait_ready);
     tcase_add_test(tcase, test_turning_on_persistence_keeps_a_held_lock);
     tcase_add_loop_test(tcase, test_clearing_a_stuck_lock_spares_the_next_owner, 0, 2);
     tcase_add_test(tcase, test_restarting_a_promoted_server_removes_the_finding);

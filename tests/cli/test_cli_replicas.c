@@ -23,7 +23,6 @@ static const char *value_at(int i, const char *key)
     return value != NULL ? value : "";
 }
 
-/* Write the marker before adding the replica, to avoid a warning about durability. */
 static void set_up(void)
 {
     servers_start(2);

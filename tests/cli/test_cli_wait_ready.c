@@ -26,12 +26,6 @@ static void set_up(void)
     virtual_time_set_up();
 }
 
-static void set_up_durable(void)
-{
-    servers_start_durable(N);
-    virtual_time_set_up();
-}
-
 /* Wait until the command has sent `count` more reads, at most two for each check, or has ended. */
 static void await_reads(long count)
 {
@@ -339,38 +333,6 @@ START_TEST(test_a_job_survives_a_rolling_restart)
 }
 END_TEST
 
-START_TEST(test_durability_is_restored_after_a_backup)
-{
-    static struct driver backup;
-    char path[64];
-
-    start_job();
-    servers_command(0, "CONFIG", "SET", "repl-diskless-sync", "yes", "repl-diskless-sync-delay",
-                    "600", NULL);
-    driver_start_program(
-        &backup, ARGS("redis-cli", "-u", servers_uri(0), "--rdb", driver_file("", path)), 0);
-    WAIT_UNTIL(strstr(servers_marker(0), " durable=0 ") != NULL);
-    servers_command(0, "CONFIG", "SET", "repl-diskless-sync-delay", "0", NULL);
-    ck_assert_int_eq(driver_wait(&backup), 0);
-    remove(path);
-    WAIT_UNTIL(strstr(servers_command(0, "INFO", "replication", NULL), "connected_slaves:0") !=
-               NULL);
-
-    RUN(&driver, "doctor");
-    driver_assert_output(&driver, "'redis-cli --rdb'");
-    driver_assert_output(&driver, "DEL libredlock:marker' and 'redlock wait-ready'");
-    ck_assert_ptr_null(strstr(driver.out.bytes, "appendfsync"));
-
-    servers_command(0, "DEL", "libredlock:marker", NULL);
-    wait_ready_beside_job();
-    ck_assert_ptr_nonnull(strstr(servers_marker(0), " durable=1 "));
-    RUN(&driver, "doctor");
-    ck_assert_int_eq(driver_count(driver.out.bytes, "  durable "), N);
-    ck_assert_ptr_null(strstr(driver.out.bytes, "not durable"));
-    expect_job_to_hold_its_lock();
-}
-END_TEST
-
 START_TEST(test_a_wrong_password_ends_the_wait)
 {
     setenv("REDLOCK_PASSWORD", DRIVER_PASSWORD, 1);
@@ -385,7 +347,6 @@ int main(void)
 {
     Suite *suite = suite_create("cli wait-ready");
     TCase *tests = test_add_case(suite, "wait-ready", set_up, virtual_time_tear_down);
-    TCase *durable = test_add_case(suite, "durable", set_up_durable, virtual_time_tear_down);
 
     tcase_add_test(tests, test_a_restart_starts_the_wait_for_owners_again);
     tcase_add_loop_test(tests, test_quarantine_is_started_and_awaited, 1, N + 1);
@@ -404,7 +365,6 @@ int main(void)
     tcase_add_test(tests, test_a_refused_scan_is_no_success);
     tcase_add_test(tests, test_the_test_lock_uses_the_prefix);
     tcase_add_loop_test(tests, test_a_job_survives_a_rolling_restart, 0, 2);
-    tcase_add_test(durable, test_durability_is_restored_after_a_backup);
     tcase_add_test(tests, test_a_wrong_password_ends_the_wait);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);

@@ -1,6 +1,5 @@
 /*
- * Tests of durable nodes, which may vote immediately after a restart, and of the conditions under
- * which a node stops being durable.
+ * Strict mode with durable nodes, whose settings do not spare them a quarantine.
  */
 #include <check.h>
 #include <stdio.h>
@@ -11,35 +10,30 @@
 #include "strict_mode.h"
 #include "support.h"
 
-START_TEST(test_durable_node_votes_right_after_restart)
+/* Node 0 comes back with its marker, but without the lock, as from an older copy of its disk. */
+START_TEST(test_durable_node_is_quarantined_after_a_restart)
 {
-    redlock_client *client;
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
+    redlock_client *client, *other;
     redlock_lock *lock;
 
-    servers_skip_quarantine(N); /* a quarantine would outlast AWAIT */
-    ck_assert_ptr_nonnull(strstr(servers_marker(0), " durable=1 "));
+    servers_skip_quarantine(N);
     client = new_strict_client();
     lock = hold_three(client);
+    (void)servers_command(0, "DEL", "job", NULL);
     crash_and_restart(0);
-    AWAIT(node_can_vote(client, 0) && node_health(client, 0).connects == 2);
-    AWAIT(marker_is_current(0));
-    ck_assert_ptr_nonnull(strstr(servers_marker(0), " durable=1 "));
-    assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_OK); /* needs the vote of node 0 */
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    AWAIT(servers_with_key("job") == 0);
-    lock = hold_three(client);
-    servers_kill(0);
-    servers_erase_data(0);
-    servers_restart(0);
-    AWAIT(is_quarantined(client, 0));
-    ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
+    other = new_strict_client();
+    AWAIT(is_quarantined(other, 0));
+    ck_assert_int_gt(node_health(other, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
+    assert_rc(try_lock(other, &request), REDLOCK_BUSY);
+    redlock_client_free(other);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
     redlock_client_free(client);
 }
 END_TEST
 
 /* Node 0 is replaced by a replica that was promoted before the lock was acquired. The replica
- * has a copy of the durable marker, which proves nothing about its own data. */
+ * has a copy of the marker, which proves nothing about its own data. */
 START_TEST(test_promoted_replica_is_quarantined)
 {
     const char *uris[N] = {servers_uri(N), servers_uri(1), servers_uri(2), servers_uri(3),
@@ -79,78 +73,12 @@ START_TEST(test_promoted_replica_is_quarantined)
 }
 END_TEST
 
-/* A node that has had a replica may have been replaced by it during a restart. */
-START_TEST(test_node_with_a_replica_is_not_durable)
-{
-    redlock_client *client;
-    redlock_lock *lock;
-
-    servers_skip_quarantine(N);
-    client = new_strict_client();
-    lock = hold_five(client);
-    servers_replicate(N, 0);
-    AWAIT(strstr(servers_marker(0), " durable=0 "));
-    ck_assert(node_can_vote(client, 0));
-    servers_kill(N);
-    crash_and_restart(0);
-    AWAIT(is_quarantined(client, 0));
-    ck_assert_int_eq(redlock_is_held(lock), 1);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
-/* After a restart, the node would load a stale AOF whose marker still claims durability. */
-START_TEST(test_disabling_aof_removes_the_vote)
-{
-    redlock_client *client, *later;
-    redlock_lock *lock;
-
-    servers_skip_quarantine(N);
-    client = new_strict_client();
-    lock = hold_five(client);
-    ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendonly", "no", NULL), "OK");
-    AWAIT(is_ineligible(client, 0, "appendonly is off"));
-    ck_assert_int_eq(redlock_spare_nodes(lock), 1);
-    later = new_strict_client();
-    AWAIT(is_ineligible(later, 0, "appendonly is off"));
-    assert_rc(try_lock_key(later, "other"), REDLOCK_OK); /* the other nodes form a quorum */
-    redlock_client_free(later);
-    ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendonly", "yes", NULL), "OK");
-    AWAIT(node_can_vote(client, 0));
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
-/* The AOF is still written, so the updated marker survives the restart. */
-START_TEST(test_relaxed_fsync_is_not_durable)
-{
-    redlock_client *client;
-    redlock_lock *lock;
-
-    servers_skip_quarantine(N);
-    client = new_strict_client();
-    lock = hold_five(client);
-    ck_assert_str_eq(servers_command(0, "CONFIG", "SET", "appendfsync", "everysec", NULL), "OK");
-    AWAIT(strstr(servers_marker(0), " durable=0 "));
-    ck_assert(node_can_vote(client, 0));
-    crash_and_restart(0); /* restores appendfsync always */
-    AWAIT(is_quarantined(client, 0));
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-    redlock_client_free(client);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("durability");
     TCase *durable = test_add_case(suite, "durable", start_durable, servers_stop);
 
-    tcase_add_test(durable, test_durable_node_votes_right_after_restart);
+    tcase_add_test(durable, test_durable_node_is_quarantined_after_a_restart);
     tcase_add_test(durable, test_promoted_replica_is_quarantined);
-    tcase_add_test(durable, test_node_with_a_replica_is_not_durable);
-    tcase_add_test(durable, test_disabling_aof_removes_the_vote);
-    tcase_add_test(durable, test_relaxed_fsync_is_not_durable);
     return test_run_suite(suite);
 }

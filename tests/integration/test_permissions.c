@@ -221,58 +221,11 @@ START_TEST(test_optional_permissions_can_be_denied)
 }
 END_TEST
 
-START_TEST(test_denied_config_is_not_durable)
-{
-    static const char backdate[] =
-        "local marker = redis.call('GET', KEYS[1]):gsub('since=%d+', 'since=1000000000000000') "
-        "return redis.call('SET', KEYS[1], marker)";
-    redlock_client *client;
-
-    grant_all("+config|get");
-    client = user_client();
-    for (int i = 0; i < N; i++) {
-        await_quarantine_start(client, i);
-        ck_assert_ptr_nonnull(strstr(servers_marker(i), " durable=0 "));
-    }
-    redlock_client_free(client);
-    /* servers_skip_quarantine() would connect a client that may read the settings. */
-    ck_assert_str_eq(servers_command(0, "EVAL", backdate, "1", "libredlock:marker", NULL), "OK");
-    client = user_client();
-    AWAIT(node_can_vote(client, 0));
-    crash_and_restart(0);
-    grant_permissions(0, "+config|get");
-    AWAIT(is_quarantined(client, 0));
-    ck_assert_int_gt(node_health(client, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
-    redlock_client_free(client);
-}
-END_TEST
-
-/* A client that cannot check the settings must not cost the other clients a quarantine. */
-START_TEST(test_denied_config_leaves_a_durable_marker_alone)
-{
-    redlock_client *client, *other;
-
-    servers_skip_quarantine(N);
-    crash_and_restart(0);
-    grant_all("+config|get");
-    client = user_client();
-    await_quarantine_start(client, 0);
-    ck_assert(!marker_is_current(0));
-    other = new_strict_client();
-    AWAIT(all_can_vote(other) && all_can_vote(client));
-    redlock_client_free(other);
-    redlock_client_free(client);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("permissions");
-    TCase *durable = test_add_case(suite, "durable", start_durable, servers_stop);
     TCase *permissions = test_add_case(suite, "permissions", start_with_clocks, servers_stop);
 
-    tcase_add_test(durable, test_denied_config_is_not_durable);
-    tcase_add_test(durable, test_denied_config_leaves_a_durable_marker_alone);
     tcase_add_test(permissions, test_required_permissions_are_sufficient);
     tcase_add_loop_test(permissions, test_denied_command_removes_the_vote, 0, 5);
     tcase_add_test(permissions, test_unreadable_marker_removes_the_vote);

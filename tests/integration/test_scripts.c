@@ -317,16 +317,20 @@ static const char *get_marker(const char *reply)
 
 START_TEST(test_marker_is_replaced_only_if_it_matches)
 {
-    ck_assert_str_eq(get_marker(RUN_MARKER("", "a", N1)), "a" N1);
-    ck_assert_str_eq(get_marker(RUN_MARKER("", "b", N2)), "a" N1);
-    ck_assert_str_eq(get_marker(RUN_MARKER("a" N2, "b", N2)), "a" N1);
-    ck_assert_str_eq(get_marker(RUN_MARKER("a" N1, "b", N2)), "b" N2);
-    ck_assert_str_eq(get_marker(COMMAND("EVAL", redlock__marker_script, "1", "marker")), "b" N2);
-    ck_assert_pstr_eq(COMMAND("GET", "marker"), "b" N2);
+    char first[64], second[64];
+
+    (void)snprintf(first, sizeof first, "%s", get_marker(RUN_MARKER("", "a")));
+    ck_assert_int_eq(first[0], 'a');
+    ck_assert_str_eq(get_marker(RUN_MARKER("", "b")), first);
+    ck_assert_str_eq(get_marker(RUN_MARKER("a", "b")), first);
+    (void)snprintf(second, sizeof second, "%s", get_marker(RUN_MARKER(first, "b")));
+    ck_assert_int_eq(second[0], 'b');
+    ck_assert_str_eq(get_marker(COMMAND("EVAL", redlock__marker_script, "1", "marker")), second);
+    ck_assert_pstr_eq(COMMAND("GET", "marker"), second);
     ck_assert_int_eq(read_ttl_ms("marker"), -1);
 
     COMMAND("FLUSHALL");
-    ck_assert_str_eq(get_marker(RUN_MARKER("b" N2, "c", N3)), "");
+    ck_assert_str_eq(get_marker(RUN_MARKER(second, "c")), "");
     ck_assert_str_eq(get_marker(COMMAND("EVAL", redlock__marker_script, "1", "marker")), "");
     ck_assert_str_eq(COMMAND("DBSIZE"), "0");
 

@@ -29,7 +29,7 @@ static struct sim *create_unequal_nodes(int64_t counter_step)
         int64_t one_way_ns = round_trip_ms[i] * SIM_MS / 2;
 
         sim_latency(sim, SIM_ALL, (int)i, one_way_ns, one_way_ns);
-        sim_write_marker(sim, i, false);
+        sim_write_marker(sim, i);
         sim_set_counter(sim, i, "k",
                         (SIM_START_WALL_NS + 3600 * SIM_S) / SIM_US + i * counter_step);
     }

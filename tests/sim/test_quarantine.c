@@ -90,17 +90,15 @@ START_TEST(test_each_client_waits_for_its_own_maximum_ttl)
 END_TEST
 
 /*
- * The server was a replica, and has kept its run ID and its marker. No client saw that. Odd
- * iterations repeat a promotion at the same offset.
+ * The server was a replica, and has kept its run ID and its marker. No client saw that. The second
+ * iteration repeats a promotion at the same offset.
  */
 START_TEST(test_failback_with_the_same_run_id_is_quarantined)
 {
-    bool durable = _i / 2 == 1;
-
-    create_nodes(durable, 0);
-    if (_i % 2 == 1)
+    create_nodes(false, 0);
+    if (_i == 1)
         sim_server_promote(&sim->servers[0]);
-    uint64_t id = sim_write_marker(sim, 0, durable);
+    uint64_t id = sim_write_marker(sim, 0);
     sim_server_promote(&sim->servers[0]);
     start_client(OTHER);
     ck_assert_uint_ne(scenario_marker(sim, 0).id, id);
@@ -127,7 +125,7 @@ START_TEST(test_new_marker_withdraws_the_vote_from_a_held_lock)
 {
     create_nodes(false, 0);
     struct sim_lock *lock = scenario_hold_all(sim, MAX_TTL_MS);
-    sim_write_marker(sim, 0, false);
+    sim_write_marker(sim, 0);
     run_ms(1100);
     ck_assert_uint_eq(lock->lease->counted, 0x6);
 }
@@ -158,7 +156,7 @@ START_TEST(test_idle_client_with_stale_replication_info_keeps_a_good_marker)
 {
     create_nodes(false, 0);
     sim_server_promote(&sim->servers[0]);
-    sim_write_marker(sim, 0, false);
+    sim_write_marker(sim, 0);
     start_client(CLIENT);
     sim_server_promote(&sim->servers[0]);
     start_client(OTHER);
@@ -176,98 +174,14 @@ END_TEST
 
 /* ---- durable nodes ------------------------------------------------------ */
 
-START_TEST(test_durable_restart_keeps_the_marker)
+/* Its data could come from an older copy of its disk. */
+START_TEST(test_restart_of_a_durable_node_starts_a_quarantine)
 {
     create_nodes(true, 0);
-    int64_t issued = scenario_take_token(sim, CLIENT);
-    struct redlock__marker before = scenario_marker(sim, 0), after;
-    for (uint32_t i = 0; i < N; i++)
-        sim_restart_server(sim, i, true);
-    sim_start_client(sim, OTHER);
-    ck_assert_int_gt(scenario_take_token(sim, OTHER), issued);
-    after = scenario_marker(sim, 0);
-    ck_assert_str_ne(after.run_id, before.run_id);
-    ck_assert(after.id == before.id && after.since_us == before.since_us && after.durable);
-}
-END_TEST
-
-START_TEST(test_client_without_config_waits_alone_and_keeps_a_durable_marker)
-{
-    create_nodes(true, 0);
-    sim_set_error(sim, 0, SIM_CONFIG_GET, no_permission);
-    sim_restart_server(sim, 0, true);
-    start_client(CLIENT);
-    assert_votes_in(CLIENT, QUARANTINE_MS);
-    ck_assert_int_gt(scenario_take_token(sim, CLIENT), 0);
-    ck_assert_uint_eq(sim_count(sim, 0, SIM_GRANT), 1);
-    ck_assert_uint_eq(sim_count(sim, 0, SIM_WRITE_MARKER), 0);
-
-    sim_heal(sim); /* The first client does not repeat a denied command. */
-    start_client(OTHER);
-    ck_assert(scenario_health(sim, OTHER, 0).can_vote);
-    sim_stop_server(sim, 2);
-    run_ms(1100);
-    ck_assert_int_gt(scenario_take_token(sim, CLIENT), 0);
-    ck_assert(scenario_marker(sim, 0).durable);
-}
-END_TEST
-
-enum weakness {
-    NO_WEAKNESS,
-    NO_FSYNC,
-    HAS_REPLICA,
-    PROMOTED,
-    VOLATILE_MARKER,
-    WEAKNESSES
-};
-
-START_TEST(test_new_marker_is_durable_only_without_any_weakness)
-{
-    create_nodes(true, 0);
-    sim_restart_server(sim, 0, false);
-    sim->servers[0].skips_fsync = _i == NO_FSYNC;
-    sim->servers[0].replicas = _i == HAS_REPLICA;
-    if (_i == PROMOTED)
-        sim_server_promote(&sim->servers[0]);
-    if (_i == VOLATILE_MARKER) {
-        sim_write_marker(sim, 0, false);
-        sim_restart_server(sim, 0, true);
-    }
-    start_client(CLIENT);
-    ck_assert_int_eq(scenario_marker(sim, 0).durable, _i == NO_WEAKNESS);
-    ck_assert(!scenario_health(sim, CLIENT, 0).can_vote);
-}
-END_TEST
-
-/* The next client cannot see the weakness. */
-START_TEST(test_weakness_clears_the_durable_flag)
-{
-    create_nodes(true, 0);
-    sim->servers[0].skips_fsync = _i == NO_FSYNC;
-    sim->servers[0].replicas = _i == HAS_REPLICA;
-    start_client(CLIENT);
-    ck_assert(scenario_health(sim, CLIENT, 0).can_vote);
     sim_kill_client(sim, CLIENT);
-    sim->servers[0].skips_fsync = false;
-    sim->servers[0].replicas = 0;
     sim_restart_server(sim, 0, true);
     start_client(OTHER);
     assert_votes_in(OTHER, QUARANTINE_MS);
-}
-END_TEST
-
-START_TEST(test_durable_node_cannot_vote_while_appendonly_is_off)
-{
-    create_nodes(true, 0);
-    struct sim_lock *lock = scenario_hold_all(sim, MAX_TTL_MS);
-    sim->servers[0].durable = false;
-    run_ms(1100);
-    ck_assert_uint_eq(lock->lease->counted, 0x6);
-    run_ms(2 * QUARANTINE_MS);
-    ck_assert(!scenario_health(sim, CLIENT, 0).can_vote);
-    sim->servers[0].durable = true;
-    run_ms(1100);
-    ck_assert(scenario_health(sim, CLIENT, 0).can_vote);
 }
 END_TEST
 
@@ -327,21 +241,19 @@ END_TEST
 
 /* ---- permissions -------------------------------------------------------- */
 
-/* Node 0 lacks a marker, or has one to keep or to mark as not durable. */
+/* Node 0 lacks a marker, or has one from its previous run. */
 START_TEST(test_read_only_client_writes_nothing)
 {
     create_nodes(true, 0);
     sim_kill_client(sim, CLIENT);
     if (_i == 0)
         sim_delete_key(sim, 0, REDLOCK__MARKER_KEY);
-    else if (_i == 1)
-        sim_restart_server(sim, 0, true);
     else
-        sim->servers[0].replicas = 1;
+        sim_restart_server(sim, 0, true);
     sim->config.read_only = true;
     start_client(CLIENT);
     run_ms(2 * QUARANTINE_MS);
-    ck_assert_int_eq(scenario_health(sim, CLIENT, 0).can_vote, _i != 0);
+    ck_assert(!scenario_health(sim, CLIENT, 0).can_vote);
     ck_assert_uint_eq(sim_count(sim, 0, SIM_WRITE_MARKER), 0);
 }
 END_TEST
@@ -378,20 +290,16 @@ int main(void)
 
     tcase_add_test(t, test_new_nodes_are_quarantined_once_for_all_clients);
     tcase_add_test(t, test_each_client_waits_for_its_own_maximum_ttl);
-    tcase_add_loop_test(t, test_failback_with_the_same_run_id_is_quarantined, 0, 4);
+    tcase_add_loop_test(t, test_failback_with_the_same_run_id_is_quarantined, 0, 2);
     tcase_add_test(t, test_snapshot_with_an_old_marker_costs_one_node_one_quarantine);
     tcase_add_test(t, test_new_marker_withdraws_the_vote_from_a_held_lock);
     tcase_add_test(t, test_delayed_marker_starts_the_quarantine_when_it_arrives);
     tcase_add_test(t, test_idle_client_with_stale_replication_info_keeps_a_good_marker);
-    tcase_add_test(t, test_durable_restart_keeps_the_marker);
-    tcase_add_test(t, test_client_without_config_waits_alone_and_keeps_a_durable_marker);
-    tcase_add_loop_test(t, test_new_marker_is_durable_only_without_any_weakness, 0, WEAKNESSES);
-    tcase_add_loop_test(t, test_weakness_clears_the_durable_flag, NO_FSYNC, HAS_REPLICA + 1);
-    tcase_add_test(t, test_durable_node_cannot_vote_while_appendonly_is_off);
+    tcase_add_test(t, test_restart_of_a_durable_node_starts_a_quarantine);
     tcase_add_loop_test(t, test_clock_jump_during_a_quarantine_moves_the_marker, 0, 21);
     tcase_add_test(t, test_later_clock_jump_quarantines_the_node_only_for_its_witness);
     tcase_add_test(t, test_marker_from_the_future_costs_one_quarantine);
-    tcase_add_loop_test(t, test_read_only_client_writes_nothing, 0, 3);
+    tcase_add_loop_test(t, test_read_only_client_writes_nothing, 0, 2);
     tcase_add_loop_test(t, test_node_without_a_usable_marker_never_votes, 0, LENGTH(unreadable));
     return test_run_suite(suite);
 }

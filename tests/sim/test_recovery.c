@@ -88,7 +88,7 @@ static void start_occasion(struct sim *sim, enum occasion occasion)
 static void check_recovery(enum sim_command command, const char *error, enum occasion occasion)
 {
     struct sim *sim = create_strict();
-    int64_t quarantine_ns = occasion == AFTER_DATA_LOSS ? (TTL_MS + 3000) * SIM_MS : 0;
+    int64_t quarantine_ns = occasion >= AFTER_DURABLE_RESTART ? (TTL_MS + 3000) * SIM_MS : 0;
 
     sim_kill_client(sim, 1);
     set_error(sim, command, error);
@@ -145,79 +145,6 @@ START_TEST(test_lease_survives_busy_nodes)
     set_error(sim, SIM_ANY, NULL);
     sim_run(sim, TTL_MS * SIM_MS);
     ck_assert(sim_held(sim, lock));
-    scenario_end(sim);
-}
-END_TEST
-
-static const enum sim_command durability_reads[] = {SIM_READ_MARKER, SIM_INFO_REPLICATION,
-                                                    SIM_CONFIG_GET};
-
-/* Restart every node with its data, and let one read of client 0's handshakes fail. Client 1 is
- * stopped, because it would update the markers. */
-static struct sim *restart_with_failing_read(enum sim_command command)
-{
-    struct sim *sim = create_strict();
-
-    sim_kill_client(sim, 1);
-    set_error(sim, command, "ERR upstream failure");
-    for (uint32_t i = 0; i < NODES; i++)
-        sim_restart_server(sim, i, true);
-    sim_run(sim, 500 * SIM_MS);
-    return sim;
-}
-
-/* A quarantine would last 21 seconds. */
-START_TEST(test_failed_read_does_not_quarantine_durable_nodes)
-{
-    struct sim *sim = restart_with_failing_read(durability_reads[_i]);
-
-    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_NO_QUORUM);
-    set_error(sim, durability_reads[_i], NULL);
-    sim_run(sim, RECOVERY_NS);
-    ck_assert_int_eq(run_cycle(sim, "k", true), REDLOCK_OK);
-    scenario_end(sim);
-}
-END_TEST
-
-/* The ways in which a node can lose a lock between a failed read and its repetition. */
-enum change {
-    FLUSHED,
-    NOT_DURABLE,
-    BRIEFLY_NOT_DURABLE,
-    PROMOTED,
-    PROMOTED_AND_BUSY, /* the client's last read of the role predates the promotion */
-    CHANGES
-};
-
-static void set_durable(struct sim *sim, bool durable)
-{
-    for (uint32_t i = 0; i < NODES; i++)
-        sim->servers[i].durable = durable;
-}
-
-START_TEST(test_repeated_read_does_not_trust_nodes_that_changed)
-{
-    enum change change = (enum change)_i;
-    struct sim *sim = restart_with_failing_read(SIM_READ_MARKER);
-
-    for (uint32_t i = 0; i < NODES; i++) {
-        if (change == FLUSHED)
-            sim_delete_key(sim, i, REDLOCK__MARKER_KEY);
-        else if (change == PROMOTED || change == PROMOTED_AND_BUSY)
-            sim_server_promote(&sim->servers[i]);
-    }
-    if (change == NOT_DURABLE || change == BRIEFLY_NOT_DURABLE)
-        set_durable(sim, false);
-    if (change == BRIEFLY_NOT_DURABLE) {
-        sim_run(sim, RECOVERY_NS);
-        set_durable(sim, true);
-        sim_run(sim, RECOVERY_NS);
-    }
-    if (change == PROMOTED_AND_BUSY)
-        set_error(sim, SIM_INFO_REPLICATION, busy);
-    set_error(sim, SIM_READ_MARKER, NULL);
-    sim_run(sim, RECOVERY_NS);
-    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_NO_QUORUM);
     scenario_end(sim);
 }
 END_TEST
@@ -405,13 +332,7 @@ START_TEST(test_node_that_hides_its_replicas_votes_but_is_not_durable)
         sim->servers[i].role_only = true;
     sim_start_client(sim, 0);
     ck_assert_int_eq(run_cycle(sim, "k", true), REDLOCK_OK);
-
-    sim_restart_server(sim, 0, true);
-    sim_restart_server(sim, 1, true);
-    sim_run(sim, RECOVERY_NS);
-    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_NO_QUORUM);
-    sim_run(sim, TTL_MS * SIM_MS + RECOVERY_NS);
-    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_OK);
+    ck_assert_int_eq(scenario_health(sim, 0, 0).durable, 0);
     scenario_end(sim);
 }
 END_TEST
@@ -465,9 +386,6 @@ int main(void)
     tcase_add_loop_test(t, test_client_using_wait_recovers_from_an_error_at_any_command, 0,
                         SIM_ANY + 1);
     tcase_add_loop_test(t, test_lease_survives_busy_nodes, 0, 2);
-    tcase_add_loop_test(t, test_failed_read_does_not_quarantine_durable_nodes, 0,
-                        LENGTH(durability_reads));
-    tcase_add_loop_test(t, test_repeated_read_does_not_trust_nodes_that_changed, 0, CHANGES);
     tcase_add_loop_test(t, test_wake_ups_resume_after_an_error, 0, LENGTH(wake_commands));
 
     t = test_add_case(suite, "changes", NULL, NULL);

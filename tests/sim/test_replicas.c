@@ -56,7 +56,7 @@ START_TEST(test_unnoticed_restart_is_quarantined)
     struct sim_lock *lock;
 
     sim->checks &= ~(uint32_t)SIM_CHECK_VALIDITY; /* the holder cannot see the restart */
-    sim_write_marker(sim, 0, false);
+    sim_write_marker(sim, 0);
     sim_run(sim, 2 * SIM_S);
     lock = sim_lock_now(sim, 0, "k", 30000);
     ck_assert_int_eq(lock->result, REDLOCK_OK);
@@ -75,7 +75,7 @@ START_TEST(test_grant_of_a_node_that_cannot_vote_is_not_counted)
 {
     struct sim *sim = create_replicated_node(1, 60000, 30);
 
-    sim_write_marker(sim, 0, false);
+    sim_write_marker(sim, 0);
     sim_run(sim, 2 * SIM_S);
     ck_assert_int_eq(sim_try(sim, 0, "k", 5000), REDLOCK_OK);
     sim_run(sim, 2 * SIM_S);

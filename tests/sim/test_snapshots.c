@@ -29,7 +29,7 @@ static struct sim *create_nodes(bool durable)
     for (uint32_t i = 0; i < NODES; i++) {
         sim->servers[i].durable = durable;
         if (strict)
-            sim_write_marker(sim, i, durable);
+            sim_write_marker(sim, i);
     }
     scenario_connect(sim);
     return sim;
@@ -74,17 +74,18 @@ END_TEST
 START_TEST(test_ticket_survives_restarts_of_a_minority_or_of_durable_nodes)
 {
     bool durable = _i == 1;
+    bool trusted = durable && !strict;
     struct sim *sim = create_nodes(durable);
     struct sim_lock *lock = scenario_hold_all(sim, TTL_MS);
     struct redlock__ticket ticket = sim_detach(sim, lock);
 
-    for (uint32_t i = 0; i < (durable ? NODES : 1); i++)
+    for (uint32_t i = 0; i < (trusted ? NODES : 1); i++)
         sim_restart_server(sim, i, true);
     sim_start_client(sim, 2);
     lock = sim_import(sim, 2, "k", &ticket, TTL_MS);
     ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_OK);
     sim_run(sim, 5 * SIM_MS);
-    ck_assert_uint_eq(lock->lease->counted, durable ? 0x7 : 0x6);
+    ck_assert_uint_eq(lock->lease->counted, trusted ? 0x7 : 0x6);
     scenario_end(sim);
 }
 END_TEST

@@ -2,9 +2,8 @@
 --
 -- KEYS[1]  marker
 -- ARGV[1]  optional: the expected marker, or '' for none. Without it, the script only reads.
--- ARGV[2]  the new marker, without the time that ends it
--- ARGV[3]  optional: that time. The default is the server's clock, because a time chosen by the
---          client could predate a flush that overtook the request.
+-- ARGV[2]  the new marker, without the time that ends it. That comes from the server's clock,
+--          because a time chosen by the client could predate a flush that overtook the request.
 --
 -- Returns {marker as it is afterwards or '', current time}. Times are Unix microseconds.
 
@@ -14,7 +13,7 @@ local now = string.format('%.0f', time[1] * 1000000 + time[2])
 
 local marker = redis.call('GET', KEYS[1]) or ''
 if marker == ARGV[1] then
-    marker = ARGV[2] .. (ARGV[3] or now)
+    marker = ARGV[2] .. now
     redis.call('SET', KEYS[1], marker)
 end
 return {marker, now}

@@ -86,7 +86,7 @@ static bool is_quarantined(struct sim *sim, struct sim_server *server, const str
         server, sim->config.database, REDLOCK__MARKER_KEY, strlen(REDLOCK__MARKER_KEY), at_ns);
     struct redlock__marker marker;
     char run_id[41], promotion[64];
-    bool current, kept;
+    bool current;
 
     if (sim->clients[lock->client].max_ttl_ms == 0 || server->stopped_ns == 0 ||
         at_ns - server->stopped_ns > lock->longest_ttl_ms * SIM_MS)
@@ -98,9 +98,8 @@ static bool is_quarantined(struct sim *sim, struct sim_server *server, const str
                    (long long)server->second_offset);
     current = !server->down && strcmp(marker.run_id, run_id) == 0 &&
               (server->second_offset == -1 || strcmp(marker.promotion, promotion) == 0);
-    kept = marker.durable && server->durable && server->replicas == 0;
-    return (!current && !kept) || sim_server_wall_ms(server, at_ns) - marker.since_us / 1000 <
-                                      lock->longest_ttl_ms + QUARANTINE_MARGIN_MS;
+    return !current || sim_server_wall_ms(server, at_ns) - marker.since_us / 1000 <
+                           lock->longest_ttl_ms + QUARANTINE_MARGIN_MS;
 }
 
 void sim_check_validity(struct sim *sim, const struct sim_lock *lock, int64_t at_ns)

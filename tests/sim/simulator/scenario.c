@@ -27,7 +27,7 @@ struct sim *scenario_strict(struct sim_config config, int64_t max_ttl_ms, bool d
     struct sim *sim = sim_new(&config);
     for (uint32_t i = 0; i < config.n; i++) {
         sim->servers[i].durable = durable;
-        sim_write_marker(sim, i, durable);
+        sim_write_marker(sim, i);
     }
     scenario_connect(sim);
     return sim;

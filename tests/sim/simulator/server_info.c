@@ -82,7 +82,7 @@ void sim_execute_marker(struct sim_server *server, struct sim_peer *peer,
     (void)snprintf(marker, sizeof(marker), "%s", entry == NULL ? "" : entry->value);
     if (sim_arg_equals(args, 4, marker)) {
         (void)snprintf(marker, sizeof(marker), "%.*s%" PRId64, (int)args->len[5], args->data[5],
-                       args->count > 6 ? sim_arg_integer(args, 6) : now_us);
+                       now_us);
         sim_server_remove(server, args->data[3], args->len[3]);
         sim_server_add(server, peer->database, args->data[3], args->len[3], marker, strlen(marker),
                        now_ns);

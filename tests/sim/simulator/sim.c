@@ -333,7 +333,7 @@ void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_
     sim_server_set(server_for_key(sim, node, key), key, "other-owner", ttl_ms, sim->now_ns);
 }
 
-uint64_t sim_write_marker(struct sim *sim, uint32_t node, bool durable)
+uint64_t sim_write_marker(struct sim *sim, uint32_t node)
 {
     struct sim_server *server = &sim->servers[node];
     uint64_t id = ++sim->next_id;
@@ -343,8 +343,8 @@ uint64_t sim_write_marker(struct sim *sim, uint32_t node, bool durable)
     if (server->second_offset != -1)
         (void)snprintf(promotion, sizeof promotion, "%040x+%" PRId64, (unsigned)server->replid2,
                        server->second_offset);
-    (void)snprintf(text, sizeof text, "run=%s promotion=%s id=%016" PRIx64 " durable=%d since=0",
-                   run_id, promotion, id, durable);
+    (void)snprintf(text, sizeof text, "run=%s promotion=%s id=%016" PRIx64 " since=0", run_id,
+                   promotion, id);
     sim_server_set(server, REDLOCK__MARKER_KEY, text, 0, sim->now_ns)->database =
         sim->config.database;
     return id;

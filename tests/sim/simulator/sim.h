@@ -541,7 +541,7 @@ void sim_delete_key(struct sim *sim, uint32_t node, const char *key);
 void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms);
 
 /* Write a current, backdated marker, so that the node votes at once. Return the marker's ID. */
-uint64_t sim_write_marker(struct sim *sim, uint32_t node, bool durable);
+uint64_t sim_write_marker(struct sim *sim, uint32_t node);
 
 /* Return a node's fencing counter for `key`, or 0 if it is missing. */
 int64_t sim_counter(struct sim *sim, uint32_t node, const char *key);

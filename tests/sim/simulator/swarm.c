@@ -163,18 +163,11 @@ static bool await_operator(struct swarm *swarm)
     return !swarm->operator_busy;
 }
 
-/* Write the markers that clients left long ago, before any replica was attached. */
+/* Write the markers that clients left long ago. */
 static void skip_quarantine(struct swarm *swarm)
 {
-    struct sim *sim = swarm->sim;
-    bool outdated = false;
-
-    for (uint32_t i = 0; i < sim->config.n; i++) {
-        sim_write_marker(sim, i, sim->servers[i].durable);
-        outdated |= sim->servers[i].durable && sim->servers[i].replicas != 0;
-    }
-    if (outdated) /* "Quarantine": a client must see a replica before it is promoted */
-        sim_run(sim, 50 * SIM_MS);
+    for (uint32_t i = 0; i < swarm->sim->config.n; i++)
+        sim_write_marker(swarm->sim, i);
 }
 
 static void trace_setup(const struct swarm *swarm)

@@ -385,9 +385,10 @@ static void start_node(struct swarm *swarm, struct swarm_injection *fault)
     if (fault->kind == SWARM_WRONG_BOOT_CLOCK)
         sim->servers[fault->node].started_wall_s -= 300;
     if (swarm->control->trust_restarts)
-        sim_write_marker(sim, fault->node, sim->servers[fault->node].durable);
-    /* A lock without renewal trusts a node whose settings are durable. */
-    if (!swarm->restarts_hidden && !sim->servers[fault->node].durable)
+        sim_write_marker(sim, fault->node);
+    /* In standard mode, a lock without renewal trusts a node whose settings are durable. */
+    if (!swarm->restarts_hidden &&
+        (swarm->mode != SWARM_STANDARD || !sim->servers[fault->node].durable))
         expect_check(swarm, fault);
 }
 
@@ -431,11 +432,11 @@ static void load_snapshot(struct swarm *swarm, uint32_t node, int64_t noticed_ns
     waive_cleanup(swarm, server);
 }
 
-/* Stop a node and load its snapshot. A durable node has no snapshot and keeps its data. */
+/* Stop a node and load its snapshot. Standard mode assumes that a durable node keeps its data. */
 static void stop_and_restore_node(struct swarm *swarm, struct swarm_injection *fault)
 {
     stop_node(swarm, fault);
-    if (!is_durable(&swarm->sim->servers[fault->node]))
+    if (swarm->mode != SWARM_STANDARD || !is_durable(&swarm->sim->servers[fault->node]))
         load_snapshot(swarm, fault->node, swarm->sim->now_ns);
 }
 

@@ -5,8 +5,6 @@
 #include "membership/member.h"
 
 #include <check.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "membership/monitor.h"
@@ -24,20 +22,17 @@ enum {
 };
 
 /* Stored markers. The servers' clocks start at 2000 s, so OLD is mature and NEW is 10 s old. */
-#define MARKER(run, promotion, id, durable, since)                                                 \
-    "run=" #run " promotion=" #promotion " id=000000000000000" #id " durable=" #durable            \
-    " since=" since
+#define MARKER(run, promotion, id, since)                                                          \
+    "run=" #run " promotion=" #promotion " id=000000000000000" #id " since=" since
 #define OLD "1000000000"
 #define NEW "1990000000"
 #define FUTURE "3000000000"
-#define SERVER_TIME "-1" /* in a planned marker */
-#define PLAIN_MARKER MARKER(a, none, 1, 0, OLD)
-#define DURABLE_MARKER MARKER(a, none, 1, 1, OLD)
+#define SERVER_TIME "" /* in a planned marker */
+#define PLAIN_MARKER MARKER(a, none, 1, OLD)
 
 /* How a server differs from a primary that has no AOF and does not replicate. */
 enum {
     DURABLE = 1 << 0,
-    EVERYSEC = 1 << 1,
     REPLICA = 1 << 2,
     HAS_REPLICAS = 1 << 3,
     HIDES_REPLICAS = 1 << 4,
@@ -89,7 +84,6 @@ static struct redlock__server_info make_info(struct server server)
         .replica = traits & REPLICA,
         .replicas = traits & HIDES_REPLICAS ? -1 : (traits & HAS_REPLICAS) != 0,
         .durable = traits & DURABLE,
-        .aof_disabled = !(traits & (DURABLE | EVERYSEC | NO_CONFIG)),
         .marker_clock = {(now + server_offset_ns) / 1000, now - REDLOCK__MS, now}};
     const struct redlock__info_error denied = {REDLOCK_REFUSAL_DENIED_COMMAND, "NOPERM no", 0};
 
@@ -113,7 +107,7 @@ static bool connect_node(uint32_t i, struct server server)
 {
     struct redlock__server_info info = make_info(server);
 
-    return redlock__member_handle_handshake(&members[i], &membership, &info, now);
+    return redlock__member_handle_handshake(&members[i], &membership, &info);
 }
 
 /* Deliver the reply of node 0 to `command`. Return true if the node may have lost locks. */
@@ -121,7 +115,7 @@ static bool deliver(enum redlock__command command, struct server server)
 {
     struct redlock__server_info info = make_info(server);
 
-    return redlock__member_handle_reply(&members[0], &membership, command, &info, now);
+    return redlock__member_handle_reply(&members[0], &membership, command, &info);
 }
 
 static bool sample(struct server server)
@@ -157,14 +151,12 @@ static const char *plan_marker(void)
     if (!redlock__member_plan_marker(&members[0], &membership, NEW_ID, now, &marker))
         return NULL;
     redlock__marker_format_head(&marker, text);
-    (void)sprintf(text + strlen(text), "%" PRId64, marker.since_us);
     return text;
 }
 
 /* ---- the first handshake ------------------------------------------------ */
 
-#define REPLACED(run, promotion, durable)                                                          \
-    QUARANTINE, MARKER(run, promotion, 9, durable, SERVER_TIME)
+#define REPLACED(run, promotion) QUARANTINE, MARKER(run, promotion, 9, SERVER_TIME)
 
 static const struct {
     struct server server;
@@ -174,42 +166,22 @@ static const struct {
     /* Current. */
     {{"a", PLAIN_MARKER, 0}, 0, NULL},
     {{"a", PLAIN_MARKER, DURABLE}, 0, NULL},
-    {{"a", MARKER(a, none, 1, 0, "0"), 0}, 0, NULL},
-    {{"a", MARKER(a, none, 1, 0, NEW), 0}, QUARANTINE - S(10), NULL},
-    {{"a", MARKER(a, none, 1, 0, "2000000000"), 0}, QUARANTINE, NULL},
-    {{"a", MARKER(a, none, 1, 0, FUTURE), 0}, QUARANTINE, MARKER(a, none, 1, 0, SERVER_TIME)},
-    {{"a", MARKER(a, p, 1, 0, OLD), PROMOTED}, 0, NULL},
-    {{"a", MARKER(a, p, 1, 0, OLD), 0}, 0, NULL}, /* the backlog has expired */
-    /* Current and durable. */
-    {{"a", DURABLE_MARKER, DURABLE}, 0, NULL},
-    {{"a", DURABLE_MARKER, NO_CONFIG}, 0, NULL},
-    {{"a", DURABLE_MARKER, EVERYSEC}, 0, PLAIN_MARKER},
-    {{"a", DURABLE_MARKER, DURABLE | HAS_REPLICAS}, 0, PLAIN_MARKER},
-    {{"a", DURABLE_MARKER, NO_CONFIG | HAS_REPLICAS}, 0, PLAIN_MARKER},
-    {{"a", DURABLE_MARKER, 0}, REDLOCK__NEVER, NULL},
+    {{"a", MARKER(a, none, 1, "0"), 0}, 0, NULL},
+    {{"a", MARKER(a, none, 1, NEW), 0}, QUARANTINE - S(10), NULL},
+    {{"a", MARKER(a, none, 1, "2000000000"), 0}, QUARANTINE, NULL},
+    {{"a", MARKER(a, none, 1, FUTURE), 0}, QUARANTINE, MARKER(a, none, 1, SERVER_TIME)},
+    {{"a", MARKER(a, p, 1, OLD), PROMOTED}, 0, NULL},
+    {{"a", MARKER(a, p, 1, OLD), 0}, 0, NULL}, /* the backlog has expired */
     /* Missing. */
-    {{"a", "", 0}, REPLACED(a, none, 0)},
-    {{"a", "", DURABLE}, REPLACED(a, none, 1)},
-    {{"a", "", NO_CONFIG}, REPLACED(a, none, 0)},
-    {{"a", "", DURABLE | HAS_REPLICAS}, REPLACED(a, none, 0)},
+    {{"a", "", 0}, REPLACED(a, none)},
+    {{"a", "", DURABLE}, REPLACED(a, none)},
     /* From before a promotion. */
-    {{"a", PLAIN_MARKER, PROMOTED}, REPLACED(a, p, 0)},
-    {{"a", MARKER(a, p, 1, 0, OLD), PROMOTED_AGAIN}, REPLACED(a, q, 0)},
-    {{"a", DURABLE_MARKER, DURABLE | PROMOTED}, REPLACED(a, p, 0)},
+    {{"a", PLAIN_MARKER, PROMOTED}, REPLACED(a, p)},
+    {{"a", MARKER(a, p, 1, OLD), PROMOTED_AGAIN}, REPLACED(a, q)},
     /* From another run. */
-    {{"b", PLAIN_MARKER, 0}, REPLACED(b, none, 0)},
-    {{"b", PLAIN_MARKER, DURABLE}, REPLACED(b, none, 0)},
-    {{"b", PLAIN_MARKER, NO_CONFIG}, REPLACED(b, none, 0)},
-    {{"b", DURABLE_MARKER, 0}, REPLACED(b, none, 0)},
-    {{"b", DURABLE_MARKER, EVERYSEC}, REPLACED(b, none, 0)},
-    {{"b", DURABLE_MARKER, DURABLE | HAS_REPLICAS}, REPLACED(b, none, 0)},
-    {{"b", DURABLE_MARKER, DURABLE | HIDES_REPLICAS}, REPLACED(b, none, 0)},
-    {{"b", DURABLE_MARKER, DURABLE | PROMOTED}, REPLACED(b, p, 0)},
-    {{"b", DURABLE_MARKER, NO_CONFIG | PROMOTED}, REPLACED(b, p, 0)},
-    /* Kept, or unverified. */
-    {{"b", DURABLE_MARKER, DURABLE}, 0, MARKER(b, none, 1, 1, OLD)},
-    {{"b", MARKER(a, none, 1, 1, NEW), DURABLE}, QUARANTINE - S(10), MARKER(b, none, 1, 1, NEW)},
-    {{"b", DURABLE_MARKER, NO_CONFIG}, QUARANTINE, NULL},
+    {{"b", PLAIN_MARKER, 0}, REPLACED(b, none)},
+    {{"b", PLAIN_MARKER, DURABLE}, REPLACED(b, none)},
+    {{"b", PLAIN_MARKER, NO_CONFIG}, REPLACED(b, none)},
 };
 
 START_TEST(test_marker_decides_the_quarantine_and_the_write)
@@ -279,9 +251,7 @@ static const struct {
     {{"a", "", REFUSES_WRITE},
      REDLOCK_ELIGIBILITY_UNREADABLE,
      "cannot write the marker: NOPERM no; grant"},
-    {{"a", MARKER(a, none, 1, 0, NEW), REFUSES_WRITE}, REDLOCK_ELIGIBILITY_QUARANTINED, "in 52 s"},
-    {{"a", DURABLE_MARKER, 0}, REDLOCK_ELIGIBILITY_QUARANTINED, "SET appendonly yes"},
-    {{"b", DURABLE_MARKER, NO_CONFIG}, REDLOCK_ELIGIBILITY_QUARANTINED, "+config|get"},
+    {{"a", MARKER(a, none, 1, NEW), REFUSES_WRITE}, REDLOCK_ELIGIBILITY_QUARANTINED, "in 52 s"},
 };
 
 START_TEST(test_quarantine_is_explained)
@@ -302,36 +272,21 @@ static const struct {
     /* In one run. */
     {{"a", PLAIN_MARKER, 0}, {"a", PLAIN_MARKER, 0}, false, 0},
     {{"a", PLAIN_MARKER, 0}, {"a", "", 0}, true, QUARANTINE},
-    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 2, 0, NEW), 0}, true, QUARANTINE - S(15)},
-    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 2, 0, OLD), 0}, true, 0},
-    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 1, 0, NEW), 0}, false, QUARANTINE - S(15)},
-    {{"a", MARKER(a, none, 1, 0, NEW), 0}, {"a", MARKER(a, none, 1, 0, "0"), 0}, false, 0},
+    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 2, NEW), 0}, true, QUARANTINE - S(15)},
+    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 2, OLD), 0}, true, 0},
+    {{"a", PLAIN_MARKER, 0}, {"a", MARKER(a, none, 1, NEW), 0}, false, QUARANTINE - S(15)},
+    {{"a", MARKER(a, none, 1, NEW), 0}, {"a", MARKER(a, none, 1, "0"), 0}, false, 0},
     {{"a", "", 0}, {"a", "", 0}, false, QUARANTINE},
-    {{"a", "", 0}, {"a", MARKER(a, none, 2, 0, NEW), 0}, false, QUARANTINE - S(15)},
-    {{"a", DURABLE_MARKER, DURABLE}, {"a", "", DURABLE}, true, QUARANTINE},
-    {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, NO_CONFIG}, false, QUARANTINE - S(5)},
-    {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", MARKER(b, none, 1, 1, OLD), NO_CONFIG}, false, 0},
-    {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, DURABLE}, false, 0},
-    {{"b", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, EVERYSEC}, true, QUARANTINE},
-    {{"b", DURABLE_MARKER, EVERYSEC}, {"b", DURABLE_MARKER, DURABLE}, false, QUARANTINE},
+    {{"a", "", 0}, {"a", MARKER(a, none, 2, NEW), 0}, false, QUARANTINE - S(15)},
     /* Replication. */
     {{"a", PLAIN_MARKER, 0}, {"a", PLAIN_MARKER, REPLICA}, true, REDLOCK__NEVER},
     {{"a", PLAIN_MARKER, 0}, {"a", PLAIN_MARKER, PROMOTED}, true, QUARANTINE},
-    {{"a", MARKER(a, p, 1, 0, OLD), PROMOTED}, {"a", MARKER(a, p, 1, 0, OLD), 0}, false, 0},
+    {{"a", MARKER(a, p, 1, OLD), PROMOTED}, {"a", MARKER(a, p, 1, OLD), 0}, false, 0},
     /* A restart. */
     {{"a", PLAIN_MARKER, 0}, {"b", PLAIN_MARKER, 0}, true, QUARANTINE},
     {{"a", "", 0}, {"b", "", 0}, true, QUARANTINE},
-    {{"a", DURABLE_MARKER, DURABLE}, {"b", DURABLE_MARKER, DURABLE}, false, 0},
-    {{"a", DURABLE_MARKER, DURABLE}, {"b", MARKER(b, none, 1, 1, OLD), DURABLE}, false, 0},
-    {{"a", DURABLE_MARKER, DURABLE}, {"b", MARKER(b, none, 2, 1, OLD), DURABLE}, true, 0},
-    {{"a", DURABLE_MARKER, DURABLE}, {"b", "", DURABLE}, true, QUARANTINE},
-    {{"a", DURABLE_MARKER, DURABLE}, {"b", "", DURABLE | NO_SCRIPTS}, true, REDLOCK__NEVER},
-    {{"a", DURABLE_MARKER, NO_CONFIG}, {"b", DURABLE_MARKER, NO_CONFIG}, true, QUARANTINE},
-    {{"a", DURABLE_MARKER, DURABLE | HAS_REPLICAS},
-     {"b", DURABLE_MARKER, DURABLE},
-     true,
-     QUARANTINE},
-    {{"a", DURABLE_MARKER, DURABLE | REPLICA}, {"b", DURABLE_MARKER, DURABLE}, true, QUARANTINE},
+    {{"a", PLAIN_MARKER, DURABLE}, {"b", PLAIN_MARKER, DURABLE}, true, QUARANTINE},
+    {{"a", PLAIN_MARKER, DURABLE}, {"b", "", DURABLE | NO_SCRIPTS}, true, REDLOCK__NEVER},
 };
 
 /* A change within one run is seen in a sample or in a handshake. */
@@ -374,31 +329,6 @@ START_TEST(test_standard_mode_detects_restarts_and_promotions)
 }
 END_TEST
 
-/* The marker is deleted, and this client or another one writes the next. */
-START_TEST(test_new_marker_makes_a_former_primary_of_replicas_durable)
-{
-    connect_node(0, (struct server){"a", PLAIN_MARKER, DURABLE | HAS_REPLICAS});
-    sample((struct server){"a", PLAIN_MARKER, DURABLE});
-    sample((struct server){"a", _i == 0 ? "" : MARKER(a, none, 2, 1, OLD), DURABLE});
-    ck_assert(redlock__member_is_durable(&members[0]));
-}
-END_TEST
-
-/* The client was idle while the replica left and another client replaced the marker. Until its
- * sample is complete, it still has the old number of replicas. */
-START_TEST(test_replica_from_before_a_new_marker_does_not_clear_its_flag)
-{
-    const char *replaced = MARKER(a, none, 2, 1, OLD);
-    bool still_there = _i == 1;
-
-    connect_node(0, (struct server){"a", PLAIN_MARKER, DURABLE | HAS_REPLICAS});
-    deliver(REDLOCK__CMD_READ_MARKER, (struct server){"a", replaced, DURABLE | HAS_REPLICAS});
-    sample((struct server){"a", replaced, DURABLE | (still_there ? HAS_REPLICAS : 0)});
-    sample((struct server){"a", replaced, DURABLE});
-    ck_assert_pstr_eq(plan_marker(), still_there ? MARKER(a, none, 2, 0, OLD) : NULL);
-}
-END_TEST
-
 START_TEST(test_failed_read_neither_is_nor_hides_data_loss)
 {
     struct server unreadable = {"a", "", _i == 0 ? NO_SCRIPTS : NO_ROLE};
@@ -409,14 +339,14 @@ START_TEST(test_failed_read_neither_is_nor_hides_data_loss)
     ck_assert(!sample(healthy));
     assert_wait(0);
     ck_assert(!connect_node(0, unreadable));
-    ck_assert(sample((struct server){"a", MARKER(a, none, 2, 0, OLD), 0}));
+    ck_assert(sample((struct server){"a", MARKER(a, none, 2, OLD), 0}));
 }
 END_TEST
 
 START_TEST(test_reply_before_its_handshake_is_ignored)
 {
     connect_node(0, (struct server){"a", "", 0});
-    ck_assert(!sample((struct server){"b", MARKER(b, none, 1, 0, OLD), 0}));
+    ck_assert(!sample((struct server){"b", MARKER(b, none, 1, OLD), 0}));
     assert_wait(QUARANTINE);
 }
 END_TEST
@@ -442,7 +372,7 @@ static int64_t reported_wait_ms(void)
 
 START_TEST(test_quarantine_ends_by_the_local_clock)
 {
-    struct server server = {"a", MARKER(a, none, 1, 0, NEW), 0};
+    struct server server = {"a", MARKER(a, none, 1, NEW), 0};
 
     ck_assert_int_eq(reported_wait_ms(), -1);
     connect_node(0, server);
@@ -494,10 +424,10 @@ END_TEST
 
 START_TEST(test_clock_jump_restarts_a_running_quarantine_once)
 {
-    connect_node(0, (struct server){"a", MARKER(a, none, 1, 0, NEW), 0});
+    connect_node(0, (struct server){"a", MARKER(a, none, 1, NEW), 0});
     redlock__member_record_clock_jump(&members[0], now);
-    ck_assert_pstr_eq(plan_marker(), MARKER(a, none, 1, 0, SERVER_TIME));
-    ck_assert(!sample((struct server){"a", MARKER(a, none, 1, 0, "2000000000"), 0}));
+    ck_assert_pstr_eq(plan_marker(), MARKER(a, none, 1, SERVER_TIME));
+    ck_assert(!sample((struct server){"a", MARKER(a, none, 1, "2000000000"), 0}));
     ck_assert_pstr_eq(plan_marker(), NULL);
 }
 END_TEST
@@ -506,21 +436,21 @@ END_TEST
 START_TEST(test_clock_jump_is_forgotten_only_with_the_keys)
 {
     static const struct {
+        bool strict;
         struct server server;
         bool keeps_keys;
-    } cases[] = {{{"a", PLAIN_MARKER, 0}, true},
-                 {{"b", DURABLE_MARKER, DURABLE}, true},
-                 {{"b", DURABLE_MARKER, NO_CONFIG}, true},
-                 {{"b", MARKER(b, none, 2, 0, OLD), 0}, false}};
+    } cases[] = {{true, {"a", PLAIN_MARKER, DURABLE}, true},
+                 {true, {"b", PLAIN_MARKER, DURABLE}, false},
+                 {false, {"b", "", DURABLE}, true},
+                 {false, {"b", "", 0}, false}};
     struct redlock__clock_sample reading = {1, now, now};
 
-    connect_node(0, (struct server){"a", DURABLE_MARKER, DURABLE});
+    membership.strict = cases[_i].strict;
+    connect_node(0, (struct server){"a", PLAIN_MARKER, DURABLE});
     redlock__drift_add_sample(&members[0].clock, &reading);
     redlock__member_record_clock_jump(&members[0], now);
     connect_node(0, cases[_i].server);
-    assert_eligibility(
-        0, cases[_i].keeps_keys ? REDLOCK_ELIGIBILITY_CLOCK_JUMP : REDLOCK_ELIGIBILITY_CAN_VOTE,
-        "");
+    ck_assert_int_eq(members[0].clock_jump_ns != REDLOCK__NEVER, cases[_i].keeps_keys);
     ck_assert_uint_eq(members[0].clock.samples, cases[_i].keeps_keys);
 }
 END_TEST
@@ -530,14 +460,14 @@ START_TEST(test_node_is_young_until_its_uptime_reaches_the_ttl)
     struct redlock__server_info info = make_info(healthy);
 
     info.uptime_s = 0;
-    redlock__member_handle_handshake(&members[0], &membership, &info, now);
+    redlock__member_handle_handshake(&members[0], &membership, &info);
     ck_assert(redlock__member_is_young(&members[0], 1, now));
     info.uptime_s = 2;
-    redlock__member_handle_handshake(&members[0], &membership, &info, now);
+    redlock__member_handle_handshake(&members[0], &membership, &info);
     ck_assert(redlock__member_is_young(&members[0], 5000, now + S(3) - 1));
     ck_assert(!redlock__member_is_young(&members[0], 5000, now + S(3)));
     info.uptime_s = -1; /* INFO has no uptime */
-    redlock__member_handle_handshake(&members[0], &membership, &info, now);
+    redlock__member_handle_handshake(&members[0], &membership, &info);
     ck_assert(!redlock__member_is_young(&members[0], 5000, now));
 }
 END_TEST
@@ -548,7 +478,7 @@ END_TEST
 START_TEST(test_one_server_has_one_vote)
 {
     connect_node(1, healthy);
-    connect_node(2, (struct server){"b", MARKER(b, none, 2, 0, OLD), 0});
+    connect_node(2, (struct server){"b", MARKER(b, none, 2, OLD), 0});
     connect_node(3, healthy);
     connect_node(4, healthy);
     redlock__membership_find_duplicates(&membership, members, ALL);
@@ -584,8 +514,6 @@ int main(void)
     tcase_add_test(t, test_evicting_node_votes_if_allowed);
     tcase_add_loop_test(t, test_quarantine_is_explained, 0, LENGTH(reasons));
     tcase_add_loop_test(t, test_change_reveals_data_loss_once, 0, 2 * LENGTH(changes));
-    tcase_add_loop_test(t, test_new_marker_makes_a_former_primary_of_replicas_durable, 0, 2);
-    tcase_add_loop_test(t, test_replica_from_before_a_new_marker_does_not_clear_its_flag, 0, 2);
     tcase_add_loop_test(t, test_standard_mode_detects_restarts_and_promotions, 0,
                         LENGTH(standard_changes));
     tcase_add_loop_test(t, test_failed_read_neither_is_nor_hides_data_loss, 0, 2);

@@ -78,19 +78,6 @@ START_TEST(test_majority_of_evicting_nodes_is_a_misconfiguration)
 }
 END_TEST
 
-/* The settings change at run time, so the connection stays open. */
-START_TEST(test_deleting_the_marker_makes_a_node_durable)
-{
-    cluster_settle(cluster);
-    cluster->servers[0].durable = true;
-    run_for(3000);
-    ck_assert_int_eq(read_health().durable, 0);
-    ck_assert(sim_server_delete(&cluster->servers[0], REDLOCK__MARKER_KEY));
-    run_for(3000);
-    ck_assert_int_eq(read_health().durable, 1);
-}
-END_TEST
-
 START_TEST(test_monitor_accepts_the_longest_node_list)
 {
     static const struct redlock__conn_config configs[REDLOCK_MAX_NODES];
@@ -118,7 +105,6 @@ int main(void)
     tcase_add_test(t, test_new_nodes_vote_as_soon_as_their_quarantine_ends);
     tcase_add_test(t, test_quarantined_node_is_sampled_once_a_second);
     tcase_add_loop_test(t, test_majority_of_evicting_nodes_is_a_misconfiguration, 0, 3);
-    tcase_add_test(t, test_deleting_the_marker_makes_a_node_durable);
     tcase_add_test(t, test_monitor_accepts_the_longest_node_list);
     return test_run_suite(suite);
 }

@@ -72,7 +72,7 @@ static const struct {
     [REDLOCK__CMD_READ_KEY] = {"GET libredlock:unused", NULL},
     [REDLOCK__CMD_TIME] = {"TIME", NULL},
     [REDLOCK__CMD_READ_MARKER] = {"EVAL %s 1 libredlock:marker", redlock__marker_script},
-    [REDLOCK__CMD_WRITE_MARKER] = {"EVAL %s 1 libredlock:marker a b 7", redlock__marker_script},
+    [REDLOCK__CMD_WRITE_MARKER] = {"EVAL %s 1 libredlock:marker a b", redlock__marker_script},
 };
 
 /* Check the encoding of `command` against a format for redisFormatCommand(). */
@@ -105,11 +105,11 @@ START_TEST(test_only_null_texts_and_negative_numbers_are_omitted)
 
     assert_request(REDLOCK__CMD_AUTH, &args, "AUTH b");
     args.texts[0] = "";
-    assert_request(REDLOCK__CMD_WRITE_MARKER, &args, "EVAL %s 1 libredlock:marker %s b 0",
-                   redlock__marker_script, "");
-    args.numbers[0] = -1;
     assert_request(REDLOCK__CMD_WRITE_MARKER, &args, "EVAL %s 1 libredlock:marker %s b",
                    redlock__marker_script, "");
+    assert_request(REDLOCK__CMD_SELECT, &args, "SELECT 0");
+    args.numbers[0] = -1;
+    assert_request(REDLOCK__CMD_SELECT, &args, "SELECT");
 }
 END_TEST
 
@@ -170,7 +170,7 @@ START_TEST(test_scripts_match_the_simulated_versions)
                      "local now = string.format('%.0f', time[1] * 1000000 + time[2]) "
                      "local marker = redis.call('GET', KEYS[1]) or '' "
                      "if marker == ARGV[1] then "
-                     "marker = ARGV[2] .. (ARGV[3] or now) redis.call('SET', KEYS[1], marker) end "
+                     "marker = ARGV[2] .. now redis.call('SET', KEYS[1], marker) end "
                      "return {marker, now}");
 }
 END_TEST

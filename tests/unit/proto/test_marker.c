@@ -18,10 +18,9 @@ static const struct {
     const char *text;
     struct redlock__marker marker;
 } valid[] = {
-    {"run=a promotion=none id=0000000000000001 durable=0 since=0", {"a", "none", 1, false, 0}},
-    {"run=" RUN " promotion=" LONGEST_PROMOTION
-     " id=ffffffffffffffff durable=1 since=8000000000000000",
-     {RUN, LONGEST_PROMOTION, UINT64_MAX, true, 8000000000000000}},
+    {"run=a promotion=none id=0000000000000001 since=0", {"a", "none", 1, 0}},
+    {"run=" RUN " promotion=" LONGEST_PROMOTION " id=ffffffffffffffff since=8000000000000000",
+     {RUN, LONGEST_PROMOTION, UINT64_MAX, 8000000000000000}},
 };
 
 START_TEST(test_marker_round_trips)
@@ -37,28 +36,27 @@ START_TEST(test_marker_round_trips)
     ck_assert_str_eq(parsed.run_id, expected->run_id);
     ck_assert_str_eq(parsed.promotion, expected->promotion);
     ck_assert_uint_eq(parsed.id, expected->id);
-    ck_assert_int_eq(parsed.durable, expected->durable);
     ck_assert_int_eq(parsed.since_us, expected->since_us);
 }
 END_TEST
 
 static const char *const malformed[] = {
     "",
-    "run= promotion=none id=0000000000000001 durable=0 since=0",
-    "run=" RUN "a promotion=none id=0000000000000001 durable=0 since=0",
-    "run=a promotion= id=0000000000000001 durable=0 since=0",
-    "run=a promotion=" RUN RUN " id=0000000000000001 durable=0 since=0",
-    "run=a  promotion=none id=0000000000000001 durable=0 since=0",
-    "run=a promotion=none id=0000000000000000 durable=0 since=0",
-    "run=a promotion=none id=000000000000000A durable=0 since=0",
-    "run=a promotion=none id=1 durable=0 since=0",
-    "run=a promotion=none id=0000000000000001 durable=2 since=0",
-    "run=a promotion=none id=0000000000000001 durable=0 since=",
-    "run=a promotion=none id=0000000000000001 durable=0 since=-1",
-    "run=a promotion=none id=0000000000000001 durable=0 since=01",
-    "run=a promotion=none id=0000000000000001 durable=0 since=1.7e+15",
-    "run=a promotion=none id=0000000000000001 durable=0 since=10000000000000000",
-    "run=a promotion=none id=0000000000000001 durable=0 since=0 more=1",
+    "run= promotion=none id=0000000000000001 since=0",
+    "run=" RUN "a promotion=none id=0000000000000001 since=0",
+    "run=a promotion= id=0000000000000001 since=0",
+    "run=a promotion=" RUN RUN " id=0000000000000001 since=0",
+    "run=a  promotion=none id=0000000000000001 since=0",
+    "run=a promotion=none id=0000000000000000 since=0",
+    "run=a promotion=none id=000000000000000A since=0",
+    "run=a promotion=none id=1 since=0",
+    "run=a promotion=none id=0000000000000001 durable=0 since=0",
+    "run=a promotion=none id=0000000000000001 since=",
+    "run=a promotion=none id=0000000000000001 since=-1",
+    "run=a promotion=none id=0000000000000001 since=01",
+    "run=a promotion=none id=0000000000000001 since=1.7e+15",
+    "run=a promotion=none id=0000000000000001 since=10000000000000000",
+    "run=a promotion=none id=0000000000000001 since=0 more=1",
 };
 
 START_TEST(test_malformed_marker_is_rejected)

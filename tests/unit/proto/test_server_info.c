@@ -284,7 +284,6 @@ START_TEST(test_durability_follows_the_aof_settings)
     feed_reply(REDLOCK__CMD_SETTINGS, settings[_i].wire);
     ck_assert_int_eq(info.known[REDLOCK__INFO_SETTINGS], settings[_i].known);
     ck_assert_int_eq(info.durable, settings[_i].durable);
-    ck_assert_int_eq(info.aof_disabled, _i == 2);
     ck_assert_str_eq(info.errors[REDLOCK__INFO_SETTINGS].text, settings[_i].known ? "" : MALFORMED);
 }
 END_TEST

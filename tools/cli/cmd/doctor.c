@@ -327,8 +327,6 @@ static int add_strict_view(struct doctor_data *data)
         node->eligibility = strict->eligibility;
         node->can_vote = strict->can_vote;
         node->can_vote_in_ms = strict->can_vote_in_ms;
-        node->durable = strict->durable;
-        node->volatility = strict->volatility;
         memcpy(node->text, strict->text, sizeof node->text);
         memcpy(node->eligibility_text, strict->eligibility_text, sizeof node->eligibility_text);
     }

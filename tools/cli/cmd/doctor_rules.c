@@ -20,12 +20,6 @@
 #define DURABLE_SETTINGS                                                                           \
     "set appendonly yes, appendfsync always and no-appendfsync-on-rewrite no, first with CONFIG "  \
     "SET and only then in redis.conf"
-#define NEW_MARKERS                                                                                \
-    "one node at a time, run 'redis-cli DEL libredlock:marker' and 'redlock wait-ready'"
-/* Without a spare node, the quarantine prevents a quorum. */
-#define NEW_ONLY_MARKER                                                                            \
-    "run 'redis-cli DEL libredlock:marker' and 'redlock wait-ready'; new locks stop for one "      \
-    "quarantine"
 /* Clients with different node lists or prefixes do not exclude each other. */
 #define CHANGE_TOGETHER "; first stop all clients and wait for the longest TTL"
 #define REQUIRE_REPLICAS                                                                           \
@@ -170,9 +164,6 @@ static void check_eligibility(const struct doctor_data *data, size_t i, struct f
 static void check_durability(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    bool is_strict = data->args->max_ttl_ms > 0, has_spare = data->health.count > data->quorum;
-    const char *effect =
-        is_strict ? "the node is quarantined after every restart" : "a restart may lose locks";
 
     if (node->eligibility >= REDLOCK_ELIGIBILITY_UNREADABLE)
         return;
@@ -194,30 +185,19 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
     else if (node->durable < 0)
         add_finding(findings, FINDING_WARNING, "durability_unknown", i,
                     "if an ACL rule denies CONFIG, grant +config|get",
-                    "the persistence settings cannot be read, so %s", effect);
+                    "the persistence settings cannot be read, so a restart may lose locks");
     else if (node->replicas < 0)
         add_finding(findings, FINDING_WARNING, "durability_unknown", i, NULL,
-                    "INFO replication is unavailable or incomplete, so %s", effect);
+                    "INFO replication is unavailable or incomplete, so a restart may lose locks");
     else if (node->volatility == REDLOCK_VOLATILITY_SETTINGS && node->replicas == 0)
-        add_finding(findings, FINDING_WARNING, "not_durable", i,
-                    !is_strict  ? DURABLE_SETTINGS
-                    : has_spare ? DURABLE_SETTINGS "; then, " NEW_MARKERS
-                                : DURABLE_SETTINGS "; then " NEW_ONLY_MARKER,
-                    "writes are not known to be durable, so %s", effect);
+        add_finding(findings, FINDING_WARNING, "not_durable", i, DURABLE_SETTINGS,
+                    "writes are not known to be durable, so a restart may lose locks");
     else if (node->volatility == REDLOCK_VOLATILITY_REPLICATION && node->replicas == 0)
         add_finding(findings, FINDING_WARNING, "promoted", i,
                     "restart the server as in \"Restarting the nodes\" in docs/operations.md, and "
                     "run doctor again",
                     "the server has been a replica since it started, so it does not count as "
-                    "durable and %s",
-                    effect);
-    else if (node->volatility == REDLOCK_VOLATILITY_MARKER)
-        add_finding(
-            findings, FINDING_WARNING, "marker_not_durable", i,
-            has_spare ? NEW_MARKERS : NEW_ONLY_MARKER,
-            "the settings are durable, but the marker is not, so %s; a client once saw a "
-            "replica or a backup with 'redis-cli --rdb', or the settings were weaker or unreadable",
-            effect);
+                    "durable");
 }
 
 /* Warn if a failover of node i can admit two owners. */
