@@ -236,7 +236,7 @@ static void add_derived_key(struct argv *argv, const char *pattern, const void *
     const char *suffix = pattern + used + 1;
     char *name = argv->derived_key;
 
-    assert(strlen(pattern) + strlen("{ab}") <= MAX_AFFIX_LEN && key_len <= REDLOCK_MAX_KEY_LEN);
+    assert(strlen(pattern) + strlen("{000000}") <= MAX_AFFIX_LEN && key_len <= REDLOCK_MAX_KEY_LEN);
     memcpy(name, pattern, used);
     /* A key without a hash tag becomes the tag, unless a brace in it would end that too early. */
     if (redlock__hash_tag(key, key_len, &(size_t){0}) == NULL) {
@@ -245,7 +245,7 @@ static void add_derived_key(struct argv *argv, const char *pattern, const void *
             suffix = "}";
         } else {
             redlock__slot_tag(redlock__key_slot(key, key_len), name + used);
-            used += 2;
+            used += REDLOCK__SLOT_TAG_LEN - 1;
             name[used++] = '}';
         }
     }

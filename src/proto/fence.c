@@ -14,16 +14,10 @@
 
 void redlock__slot_counter_key(uint32_t slot, char name[REDLOCK__COUNTER_KEY_LEN])
 {
-    /* The tag is the smallest six-digit octal number that hashes to the slot. A CRC is linear
-     * in the bits of such digits, so each bit of the slot flips fixed bits in the tag of slot 0. */
-    static const unsigned flips[] = {0240607, 0061230, 0041324, 0042553, 0200233, 0201162, 0221743,
-                                     0041320, 0001104, 0041657, 0240717, 0061010, 0041764, 0240571};
-    unsigned tag = 0242353;
+    char tag[REDLOCK__SLOT_TAG_LEN];
 
-    for (size_t bit = 0; bit < sizeof flips / sizeof flips[0]; bit++)
-        if ((slot >> bit & 1) != 0)
-            tag ^= flips[bit];
-    (void)snprintf(name, REDLOCK__COUNTER_KEY_LEN, "libredlock:token:{%06o}", tag & 0777777);
+    redlock__slot_tag(slot, tag);
+    (void)snprintf(name, REDLOCK__COUNTER_KEY_LEN, "libredlock:token:{%s}", tag);
 }
 
 void redlock__counter_key(const void *key, size_t key_len, char name[REDLOCK__COUNTER_KEY_LEN])

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "proto/topology.h"
 #include "support.h"
 
 static struct redlock__bytes request;
@@ -110,6 +111,17 @@ START_TEST(test_only_null_texts_and_negative_numbers_are_omitted)
     assert_request(REDLOCK__CMD_SELECT, &args, "SELECT 0");
     args.numbers[0] = -1;
     assert_request(REDLOCK__CMD_SELECT, &args, "SELECT");
+}
+END_TEST
+
+START_TEST(test_queue_key_of_a_name_with_a_stray_brace_has_an_octal_tag)
+{
+    struct redlock__args args = {.key = "a}b", .key_len = 3, .numbers = {7}};
+    char tag[REDLOCK__SLOT_TAG_LEN], key[64];
+
+    redlock__slot_tag(redlock__key_slot("a}b", 3), tag);
+    (void)snprintf(key, sizeof key, "libredlock:wake:{%s}a}b", tag);
+    assert_request(REDLOCK__CMD_WAKE_EXPIRE, &args, "PEXPIRE %s 7", key);
 }
 END_TEST
 
@@ -589,6 +601,7 @@ static Suite *command_suite(void)
     TCase *replies = test_add_case(suite, "replies", NULL, NULL);
     tcase_add_loop_test(requests, test_request_has_its_arguments_in_order, 0, REDLOCK__COMMANDS);
     tcase_add_test(requests, test_only_null_texts_and_negative_numbers_are_omitted);
+    tcase_add_test(requests, test_queue_key_of_a_name_with_a_stray_brace_has_an_octal_tag);
     tcase_add_test(requests, test_keys_may_hold_any_byte);
     tcase_add_test(requests, test_longest_key_is_sent_whole_and_embedded_whole);
     tcase_add_test(requests, test_long_texts_and_numbers_are_not_truncated);

@@ -47,10 +47,10 @@ START_TEST(test_counter_has_the_smallest_tag_of_each_slot)
 {
     search_tags();
     for (uint32_t slot = 0; slot < REDLOCK__HASH_SLOTS; slot++) {
-        char key[] = "job:{..}:{other}";
+        char key[] = "job:{......}:{other}";
 
         assert_counter(tags[slot], TAG_LEN, slot);
-        redlock__slot_tag(slot, strchr(key, '.'));
+        memcpy(strchr(key, '.'), tags[slot], TAG_LEN);
         assert_counter(key, sizeof key - 1, slot);
     }
 }

@@ -33,12 +33,12 @@ END_TEST
 
 START_TEST(test_every_slot_has_a_tag)
 {
-    char key[] = "{..}";
+    char tag[REDLOCK__SLOT_TAG_LEN];
     uint32_t wrong = 0;
 
     for (uint32_t slot = 0; slot < REDLOCK__HASH_SLOTS; slot++) {
-        redlock__slot_tag(slot, key + 1);
-        wrong += redlock__key_slot(key, 4) != slot;
+        redlock__slot_tag(slot, tag);
+        wrong += slot_of(tag) != slot || strspn(tag, "01234567") != 6;
     }
     ck_assert_uint_eq(wrong, 0);
 }
