@@ -160,6 +160,7 @@ static void open_silent_port(int fds[2])
 
 START_TEST(test_first_acquire_passes_over_addresses_that_drop_packets)
 {
+    struct lock_request request = lock_request(TTL_MS, 0);
     redlock_options options = options_with_timeouts(UNREACHED_MS);
     redlock_client *client;
     int fds[2];
@@ -168,7 +169,7 @@ START_TEST(test_first_acquire_passes_over_addresses_that_drop_packets)
     silent_count = _i;
     options.connect_timeout_ms = 4000 * _i; /* The last address gets two seconds. */
     client = new_client(uris, 1, &options);
-    assert_rc(try_lock_key(client, "job"), REDLOCK_OK);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
     close(fds[0]);
     close(fds[1]);
@@ -177,6 +178,7 @@ END_TEST
 
 START_TEST(test_error_names_a_slow_lookup)
 {
+    struct lock_request request = lock_request(TTL_MS, 0);
     redlock_options options = options_with_timeouts(UNREACHED_MS);
     redlock_client *client;
 
@@ -184,7 +186,7 @@ START_TEST(test_error_names_a_slow_lookup)
     options.connect_timeout_ms = 100;
     client = new_client(uris, 1, &options);
     AWAIT(node_health(client, 0).text[0] != '\0');
-    assert_rc(try_lock_key(client, "job"), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
     ck_assert_ptr_nonnull(
         strstr(test_error()->message, "name lookup did not finish within 100 ms"));
     dns_state = DNS_WORKS;

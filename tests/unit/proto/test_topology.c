@@ -66,7 +66,7 @@ START_TEST(test_redirections)
     static const char *const malformed[] = {"MOVED ",         "MOVED 1",       "MOVED 1 a",
                                             "ASK 1 a:0",      "ASK 1 a:65536", "ASK 1 a:1x",
                                             "MOVED 16384 a:1"};
-    struct redlock__host host = {"seed", 1};
+    struct redlock__host host = {"seed", 1, ""};
     uint32_t slot;
 
     for (size_t i = 0; i < sizeof malformed / sizeof malformed[0]; i++)
