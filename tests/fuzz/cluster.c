@@ -33,7 +33,7 @@ static int64_t read_wall_clock(void *context)
 static void set_topology(struct cluster *cluster, struct redlock__conn_config *node,
                          enum topology topology)
 {
-    static const struct redlock__host seed = {"10.0.0.1", FIRST_PORT + 1};
+    static const struct redlock__host seed = {"10.0.0.1", FIRST_PORT + 1, ""};
 
     cluster->topology = topology;
     cluster->sentinels = (struct redlock__sentinels){
