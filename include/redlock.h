@@ -1015,9 +1015,10 @@ REDLOCK_API int64_t redlock_fencing_token(const redlock_lock *lock);
  *
  * @param lock        A held or imported lock.
  * @param owner       Receives a printable, NUL-terminated string.
- * @param owner_size  Size of `owner` in bytes, at least REDLOCK_OWNER_LEN.
- * @retval REDLOCK_OK         The value was copied.
- * @retval REDLOCK_ERR_STATE  The lock has not been acquired, has been lost or is being released.
+ * @param owner_size  Size of `owner` in bytes. REDLOCK_OWNER_LEN is always enough.
+ * @return The length of the value, or one of these errors:
+ *         - REDLOCK_ERR_ARGUMENT if the value does not fit in `owner_size` bytes.
+ *         - REDLOCK_ERR_STATE if the lock has not been acquired, is lost or is being released.
  */
 REDLOCK_API int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size);
 

@@ -666,20 +666,28 @@ int redlock_loss(const redlock_lock *lock, redlock_error *error)
     return rc;
 }
 
+/* Copy `len` bytes and a NUL to `buffer` and return `len`, or return ERR_ARGUMENT if they do not
+ * fit in `size` bytes. */
+static int copy_string(char *buffer, size_t size, const void *bytes, size_t len)
+{
+    if (len >= size)
+        return REDLOCK_ERR_ARGUMENT;
+    memcpy(buffer, bytes, len);
+    buffer[len] = '\0';
+    return (int)len;
+}
+
 int redlock_key(const redlock_lock *lock, char *key, size_t key_size)
 {
-    size_t len;
+    size_t skip;
     int rc = key == NULL ? REDLOCK_ERR_ARGUMENT : lock_lease(lock);
 
     if (rc != 0)
         return rc;
-    len = lock->lease->key->len - lock->settings->prefix_len;
-    if (len < key_size) {
-        memcpy(key, lock->lease->key->bytes + lock->settings->prefix_len, len);
-        key[len] = '\0';
-    }
+    skip = lock->settings->prefix_len;
+    rc = copy_string(key, key_size, lock->lease->key->bytes + skip, lock->lease->key->len - skip);
     (void)pthread_mutex_unlock(&lock->driver->mutex);
-    return len < key_size ? (int)len : REDLOCK_ERR_ARGUMENT;
+    return rc;
 }
 
 int64_t redlock_fencing_token(const redlock_lock *lock)
@@ -709,15 +717,17 @@ int redlock_spare_nodes(const redlock_lock *lock)
 
 int redlock_owner(const redlock_lock *lock, char *owner, size_t owner_size)
 {
-    int rc =
-        owner == NULL || owner_size < REDLOCK_OWNER_LEN ? REDLOCK_ERR_ARGUMENT : lock_lease(lock);
+    int rc = owner == NULL ? REDLOCK_ERR_ARGUMENT : lock_lease(lock);
 
     if (rc != 0)
         return rc;
-    if (redlock__lease_has_counted_set(lock->lease))
-        (void)snprintf(owner, owner_size, "%s", redlock__claim_value(lock->lease->claim).text);
-    else
+    if (redlock__lease_has_counted_set(lock->lease)) {
+        struct redlock__value value = redlock__claim_value(lock->lease->claim);
+
+        rc = copy_string(owner, owner_size, value.text, strlen(value.text));
+    } else {
         rc = REDLOCK_ERR_STATE;
+    }
     (void)pthread_mutex_unlock(&lock->driver->mutex);
     return rc;
 }

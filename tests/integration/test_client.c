@@ -67,8 +67,7 @@ START_TEST(test_acquire_extend_release)
     ck_assert_int_eq(redlock_is_held(lock), 1);
     ck_assert_int_le(redlock_remaining_ms(lock), LONG_TTL_MS - LONG_TTL_MS / 100 - 2);
     ck_assert_int_gt(redlock_remaining_ms(lock), 0);
-    ck_assert_int_eq(redlock_owner(lock, owner, 1), REDLOCK_ERR_ARGUMENT);
-    ck_assert_int_eq(redlock_owner(lock, owner, sizeof owner), 0);
+    ck_assert_int_gt(redlock_owner(lock, owner, sizeof owner), 0);
     AWAIT(servers_with_key("job") == N);
     for (int i = 0; i < N; i++)
         ck_assert_pstr_eq(servers_command(i, "GET", "job", NULL), owner);
@@ -79,6 +78,26 @@ START_TEST(test_acquire_extend_release)
     assert_rc(redlock_extend(lock, REDLOCK_MAX_TTL_MS + 1, test_error()), REDLOCK_ERR_ARGUMENT);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(servers_with_key("job") == 0);
+    redlock_client_free(client);
+}
+END_TEST
+
+START_TEST(test_key_and_owner_return_their_length_and_accept_any_buffer_that_fits)
+{
+    int (*copy)(const redlock_lock *, char *, size_t) = _i == 0 ? redlock_key : redlock_owner;
+    redlock_client *client = new_connected_client();
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    redlock_lock *lock = acquire(client, &request);
+    char whole[REDLOCK_OWNER_LEN], exact[REDLOCK_OWNER_LEN] = "";
+    int len = copy(lock, whole, sizeof whole);
+
+    ck_assert_int_eq(len, (int)strlen(whole));
+    ck_assert_int_eq(copy(lock, NULL, sizeof exact), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(copy(lock, exact, (size_t)len), REDLOCK_ERR_ARGUMENT);
+    ck_assert_str_eq(exact, "");
+    memset(exact, 'x', sizeof exact);
+    ck_assert_int_eq(copy(lock, exact, (size_t)len + 1), len);
+    ck_assert_str_eq(exact, whole);
     redlock_client_free(client);
 }
 END_TEST
@@ -232,7 +251,7 @@ START_TEST(test_inspect_reports_held_free_and_unknown)
     redlock_node_result nodes[N];
     char owner[REDLOCK_OWNER_LEN];
 
-    ck_assert_int_eq(redlock_owner(lock, owner, sizeof owner), 0);
+    ck_assert_int_gt(redlock_owner(lock, owner, sizeof owner), 0);
     AWAIT(servers_with_key("job") == N);
     ck_assert_int_eq(redlock_inspect(client, "job", 3, &inspection, nodes, N, NULL), 0);
     ck_assert_int_eq(inspection.state, REDLOCK_LOCK_HELD);
@@ -631,6 +650,8 @@ int main(void)
     TCase *child = test_add_case(suite, "child", start_five_servers, servers_stop);
 
     tcase_add_test(plain, test_acquire_extend_release);
+    tcase_add_loop_test(
+        plain, test_key_and_owner_return_their_length_and_accept_any_buffer_that_fits, 0, 2);
     tcase_add_test(plain, test_client_free_closes_the_remaining_handles);
     tcase_add_test(plain, test_late_replies_are_read);
     tcase_add_test(plain, test_queries_see_a_late_grant_as_soon_as_it_has_arrived);

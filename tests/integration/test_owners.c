@@ -450,7 +450,7 @@ START_TEST(test_default_label_names_the_process)
     options.label = _i == 0 ? NULL : "";
     reconnect();
     lock = acquire(client, &request);
-    assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
+    ck_assert_int_gt(redlock_owner(lock, owner, sizeof owner), 0);
     ck_assert_str_eq(redlock_owner_label(owner), expected);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
 }

@@ -230,7 +230,7 @@ START_TEST(test_verify_ignores_late_and_restored_keys)
     for (int i = 0; i < N / 2; i++)
         servers_command(i, "SET", "job", "other owner", NULL);
     lock = acquire_on_all_nodes();
-    assert_rc(redlock_owner(lock, owner, sizeof owner), REDLOCK_OK);
+    ck_assert_int_gt(redlock_owner(lock, owner, sizeof owner), 0);
     assert_rc(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_OK);
     redlock_client_free(client);
     servers_kill(2);

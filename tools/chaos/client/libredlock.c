@@ -202,7 +202,7 @@ static struct call_result acquire_lock(struct client *base, const struct lock_re
         return result;
     }
     lock->base.fence = redlock_fencing_token(lock->redlock);
-    if (redlock_owner(lock->redlock, value, sizeof value) == REDLOCK_OK)
+    if (redlock_owner(lock->redlock, value, sizeof value) >= 0)
         (void)snprintf(lock->base.owner, sizeof lock->base.owner, "%.*s", CLIENT_OWNER_LENGTH,
                        value);
     *acquired = &lock->base;

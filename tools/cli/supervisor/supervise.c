@@ -544,7 +544,7 @@ static int send_locks(const struct supervisor *supervisor)
         message.permit = permit_number(supervisor->args, supervisor->locks[i]);
         if (supervisor->args->fence)
             message.fence = redlock_fencing_token(supervisor->locks[i]);
-        if (redlock_owner(supervisor->locks[i], message.text, sizeof message.text) != REDLOCK_OK ||
+        if (redlock_owner(supervisor->locks[i], message.text, sizeof message.text) < 0 ||
             ipc_send(supervisor->channel, &message) != 0)
             return -1;
     }
