@@ -302,10 +302,18 @@ class [[nodiscard]] lock
     }
     bool is_held() const && = delete;
 
-    /** Throw, with the key and the cause, if the lock has expired or been lost. Does not block. */
+    /**
+     * Throw unless is_held() is true. If the lock has expired or been lost, the error has the key
+     * and the cause. Between client::take_over() and extend(), it is REDLOCK_ERR_STATE. Does not
+     * block.
+     */
     void throw_if_lost() const &
     {
+        if (is_held())
+            return;
         detail::call(redlock_loss, handle_);
+        throw error(REDLOCK_ERR_STATE, REDLOCK_ERR_STATE,
+                    "the lock is not held yet. Call extend() after take_over().");
     }
     void throw_if_lost() const && = delete;
 

@@ -115,6 +115,31 @@ START_TEST(test_one_of_several_locks_can_be_handed_over)
 }
 END_TEST
 
+START_TEST(test_throw_if_lost_throws_whenever_the_lock_is_not_held)
+{
+    auto client = make_client();
+    auto lock = client.take_over("a", client.acquire("a", 10min).detach());
+    auto check = [&] {
+        int code = catch_code([&] { lock.throw_if_lost(); });
+
+        ck_assert(lock.is_held() == (code == REDLOCK_OK));
+        return code;
+    };
+
+    ck_assert_int_eq(check(), REDLOCK_ERR_STATE);
+    lock.extend();
+    ck_assert_int_eq(check(), REDLOCK_OK);
+    auto ticket = lock.detach();
+    ck_assert_int_ne(check(), REDLOCK_OK);
+
+    servers_command(0, "SET", "a", "other", nullptr);
+    lock = client.take_over("a", ticket, redlock::lock_options().renew());
+    ck_assert_int_eq(check(), REDLOCK_ERR_STATE);
+    ck_assert_int_ne(catch_code([&] { lock.extend(); }), REDLOCK_OK);
+    ck_assert_int_ne(check(), REDLOCK_OK);
+}
+END_TEST
+
 START_TEST(test_mutex_works_with_the_standard_guards)
 {
     auto client = make_client();
@@ -325,6 +350,7 @@ int main()
     tcase_add_test(tcase, test_lock_outlives_its_client_and_is_released_once);
     tcase_add_test(tcase, test_only_contention_does_not_throw);
     tcase_add_test(tcase, test_one_of_several_locks_can_be_handed_over);
+    tcase_add_test(tcase, test_throw_if_lost_throws_whenever_the_lock_is_not_held);
     tcase_add_test(tcase, test_mutex_works_with_the_standard_guards);
     tcase_add_test(tcase, test_timed_mutex_is_false_during_a_quarantine);
     tcase_add_test(tcase, test_mutex_reports_a_loss_and_a_cancellation);
