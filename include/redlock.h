@@ -554,7 +554,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_wait_ready(redlock_client *client, int6
  * @param client    A client.
  * @param password  The password, without percent-encoding. It is copied.
  * @param error     Receives the details of a failure. May be NULL.
- * @retval REDLOCK_OK          The password was stored.
+ * @retval REDLOCK_OK          The password was stored for the nodes whose URI has none.
+ * @retval REDLOCK_ERR_STATE   Every URI has its own password. Use redlock_set_credentials().
  * @retval REDLOCK_ERR_LIMIT   It is longer than REDLOCK_MAX_PASSWORD_LEN.
  * @retval REDLOCK_ERR_MEMORY  An allocation failed, and only some nodes may have been updated.
  */
@@ -569,13 +570,14 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_set_password(redlock_client *client, co
  * @param client    A client.
  * @param password  The password, without percent-encoding. It is copied.
  * @param error     Receives the details of a failure. May be NULL.
- * @return A result of redlock_set_password().
+ * @retval REDLOCK_ERR_STATE  No node is a Sentinel service.
+ * @return Otherwise, REDLOCK_OK, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int
 redlock_set_sentinel_password(redlock_client *client, const char *password, redlock_error *error);
 
 /**
- * Replace the user and password of one node, like redlock_set_password().
+ * Replace the user and password of one node, like redlock_set_password(), even those in its URI.
  *
  * Thread-safe. Does not block.
  *
@@ -584,7 +586,7 @@ redlock_set_sentinel_password(redlock_client *client, const char *password, redl
  * @param user      The ACL user, which is copied, or NULL to keep the current one.
  * @param password  The password, without percent-encoding. It is copied.
  * @param error     Receives the details of a failure. May be NULL.
- * @return A result of redlock_set_password().
+ * @return REDLOCK_OK, REDLOCK_ERR_LIMIT or REDLOCK_ERR_MEMORY.
  */
 REDLOCK_API REDLOCK_MUST_USE int redlock_set_credentials(redlock_client *client, size_t node,
                                                          const char *user, const char *password,

@@ -347,12 +347,11 @@ static int set_credentials_locked(redlock_client *client, uint32_t i, bool of_se
     return 0;
 }
 
-/* Replace the credentials of those of `nodes` that the client has, or of their Sentinels. */
-static int set_credentials(redlock_client *client, uint32_t nodes, bool of_sentinels,
-                           const char *user, const char *password, redlock_error *error)
+/* Return 0 if this process may give these credentials to the client, or else an error that is
+ * explained in `error`. `user` may be NULL. */
+static int check_credentials(const redlock_client *client, const char *user, const char *password,
+                             redlock_error *error)
 {
-    int cancel_state, rc = 0;
-
     if (client == NULL || password == NULL)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client and password must not be NULL");
     if (redlock__is_forked(&client->driver))
@@ -362,10 +361,17 @@ static int set_credentials(redlock_client *client, uint32_t nodes, bool of_senti
         return redlock__fail(error, REDLOCK_ERR_LIMIT,
                              "the user name or password is longer than %d bytes",
                              REDLOCK_MAX_PASSWORD_LEN);
-    cancel_state = redlock__enter(&client->driver);
+    return 0;
+}
+
+/* Replace the credentials of the nodes in the mask `nodes`, or of their Sentinels. */
+static int set_credentials(redlock_client *client, uint32_t nodes, bool of_sentinels,
+                           const char *user, const char *password, redlock_error *error)
+{
+    int rc = 0, cancel_state = redlock__enter(&client->driver);
+
     for (uint32_t i = 0; rc == 0 && i < client->settings->node_count; i++)
-        if (redlock__has_node(nodes, i) &&
-            (!of_sentinels || client->settings->endpoints[i].sentinels != NULL))
+        if (redlock__has_node(nodes, i))
             rc = set_credentials_locked(client, i, of_sentinels, user, password);
     redlock__leave(&client->driver, cancel_state);
     return redlock__result(error, rc);
@@ -374,24 +380,45 @@ static int set_credentials(redlock_client *client, uint32_t nodes, bool of_senti
 int redlock_set_password(redlock_client *client, const char *password, redlock_error *error)
 {
     uint32_t nodes = 0;
+    int rc = check_credentials(client, NULL, password, error);
 
-    for (uint32_t i = 0; client != NULL && i < client->settings->node_count; i++)
+    if (rc != 0)
+        return rc;
+    for (uint32_t i = 0; i < client->settings->node_count; i++)
         if (!client->settings->endpoints[i].uri_has_password)
             nodes |= redlock__node_bit(i);
+    if (nodes == 0)
+        return redlock__fail(error, REDLOCK_ERR_STATE,
+                             "no node takes this password, because every URI has its own. Call "
+                             "redlock_set_credentials() for each node instead.");
     return set_credentials(client, nodes, false, NULL, password, error);
 }
 
 int redlock_set_sentinel_password(redlock_client *client, const char *password,
                                   redlock_error *error)
 {
-    return set_credentials(client, UINT32_MAX, true, NULL, password, error);
+    uint32_t nodes = 0;
+    int rc = check_credentials(client, NULL, password, error);
+
+    if (rc != 0)
+        return rc;
+    for (uint32_t i = 0; i < client->settings->node_count; i++)
+        if (client->settings->endpoints[i].sentinels != NULL)
+            nodes |= redlock__node_bit(i);
+    if (nodes == 0)
+        return redlock__fail(error, REDLOCK_ERR_STATE,
+                             "no node takes this password, because none is a Sentinel service. For "
+                             "the password of the servers, call redlock_set_password().");
+    return set_credentials(client, nodes, true, NULL, password, error);
 }
 
 int redlock_set_credentials(redlock_client *client, size_t node, const char *user,
                             const char *password, redlock_error *error)
 {
-    if (client == NULL)
-        return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client must not be NULL");
+    int rc = check_credentials(client, user, password, error);
+
+    if (rc != 0)
+        return rc;
     if (node >= client->settings->node_count)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT,
                              "node index %zu is outside the range 0 to %u", node,

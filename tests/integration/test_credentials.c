@@ -1,4 +1,5 @@
 /* Replacing the credentials of a running client. */
+#include <stdio.h>
 #include <string.h>
 
 #include "locking.h"
@@ -140,6 +141,65 @@ START_TEST(test_blocked_connection_reconnects_with_the_new_credentials)
 }
 END_TEST
 
+/* Replace the client with one whose first `count` URIs have the password "old" of alice. */
+static void reconnect_with_passwords_in_uris(int count)
+{
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    char uris[512] = "";
+
+    options.password = "old";
+    for (int i = 0; i < N; i++) {
+        set_user(i, "alice", ">old");
+        (void)snprintf(uris + strlen(uris), sizeof uris - strlen(uris), "redis://alice%s@%s ",
+                       i < count ? ":old" : "", servers_address(i));
+    }
+    redlock_client_free(client);
+    assert_rc(redlock_client_new(uris, &options, &client, test_error()), REDLOCK_OK);
+    AWAIT(is_idle_with_nodes(client, N));
+}
+
+static void change_password_on_server(int node)
+{
+    set_user(node, "alice", ">new");
+    ck_assert_str_eq(servers_command(node, "CLIENT", "KILL", "USER", "alice", NULL), "1");
+}
+
+START_TEST(test_password_that_no_node_takes_is_an_error)
+{
+    reconnect_with_passwords_in_uris(N);
+    assert_rc(redlock_set_sentinel_password(client, "new", test_error()), REDLOCK_ERR_STATE);
+    ck_assert_ptr_nonnull(strstr(test_error()->message, "redlock_set_password()"));
+    assert_rc(redlock_set_password(client, "new", test_error()), REDLOCK_ERR_STATE);
+    ck_assert_ptr_nonnull(strstr(test_error()->message, "redlock_set_credentials()"));
+    set_all_credentials(NULL, "new");
+    change_password_on_server(0);
+    AWAIT(is_logged_in(0, "user=alice"));
+}
+END_TEST
+
+START_TEST(test_password_goes_to_the_nodes_whose_uri_has_none)
+{
+    reconnect_with_passwords_in_uris(N - 1);
+    for (int i = 0; i < 2; i++) /* A node also takes the password that it already has. */
+        assert_rc(redlock_set_password(client, "new", test_error()), REDLOCK_OK);
+    change_password_on_server(N - 1);
+    disconnect_clients(0);
+    AWAIT(is_logged_in(0, "user=alice") && is_logged_in(N - 1, "user=alice"));
+}
+END_TEST
+
+/* The client cannot reach this Sentinel, and does not need to. */
+START_TEST(test_sentinels_take_a_password_even_if_the_uri_has_one)
+{
+    redlock_client_free(client);
+    assert_rc(redlock_client_new("redis+sentinel://:old@127.0.0.1:1/main?sentinel_password=old",
+                                 NULL, &client, test_error()),
+              REDLOCK_OK);
+    assert_rc(redlock_set_sentinel_password(client, "new", test_error()), REDLOCK_OK);
+    assert_rc(redlock_set_password(client, "new", test_error()), REDLOCK_ERR_STATE);
+}
+END_TEST
+
 START_TEST(test_invalid_arguments)
 {
     static char too_long[REDLOCK_MAX_PASSWORD_LEN + 2];
@@ -162,6 +222,9 @@ int main(void)
     tcase_add_test(tests, test_each_node_has_its_own_credentials);
     tcase_add_test(tests, test_waiting_connections_use_the_new_credentials);
     tcase_add_test(tests, test_blocked_connection_reconnects_with_the_new_credentials);
+    tcase_add_test(tests, test_password_that_no_node_takes_is_an_error);
+    tcase_add_test(tests, test_password_goes_to_the_nodes_whose_uri_has_none);
+    tcase_add_test(tests, test_sentinels_take_a_password_even_if_the_uri_has_one);
     tcase_add_test(tests, test_invalid_arguments);
     return test_run_suite(suite);
 }

@@ -49,7 +49,7 @@ static void reload_password(redlock_client *client, const char *path,
     if (nodes_read_password(&current.password, path, problem) != 0)
         return;
     rc = set(client, current.password, NULL);
-    (void)rc; /* The next poll tries again. */
+    (void)rc; /* No node needs this file, or else the next poll tries again. */
     nodes_clear(&current);
 }
 
