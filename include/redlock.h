@@ -27,8 +27,9 @@
  * @par Results
  * Unless stated otherwise, a function that returns `int` returns REDLOCK_OK or a negative
  * ::redlock_result, and any of them may return REDLOCK_ERR_ARGUMENT or REDLOCK_ERR_FORKED. A
- * failure fills the ::redlock_error and the per-node results, if you pass them, and leaves other
- * outputs unchanged.
+ * failure fills the ::redlock_error and the per-node results, if you pass them. A call that fails
+ * to create a handle stores NULL in its place, which is harmless to release or free. Other outputs
+ * stay unchanged.
  *
  * @par Threads and signals
  * Threads may share a client and its locks. Releasing or detaching a lock frees it, so no other
@@ -885,7 +886,7 @@ REDLOCK_API int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t 
  *
  * Any thread may call this. For every 512 locks, it blocks for as long as one redlock_release().
  *
- * @param locks  Lock handles.
+ * @param locks  Lock handles. A NULL entry is harmless and fails with REDLOCK_ERR_ARGUMENT.
  * @param count  Number of handles.
  * @param error  Receives the details of the first failure. May be NULL.
  * @return REDLOCK_OK, or the result of redlock_release() for the first lock that failed.

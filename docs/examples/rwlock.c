@@ -69,7 +69,7 @@ static int rwlock_acquire(struct rwlock *lock, redlock_client *client, const cha
         .renew = 1, /* this also keeps the gate and the first permits during the wait */
         .min_validity_ms = STOP_MS,
     };
-    redlock_lock *gate = NULL;
+    redlock_lock *gate;
     int rc;
 
     lock->count = 0;
@@ -110,7 +110,7 @@ int main(int argc, char **argv)
     bool writer = argc == 3 && strcmp(argv[1], "write") == 0;
     int64_t wait_ms = argc == 3 ? (int64_t)atoi(argv[2]) * 1000 : 0;
     redlock_error error;
-    redlock_client *client = NULL;
+    redlock_client *client;
     struct rwlock lock;
     int rc;
 

@@ -210,7 +210,8 @@ static int acquire_set(struct key_set *set, redlock_error *error)
     return rc;
 }
 
-int redlock_acquire_all(redlock_client *client, const char *const *keys, size_t count,
+/* Run redlock_acquire_all(), which then clears `locks` after a failure. */
+static int acquire_keys(redlock_client *client, const char *const *keys, size_t count,
                         int64_t ttl_ms, const redlock_lock_options *options, redlock_lock **locks,
                         redlock_error *error)
 {
@@ -233,6 +234,15 @@ int redlock_acquire_all(redlock_client *client, const char *const *keys, size_t 
         rc = acquire_set(&set, error);
     free(set.members);
     return rc;
+}
+
+int redlock_acquire_all(redlock_client *client, const char *const *keys, size_t count,
+                        int64_t ttl_ms, const redlock_lock_options *options, redlock_lock **locks,
+                        redlock_error *error)
+{
+    int rc = acquire_keys(client, keys, count, ttl_ms, options, locks, error);
+
+    return redlock__clear_after_failure(rc, locks, count);
 }
 
 int64_t redlock_remaining_all_ms(redlock_lock *const *locks, size_t count)

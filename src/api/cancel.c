@@ -26,6 +26,7 @@ int redlock_cancel_new(redlock_cancel_handle **cancel)
 
     if (cancel == NULL)
         return REDLOCK_ERR_ARGUMENT;
+    *cancel = NULL;
     created = calloc(1, sizeof *created);
     if (created == NULL)
         return REDLOCK_ERR_MEMORY;

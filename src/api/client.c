@@ -147,6 +147,7 @@ int redlock_client_new(const char *uris, const redlock_options *options, redlock
 
     if (client == NULL)
         return redlock__fail(error, REDLOCK_ERR_ARGUMENT, "client must not be NULL");
+    *client = NULL;
     rc = redlock__reader_check_hiredis(error);
     if (rc != 0)
         return rc;

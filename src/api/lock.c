@@ -300,6 +300,13 @@ int redlock__create_lock(redlock_client *client, const struct redlock__lock_requ
     return rc;
 }
 
+int redlock__clear_after_failure(int rc, redlock_lock **locks, size_t count)
+{
+    for (size_t i = 0; rc != 0 && locks != NULL && i < count; i++)
+        locks[i] = NULL;
+    return rc;
+}
+
 int redlock_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
                     const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
 {
@@ -307,7 +314,9 @@ int redlock_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
     int rc = redlock__check_lock_request(client, key, ttl_ms, options, lock, &request, error);
 
     request.blocking = true;
-    return rc != 0 ? rc : redlock__create_lock(client, &request, lock, error);
+    if (rc == 0)
+        rc = redlock__create_lock(client, &request, lock, error);
+    return redlock__clear_after_failure(rc, lock, 1);
 }
 
 int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_ms,
@@ -317,11 +326,15 @@ int redlock_start_acquire(redlock_client *client, const char *key, int64_t ttl_m
     struct redlock__lock_request request;
     int rc = redlock__check_lock_request(client, key, ttl_ms, options, lock, &request, error);
 
-    return rc != 0 ? rc : redlock__create_lock(client, &request, lock, error);
+    if (rc == 0)
+        rc = redlock__create_lock(client, &request, lock, error);
+    return redlock__clear_after_failure(rc, lock, 1);
 }
 
-int redlock_import(redlock_client *client, const char *key, const char *ticket,
-                   const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
+/* Run redlock_import(), but leave *lock unchanged after a failure. */
+static int import_lock(redlock_client *client, const char *key, const char *ticket,
+                       const redlock_lock_options *options, redlock_lock **lock,
+                       redlock_error *error)
 {
     struct redlock__lock_request request;
     struct redlock__ticket parsed;
@@ -351,6 +364,14 @@ int redlock_import(redlock_client *client, const char *key, const char *ticket,
     rc = redlock__check_lock_request(client, key, ttl_ms, options, lock, &request, error);
     request.ticket = &parsed;
     return rc != 0 ? rc : redlock__create_lock(client, &request, lock, error);
+}
+
+int redlock_import(redlock_client *client, const char *key, const char *ticket,
+                   const redlock_lock_options *options, redlock_lock **lock, redlock_error *error)
+{
+    int rc = import_lock(client, key, ticket, options, lock, error);
+
+    return redlock__clear_after_failure(rc, lock, 1);
 }
 
 /* Extend the lock to `ttl_ms`, or to its current TTL if 0. Block for the result if `wait` is

@@ -28,6 +28,11 @@ int redlock__check_lock_request(redlock_client *client, const char *key, int64_t
 int redlock__create_lock(redlock_client *client, const struct redlock__lock_request *request,
                          redlock_lock **lock, redlock_error *error);
 
+/* Store NULL in `count` handles if `rc` is a failure and `locks` is not NULL. Return `rc`. The
+ * handles are not cleared in advance, because a thread that waits for a lock may have passed the
+ * variable in which the current owner keeps its handle. */
+int redlock__clear_after_failure(int rc, redlock_lock **locks, size_t count);
+
 /* Block until the lock's asynchronous operation has ended, and return the engine's result. */
 int redlock__await_result(redlock_lock *lock);
 

@@ -2,6 +2,7 @@
  * Every public call writes its outputs completely, and nothing beyond them. Buffers are filled
  * with a poison byte before each call.
  */
+#include <stdio.h>
 #include <string.h>
 
 #include "locking.h"
@@ -284,6 +285,164 @@ START_TEST(test_error_text_is_terminated)
 }
 END_TEST
 
+/* ---- calls that fail to create a handle ---------------------------------- */
+
+static _Thread_local int allocations_until_failure; /* 0 disables the failure */
+
+void *__real_malloc(size_t size);
+void *__wrap_malloc(size_t size);
+void *__real_calloc(size_t count, size_t size);
+void *__wrap_calloc(size_t count, size_t size);
+
+static bool allocation_must_fail(void)
+{
+    return allocations_until_failure > 0 && --allocations_until_failure == 0;
+}
+
+void *__wrap_malloc(size_t size)
+{
+    return allocation_must_fail() ? NULL : __real_malloc(size);
+}
+
+void *__wrap_calloc(size_t count, size_t size)
+{
+    return allocation_must_fail() ? NULL : __real_calloc(count, size);
+}
+
+/* The functions that create lock handles. Those up to ACQUIRE_ALL_OF_TWO block. */
+enum creator {
+    ACQUIRE,
+    ACQUIRE_ALL_OF_ONE,
+    ACQUIRE_ALL_OF_TWO,
+    START_ACQUIRE,
+    IMPORT,
+    CREATOR_COUNT
+};
+
+static char valid_ticket[REDLOCK_TICKET_LEN];
+
+/* Call a creator with a poisoned output, and return its result. A failure must clear the output. */
+static int create_lock(enum creator creator, redlock_client *owner, const char *key,
+                       redlock_lock_options options)
+{
+    const char *keys[] = {key, "first"};
+    size_t count = creator == ACQUIRE_ALL_OF_TWO ? 2 : 1;
+    redlock_lock *locks[3];
+    int rc;
+
+    FILL(locks);
+    if (creator == ACQUIRE)
+        rc = redlock_acquire(owner, key, LONG_MS, &options, locks, NULL);
+    else if (creator == START_ACQUIRE)
+        rc = redlock_start_acquire(owner, key, LONG_MS, &options, locks, NULL);
+    else if (creator == IMPORT)
+        rc = redlock_import(owner, key, valid_ticket, &options, locks, NULL);
+    else
+        rc = redlock_acquire_all(owner, keys, count, LONG_MS, &options, locks, NULL);
+    allocations_until_failure = 0;
+    for (size_t i = 0; i < count; i++)
+        ck_assert_msg((locks[i] == NULL) == (rc != REDLOCK_OK), "handle %zu after %d", i, rc);
+    ck_assert_uint_eq(longest_poison_run(&locks[count], sizeof(void *)), sizeof(void *));
+    return rc;
+}
+
+START_TEST(test_failure_to_create_a_lock_stores_null)
+{
+    enum creator creator = (enum creator)_i;
+    redlock_client *read_only = new_client(servers_uris(), N, &(redlock_options){.read_only = 1});
+    redlock_client *external = new_external_client();
+    struct lock_request request = lock_request(LONG_MS, 0);
+    redlock_lock_options plain = {0}, cancelled = {0};
+    int failed_allocations = 0;
+    char key[32];
+
+    assert_rc(redlock_detach(acquire(client, &request), valid_ticket, sizeof valid_ticket, NULL),
+              REDLOCK_OK);
+    assert_rc(redlock_cancel_new(&cancelled.cancel), REDLOCK_OK);
+    redlock_cancel(cancelled.cancel);
+
+    assert_rc(create_lock(creator, NULL, "free", plain), REDLOCK_ERR_ARGUMENT);
+    assert_rc(create_lock(creator, client, NULL, plain), REDLOCK_ERR_ARGUMENT);
+    assert_rc(create_lock(creator, client, "", plain), REDLOCK_ERR_ARGUMENT);
+    assert_rc(create_lock(creator, client, "free", (redlock_lock_options){.permits = UINT32_MAX}),
+              REDLOCK_ERR_ARGUMENT);
+    assert_rc(create_lock(creator, client, "free", (redlock_lock_options){.reserved = {1}}),
+              REDLOCK_ERR_UNSUPPORTED);
+    assert_rc(create_lock(creator, read_only, "free", plain), REDLOCK_ERR_STATE);
+    if (creator != IMPORT)
+        assert_rc(create_lock(creator, client, "free", cancelled), REDLOCK_CANCELLED);
+    if (creator <= ACQUIRE_ALL_OF_TWO) {
+        assert_rc(create_lock(creator, external, "free", plain), REDLOCK_ERR_STATE);
+        assert_rc(create_lock(creator, client, "job", plain), REDLOCK_BUSY);
+        ck_assert_int_ne(create_lock(creator, client, "job", (redlock_lock_options){.wait_ms = 1}),
+                         REDLOCK_OK);
+    }
+    if (creator == ACQUIRE_ALL_OF_TWO)
+        assert_rc(create_lock(creator, client, "first", plain), REDLOCK_ERR_ARGUMENT);
+    do {
+        allocations_until_failure = ++failed_allocations;
+        (void)snprintf(key, sizeof key, "free-%d", failed_allocations);
+    } while (create_lock(creator, client, key, plain) == REDLOCK_ERR_MEMORY);
+    ck_assert_int_gt(failed_allocations, 1);
+    if (creator == IMPORT) {
+        valid_ticket[0] = '\0';
+        assert_rc(create_lock(creator, client, "free", plain), REDLOCK_ERR_ARGUMENT);
+    }
+    redlock_cancel_free(cancelled.cancel);
+    redlock_client_free(external);
+    redlock_client_free(read_only);
+}
+END_TEST
+
+START_TEST(test_failure_to_create_a_client_or_a_cancel_handle_stores_null)
+{
+    redlock_cancel_handle *cancel;
+    redlock_client *created;
+    int failed_allocations = 0, rc;
+
+    FILL(created);
+    assert_rc(redlock_client_new("http://a", NULL, &created, NULL), REDLOCK_ERR_ARGUMENT);
+    ck_assert_ptr_null(created);
+    do {
+        FILL(created);
+        allocations_until_failure = ++failed_allocations;
+        rc = redlock_client_new(servers_uri(0), NULL, &created, NULL);
+        allocations_until_failure = 0;
+        ck_assert((created == NULL) == (rc != REDLOCK_OK));
+    } while (rc != REDLOCK_OK);
+    ck_assert_int_gt(failed_allocations, 1);
+    redlock_client_free(created);
+
+    FILL(cancel);
+    allocations_until_failure = 1;
+    assert_rc(redlock_cancel_new(&cancel), REDLOCK_ERR_MEMORY);
+    ck_assert_ptr_null(cancel);
+}
+END_TEST
+
+static void check_handle_and_delete_key(void *shared, const redlock_error *reason)
+{
+    (void)reason;
+    ck_assert_ptr_nonnull(*(redlock_lock **)shared);
+    for (int i = 0; i < N; i++)
+        (void)servers_command(i, "DEL", "job", NULL);
+}
+
+/* Threads may keep the handle in a variable that the lock itself guards. */
+START_TEST(test_waiter_does_not_clear_the_handle_of_the_owner)
+{
+    redlock_client *owner = new_connected_client();
+    struct lock_request request = lock_request(LONG_MS, 0);
+    redlock_lock *shared = acquire(owner, &request);
+    redlock_lock_options options = {
+        .wait_ms = LONG_MS, .on_wait = check_handle_and_delete_key, .wait_context = &shared};
+
+    AWAIT(servers_with_key("job") == N);
+    assert_rc(redlock_acquire(client, "job", LONG_MS, &options, &shared, NULL), REDLOCK_OK);
+    redlock_client_free(owner);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("outputs");
@@ -297,5 +456,8 @@ int main(void)
     tcase_add_test(tcase, test_error_needs_no_initializer);
     tcase_add_test(tcase, test_administration_and_statistics);
     tcase_add_test(tcase, test_error_text_is_terminated);
+    tcase_add_loop_test(tcase, test_failure_to_create_a_lock_stores_null, 0, CREATOR_COUNT);
+    tcase_add_test(tcase, test_failure_to_create_a_client_or_a_cancel_handle_stores_null);
+    tcase_add_test(tcase, test_waiter_does_not_clear_the_handle_of_the_owner);
     return test_run_suite(suite);
 }

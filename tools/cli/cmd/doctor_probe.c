@@ -68,10 +68,8 @@ int probe_finish(struct probe *probe, const redlock_lock *lock,
 int probe_acquire(struct probe *probe, const char *key, redlock_lock_options *options,
                   redlock_node_result results[REDLOCK_MAX_NODES], redlock_lock **lock)
 {
-    int rc;
+    int rc = redlock_start_acquire(probe->client->handle, key, PROBE_TTL_MS, options, lock, NULL);
 
-    *lock = NULL;
-    rc = redlock_start_acquire(probe->client->handle, key, PROBE_TTL_MS, options, lock, NULL);
     return rc == REDLOCK_OK ? probe_finish(probe, *lock, results) : rc;
 }
 
