@@ -47,9 +47,13 @@
  * network nor for a callback.
  *
  * @par Fork
- * Create a process's first client after its last fork(), unless the child only calls exec(). In a
- * child, inherited locks read as not held, and calls on them or their client return
- * REDLOCK_ERR_FORKED. A new client may hang there, and the inherited one must not be freed.
+ * A process may fork at any time, but the child may create a client only if the parent never had
+ * one. A new client could otherwise hang. A child that is forked in a callback must not return from
+ * that callback.
+ *
+ * In a child, freeing or releasing an inherited handle does nothing: its memory and descriptors
+ * stay until exec() or exit, on purpose. Inherited locks read as not held, and calls on them or
+ * their client, including a release, return REDLOCK_ERR_FORKED.
  *
  * @par Units
  * Names end in their unit: `_ms`, `_us`, `_ns` or `_ppm` (parts per million). Absolute times use

@@ -14,7 +14,8 @@
  * locks, but must not move, release or destroy one that another thread is using.
  *
  * A lock keeps its client's connections open, so it may outlive the client. Destroying the last of
- * these objects calls redlock_client_free(), which would deadlock in a callback.
+ * these objects calls redlock_client_free(), which would deadlock in a callback. In a forked child,
+ * destroying an inherited object releases and closes nothing.
  */
 #ifndef REDLOCK_HPP
 #define REDLOCK_HPP

@@ -41,7 +41,7 @@ int redlock_cancel_new(redlock_cancel_handle **cancel)
 
 void redlock_cancel_free(redlock_cancel_handle *cancel)
 {
-    if (cancel == NULL)
+    if (cancel == NULL || !redlock__is_same_process(cancel->process))
         return;
     redlock__process_state_free(cancel->process);
     free(cancel);

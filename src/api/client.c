@@ -2,6 +2,8 @@
  * The public client functions: creation, shutdown, queries and external event loops.
  *
  * A forked child never locks or sends, because the thread that held the mutex may not exist there.
+ * It closes and frees nothing either. A daemon closes all inherited descriptors, and its own files
+ * then get their numbers.
  */
 #include "api/client.h"
 
@@ -88,7 +90,7 @@ static void free_open_handles(const struct redlock__engine *engine)
 static void destroy_client(redlock_client *client)
 {
     redlock__dispatcher_destroy(&client->dispatcher);
-    redlock__driver_destroy(&client->driver, false);
+    redlock__driver_destroy(&client->driver);
     redlock__settings_free(client->settings);
     free(client);
 }
@@ -205,14 +207,8 @@ void redlock_client_free(redlock_client *client)
 {
     int cancel_state;
 
-    if (client == NULL)
+    if (client == NULL || redlock__is_forked(&client->driver))
         return;
-    if (redlock__is_forked(&client->driver)) {
-        redlock__driver_destroy(&client->driver, true);
-        redlock__settings_free(client->settings);
-        free(client);
-        return;
-    }
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
     if (client->driver.threaded) {
         redlock__dispatcher_stop(&client->dispatcher);

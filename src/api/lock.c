@@ -93,15 +93,6 @@ static int check_handle(const redlock_lock *lock)
     return redlock__is_forked(lock->driver) ? REDLOCK_ERR_FORKED : 0;
 }
 
-/* Close a lock handle's event descriptor in a forked child, and return ERR_FORKED. The lock is not
- * released. The memory stays allocated, because it may still be linked into lists. */
-static int discard_in_child(redlock_lock *lock)
-{
-    if (lock->extras != NULL)
-        redlock__notifier_close(&lock->extras->notifier);
-    return REDLOCK_ERR_FORKED;
-}
-
 /* Allow operations on the handle, and queue the callback for any events that were held back. */
 static void open_handle_locked(redlock_lock *lock)
 {
@@ -447,10 +438,10 @@ static bool begin_release_locked(redlock_lock *lock)
 /* Begin an API call and the lock's release, and return 0. After a failure the call has ended. */
 static int enter_and_begin_release(redlock_lock *lock, int *cancel_state)
 {
-    if (lock == NULL)
-        return REDLOCK_ERR_ARGUMENT;
-    if (redlock__is_forked(lock->driver))
-        return discard_in_child(lock);
+    int rc = check_handle(lock);
+
+    if (rc != 0)
+        return rc;
     *cancel_state = redlock__enter(lock->driver);
     if (lock->phase != REDLOCK__HANDLE_OPEN) {
         redlock__leave(lock->driver, *cancel_state);
@@ -513,13 +504,11 @@ static int start_release_locked(redlock_lock *lock, redlock_release_fn *on_relea
 int redlock_start_release(redlock_lock *lock, redlock_release_fn *on_released, void *context)
 {
     struct redlock__driver *driver;
-    int cancel_state, rc;
+    int cancel_state, rc = check_handle(lock);
 
-    if (lock == NULL)
-        return REDLOCK_ERR_ARGUMENT;
+    if (rc != 0)
+        return rc;
     driver = lock->driver;
-    if (redlock__is_forked(driver))
-        return discard_in_child(lock);
     cancel_state = redlock__enter(driver);
     rc = start_release_locked(lock, on_released, context);
     redlock__leave(driver, cancel_state);

@@ -41,10 +41,8 @@ struct redlock__io;
  * ERR_MEMORY, or an error that is explained in `error`. */
 int redlock__io_new(const struct redlock__settings *settings, struct redlock__engine *engine,
                     struct redlock__io **io, redlock_error *error);
-/* Close all connections, dropping their pending requests, and free `io`, which may be NULL. A
- * forked child passes false: it closes its descriptors without affecting the parent's connections,
- * and leaks the TLS and name lookup state. */
-void redlock__io_free(struct redlock__io *io, bool same_process);
+/* Close all connections, dropping their pending requests, and free `io`, which may be NULL. */
+void redlock__io_free(struct redlock__io *io);
 
 /* Send as much queued output as possible without blocking, run due connects and closes, and update
  * the external event loop's epoll set, if any. */

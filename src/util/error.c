@@ -28,7 +28,7 @@ static const struct {
     {REDLOCK_ERR_MEMORY, "out of memory"},
     {REDLOCK_ERR_SYSTEM, "a system call failed"},
     {REDLOCK_ERR_FORKED, "the client was created before fork() and belongs to the parent process; "
-                         "create clients only after the last fork()"},
+                         "create a client in each child, and none in the parent"},
     {REDLOCK_ERR_UNSUPPORTED, "not supported by this build or system"},
     {REDLOCK_ERR_MISCONFIGURED, "the nodes are misconfigured"},
     {REDLOCK_ERR_AUTH, "authentication failed"},

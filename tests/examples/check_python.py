@@ -43,6 +43,19 @@ try:
 except Error:
     print("closed")
 """
+# Like a daemon, the child gives the numbers of the inherited descriptors to a file of its own.
+FORK = """
+try:
+    with connect(nodes) as client, locked(client, "report", 600000) as is_held:
+        if os.fork() == 0:
+            file = os.open(os.devnull, os.O_RDONLY)
+            own = [os.dup2(file, number) for number in range(3, 64)]
+            raise SystemExit
+        os.wait()
+        print(is_held())
+except SystemExit:
+    print(all(os.path.exists(f"/dev/fd/{number}") for number in own))
+"""
 NAME_FAILURES = """
 for wait_ms in 0, 3000:
     try:
@@ -78,6 +91,11 @@ def test_layout(sandbox):
 def test_use_after_block(sandbox):
     sandbox.start_nodes(1)
     expect("uses no freed handle", start(sandbox, USE_AFTER_BLOCK).finish(), (0, ["True", "False", "closed"]))
+
+
+def test_fork(sandbox):
+    sandbox.start_nodes(1)
+    expect("a child keeps its files, and the parent its lock", start(sandbox, FORK).finish(), (0, ["True", "True"]))
 
 
 def test_programs(sandbox):
@@ -124,5 +142,6 @@ def test_failures(sandbox):
 require_ci_tier()
 check_example("locked", test_layout, Control("locked.py", "c_uint64 * 23", "c_uint64 * 2", "agrees with the header"))
 check_example("locked", test_use_after_block, Control("locked.py", "not released and ", "", "uses no freed handle"))
+check_example("locked", test_fork)
 check_example("locked", test_programs)
 check_example("locked", test_failures)

@@ -484,47 +484,96 @@ END_TEST
 static int use_in_child(redlock_client *client, redlock_lock *lock, redlock_cancel_handle *cancel)
 {
     redlock_inspection inspection;
-    redlock_lock *other = NULL;
-    char ticket[REDLOCK_TICKET_LEN];
+    redlock_lock *other = lock;
     redlock_stats stats;
 
     if (redlock_is_held(lock) != 0 || redlock_remaining_ms(lock) != 0)
         return 1;
     if (redlock_acquire(client, "x", 10000, NULL, &other, test_error()) != REDLOCK_ERR_FORKED ||
-        strstr(redlock_strerror(REDLOCK_ERR_FORKED), "after the last fork()") == NULL)
+        other != NULL || strstr(redlock_strerror(REDLOCK_ERR_FORKED), "none in the parent") == NULL)
         return 2;
     if (redlock_extend(lock, 0, test_error()) != REDLOCK_ERR_FORKED)
         return 3;
-    if (redlock_detach(lock, ticket, sizeof ticket, NULL) != REDLOCK_ERR_FORKED)
+    if (redlock_set_password(client, "secret", NULL) != REDLOCK_ERR_FORKED)
         return 4;
     if (redlock_inspect(client, "x", 1, &inspection, NULL, 0, NULL) != REDLOCK_ERR_FORKED)
         return 5;
     if (redlock_stats_get(client, &stats) != REDLOCK_ERR_FORKED)
         return 6;
     redlock_cancel(cancel);
-    if (redlock_release(lock, test_error()) != REDLOCK_ERR_FORKED)
-        return 7;
-    redlock_cancel_free(cancel);
-    redlock_client_free(client);
     return 0;
 }
 
-START_TEST(test_calls_in_a_child_fail_without_affecting_the_parent)
+/* The functions that free a handle. */
+enum disposal {
+    RELEASE,
+    RELEASE_ALL,
+    START_RELEASE,
+    DETACH,
+    CANCEL_FREE,
+    CLIENT_FREE,
+    DISPOSAL_COUNT
+};
+
+/* Free an inherited handle. Return true if the call has no result or returns ERR_FORKED. */
+static bool dispose(enum disposal disposal, redlock_client *client, redlock_lock *lock,
+                    redlock_cancel_handle *cancel)
+{
+    char ticket[REDLOCK_TICKET_LEN];
+
+    if (disposal == RELEASE)
+        return redlock_release(lock, NULL) == REDLOCK_ERR_FORKED;
+    if (disposal == RELEASE_ALL)
+        return redlock_release_all(&lock, 1, NULL) == REDLOCK_ERR_FORKED;
+    if (disposal == START_RELEASE)
+        return redlock_start_release(lock, NULL, NULL) == REDLOCK_ERR_FORKED;
+    if (disposal == DETACH)
+        return redlock_detach(lock, ticket, sizeof ticket, NULL) == REDLOCK_ERR_FORKED;
+    if (disposal == CANCEL_FREE)
+        redlock_cancel_free(cancel);
+    else
+        redlock_client_free(client);
+    return true;
+}
+
+/* Act like a daemon, whose own files get the numbers of the inherited descriptors, and then free a
+ * handle. Return 0, or the number of the first failed check. */
+static int dispose_in_daemon(enum disposal disposal, redlock_client *client, redlock_lock *lock,
+                             redlock_cancel_handle *cancel)
+{
+    enum {
+        DESCRIPTORS = 128
+    };
+    int file = open("/dev/null", O_RDONLY);
+
+    for (int fd = STDERR_FILENO + 1; fd < DESCRIPTORS; fd++)
+        if (dup2(file, fd) != fd)
+            return 10;
+    if (!dispose(disposal, client, lock, cancel))
+        return 11;
+    for (int fd = STDERR_FILENO + 1; fd < DESCRIPTORS; fd++)
+        if (fcntl(fd, F_GETFD) < 0)
+            return 12;
+    return use_in_child(client, lock, cancel); /* All three handles must still exist. */
+}
+
+START_TEST(test_child_can_neither_use_nor_free_inherited_handles)
 {
     redlock_client *client = new_connected_client();
     struct lock_request request = lock_request(LONG_TTL_MS, 0);
-    redlock_cancel_handle *cancel = NULL;
+    redlock_cancel_handle *cancel;
     redlock_lock *lock;
     int status;
     pid_t child;
 
-    ck_assert_int_eq(redlock_cancel_new(&cancel), 0);
+    assert_rc(redlock_cancel_new(&cancel), REDLOCK_OK);
     request.options.cancel = cancel;
     lock = acquire(client, &request);
+    ck_assert_int_ge(redlock_event_fd(lock), 0);
     AWAIT(servers_with_key("job") == N);
     child = fork();
     if (child == 0)
-        _exit(use_in_child(client, lock, cancel));
+        _exit(dispose_in_daemon((enum disposal)_i, client, lock, cancel));
     ck_assert_int_eq(waitpid(child, &status, 0), child);
     ck_assert_int_eq(WIFEXITED(status) ? WEXITSTATUS(status) : -1, 0);
     ck_assert_int_eq(redlock_is_held(lock), 1);
@@ -668,7 +717,8 @@ int main(void)
     tcase_add_test(failing, test_second_address_of_a_host_is_tried);
     tcase_add_test(failing, test_unix_socket_password_and_database);
     tcase_add_test(failing, test_idle_client_with_unreachable_nodes_does_not_spin);
-    tcase_add_test(child, test_calls_in_a_child_fail_without_affecting_the_parent);
+    tcase_add_loop_test(child, test_child_can_neither_use_nor_free_inherited_handles, 0,
+                        DISPOSAL_COUNT);
     tcase_add_test(child, test_child_keeps_no_connection_open);
     tcase_add_test(child, test_child_keeps_no_late_set_alive);
     return test_run_suite(suite);
