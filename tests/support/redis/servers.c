@@ -37,6 +37,7 @@ static int count;
 static struct db_cluster cluster;
 static bool is_sentinel[SERVERS_MAX];
 static const char *uris[SERVERS_MAX];
+static const char *server_arguments[ARGUMENTS_MAX]; /* read whenever a server starts */
 static char directory[64];
 static char program[4096] = "redis-server";
 static struct endpoint black_hole = {.fd = -1}, refused = {.fd = -1};
@@ -92,6 +93,17 @@ static void create_directory(void)
     ck_assert_ptr_nonnull(mkdtemp(directory));
 }
 
+static void set_arguments(const char *const *arguments)
+{
+    int n = 0;
+
+    for (; arguments != NULL && arguments[n] != NULL; n++) {
+        ck_assert_int_lt(n + 1, ARGUMENTS_MAX);
+        server_arguments[n] = arguments[n];
+    }
+    server_arguments[n] = NULL;
+}
+
 static void start_servers(int n, struct db_options options, enum persistence persistence)
 {
     char error[1024];
@@ -102,6 +114,8 @@ static void start_servers(int n, struct db_options options, enum persistence per
         (void)atexit(servers_stop);
     owner = getpid();
     create_directory();
+    set_arguments(options.arguments);
+    options.arguments = server_arguments;
     options.kind = DB_PROCESS;
     options.nodes = (unsigned)n;
     options.directory = directory;
@@ -325,6 +339,16 @@ void servers_kill(int i)
 void servers_restart(int i)
 {
     ASSERT_DB(db_restart(db, NODE(i), RESTART_WITH_DATA));
+}
+
+void servers_restart_with(int i, const char *const *arguments)
+{
+    const char *usual[ARGUMENTS_MAX];
+
+    memcpy(usual, server_arguments, sizeof usual);
+    set_arguments(arguments);
+    servers_restart(i);
+    set_arguments(usual);
 }
 
 void servers_suspend(int i)

@@ -104,6 +104,8 @@ void servers_kill(int i);
 /* Restart a killed server on the same port and wait for it. Only durable servers keep their
  * data. */
 void servers_restart(int i);
+/* Call servers_restart(), this once with `arguments` in place of those of servers_start_with(). */
+void servers_restart_with(int i, const char *const *arguments);
 /* Pause a server with SIGSTOP. Its connections stay open. */
 void servers_suspend(int i);
 /* Resume a paused server. */
