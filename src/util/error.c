@@ -31,7 +31,7 @@ static const struct {
                          "create a client in each child, and none in the parent"},
     {REDLOCK_ERR_UNSUPPORTED, "not supported by this build or system"},
     {REDLOCK_ERR_MISCONFIGURED, "the nodes are misconfigured"},
-    {REDLOCK_ERR_AUTH, "authentication failed"},
+    {REDLOCK_ERR_AUTH, "authentication failed or permission denied"},
 };
 
 static const char *const votes[] = {

@@ -233,7 +233,7 @@ START_TEST(test_five_different_failures_are_all_named)
         const char *const *command = commands[c / 2];
         const char *format = c % 2 == 0 ? "--prefix=" : "--json";
 
-        ck_assert_int_eq(RUN(&driver, format, command[0], command[1], command[2]), NO_QUORUM);
+        ck_assert_int_eq(RUN(&driver, format, command[0], command[1], command[2]), MISCONFIGURED);
         for (int i = 0; i < N; i++) {
             driver_assert_output(&driver, servers_address(i));
             driver_assert_output(&driver, reasons[i]);

@@ -177,8 +177,8 @@ START_TEST(test_list_names_the_shard_that_refuses_it)
     servers_start_cluster(3, 0);
     use_uri(servers_uri(0));
     EXPECT_OK(1, "ACL", "SETUSER", "default", "-eval");
-    EXPECT_EXIT(NO_QUORUM, "list");
-    (void)snprintf(text, sizeof text, "held: %s: NOPERM", servers_address(1));
+    EXPECT_EXIT(MISCONFIGURED, "list");
+    (void)snprintf(text, sizeof text, "%s (NOPERM", servers_address(1));
     driver_assert_output(&driver, text);
     driver_assert_output(&driver, "; grant +eval");
     ck_assert_msg(strstr(driver.err.bytes, "too few nodes") == NULL, "%.900s", driver.err.bytes);

@@ -149,7 +149,7 @@ static void allow_everywhere(const char *rule)
 START_TEST(test_missing_eval_permission_is_named)
 {
     allow_everywhere("-eval");
-    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), MISCONFIGURED);
     driver_assert_output(&driver, "'eval'");
     ck_assert_int_eq(servers_with_key("k"), 0);
     allow_everywhere("+eval");
@@ -189,7 +189,7 @@ START_TEST(test_documented_permissions_are_sufficient)
         ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "locks", "resetkeys", "~app:*",
                                          "~libredlock:marker", "%R~libredlock:*", NULL),
                          "OK");
-    ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), NO_QUORUM);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "--fence", "k"), MISCONFIGURED);
     driver_assert_output(&driver, "access"); /* the server denies access to a key */
     ck_assert_int_eq(servers_with_key("app:k"), 0);
     ck_assert_int_eq(RUN(&driver, "acquire", "--prefix", "app:", "k"), 0);

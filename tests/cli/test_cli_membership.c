@@ -113,10 +113,16 @@ START_TEST(test_duplicate_node_is_misconfigured)
 }
 END_TEST
 
-START_TEST(test_replica_that_the_quorum_needs_is_misconfigured)
+START_TEST(test_replica_is_an_outage_but_doctor_calls_it_a_mistake)
 {
     servers_replicate(1, 0);
-    expect_misconfigured(ARGS("--quorum", "5"), "a replica of another server", servers_address(1));
+    ck_assert_int_eq(RUN(&driver, "acquire", "--quorum", "5", "k"), NO_QUORUM);
+    driver_assert_output(&driver, "replica");
+    driver_assert_output(&driver, servers_address(1));
+    ck_assert_int_eq(RUN(&driver, "show", "--quorum", "5"), NO_QUORUM);
+    driver_assert_output(&driver, "replica");
+    ck_assert_int_eq(RUN(&driver, "doctor", "--quorum", "5"), MISCONFIGURED);
+    driver_assert_output(&driver, "a replica of another server");
 }
 END_TEST
 
@@ -165,7 +171,7 @@ int main(void)
     tcase_add_test(membership, test_new_nodes_cannot_vote);
     tcase_add_test(membership, test_a_longer_maximum_ttl_extends_the_first_quarantine);
     tcase_add_test(membership, test_duplicate_node_is_misconfigured);
-    tcase_add_test(membership, test_replica_that_the_quorum_needs_is_misconfigured);
+    tcase_add_test(membership, test_replica_is_an_outage_but_doctor_calls_it_a_mistake);
     tcase_add_test(membership, test_empty_restart_is_quarantined_and_reported);
     tcase_add_test(membership, test_flush_restarts_the_quarantine);
     driver_use(REDLOCK_CLI_PATH);

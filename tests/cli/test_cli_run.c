@@ -422,7 +422,7 @@ START_TEST(test_failed_release_is_reported)
     ck_assert_int_eq(driver_count(driver.err.bytes, "\n"), 1);
 
     ck_assert_int_eq(RUN(&driver, "run", "--json", "other", "true"), 0);
-    driver_expect_json(&driver, "{'event': 'released', 'result': 'no_quorum'}");
+    driver_expect_json(&driver, "{'event': 'released', 'result': 'auth'}");
     ck_assert_int_gt(driver_count_json(&driver, "{'vote': 'error'}"), N / 2);
     driver_assert_output(&driver, "grant +eval");
 }

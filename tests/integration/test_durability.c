@@ -27,6 +27,7 @@ START_TEST(test_durable_node_is_quarantined_after_a_restart)
     ck_assert_int_gt(node_health(other, 0).can_vote_in_ms, MAX_TTL_MS - 10000);
     assert_rc(try_lock(other, &request), REDLOCK_BUSY);
     redlock_client_free(other);
+    AWAIT(!redlock_is_held(lock));
     assert_rc(redlock_release(lock, test_error()), REDLOCK_LOST);
     redlock_client_free(client);
 }

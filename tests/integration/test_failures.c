@@ -234,7 +234,8 @@ START_TEST(test_server_errors_are_reported_per_node)
                 AWAIT(strstr(node_health(client, i).text, refusal->text) != NULL);
         }
         if (bad == 2) {
-            assert_rc(try_lock(client, &request), strstr(refusal->text, "NOAUTH") != NULL
+            assert_rc(try_lock(client, &request), strstr(refusal->text, "NOAUTH") != NULL ||
+                                                          strstr(refusal->text, "NOPERM") != NULL
                                                       ? REDLOCK_ERR_AUTH
                                                       : REDLOCK_NO_QUORUM);
             ck_assert_msg(nodes_failed_with(results, 3, refusal->text), "%s", results[0].text);

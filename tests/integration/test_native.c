@@ -301,10 +301,10 @@ START_TEST(test_denied_scripting_leaves_only_native_commands)
     } else {
         lock = acquire(client, &request);
         AWAIT(is_idle_with_nodes(client, N));
-        assert_rc(extend_with_results(lock, 0), flavour->extend ? REDLOCK_OK : REDLOCK_NO_QUORUM);
+        assert_rc(extend_with_results(lock, 0), flavour->extend ? REDLOCK_OK : REDLOCK_ERR_AUTH);
         if (!flavour->extend)
             assert_errors_name_eval();
-        assert_rc(release_with_results(lock), REDLOCK_NO_QUORUM);
+        assert_rc(release_with_results(lock), REDLOCK_ERR_AUTH);
         assert_errors_name_eval();
         for (int i = 0; i < N; i++) /* the keys remain until they expire */
             ck_assert_int_gt(pttl(i), 0);

@@ -351,7 +351,7 @@ START_TEST(test_list_and_forced_release_need_a_quorum)
     ck_assert_str_eq(listed.keys, "job2 ");
     ck_assert_int_eq(results[0].vote, REDLOCK_VOTE_DOWN);
     servers_command(1, "ACL", "SETUSER", "default", "-@write", NULL);
-    assert_rc(force_release("job2", NULL), REDLOCK_NO_QUORUM);
+    assert_rc(force_release("job2", NULL), REDLOCK_ERR_AUTH);
     servers_kill(2);
     assert_rc(force_release("job2", NULL), REDLOCK_NO_QUORUM);
     assert_rc(list_locks(NULL), REDLOCK_NO_QUORUM);

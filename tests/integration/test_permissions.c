@@ -100,7 +100,7 @@ static void assert_no_node_can_vote(const char *remedy)
     redlock_client *client = user_client();
 
     AWAIT(is_idle_with_nodes(client, N));
-    assert_rc(try_lock_key(client, "job"), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock_key(client, "job"), REDLOCK_ERR_AUTH);
     for (int i = 0; i < N; i++) {
         assert_node_result(i, REDLOCK_VOTE_INELIGIBLE, remedy);
         ck_assert_int_eq(node_health(client, i).eligibility, REDLOCK_ELIGIBILITY_UNREADABLE);
@@ -188,7 +188,7 @@ START_TEST(test_denied_counter_stops_only_fenced_locks)
     add_rules("resetkeys ~app:* ~libredlock:marker");
     client = user_client();
     outlast_quarantines(client);
-    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_AUTH);
     ck_assert_msg(strstr(test_error()->message, "grant +eval +get +set +time ~libredlock:token:*"),
                   "%s", test_error()->message);
     assert_rc(try_lock_key(client, "plain"), REDLOCK_OK);

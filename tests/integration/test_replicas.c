@@ -290,7 +290,7 @@ START_TEST(test_denied_wait_is_reported)
     client_options.replicas = 1;
     client_options.replica_timeout_ms = 5000;
     client = new_client(list, 1, &client_options);
-    assert_rc(try_lock(client, &request), REDLOCK_NO_QUORUM);
+    assert_rc(try_lock(client, &request), REDLOCK_ERR_AUTH);
     ck_assert_ptr_nonnull(strstr(results[0].text, "wait"));
     AWAIT(!has_key(PRIMARY));
     redlock_client_free(client);
