@@ -57,7 +57,7 @@ int nodes_add_list(struct nodes *nodes, const char *list, char problem[NODES_PRO
         snprintf(problem, NODES_PROBLEM_LEN, "out of memory");
         return -1;
     }
-    snprintf(joined, size, "%s %s", earlier, list);
+    stpcpy(stpcpy(stpcpy(joined, earlier), " "), list);
     free_secret(nodes->list);
     nodes->list = joined;
     return 0;

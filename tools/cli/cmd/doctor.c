@@ -102,14 +102,8 @@ static bool try_shard(struct probe *probe, size_t i, const char *key, struct sha
     /* Without a result, other nodes have made the attempt fail first. */
     if (results[i].vote == REDLOCK_VOTE_OURS || results[i].vote == REDLOCK_VOTE_NONE)
         return true;
-    if (shards->failed < SHARD_FAILURES_MAX) {
-        snprintf(shards->failures[shards->failed].address, REDLOCK_ADDRESS_LEN, "%s",
-                 results[i].address);
-        snprintf(shards->failures[shards->failed].text, REDLOCK_TEXT_LEN, "%s",
-                 results[i].text[0] != '\0' ? results[i].text : "no reply in time");
-        shards->failures[shards->failed].vote = results[i].vote;
-        shards->failures[shards->failed].refusal = results[i].refusal;
-    }
+    if (shards->failed < SHARD_FAILURES_MAX)
+        shards->failures[shards->failed] = results[i];
     shards->failed++;
     return false;
 }
@@ -370,7 +364,7 @@ static void print_topology(const redlock_node_health *node)
 static void print_node(const struct doctor_data *data, size_t i, int width)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    char latency[48] = "", clock[64] = "", rate[48] = "";
+    char latency[48] = "";
 
     if (node->state != REDLOCK_NODE_READY) {
         printf("  %-*s  down\n", width, node->address);
@@ -379,16 +373,16 @@ static void print_node(const struct doctor_data *data, size_t i, int width)
         return;
     }
     if (data->latency_us[i] >= 0)
-        snprintf(latency, sizeof latency, "latency %.2f ms", (double)data->latency_us[i] / 1000);
+        snprintf(latency, sizeof latency, "latency %" PRId64 ".%02" PRId64 " ms",
+                 data->latency_us[i] / 1000, data->latency_us[i] % 1000 / 10);
+    printf("  %-*s  %-11s  %-14s  %-16s  %-11s  ", width, node->address,
+           node->can_vote ? "can vote" : "cannot vote", node->server, latency, durable_text(node));
     if (node->offset_bound_us >= 0)
-        snprintf(clock, sizeof clock, "clock offset %+.1f +-%.1f ms",
-                 (double)node->offset_us / 1000, (double)node->offset_bound_us / 1000);
+        printf("clock offset %+.1f +-%.1f ms", (double)node->offset_us / 1000,
+               (double)node->offset_bound_us / 1000);
     if (node->rate_bound_ppm >= 0)
-        snprintf(rate, sizeof rate, ", rate %+" PRId32 " +-%" PRId32 " ppm", node->rate_ppm,
-                 node->rate_bound_ppm);
-    printf("  %-*s  %-11s  %-14s  %-16s  %-11s  %s%s\n", width, node->address,
-           node->can_vote ? "can vote" : "cannot vote", node->server, latency, durable_text(node),
-           clock, rate);
+        printf(", rate %+" PRId32 " +-%" PRId32 " ppm", node->rate_ppm, node->rate_bound_ppm);
+    putchar('\n');
     if (node->topology != REDLOCK_TOPOLOGY_STANDALONE)
         print_topology(node);
 }

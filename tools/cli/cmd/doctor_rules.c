@@ -342,15 +342,14 @@ static void check_shards(const struct doctor_data *data, size_t i, struct findin
         add_finding(findings, FINDING_WARNING, "shards_unknown", i, NULL,
                     "the cluster named no shards, so they were not checked");
     for (uint32_t k = 0; k < shards->failed && k < SHARD_FAILURES_MAX; k++) {
-        const char *remedy = remedy_for_probe(data, PROBE_LOCK, shards->failures[k].refusal);
+        const redlock_node_result *failure = &shards->failures[k];
+        const char *remedy = "check that the member is running and reachable at that address";
 
-        add_finding(findings, FINDING_ERROR, "shard_failed", i,
-                    remedy != NULL || shards->failures[k].refusal != REDLOCK_REFUSAL_NONE ||
-                            shards->failures[k].vote == REDLOCK_VOTE_ERROR
-                        ? remedy
-                        : "check that the member is running and reachable at that address",
-                    "cannot lock on shard %s: %s", shards->failures[k].address,
-                    shards->failures[k].text);
+        if (failure->refusal != REDLOCK_REFUSAL_NONE || failure->vote == REDLOCK_VOTE_ERROR)
+            remedy = remedy_for_probe(data, PROBE_LOCK, failure->refusal);
+        add_finding(findings, FINDING_ERROR, "shard_failed", i, remedy,
+                    "cannot lock on shard %s: %s", failure->address,
+                    failure->text[0] != '\0' ? failure->text : "no reply in time");
     }
     if (shards->failed > SHARD_FAILURES_MAX)
         add_finding(findings, FINDING_ERROR, "shard_failed", i, NULL,

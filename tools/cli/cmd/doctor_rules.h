@@ -21,12 +21,7 @@ enum probe_step {
 /* The outcome of a test lock on each shard of a cluster. */
 struct shard_results {
     uint32_t tried, failed;
-    struct {
-        char address[REDLOCK_ADDRESS_LEN];
-        char text[REDLOCK_TEXT_LEN];
-        redlock_vote vote;
-        redlock_refusal refusal;
-    } failures[SHARD_FAILURES_MAX]; /* the first ones */
+    redlock_node_result failures[SHARD_FAILURES_MAX]; /* the first ones */
 };
 
 struct doctor_data {
