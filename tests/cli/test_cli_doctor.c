@@ -351,13 +351,30 @@ END_TEST
 /* The counters of the first and the last hash slot. */
 static const char *const counters[] = {"libredlock:token:{242353}", "libredlock:token:{261460}"};
 
+/* Options that keep the test locks away from those counters. */
+#define OTHER_SLOT "--prefix", "{foo}:"
+
+START_TEST(test_plain_doctor_sends_few_commands)
+{
+    static const char field[] = "total_commands_processed:";
+    long count;
+
+    driver_set_nodes(servers_uris(), 1);
+    servers_reset_counts();
+    ck_assert_int_eq(RUN(&driver, "doctor"), 0);
+    count = atol(strstr(servers_command(0, "INFO", "stats", NULL), field) + strlen(field));
+    ck_assert_int_gt(count, 0);
+    ck_assert_int_lt(count, 1000);
+}
+END_TEST
+
 START_TEST(test_counter_ahead_of_the_clock)
 {
     char value[32];
 
     snprintf(value, sizeof value, "%lld000000", (long long)time(NULL) + 3600);
     servers_command(FAULTY, "SET", counters[_i], value, NULL);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence", OTHER_SLOT), 0);
     expect_finding("warning", "counter_ahead", FAULTY);
     ck_assert_int_eq(driver_count_json(&driver, "{'id': 'counter_ahead'}"), 1);
     driver_assert_output(&driver, counters[_i]);
@@ -365,7 +382,8 @@ START_TEST(test_counter_ahead_of_the_clock)
 
     for (int i = 0; i < N; i++)
         servers_clock_step(i, 3600000);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_int_eq(
+        RUN(&driver, "doctor", "--json", "--fence", "--max-clock-skew", "2h", OTHER_SLOT), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "counter"));
 }
 END_TEST
@@ -376,13 +394,13 @@ START_TEST(test_implausible_counters)
     servers_command(1, "SET", counters[0], "12x", NULL);
     servers_command(2, "RPUSH", counters[0], "12", NULL);
     servers_command(3, "SET", counters[0], "12", NULL);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence", OTHER_SLOT), 0);
     for (int i = 0; i < 3; i++) {
         expect_finding("warning", "bad_counter", i);
         servers_command(i, "DEL", counters[0], NULL);
     }
     ck_assert_int_eq(driver_count_json(&driver, "{'id': 'bad_counter'}"), 3);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence", OTHER_SLOT), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "counter"));
 }
 END_TEST
@@ -391,16 +409,23 @@ START_TEST(test_counters_are_read_while_another_node_is_down)
 {
     servers_command(0, "SET", counters[1], "12x", NULL);
     servers_kill(1);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 1);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence", OTHER_SLOT), 1);
     expect_finding("warning", "bad_counter", 0);
 }
 END_TEST
 
 START_TEST(test_denied_counters_are_asked_for_once)
 {
-    servers_command(FAULTY, "ACL", "SETUSER", "default", "resetkeys", "~redlock-doctor*",
-                    "~libredlock:[^t]*", "~libredlock:turn:*", NULL);
-    ck_assert_int_eq(RUN(&driver, "doctor"), 0);
+    char allowed[64];
+
+    driver_set_nodes(servers_uris() + FAULTY, 1);
+    ck_assert_int_eq(RUN(&driver, "acquire", "--fence", OTHER_SLOT, "k"), 0);
+    snprintf(allowed, sizeof allowed, "~%s",
+             servers_command(FAULTY, "KEYS", "libredlock:token:*", NULL));
+    allowed[strcspn(allowed, "\n")] = '\0';
+    servers_command(FAULTY, "ACL", "SETUSER", "default", "resetkeys", "~*redlock-doctor*",
+                    "~libredlock:[^t]*", "~libredlock:turn:*", allowed, NULL);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--fence", OTHER_SLOT), 0);
     ck_assert_int_eq(
         driver_count(servers_command(FAULTY, "ACL", "LOG", NULL), "\nlibredlock:token:"), 1);
 }
@@ -518,6 +543,7 @@ int main(void)
 
     tcase = test_add_case(suite, "fencing", set_up_standard, servers_stop);
     tcase_add_test(tcase, test_only_the_fence_option_tests_fencing);
+    tcase_add_test(tcase, test_plain_doctor_sends_few_commands);
     tcase_add_loop_test(tcase, test_counter_ahead_of_the_clock, 0, 2);
     tcase_add_test(tcase, test_implausible_counters);
     tcase_add_test(tcase, test_counters_are_read_while_another_node_is_down);

@@ -157,7 +157,8 @@ static const char doctor_page[] =
     "  redlock doctor\n"
     "  redlock doctor --sample 15s\n"
     "\n"
-    "      --fence              also test fencing, which leaves a counter behind\n"
+    "      --fence              also test fencing, which leaves a counter behind,\n"
+    "                           and check all counters (33,000 reads per node)\n"
     "      --sample DUR         measure clock rates this long (needs at least 10s)\n";
 
 static const char wait_ready_page[] =

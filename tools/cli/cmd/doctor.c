@@ -3,8 +3,8 @@
  *
  * The handshake provides most of the information. Test locks cover acquiring, extending, releasing
  * and waking a second client. They use standard mode, and a read-only client adds the view of
- * strict mode, so doctor never starts a quarantine. A fenced lock leaves a counter behind, so the
- * test locks are fenced only on request.
+ * strict mode, so doctor never starts a quarantine. A fenced lock leaves a counter behind, and
+ * reading all counters takes 32,768 commands, so fencing is checked only on request.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -297,7 +297,8 @@ static void test_nodes(struct probe *probe, struct doctor_data *data)
     try_lock(probe, data);
     try_waiting(probe, data);
     refresh_health(client, data);
-    read_counters(probe, data);
+    if (data->args->fence)
+        read_counters(probe, data);
 }
 
 /* Add what a strict client sees to the health of the nodes that can vote in standard mode. Return
