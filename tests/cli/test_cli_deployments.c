@@ -306,6 +306,16 @@ START_TEST(test_refused_select_does_not_fall_back_to_database_zero)
 }
 END_TEST
 
+START_TEST(test_fenced_acquire_names_the_missing_time_command)
+{
+    servers_start_with(1, ARGS("--rename-command", "TIME", ""));
+    use_node(PRIMARY, "");
+    EXPECT_EXIT(NO_QUORUM, "acquire", "--fence", "k");
+    driver_assert_output(&driver, "; fencing needs TIME");
+    EXPECT_EXIT(0, "acquire", "k");
+}
+END_TEST
+
 START_TEST(test_disabled_eval_is_not_blamed_on_permissions)
 {
     if (servers_command(PRIMARY, "SET", "k", "a", "IFEQ", "b", NULL) == NULL)
@@ -338,6 +348,7 @@ int main(void)
     tcase_add_test(tcase, test_unusable_cluster_is_explained);
     tcase_add_test(tcase, test_refused_select_does_not_fall_back_to_database_zero);
     tcase_add_test(tcase, test_disabled_eval_is_not_blamed_on_permissions);
+    tcase_add_test(tcase, test_fenced_acquire_names_the_missing_time_command);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }

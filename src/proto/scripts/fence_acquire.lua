@@ -11,7 +11,11 @@
 -- Returns {proposal, previous counter}, or nil if the lock is held. Every error precedes the first
 -- write, so it leaves no lock behind.
 
-local time = redis.call('TIME')
+-- The server's own error does not say which command is missing.
+local time = redis.pcall('TIME')
+if time.err then
+    return redis.error_reply(time.err .. '; fencing needs TIME')
+end
 local now = time[1] * 1e6 + time[2]
 if ARGV[4] and math.abs(now - ARGV[4]) > tonumber(ARGV[5]) then
     return redis.error_reply(string.format(
