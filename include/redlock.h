@@ -331,7 +331,7 @@ typedef enum redlock_refusal {
     REDLOCK_REFUSAL_ASK = 19,              /**< The key's hash slot is migrating (ASK). */
     REDLOCK_REFUSAL_CLUSTER_DOWN = 20,     /**< The cluster is down (CLUSTERDOWN). */
     REDLOCK_REFUSAL_CLOCK_SKEW = 21,       /**< Fencing: see `max_clock_skew_ms` (CLOCKSKEW). */
-    REDLOCK_REFUSAL_BAD_COUNTER = 22       /**< Fencing: its counter is corrupt (BADCOUNTER). */
+    REDLOCK_REFUSAL_BAD_COUNTER = 22       /**< Fencing: implausible counter (BADCOUNTER). */
 } redlock_refusal;
 
 /** The result of an operation on one node. */

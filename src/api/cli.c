@@ -62,10 +62,11 @@ static bool record_counter(const redlock_node_result *node, const char *key, int
     if (node->vote != REDLOCK_VOTE_OTHER_OWNER && node->refusal != REDLOCK_REFUSAL_WRONG_TYPE)
         return node->vote == REDLOCK_VOTE_FREE || node->vote == REDLOCK_VOTE_INELIGIBLE ||
                node->vote == REDLOCK_VOTE_DOWN;
-    if (digits == 0 || node->owner[digits] != '\0' || value_us >= max_token)
+    if (digits == 0 || node->owner[digits] != '\0')
         value_us = INT64_MAX;
     if (value_us > highest->value_us) {
         highest->value_us = value_us;
+        highest->is_too_high = value_us >= max_token;
         (void)snprintf(highest->key, sizeof highest->key, "%s", key);
     }
     return true;

@@ -29,7 +29,8 @@ bool redlock__cli_find_shard(redlock_client *client, uint32_t node, const char *
 /* The highest fencing counter that was found on a node. */
 struct redlock__cli_counter {
     char key[32];     /* "" if there is none */
-    int64_t value_us; /* INT64_MAX if a fenced acquire would refuse it */
+    int64_t value_us; /* INT64_MAX if it is not a valid number */
+    bool is_too_high; /* a fenced acquire would refuse it */
 };
 
 /* Read the fencing counters of some hash slots from *slot on, advance *slot, and raise `highest`,

@@ -292,9 +292,12 @@ static void append_fencing_remedy(struct redlock__reply *reply)
     else if (redlock__refusal_rejects_command(reply->refusal))
         remedy = "fencing needs a server that runs EVAL";
     else if (reply->refusal == REDLOCK_REFUSAL_CLOCK_SKEW)
-        remedy = "correct the clock that is wrong, but a node's only while no lock is held";
+        remedy =
+            "either clock may be wrong, so check both, but set a node's only while no lock is held";
     else if (reply->refusal == REDLOCK_REFUSAL_BAD_COUNTER)
-        remedy = "that is not a plausible token, so delete the key on this node";
+        remedy =
+            "the counter or the clocks may be wrong; only if the date is right on both machines, "
+            "delete the key on this node";
     if (remedy != NULL)
         (void)snprintf(reply->text + used, sizeof reply->text - used, "; %s", remedy);
 }

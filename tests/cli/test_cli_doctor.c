@@ -298,6 +298,18 @@ START_TEST(test_clock_offset)
 }
 END_TEST
 
+/* The node's clock is three hours behind (_i == 0) or ahead. */
+START_TEST(test_neither_of_two_clocks_is_blamed)
+{
+    driver_set_nodes(servers_uris(), 1);
+    servers_clock_step(0, _i == 0 ? -10830000 : 10830000);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 0);
+    expect_global_finding("warning", "local_clock_offset");
+    driver_assert_output(&driver, _i == 0 ? "is 3 h 0 m ahead of the" : "is 3 h 0 m behind the");
+    driver_assert_output(&driver, "either side may be wrong");
+}
+END_TEST
+
 START_TEST(test_a_clock_that_runs_too_fast)
 {
     struct driver tolerant = {0};
@@ -400,6 +412,8 @@ START_TEST(test_implausible_counters)
         servers_command(i, "DEL", counters[0], NULL);
     }
     ck_assert_int_eq(driver_count_json(&driver, "{'id': 'bad_counter'}"), 3);
+    ck_assert_int_eq(driver_count(driver.out.bytes, " days ahead of the clock"), 1);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "the counter or the clocks may be wrong"), 1);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence", OTHER_SLOT), 0);
     ck_assert_ptr_null(strstr(driver.out.bytes, "counter"));
 }
@@ -533,6 +547,7 @@ int main(void)
     tcase = test_add_case(suite, "standard", set_up_standard, servers_stop);
     tcase_add_test(tcase, test_new_strict_nodes_are_checked_without_starting_their_quarantine);
     tcase_add_loop_test(tcase, test_node_count_warnings, 1, 5);
+    tcase_add_loop_test(tcase, test_neither_of_two_clocks_is_blamed, 0, 2);
     tcase_add_test(tcase, test_denied_wakeups_are_found_despite_a_slow_handshake);
     tcase_add_test(tcase, test_timeout_is_reported_although_the_node_replies_later);
 

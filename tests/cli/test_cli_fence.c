@@ -198,10 +198,10 @@ END_TEST
 
 /* ---- clocks and counters ------------------------------------------------- */
 
-START_TEST(test_clock_skew_is_refused_with_both_times)
+START_TEST(test_clock_skew_is_refused_with_the_difference)
 {
-    const char *times;
-    double node, client;
+    static const char start[] = "CLOCKSKEW the node is ";
+    double difference_s;
 
     for (int i = 0; i < 2; i++)
         servers_clock_step(i, -600000);
@@ -209,15 +209,13 @@ START_TEST(test_clock_skew_is_refused_with_both_times)
     expire_lock();
     servers_clock_step(2, -600000);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
-    times = strstr(driver.err.bytes, "CLOCKSKEW the Unix time is ");
-    ck_assert_ptr_nonnull(times);
-    node = strtod(strstr(times, " is ") + strlen(" is "), NULL);
-    client = strtod(strstr(times, " and ") + strlen(" and "), NULL);
-    ck_assert(node > YEAR_2020_US / 1e6 && client - node > 300 && client - node < 601);
-    driver_assert_output(&driver, "on the client; correct the clock that is wrong");
+    driver_assert_output(&driver, start);
+    difference_s = strtod(strstr(driver.err.bytes, start) + strlen(start), NULL);
+    ck_assert(difference_s > 300 && difference_s < 601);
+    driver_assert_output(&driver, " s behind the client; either clock may be wrong");
     driver_assert_output(&driver, "only while no lock is held");
     ck_assert_int_eq(RUN(&driver, "run", "-w0", "--fence", "--json", "k", "true"), NO_QUORUM);
-    driver_assert_output(&driver, "CLOCKSKEW the Unix time is ");
+    driver_assert_output(&driver, start);
     ck_assert_int_eq(RUN(&driver, "acquire", "plain"), 0);
 }
 END_TEST
@@ -245,7 +243,9 @@ START_TEST(test_deleting_a_bad_counter_restores_fencing)
     expire_lock();
     servers_command(0, "SET", COUNTER, "4503599627370000", NULL);
     ck_assert_int_eq(RUN(&driver, "acquire", "--fence", "k"), NO_QUORUM);
-    driver_assert_output(&driver, "BADCOUNTER " COUNTER " is 4503599627370000");
+    driver_assert_output(&driver, "BADCOUNTER " COUNTER " is 4503599627370000, ");
+    driver_assert_output(&driver,
+                         " days ahead of the clock; the counter or the clocks may be wrong");
     driver_assert_output(&driver, "delete the key on this node");
     servers_command(0, "DEL", COUNTER, NULL);
     take_higher_fence(before, NULL);
@@ -369,7 +369,7 @@ int main(void)
     tcase_add_test(tests, test_replacing_the_only_node);
     tcase_add_test(tests, test_tokens_increase_after_a_replacement);
     tcase_add_test(tests, test_tokens_increase_after_the_node_count_changes);
-    tcase_add_test(tests, test_clock_skew_is_refused_with_both_times);
+    tcase_add_test(tests, test_clock_skew_is_refused_with_the_difference);
     tcase_add_test(tests, test_max_clock_skew_changes_the_limit);
     tcase_add_test(tests, test_deleting_a_bad_counter_restores_fencing);
 

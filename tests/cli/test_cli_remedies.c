@@ -229,10 +229,10 @@ START_TEST(test_restarting_a_promoted_server_removes_the_finding)
 }
 END_TEST
 
-/* One wrong server clock is blamed on that node, and three on the local machine. */
+/* One server's clock differs from the others, or all three differ from the local one. */
 START_TEST(test_synchronizing_clocks_removes_the_finding)
 {
-    const char *advice = _i == 0 ? "synchronize the clock" : "synchronize the local clock";
+    const char *advice = "compare both with a time server";
     int skewed = _i == 0 ? 1 : 3;
 
     servers_start_with_clocks(3);

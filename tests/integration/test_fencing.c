@@ -436,19 +436,17 @@ START_TEST(test_tokens_increase_while_clocks_jump)
 }
 END_TEST
 
-/* Assert that `text` gives the client's time, and a node's time that differs by `offset_ms`. */
-static void assert_names_both_times(const char *text, int offset_ms)
+/* Assert that `text` says that the node's clock differs from the client's by `offset_ms`. */
+static void assert_names_difference(const char *text, int offset_ms)
 {
     const char *refusal = strstr(text, "CLOCKSKEW");
-    double node_s, client_s;
+    double difference_s;
 
     ck_assert_msg(refusal != NULL &&
-                      sscanf(refusal,
-                             "CLOCKSKEW the Unix time is %lf on the node and %lf on the client",
-                             &node_s, &client_s) == 2,
+                      sscanf(refusal, "CLOCKSKEW the node is %lf s", &difference_s) == 1,
                   "%s", text);
-    ck_assert_double_eq_tol(client_s, (double)time(NULL), 120);
-    ck_assert_double_eq_tol(node_s - client_s, offset_ms / 1000.0, 30);
+    ck_assert_double_eq_tol(difference_s, abs(offset_ms) / 1000.0, 30);
+    ck_assert_ptr_nonnull(strstr(refusal, offset_ms < 0 ? " s behind the" : " s ahead of the"));
 }
 
 START_TEST(test_node_with_a_wrong_clock_is_refused)
@@ -460,13 +458,13 @@ START_TEST(test_node_with_a_wrong_clock_is_refused)
     for (int i = 0; i < N / 2; i++) {
         servers_clock_step(i, offset_ms);
         ck_assert_int_eq(cycle_and_get_result(i).refusal, REDLOCK_REFUSAL_CLOCK_SKEW);
-        assert_names_both_times(results[i].text, offset_ms);
+        assert_names_difference(results[i].text, offset_ms);
     }
     ck_assert_int_lt(fenced_last() / 1000000, time(NULL) + 60);
 
     servers_clock_step(N / 2, offset_ms);
     assert_rc(try_lock(client, &fenced), REDLOCK_NO_QUORUM);
-    assert_names_both_times(test_error()->message, offset_ms);
+    assert_names_difference(test_error()->message, offset_ms);
     AWAIT(is_idle_with_nodes(client, N));
     assert_rc(try_lock(client, &plain), REDLOCK_OK);
 

@@ -248,6 +248,7 @@ START_TEST(test_failed_grant_writes_nothing)
     for (size_t i = 0; i < LENGTH(bad_counters); i++) {
         COMMAND("SET", "counter", bad_counters[i]);
         ck_assert_ptr_nonnull(strstr(RUN_GRANT(F2), "-BADCOUNTER counter is "));
+        ck_assert_ptr_nonnull(strstr(RUN_GRANT(F2), i == 0 ? " days ahead" : ", not a number"));
         ck_assert_str_eq(COMMAND("GET", "counter"), bad_counters[i]);
     }
     set_wrong_type("counter");

@@ -140,20 +140,19 @@ END_TEST
 
 /* ---- clocks and counters ------------------------------------------------ */
 
-START_TEST(test_node_with_a_wrong_clock_is_refused_with_both_times)
+START_TEST(test_node_with_a_wrong_clock_is_refused_with_the_difference)
 {
     int64_t error_ns = (_i == 0 ? 301 : -301) * SIM_S;
     struct sim_lock *lock;
-    char times[128];
 
     create_nodes(3);
     sim_server_jump_clock(&sim->servers[0], error_ns);
-    (void)snprintf(times, sizeof times, "%.3f on the node and %.3f on the client; correct",
-                   (double)(SIM_START_WALL_NS + sim->now_ns + SIM_MS + error_ns) / 1e9,
-                   (double)(SIM_START_WALL_NS + sim->now_ns) / 1e9);
     lock = start_acquire(CLIENT);
     sim_run(sim, 3 * SIM_MS);
-    assert_reason(lock, 0, times);
+    /* The request takes a millisecond to arrive. */
+    assert_reason(lock, 0,
+                  _i == 0 ? "301.001 s ahead of the client; either clock may be wrong"
+                          : "300.999 s behind the client; either clock may be wrong");
     ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
     ck_assert_int_le(lock->lease->fencing.token, sim_wall_us(&sim->clients[CLIENT]));
     ck_assert_uint_eq(sim_lock_nodes(sim, lock), 0x6);
@@ -383,7 +382,7 @@ int main(void)
     tcase_add_test(t, test_tokens_increase_although_the_clocks_go_back);
     tcase_add_loop_test(t, test_tokens_continue_from_the_clocks_after_a_loss_of_data, 0, 2);
     tcase_add_test(t, test_unfenced_holder_blocks_a_fenced_acquire);
-    tcase_add_loop_test(t, test_node_with_a_wrong_clock_is_refused_with_both_times, 0, 2);
+    tcase_add_loop_test(t, test_node_with_a_wrong_clock_is_refused_with_the_difference, 0, 2);
     tcase_add_loop_test(t, test_clock_within_the_limit_is_accepted, 0, 2);
     tcase_add_test(t, test_wait_succeeds_once_the_clock_of_the_client_is_corrected);
     tcase_add_test(t, test_client_without_a_limit_need_not_know_the_time);

@@ -18,15 +18,17 @@ if time.err then
 end
 local now = time[1] * 1e6 + time[2]
 if ARGV[4] and math.abs(now - ARGV[4]) > tonumber(ARGV[5]) then
-    return redis.error_reply(string.format(
-        'CLOCKSKEW the Unix time is %.3f on the node and %.3f on the client', now / 1e6, ARGV[4] / 1e6))
+    return redis.error_reply(string.format('CLOCKSKEW the node is %.3f s %s the client',
+        math.abs(now - ARGV[4]) / 1e6, now < tonumber(ARGV[4]) and 'behind' or 'ahead of'))
 end
 
 local counter = redis.call('GET', KEYS[2]) or '0'
 local previous = tonumber(counter:match('^%d+$')) or math.huge
 local proposal = math.max(previous + 1, now)
 if proposal > tonumber(ARGV[3]) then
-    return redis.error_reply('BADCOUNTER ' .. KEYS[2] .. ' is ' .. counter:sub(1, 20):gsub('%W', '?'))
+    local fault = previous < math.huge
+        and string.format('%.0f days ahead of the clock', (previous - now) / 864e8) or 'not a number'
+    return redis.error_reply('BADCOUNTER ' .. KEYS[2] .. ' is ' .. counter:sub(1, 20):gsub('%W', '?') .. ', ' .. fault)
 end
 
 if not redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) then

@@ -85,9 +85,9 @@ void sim_execute_grant(struct sim_server *server, struct sim_peer *peer,
     int len;
 
     if (args->count > CLIENT_TIME && llabs(now_us - client_us) > sim_arg_integer(args, MAX_SKEW)) {
-        len = snprintf(reply->data, sizeof reply->data,
-                       "-CLOCKSKEW the Unix time is %.3f on the node and %.3f on the client\r\n",
-                       (double)now_us / 1e6, (double)client_us / 1e6);
+        len = snprintf(
+            reply->data, sizeof reply->data, "-CLOCKSKEW the node is %.3f s %s the client\r\n",
+            (double)llabs(now_us - client_us) / 1e6, now_us < client_us ? "behind" : "ahead of");
     } else if (previous < 0 || proposal > sim_arg_integer(args, MAX_TOKEN)) {
         len = snprintf(reply->data, sizeof reply->data, "-BADCOUNTER %.*s is %.20s\r\n",
                        (int)args->len[COUNTER], args->data[COUNTER],

@@ -497,7 +497,7 @@ START_TEST(test_errors_are_classified)
         {"ASK 1 a:1", REDLOCK_REFUSAL_ASK},
         {"ASKING 1 a:1", REDLOCK_REFUSAL_OTHER},
         {"CLUSTERDOWN down", REDLOCK_REFUSAL_CLUSTER_DOWN},
-        {"CLOCKSKEW the Unix time is 1.000 on the node", REDLOCK_REFUSAL_CLOCK_SKEW},
+        {"CLOCKSKEW the node is 400.000 s behind", REDLOCK_REFUSAL_CLOCK_SKEW},
         {"BADCOUNTER libredlock:token:{000000} is x", REDLOCK_REFUSAL_BAD_COUNTER},
         {"", REDLOCK_REFUSAL_OTHER},
     };

@@ -15,6 +15,7 @@
 #include "cli/cmd/doctor_probe.h"
 #include "common/duration.h"
 
+#define MS_PER_DAY 86400000
 #define MAX_CLOCK_OFFSET_US 1000000 /* synchronized clocks differ by much less */
 /* A server that first meets `appendonly yes` at startup ignores its snapshot, and starts empty. */
 #define DURABLE_SETTINGS                                                                           \
@@ -28,6 +29,10 @@
 #define AVOID_REPLICAS "accept the risk, or use standalone servers without replicas" CHANGE_TOGETHER
 #define SLEW_CLOCK                                                                                 \
     "let the time service step the clock only at startup (untested; chrony: makestep)"
+/* Even most of the clocks can be wrong, as after the machine that runs the nodes has slept. */
+#define COMPARE_CLOCKS                                                                             \
+    "either side may be wrong, so compare both with a time server; set a node's clock only while " \
+    "no lock is held, because a forward jump expires locks early"
 #define LIST_SENTINELS "list at least three Sentinels in the URI, as ?addr=HOST:PORT&addr=HOST:PORT"
 #define ALL_NODES REDLOCK_MAX_NODES
 
@@ -400,15 +405,17 @@ int64_t doctor_median(int64_t *numbers, size_t count)
     return numbers[(count - 1) / 2];
 }
 
-/* Return the median offset of all clocks, including the local one, in microseconds. */
+/* Return the median offset of the nodes' clocks, in microseconds. The local clock breaks a tie. */
 static int64_t common_offset(const struct doctor_data *data)
 {
-    int64_t offsets[REDLOCK_MAX_NODES + 1] = {0};
-    size_t count = 1;
+    int64_t offsets[REDLOCK_MAX_NODES + 1];
+    size_t count = 0;
 
     for (size_t i = 0; i < data->health.count; i++)
         if (is_ready(data, i) && data->health.nodes[i].offset_bound_us >= 0)
             offsets[count++] = data->health.nodes[i].offset_us;
+    if (count % 2 == 0)
+        offsets[count++] = 0;
     return doctor_median(offsets, count);
 }
 
@@ -433,9 +440,7 @@ static void check_clock(const struct doctor_data *data, size_t i, int64_t common
         return;
     }
     if (offset_is_large(offset_us, node->offset_bound_us))
-        add_finding(findings, FINDING_ERROR, "clock_offset", i,
-                    "synchronize the clock while no lock is held, because a forward jump expires "
-                    "locks early",
+        add_finding(findings, FINDING_ERROR, "clock_offset", i, COMPARE_CLOCKS,
                     "the clock is %s %s the others",
                     duration_text(absolute_value(offset_us) / 1000, text),
                     offset_us < 0 ? "behind" : "ahead of");
@@ -465,10 +470,17 @@ static void check_counter(const struct doctor_data *data, size_t i, struct findi
 
     if (counter->value_us == INT64_MAX)
         add_finding(findings, FINDING_WARNING, "bad_counter", i,
-                    "unless the local clock is wrong, delete that key with 'redis-cli DEL'",
-                    "the fencing counter %s is not a plausible token, so the node refuses the "
-                    "fenced locks of its hash slot",
+                    "delete that key with 'redis-cli DEL'",
+                    "the fencing counter %s is not a valid number, so the node refuses the fenced "
+                    "locks of its hash slot",
                     counter->key);
+    else if (counter->is_too_high)
+        add_finding(findings, FINDING_WARNING, "bad_counter", i,
+                    "the counter or the clocks may be wrong; only if the date is right on both "
+                    "machines, delete that key with 'redis-cli DEL'",
+                    "the fencing counter %s is %" PRId64 " days ahead of the clock, so the node "
+                    "refuses the fenced locks of its hash slot",
+                    counter->key, (counter->value_us / 1000 - clock_us / 1000) / MS_PER_DAY);
     else if (counter->key[0] != '\0' && counter->value_us > clock_us &&
              offset_is_large(counter->value_us - clock_us, node->offset_bound_us))
         add_finding(findings, FINDING_WARNING, "counter_ahead", i,
@@ -491,9 +503,8 @@ static void check_clocks(const struct doctor_data *data, struct findings *findin
         check_counter(data, i, findings);
     }
     if (offset_is_large(common_us, 0))
-        add_finding(findings, FINDING_WARNING, "local_clock_offset", ALL_NODES,
-                    "synchronize the local clock; only fenced locks depend on it",
-                    "this machine's clock is %s %s the nodes",
+        add_finding(findings, FINDING_WARNING, "local_clock_offset", ALL_NODES, COMPARE_CLOCKS,
+                    "this machine's clock is %s %s the nodes, which matters only to fenced locks",
                     duration_text(absolute_value(common_us) / 1000, text),
                     common_us < 0 ? "ahead of" : "behind");
 }
