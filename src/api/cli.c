@@ -11,6 +11,7 @@
 #include "lock/validity.h"
 #include "os/system.h"
 #include "proto/fence.h"
+#include "proto/refusal.h"
 #include "proto/topology.h"
 #include "proto/value.h"
 
@@ -59,9 +60,15 @@ static bool record_counter(const redlock_node_result *node, const char *key, int
     size_t digits = strspn(node->owner, "0123456789");
     int64_t value_us = strtoll(node->owner, NULL, 10);
 
-    if (node->vote != REDLOCK_VOTE_OTHER_OWNER && node->refusal != REDLOCK_REFUSAL_WRONG_TYPE)
-        return node->vote == REDLOCK_VOTE_FREE || node->vote == REDLOCK_VOTE_INELIGIBLE ||
-               node->vote == REDLOCK_VOTE_DOWN;
+    if (node->vote == REDLOCK_VOTE_FREE || node->vote == REDLOCK_VOTE_INELIGIBLE)
+        return true;
+    if (node->vote != REDLOCK_VOTE_OTHER_OWNER && node->refusal != REDLOCK_REFUSAL_WRONG_TYPE) {
+        if (redlock__refusal_is_acl(node->refusal))
+            highest->is_denied = true;
+        else
+            highest->is_unread = true;
+        return node->vote == REDLOCK_VOTE_DOWN;
+    }
     if (digits == 0 || node->owner[digits] != '\0')
         value_us = INT64_MAX;
     if (value_us > highest->value_us) {
@@ -94,6 +101,8 @@ bool redlock__cli_read_counters(redlock_client *client, uint32_t *slot,
             break;
     }
     complete = count == wanted;
+    for (uint32_t i = 0; i < client->settings->node_count; i++)
+        highest[i].is_unread |= !complete;
     for (uint32_t k = 0; k < count; k++) {
         redlock__wait_locked(driver, &(struct redlock__call){.inspection = inspections[k]});
         redlock__slot_counter_key((*slot)++, key);

@@ -31,6 +31,8 @@ struct redlock__cli_counter {
     char key[32];     /* "" if there is none */
     int64_t value_us; /* INT64_MAX if it is not a valid number */
     bool is_too_high; /* a fenced acquire would refuse it */
+    bool is_unread;   /* the node failed to answer for some counter */
+    bool is_denied;   /* an ACL rule denied some counter */
 };
 
 /* Read the fencing counters of some hash slots from *slot on, advance *slot, and raise `highest`,

@@ -1,9 +1,11 @@
 /* Tickets, passwords and diagnoses for nodes whose servers are found through Sentinels or seeds. */
 #include <check.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "driver.h"
+#include "proxy.h"
 #include "servers.h"
 #include "support.h"
 
@@ -152,6 +154,25 @@ START_TEST(test_doctor_takes_a_lock_on_every_shard)
 }
 END_TEST
 
+/* Doctor's first connection times out, so it learns of the shards only after their turn. */
+START_TEST(test_doctor_does_not_approve_shards_that_it_skipped)
+{
+    struct proxy *seed;
+
+    servers_start_cluster(3, 0);
+    EXPECT_OK(2, "CONFIG", "SET", "maxmemory", "1");
+    seed = proxy_new(servers_port(0));
+    use_uri(proxy_uri(seed));
+    proxy_redirect(seed, atoi(strrchr(servers_black_hole(), ':') + 1));
+    START(&driver, "doctor", "--connect-timeout", "2s");
+    proxy_await_command(seed, "CLIENT", 1);
+    proxy_redirect(seed, servers_port(0));
+    ck_assert_msg(driver_wait(&driver) > 0, "%.2000s", driver.out.bytes);
+    driver_assert_output(&driver, "Errors found");
+    proxy_free(seed);
+}
+END_TEST
+
 START_TEST(test_further_seed_leads_to_the_cluster)
 {
     char uri[128];
@@ -204,6 +225,7 @@ int main(void)
     tcase_add_test(tcase, test_sentinel_password_file_is_no_reason_to_wait_for_the_primary);
     tcase_add_test(tcase, test_doctor_waits_for_a_sentinel_that_disagrees);
     tcase_add_test(tcase, test_doctor_takes_a_lock_on_every_shard);
+    tcase_add_test(tcase, test_doctor_does_not_approve_shards_that_it_skipped);
     tcase_add_test(tcase, test_further_seed_leads_to_the_cluster);
     tcase_add_test(tcase, test_list_names_the_shard_that_refuses_it);
     tcase_add_test(tcase, test_list_states_that_it_needs_a_script_without_keys);

@@ -181,6 +181,45 @@ START_TEST(test_denied_wakeups_are_found_despite_a_slow_handshake)
 }
 END_TEST
 
+/* Only doctor's own client connects in time, to the only node (_i == 0) or to one of three. */
+START_TEST(test_node_that_a_new_client_cannot_reach_is_an_error)
+{
+    struct proxy *node = proxy_new(servers_port(0));
+
+    driver_set_nodes(ARGS(proxy_uri(node), servers_uri(1), servers_uri(2)), _i == 0 ? 1 : 3);
+    proxy_set_at(node, "SET", 1, PROXY_REQUESTS, PROXY_HOLD);
+    START(&driver, "doctor", "--json", "--connect-timeout", "3s");
+    proxy_await_command(node, "SET", 1);
+    proxy_redirect(node, atoi(strrchr(servers_black_hole(), ':') + 1));
+    proxy_set(node, PROXY_REQUESTS, PROXY_PASS);
+    ck_assert_int_eq(driver_wait(&driver), _i == 0 ? NO_QUORUM : 1);
+    ck_assert_int_eq(driver_count_json(&driver, "{'id': 'slow_connection'}"), 1);
+    ck_assert_int_eq(driver_count_json(&driver, "{'id': 'first_acquire'}"), _i == 0);
+    proxy_free(node);
+}
+END_TEST
+
+/* The connection fails during the test lock (_i == 0) or among the reads of the counters. */
+START_TEST(test_check_without_an_answer_is_an_error)
+{
+    struct proxy *node = proxy_new(servers_port(0));
+    const char *command = _i == 0 ? "SET" : "PTTL";
+    long number = _i == 0 ? 1 : 1000;
+
+    driver_set_nodes(ARGS(proxy_uri(node), servers_uri(1), servers_uri(2)), 3);
+    proxy_set_at(node, command, number, PROXY_REQUESTS, PROXY_HOLD);
+    START(&driver, "doctor", "--json", _i == 0 ? NULL : "--fence");
+    proxy_await_command(node, command, number);
+    proxy_refuse(node, _i == 1); /* A read would be repeated on a new connection. */
+    proxy_cut(node);
+    ck_assert_msg(driver_wait(&driver) == 1, "%.3000s", driver.out.bytes);
+    ck_assert_int_eq(driver_count_json(&driver, "{'id': 'incomplete'}"), 1);
+    driver_assert_output(&driver,
+                         _i == 0 ? "check acquiring a lock" : "check the fencing counters");
+    proxy_free(node);
+}
+END_TEST
+
 START_TEST(test_timeout_is_reported_although_the_node_replies_later)
 {
     struct proxy *node = proxy_new(servers_port(0));
@@ -442,6 +481,7 @@ START_TEST(test_denied_counters_are_asked_for_once)
     ck_assert_int_eq(RUN(&driver, "doctor", "--fence", OTHER_SLOT), 0);
     ck_assert_int_eq(
         driver_count(servers_command(FAULTY, "ACL", "LOG", NULL), "\nlibredlock:token:"), 1);
+    driver_assert_output(&driver, "the check of all counters ended early");
 }
 END_TEST
 
@@ -549,6 +589,8 @@ int main(void)
     tcase_add_loop_test(tcase, test_node_count_warnings, 1, 5);
     tcase_add_loop_test(tcase, test_neither_of_two_clocks_is_blamed, 0, 2);
     tcase_add_test(tcase, test_denied_wakeups_are_found_despite_a_slow_handshake);
+    tcase_add_loop_test(tcase, test_node_that_a_new_client_cannot_reach_is_an_error, 0, 2);
+    tcase_add_loop_test(tcase, test_check_without_an_answer_is_an_error, 0, 2);
     tcase_add_test(tcase, test_timeout_is_reported_although_the_node_replies_later);
 
     tcase = test_add_case(suite, "clocks", set_up_clocks, servers_stop);

@@ -493,7 +493,7 @@ START_TEST(test_doctor_blames_no_shard_if_members_are_listed_as_nodes)
     EXPECT_EXIT(MISCONFIGURED, "doctor");
     driver_assert_output(&driver, "the same cluster as");
     ck_assert_ptr_null(strstr(driver.out.bytes, "cannot lock on shard"));
-    ck_assert_ptr_null(strstr(driver.out.bytes, "named no shards"));
+    ck_assert_ptr_null(strstr(driver.out.bytes, "could not check"));
 }
 END_TEST
 

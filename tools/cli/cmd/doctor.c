@@ -100,6 +100,7 @@ static bool try_shard(struct probe *probe, size_t i, const char *key, struct sha
     (void)acquire_test_lock(probe, key, &options, results, &lock);
     redlock_release(lock, NULL);
     /* Without a result, other nodes have made the attempt fail first. */
+    shards->unanswered += results[i].vote == REDLOCK_VOTE_NONE;
     if (results[i].vote == REDLOCK_VOTE_OURS || results[i].vote == REDLOCK_VOTE_NONE)
         return true;
     if (shards->failed < SHARD_FAILURES_MAX)
@@ -116,8 +117,10 @@ static void try_shards(struct probe *probe, size_t i, uint32_t count, struct sha
     struct probe tagged = *probe;
     char working[PROBE_PREFIX_LEN] = "";
 
-    for (int tag = 0;
-         tried != NULL && tag < SHARD_TAGS && shards->tried < count && probe->signal_number == 0;
+    if (tried == NULL)
+        return;
+    shards->known = count;
+    for (int tag = 0; tag < SHARD_TAGS && shards->tried < count && probe->signal_number == 0;
          tag++) {
         char key[PROBE_KEY_LEN], *shard = tried[shards->tried];
         uint32_t k = 0;
@@ -237,13 +240,59 @@ static void record_wake_failures(const struct client *client, struct doctor_data
             health.nodes[i].state == REDLOCK_NODE_READY && health.nodes[i].can_wake == 0;
 }
 
-static void try_waiting(struct probe *probe, struct doctor_data *data)
+/* Acquire a lock with a client that has not connected yet, as every short command does. Doctor's
+ * own client proves less, because it has had time to connect again after a timeout. */
+static void try_first_acquire(struct probe *probe, struct client *other, redlock_error *error)
 {
+    char key[PROBE_KEY_LEN];
+    redlock_lock_options options;
+    redlock_lock *lock;
+
+    probe_make_key(probe, key);
+    client_lock_options(probe->client, &options);
+    options.fence = 0;
+    if (redlock_start_acquire(other->handle, key, PROBE_TTL_MS, &options, &lock, error) !=
+        REDLOCK_OK)
+        return;
+    while (redlock_poll_result(lock, NULL) == REDLOCK_PENDING)
+        probe_sleep(probe, 1);
+    (void)redlock_poll_result(lock, error);
+    redlock_release(lock, NULL);
+}
+
+/* Wait until `other` is connected to every node that can vote, but at most until end_ns. */
+static void await_new_client(struct probe *probe, const struct client *other, int64_t end_ns,
+                             struct doctor_data *data)
+{
+    node_status_read(other, &data->new_client);
+    for (size_t i = 0; i < data->health.count; i++) {
+        while (doctor_lacks_new_client(data, i) && probe->signal_number == 0 &&
+               clock_now_ns() < end_ns) {
+            probe_sleep(probe, 1);
+            node_status_read(other, &data->new_client);
+        }
+    }
+}
+
+/* Test the first acquire of a new client, and then let that client wait for locks. */
+static void try_new_client(struct probe *probe, struct doctor_data *data)
+{
+    const struct cli_args *args = probe->client->args;
+    int64_t start_ns = clock_now_ns(), connect_ms;
     struct client other;
 
-    if (client_open(&other, probe->client->args) == CLI_CONTINUE &&
-        redlock_wait_ready(other.handle, other.args->connect_timeout_ms, NULL) == REDLOCK_OK) {
-        try_waking(probe, &other, BLOCK_DELAY_MS + 8 * slowest_ms(data));
+    if (client_open(&other, args) != CLI_CONTINUE) {
+        data->first_acquire = (redlock_error){.code = REDLOCK_ERR_SYSTEM,
+                                              .message = "the client could not be created"};
+        client_close(&other);
+        return;
+    }
+    try_first_acquire(probe, &other, &data->first_acquire);
+    await_new_client(probe, &other, start_ns + clock_ms_to_ns(args->connect_timeout_ms), data);
+    /* A waiter opens another connection, which takes about as long as the first one did. */
+    connect_ms = (clock_now_ns() - start_ns) / CLOCK_NS_PER_MS;
+    if (data->first_acquire.code == REDLOCK_OK) {
+        try_waking(probe, &other, BLOCK_DELAY_MS + connect_ms + 8 * slowest_ms(data));
         record_wake_failures(probe->client, data);
         record_wake_failures(&other, data);
     }
@@ -283,6 +332,16 @@ static bool can_lock(const struct doctor_data *data)
            node_status_count_voters(&data->health) >= data->quorum;
 }
 
+static void test_clusters(struct probe *probe, struct doctor_data *data)
+{
+    for (size_t i = 0; i < data->health.count && can_lock(data); i++) {
+        const redlock_node_health *node = &data->health.nodes[i];
+
+        if (node->can_vote && node->shards > 0)
+            try_shards(probe, i, node->shards, &data->shards[i]);
+    }
+}
+
 static void test_nodes(struct probe *probe, struct doctor_data *data)
 {
     const struct client *client = probe->client;
@@ -295,7 +354,7 @@ static void test_nodes(struct probe *probe, struct doctor_data *data)
         return;
     data->tried = 1;
     try_lock(probe, data);
-    try_waiting(probe, data);
+    try_new_client(probe, data);
     refresh_health(client, data);
     if (data->args->fence)
         read_counters(probe, data);
@@ -528,7 +587,7 @@ static int choose_exit_status(const struct client *client, const struct doctor_d
 {
     if (node_status_misconfigured(&data->health, data->quorum))
         return CLI_MISCONFIGURED;
-    if (doctor_count_grants(data) < data->quorum)
+    if (!doctor_grants_locks(data))
         return client_outage_status(client);
     return findings_count_errors(findings) > 0 ? CLI_ERRORS_FOUND : CLI_OK;
 }
@@ -569,11 +628,9 @@ int command_doctor(const struct cli_args *args)
         data.node_timeout_ms = redlock__cli_node_timeout_ms(client.handle, PROBE_TTL_MS);
         node_status_wait(&client, &data.health);
         await_sentinels(&probe, &data.health);
-        for (size_t i = 0; i < data.health.count && can_lock(&data); i++)
-            if (data.health.nodes[i].shards > 0 && data.health.nodes[i].can_vote)
-                try_shards(&probe, i, data.health.nodes[i].shards, &data.shards[i]);
+        test_clusters(&probe, &data);
         if (args->sample_ms > 0)
-            probe_sample(&probe);
+            data.sample_failed = !probe_sample(&probe);
         if (probe.signal_number == 0)
             test_nodes(&probe, &data);
         status = probe_end(&probe);

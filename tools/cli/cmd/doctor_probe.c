@@ -73,7 +73,7 @@ int probe_acquire(struct probe *probe, const char *key, redlock_lock_options *op
     return rc == REDLOCK_OK ? probe_finish(probe, *lock, results) : rc;
 }
 
-void probe_sample(struct probe *probe)
+bool probe_sample(struct probe *probe)
 {
     const struct cli_args *args = probe->client->args;
     char key[PROBE_KEY_LEN], duration[DURATION_TEXT_LEN];
@@ -97,6 +97,7 @@ void probe_sample(struct probe *probe)
                       redlock_strerror(rc));
     }
     redlock_release(lock, NULL);
+    return rc == REDLOCK_OK;
 }
 
 struct release {

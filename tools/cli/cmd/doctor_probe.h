@@ -39,8 +39,9 @@ int probe_acquire(struct probe *probe, const char *key, redlock_lock_options *op
 int probe_finish(struct probe *probe, const redlock_lock *lock,
                  redlock_node_result results[REDLOCK_MAX_NODES]);
 
-/* Hold a lock for the --sample duration, which makes the library sample the nodes' clocks. */
-void probe_sample(struct probe *probe);
+/* Hold a lock for the --sample duration, which makes the library sample the nodes' clocks.
+ * Return false if the lock could not be acquired. */
+bool probe_sample(struct probe *probe);
 
 /* Release the lock, free its handle and store every node's reply in `results`. */
 void probe_release(struct probe *probe, redlock_lock *lock,

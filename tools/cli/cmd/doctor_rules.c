@@ -33,6 +33,8 @@
 #define COMPARE_CLOCKS                                                                             \
     "either side may be wrong, so compare both with a time server; set a node's clock only while " \
     "no lock is held, because a forward jump expires locks early"
+#define CONNECT_FASTER                                                                             \
+    "if name lookups or connections are slow, raise --connect-timeout on every client"
 #define LIST_SENTINELS "list at least three Sentinels in the URI, as ?addr=HOST:PORT&addr=HOST:PORT"
 #define ALL_NODES REDLOCK_MAX_NODES
 
@@ -90,6 +92,12 @@ bool doctor_sentinels_disagree(const redlock_node_health *node)
 {
     return node->primary[0] != '\0' && node->sentinels_answering > 1 &&
            node->sentinels_agreeing < node->sentinels_answering;
+}
+
+bool doctor_lacks_new_client(const struct doctor_data *data, size_t i)
+{
+    return is_ready(data, i) && data->health.nodes[i].can_vote && i < data->new_client.count &&
+           data->new_client.nodes[i].state != REDLOCK_NODE_READY;
 }
 
 /* ---- remedies for server errors ------------------------------------------ */
@@ -343,9 +351,6 @@ static void check_shards(const struct doctor_data *data, size_t i, struct findin
     const struct shard_results *shards = &data->shards[i];
     size_t first = findings->count;
 
-    if (shards->tried == 0 && data->tried)
-        add_finding(findings, FINDING_WARNING, "shards_unknown", i, NULL,
-                    "the cluster named no shards, so they were not checked");
     for (uint32_t k = 0; k < shards->failed && k < SHARD_FAILURES_MAX; k++) {
         const redlock_node_result *failure = &shards->failures[k];
         const char *remedy = "check that the member is running and reachable at that address";
@@ -366,7 +371,7 @@ static void check_shards(const struct doctor_data *data, size_t i, struct findin
 static void check_node(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    const char *remedy = remedy_for(node->refusal);
+    const char *remedy = remedy_for(node->refusal), *new_error = data->new_client.nodes[i].text;
 
     if (remedy == NULL && node->sentinels_answering > 0)
         remedy = "check that the primary is running and reachable at the address that the "
@@ -381,6 +386,10 @@ static void check_node(const struct doctor_data *data, size_t i, struct findings
                     "no connection: %s", node->text[0] ? node->text : "timed out");
         return;
     }
+    if (doctor_lacks_new_client(data, i))
+        add_finding(findings, FINDING_ERROR, "slow_connection", i, CONNECT_FASTER,
+                    "a new client cannot connect within %" PRId64 " ms%s%s",
+                    data->args->connect_timeout_ms, new_error[0] != '\0' ? ": " : "", new_error);
     check_eligibility(data, i, findings);
     check_durability(data, i, findings);
     check_failover(data, i, findings);
@@ -468,6 +477,10 @@ static void check_counter(const struct doctor_data *data, size_t i, struct findi
     int64_t clock_us = data->wall_us + (node->offset_bound_us >= 0 ? node->offset_us : 0);
     char text[DURATION_TEXT_LEN];
 
+    if (counter->is_denied)
+        add_finding(
+            findings, FINDING_WARNING, "counters_denied", i, "grant +get +pttl ~libredlock:token:*",
+            "an ACL rule denies a fencing counter, so the check of all counters ended early");
     if (counter->value_us == INT64_MAX)
         add_finding(findings, FINDING_WARNING, "bad_counter", i,
                     "delete that key with 'redis-cli DEL'",
@@ -511,7 +524,8 @@ static void check_clocks(const struct doctor_data *data, struct findings *findin
 
 /* ---- the whole deployment ------------------------------------------------ */
 
-size_t doctor_count_grants(const struct doctor_data *data)
+/* Return the number of nodes that can vote and, unless it was skipped, granted the test lock. */
+static size_t count_grants(const struct doctor_data *data)
 {
     size_t granting = 0;
 
@@ -521,9 +535,14 @@ size_t doctor_count_grants(const struct doctor_data *data)
     return granting;
 }
 
+bool doctor_grants_locks(const struct doctor_data *data)
+{
+    return count_grants(data) >= data->quorum && data->first_acquire.code == REDLOCK_OK;
+}
+
 static void check_quorum(const struct doctor_data *data, struct findings *findings)
 {
-    size_t granting = doctor_count_grants(data), n = data->health.count;
+    size_t granting = count_grants(data), n = data->health.count;
     size_t needed = data->quorum;
     int64_t ms = node_status_wait_ms(&data->health, needed);
     char left[DURATION_TEXT_LEN];
@@ -543,6 +562,9 @@ static void check_quorum(const struct doctor_data *data, struct findings *findin
         add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
                     "%zu of %zu nodes %s and the quorum is %zu, so locks are unavailable", granting,
                     n, data->tried ? "grant locks" : "can vote", needed);
+    else if (data->first_acquire.code != REDLOCK_OK)
+        add_finding(findings, FINDING_ERROR, "first_acquire", ALL_NODES, CONNECT_FASTER,
+                    "a new client's first acquire fails: %s", data->first_acquire.message);
 }
 
 static void check_node_count(const struct doctor_data *data, struct findings *findings)
@@ -610,6 +632,48 @@ static void check_machines(const struct doctor_data *data, struct findings *find
     }
 }
 
+/* ---- checks without a result -------------------------------------------- */
+
+/* Return the name of a check for which node i gave no usable answer in time, or NULL. */
+static const char *find_missing_check(const struct doctor_data *data, size_t i)
+{
+    const redlock_node_health *node = &data->health.nodes[i];
+    const struct shard_results *shards = &data->shards[i];
+
+    if (node->sentinels_pending > 0)
+        return "the agreement of the Sentinels";
+    if (node->topology == REDLOCK_TOPOLOGY_CLUSTER &&
+        (shards->tried == 0 || shards->known < node->shards || shards->unanswered > 0))
+        return "a test lock on every shard";
+    if (data->latency_us[i] < 0)
+        return "the latency";
+    if (data->results[PROBE_LOCK][i].vote != REDLOCK_VOTE_OURS)
+        return "acquiring a lock";
+    if (data->results[PROBE_EXTEND][i].vote != REDLOCK_VOTE_OURS)
+        return "extending a lock";
+    if (data->results[PROBE_RELEASE][i].vote != REDLOCK_VOTE_OURS)
+        return "releasing a lock";
+    if (data->sample_failed)
+        return "the clock rate";
+    if (data->counters[i].is_unread)
+        return "the fencing counters";
+    return NULL;
+}
+
+/* A check that did not finish might have failed, so it must not pass for a success. */
+static void check_completeness(const struct doctor_data *data, struct findings *findings)
+{
+    for (size_t i = 0; i < data->health.count; i++) {
+        const char *check = find_missing_check(data, i);
+
+        if (check != NULL)
+            add_finding(findings, FINDING_ERROR, "incomplete", i,
+                        "run doctor again; if this persists, raise --connect-timeout and "
+                        "--node-timeout",
+                        "could not check %s, because an answer did not arrive in time", check);
+    }
+}
+
 void doctor_evaluate(const struct doctor_data *data, struct findings *findings)
 {
     findings->count = 0;
@@ -623,4 +687,6 @@ void doctor_evaluate(const struct doctor_data *data, struct findings *findings)
         add_finding(findings, FINDING_WARNING, "tests_skipped", ALL_NODES,
                     "fix the errors and run doctor again",
                     "the test locks were skipped, so permissions were not checked");
+    if (findings_count_errors(findings) == 0) /* Any other error explains the missing answers. */
+        check_completeness(data, findings);
 }

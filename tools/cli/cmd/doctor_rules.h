@@ -20,7 +20,8 @@ enum probe_step {
 
 /* The outcome of a test lock on each shard of a cluster. */
 struct shard_results {
-    uint32_t tried, failed;
+    uint32_t known; /* the number of shards when the tests began, or 0 if they did not */
+    uint32_t tried, failed, unanswered;
     redlock_node_result failures[SHARD_FAILURES_MAX]; /* the first ones */
 };
 
@@ -36,6 +37,9 @@ struct doctor_data {
     int64_t wall_us;                    /* the local Unix time after the counters were read */
     int tried;                          /* 0 if the test locks were skipped */
     int cannot_wake[REDLOCK_MAX_NODES]; /* the node refused a wake-up command */
+    bool sample_failed;                 /* the lock for --sample was not acquired */
+    redlock_error first_acquire;        /* of a new client; REDLOCK_OK if it was not tried */
+    struct node_status new_client; /* what that client knew after at most the connect timeout */
 };
 
 #define FINDINGS_MAX 512
@@ -69,8 +73,11 @@ const char *doctor_primary(const redlock_node_health *node);
 /* Return true if the node's Sentinels name different primaries. */
 bool doctor_sentinels_disagree(const redlock_node_health *node);
 
-/* Return the number of nodes that can vote and, unless it was skipped, granted the test lock. */
-size_t doctor_count_grants(const struct doctor_data *data);
+/* Return true if node i can vote, but the new client has not connected to it. */
+bool doctor_lacks_new_client(const struct doctor_data *data, size_t i);
+
+/* Return true if a quorum granted the test lock, and a new client's first acquire succeeded. */
+bool doctor_grants_locks(const struct doctor_data *data);
 
 /* Derive the findings, first for each node and then for the whole deployment. Does no I/O. */
 void doctor_evaluate(const struct doctor_data *data, struct findings *findings);
