@@ -16,6 +16,8 @@ foreach(name IN LISTS names)
     endif()
     target_compile_definitions(test_cli_${name} PRIVATE REDLOCK_CLI_PATH="${cli}")
 endforeach()
+target_compile_definitions(test_cli_cli_json PRIVATE
+    MANUAL_PATH="${PROJECT_SOURCE_DIR}/docs/man/redlock.1.md")
 target_compile_definitions(test_cli_cli_completion PRIVATE
     CLI_DIRECTORY="$<TARGET_FILE_DIR:redlock_cli>"
     COMPLETION_DIRECTORY="${PROJECT_SOURCE_DIR}/tools/cli/completion")

@@ -39,7 +39,7 @@ START_TEST(test_a_third_command_waits_for_one_of_two_permits)
     ck_assert_int_eq(RUN(&driver, "show", "s"), 1);
     driver_assert_output(&driver, "'s': no lock, but a semaphore of this name is in use");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "s"), 1);
-    driver_expect_json(&driver, "{'key': 's', 'semaphore': 1}");
+    driver_expect_json(&driver, "{'key': 's', 'semaphore': true}");
 
     START(&driver, "run", "-v", "--limit", "2", "s", "printenv", "REDLOCK_KEY");
     driver_expect(&driver, "every permit is in use");

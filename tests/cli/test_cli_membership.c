@@ -141,8 +141,8 @@ START_TEST(test_empty_restart_is_quarantined_and_reported)
     ck_assert_int_eq(RUN(&driver, "show"), 0);
     driver_assert_output(&driver, "4 of 5 nodes can vote, quorum is 3\n");
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
-    ck_assert_int_eq(driver_count_json(&driver, "{'can_vote': 0}"), 1);
-    ck_assert_int_eq(driver_count_json(&driver, "{'can_vote': 1, 'can_vote_in_ms': 0}"), 4);
+    ck_assert_int_eq(driver_count_json(&driver, "{'can_vote': false}"), 1);
+    ck_assert_int_eq(driver_count_json(&driver, "{'can_vote': true, 'can_vote_in_ms': 0}"), 4);
     ck_assert_int_eq(driver_count(driver.out.bytes, "\"can_vote_in_ms\":"), N);
     ck_assert_int_eq(driver_count_json(&driver, "{'can_vote_in_ms': 0}"), 4);
     ck_assert_int_eq(driver_count_json(&driver, "{'can_vote_in_ms': -1}"), 0);

@@ -111,7 +111,7 @@ START_TEST(test_timeout_names_the_nodes_that_are_not_ready)
     servers_kill(0);
     ck_assert_int_eq(RUN(&driver, "wait-ready", "--timeout", "0", "--json"), NO_QUORUM);
     driver_assert_output(&driver, "\"result\":\"timed_out\"");
-    ck_assert_int_eq(driver_count(driver.out.bytes, "\"ready\":0"), 1);
+    ck_assert_int_eq(driver_count(driver.out.bytes, "\"ready\":false"), 1);
     driver_assert_output(&driver, "refused");
 }
 END_TEST

@@ -45,6 +45,31 @@ const char *message_result_name(int rc)
     return "error";
 }
 
+const char *message_vote_name(redlock_vote vote)
+{
+    switch (vote) {
+    case REDLOCK_VOTE_OURS:
+        return "ours";
+    case REDLOCK_VOTE_FREE:
+        return "free";
+    case REDLOCK_VOTE_OTHER_OWNER:
+        return "other_owner";
+    case REDLOCK_VOTE_ERROR:
+        return "error";
+    case REDLOCK_VOTE_TIMEOUT:
+        return "timeout";
+    case REDLOCK_VOTE_DOWN:
+        return "down";
+    case REDLOCK_VOTE_INELIGIBLE:
+        return "ineligible";
+    case REDLOCK_VOTE_SKIPPED:
+        return "skipped";
+    case REDLOCK_VOTE_NONE:
+        break;
+    }
+    return "none";
+}
+
 const char *message_state_name(redlock_lock_state state)
 {
     switch (state) {
@@ -499,14 +524,11 @@ void message_list_failure(const struct client *client, int rc)
 void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)
 {
     const char *label = redlock_owner_label(owner);
-    char start[OWNER_SHOWN + 1];
 
-    snprintf(start, sizeof start, "%.*s", OWNER_SHOWN, owner);
-    format_set_text(json, "owner", start);
+    format_set_text(json, "owner", owner);
     if (label)
         format_set_text(json, "label", label);
-    if (redlock__cli_is_released(owner))
-        format_set(json, "released", json_integer(1));
+    format_set(json, "released", json_boolean(redlock__cli_is_released(owner)));
     format_set(json, "remaining_ms", json_integer(remaining_ms));
 }
 
@@ -545,7 +567,7 @@ static void add_nodes(json_t **json, const redlock_node_result *results, size_t 
         format_set_text(&entry, "address", results[i].address);
         format_set_text(&entry, field,
                         results[i].vote == REDLOCK_VOTE_OURS ? success
-                                                             : redlock_vote_name(results[i].vote));
+                                                             : message_vote_name(results[i].vote));
         if (results[i].elapsed_us >= 0)
             format_set(&entry, "elapsed_us", json_integer(results[i].elapsed_us));
         format_set_text(&entry, "text", results[i].text);
@@ -556,7 +578,7 @@ static void add_nodes(json_t **json, const redlock_node_result *results, size_t 
 
 void message_add_nodes(json_t **json, const redlock_node_result *results, size_t count)
 {
-    add_nodes(json, results, count, "vote", redlock_vote_name(REDLOCK_VOTE_OURS));
+    add_nodes(json, results, count, "vote", message_vote_name(REDLOCK_VOTE_OURS));
 }
 
 void message_add_node_results(json_t **json, const redlock_node_result *results, size_t count)

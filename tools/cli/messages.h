@@ -50,6 +50,9 @@ void message_votes(const struct client *client);
 const char *message_result_name(int rc);
 const char *message_state_name(redlock_lock_state state);
 
+/* Return the JSON name of a vote, such as "other_owner". */
+const char *message_vote_name(redlock_vote vote);
+
 /* Return "held by", or the words for a released lock that stays for its minimum hold. */
 const char *message_held_by(const char *owner);
 

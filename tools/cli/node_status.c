@@ -165,12 +165,38 @@ static const char *state_name(redlock_node_state state)
     return "down";
 }
 
+static const char *eligibility_name(const redlock_node_health *node)
+{
+    switch (node->eligibility) {
+    case REDLOCK_ELIGIBILITY_CAN_VOTE: /* The verdict outlasts the connection that it was about. */
+        return node->state == REDLOCK_NODE_READY ? "can_vote" : "unknown";
+    case REDLOCK_ELIGIBILITY_QUARANTINED:
+        return "quarantined";
+    case REDLOCK_ELIGIBILITY_CLOCK_JUMP:
+        return "clock_jump";
+    case REDLOCK_ELIGIBILITY_UNREADABLE:
+        return "unreadable";
+    case REDLOCK_ELIGIBILITY_REPLICA:
+        return "replica";
+    case REDLOCK_ELIGIBILITY_DUPLICATE:
+        return "duplicate";
+    case REDLOCK_ELIGIBILITY_EVICTING:
+        return "evicting";
+    case REDLOCK_ELIGIBILITY_UNSUPPORTED:
+        return "unsupported";
+    case REDLOCK_ELIGIBILITY_UNKNOWN:
+        break;
+    }
+    return "unknown";
+}
+
 void node_status_add_json(json_t **json, const redlock_node_health *node)
 {
     format_set_text(json, "state", state_name(node->state));
-    format_set(json, "can_vote", json_integer(node->state == REDLOCK_NODE_READY && node->can_vote));
+    format_set(json, "can_vote", json_boolean(node->state == REDLOCK_NODE_READY && node->can_vote));
     format_set(json, "can_vote_in_ms", json_integer(node->can_vote_in_ms));
-    format_set_text(json, "eligibility", node->eligibility_text);
+    format_set_text(json, "eligibility", eligibility_name(node));
+    format_set_text(json, "eligibility_text", node->eligibility_text);
     format_set_text(json, "run_id", node->run_id);
     format_set(json, "offset_us", json_integer(node->offset_us));
     format_set(json, "offset_bound_us", json_integer(node->offset_bound_us));

@@ -557,7 +557,8 @@ static int print_report_json(const struct doctor_data *data, const struct findin
         format_set_text(&entry, "primary", doctor_primary(&health->nodes[i]));
         format_set_text(&entry, "sentinel_answers", health->nodes[i].sentinel_answers);
         format_set(&entry, "shards", json_integer(health->nodes[i].shards));
-        format_set(&entry, "durable", json_integer(health->nodes[i].durable));
+        if (health->nodes[i].durable >= 0)
+            format_set(&entry, "durable", json_boolean(health->nodes[i].durable));
         format_set(&entry, "replicas", json_integer(health->nodes[i].replicas));
         format_set(&entry, "latency_us", json_integer(data->latency_us[i]));
         node_status_add_json(&entry, &health->nodes[i]);

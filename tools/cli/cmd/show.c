@@ -116,8 +116,7 @@ static int print_lock_json(const struct client *client, const redlock_inspection
     format_set_text(&json, "state", message_state_name(found->state));
     format_set(&json, "status", json_integer(status));
     format_set(&json, "votes", json_integer(found->votes));
-    if (is_busy_semaphore(client, found))
-        format_set(&json, "semaphore", json_integer(1));
+    format_set(&json, "semaphore", json_boolean(is_busy_semaphore(client, found)));
     if (found->state == REDLOCK_LOCK_HELD)
         message_add_owner(&json, found->owner, found->remaining_ms);
     if (has_value(found))
@@ -126,7 +125,7 @@ static int print_lock_json(const struct client *client, const redlock_inspection
         json_t *entry = json_object();
 
         format_set_text(&entry, "address", nodes[i].address);
-        format_set_text(&entry, "vote", redlock_vote_name(nodes[i].vote));
+        format_set_text(&entry, "vote", message_vote_name(nodes[i].vote));
         if (nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             message_add_owner(&entry, nodes[i].owner, nodes[i].remaining_ms);
         format_set_text(&entry, "text", nodes[i].text);

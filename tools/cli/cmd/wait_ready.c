@@ -394,7 +394,7 @@ static int print_json(const struct readiness *readiness, int rc, int status)
         json_t *entry = json_object();
 
         format_set_text(&entry, "address", readiness->health.nodes[i].address);
-        format_set(&entry, "ready", json_integer(readiness->obstacles[i] == OBSTACLE_NONE));
+        format_set(&entry, "ready", json_boolean(readiness->obstacles[i] == OBSTACLE_NONE));
         format_set_text(&entry, "text", describe_obstacle(readiness, i));
         node_status_add_json(&entry, &readiness->health.nodes[i]);
         format_append(&node_array, entry);
