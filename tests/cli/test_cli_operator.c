@@ -216,7 +216,8 @@ START_TEST(test_min_hold_runs_a_job_once)
     }
     servers_kill(0);
     servers_kill(1);
-    ck_assert_int_eq(driver_run(&driver, job), 69);
+    ck_assert_int_eq(RUN(&driver, "run", "-w", "0", "-E", "0", "--min-hold", "9m", "k", "true"),
+                     69);
     driver_assert_output(&driver, "connection refused");
 }
 END_TEST
@@ -324,8 +325,8 @@ START_TEST(test_refused_key_is_named)
     for (int i = 0; i < N; i++)
         servers_command(i, "ACL", "SETUSER", "default", "resetkeys", "~[ac]", "~libredlock:*",
                         NULL);
-    ck_assert_int_eq(RUN(&driver, "acquire", "--key", "c", "--key", "a", "--key", "b"), 69);
-    driver_assert_output(&driver, "no quorum for 'b'");
+    ck_assert_int_eq(RUN(&driver, "acquire", "--key", "c", "--key", "a", "--key", "b"), 78);
+    driver_assert_output(&driver, "'b': permission denied");
 }
 END_TEST
 

@@ -184,7 +184,7 @@ START_TEST(test_run_refuses_a_lock_that_it_cannot_renew)
     deny_scripts();
     if (servers_command(0, "SET", "k", "a", "IFEQ", "b", NULL) == NULL)
         SKIP("this server does not need scripts");
-    ck_assert_int_eq(RUN(&driver, "run", "--ttl", "1h", "k", "echo", "ran"), NO_QUORUM);
+    ck_assert_int_eq(RUN(&driver, "run", "--ttl", "1h", "k", "echo", "ran"), MISCONFIGURED);
     ck_assert_str_eq(driver.out.bytes, "");
     driver_assert_output(&driver, "the command was not started");
     driver_assert_output(&driver, "grant +eval");

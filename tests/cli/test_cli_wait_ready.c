@@ -284,7 +284,7 @@ START_TEST(test_the_test_lock_uses_the_prefix)
     for (int i = 0; i < N; i++)
         servers_command(i, "ACL", "SETUSER", "default", "resetkeys", "~app:*", "~libredlock:*",
                         NULL);
-    ck_assert_int_eq(RUN(&driver, "wait-ready", "--timeout", "0"), NO_QUORUM);
+    ck_assert_int_eq(RUN(&driver, "wait-ready"), MISCONFIGURED);
     driver_assert_output(&driver, "NOPERM");
     START(&driver, "wait-ready", "--prefix", "app:");
     expect_success(1);

@@ -244,11 +244,6 @@ int client_lacks_quorum(int rc)
     return rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED || rc == REDLOCK_ERR_AUTH;
 }
 
-bool client_is_denial(redlock_refusal refusal)
-{
-    return refusal == REDLOCK_REFUSAL_DENIED_COMMAND || refusal == REDLOCK_REFUSAL_DENIED_KEY;
-}
-
 bool client_is_misconfigured(const struct client *client)
 {
     return redlock_wait_ready(client->handle, 0, NULL) == REDLOCK_ERR_MISCONFIGURED;

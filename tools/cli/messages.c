@@ -440,8 +440,8 @@ const char *message_auth_failed(const struct client *client)
 
     node_status_read(client, &health);
     for (size_t i = 0; i < client->node_count; i++)
-        if (client_is_denial(client->results[i].refusal) ||
-            client_is_denial(health.nodes[i].refusal))
+        if (node_status_is_denial(client->results[i].refusal) ||
+            node_status_is_denial(health.nodes[i].refusal))
             return "permission denied. Grant the user the command or key that the nodes refuse; "
                    "see docs/access-control.md.";
     for (size_t i = 0; i < health.count; i++)

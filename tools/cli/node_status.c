@@ -80,6 +80,11 @@ int64_t node_status_wait_ms(const struct node_status *health, size_t quorum)
     return min_ms;
 }
 
+bool node_status_is_denial(redlock_refusal refusal)
+{
+    return refusal == REDLOCK_REFUSAL_DENIED_COMMAND || refusal == REDLOCK_REFUSAL_DENIED_KEY;
+}
+
 int node_status_is_unsuitable(const redlock_node_health *node)
 {
     switch (node->eligibility) {

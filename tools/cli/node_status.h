@@ -26,6 +26,9 @@ size_t node_status_count_voters(const struct node_status *health);
 /* Return the milliseconds until `quorum` connected nodes can vote, or -1 if waiting cannot help. */
 int64_t node_status_wait_ms(const struct node_status *health, size_t quorum);
 
+/* Return true if an ACL rule has caused a node's refusal. */
+bool node_status_is_denial(redlock_refusal refusal);
+
 /* Return 1 if the node cannot vote because of the kind of server that it is, such as a replica. */
 int node_status_is_unsuitable(const redlock_node_health *node);
 

@@ -77,7 +77,7 @@ static int64_t restore_ms(const struct readiness *readiness)
 static bool has_replied(const redlock_node_result *result)
 {
     if (result->vote == REDLOCK_VOTE_ERROR)
-        return client_is_denial(result->refusal);
+        return node_status_is_denial(result->refusal);
     return result->vote != REDLOCK_VOTE_DOWN && result->vote != REDLOCK_VOTE_TIMEOUT;
 }
 
@@ -274,7 +274,7 @@ static bool is_denied(const struct readiness *readiness)
 
     for (size_t i = 0; i < client->node_count; i++)
         if (readiness->obstacles[i] == OBSTACLE_NO_GRANT &&
-            client_is_denial(client->results[i].refusal))
+            node_status_is_denial(client->results[i].refusal))
             return true;
     return client_outage_status(client) == CLI_MISCONFIGURED;
 }
