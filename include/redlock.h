@@ -382,10 +382,9 @@ REDLOCK_API const char *redlock_strerror(int rc);
 
 /** Log levels. Each includes those before it. */
 enum {
-    REDLOCK_LOG_ERROR = 1,   /**< Nothing is logged at this level at present. */
-    REDLOCK_LOG_WARNING = 2, /**< Lost locks, failed renewals, and each new problem of a node. */
-    REDLOCK_LOG_INFO = 3,    /**< Connections and recoveries. */
-    REDLOCK_LOG_DEBUG = 4    /**< The nodes' responses to every acquire, extend and release. */
+    REDLOCK_LOG_WARNING = 1, /**< Lost locks, failed renewals, and each new problem of a node. */
+    REDLOCK_LOG_INFO = 2,    /**< Connections and recoveries. */
+    REDLOCK_LOG_DEBUG = 3    /**< The nodes' responses to every acquire, extend and release. */
 };
 
 /**

@@ -19,6 +19,13 @@ enum {
     MAX_COUNTER_BATCH = 512 /* hash slots whose counters are read in one round trip */
 };
 
+size_t redlock__cli_health(const redlock_client *client,
+                           redlock_node_health nodes[REDLOCK_MAX_NODES],
+                           struct redlock__node_details details[REDLOCK_MAX_NODES])
+{
+    return redlock__client_health(client, nodes, details, REDLOCK_MAX_NODES);
+}
+
 int64_t redlock__cli_node_timeout_ms(const redlock_client *client, int64_t ttl_ms)
 {
     return redlock__node_timeout_ms(client->settings->node_timeout_ms, ttl_ms);

@@ -7,7 +7,13 @@
 
 #include <stdbool.h>
 
-#include "redlock.h"
+#include "engine/node_details.h"
+#include "redlock_monitor.h"
+
+/* Like redlock_health(), with the details of each node at the same moment. */
+size_t redlock__cli_health(const redlock_client *client,
+                           redlock_node_health nodes[REDLOCK_MAX_NODES],
+                           struct redlock__node_details details[REDLOCK_MAX_NODES]);
 
 /* Return the client's node timeout for a lock with this TTL. */
 int64_t redlock__cli_node_timeout_ms(const redlock_client *client, int64_t ttl_ms);

@@ -250,7 +250,8 @@ static pthread_mutex_t *get_mutex(const redlock_client *client)
     return (pthread_mutex_t *)(uintptr_t)&client->driver.mutex;
 }
 
-size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, size_t count)
+size_t redlock__client_health(const redlock_client *client, redlock_node_health *nodes,
+                              struct redlock__node_details *details, size_t count)
 {
     struct redlock__driver *driver;
     int64_t now_ns, wall_ns;
@@ -268,23 +269,31 @@ size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, 
     for (uint32_t i = 0; i < client->settings->node_count && i < count; i++) {
         const struct redlock__conn *node = redlock__engine_conn(client->driver.engine, i);
         enum redlock__conn_phase phase = redlock__conn_phase(node);
+        struct redlock__node_details detail;
         redlock_node_health health;
 
-        redlock__engine_health(client->driver.engine, i, &health, now_ns);
+        redlock__engine_health(client->driver.engine, i, &health, &detail, now_ns);
         health.state = phase == REDLOCK__CONN_DOWN    ? REDLOCK_NODE_DOWN
                        : phase == REDLOCK__CONN_READY ? REDLOCK_NODE_READY
                                                       : REDLOCK_NODE_CONNECTING;
         health.refusal = redlock__conn_last_refusal(node);
-        health.uri_has_password = client->settings->endpoints[i].uri_has_password;
+        detail.uri_has_password = client->settings->endpoints[i].uri_has_password;
         health.pending = redlock__conn_pending_count(node);
         health.connects = redlock__conn_connects(node);
         memcpy(health.address, client->settings->endpoints[i].address, sizeof health.address);
         if (health.offset_bound_us >= 0)
             health.offset_us -= (wall_ns - now_ns) / 1000;
         nodes[i] = health;
+        if (details != NULL)
+            details[i] = detail;
     }
     redlock__leave(driver, cancel_state);
     return client->settings->node_count;
+}
+
+size_t redlock_health(const redlock_client *client, redlock_node_health *nodes, size_t count)
+{
+    return redlock__client_health(client, nodes, NULL, count);
 }
 
 int redlock_stats_get(const redlock_client *client, redlock_stats *stats)

@@ -21,4 +21,8 @@ int redlock__client_check_blocking(const redlock_client *client, redlock_error *
 /* Return 0, or ERR_STATE with an explanation in `error` if the client is read-only. */
 int redlock__client_check_writable(const redlock_client *client, redlock_error *error);
 
+/* Like redlock_health(), and also fill as many entries of `details`, unless that is NULL. */
+size_t redlock__client_health(const redlock_client *client, redlock_node_health *nodes,
+                              struct redlock__node_details *details, size_t count);
+
 #endif

@@ -542,7 +542,8 @@ static void write_ticket(const redlock_lock *lock, char *ticket)
     redlock_node_health first;
 
     redlock__engine_write_ticket(lock->driver->engine, lock->lease, &state);
-    redlock__engine_health(lock->driver->engine, 0, &first, lock->driver->now_ns);
+    redlock__engine_health(lock->driver->engine, 0, &first, &(struct redlock__node_details){0},
+                           lock->driver->now_ns);
     state.any_address =
         lock->settings->node_count == 1 && first.topology != REDLOCK_TOPOLOGY_STANDALONE;
     state.hold_ms = redlock__claim_remaining_hold_ms(lock->lease->claim, redlock__clock_ns());

@@ -67,7 +67,8 @@ static int64_t quarantine_ms(const struct redlock__driver *driver, uint32_t i, r
 
     if (vote != REDLOCK_VOTE_INELIGIBLE)
         return 0;
-    redlock__engine_health(driver->engine, i, &health, driver->now_ns);
+    redlock__engine_health(driver->engine, i, &health, &(struct redlock__node_details){0},
+                           driver->now_ns);
     return health.can_vote_in_ms;
 }
 

@@ -72,7 +72,7 @@ static int check_numbers(const redlock_options *options, uint32_t n, redlock_err
                      error) ||
         !check_range("connect_timeout_ms", options->connect_timeout_ms, 1, REDLOCK__MAX_TIMEOUT_MS,
                      error) ||
-        !check_range("log_level", options->log_level, REDLOCK_LOG_ERROR, REDLOCK_LOG_DEBUG,
+        !check_range("log_level", options->log_level, REDLOCK_LOG_WARNING, REDLOCK_LOG_DEBUG,
                      error) ||
         !check_range("max_clock_skew_ms", options->max_clock_skew_ms, -1, REDLOCK_MAX_TTL_MS,
                      error) ||

@@ -232,15 +232,16 @@ static void check_health(const struct cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->node_count; i++) {
         redlock_node_health health;
+        struct redlock__node_details details;
         char shard[REDLOCK_ADDRESS_LEN];
 
         redlock__engine_find_shard(cluster->engine, i, "key", 3, shard);
         check_printable(shard);
-        redlock__engine_health(cluster->engine, i, &health, cluster->now_ns);
+        redlock__engine_health(cluster->engine, i, &health, &details, cluster->now_ns);
         check_printable(health.eligibility_text);
         check_printable(health.text);
         check_printable(health.primary);
-        check_printable(health.sentinel_answers);
+        check_printable(details.sentinel_answers);
         check_printable(health.server);
         check_printable(health.run_id);
         check_printable(health.eviction_policy);

@@ -369,8 +369,9 @@ START_TEST(test_log_level_filters_lines)
     ck_assert_int_eq(try_acquire(TTL_MS), REDLOCK_NO_QUORUM);
     redlock_client_free(client);
     client = NULL;
-    ck_assert_int_eq(counts[REDLOCK_LOG_WARNING] > 0, _i >= REDLOCK_LOG_WARNING);
-    ck_assert_int_eq(counts[REDLOCK_LOG_INFO] + counts[REDLOCK_LOG_DEBUG], 0);
+    ck_assert_int_gt(counts[REDLOCK_LOG_WARNING], 0);
+    for (int level = _i + 1; level <= REDLOCK_LOG_DEBUG; level++)
+        ck_assert_int_eq(counts[level], 0);
 }
 END_TEST
 
@@ -474,10 +475,8 @@ static char log_text[65536];
 
 static void record_line(void *context, int level, const char *line)
 {
-    static const char *const levels[] = {[REDLOCK_LOG_ERROR] = "E",
-                                         [REDLOCK_LOG_WARNING] = "W",
-                                         [REDLOCK_LOG_INFO] = "I",
-                                         [REDLOCK_LOG_DEBUG] = "D"};
+    static const char *const levels[] = {
+        [REDLOCK_LOG_WARNING] = "W", [REDLOCK_LOG_INFO] = "I", [REDLOCK_LOG_DEBUG] = "D"};
     size_t used = strlen(log_text);
 
     (void)context;
@@ -615,7 +614,8 @@ int main(void)
     tcase_add_test(tcase, test_ttl_out_of_range);
     tcase_add_test(tcase, test_every_wait_times_out_with_one_code);
     tcase_add_test(tcase, test_invalid_lock_options_are_named);
-    tcase_add_loop_test(tcase, test_log_level_filters_lines, REDLOCK_LOG_ERROR, REDLOCK_LOG_INFO);
+    tcase_add_loop_test(tcase, test_log_level_filters_lines, REDLOCK_LOG_WARNING,
+                        REDLOCK_LOG_DEBUG);
     tcase_add_test(tcase, test_imported_ttl_is_limited_to_the_maximum);
     tcase_add_test(tcase, test_extend_is_refused_until_the_previous_result_is_delivered);
     tcase_add_test(tcase, test_client_creation_reports_out_of_memory);

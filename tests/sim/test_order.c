@@ -289,6 +289,16 @@ START_TEST(test_turn_key_that_outlasts_a_turn_is_ignored)
 }
 END_TEST
 
+/* Return true if client 0 expects node 0 to accept the commands that wake a waiter. */
+static bool can_wake(const struct sim *sim)
+{
+    struct redlock__node_details details;
+
+    redlock__engine_health(sim->clients[0].engine, 0, &(redlock_node_health){0}, &details,
+                           sim_clock(&sim->clients[0], sim->now_ns));
+    return details.can_wake;
+}
+
 START_TEST(test_denied_key_costs_no_place_in_the_queue_of_another)
 {
     struct sim *sim = scenario_new(1, 1, 1);
@@ -306,7 +316,7 @@ START_TEST(test_denied_key_costs_no_place_in_the_queue_of_another)
     sim_run(sim, 5 * SIM_S);
     ck_assert_uint_eq(scenario_count_blocked(sim), 1);
     ck_assert_uint_eq(sim_count(sim, 0, SIM_BLPOP), 2);
-    ck_assert_int_eq(scenario_health(sim, 0, 0).can_wake, 0);
+    ck_assert(!can_wake(sim));
     end_crowd(sim);
 }
 END_TEST

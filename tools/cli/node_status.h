@@ -10,6 +10,7 @@
 
 struct node_status {
     redlock_node_health nodes[REDLOCK_MAX_NODES];
+    struct redlock__node_details details[REDLOCK_MAX_NODES];
     size_t count;
 };
 

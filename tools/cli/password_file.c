@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "api/cli.h"
 #include "cli/supervisor/self_pipe.h"
 #include "cli/supervisor/signals.h"
 #include "redlock_monitor.h"
@@ -99,13 +100,14 @@ struct password_file *password_file_watch(const struct cli_args *args, redlock_c
 int password_file_can_change(const struct password_file *file)
 {
     redlock_node_health nodes[REDLOCK_MAX_NODES];
+    struct redlock__node_details details[REDLOCK_MAX_NODES];
     size_t count;
 
     if (file == NULL)
         return 0;
-    count = redlock_health(file->client, nodes, REDLOCK_MAX_NODES);
+    count = redlock__cli_health(file->client, nodes, details);
     for (size_t i = 0; i < count; i++)
-        if ((file->is_regular && !nodes[i].uri_has_password) ||
+        if ((file->is_regular && !details[i].uri_has_password) ||
             (file->sentinel_is_regular && nodes[i].sentinels > 0 &&
              nodes[i].sentinels_answering == 0))
             return 1;

@@ -127,6 +127,7 @@ redlock_node_health scenario_health(struct sim *sim, uint32_t client, uint32_t n
     redlock_node_health health;
 
     redlock__engine_health(sim->clients[client].engine, node, &health,
+                           &(struct redlock__node_details){0},
                            sim_clock(&sim->clients[client], sim->now_ns));
     return health;
 }

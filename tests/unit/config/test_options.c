@@ -474,7 +474,7 @@ START_TEST(test_options_replace_the_defaults)
     const redlock_options options = {.quorum = 3,
                                      .drift_ppm = 1,
                                      .allow_eviction = 1,
-                                     .log_level = REDLOCK_LOG_ERROR,
+                                     .log_level = REDLOCK_LOG_WARNING,
                                      .connect_timeout_ms = 2,
                                      .replica_timeout_ms = 4,
                                      .max_clock_skew_ms = 5};
@@ -484,7 +484,7 @@ START_TEST(test_options_replace_the_defaults)
     ck_assert_uint_eq(settings->quorum, 3);
     ck_assert_uint_eq(settings->drift_ppm, 1);
     ck_assert(settings->allow_eviction);
-    ck_assert_int_eq(settings->log_level, REDLOCK_LOG_ERROR);
+    ck_assert_int_eq(settings->log_level, REDLOCK_LOG_WARNING);
     ck_assert_int_eq(settings->connect_timeout_ms, 2);
     ck_assert_int_eq(settings->replica_timeout_ms, 4);
     ck_assert_int_eq(settings->max_clock_skew_ms, 5);

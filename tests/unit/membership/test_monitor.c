@@ -40,7 +40,8 @@ static redlock_node_health read_health(void)
 {
     redlock_node_health health;
 
-    redlock__engine_health(cluster->engine, 0, &health, cluster->now_ns);
+    redlock__engine_health(cluster->engine, 0, &health, &(struct redlock__node_details){0},
+                           cluster->now_ns);
     return health;
 }
 

@@ -151,7 +151,7 @@ static void await_sentinels(struct probe *probe, struct node_status *health)
                                                      client_reply_timeout_ms(client));
 
     for (size_t i = 0; i < health->count; i++) {
-        while (health->nodes[i].sentinels_pending > 0 && probe->signal_number == 0 &&
+        while (health->details[i].sentinels_pending > 0 && probe->signal_number == 0 &&
                clock_now_ns() < end_ns) {
             probe_sleep(probe, 1);
             node_status_read(client, health);
@@ -237,7 +237,7 @@ static void record_wake_failures(const struct client *client, struct doctor_data
     node_status_read(client, &health);
     for (size_t i = 0; i < health.count; i++)
         data->cannot_wake[i] |=
-            health.nodes[i].state == REDLOCK_NODE_READY && health.nodes[i].can_wake == 0;
+            health.nodes[i].state == REDLOCK_NODE_READY && !health.details[i].can_wake;
 }
 
 /* Acquire a lock with a client that has not connected yet, as every short command does. Doctor's
@@ -399,9 +399,10 @@ static const char *const topology_names[] = {[REDLOCK_TOPOLOGY_STANDALONE] = "st
                                              [REDLOCK_TOPOLOGY_CLUSTER] = "cluster"};
 
 /* Print the size of a cluster, or what the Sentinels say. */
-static void print_topology(const redlock_node_health *node)
+static void print_topology(const struct node_status *health, size_t i)
 {
-    const char *answer = node->sentinel_answers;
+    const redlock_node_health *node = &health->nodes[i];
+    const char *answer = health->details[i].sentinel_answers;
     char text[FORMAT_QUOTED_LEN];
 
     if (node->topology == REDLOCK_TOPOLOGY_CLUSTER) {
@@ -413,7 +414,7 @@ static void print_topology(const redlock_node_health *node)
            node->sentinels_answering, node->sentinels,
            node->primary[0] != '\0' ? format_escape(node->primary, strlen(node->primary), text)
                                     : "unknown");
-    while (doctor_sentinels_disagree(node) && *answer != '\0') {
+    while (doctor_sentinels_disagree(health, i) && *answer != '\0') {
         size_t length = strcspn(answer, ",");
 
         printf("      %s\n", format_escape(answer, length, text));
@@ -429,7 +430,7 @@ static void print_node(const struct doctor_data *data, size_t i, int width)
     if (node->state != REDLOCK_NODE_READY) {
         printf("  %-*s  down\n", width, node->address);
         if (node->sentinels_answering > 0)
-            print_topology(node);
+            print_topology(&data->health, i);
         return;
     }
     if (data->latency_us[i] >= 0)
@@ -444,7 +445,7 @@ static void print_node(const struct doctor_data *data, size_t i, int width)
         printf(", rate %+" PRId32 " +-%" PRId32 " ppm", node->rate_ppm, node->rate_bound_ppm);
     putchar('\n');
     if (node->topology != REDLOCK_TOPOLOGY_STANDALONE)
-        print_topology(node);
+        print_topology(&data->health, i);
 }
 
 static void print_nodes(const struct doctor_data *data)
@@ -555,7 +556,7 @@ static int print_report_json(const struct doctor_data *data, const struct findin
         format_set_text(&entry, "server", health->nodes[i].server);
         format_set_text(&entry, "topology", topology_names[health->nodes[i].topology]);
         format_set_text(&entry, "primary", doctor_primary(&health->nodes[i]));
-        format_set_text(&entry, "sentinel_answers", health->nodes[i].sentinel_answers);
+        format_set_text(&entry, "sentinel_answers", health->details[i].sentinel_answers);
         format_set(&entry, "shards", json_integer(health->nodes[i].shards));
         if (health->nodes[i].durable >= 0)
             format_set(&entry, "durable", json_boolean(health->nodes[i].durable));

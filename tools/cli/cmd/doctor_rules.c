@@ -88,10 +88,12 @@ const char *doctor_primary(const redlock_node_health *node)
     return node->primary[0] != '\0' ? node->primary : node->address;
 }
 
-bool doctor_sentinels_disagree(const redlock_node_health *node)
+bool doctor_sentinels_disagree(const struct node_status *health, size_t i)
 {
+    const redlock_node_health *node = &health->nodes[i];
+
     return node->primary[0] != '\0' && node->sentinels_answering > 1 &&
-           node->sentinels_agreeing < node->sentinels_answering;
+           health->details[i].sentinels_agreeing < node->sentinels_answering;
 }
 
 bool doctor_lacks_new_client(const struct doctor_data *data, size_t i)
@@ -202,10 +204,10 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
     else if (node->replicas < 0)
         add_finding(findings, FINDING_WARNING, "durability_unknown", i, NULL,
                     "INFO replication is unavailable or incomplete, so a restart may lose locks");
-    else if (node->volatility == REDLOCK_VOLATILITY_SETTINGS && node->replicas == 0)
+    else if (!data->health.details[i].syncs_writes && node->replicas == 0)
         add_finding(findings, FINDING_WARNING, "not_durable", i, DURABLE_SETTINGS,
                     "writes are not known to be durable, so a restart may lose locks");
-    else if (node->volatility == REDLOCK_VOLATILITY_REPLICATION && node->replicas == 0)
+    else if (node->durable == 0 && node->replicas == 0)
         add_finding(findings, FINDING_WARNING, "promoted", i,
                     "restart the server as in \"Restarting the nodes\" in docs/operations.md, and "
                     "run doctor again",
@@ -245,16 +247,18 @@ static void check_failover(const struct doctor_data *data, size_t i, struct find
                     "admit two owners");
 }
 
-static void check_sentinels(const redlock_node_health *node, size_t i, struct findings *findings)
+static void check_sentinels(const struct doctor_data *data, size_t i, struct findings *findings)
 {
+    const redlock_node_health *node = &data->health.nodes[i];
+    const struct redlock__node_details *details = &data->health.details[i];
     size_t first = findings->count;
 
-    if (doctor_sentinels_disagree(node))
+    if (doctor_sentinels_disagree(&data->health, i))
         add_finding(findings, FINDING_ERROR, "sentinels_disagree", i,
                     "unless a failover is in progress, remove Sentinels of another deployment from "
                     "the URI, and correct outdated ones with SENTINEL REMOVE and SENTINEL MONITOR; "
                     "then restore their settings, such as auth-pass, with SENTINEL SET",
-                    "the Sentinels name different primaries: %s", node->sentinel_answers);
+                    "the Sentinels name different primaries: %s", details->sentinel_answers);
     if (node->sentinels == 1)
         add_finding(findings, FINDING_WARNING, "single_sentinel", i, LIST_SENTINELS,
                     "the primary cannot be found while the only listed Sentinel is down");
@@ -265,21 +269,21 @@ static void check_sentinels(const redlock_node_health *node, size_t i, struct fi
         add_finding(findings, FINDING_WARNING, "sentinel_down", i,
                     "check that each Sentinel in the URI is reachable and monitors the service",
                     "only %" PRIu32 " of %" PRIu32 " Sentinels name a primary: %s",
-                    node->sentinels_answering, node->sentinels, node->sentinel_answers);
-    if (node->sentinels_without_primary > 0 && node->state == REDLOCK_NODE_READY)
+                    node->sentinels_answering, node->sentinels, details->sentinel_answers);
+    if (details->sentinels_without_primary > 0 && node->state == REDLOCK_NODE_READY)
         add_finding(findings, FINDING_WARNING, "primary_considered_down", i,
                     "check that each Sentinel can reach the primary, and give it the password with "
                     "'SENTINEL SET SERVICE auth-pass PASSWORD'",
                     "%" PRIu32 " of %" PRIu32 " Sentinels consider the primary down (s_down) "
                     "although it is up, so a failover may be impossible",
-                    node->sentinels_without_primary, node->sentinels);
-    if (node->sentinels_without_quorum > 0)
+                    details->sentinels_without_primary, node->sentinels);
+    if (details->sentinels_without_quorum > 0)
         add_finding(findings, FINDING_WARNING, "no_failover_quorum", i,
                     "Sentinels find each other through the primary, so check that enough of them "
                     "monitor it and can log in; confirm with 'SENTINEL CKQUORUM SERVICE'",
                     "%" PRIu32 " of %" PRIu32 " Sentinels know fewer Sentinels than their quorum, "
                     "so they cannot start a failover",
-                    node->sentinels_without_quorum, node->sentinels);
+                    details->sentinels_without_quorum, node->sentinels);
     set_subject(findings, first, node->address);
 }
 
@@ -379,7 +383,7 @@ static void check_node(const struct doctor_data *data, size_t i, struct findings
     if (node->sentinels > 0 && node->sentinels_answering == 0)
         remedy = "check the Sentinels' addresses, the service name, sentinel_user and "
                  "sentinel_password in the URI, and --sentinel-password-file";
-    check_sentinels(node, i, findings);
+    check_sentinels(data, i, findings);
     if (!is_ready(data, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
         add_finding(findings, FINDING_ERROR, "unreachable", i,
                     remedy ? remedy : "check the URI, and that the server is running and reachable",
@@ -640,7 +644,7 @@ static const char *find_missing_check(const struct doctor_data *data, size_t i)
     const redlock_node_health *node = &data->health.nodes[i];
     const struct shard_results *shards = &data->shards[i];
 
-    if (node->sentinels_pending > 0)
+    if (data->health.details[i].sentinels_pending > 0)
         return "the agreement of the Sentinels";
     if (node->topology == REDLOCK_TOPOLOGY_CLUSTER &&
         (shards->tried == 0 || shards->known < node->shards || shards->unanswered > 0))

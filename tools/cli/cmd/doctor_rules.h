@@ -71,7 +71,7 @@ int64_t doctor_median(int64_t *numbers, size_t count);
 const char *doctor_primary(const redlock_node_health *node);
 
 /* Return true if the node's Sentinels name different primaries. */
-bool doctor_sentinels_disagree(const redlock_node_health *node);
+bool doctor_sentinels_disagree(const struct node_status *health, size_t i);
 
 /* Return true if node i can vote, but the new client has not connected to it. */
 bool doctor_lacks_new_client(const struct doctor_data *data, size_t i);
