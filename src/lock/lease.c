@@ -299,6 +299,14 @@ void redlock__lease_handle_missing_keys(struct redlock__lease *lease, bool other
     lose_lease(lease, REDLOCK_LOST, missing_key_cause(lease, lease->counted, other_owner));
 }
 
+/* Let the attempt in progress, if any, be repeated like one that has lost its connection. An idle
+ * client samples a node just ahead of its SET, and so learns of a flush or a clock jump only then.
+ * That costs the attempt a vote although the event may be hours old. */
+static void repeat_attempt_if_it_fails(struct redlock__lease *lease)
+{
+    lease->interrupted |= lease->state == REDLOCK__LEASE_ACQUIRING;
+}
+
 void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t node, int64_t jump_ns,
                                       int64_t now_ns)
 {
@@ -307,6 +315,7 @@ void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t nod
     lease->nodes[node].expiry_ns = redlock__add_saturating(lease->nodes[node].expiry_ns, -jump_ns);
     lease->nodes[node].clock_jump_ns =
         redlock__add_saturating(lease->nodes[node].clock_jump_ns, jump_ns);
+    repeat_attempt_if_it_fails(lease);
     /* A held lock must not wait for better votes, because its deadline is approaching. */
     if (!redlock__lease_has_deadline(lease))
         lease->round.jumped |= redlock__node_bit(node);
@@ -535,6 +544,9 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
     begin_round(lease, lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
                 all_nodes(lease), now_ns);
     lease->round.young = young;
+    /* A repetition can overtake the release of the interrupted attempt, if the node refuses that
+     * command and a script has to follow. It then finds its own key, so it gets one more try. */
+    lease->interrupted = lease->backoff.single_attempt && lease->backoff.tries == 1;
 }
 
 /* End the lease and fail its acquire with `reason`. This releases no keys. */
@@ -998,6 +1010,7 @@ static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t re
                                        ? "the node refused INFO during a reconnect"
                                        : "the node restarted, was flushed or was reconfigured",
                                    now_ns);
+    repeat_attempt_if_it_fails(lease);
     remove_from_counted_set(lease, removed, cause, now_ns);
     if (redlock__round_vote(&lease->round, bit, REDLOCK_VOTE_DOWN))
         finish_round(lease, random, now_ns);

@@ -314,8 +314,7 @@ START_TEST(test_eviction_policy_changes_are_noticed_without_config)
     set_majority_evicting(sim, true);
     if (new_client)
         sim_start_client(sim, 0);
-    ck_assert_int_eq(run_cycle(sim, "k", false),
-                     new_client ? REDLOCK_ERR_MISCONFIGURED : REDLOCK_NO_QUORUM);
+    ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_ERR_MISCONFIGURED);
     set_majority_evicting(sim, false);
     ck_assert_int_eq(run_cycle(sim, "k", false), REDLOCK_OK);
     scenario_end(sim);

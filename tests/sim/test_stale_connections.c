@@ -214,6 +214,21 @@ START_TEST(test_first_call_of_an_idle_client_succeeds_as_soon_as_an_outage_is_ov
 }
 END_TEST
 
+/* The client learns of the event from the sample that precedes its SET. */
+START_TEST(test_first_call_succeeds_long_after_a_failback_or_a_clock_jump)
+{
+    struct sim *sim = create_idle(1);
+
+    if (_i == 0)
+        sim_server_promote(&sim->servers[0]);
+    else
+        sim_server_jump_clock(&sim->servers[0], 3600 * SIM_S);
+    sim_run(sim, 60 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stale_connections");
@@ -230,5 +245,6 @@ int main(void)
     tcase_add_loop_test(t, test_acquire_succeeds_after_a_planned_failover_behind_one_address, 0, 2);
     tcase_add_loop_test(t, test_first_call_of_an_idle_client_succeeds_as_soon_as_an_outage_is_over,
                         0, 3 * 40);
+    tcase_add_loop_test(t, test_first_call_succeeds_long_after_a_failback_or_a_clock_jump, 0, 2);
     return test_run_suite(suite);
 }
