@@ -103,6 +103,9 @@ void redlock__monitor_sample_if_overdue(struct redlock__monitor *monitor, int64_
 /* Start periodic samples. They continue while a lease is held, or a connected node cannot vote. */
 void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t now_ns);
 
+/* Close the connections whose latest sample has failed, so that a handshake reads it again. */
+void redlock__monitor_drop_unreadable(struct redlock__monitor *monitor, int64_t now_ns);
+
 /* Skip the reconnect backoff of all nodes if fewer than a quorum of `nodes` are connected. */
 void redlock__monitor_reconnect_for_quorum(struct redlock__monitor *monitor, uint32_t nodes,
                                            int64_t now_ns);
@@ -129,9 +132,9 @@ uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor);
  * nodes whose grant could count once they are connected.
  *
  * With a quorum of voters, the wait ends at grace_ns. Without one, it continues while the pending
- * nodes could complete a quorum. A pending node whose connection has never failed is awaited in any
- * case, so that an error does not rest on a new client's incomplete view. No wait exceeds
- * deadline_ns. */
+ * nodes could complete a quorum, if need be with quarantined nodes. A pending node whose connection
+ * has never failed is awaited in any case, so that an error does not rest on a new client's
+ * incomplete view. No wait exceeds deadline_ns. */
 int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monitor, uint32_t voters,
                                             uint32_t counted, int64_t grace_ns, int64_t deadline_ns,
                                             int64_t now_ns);
