@@ -355,6 +355,7 @@ static struct redlock__aux_conn *open_aux(struct redlock__pool *pool, uint32_t n
                                           struct redlock__conn_config config)
 {
     config.strict = false;
+    config.to_member = redlock__has_node(pool->clusters, node);
     config.node_bit = 0; /* the ready mask covers only main connections */
     config.seed += ++pool->aux_opened * UINT64_C(0xd1342543de82ef95);
     for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++) {
@@ -412,7 +413,7 @@ struct redlock__aux_conn *redlock__pool_open_member(struct redlock__pool *pool, 
     struct redlock__conn_config config = pool->configs[node];
     struct redlock__aux_conn *aux;
 
-    config.skip_server_info = config.to_member = true;
+    config.skip_server_info = true;
     aux = open_aux(pool, node, config);
     if (aux == NULL)
         return NULL;
@@ -426,8 +427,10 @@ void redlock__pool_reconnect_aux(struct redlock__pool *pool, uint32_t node, int6
     for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++) {
         struct redlock__conn *conn = pool->aux[i].conn;
 
-        if (conn != NULL && pool->aux[i].node == node && redlock__conn_host(conn) == NULL)
+        if (conn != NULL && pool->aux[i].node == node && redlock__conn_host(conn) == NULL) {
             redlock__conn_fail(conn, "the primary may have moved to another server", now_ns);
+            (void)redlock__conn_start_afresh(conn, now_ns); /* Its backoff was for the old one. */
+        }
     }
     pool->dirty |= REDLOCK__ALL_DIRTY;
 }
