@@ -37,6 +37,10 @@ static enum defect {
     SKIPS_THE_COMMIT,
     COMMITS_WITHOUT_A_GRANT,
     IGNORES_THE_PREVIOUS_COUNTER,
+    TAKES_AN_OUTAGE_FOR_A_DENIAL,
+    DOES_NOT_AWAIT_HANDSHAKES,
+    KEEPS_ITS_BACKOFF,
+    TAKES_A_REFUSAL_FOR_AN_ERROR,
     CORRUPTS_A_LEASE,
     CORRUPTS_A_CLAIM,
     CORRUPTS_A_KEY
@@ -57,6 +61,11 @@ typedef redlock_event pull_fn(struct redlock__engine *engine, struct redlock__le
 typedef void restore_fn(struct redlock__lease *lease, uint32_t nodes);
 typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
                         const char *promotion);
+typedef bool denied_fn(const struct redlock__monitor *monitor, uint32_t node);
+typedef int64_t handshake_fn(const struct redlock__monitor *monitor, uint32_t voters,
+                             uint32_t counted, int64_t grace_ns, int64_t deadline_ns,
+                             int64_t now_ns);
+typedef void afresh_fn(struct redlock__pool *pool, int64_t now_ns);
 
 deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_deadline;
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
@@ -67,6 +76,9 @@ loss_fn __real_redlock__lease_handle_data_loss, __wrap_redlock__lease_handle_dat
 pull_fn __real_redlock__engine_pull_event, __wrap_redlock__engine_pull_event;
 restore_fn __real_redlock__lease_restore, __wrap_redlock__lease_restore;
 current_fn __real_redlock__marker_is_current, __wrap_redlock__marker_is_current;
+denied_fn __real_redlock__monitor_is_denied, __wrap_redlock__monitor_is_denied;
+handshake_fn __real_redlock__monitor_handshake_deadline, __wrap_redlock__monitor_handshake_deadline;
+afresh_fn __real_redlock__pool_start_afresh, __wrap_redlock__pool_start_afresh;
 
 void __wrap_redlock__lease_handle_deadline(struct redlock__lease *lease, uint64_t *random,
                                            int64_t now_ns)
@@ -112,6 +124,8 @@ void __wrap_redlock__lease_handle_vote(struct redlock__lease *lease,
     if (defect == KEEPS_VOTES_WITHOUT_KEYS && vote->command == REDLOCK__CMD_EXTEND &&
         vote->vote == REDLOCK_VOTE_FREE)
         copy.vote = REDLOCK_VOTE_TIMEOUT;
+    if (defect == TAKES_A_REFUSAL_FOR_AN_ERROR && vote->vote == REDLOCK_VOTE_OTHER_OWNER)
+        copy.vote = REDLOCK_VOTE_ERROR;
     if (defect == SKIPS_THE_COMMIT && vote->proposal.token != 0)
         equalize_proposals(lease, &copy.proposal);
     if (defect == COMMITS_WITHOUT_A_GRANT && vote->command == REDLOCK__CMD_FENCE_COMMIT)
@@ -171,6 +185,30 @@ bool __wrap_redlock__marker_is_current(const struct redlock__marker *marker, con
     return defect == IGNORES_PROMOTIONS
                ? strcmp(marker->run_id, run_id) == 0
                : __real_redlock__marker_is_current(marker, run_id, promotion);
+}
+
+bool __wrap_redlock__monitor_is_denied(const struct redlock__monitor *monitor, uint32_t node)
+{
+    return (defect == TAKES_AN_OUTAGE_FOR_A_DENIAL &&
+            redlock__conn_is_unreachable(monitor->pool->conns[node])) ||
+           __real_redlock__monitor_is_denied(monitor, node);
+}
+
+int64_t __wrap_redlock__monitor_handshake_deadline(const struct redlock__monitor *monitor,
+                                                   uint32_t voters, uint32_t counted,
+                                                   int64_t grace_ns, int64_t deadline_ns,
+                                                   int64_t now_ns)
+{
+    if (defect == DOES_NOT_AWAIT_HANDSHAKES)
+        return now_ns;
+    return __real_redlock__monitor_handshake_deadline(monitor, voters, counted, grace_ns,
+                                                      deadline_ns, now_ns);
+}
+
+void __wrap_redlock__pool_start_afresh(struct redlock__pool *pool, int64_t now_ns)
+{
+    if (defect != KEEPS_ITS_BACKOFF)
+        __real_redlock__pool_start_afresh(pool, now_ns);
 }
 
 START_TEST(test_finds_a_delete_before_the_reported_deadline)
@@ -250,6 +288,35 @@ START_TEST(test_finds_a_mishandled_restart)
 {
     defect = restart_defects[_i].defect;
     swarm_assert_violation(restart_defects[_i].check, restart_defects[_i].control);
+}
+END_TEST
+
+static const struct {
+    enum defect defect;
+    uint32_t check;
+} wrong_answers[] = {
+    {TAKES_AN_OUTAGE_FOR_A_DENIAL, SIM_CHECK_WAIT},
+    {DOES_NOT_AWAIT_HANDSHAKES, SIM_CHECK_NEW_CLIENT},
+    {TAKES_A_REFUSAL_FOR_AN_ERROR, SIM_CHECK_NEW_CLIENT},
+    {KEEPS_ITS_BACKOFF, SIM_CHECK_IDLE_CLIENT},
+    {TAKES_A_REFUSAL_FOR_AN_ERROR, SIM_CHECK_IDLE_CLIENT},
+};
+
+/* Each defect runs in both swarms. */
+START_TEST(test_finds_a_wrong_answer_during_or_after_an_outage)
+{
+    struct swarm_control control = {.topology =
+                                        _i % 2 == 0 ? SWARM_STANDALONE : SWARM_SENTINEL_OR_CLUSTER,
+                                    .faults = SWARM_BIT(SWARM_REFUSAL),
+                                    .checks = wrong_answers[_i / 2].check};
+    struct swarm_result result;
+    uint64_t seed;
+
+    defect = wrong_answers[_i / 2].defect;
+    seed = swarm_assert_violation(control.checks, control);
+    defect = NO_DEFECT;
+    result = swarm_run(seed, &control);
+    ck_assert_str_eq(result.violation, "");
 }
 END_TEST
 
@@ -372,6 +439,8 @@ int main(void)
                         (int)(sizeof restart_defects / sizeof restart_defects[0]));
     tcase_add_loop_test(t, test_broken_invariant_aborts_in_the_same_step, CORRUPTS_A_LEASE,
                         CORRUPTS_A_KEY + 1);
+    tcase_add_loop_test(t, test_finds_a_wrong_answer_during_or_after_an_outage, 0,
+                        2 * (int)(sizeof wrong_answers / sizeof wrong_answers[0]));
     tcase_add_test(t, test_finds_waiters_out_of_order);
     tcase_add_test(t, test_finds_a_vote_during_the_quarantine);
     tcase_add_loop_test(t, test_finds_a_second_owner_after_unprotected_data_loss, 0,

@@ -38,14 +38,17 @@ const char *sim_check_name(uint32_t check)
                                                        "ttl-limits",
                                                        "rolling-restart",
                                                        "lossless-failover",
-                                                       "waiter-order"};
+                                                       "waiter-order",
+                                                       "wait-outlasts-outage",
+                                                       "first-call-when-new",
+                                                       "first-call-when-idle"};
     return names[__builtin_ctz(check)];
 }
 
 void sim_violate(struct sim *sim, uint32_t check, const char *format, ...)
 {
     va_list arguments;
-    char text[160];
+    char text[256];
     if ((sim->checks & check) == 0)
         return;
     for (uint32_t i = 0; i < SIM_CHECK_COUNT; i++)

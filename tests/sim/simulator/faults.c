@@ -1,6 +1,7 @@
 /*
  * Fault injection for nodes and links. The caller decides when each fault starts and ends.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -64,6 +65,27 @@ void sim_replace_server(struct sim *sim, uint32_t node)
     server->number += SIM_MAX_NODES;
     server->paused = false;
     sim_start_server(sim, node, false);
+}
+
+void sim_begin_demotion(struct sim *sim, uint32_t node)
+{
+    struct sim_reply reply = {0};
+
+    reply.len = (size_t)snprintf(reply.data, sizeof reply.data, "%s", SIM_UNBLOCKED);
+    sim->demoted_nodes |= UINT32_C(1) << node;
+    sim_server_promote(&sim->servers[node]);
+    for (struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next) {
+        if (conn->server != &sim->servers[node])
+            continue;
+        conn->demoted = true;
+        if (conn->blocked != 0 && conn->server_open)
+            sim_net_unblock(sim, conn, &reply);
+    }
+}
+
+void sim_end_demotion(struct sim *sim, uint32_t node)
+{
+    sim->demoted_nodes &= ~(UINT32_C(1) << node);
 }
 
 void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text)

@@ -8,6 +8,7 @@
  * After a graceful close, the client's requests are still delivered, so a SET can reach a node
  * after its connection has ended. An abort discards them unless the link models a proxy.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -174,6 +175,7 @@ void sim_net_connect(struct sim *sim, uint32_t client, uint32_t link_no)
     conn->server = sim_server_of(sim, client, node);
     conn->link = link_no;
     conn->client_open = true;
+    conn->demoted = (sim->demoted_nodes >> node & 1) != 0;
     conn->peer.restricted = sim->clients[client].restricted;
     conn->up.held = link->hold_up;
     conn->down.held = link->hold_down;
@@ -428,10 +430,29 @@ static void serve_blocked(struct sim *sim, struct sim_server *server)
     }
 }
 
+/* Answer a command as a replica that has all the data of the connection's server. */
+static enum sim_command execute_on_replica(struct sim *sim, struct sim_conn *conn,
+                                           const struct sim_args *args, struct sim_reply *reply)
+{
+    enum sim_command command = sim_classify(args);
+
+    if (command == SIM_WAIT || command == SIM_WRITE_MARKER || sim_writes_key(command)) {
+        reply->len = (size_t)snprintf(reply->data, sizeof reply->data, "%s",
+                                      command == SIM_WAIT ? SIM_NO_WAIT : SIM_READONLY);
+        return command;
+    }
+    conn->server->replica = true;
+    (void)sim_server_execute(conn->server, &conn->peer, args, sim->now_ns, reply);
+    conn->server->replica = false;
+    return command;
+}
+
 /* Let a host answer a command in its role, or else let the server model execute it. */
 static enum sim_command execute(struct sim *sim, struct sim_conn *conn, const struct sim_args *args,
                                 struct sim_reply *reply)
 {
+    if (conn->demoted)
+        return execute_on_replica(sim, conn, args, reply);
     if (conn->node >= SIM_MEMBER) {
         enum sim_command command = sim_classify(args);
 

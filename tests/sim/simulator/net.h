@@ -6,6 +6,19 @@
 
 #include "sim.h"
 
+/* The errors of a replica. */
+#define SIM_READONLY "-READONLY You can't write against a read only replica.\r\n"
+#define SIM_NO_WAIT "-ERR WAIT cannot be used with replica instances.\r\n"
+#define SIM_UNBLOCKED                                                                              \
+    "-UNBLOCKED force unblock from blocking operation, instance state changed "                    \
+    "(master -> replica?)\r\n"
+
+/* Return true if a replica refuses `command`, which may write a lock or its queue. */
+static inline bool sim_writes_key(enum sim_command command)
+{
+    return sim_has_key(command) && command != SIM_GET && command != SIM_PTTL && command != SIM_MGET;
+}
+
 /* Execute the commands that the server has received on `conn`. */
 void sim_net_serve(struct sim *sim, struct sim_conn *conn);
 

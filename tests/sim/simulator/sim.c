@@ -274,6 +274,15 @@ struct sim_server *sim_server_of(struct sim *sim, uint32_t client, uint32_t node
                : &sim->servers[node];
 }
 
+bool sim_has_dead_connection(const struct sim *sim, uint32_t client)
+{
+    for (const struct sim_conn *conn = sim->conns; conn != NULL; conn = conn->next)
+        if (conn->client == client && conn->client_open &&
+            (conn->up.dropping || conn->down.dropping))
+            return true;
+    return false;
+}
+
 /* Return the server of a node that is responsible for `key`. */
 static struct sim_server *server_for_key(struct sim *sim, uint32_t node, const char *key)
 {
@@ -330,7 +339,8 @@ void sim_delete_key(struct sim *sim, uint32_t node, const char *key)
 
 void sim_set_other_owner(struct sim *sim, uint32_t node, const char *key, int64_t ttl_ms)
 {
-    sim_server_set(server_for_key(sim, node, key), key, "other-owner", ttl_ms, sim->now_ns);
+    sim_server_set(server_for_key(sim, node, key), key, "other-owner", ttl_ms, sim->now_ns)
+        ->database = sim->config.database;
 }
 
 uint64_t sim_write_marker(struct sim *sim, uint32_t node)

@@ -116,6 +116,7 @@ struct sim_conn {
     bool connected;
     bool client_open, server_open;
     bool reported; /* the engine knows that the connection is open */
+    bool demoted;  /* see sim_begin_demotion() */
     bool survives; /* sent bytes arrive even if the client aborts */
     struct sim_pipe up, down;
     struct sim_buffer entering;             /* incomplete command sent by the client */
@@ -272,8 +273,12 @@ enum {
     SIM_CHECK_ROLLING = 32768,    /* a renewed lock survives a rolling restart by the guide */
     SIM_CHECK_FAILOVER = 65536,   /* a renewed lock survives a lossless failover or migration */
     SIM_CHECK_ORDER = 131072,     /* waiters get a lock in the order of their arrival */
+    SIM_CHECK_WAIT = 262144,      /* no outage ends a wait with an ERR_ result */
+    SIM_CHECK_NEW_CLIENT =
+        524288, /* a new client's first call after the faults gets the right answer */
+    SIM_CHECK_IDLE_CLIENT = 1048576, /* so does that of a client that was idle throughout */
 
-    SIM_CHECK_COUNT = 18,
+    SIM_CHECK_COUNT = 21,
     SIM_CHECK_ALL = (1 << SIM_CHECK_COUNT) - 1
 };
 
@@ -290,13 +295,14 @@ struct sim {
     struct sim_server old_server; /* the server that was replaced last */
     uint32_t replaced_node;       /* its position in the lists that still have it */
     struct sim_link links[SIM_MAX_CLIENTS][SIM_MAX_SERVERS];
+    uint32_t demoted_nodes; /* see sim_begin_demotion() */
     struct sim_conn *conns;
     uint64_t next_id;
     struct sim_lock *locks;
     uint32_t checks;
     uint32_t applied;                     /* checks that had something to verify */
     uint32_t violations[SIM_CHECK_COUNT]; /* counts, indexed by SIM_CHECK_* bit number */
-    char first_violation[256];
+    char first_violation[384];
     uint64_t hash;
     uint64_t steps;
     const char *log_pattern; /* log_matches counts log lines with this text; may be NULL */
@@ -468,6 +474,13 @@ void sim_restart_server(struct sim *sim, uint32_t node, bool keep_data);
  */
 void sim_replace_server(struct sim *sim, uint32_t node);
 
+/* Begin a planned failover behind a DNS name or a TCP proxy. The node's address, and every open
+ * connection to it, leads to the old primary, which has become a replica with all the data. */
+void sim_begin_demotion(struct sim *sim, uint32_t node);
+
+/* Let new connections reach the new primary. The open ones stay with the replica. */
+void sim_end_demotion(struct sim *sim, uint32_t node);
+
 /* Make a node fail `command` with `text`, which is not copied. NULL clears the error. */
 void sim_set_error(struct sim *sim, uint32_t node, enum sim_command command, const char *text);
 
@@ -506,6 +519,9 @@ void sim_heal(struct sim *sim);
 
 /* Return the server that a client lists at position `node`. */
 struct sim_server *sim_server_of(struct sim *sim, uint32_t client, uint32_t node);
+
+/* Return true if a past fault has left the client a connection that silently drops its traffic. */
+bool sim_has_dead_connection(const struct sim *sim, uint32_t client);
 
 /* Return true if node 0 is a Sentinel service or a cluster. */
 static inline bool sim_has_hosts(const struct sim *sim)

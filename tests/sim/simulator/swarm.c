@@ -67,7 +67,7 @@ static struct sim_config draw_config(struct swarm *swarm, uint64_t seed)
     static const uint32_t sizes[] = {1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 7};
     uint32_t n =
         swarm->control->crowded ? 3 : sizes[swarm_pick(swarm, sizeof sizes / sizeof sizes[0])];
-    struct sim_config config = sim_defaults(n, swarm->clients + 1, seed);
+    struct sim_config config = sim_defaults(n, swarm->clients + 3, seed);
 
     config.early = swarm_chance(swarm, 50);
     config.slice = swarm_chance(swarm, 10);
@@ -269,6 +269,7 @@ static void finish_run(struct swarm *swarm)
 
     sim_trace(sim, "the workload and all faults have ended");
     swarm_stop_workers(swarm);
+    swarm_check_first_calls(swarm);
     if (sim_has_hosts(sim))
         swarm_finish_topology(swarm);
     sim_run(sim, SIM_S);
@@ -323,16 +324,23 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
     sim->on_command = on_command;
     if (control->checks != 0)
         sim->checks = control->checks;
-    sim_kill_client(sim, swarm.clients); /* the operator's client runs only during a procedure */
+    for (uint32_t c = swarm.clients; c < config.clients;
+         c++) /* These start when they are needed. */
+        sim_kill_client(sim, c);
     draw_nodes(&swarm);
     draw_clock_rates(&swarm);
+    if (sim_has_hosts(sim))
+        swarm_draw_hosts(&swarm);
     trace_setup(&swarm);
     if (swarm.fence_percent != 0)
         swarm_start_fencing(&swarm);
-    if (swarm.mode == SWARM_NEW_NODES) { /* skip most of the first quarantine */
-        sim_run(sim, (swarm.max_ttl_ms + swarm_between(&swarm, 900, 2000)) * SIM_MS);
-    } else if (swarm.mode != SWARM_STANDARD) {
+    if (swarm.mode == SWARM_STRICT)
         skip_quarantine(&swarm);
+    swarm_connect_idle_client(&swarm);
+    if (swarm.mode == SWARM_NEW_NODES) { /* skip most of the first quarantine */
+        int64_t start_ns = (swarm.max_ttl_ms + swarm_between(&swarm, 900, 2000)) * SIM_MS;
+
+        sim_run(sim, redlock__max(start_ns - sim->now_ns, 0));
     }
 
     swarm.end_ns = sim->now_ns + ACTIONS * swarm.think_ns / 2 / swarm.worker_count;
@@ -343,8 +351,9 @@ struct swarm_result swarm_run(uint64_t seed, const struct swarm_control *control
     while (sim_violation(sim) == NULL && sim_step(sim, swarm.end_ns))
         continue;
     if (sim_violation(sim) == NULL &&
-        (sim->checks & (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS | SIM_CHECK_ROLLING |
-                        SIM_CHECK_FAILOVER | SIM_CHECK_ORDER)) != 0)
+        (sim->checks &
+         (SIM_CHECK_RECOVERY | SIM_CHECK_ORPHANS | SIM_CHECK_ROLLING | SIM_CHECK_FAILOVER |
+          SIM_CHECK_ORDER | SIM_CHECK_NEW_CLIENT | SIM_CHECK_IDLE_CLIENT)) != 0)
         finish_run(&swarm);
 
     memcpy(swarm.result.violation, sim->first_violation, sizeof swarm.result.violation);

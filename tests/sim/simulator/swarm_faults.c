@@ -267,6 +267,7 @@ static void end_slow_link(struct swarm *swarm, struct swarm_injection *fault)
 {
     struct sim *sim = swarm->sim;
 
+    swarm_delay_recovery(swarm, 2 * SLOW_LINK_MS * SIM_MS); /* A connect may be in transit. */
     sim_latency(sim, fault->clients, (int)fault->server, sim->config.latency_min_ns,
                 sim->config.latency_max_ns);
 }
@@ -504,6 +505,18 @@ static void switch_over(struct swarm *swarm, struct swarm_injection *fault)
     sim_server_promote(server);
 }
 
+/* Begin a planned failover behind a name or a TCP proxy. A Redis proxy would hide it. */
+static void begin_demotion(struct swarm *swarm, struct swarm_injection *fault)
+{
+    if (!swarm->sim->config.proxy && !swarm->sim->servers[fault->node].down)
+        sim_begin_demotion(swarm->sim, fault->node);
+}
+
+static void end_demotion(struct swarm *swarm, struct swarm_injection *fault)
+{
+    sim_end_demotion(swarm->sim, fault->node);
+}
+
 /* Save the keys of some nodes, and schedule the next snapshot. */
 static void take_snapshots(struct sim *sim, void *context)
 {
@@ -575,6 +588,7 @@ static void end_race(struct swarm *swarm, struct swarm_injection *fault)
     struct sim *sim = swarm->sim;
 
     (void)fault;
+    swarm_delay_recovery(swarm, 2 * RACE_MS * SIM_MS);
     if (--swarm->races == 0)
         sim_latency(sim, SIM_ALL, SIM_ALL, sim->config.latency_min_ns, sim->config.latency_max_ns);
 }
@@ -686,6 +700,7 @@ static const struct {
     [SWARM_PROMOTION] = {"replica promotion", NODE, stop_and_restore_node, promote_replica, false},
     [SWARM_FAILBACK] = {"failback", NODE, fail_back, NULL, false},
     [SWARM_SWITCHOVER] = {"lossless failback", NODE, switch_over, NULL, true},
+    [SWARM_DEMOTION] = {"demotion", NODE, begin_demotion, end_demotion, true},
     [SWARM_FLUSH] = {"flush", NODE, flush_node, NULL, true},
     [SWARM_EVICTION] = {"eviction", NODE, evict_keys, NULL, false},
     [SWARM_COUNTER_EVICTION] = {"eviction of a counter", NODE, evict_counter, NULL, false},
@@ -711,6 +726,8 @@ static const struct {
     [SWARM_REMOVAL] = {"removal", LAYOUT, swarm_begin_removal, swarm_end_removal, true},
     [SWARM_MISDIRECTION] = {"misdirection", HOST, swarm_begin_misdirection, swarm_end_misdirection,
                             true},
+    [SWARM_REUSED_ADDRESS] = {"reused address", HOST, swarm_begin_address_reuse,
+                              swarm_end_address_reuse, true},
 };
 
 static void trace_fault(struct sim *sim, const char *prefix, const struct swarm_injection *fault)
@@ -751,7 +768,8 @@ static void begin_fault(struct sim *sim, void *context)
         fault->node = 0;
     if (fault->node != 0 || !sim_has_hosts(sim))
         fault->server = fault->node;
-    else if (fault->server < SIM_MEMBER || fault->server == SIM_FOREIGN)
+    else if (fault->server < SIM_MEMBER || fault->server == SIM_FOREIGN ||
+             (fault->server == SIM_STRANGER && sim->config.topology.shards != 0))
         fault->server = swarm_draw_host(swarm);
     if (sim_has_hosts(sim) && kinds[fault->kind].scope != LAYOUT &&
         kinds[fault->kind].scope != NO_LINK)
@@ -763,6 +781,9 @@ static void begin_fault(struct sim *sim, void *context)
     trace_fault(sim, "fault", fault);
     if (kinds[fault->kind].scope != NO_LINK)
         disturb_links(swarm, fault, kinds[fault->kind].lasting ? INT64_MAX : end_ns + aftermath_ns);
+    for (const struct sim_lock *lock = sim->locks; lock != NULL; lock = lock->next)
+        if (lock->running && lock->waits && kinds[fault->kind].scope != NO_LINK)
+            sim->applied |= SIM_CHECK_WAIT;
     kinds[fault->kind].begin(swarm, fault);
     if (kinds[fault->kind].end != NULL)
         sim_at(sim, end_ns - sim->now_ns, end_fault, fault);
@@ -856,9 +877,9 @@ static enum swarm_fault draw_kind(struct swarm *swarm)
 {
     static const enum swarm_fault sentinel[] = {SWARM_SPLIT, SWARM_OUTDATED_SENTINEL,
                                                 SWARM_FOREIGN_SENTINEL, SWARM_EPOCH_RESET};
-    static const enum swarm_fault cluster[] = {SWARM_SLOW_MOVE,    SWARM_MIGRATION, SWARM_MIGRATION,
-                                               SWARM_CLUSTER_DOWN, SWARM_DEPARTURE, SWARM_REMOVAL,
-                                               SWARM_MISDIRECTION};
+    static const enum swarm_fault cluster[] = {
+        SWARM_SLOW_MOVE, SWARM_MIGRATION, SWARM_MIGRATION,    SWARM_CLUSTER_DOWN,
+        SWARM_DEPARTURE, SWARM_REMOVAL,   SWARM_MISDIRECTION, SWARM_REUSED_ADDRESS};
 
     if (!sim_has_hosts(swarm->sim))
         return (enum swarm_fault)swarm_pick(swarm, SWARM_STANDALONE_KINDS);

@@ -81,19 +81,23 @@ static void record_grant(struct swarm_value *value, uint32_t node, const struct 
 void swarm_record_command(struct sim *sim, const struct sim_conn *conn, enum sim_command command,
                           const struct sim_args *args, const struct sim_reply *reply)
 {
+    struct swarm *swarm = sim->user;
     bool acquires = command == SIM_SET || command == SIM_GRANT;
     struct swarm_value *value;
 
+    if (command == SIM_SENTINEL_ADDRESS && reply != NULL && conn->client < swarm->clients &&
+        strncmp(reply->data, "*-1", 3) == 0)
+        swarm->topology.lacking[conn->client] |= UINT32_C(1) << conn->node;
     if (!acquires && command != SIM_COMMIT && command != SIM_RELEASE && command != SIM_EXTEND)
         return;
-    value = find_or_add_value(sim->user, conn->client, args);
+    value = find_or_add_value(swarm, conn->client, args);
     if (reply != NULL && conn->node >= SIM_MEMBER && reply->data[0] == '-')
         return; /* The client may repeat the command on another host. */
     if (reply != NULL && conn->node >= SIM_MEMBER)
-        swarm_record_host_command(sim->user, conn->node, value);
+        swarm_record_host_command(swarm, conn->node, value);
     if (reply != NULL && reply->data[0] == (command == SIM_GRANT ? '*' : ':') &&
         (command == SIM_GRANT || command == SIM_COMMIT))
-        swarm_record_counter(sim->user, conn, command, value);
+        swarm_record_counter(swarm, conn, command, value);
     if (acquires && reply == NULL)
         record_contention(sim, value);
     else if (acquires)
@@ -284,6 +288,33 @@ static void record_success(struct swarm *swarm, struct sim_lock *lock)
     check_extend_availability(swarm, lock, true);
 }
 
+/* Return true if the configuration explains an ERR_ result. The swarm refuses no credentials and
+ * lists no server twice, but its ACLs may deny scripts, and all Sentinels may lack the service. */
+static bool is_error_justified(const struct swarm *swarm, const struct sim_lock *lock, int result)
+{
+    const struct sim *sim = swarm->sim;
+    uint32_t sentinels = sim->config.topology.sentinels, with_scripts = 0;
+
+    for (uint32_t i = 0; i < sim->config.n; i++)
+        with_scripts += (sim->servers[i].forbidden & REDLOCK__CAN_EVAL) == 0;
+    if (result == REDLOCK_ERR_AUTH)
+        return lock->lease->fencing.enabled && with_scripts < sim_quorum(sim);
+    return result == REDLOCK_ERR_MISCONFIGURED && sentinels != 0 &&
+           redlock__count_nodes(swarm->topology.lacking[lock->client]) == sentinels;
+}
+
+/* Check that no outage has ended a wait with an ERR_ result. */
+static void check_wait(struct swarm *swarm, const struct sim_lock *lock, int result)
+{
+    if (result > REDLOCK_ERR_ARGUMENT) /* That is the highest of the ERR_ codes. */
+        return;
+    if (is_error_justified(swarm, lock, result))
+        swarm->result.waived |= SIM_CHECK_WAIT;
+    else
+        sim_violate(swarm->sim, SIM_CHECK_WAIT, "the wait of client %u for %s ends with: %s",
+                    lock->client, lock->key, redlock_strerror(result));
+}
+
 void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_event event)
 {
     const struct redlock__lease *lease = lock->lease;
@@ -294,6 +325,8 @@ void swarm_record_event(struct swarm *swarm, struct sim_lock *lock, redlock_even
 
     if (lock->releasing)
         return;
+    if (event == REDLOCK_EVENT_DONE && lock->waits)
+        check_wait(swarm, lock, result);
     if (lease->ticket.imported &&
         (event == REDLOCK_EVENT_LOST || lease->state == REDLOCK__LEASE_ENDED))
         ((struct swarm_value *)lock->user)->ended = true;

@@ -41,6 +41,7 @@ static bool update_next_client(struct swarm *swarm, sim_call_fn *next_step)
 /* Draw the speed of a roll-out. A slow one outlasts a quarantine. */
 static void begin_rollout(struct swarm *swarm)
 {
+    swarm_stop_idle_client(swarm); /* Every client must be restarted with the new settings. */
     swarm->operator_busy = true;
     swarm->rollout_pause_ms = swarm_chance(swarm, 50) ? 100 : swarm->max_ttl_ms + 2000;
     prolong_run(swarm, 2 * swarm->max_ttl_ms + swarm->rollout_pause_ms + 1500);

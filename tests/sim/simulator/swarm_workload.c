@@ -210,6 +210,7 @@ void swarm_restart_client(struct swarm *swarm, uint32_t client)
         value->may_remain |= value->client == client && !has_flushed;
     swarm->sim->clients[client].paused = false;
     swarm->started_ns[client] = swarm->sim->now_ns;
+    swarm->topology.lacking[client] = 0;
     swarm_record_new_client(swarm);
     sim_start_client(swarm->sim, client);
 }

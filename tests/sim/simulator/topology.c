@@ -221,6 +221,13 @@ static bool answer_as_sentinel(struct sim *sim, uint32_t host, enum sim_command 
     return reply->len != 0;
 }
 
+static bool answer_as_stranger(enum sim_command command, struct sim_reply *reply)
+{
+    if (command == SIM_CLUSTER_NODES || command == SIM_ASKING)
+        append(reply, "-ERR This instance has cluster support disabled\r\n");
+    return reply->len != 0;
+}
+
 /* Answer WAIT. A replica acknowledges at once, unless it is down or follows another primary. It
  * does not acknowledge a write from before a failback. */
 static void reply_wait(struct sim *sim, const struct sim_conn *conn, struct sim_reply *reply)
@@ -228,7 +235,7 @@ static void reply_wait(struct sim *sim, const struct sim_conn *conn, struct sim_
     uint32_t host = conn->node;
 
     if (sim->servers[host].replica) {
-        append(reply, "-ERR WAIT cannot be used with replica instances.\r\n");
+        append(reply, SIM_NO_WAIT);
     } else if (host == SIM_FOREIGN) {
         sim_reply_integer(reply, 1);
     } else if (sim_is_impostor(sim, host) || sim->servers[sim_partner(host)].down ||
@@ -251,14 +258,15 @@ bool sim_topology_answer(struct sim *sim, struct sim_conn *conn, enum sim_comman
         conn->peer.promotions = server->promotions;
     if (server->error[command] != NULL || (server->password != NULL && !conn->peer.authenticated))
         return false;
+    if (conn->node == SIM_STRANGER && is_cluster(sim))
+        return answer_as_stranger(command, reply);
     if (conn->node >= SIM_SENTINEL)
         return answer_as_sentinel(sim, conn->node, command, reply);
     if (command == SIM_WAIT) {
         reply_wait(sim, conn, reply);
     } else if (!is_cluster(sim)) {
-        if (server->replica && sim_has_key(command) && command != SIM_GET && command != SIM_PTTL &&
-            command != SIM_MGET)
-            append(reply, "-READONLY You can't write against a read only replica.\r\n");
+        if (server->replica && sim_writes_key(command))
+            append(reply, SIM_READONLY);
     } else if (command == SIM_CLUSTER_NODES) {
         reply_cluster_nodes(sim, conn->node, reply);
     } else if (command == SIM_ASKING) {
@@ -285,8 +293,7 @@ static void unblock_waiters(struct sim *sim, uint32_t host)
         if (conn->node != host || conn->blocked == 0 || !conn->server_open || conn->server->paused)
             continue;
         if (conn->server->replica)
-            append(&reply, "-UNBLOCKED force unblock from blocking operation, instance state "
-                           "changed (master -> replica?)\r\n");
+            append(&reply, SIM_UNBLOCKED);
         else if (view->owners[sim_range_of(key->data, key->len)] == host ||
                  !redirect(sim, host, key->data, key->len, 1, 1, true, &reply))
             continue;
@@ -536,9 +543,12 @@ void sim_topology_init(struct sim *sim)
 
         server->wall_ns = sim->servers[0].wall_ns;
         server->replicas = !server->replica;
-        server->mode = host >= SIM_SENTINEL ? "sentinel" : is_cluster(sim) ? "cluster" : NULL;
-        if (host >= SIM_SENTINEL)
+        if (is_cluster(sim) && host != SIM_STRANGER)
+            server->mode = "cluster";
+        if (!is_cluster(sim) && host >= SIM_SENTINEL) {
+            server->mode = "sentinel";
             server->password = NULL;
+        }
         sim_inform(sim, host, 0);
     }
 }

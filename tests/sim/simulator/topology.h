@@ -28,6 +28,7 @@ enum {
     SIM_FOREIGN = SIM_MEMBER + 2 * SIM_MAX_SHARDS, /* the primary of another service or cluster */
     SIM_SENTINEL,                                  /* the first Sentinel */
     SIM_MAX_SERVERS = SIM_SENTINEL + SIM_MAX_SENTINELS,
+    SIM_STRANGER = SIM_SENTINEL, /* an unrelated standalone server, if node 0 is a cluster */
     SIM_NO_HOST = 0
 };
 
