@@ -105,12 +105,23 @@ static void occupy_key(struct swarm *swarm, const char *key)
         sim_set_other_owner(sim, (first + i) % sim->config.n, key, 0);
 }
 
+/* Return the number of a cluster's servers that are frozen. Each can cost a first call half of its
+ * time. */
+static uint32_t count_hung_members(const struct sim *sim)
+{
+    uint32_t count = 0;
+
+    for (uint32_t host = SIM_MEMBER; host < SIM_FOREIGN && sim->config.topology.shards > 0; host++)
+        count += sim->servers[host].paused;
+    return count;
+}
+
 static void check_first_call(struct swarm *swarm, uint32_t client, uint32_t check)
 {
     struct sim *sim = swarm->sim;
     struct redlock__lease_config config = sim_lock_config(get_ttl_ms(swarm));
     int expected = swarm_chance(swarm, 60) ? REDLOCK_OK : REDLOCK_BUSY, result;
-    bool has_dead_connection = sim_has_dead_connection(sim, client);
+    bool may_fail = sim_has_dead_connection(sim, client) || count_hung_members(sim) > 1;
     int64_t delay_ms = (sim->now_ns - swarm->recovered_ns) / SIM_MS;
     redlock_error error = {0};
     struct sim_lock *lock;
@@ -124,7 +135,7 @@ static void check_first_call(struct swarm *swarm, uint32_t client, uint32_t chec
     lock = sim_acquire(sim, client, key, &config, NULL);
     (void)sim_wait(sim, lock);
     result = explain_result(sim, lock, &error);
-    if (result == REDLOCK_NO_QUORUM && has_dead_connection) {
+    if (result == REDLOCK_NO_QUORUM && may_fail) {
         swarm->result.waived |= check;
     } else if (result == expected ||
                (result == REDLOCK_QUARANTINED && swarm->mode != SWARM_STANDARD)) {
