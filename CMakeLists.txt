@@ -105,6 +105,9 @@ add_library(redlock_objects OBJECT
     src/conn/pool.c
     src/conn/router.c
     src/conn/slot_map.c
+    src/eligibility/drift.c
+    src/eligibility/monitor.c
+    src/eligibility/node_record.c
     src/engine/claim_table.c
     src/engine/engine.c
     src/engine/inspector.c
@@ -125,9 +128,6 @@ add_library(redlock_objects OBJECT
     src/lock/lease_table.c
     src/lock/round.c
     src/lock/ticket.c
-    src/membership/drift.c
-    src/membership/member.c
-    src/membership/monitor.c
     src/os/io.c
     src/os/resolver.c
     src/os/system.c

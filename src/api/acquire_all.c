@@ -16,7 +16,7 @@ enum {
     BATCH_GROWTH = 8 /* batches grow by this factor, so that a busy key wastes few requests */
 };
 
-struct set_member {
+struct set_entry {
     const char *key;
     size_t len;
     redlock_lock *lock; /* provisional handle, or NULL */
@@ -28,38 +28,38 @@ struct key_set {
     redlock_client *client;
     struct redlock__lock_request request; /* reused for each key */
     int64_t wait_until_ns;
-    struct set_member *members; /* sorted by key */
-    redlock_lock **locks;       /* the caller's array */
+    struct set_entry *entries; /* sorted by key */
+    redlock_lock **locks;      /* the caller's array */
     size_t count;
 };
 
-/* Order two set members by the bytes of their keys, for qsort(). */
-static int compare_members(const void *left, const void *right)
+/* Order two set entries by the bytes of their keys, for qsort(). */
+static int compare_entries(const void *left, const void *right)
 {
-    const struct set_member *a = left, *b = right;
+    const struct set_entry *a = left, *b = right;
     int order = memcmp(a->key, b->key, a->len < b->len ? a->len : b->len);
 
     return order != 0 ? order : (a->len > b->len) - (a->len < b->len);
 }
 
-/* Store the member's index in `error`, and return `rc`. */
-static int blame_member(const struct set_member *member, int rc, redlock_error *error)
+/* Store the entry's index in `error`, and return `rc`. */
+static int blame_entry(const struct set_entry *entry, int rc, redlock_error *error)
 {
     if (error != NULL)
-        error->key_index = member->index;
+        error->key_index = entry->index;
     return rc;
 }
 
-/* Fill `error` with `rc`, the member's key and index, and `reason`. Return `rc`. */
-static int fail_member(const struct set_member *member, int rc, const char *reason,
-                       redlock_error *error)
+/* Fill `error` with `rc`, the entry's key and index, and `reason`. Return `rc`. */
+static int fail_entry(const struct set_entry *entry, int rc, const char *reason,
+                      redlock_error *error)
 {
     (void)redlock__fail(error, rc, "%s", reason);
-    redlock__name_key(error, "lock", member->key, member->len);
-    return blame_member(member, rc, error);
+    redlock__name_key(error, "lock", entry->key, entry->len);
+    return blame_entry(entry, rc, error);
 }
 
-/* Validate the arguments of redlock_acquire_all(), and fill the request and the sorted members of
+/* Validate the arguments of redlock_acquire_all(), and fill the request and the sorted entries of
  * `set`. Return 0, or an error that is explained in `error`. */
 static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl_ms,
                        const redlock_lock_options *options, redlock_error *error)
@@ -70,17 +70,17 @@ static int prepare_set(struct key_set *set, const char *const *keys, int64_t ttl
         int rc = redlock__check_lock_request(set->client, keys[i], ttl_ms, options, set->locks,
                                              &set->request, error);
 
-        set->members[i].index = i;
+        set->entries[i].index = i;
         if (rc != 0)
-            return blame_member(&set->members[i], rc, error);
-        set->members[i].key = keys[i];
-        set->members[i].len = set->request.key.len - set->client->settings->prefix_len;
+            return blame_entry(&set->entries[i], rc, error);
+        set->entries[i].key = keys[i];
+        set->entries[i].len = set->request.key.len - set->client->settings->prefix_len;
     }
-    qsort(set->members, set->count, sizeof set->members[0], compare_members);
+    qsort(set->entries, set->count, sizeof set->entries[0], compare_entries);
     for (size_t i = 1; i < set->count; i++)
-        if (compare_members(&set->members[i - 1], &set->members[i]) == 0)
-            return fail_member(&set->members[i], REDLOCK_ERR_ARGUMENT,
-                               "it is listed twice. List each key only once.", error);
+        if (compare_entries(&set->entries[i - 1], &set->entries[i]) == 0)
+            return fail_entry(&set->entries[i], REDLOCK_ERR_ARGUMENT,
+                              "it is listed twice. List each key only once.", error);
     config->provisional = true;
     set->wait_until_ns = redlock__clock_ns() + redlock__ms_to_ns(redlock__max(0, config->wait_ms));
     return 0;
@@ -94,58 +94,58 @@ static int64_t remaining_wait_ms(const struct key_set *set)
     return redlock__remaining_ms(set->wait_until_ns, redlock__clock_ns());
 }
 
-/* Create the member's provisional handle. Return the result of its acquire if `blocking` is set,
+/* Create the entry's provisional handle. Return the result of its acquire if `blocking` is set,
  * and otherwise 0 once it has started. */
-static int create_member(struct key_set *set, struct set_member *member, int64_t wait_ms,
-                         bool blocking, redlock_error *error)
+static int create_entry(struct key_set *set, struct set_entry *entry, int64_t wait_ms,
+                        bool blocking, redlock_error *error)
 {
     struct redlock__lock_request *request = &set->request;
 
-    (void)redlock__full_key(set->client->settings, member->key, member->len, &request->key, NULL);
+    (void)redlock__full_key(set->client->settings, entry->key, entry->len, &request->key, NULL);
     request->config.wait_ms = wait_ms;
     request->blocking = blocking;
-    request->key_index = member->index;
-    return redlock__create_lock(set->client, request, &member->lock, error);
+    request->key_index = entry->index;
+    return redlock__create_lock(set->client, request, &entry->lock, error);
 }
 
-/* Free the provisional handles from member `first` on, and delete their keys in the background. */
-static void roll_back_members(struct key_set *set, size_t first)
+/* Free the provisional handles from entry `first` on, and delete their keys in the background. */
+static void roll_back_entries(struct key_set *set, size_t first)
 {
-    for (size_t i = first; i < set->count && set->members[i].lock != NULL; i++) {
-        redlock__discard_lock(set->members[i].lock);
-        set->members[i].lock = NULL;
+    for (size_t i = first; i < set->count && set->entries[i].lock != NULL; i++) {
+        redlock__discard_lock(set->entries[i].lock);
+        set->entries[i].lock = NULL;
     }
 }
 
-/* Acquire member `i` within the set's wait. Return 0, or a failure that is explained in `error`. */
-static int wait_for_member(struct key_set *set, size_t i, redlock_error *error)
+/* Acquire entry `i` within the set's wait. Return 0, or a failure that is explained in `error`. */
+static int wait_for_entry(struct key_set *set, size_t i, redlock_error *error)
 {
-    struct set_member *member = &set->members[i];
+    struct set_entry *entry = &set->entries[i];
     int64_t wait_ms = remaining_wait_ms(set);
-    int rc = create_member(set, member, wait_ms, true, error);
+    int rc = create_entry(set, entry, wait_ms, true, error);
 
     /* The earlier keys may have left too little time for one complete attempt. */
     if (rc == REDLOCK_TIMED_OUT && i > 0 && wait_ms != 0)
-        rc = create_member(set, member, 0, true, error);
-    return rc != 0 ? blame_member(member, rc, error) : 0;
+        rc = create_entry(set, entry, 0, true, error);
+    return rc != 0 ? blame_entry(entry, rc, error) : 0;
 }
 
-/* Make one attempt for each member from `first` up to `end`, in parallel. Keep those before the
+/* Make one attempt for each entry from `first` up to `end`, in parallel. Keep those before the
  * first failure, and return its index, or `end` if there is none. */
-static size_t try_members(struct key_set *set, size_t first, size_t end)
+static size_t try_entries(struct key_set *set, size_t first, size_t end)
 {
     size_t started = first, held = first;
 
-    while (started < end && create_member(set, &set->members[started], 0, false, NULL) == 0)
+    while (started < end && create_entry(set, &set->entries[started], 0, false, NULL) == 0)
         started++;
-    while (held < started && redlock__await_result(set->members[held].lock) == 0)
+    while (held < started && redlock__await_result(set->entries[held].lock) == 0)
         held++;
-    roll_back_members(set, held);
+    roll_back_entries(set, held);
     return held;
 }
 
-/* Acquire a provisional lock for each member. Return 0 or the first failure. */
-static int acquire_members(struct key_set *set, redlock_error *error)
+/* Acquire a provisional lock for each entry. Return 0 or the first failure. */
+static int acquire_entries(struct key_set *set, redlock_error *error)
 {
     size_t held = 0, batch = 1;
 
@@ -153,56 +153,56 @@ static int acquire_members(struct key_set *set, redlock_error *error)
         size_t end = set->count - held < batch ? set->count : held + batch;
 
         if (end == held + 1) {
-            int rc = wait_for_member(set, held++, error);
+            int rc = wait_for_entry(set, held++, error);
 
             if (rc != 0)
                 return rc;
         } else {
-            held = try_members(set, held, end);
+            held = try_entries(set, held, end);
         }
         batch = held < end ? 1 : (size_t)redlock__min((int64_t)batch * BATCH_GROWTH, MAX_BATCH);
     }
     return 0;
 }
 
-/* If every member is still held, pass all handles to the caller and return NULL. Otherwise return
- * the first member that has ended. */
-static const struct set_member *publish_members(struct key_set *set)
+/* If every entry is still held, pass all handles to the caller and return NULL. Otherwise return
+ * the first entry that has ended. */
+static const struct set_entry *publish_entries(struct key_set *set)
 {
     struct redlock__driver *driver = &set->client->driver;
     int cancel_state = redlock__enter(driver);
-    const struct set_member *ended = NULL;
+    const struct set_entry *ended = NULL;
 
     redlock__update_locked(driver);
     for (size_t i = 0; ended == NULL && i < set->count; i++)
-        if (redlock__check_held(set->members[i].lock->lease) != 0)
-            ended = &set->members[i];
+        if (redlock__check_held(set->entries[i].lock->lease) != 0)
+            ended = &set->entries[i];
     for (size_t i = 0; ended == NULL && i < set->count; i++) {
-        redlock_lock *lock = set->members[i].lock;
+        redlock_lock *lock = set->entries[i].lock;
 
-        set->locks[set->members[i].index] = lock;
+        set->locks[set->entries[i].index] = lock;
         redlock__confirm_lock_locked(lock, set->request.config.renew);
     }
     redlock__leave(driver, cancel_state);
     return ended;
 }
 
-/* Acquire all members of a prepared set, starting again if one is lost before the last is granted.
+/* Acquire all entries of a prepared set, starting again if one is lost before the last is granted.
  * Return 0, or a failure after which none is held. */
 static int acquire_set(struct key_set *set, redlock_error *error)
 {
-    const struct set_member *ended = NULL;
+    const struct set_entry *ended = NULL;
     int rc;
 
     do {
-        rc = acquire_members(set, error);
-        if (rc == 0 && (ended = publish_members(set)) == NULL)
+        rc = acquire_entries(set, error);
+        if (rc == 0 && (ended = publish_entries(set)) == NULL)
             return 0;
-        roll_back_members(set, 0);
+        roll_back_entries(set, 0);
         if (rc != 0)
             return rc;
     } while (remaining_wait_ms(set) != 0);
-    rc = fail_member(
+    rc = fail_entry(
         ended, set->request.options.wait_ms != 0 ? REDLOCK_TIMED_OUT : REDLOCK_EXPIRED,
         "it expired or was lost before all keys were acquired. Use a longer TTL or wait.", error);
     if (error != NULL)
@@ -226,13 +226,13 @@ static int acquire_keys(redlock_client *client, const char *const *keys, size_t 
         return redlock__fail(
             error, REDLOCK_ERR_ARGUMENT,
             "permits cannot be combined with several keys. Acquire each permit separately.");
-    set.members = calloc(count, sizeof set.members[0]);
-    if (set.members == NULL)
+    set.entries = calloc(count, sizeof set.entries[0]);
+    if (set.entries == NULL)
         return redlock__result(error, REDLOCK_ERR_MEMORY);
     rc = prepare_set(&set, keys, ttl_ms, options, error);
     if (rc == 0)
         rc = acquire_set(&set, error);
-    free(set.members);
+    free(set.entries);
     return rc;
 }
 

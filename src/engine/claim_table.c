@@ -43,8 +43,7 @@ struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *cla
         return NULL;
     if (ticket != NULL)
         claim = redlock__claim_import(lease, ticket, claims->pool->all_nodes,
-                                      redlock__membership_cleanup_ms(&claims->monitor->membership),
-                                      now_ns);
+                                      redlock__cleanup_ms(&claims->monitor->rules), now_ns);
     else
         claim = new_random_claim(claims, lease, now_ns);
     if (claim == NULL)
@@ -95,7 +94,7 @@ void redlock__claim_table_arm_timer(struct redlock__claim_table *claims,
 
 void redlock__claim_table_abandon(struct redlock__claim_table *claims, struct redlock__claim *claim)
 {
-    redlock__claim_abandon(claim, redlock__membership_cleanup_ms(&claims->monitor->membership));
+    redlock__claim_abandon(claim, redlock__cleanup_ms(&claims->monitor->rules));
 }
 
 uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
@@ -104,7 +103,7 @@ uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
 {
     /* An imported lock may come from a client with a higher maximum TTL. */
     int64_t hold_ms = redlock__min(redlock__claim_remaining_hold_ms(claim, now_ns),
-                                   claims->monitor->membership.max_ttl_ms);
+                                   claims->monitor->rules.max_ttl_ms);
 
     return redlock__sender_send(claims->sender, claim, REDLOCK__CMD_RELEASE, round_no, nodes,
                                 hold_ms, now_ns);

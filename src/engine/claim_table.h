@@ -9,11 +9,11 @@
 #include <stdint.h>
 
 #include "conn/pool.h"
+#include "eligibility/monitor.h"
 #include "engine/sender.h"
 #include "engine/throttle.h"
 #include "engine/waiter.h"
 #include "lock/lease_table.h"
-#include "membership/monitor.h"
 
 struct redlock__claim_table {
     struct redlock__pool *pool;

@@ -239,8 +239,8 @@ static void query_node(struct redlock__inspector *inspector, struct redlock__ins
                        uint32_t node, int64_t now_ns)
 {
     struct redlock__args args = {0};
-    int64_t deadline_ns = redlock__pool_node_deadline(
-        inspector->pool, inspector->monitor->membership.max_ttl_ms, now_ns);
+    int64_t deadline_ns =
+        redlock__pool_node_deadline(inspector->pool, inspector->monitor->rules.max_ttl_ms, now_ns);
 
     if (send_request(inspector, inspection, node, REDLOCK__CMD_GET, args, deadline_ns, now_ns) &&
         send_request(inspector, inspection, node, REDLOCK__CMD_PTTL, args, deadline_ns, now_ns))
@@ -431,8 +431,8 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
     inspection->unasked = inspector->pool->all_nodes;
     inspection->start_deadline_ns =
         redlock__add_saturating(now_ns, inspector->pool->connect_timeout_ns);
-    inspection->grace_ns = redlock__pool_node_deadline(
-        inspector->pool, inspector->monitor->membership.max_ttl_ms, now_ns);
+    inspection->grace_ns =
+        redlock__pool_node_deadline(inspector->pool, inspector->monitor->rules.max_ttl_ms, now_ns);
     inspection->scan = scan;
     redlock__list_append(&inspector->inspections, &inspection->link);
     start_inspection(inspector, inspection, now_ns);

@@ -10,8 +10,8 @@
 
 #include "conn/pool.h"
 #include "conn/router.h"
+#include "eligibility/monitor.h"
 #include "lock/lease_table.h"
-#include "membership/monitor.h"
 #include "proto/scan.h"
 #include "util/alarm.h"
 

@@ -13,8 +13,8 @@
 #include <stdint.h>
 
 #include "conn/router.h"
+#include "eligibility/monitor.h"
 #include "lock/key_table.h"
-#include "membership/monitor.h"
 #include "proto/permits.h"
 
 enum {

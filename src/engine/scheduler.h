@@ -10,13 +10,13 @@
 
 #include "conn/pool.h"
 #include "conn/router.h"
+#include "eligibility/monitor.h"
 #include "engine/claim_table.h"
 #include "engine/replica_wait.h"
 #include "engine/sender.h"
 #include "engine/throttle.h"
 #include "engine/waiter.h"
 #include "lock/lease_table.h"
-#include "membership/monitor.h"
 
 struct redlock__scheduler {
     struct redlock__pool *pool;

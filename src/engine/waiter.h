@@ -24,9 +24,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "eligibility/monitor.h"
 #include "engine/listener.h"
 #include "lock/lease_table.h"
-#include "membership/monitor.h"
 
 struct redlock__waiter {
     struct redlock__pool *pool;

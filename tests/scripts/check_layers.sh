@@ -72,7 +72,7 @@ expect_violation() { # expect_violation MESSAGE EXTRA-SYMBOL-LINE
     [[ $(find_violations "$layers" <<<"$symbols"$'\n'"$2") == *"$1"* ]] || { echo "not detected: $2"; exit 1; }
 }
 
-layers='util proto conn lock membership engine config os api'
+layers='util proto conn lock eligibility engine config os api'
 symbols=$(list_symbols src CMakeFiles/redlock_objects.dir/src)
 check_layers src "$layers"
 expect_violation 'higher layer' 'lock/round.c redlock_version U

@@ -36,7 +36,7 @@ for owner in $owners; do
 done
 
 restrict_headers nobody
-mapfile -t others < <(printf '%s\n' src/{conn,lock,membership,engine,api}/*.c src/os/io.c | grep -vF "$owners")
+mapfile -t others < <(printf '%s\n' src/{conn,lock,eligibility,engine,api}/*.c src/os/io.c | grep -vF "$owners")
 compile "${others[@]}"
 compile -I tests/support tests/unit/lock/*.c tests/sim/simulator/*.c
 

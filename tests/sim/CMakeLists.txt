@@ -12,7 +12,7 @@ target_link_options(test_sim_bounds PRIVATE "LINKER:--wrap=redlock__conn_request
 target_link_options(test_sim_swarm_controls PRIVATE
     "LINKER:--wrap=redlock__lease_begin_attempt,--wrap=redlock__lease_handle_deadline"
     "LINKER:--wrap=redlock__lease_handle_vote,--wrap=redlock__lease_handle_data_loss"
-    "LINKER:--wrap=redlock__lease_restore,--wrap=redlock__member_record_clock_jump"
+    "LINKER:--wrap=redlock__lease_restore,--wrap=redlock__node_record_handle_clock_jump"
     "LINKER:--wrap=redlock__engine_pull_event,--wrap=redlock__monitor_is_denied"
     "LINKER:--wrap=redlock__monitor_handshake_deadline,--wrap=redlock__pool_start_afresh"
     "LINKER:--wrap=redlock__monitor_restarted_nodes,--wrap=redlock__marker_is_current")

@@ -56,7 +56,7 @@ typedef void vote_fn(struct redlock__lease *lease, const struct redlock__lease_v
                      int64_t now_ns);
 typedef void loss_fn(struct redlock__lease *lease, uint32_t node, enum redlock__loss cause,
                      uint64_t *random, int64_t now_ns);
-typedef void jump_fn(struct redlock__member *member, int64_t now_ns);
+typedef void jump_fn(struct redlock__node_record *record, int64_t now_ns);
 typedef redlock_event pull_fn(struct redlock__engine *engine, struct redlock__lease **lease);
 typedef void restore_fn(struct redlock__lease *lease, uint32_t nodes);
 typedef bool current_fn(const struct redlock__marker *marker, const char *run_id,
@@ -71,7 +71,8 @@ deadline_fn __real_redlock__lease_handle_deadline, __wrap_redlock__lease_handle_
 restarted_fn __real_redlock__monitor_restarted_nodes, __wrap_redlock__monitor_restarted_nodes;
 attempt_fn __real_redlock__lease_begin_attempt, __wrap_redlock__lease_begin_attempt;
 vote_fn __real_redlock__lease_handle_vote, __wrap_redlock__lease_handle_vote;
-jump_fn __real_redlock__member_record_clock_jump, __wrap_redlock__member_record_clock_jump;
+jump_fn __real_redlock__node_record_handle_clock_jump,
+    __wrap_redlock__node_record_handle_clock_jump;
 loss_fn __real_redlock__lease_handle_data_loss, __wrap_redlock__lease_handle_data_loss;
 pull_fn __real_redlock__engine_pull_event, __wrap_redlock__engine_pull_event;
 restore_fn __real_redlock__lease_restore, __wrap_redlock__lease_restore;
@@ -165,10 +166,11 @@ void __wrap_redlock__lease_handle_data_loss(struct redlock__lease *lease, uint32
         __real_redlock__lease_handle_data_loss(lease, node, cause, random, now_ns);
 }
 
-void __wrap_redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns)
+void __wrap_redlock__node_record_handle_clock_jump(struct redlock__node_record *record,
+                                                   int64_t now_ns)
 {
     if (defect != IGNORES_CLOCK_JUMPS)
-        __real_redlock__member_record_clock_jump(member, now_ns);
+        __real_redlock__node_record_handle_clock_jump(record, now_ns);
 }
 
 void __wrap_redlock__lease_restore(struct redlock__lease *lease, uint32_t nodes)

@@ -115,7 +115,7 @@ set_target_properties(redlock_chaos_mutant PROPERTIES OUTPUT_NAME redlock-chaos-
 target_include_directories(redlock_chaos_mutant PRIVATE ${PROJECT_SOURCE_DIR}/src)
 target_link_libraries(redlock_chaos_mutant PRIVATE chaos)
 foreach(function
-    redlock__monitor_init redlock__membership_find_duplicates redlock__server_info_update
+    redlock__monitor_init redlock__find_duplicate_nodes redlock__server_info_update
     redlock__lease_handle_vote redlock__clock_ns setsockopt connect)
     target_link_options(redlock_chaos_mutant PRIVATE "LINKER:--wrap=${function}")
 endforeach()

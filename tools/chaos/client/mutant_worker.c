@@ -14,9 +14,9 @@
 #include "chaos/client/mutants.h"
 #include "chaos/workload/worker.h"
 #include "common/clock.h"
+#include "eligibility/monitor.h"
+#include "eligibility/node_record.h"
 #include "lock/lease.h"
-#include "membership/member.h"
-#include "membership/monitor.h"
 #include "os/system.h"
 #include "proto/command.h"
 #include "proto/server_info.h"
@@ -30,22 +30,22 @@ static enum mutant mutant;
     type __wrap_##name arguments
 
 WRAPPED(bool, redlock__monitor_init,
-        (struct redlock__monitor * monitor, const struct redlock__membership *settings))
+        (struct redlock__monitor * monitor, const struct redlock__voting_rules *settings))
 {
-    struct redlock__membership changed = *settings;
+    struct redlock__voting_rules changed = *settings;
 
     if (mutant == MUTANT_MINORITY_QUORUM)
         changed.quorum = MAX(changed.node_count / 2, 1);
     return __real_redlock__monitor_init(monitor, &changed);
 }
 
-WRAPPED(void, redlock__membership_find_duplicates,
-        (const struct redlock__membership *membership, struct redlock__member *members,
+WRAPPED(void, redlock__find_duplicate_nodes,
+        (const struct redlock__voting_rules *rules, struct redlock__node_record *records,
          uint32_t ready))
 {
-    __real_redlock__membership_find_duplicates(membership, members, ready);
-    for (uint32_t i = 0; i < membership->node_count && mutant == MUTANT_COUNT_DUPLICATES; i++)
-        members[i].duplicate_of = NULL;
+    __real_redlock__find_duplicate_nodes(rules, records, ready);
+    for (uint32_t i = 0; i < rules->node_count && mutant == MUTANT_COUNT_DUPLICATES; i++)
+        records[i].duplicate_of = NULL;
 }
 
 WRAPPED(void, redlock__server_info_update,

@@ -1,9 +1,9 @@
 /*
  * Monitors the nodes and decides which of them can vote.
  *
- * The monitor sends the requests that read server info and applies the rules in member.h to the
- * replies. It writes the markers, and updates the leases when a node loses data or its clock runs
- * ahead. Sets of nodes are bit masks.
+ * The monitor sends the requests that read server info and applies the rules in node_record.h to
+ * the replies. It writes the markers, and updates the leases when a node loses data or its clock
+ * runs ahead. Sets of nodes are bit masks.
  */
 #ifndef REDLOCK__MONITOR_H
 #define REDLOCK__MONITOR_H
@@ -12,8 +12,8 @@
 #include <stdint.h>
 
 #include "conn/pool.h"
+#include "eligibility/node_record.h"
 #include "lock/lease_table.h"
-#include "membership/member.h"
 #include "util/alarm.h"
 #include "util/log.h"
 
@@ -28,8 +28,8 @@ struct redlock__monitor {
     struct redlock__pool *pool;
     struct redlock__lease_table *leases;
 
-    struct redlock__membership membership;
-    struct redlock__member *members;          /* one for each node */
+    struct redlock__voting_rules rules;
+    struct redlock__node_record *records;     /* one for each node */
     struct redlock__eligibility *eligibility; /* one for each node, as of the last update */
     uint32_t eligible;                        /* nodes that can vote when connected */
     uint32_t voters;                          /* those that were connected at the last update */
@@ -59,7 +59,7 @@ struct redlock__monitor {
  * alarm, pool and leases. Return false if memory runs out. Call redlock__monitor_destroy() in
  * either case. */
 bool redlock__monitor_init(struct redlock__monitor *monitor,
-                           const struct redlock__membership *settings);
+                           const struct redlock__voting_rules *settings);
 
 /* Free the memory that the monitor owns, but not the monitor itself. */
 void redlock__monitor_destroy(struct redlock__monitor *monitor);
@@ -121,7 +121,7 @@ void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, ui
 static inline bool redlock__monitor_has_quorum(const struct redlock__monitor *monitor,
                                                uint32_t nodes)
 {
-    return redlock__count_nodes(nodes) >= monitor->membership.quorum;
+    return redlock__count_nodes(nodes) >= monitor->rules.quorum;
 }
 
 /* Return the connected nodes that can vote for a new lock. */

@@ -1,7 +1,7 @@
 /*
  * Tests the monitor in an engine with three model servers.
  */
-#include "membership/monitor.h"
+#include "eligibility/monitor.h"
 
 #include <check.h>
 
@@ -82,7 +82,7 @@ END_TEST
 START_TEST(test_monitor_accepts_the_longest_node_list)
 {
     static const struct redlock__conn_config configs[REDLOCK_MAX_NODES];
-    const struct redlock__membership settings = {.node_count = REDLOCK_MAX_NODES, .quorum = 16};
+    const struct redlock__voting_rules settings = {.node_count = REDLOCK_MAX_NODES, .quorum = 16};
     struct redlock__pool pool = {0};
     struct redlock__alarm alarm = {REDLOCK__NEVER};
     struct redlock__monitor monitor = {.pool = &pool, .alarm = &alarm};

@@ -2,7 +2,7 @@
  * Tests drift and jump measurement against a simulated server clock. Every measured interval must
  * contain the true value and be no wider than network delay and rounding require.
  */
-#include "membership/drift.h"
+#include "eligibility/drift.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -2,12 +2,12 @@
  * Tests when a node can vote, when its marker is written, and how the nodes are compared. Each test
  * describes what a server reports, and advances `now` by hand.
  */
-#include "membership/member.h"
+#include "eligibility/node_record.h"
 
 #include <check.h>
 #include <string.h>
 
-#include "membership/monitor.h"
+#include "eligibility/monitor.h"
 #include "support.h"
 #include "util/arith.h"
 
@@ -16,8 +16,8 @@
 #define LENGTH(array) ((int)(sizeof(array) / sizeof(array)[0]))
 
 enum {
-    MEMBERS = 5,
-    ALL = (1 << MEMBERS) - 1,
+    NODES = 5,
+    ALL = (1 << NODES) - 1,
     NEW_ID = 9
 };
 
@@ -55,20 +55,17 @@ struct server {
 
 static const struct server healthy = {"a", PLAIN_MARKER, 0};
 
-static struct redlock__membership membership;
-static struct redlock__member members[MEMBERS];
+static struct redlock__voting_rules rules;
+static struct redlock__node_record records[NODES];
 static int64_t now, server_offset_ns;
 
 static void setup(void)
 {
     now = server_offset_ns = S(1000);
-    membership = (struct redlock__membership){.node_count = MEMBERS,
-                                              .quorum = 3,
-                                              .drift_ppm = 10000,
-                                              .strict = true,
-                                              .max_ttl_ms = 60000};
-    for (uint32_t i = 0; i < MEMBERS; i++)
-        redlock__member_init(&members[i], (char[]){'n', (char)('0' + i), '\0'});
+    rules = (struct redlock__voting_rules){
+        .node_count = NODES, .quorum = 3, .drift_ppm = 10000, .strict = true, .max_ttl_ms = 60000};
+    for (uint32_t i = 0; i < NODES; i++)
+        redlock__node_record_init(&records[i], (char[]){'n', (char)('0' + i), '\0'});
 }
 
 /* Return the server info that `server` reports. Standard mode does not read the marker. */
@@ -98,7 +95,7 @@ static struct redlock__server_info make_info(struct server server)
         if (!info.known[kind])
             info.errors[kind] = denied;
     }
-    info.known[REDLOCK__INFO_MARKER] &= membership.strict;
+    info.known[REDLOCK__INFO_MARKER] &= rules.strict;
     return info;
 }
 
@@ -107,7 +104,7 @@ static bool connect_node(uint32_t i, struct server server)
 {
     struct redlock__server_info info = make_info(server);
 
-    return redlock__member_handle_handshake(&members[i], &membership, &info);
+    return redlock__node_record_handle_handshake(&records[i], &rules, &info);
 }
 
 /* Deliver the reply of node 0 to `command`. Return true if the node may have lost locks. */
@@ -115,7 +112,7 @@ static bool deliver(enum redlock__command command, struct server server)
 {
     struct redlock__server_info info = make_info(server);
 
-    return redlock__member_handle_reply(&members[0], &membership, command, &info);
+    return redlock__node_record_handle_reply(&records[0], &rules, command, &info);
 }
 
 static bool sample(struct server server)
@@ -126,7 +123,7 @@ static bool sample(struct server server)
 /* Assert the kind of node i's eligibility, and that the reason contains `part`. */
 static void assert_eligibility(uint32_t i, redlock_eligibility kind, const char *part)
 {
-    struct redlock__eligibility found = redlock__member_eligibility(&members[i], &membership, now);
+    struct redlock__eligibility found = redlock__node_record_eligibility(&records[i], &rules, now);
 
     ck_assert_msg(found.kind == kind && strstr(found.text, part) != NULL, "kind %d: %s",
                   (int)found.kind, found.text);
@@ -136,7 +133,7 @@ static void assert_eligibility(uint32_t i, redlock_eligibility kind, const char 
 /* Assert the time until node 0 can vote. */
 static void assert_wait(int64_t wait_ns)
 {
-    struct redlock__eligibility found = redlock__member_eligibility(&members[0], &membership, now);
+    struct redlock__eligibility found = redlock__node_record_eligibility(&records[0], &rules, now);
 
     ck_assert_int_eq(found.can_vote_at_ns, redlock__add_saturating(now, wait_ns));
     ck_assert_int_eq(found.can_vote, wait_ns == 0);
@@ -148,7 +145,7 @@ static const char *plan_marker(void)
     static char text[REDLOCK__MARKER_LEN];
     struct redlock__marker marker;
 
-    if (!redlock__member_plan_marker(&members[0], &membership, NEW_ID, now, &marker))
+    if (!redlock__node_record_plan_marker(&records[0], &rules, NEW_ID, now, &marker))
         return NULL;
     redlock__marker_format_head(&marker, text);
     return text;
@@ -189,16 +186,16 @@ START_TEST(test_marker_decides_the_quarantine_and_the_write)
     ck_assert(!connect_node(0, markers[_i].server));
     assert_wait(markers[_i].wait_ns);
     ck_assert_pstr_eq(plan_marker(), markers[_i].written);
-    membership.read_only = true;
+    rules.read_only = true;
     ck_assert_pstr_eq(plan_marker(), NULL);
 }
 END_TEST
 
 START_TEST(test_standard_mode_ignores_the_marker)
 {
-    membership.strict = false;
+    rules.strict = false;
     connect_node(0, markers[_i].server);
-    redlock__member_record_clock_jump(&members[0], now);
+    redlock__node_record_handle_clock_jump(&records[0], now);
     assert_wait(0);
     ck_assert_pstr_eq(plan_marker(), NULL);
 }
@@ -228,7 +225,7 @@ START_TEST(test_unsuitable_node_gets_no_vote_and_no_marker)
     assert_eligibility(0, unsuitable[_i].kind, unsuitable[_i].reason);
     assert_wait(REDLOCK__NEVER);
     ck_assert_pstr_eq(plan_marker(), NULL);
-    membership.strict = false;
+    rules.strict = false;
     connect_node(0, unsuitable[_i].server);
     assert_wait(unsuitable[_i].votes_in_standard_mode ? 0 : REDLOCK__NEVER);
 }
@@ -236,7 +233,7 @@ END_TEST
 
 START_TEST(test_evicting_node_votes_if_allowed)
 {
-    membership.allow_eviction = true;
+    rules.allow_eviction = true;
     connect_node(0, (struct server){"a", PLAIN_MARKER, EVICTS});
     assert_wait(0);
 }
@@ -322,7 +319,7 @@ static const struct {
 
 START_TEST(test_standard_mode_detects_restarts_and_promotions)
 {
-    membership.strict = false;
+    rules.strict = false;
     ck_assert(!connect_node(0, standard_changes[_i].before));
     ck_assert_int_eq(connect_node(0, standard_changes[_i].after), standard_changes[_i].lost);
     assert_wait(0);
@@ -363,7 +360,7 @@ END_TEST
 
 static int64_t reported_wait_ms(void)
 {
-    struct redlock__monitor monitor = {.members = members, .membership = membership};
+    struct redlock__monitor monitor = {.records = records, .rules = rules};
     redlock_node_health health;
 
     redlock__monitor_describe_node(&monitor, 0, &health, now);
@@ -391,28 +388,28 @@ END_TEST
 
 START_TEST(test_drift_allowance_can_only_lengthen_the_quarantine)
 {
-    membership.drift_ppm = 0;
-    ck_assert_int_eq(redlock__membership_quarantine_ms(&membership), 61602);
-    membership.drift_ppm = 100000;
-    ck_assert_int_eq(redlock__membership_quarantine_ms(&membership), 67002);
+    rules.drift_ppm = 0;
+    ck_assert_int_eq(redlock__quarantine_ms(&rules), 61602);
+    rules.drift_ppm = 100000;
+    ck_assert_int_eq(redlock__quarantine_ms(&rules), 67002);
 }
 END_TEST
 
 START_TEST(test_cleanup_lasts_for_the_maximum_ttl_or_a_minute)
 {
-    membership.max_ttl_ms = 5000;
-    ck_assert_int_eq(redlock__membership_cleanup_ms(&membership), 5000);
-    membership.strict = false;
-    ck_assert_int_eq(redlock__membership_cleanup_ms(&membership), 60000);
+    rules.max_ttl_ms = 5000;
+    ck_assert_int_eq(redlock__cleanup_ms(&rules), 5000);
+    rules.strict = false;
+    ck_assert_int_eq(redlock__cleanup_ms(&rules), 60000);
 }
 END_TEST
 
 START_TEST(test_clock_jump_quarantines_a_mature_node_only_for_this_client)
 {
     connect_node(0, healthy);
-    members[0].clock.jump_min_ns = S(29);
-    members[0].clock.jump_max_ns = S(31);
-    redlock__member_record_clock_jump(&members[0], now);
+    records[0].clock.jump_min_ns = S(29);
+    records[0].clock.jump_max_ns = S(31);
+    redlock__node_record_handle_clock_jump(&records[0], now);
     now += S(2);
     assert_eligibility(0, REDLOCK_ELIGIBILITY_CLOCK_JUMP, "+30000 ms 2 s ago, can vote in 60 s");
     assert_wait(QUARANTINE - S(2));
@@ -425,7 +422,7 @@ END_TEST
 START_TEST(test_clock_jump_restarts_a_running_quarantine_once)
 {
     connect_node(0, (struct server){"a", MARKER(a, none, 1, NEW), 0});
-    redlock__member_record_clock_jump(&members[0], now);
+    redlock__node_record_handle_clock_jump(&records[0], now);
     ck_assert_pstr_eq(plan_marker(), MARKER(a, none, 1, SERVER_TIME));
     ck_assert(!sample((struct server){"a", MARKER(a, none, 1, "2000000000"), 0}));
     ck_assert_pstr_eq(plan_marker(), NULL);
@@ -445,13 +442,13 @@ START_TEST(test_clock_jump_is_forgotten_only_with_the_keys)
                  {false, {"b", "", 0}, false}};
     struct redlock__clock_sample reading = {1, now, now};
 
-    membership.strict = cases[_i].strict;
+    rules.strict = cases[_i].strict;
     connect_node(0, (struct server){"a", PLAIN_MARKER, DURABLE});
-    redlock__drift_add_sample(&members[0].clock, &reading);
-    redlock__member_record_clock_jump(&members[0], now);
+    redlock__drift_add_sample(&records[0].clock, &reading);
+    redlock__node_record_handle_clock_jump(&records[0], now);
     connect_node(0, cases[_i].server);
-    ck_assert_int_eq(members[0].clock_jump_ns != REDLOCK__NEVER, cases[_i].keeps_keys);
-    ck_assert_uint_eq(members[0].clock.samples, cases[_i].keeps_keys);
+    ck_assert_int_eq(records[0].clock_jump_ns != REDLOCK__NEVER, cases[_i].keeps_keys);
+    ck_assert_uint_eq(records[0].clock.samples, cases[_i].keeps_keys);
 }
 END_TEST
 
@@ -460,15 +457,15 @@ START_TEST(test_node_is_young_until_its_uptime_reaches_the_ttl)
     struct redlock__server_info info = make_info(healthy);
 
     info.uptime_s = 0;
-    redlock__member_handle_handshake(&members[0], &membership, &info);
-    ck_assert(redlock__member_is_young(&members[0], 1, now));
+    redlock__node_record_handle_handshake(&records[0], &rules, &info);
+    ck_assert(redlock__node_record_is_young(&records[0], 1, now));
     info.uptime_s = 2;
-    redlock__member_handle_handshake(&members[0], &membership, &info);
-    ck_assert(redlock__member_is_young(&members[0], 5000, now + S(3) - 1));
-    ck_assert(!redlock__member_is_young(&members[0], 5000, now + S(3)));
+    redlock__node_record_handle_handshake(&records[0], &rules, &info);
+    ck_assert(redlock__node_record_is_young(&records[0], 5000, now + S(3) - 1));
+    ck_assert(!redlock__node_record_is_young(&records[0], 5000, now + S(3)));
     info.uptime_s = -1; /* INFO has no uptime */
-    redlock__member_handle_handshake(&members[0], &membership, &info);
-    ck_assert(!redlock__member_is_young(&members[0], 5000, now));
+    redlock__node_record_handle_handshake(&records[0], &rules, &info);
+    ck_assert(!redlock__node_record_is_young(&records[0], 5000, now));
 }
 END_TEST
 
@@ -481,32 +478,32 @@ START_TEST(test_one_server_has_one_vote)
     connect_node(2, (struct server){"b", MARKER(b, none, 2, OLD), 0});
     connect_node(3, healthy);
     connect_node(4, healthy);
-    redlock__membership_find_duplicates(&membership, members, ALL);
+    redlock__find_duplicate_nodes(&rules, records, ALL);
     assert_eligibility(1, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
     assert_eligibility(2, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
     assert_eligibility(3, REDLOCK_ELIGIBILITY_DUPLICATE, "the same server as n1 (run id a...)");
     assert_eligibility(4, REDLOCK_ELIGIBILITY_DUPLICATE, "the same server as n1");
-    redlock__membership_find_duplicates(&membership, members, ALL & ~(1u << 1));
+    redlock__find_duplicate_nodes(&rules, records, ALL & ~(1u << 1));
     assert_eligibility(3, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
-    redlock__membership_find_duplicates(&membership, members, ALL & ~(1u << 3));
+    redlock__find_duplicate_nodes(&rules, records, ALL & ~(1u << 3));
     assert_eligibility(3, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
 }
 END_TEST
 
 START_TEST(test_nodes_without_run_ids_are_not_duplicates)
 {
-    membership.strict = false;
+    rules.strict = false;
     connect_node(0, (struct server){"", "", NO_SERVER_INFO});
     connect_node(1, (struct server){"", "", NO_SERVER_INFO});
-    redlock__membership_find_duplicates(&membership, members, ALL);
+    redlock__find_duplicate_nodes(&rules, records, ALL);
     assert_eligibility(1, REDLOCK_ELIGIBILITY_CAN_VOTE, "");
 }
 END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("member");
-    TCase *t = test_add_case(suite, "member", setup, NULL);
+    Suite *suite = suite_create("node_record");
+    TCase *t = test_add_case(suite, "node_record", setup, NULL);
 
     tcase_add_loop_test(t, test_marker_decides_the_quarantine_and_the_write, 0, LENGTH(markers));
     tcase_add_loop_test(t, test_standard_mode_ignores_the_marker, 0, LENGTH(markers));

@@ -8,19 +8,19 @@
  *
  * Eligibility is computed from the evidence and the time. The monitor caches the result.
  */
-#ifndef REDLOCK__MEMBER_H
-#define REDLOCK__MEMBER_H
+#ifndef REDLOCK__NODE_RECORD_H
+#define REDLOCK__NODE_RECORD_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "membership/drift.h"
+#include "eligibility/drift.h"
 #include "proto/marker.h"
 #include "proto/server_info.h"
 #include "redlock_monitor.h"
 
 /* The options that apply to all nodes. */
-struct redlock__membership {
+struct redlock__voting_rules {
     uint32_t node_count, quorum;
     uint32_t drift_ppm;
     bool strict;
@@ -46,7 +46,7 @@ enum redlock__marker_status {
 };
 
 /* Everything that the client knows about one node. It outlives the node's connections. */
-struct redlock__member {
+struct redlock__node_record {
     char address[REDLOCK_ADDRESS_LEN];
     struct redlock__server_info info; /* the latest server info */
     bool handshake_done;              /* at least one handshake has completed */
@@ -55,7 +55,7 @@ struct redlock__member {
     bool run_changed; /* the address has led to more than one run */
     const char
         *cluster_id; /* borrowed; NULL unless the node is a cluster, whose run IDs are ignored */
-    const struct redlock__member *duplicate_of; /* an earlier node with the same ID, or NULL */
+    const struct redlock__node_record *duplicate_of; /* an earlier node with the same ID, or NULL */
 
     /* Replication and durability. */
     char last_promotion[REDLOCK__PROMOTION_LEN]; /* from the last successful read, or "" */
@@ -78,57 +78,59 @@ struct redlock__member {
 };
 
 /* Initialize a node that has not connected yet. The address is copied. */
-void redlock__member_init(struct redlock__member *member, const char *address);
+void redlock__node_record_init(struct redlock__node_record *record, const char *address);
 
 /* Store the server info from a completed handshake. Return true if the node may have lost locks
  * since the previous connection, through a restart, a flush or a period as a replica. */
-bool redlock__member_handle_handshake(struct redlock__member *member,
-                                      const struct redlock__membership *membership,
-                                      const struct redlock__server_info *info);
+bool redlock__node_record_handle_handshake(struct redlock__node_record *record,
+                                           const struct redlock__voting_rules *rules,
+                                           const struct redlock__server_info *info);
 
 /* Record that the node is a cluster in standard mode. Of one member's `info`, keep only what is
  * likely to apply to the others. `cluster_id` is borrowed, and may change. */
-void redlock__member_join_cluster(struct redlock__member *member,
-                                  const struct redlock__server_info *info, const char *cluster_id);
+void redlock__node_record_join_cluster(struct redlock__node_record *record,
+                                       const struct redlock__server_info *info,
+                                       const char *cluster_id);
 
 /* Store the server info after a reply to the monitoring command `command`. Return true if the node
  * may have lost locks. */
-bool redlock__member_handle_reply(struct redlock__member *member,
-                                  const struct redlock__membership *membership,
-                                  enum redlock__command command,
-                                  const struct redlock__server_info *info);
+bool redlock__node_record_handle_reply(struct redlock__node_record *record,
+                                       const struct redlock__voting_rules *rules,
+                                       enum redlock__command command,
+                                       const struct redlock__server_info *info);
 
 /* Record that the node's clock jumped forward, which starts a quarantine in strict mode. A stall of
  * the local clock looks like a jump of every node, and has the same effect. */
-void redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns);
+void redlock__node_record_handle_clock_jump(struct redlock__node_record *record, int64_t now_ns);
 
 /* Return true if the node syncs every write to disk, and has never been seen to use replication. */
-bool redlock__member_is_durable(const struct redlock__member *member);
+bool redlock__node_record_is_durable(const struct redlock__node_record *record);
 
 /* Return true if the node's uptime is known and shorter than ttl_ms. */
-bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns);
+bool redlock__node_record_is_young(const struct redlock__node_record *record, int64_t ttl_ms,
+                                   int64_t now_ns);
 
 /* Return whether the node can vote at now_ns while it is connected, with the reason. */
 struct redlock__eligibility
-redlock__member_eligibility(const struct redlock__member *member,
-                            const struct redlock__membership *membership, int64_t now_ns);
+redlock__node_record_eligibility(const struct redlock__node_record *record,
+                                 const struct redlock__voting_rules *rules, int64_t now_ns);
 
 /* Return true, and fill *marker except for its time, if the node's marker must be written. A new
  * marker gets `new_id`. Call this only after a complete sample. */
-bool redlock__member_plan_marker(const struct redlock__member *member,
-                                 const struct redlock__membership *membership, uint64_t new_id,
-                                 int64_t now_ns, struct redlock__marker *marker);
+bool redlock__node_record_plan_marker(const struct redlock__node_record *record,
+                                      const struct redlock__voting_rules *rules, uint64_t new_id,
+                                      int64_t now_ns, struct redlock__marker *marker);
 
 /* Flag each connected node that has the identity of an earlier connected node as its duplicate, so
  * that one server or cluster gets one vote. `ready` is the mask of connected nodes. */
-void redlock__membership_find_duplicates(const struct redlock__membership *membership,
-                                         struct redlock__member *members, uint32_t ready);
+void redlock__find_duplicate_nodes(const struct redlock__voting_rules *rules,
+                                   struct redlock__node_record *records, uint32_t ready);
 
 /* Return how long a node that may have lost locks must not vote in strict mode. */
-int64_t redlock__membership_quarantine_ms(const struct redlock__membership *membership);
+int64_t redlock__quarantine_ms(const struct redlock__voting_rules *rules);
 
 /* Return how long to keep trying to remove a key whose lifetime this client does not know: the
  * maximum TTL, or one minute in standard mode. */
-int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership);
+int64_t redlock__cleanup_ms(const struct redlock__voting_rules *rules);
 
 #endif

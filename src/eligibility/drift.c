@@ -3,7 +3,7 @@
  * length, it replaces the older one and a new window starts. The estimate therefore spans one to
  * two window lengths. A clock jump restarts both windows.
  */
-#include "membership/drift.h"
+#include "eligibility/drift.h"
 
 #include "util/arith.h"
 

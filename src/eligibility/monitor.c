@@ -4,7 +4,7 @@
  * A sample reads the server info that can change. Samples are taken once a second while a lease is
  * held or a node is waiting to regain its vote, and with a round if the last one is a second old.
  */
-#include "membership/monitor.h"
+#include "eligibility/monitor.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -21,18 +21,19 @@ enum {
 };
 
 bool redlock__monitor_init(struct redlock__monitor *monitor,
-                           const struct redlock__membership *settings)
+                           const struct redlock__voting_rules *settings)
 {
     assert(settings->node_count == monitor->pool->node_count);
     assert(settings->quorum >= 1 && settings->quorum <= settings->node_count);
-    monitor->membership = *settings;
+    monitor->rules = *settings;
     monitor->next_sample_ns = monitor->next_update_ns = REDLOCK__NEVER;
-    monitor->members = calloc(monitor->pool->node_count, sizeof monitor->members[0]);
+    monitor->records = calloc(monitor->pool->node_count, sizeof monitor->records[0]);
     monitor->eligibility = calloc(monitor->pool->node_count, sizeof monitor->eligibility[0]);
-    if (monitor->members == NULL || monitor->eligibility == NULL)
+    if (monitor->records == NULL || monitor->eligibility == NULL)
         return false;
     for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
-        redlock__member_init(&monitor->members[i], redlock__conn_address(monitor->pool->conns[i]));
+        redlock__node_record_init(&monitor->records[i],
+                                  redlock__conn_address(monitor->pool->conns[i]));
         monitor->node_ppm[i] = settings->drift_ppm;
     }
     return true;
@@ -40,7 +41,7 @@ bool redlock__monitor_init(struct redlock__monitor *monitor,
 
 void redlock__monitor_destroy(struct redlock__monitor *monitor)
 {
-    free(monitor->members);
+    free(monitor->records);
     free(monitor->eligibility);
 }
 
@@ -53,11 +54,11 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
 {
     struct redlock__tag tag = {.command = command};
     int64_t deadline_ns =
-        redlock__pool_node_deadline(monitor->pool, monitor->membership.max_ttl_ms, now_ns);
+        redlock__pool_node_deadline(monitor->pool, monitor->rules.max_ttl_ms, now_ns);
     struct redlock__conn *conn = monitor->pool->conns[node];
     bool supported =
         redlock__conn_supports(conn, command) &&
-        (monitor->membership.strict ||
+        (monitor->rules.strict ||
          !redlock__server_info_is_refused(redlock__conn_server_info(conn), command, now_ns));
     bool sent = supported && redlock__pool_request(monitor->pool, redlock__node_bit(node), &tag,
                                                    args, deadline_ns, now_ns) != 0;
@@ -72,28 +73,28 @@ static bool send_request(struct redlock__monitor *monitor, uint32_t node,
 bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uint32_t node)
 {
     return redlock__conn_supports(monitor->pool->conns[node], REDLOCK__CMD_INFO_SERVER) &&
-           redlock__server_info_should_retry(&monitor->members[node].info, REDLOCK__INFO_SERVER);
+           redlock__server_info_should_retry(&monitor->records[node].info, REDLOCK__INFO_SERVER);
 }
 
 /* Queue the reads of everything that can change on the node. */
 static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
-    const struct redlock__member *member = &monitor->members[node];
+    const struct redlock__node_record *record = &monitor->records[node];
 
     monitor->sampled_ns[node] = now_ns;
-    if (member->cluster_id != NULL) /* One member says nothing about the keys of the others. */
+    if (record->cluster_id != NULL) /* One member says nothing about the keys of the others. */
         return;
     (void)send_request(monitor, node, REDLOCK__CMD_TIME, NULL, now_ns);
     (void)send_request(monitor, node, REDLOCK__CMD_INFO_MEMORY, NULL, now_ns);
-    if (member->info.durable ||
-        redlock__server_info_should_retry(&member->info, REDLOCK__INFO_SETTINGS))
+    if (record->info.durable ||
+        redlock__server_info_should_retry(&record->info, REDLOCK__INFO_SETTINGS))
         (void)send_request(monitor, node, REDLOCK__CMD_SETTINGS, NULL, now_ns);
-    if (monitor->membership.strict)
+    if (monitor->rules.strict)
         (void)send_request(monitor, node, REDLOCK__CMD_READ_MARKER, NULL, now_ns);
     /* This completes the sample, because it reveals keys that were copied from another server. */
     (void)send_request(monitor, node, REDLOCK__CMD_INFO_REPLICATION, NULL, now_ns);
     /* Last, because its reply completes the handshake and uses the replies above. */
-    if (!member->info.known[REDLOCK__INFO_SERVER])
+    if (!record->info.known[REDLOCK__INFO_SERVER])
         (void)send_request(monitor, node, REDLOCK__CMD_INFO_SERVER, NULL, now_ns);
 }
 
@@ -125,7 +126,7 @@ static void write_marker(struct redlock__monitor *monitor, uint32_t node,
                          const struct redlock__marker *marker, int64_t now_ns)
 {
     char head[REDLOCK__MARKER_LEN];
-    struct redlock__args args = {.texts = {monitor->members[node].info.marker_text, head}};
+    struct redlock__args args = {.texts = {monitor->records[node].info.marker_text, head}};
 
     redlock__marker_format_head(marker, head);
     if (send_request(monitor, node, REDLOCK__CMD_WRITE_MARKER, &args, now_ns))
@@ -213,12 +214,12 @@ static void shorten_votes(struct redlock__monitor *monitor, uint32_t node, int64
  * increase also applies to the existing leases, and may end them. */
 static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
-    uint32_t ppm = redlock__drift_proven_ppm(&monitor->members[node].clock);
+    uint32_t ppm = redlock__drift_proven_ppm(&monitor->records[node].clock);
     uint32_t previous = monitor->node_ppm[node];
     struct redlock__lease *lease;
 
-    if (ppm < monitor->membership.drift_ppm)
-        ppm = monitor->membership.drift_ppm;
+    if (ppm < monitor->rules.drift_ppm)
+        ppm = monitor->rules.drift_ppm;
     monitor->node_ppm[node] = ppm > REDLOCK_MAX_DRIFT_PPM ? REDLOCK_MAX_DRIFT_PPM : ppm;
     for (uint32_t k = 0;
          ppm > previous && (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
@@ -234,12 +235,12 @@ static void update_drift_allowance(struct redlock__monitor *monitor, uint32_t no
  * earlier, and in strict mode a jump also suspends its vote. */
 static void handle_clock_sample(struct redlock__monitor *monitor, uint32_t node, int64_t now_ns)
 {
-    struct redlock__member *member = &monitor->members[node];
+    struct redlock__node_record *record = &monitor->records[node];
 
-    if (redlock__drift_add_sample(&member->clock, &member->info.sample)) {
-        if (member->clock.jump_min_ns > 0) {
-            redlock__member_record_clock_jump(member, now_ns);
-            shorten_votes(monitor, node, member->clock.jump_max_ns, now_ns);
+    if (redlock__drift_add_sample(&record->clock, &record->info.sample)) {
+        if (record->clock.jump_min_ns > 0) {
+            redlock__node_record_handle_clock_jump(record, now_ns);
+            shorten_votes(monitor, node, record->clock.jump_max_ns, now_ns);
         }
         redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
                            redlock__conn_peer(monitor->pool->conns[node]), "its clock jumped");
@@ -295,25 +296,26 @@ static void maintain_marker(struct redlock__monitor *monitor, uint32_t node, int
     struct redlock__marker marker;
 
     if (!redlock__has_node(monitor->markers_pending, node) &&
-        redlock__member_plan_marker(&monitor->members[node], &monitor->membership,
-                                    redlock__random(&monitor->leases->random) | 1, now_ns, &marker))
+        redlock__node_record_plan_marker(&monitor->records[node], &monitor->rules,
+                                         redlock__random(&monitor->leases->random) | 1, now_ns,
+                                         &marker))
         write_marker(monitor, node, &marker, now_ns);
 }
 
 /* Warn once per node if it votes although it may evict locks. */
 static void warn_about_eviction(struct redlock__monitor *monitor, uint32_t node)
 {
-    const struct redlock__member *member = &monitor->members[node];
+    const struct redlock__node_record *record = &monitor->records[node];
     char text[REDLOCK__LOG_LEN];
 
-    if (member->info.eviction_policy[0] == '\0' || !monitor->eligibility[node].can_vote ||
+    if (record->info.eviction_policy[0] == '\0' || !monitor->eligibility[node].can_vote ||
         redlock__has_node(monitor->eviction_warned, node))
         return;
     monitor->eviction_warned |= redlock__node_bit(node);
     (void)snprintf(text, sizeof text,
                    "maxmemory-policy %s may evict locks when memory is full; disable eviction (on "
                    "Redis, set noeviction)",
-                   member->info.eviction_policy);
+                   record->info.eviction_policy);
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
                        redlock__conn_peer(monitor->pool->conns[node]), text);
 }
@@ -326,13 +328,14 @@ static bool is_list_wrong(const struct redlock__monitor *monitor, uint32_t unsui
 
     for (; unsuitable != 0; unsuitable &= unsuitable - 1) {
         uint32_t i = redlock__first_node(unsuitable);
-        const struct redlock__member *member = &monitor->members[i], *twin = member->duplicate_of;
+        const struct redlock__node_record *record = &monitor->records[i],
+                                          *twin = record->duplicate_of;
 
         /* A name can briefly lead to another node's server, and any address can lead to a replica
          * during a failover. Neither is a mistake in the list. */
-        if (twin != NULL && !member->run_changed && !twin->run_changed)
+        if (twin != NULL && !record->run_changed && !twin->run_changed)
             return true;
-        if (twin == NULL && !member->info.replica)
+        if (twin == NULL && !record->info.replica)
             usable &= ~redlock__node_bit(i);
     }
     return !redlock__monitor_has_quorum(monitor, usable);
@@ -343,12 +346,12 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
     uint32_t ready = redlock__pool_ready(monitor->pool);
     uint32_t eligible = 0, unsuitable = 0, replicas = 0;
 
-    redlock__membership_find_duplicates(&monitor->membership, monitor->members, ready);
+    redlock__find_duplicate_nodes(&monitor->rules, monitor->records, ready);
     monitor->next_update_ns = REDLOCK__NEVER;
     for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
-        const struct redlock__member *member = &monitor->members[i];
+        const struct redlock__node_record *record = &monitor->records[i];
         struct redlock__eligibility eligibility =
-            redlock__member_eligibility(member, &monitor->membership, now_ns);
+            redlock__node_record_eligibility(record, &monitor->rules, now_ns);
 
         if (eligibility.can_vote)
             eligible |= redlock__node_bit(i);
@@ -356,7 +359,7 @@ void redlock__monitor_update(struct redlock__monitor *monitor, int64_t now_ns)
             monitor->next_update_ns =
                 redlock__min(monitor->next_update_ns, eligibility.can_vote_at_ns);
         unsuitable |= is_misconfigured(eligibility.kind) ? redlock__node_bit(i) & ready : 0;
-        replicas |= member->info.replica ? redlock__node_bit(i) : 0;
+        replicas |= record->info.replica ? redlock__node_bit(i) : 0;
         set_eligibility(monitor, i, &eligibility, redlock__has_node(ready, i));
         warn_about_eviction(monitor, i);
     }
@@ -390,14 +393,14 @@ static void handle_comeback(struct redlock__monitor *monitor, uint32_t node)
 void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_t node,
                                        int64_t now_ns)
 {
-    struct redlock__member *member = &monitor->members[node];
+    struct redlock__node_record *record = &monitor->records[node];
     const struct redlock__server_info *info = redlock__conn_server_info(monitor->pool->conns[node]);
-    bool new_run = strcmp(member->info.run_id, info->run_id) != 0;
-    bool identified = member->info.run_id[0] != '\0' && info->run_id[0] != '\0';
+    bool new_run = strcmp(record->info.run_id, info->run_id) != 0;
+    bool identified = record->info.run_id[0] != '\0' && info->run_id[0] != '\0';
     enum redlock__loss cause = !new_run     ? REDLOCK__LOSS_DATA
                                : identified ? REDLOCK__LOSS_RESTART
                                             : REDLOCK__LOSS_NO_INFO;
-    bool lost = redlock__member_handle_handshake(member, &monitor->membership, info);
+    bool lost = redlock__node_record_handle_handshake(record, &monitor->rules, info);
 
     if (lost)
         handle_data_loss(monitor, node, cause, now_ns);
@@ -415,14 +418,14 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
 
 void redlock__monitor_add_cluster(struct redlock__monitor *monitor, uint32_t node, const char *id)
 {
-    redlock__member_join_cluster(&monitor->members[node],
-                                 redlock__conn_server_info(monitor->pool->conns[node]), id);
+    redlock__node_record_join_cluster(&monitor->records[node],
+                                      redlock__conn_server_info(monitor->pool->conns[node]), id);
 }
 
 void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t node,
                                    const struct redlock__conn_event *event, int64_t now_ns)
 {
-    struct redlock__member *member = &monitor->members[node];
+    struct redlock__node_record *record = &monitor->records[node];
     enum redlock__command command = event->tag.command;
     const struct redlock__server_info *info = redlock__conn_server_info(monitor->pool->conns[node]);
 
@@ -438,7 +441,7 @@ void redlock__monitor_handle_event(struct redlock__monitor *monitor, uint32_t no
     monitor->pending_requests[node] -= monitor->pending_requests[node] > 0;
     if (event->result == REDLOCK__RESULT_DROPPED)
         return;
-    if (redlock__member_handle_reply(member, &monitor->membership, command, info)) {
+    if (redlock__node_record_handle_reply(record, &monitor->rules, command, info)) {
         handle_data_loss(monitor, node, REDLOCK__LOSS_DATA, now_ns);
         if (!info->replica) /* A replica confirms nothing, so it is checked after its promotion. */
             restore_keys(monitor, redlock__node_bit(node), 0);
@@ -509,10 +512,10 @@ static void describe_clock(const struct redlock__drift *clock, redlock_node_heal
 void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint32_t node,
                                     redlock_node_health *health, int64_t now_ns)
 {
-    const struct redlock__member *member = &monitor->members[node];
-    const struct redlock__server_info *info = &member->info;
+    const struct redlock__node_record *record = &monitor->records[node];
+    const struct redlock__server_info *info = &record->info;
     struct redlock__eligibility eligibility =
-        redlock__member_eligibility(member, &monitor->membership, now_ns);
+        redlock__node_record_eligibility(record, &monitor->rules, now_ns);
 
     memset(health, 0, sizeof *health);
     health->eligibility = eligibility.kind;
@@ -526,11 +529,12 @@ void redlock__monitor_describe_node(const struct redlock__monitor *monitor, uint
     memcpy(health->run_id, info->run_id, sizeof health->run_id);
     memcpy(health->server, info->server, sizeof health->server);
     memcpy(health->eviction_policy, info->eviction_policy, sizeof health->eviction_policy);
-    health->durable = info->known[REDLOCK__INFO_SETTINGS] ? redlock__member_is_durable(member) : -1;
+    health->durable =
+        info->known[REDLOCK__INFO_SETTINGS] ? redlock__node_record_is_durable(record) : -1;
     health->replicas = info->known[REDLOCK__INFO_REPLICATION]
                            ? (int)redlock__min(redlock__max(info->replicas, -1), INT32_MAX)
                            : -1;
-    describe_clock(&member->clock, health, now_ns);
+    describe_clock(&record->clock, health, now_ns);
 }
 
 uint32_t redlock__monitor_voters(const struct redlock__monitor *monitor)
@@ -609,8 +613,8 @@ int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monit
 void redlock__monitor_check_other_owner_ttl(struct redlock__monitor *monitor, uint32_t node,
                                             const struct redlock__reply *reply)
 {
-    if (reply->vote != REDLOCK_VOTE_OTHER_OWNER || reply->value <= monitor->membership.max_ttl_ms ||
-        monitor->long_ttl_warned || !monitor->membership.strict)
+    if (reply->vote != REDLOCK_VOTE_OTHER_OWNER || reply->value <= monitor->rules.max_ttl_ms ||
+        monitor->long_ttl_warned || !monitor->rules.strict)
         return;
     monitor->long_ttl_warned = true;
     redlock__log_write(monitor->log, REDLOCK_LOG_WARNING,
@@ -624,10 +628,10 @@ uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, in
 {
     uint32_t young = 0;
 
-    if (monitor->membership.strict)
+    if (monitor->rules.strict)
         return 0;
     for (uint32_t i = 0; i < monitor->pool->node_count; i++)
-        if (redlock__member_is_young(&monitor->members[i], ttl_ms, now_ns))
+        if (redlock__node_record_is_young(&monitor->records[i], ttl_ms, now_ns))
             young |= redlock__node_bit(i);
     return young;
 }
@@ -638,10 +642,10 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
     uint32_t restarted = 0;
 
     for (uint32_t i = 0; i < monitor->pool->node_count; i++) {
-        const struct redlock__member *member = &monitor->members[i];
-        uint32_t run = redlock__ticket_run(member->info.run_id, member->last_promotion);
+        const struct redlock__node_record *record = &monitor->records[i];
+        uint32_t run = redlock__ticket_run(record->info.run_id, record->last_promotion);
 
-        if (redlock__ticket_run_changed(lease->ticket.runs[i], run) && !member->kept_data)
+        if (redlock__ticket_run_changed(lease->ticket.runs[i], run) && !record->kept_data)
             restarted |= redlock__node_bit(i);
     }
     return restarted & redlock__pool_ready(monitor->pool);

@@ -4,7 +4,7 @@
  * The quarantine is the delayed restart of "Distributed Locks with Redis" (redis.io), enforced by
  * the client. See "Quarantine" in docs/protocol.md.
  */
-#include "membership/member.h"
+#include "eligibility/node_record.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -22,25 +22,26 @@ enum {
 
 #define MARKER_PERMISSIONS "+eval +time +get +set ~libredlock:*"
 
-void redlock__member_init(struct redlock__member *member, const char *address)
+void redlock__node_record_init(struct redlock__node_record *record, const char *address)
 {
-    *member = (struct redlock__member){.clock_jump_ns = REDLOCK__NEVER};
-    (void)snprintf(member->address, sizeof member->address, "%s", address);
+    *record = (struct redlock__node_record){.clock_jump_ns = REDLOCK__NEVER};
+    (void)snprintf(record->address, sizeof record->address, "%s", address);
 }
 
 /* ---- evidence ----------------------------------------------------------- */
 
 /* A node that replicates is not durable, because a restart may put its replica in its place. That
  * may lack recent locks, and INFO stops showing the promotion after a restart. */
-bool redlock__member_is_durable(const struct redlock__member *member)
+bool redlock__node_record_is_durable(const struct redlock__node_record *record)
 {
-    return member->info.known[REDLOCK__INFO_SETTINGS] && member->info.durable &&
-           member->info.known[REDLOCK__INFO_REPLICATION] && !member->replicates;
+    return record->info.known[REDLOCK__INFO_SETTINGS] && record->info.durable &&
+           record->info.known[REDLOCK__INFO_REPLICATION] && !record->replicates;
 }
 
-bool redlock__member_is_young(const struct redlock__member *member, int64_t ttl_ms, int64_t now_ns)
+bool redlock__node_record_is_young(const struct redlock__node_record *record, int64_t ttl_ms,
+                                   int64_t now_ns)
 {
-    const struct redlock__server_info *info = &member->info;
+    const struct redlock__server_info *info = &record->info;
 
     if (!info->known[REDLOCK__INFO_SERVER] || info->uptime_s < 0)
         return false;
@@ -56,129 +57,131 @@ static bool shows_replication(const struct redlock__server_info *info)
 
 /* Record the node's use of replication. Return true if it is a replica, or has been one since its
  * role was last read, so that its data was replaced. */
-static bool update_replication(struct redlock__member *member)
+static bool update_replication(struct redlock__node_record *record)
 {
-    const struct redlock__server_info *info = &member->info;
+    const struct redlock__server_info *info = &record->info;
     bool has_promotion = strcmp(info->promotion, REDLOCK__NO_PROMOTION) != 0, promoted;
 
     if (!info->known[REDLOCK__INFO_REPLICATION])
         return false;
-    promoted = has_promotion && member->last_promotion[0] != '\0' &&
-               strcmp(member->last_promotion, info->promotion) != 0;
-    memcpy(member->last_promotion, info->promotion, sizeof member->last_promotion);
-    member->replicates |= shows_replication(info);
+    promoted = has_promotion && record->last_promotion[0] != '\0' &&
+               strcmp(record->last_promotion, info->promotion) != 0;
+    memcpy(record->last_promotion, info->promotion, sizeof record->last_promotion);
+    record->replicates |= shows_replication(info);
     return info->replica || promoted;
 }
 
-static enum redlock__marker_status classify_marker(const struct redlock__member *member)
+static enum redlock__marker_status classify_marker(const struct redlock__node_record *record)
 {
-    const struct redlock__server_info *info = &member->info;
+    const struct redlock__server_info *info = &record->info;
 
     if (info->run_id[0] == '\0' || !info->known[REDLOCK__INFO_MARKER] ||
         !info->known[REDLOCK__INFO_REPLICATION])
         return REDLOCK__MARKER_UNKNOWN;
-    if (!member->has_marker || info->replica ||
-        !redlock__marker_is_current(&member->marker, info->run_id, info->promotion))
+    if (!record->has_marker || info->replica ||
+        !redlock__marker_is_current(&record->marker, info->run_id, info->promotion))
         return REDLOCK__MARKER_LOST;
     return REDLOCK__MARKER_CURRENT;
 }
 
 /* Parse and classify the node's marker. Return true if one that proved its data intact is gone. */
-static bool update_marker(struct redlock__member *member)
+static bool update_marker(struct redlock__node_record *record)
 {
-    const struct redlock__server_info *info = &member->info;
-    uint64_t previous_id = member->intact.id;
+    const struct redlock__server_info *info = &record->info;
+    uint64_t previous_id = record->intact.id;
 
-    member->has_marker = info->known[REDLOCK__INFO_MARKER] &&
-                         redlock__marker_parse(info->marker_text, &member->marker);
-    member->marker_status = classify_marker(member);
-    if (member->marker_status == REDLOCK__MARKER_UNKNOWN)
+    record->has_marker = info->known[REDLOCK__INFO_MARKER] &&
+                         redlock__marker_parse(info->marker_text, &record->marker);
+    record->marker_status = classify_marker(record);
+    if (record->marker_status == REDLOCK__MARKER_UNKNOWN)
         return false;
-    if (member->marker_status == REDLOCK__MARKER_LOST) {
-        member->intact.id = 0;
-    } else if (member->marker.id != previous_id ||
-               member->marker.since_us != member->intact.since_us) {
+    if (record->marker_status == REDLOCK__MARKER_LOST) {
+        record->intact.id = 0;
+    } else if (record->marker.id != previous_id ||
+               record->marker.since_us != record->intact.since_us) {
         /* Convert the time only once, so that later changes of the server's clock do not count. */
-        int64_t age_us = redlock__max(info->marker_clock.server_us - member->marker.since_us, 0);
+        int64_t age_us = redlock__max(info->marker_clock.server_us - record->marker.since_us, 0);
 
-        member->intact.id = member->marker.id;
-        member->intact.since_us = member->marker.since_us;
-        member->intact.since_ns =
+        record->intact.id = record->marker.id;
+        record->intact.since_us = record->marker.since_us;
+        record->intact.since_ns =
             redlock__add_saturating(info->marker_clock.read_ns, -age_us * 1000);
     }
-    return previous_id != 0 && member->intact.id != previous_id;
+    return previous_id != 0 && record->intact.id != previous_id;
 }
 
 /* Cache `info`, and return true if it shows that the node's data was lost or replaced. */
-static bool update_info(struct redlock__member *member, const struct redlock__server_info *info)
+static bool update_info(struct redlock__node_record *record,
+                        const struct redlock__server_info *info)
 {
     bool lost;
 
-    member->info = *info;
-    lost = update_replication(member);
-    lost = update_marker(member) || lost;
-    member->kept_data &= !lost;
+    record->info = *info;
+    lost = update_replication(record);
+    lost = update_marker(record) || lost;
+    record->kept_data &= !lost;
     return lost;
 }
 
-bool redlock__member_handle_handshake(struct redlock__member *member,
-                                      const struct redlock__membership *membership,
-                                      const struct redlock__server_info *info)
+bool redlock__node_record_handle_handshake(struct redlock__node_record *record,
+                                           const struct redlock__voting_rules *rules,
+                                           const struct redlock__server_info *info)
 {
-    bool reconnected = member->handshake_done;
-    bool new_run = !reconnected || strcmp(member->info.run_id, info->run_id) != 0;
-    bool ended_volatile = member->info.known[REDLOCK__INFO_SETTINGS] && !member->info.durable;
+    bool reconnected = record->handshake_done;
+    bool new_run = !reconnected || strcmp(record->info.run_id, info->run_id) != 0;
+    bool ended_volatile = record->info.known[REDLOCK__INFO_SETTINGS] && !record->info.durable;
     bool lost;
 
-    member->run_changed |= new_run && member->info.run_id[0] != '\0';
-    member->handshake_done = true;
-    lost = update_info(member, info);
+    record->run_changed |= new_run && record->info.run_id[0] != '\0';
+    record->handshake_done = true;
+    lost = update_info(record, info);
     if (!new_run)
         return lost;
     /* Strict mode trusts no restart, because a durable node can start from an older disk. */
-    member->kept_data =
-        !membership->strict && !lost && !ended_volatile && redlock__member_is_durable(member);
+    record->kept_data =
+        !rules->strict && !lost && !ended_volatile && redlock__node_record_is_durable(record);
     /* Keys that survive a restart are affected by a clock jump during it. */
-    if (!member->kept_data) {
-        redlock__drift_reset(&member->clock);
-        member->clock_jump_ns = REDLOCK__NEVER;
+    if (!record->kept_data) {
+        redlock__drift_reset(&record->clock);
+        record->clock_jump_ns = REDLOCK__NEVER;
     }
-    return reconnected && !member->kept_data;
+    return reconnected && !record->kept_data;
 }
 
-void redlock__member_join_cluster(struct redlock__member *member,
-                                  const struct redlock__server_info *info, const char *cluster_id)
+void redlock__node_record_join_cluster(struct redlock__node_record *record,
+                                       const struct redlock__server_info *info,
+                                       const char *cluster_id)
 {
-    member->handshake_done = true;
-    member->cluster_id = cluster_id;
-    member->info = (struct redlock__server_info){
+    record->handshake_done = true;
+    record->cluster_id = cluster_id;
+    record->info = (struct redlock__server_info){
         .known = {[REDLOCK__INFO_SERVER] = true, [REDLOCK__INFO_REPLICATION] = true},
         .mode = REDLOCK__SERVER_CLUSTER,
         .uptime_s = -1,
         .replicas = -1,
         .promotion = REDLOCK__NO_PROMOTION};
-    memcpy(member->info.server, info->server, sizeof info->server);
-    memcpy(member->info.eviction_policy, info->eviction_policy, sizeof info->eviction_policy);
+    memcpy(record->info.server, info->server, sizeof info->server);
+    memcpy(record->info.eviction_policy, info->eviction_policy, sizeof info->eviction_policy);
 }
 
-bool redlock__member_handle_reply(struct redlock__member *member,
-                                  const struct redlock__membership *membership,
-                                  enum redlock__command command,
-                                  const struct redlock__server_info *info)
+bool redlock__node_record_handle_reply(struct redlock__node_record *record,
+                                       const struct redlock__voting_rules *rules,
+                                       enum redlock__command command,
+                                       const struct redlock__server_info *info)
 {
     if (command == REDLOCK__CMD_INFO_SERVER) { /* repeated because it failed in the handshake */
         /* The run ID is new to the client, but a restart would have closed the connection. */
-        (void)redlock__member_handle_handshake(member, membership, info);
+        (void)redlock__node_record_handle_handshake(record, rules, info);
         return false;
     }
-    if (strcmp(member->info.run_id, info->run_id) != 0)
+    if (strcmp(record->info.run_id, info->run_id) != 0)
         return false; /* the handshake of this run has not been handled yet */
-    return update_info(member, info);
+    return update_info(record, info);
 }
 
-void redlock__member_record_clock_jump(struct redlock__member *member, int64_t now_ns)
+void redlock__node_record_handle_clock_jump(struct redlock__node_record *record, int64_t now_ns)
 {
-    member->clock_jump_ns = now_ns;
+    record->clock_jump_ns = now_ns;
 }
 
 /* ---- eligibility -------------------------------------------------------- */
@@ -205,23 +208,22 @@ static int64_t ceil_seconds(int64_t ns)
     return ns <= 0 ? 0 : (ns - 1) / (1000 * REDLOCK__MS) + 1;
 }
 
-int64_t redlock__membership_quarantine_ms(const struct redlock__membership *membership)
+int64_t redlock__quarantine_ms(const struct redlock__voting_rules *rules)
 {
-    uint32_t ppm = (uint32_t)redlock__max(membership->drift_ppm, MIN_QUARANTINE_PPM);
+    uint32_t ppm = (uint32_t)redlock__max(rules->drift_ppm, MIN_QUARANTINE_PPM);
 
-    return membership->max_ttl_ms + redlock__drift_ms(membership->max_ttl_ms, ppm) +
-           QUARANTINE_MARGIN_MS;
+    return rules->max_ttl_ms + redlock__drift_ms(rules->max_ttl_ms, ppm) + QUARANTINE_MARGIN_MS;
 }
 
 /* Return the time at which every lock that the node may have lost has expired. */
-static int64_t quarantine_end_ns(const struct redlock__member *member,
-                                 const struct redlock__membership *membership, int64_t now_ns)
+static int64_t quarantine_end_ns(const struct redlock__node_record *record,
+                                 const struct redlock__voting_rules *rules, int64_t now_ns)
 {
-    int64_t start_ns = member->intact.since_ns;
+    int64_t start_ns = record->intact.since_ns;
 
-    if (member->marker_status == REDLOCK__MARKER_LOST)
+    if (record->marker_status == REDLOCK__MARKER_LOST)
         start_ns = now_ns;
-    return redlock__after_ms(start_ns, redlock__membership_quarantine_ms(membership));
+    return redlock__after_ms(start_ns, redlock__quarantine_ms(rules));
 }
 
 /* Return the verdict on a node that answered a request of strict mode with `error`. */
@@ -243,21 +245,21 @@ static struct redlock__eligibility describe_refusal(const char *problem,
 }
 
 /* Return whether and when the node's marker lets it vote. */
-static struct redlock__eligibility check_quarantine(const struct redlock__member *member,
-                                                    const struct redlock__membership *membership,
+static struct redlock__eligibility check_quarantine(const struct redlock__node_record *record,
+                                                    const struct redlock__voting_rules *rules,
                                                     int64_t now_ns)
 {
-    int64_t end_ns = quarantine_end_ns(member, membership, now_ns);
+    int64_t end_ns = quarantine_end_ns(record, rules, now_ns);
     int64_t seconds = ceil_seconds(end_ns - now_ns);
 
-    assert(member->marker_status != REDLOCK__MARKER_UNKNOWN);
+    assert(record->marker_status != REDLOCK__MARKER_UNKNOWN);
     if (now_ns >= end_ns)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "it has lost no lock that could still be held");
-    if (member->marker_status == REDLOCK__MARKER_LOST &&
-        member->info.marker_write_error.text[0] != '\0')
+    if (record->marker_status == REDLOCK__MARKER_LOST &&
+        record->info.marker_write_error.text[0] != '\0')
         return describe_refusal("strict mode cannot write the marker",
-                                &member->info.marker_write_error, MARKER_PERMISSIONS);
+                                &record->info.marker_write_error, MARKER_PERMISSIONS);
     /* A new node looks like one that has lost its data. */
     return make_eligibility(
         REDLOCK_ELIGIBILITY_QUARANTINED, false, end_ns,
@@ -267,15 +269,15 @@ static struct redlock__eligibility check_quarantine(const struct redlock__member
 }
 
 /* Return the verdict on a node whose server info `kind` is unreadable without `permission`. */
-static struct redlock__eligibility check_unreadable(const struct redlock__member *member,
-                                                    const struct redlock__membership *membership,
+static struct redlock__eligibility check_unreadable(const struct redlock__node_record *record,
+                                                    const struct redlock__voting_rules *rules,
                                                     enum redlock__info_kind kind,
                                                     const char *permission, int64_t now_ns)
 {
-    const struct redlock__info_error *error = &member->info.errors[kind];
+    const struct redlock__info_error *error = &record->info.errors[kind];
     char text[REDLOCK_TEXT_LEN];
 
-    if (membership->strict)
+    if (rules->strict)
         return describe_refusal("strict mode needs INFO, TIME and scripts", error, permission);
     (void)redlock__explain_error(text, error->refusal, error->text, permission);
     return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
@@ -283,27 +285,27 @@ static struct redlock__eligibility check_unreadable(const struct redlock__member
 }
 
 /* Return the verdict on a node that cannot vote until end_ns because its clock jumped. */
-static struct redlock__eligibility describe_clock_jump(const struct redlock__member *member,
+static struct redlock__eligibility describe_clock_jump(const struct redlock__node_record *record,
                                                        int64_t end_ns, int64_t now_ns)
 {
-    const struct redlock__drift *clock = &member->clock;
+    const struct redlock__drift *clock = &record->clock;
     int64_t middle_ms = (clock->jump_min_ns / 2 + clock->jump_max_ns / 2) / REDLOCK__MS;
 
     return make_eligibility(
         REDLOCK_ELIGIBILITY_CLOCK_JUMP, false, end_ns,
         "its clock jumped by %+" PRId64 " ms %" PRId64 " s ago, can vote in %" PRId64 " s",
-        middle_ms, ceil_seconds(now_ns - member->clock_jump_ns), ceil_seconds(end_ns - now_ns));
+        middle_ms, ceil_seconds(now_ns - record->clock_jump_ns), ceil_seconds(end_ns - now_ns));
 }
 
 /* Fill *eligibility and return true if the server's role, settings or permissions decide it. */
-static bool check_configuration(const struct redlock__member *member,
-                                const struct redlock__membership *membership, int64_t now_ns,
+static bool check_configuration(const struct redlock__node_record *record,
+                                const struct redlock__voting_rules *rules, int64_t now_ns,
                                 struct redlock__eligibility *eligibility)
 {
-    const struct redlock__server_info *info = &member->info;
+    const struct redlock__server_info *info = &record->info;
     const char *cluster_error = redlock__server_info_cluster_error(info);
 
-    if (!member->handshake_done)
+    if (!record->handshake_done)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_UNKNOWN, false, REDLOCK__NEVER,
                                         "not connected yet");
     else if (info->mode == REDLOCK__SERVER_SENTINEL)
@@ -311,7 +313,7 @@ static bool check_configuration(const struct redlock__member *member,
             REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
             "this is a Redis Sentinel, which stores no keys; use "
             "redis+sentinel://HOST:PORT/SERVICE, and add further Sentinels as ?addr=HOST:PORT");
-    else if ((info->mode == REDLOCK__SERVER_CLUSTER || cluster_error != NULL) && membership->strict)
+    else if ((info->mode == REDLOCK__SERVER_CLUSTER || cluster_error != NULL) && rules->strict)
         *eligibility =
             make_eligibility(REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
                              "strict mode does not support Redis Cluster; set no maximum TTL");
@@ -323,34 +325,33 @@ static bool check_configuration(const struct redlock__member *member,
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_REPLICA, false, REDLOCK__NEVER,
                                         "a replica of another server; unless a failover is in "
                                         "progress, list its primary instead");
-    else if (member->duplicate_of != NULL && member->cluster_id != NULL)
+    else if (record->duplicate_of != NULL && record->cluster_id != NULL)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_DUPLICATE, false, REDLOCK__NEVER,
                                         "the same cluster as %.64s, which is one node; list "
                                         "further members in its URI with ?addr=",
-                                        member->duplicate_of->address);
-    else if (member->duplicate_of != NULL)
+                                        record->duplicate_of->address);
+    else if (record->duplicate_of != NULL)
         *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_DUPLICATE, false, REDLOCK__NEVER,
                                         "the same server as %.64s (run id %.12s...)",
-                                        member->duplicate_of->address, info->run_id);
-    else if (info->eviction_policy[0] != '\0' && membership->strict && !membership->allow_eviction)
+                                        record->duplicate_of->address, info->run_id);
+    else if (info->eviction_policy[0] != '\0' && rules->strict && !rules->allow_eviction)
         *eligibility =
             make_eligibility(REDLOCK_ELIGIBILITY_EVICTING, false, REDLOCK__NEVER,
                              "maxmemory-policy %s may evict locks: disable eviction (on Redis, set "
                              "noeviction), or use allow_eviction (--allow-eviction)",
                              info->eviction_policy);
     else if (!info->known[REDLOCK__INFO_SERVER])
-        *eligibility = check_unreadable(member, membership, REDLOCK__INFO_SERVER, "+info", now_ns);
-    else if (info->run_id[0] == '\0' && membership->strict)
+        *eligibility = check_unreadable(record, rules, REDLOCK__INFO_SERVER, "+info", now_ns);
+    else if (info->run_id[0] == '\0' && rules->strict)
         *eligibility = make_eligibility(
             REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
             "INFO reports no run_id, so restarts cannot be detected; use standard mode");
     else if (!info->known[REDLOCK__INFO_REPLICATION])
+        *eligibility = check_unreadable(record, rules, REDLOCK__INFO_REPLICATION, "+info", now_ns);
+    else if (rules->strict && !info->known[REDLOCK__INFO_MARKER])
         *eligibility =
-            check_unreadable(member, membership, REDLOCK__INFO_REPLICATION, "+info", now_ns);
-    else if (membership->strict && !info->known[REDLOCK__INFO_MARKER])
-        *eligibility =
-            check_unreadable(member, membership, REDLOCK__INFO_MARKER, MARKER_PERMISSIONS, now_ns);
-    else if (membership->strict && info->marker_text[0] != '\0' && !member->has_marker)
+            check_unreadable(record, rules, REDLOCK__INFO_MARKER, MARKER_PERMISSIONS, now_ns);
+    else if (rules->strict && info->marker_text[0] != '\0' && !record->has_marker)
         *eligibility =
             make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
                              "the key " REDLOCK__MARKER_KEY
@@ -361,79 +362,78 @@ static bool check_configuration(const struct redlock__member *member,
 }
 
 struct redlock__eligibility
-redlock__member_eligibility(const struct redlock__member *member,
-                            const struct redlock__membership *membership, int64_t now_ns)
+redlock__node_record_eligibility(const struct redlock__node_record *record,
+                                 const struct redlock__voting_rules *rules, int64_t now_ns)
 {
     struct redlock__eligibility eligibility;
     int64_t jump_end_ns;
 
-    if (check_configuration(member, membership, now_ns, &eligibility))
+    if (check_configuration(record, rules, now_ns, &eligibility))
         return eligibility;
-    if (!membership->strict)
+    if (!rules->strict)
         return make_eligibility(REDLOCK_ELIGIBILITY_CAN_VOTE, true, now_ns,
                                 "standard mode has no quarantine");
-    jump_end_ns =
-        redlock__after_ms(member->clock_jump_ns, redlock__membership_quarantine_ms(membership));
-    if (member->clock_jump_ns != REDLOCK__NEVER && now_ns < jump_end_ns)
-        return describe_clock_jump(member, jump_end_ns, now_ns);
-    return check_quarantine(member, membership, now_ns);
+    jump_end_ns = redlock__after_ms(record->clock_jump_ns, redlock__quarantine_ms(rules));
+    if (record->clock_jump_ns != REDLOCK__NEVER && now_ns < jump_end_ns)
+        return describe_clock_jump(record, jump_end_ns, now_ns);
+    return check_quarantine(record, rules, now_ns);
 }
 
 /* ---- writing the marker ------------------------------------------------- */
 
 /* Return true if the server's clock has changed since the marker's time, so that other clients
  * would misjudge its age. */
-static bool has_wrong_age(const struct redlock__member *member)
+static bool has_wrong_age(const struct redlock__node_record *record)
 {
-    return member->marker.since_us > member->info.marker_clock.server_us ||
-           (member->clock_jump_ns != REDLOCK__NEVER &&
-            member->clock_jump_ns > member->intact.since_ns);
+    return record->marker.since_us > record->info.marker_clock.server_us ||
+           (record->clock_jump_ns != REDLOCK__NEVER &&
+            record->clock_jump_ns > record->intact.since_ns);
 }
 
-bool redlock__member_plan_marker(const struct redlock__member *member,
-                                 const struct redlock__membership *membership, uint64_t new_id,
-                                 int64_t now_ns, struct redlock__marker *marker)
+bool redlock__node_record_plan_marker(const struct redlock__node_record *record,
+                                      const struct redlock__voting_rules *rules, uint64_t new_id,
+                                      int64_t now_ns, struct redlock__marker *marker)
 {
     struct redlock__eligibility unsuitable;
 
-    if (!membership->strict || membership->read_only ||
-        check_configuration(member, membership, now_ns, &unsuitable))
+    if (!rules->strict || rules->read_only ||
+        check_configuration(record, rules, now_ns, &unsuitable))
         return false;
-    if (member->marker_status == REDLOCK__MARKER_LOST) {
+    if (record->marker_status == REDLOCK__MARKER_LOST) {
         marker->id = new_id;
-    } else if (now_ns < quarantine_end_ns(member, membership, now_ns) && has_wrong_age(member)) {
-        marker->id = member->marker.id; /* Only its time moves. */
+    } else if (now_ns < quarantine_end_ns(record, rules, now_ns) && has_wrong_age(record)) {
+        marker->id = record->marker.id; /* Only its time moves. */
     } else { /* After the quarantine, one client with a bad clock must not stop all others. */
         return false;
     }
-    memcpy(marker->run_id, member->info.run_id, sizeof marker->run_id);
-    memcpy(marker->promotion, member->info.promotion, sizeof marker->promotion);
+    memcpy(marker->run_id, record->info.run_id, sizeof marker->run_id);
+    memcpy(marker->promotion, record->info.promotion, sizeof marker->promotion);
     return true;
 }
 
 /* ---- comparing the nodes ------------------------------------------------ */
 
 /* Return what identifies the node's server or cluster, or "" if that is unknown. */
-static const char *get_identity(const struct redlock__member *member)
+static const char *get_identity(const struct redlock__node_record *record)
 {
-    return member->cluster_id != NULL ? member->cluster_id : member->info.run_id;
+    return record->cluster_id != NULL ? record->cluster_id : record->info.run_id;
 }
 
-void redlock__membership_find_duplicates(const struct redlock__membership *membership,
-                                         struct redlock__member *members, uint32_t ready)
+void redlock__find_duplicate_nodes(const struct redlock__voting_rules *rules,
+                                   struct redlock__node_record *records, uint32_t ready)
 {
-    for (uint32_t i = 0; i < membership->node_count; i++) {
-        const char *id = get_identity(&members[i]);
+    for (uint32_t i = 0; i < rules->node_count; i++) {
+        const char *id = get_identity(&records[i]);
 
-        members[i].duplicate_of = NULL;
-        for (uint32_t j = 0; j < i && members[i].duplicate_of == NULL; j++)
+        records[i].duplicate_of = NULL;
+        for (uint32_t j = 0; j < i && records[i].duplicate_of == NULL; j++)
             if (redlock__has_node(ready, i) && redlock__has_node(ready, j) && id[0] != '\0' &&
-                strcmp(id, get_identity(&members[j])) == 0)
-                members[i].duplicate_of = &members[j];
+                strcmp(id, get_identity(&records[j])) == 0)
+                records[i].duplicate_of = &records[j];
     }
 }
 
-int64_t redlock__membership_cleanup_ms(const struct redlock__membership *membership)
+int64_t redlock__cleanup_ms(const struct redlock__voting_rules *rules)
 {
-    return membership->strict ? membership->max_ttl_ms : STANDARD_CLEANUP_MS;
+    return rules->strict ? rules->max_ttl_ms : STANDARD_CLEANUP_MS;
 }
