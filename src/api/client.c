@@ -64,7 +64,7 @@ static struct redlock__engine *create_engine(const redlock_client *client)
         nodes[i].proxy = endpoint->proxy;
         nodes[i].database = endpoint->database;
         nodes[i].connect_timeout_ns = redlock__ms_to_ns(settings->connect_timeout_ms);
-        nodes[i].read_timeout_ns = redlock__ms_to_ns(settings->response_timeout_ms);
+        nodes[i].response_timeout_ns = redlock__ms_to_ns(settings->response_timeout_ms);
         redlock__read_entropy(client->driver.process, &nodes[i].seed, sizeof nodes[i].seed);
     }
     return redlock__engine_new(&config, redlock__clock_ns());

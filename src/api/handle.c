@@ -225,7 +225,7 @@ static int report_votes_locked(const redlock_lock *lock, int rc, const char *sum
                                        .acquiring = acquiring,
                                        .waited = acquiring && lock->waiting,
                                        .held_here = acquiring && is_held_by_sibling(lease),
-                                       .permits = acquiring ? lease->limit : 0,
+                                       .permits = acquiring ? lease->permits : 0,
                                        .summary = summary,
                                        .node_count = lock->settings->node_count,
                                        .nodes = lock->driver->results};

@@ -382,7 +382,8 @@ struct redlock__aux_conn *redlock__pool_open_aux(struct redlock__pool *pool, uin
     struct redlock__conn_config config = pool->configs[node];
 
     config.skip_server_info = !votes; /* a vote requires the server's identity */
-    config.read_timeout_ns = redlock__add_saturating(config.read_timeout_ns, extra_timeout_ns);
+    config.response_timeout_ns =
+        redlock__add_saturating(config.response_timeout_ns, extra_timeout_ns);
     return open_aux(pool, node, config);
 }
 

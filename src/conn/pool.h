@@ -185,7 +185,7 @@ void redlock__pool_set_credentials(struct redlock__pool *pool, uint32_t i, const
 void redlock__pool_reap_aux(struct redlock__pool *pool, int64_t now_ns);
 
 /* Start an auxiliary connection to `node`, for blocking commands. If `votes` is true, its handshake
- * reads the server info. `extra_timeout_ns` lengthens the read timeout, to allow for blocking.
+ * reads the server info. `extra_timeout_ns` lengthens the response timeout, to allow for blocking.
  * Release the result with redlock__pool_close_aux(). Return NULL if REDLOCK__MAX_AUX_CONNS are
  * in use or memory runs out. */
 struct redlock__aux_conn *redlock__pool_open_aux(struct redlock__pool *pool, uint32_t node,

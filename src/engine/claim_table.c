@@ -176,7 +176,8 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
                       redlock__monitor_awaits_version(claims->monitor, redlock__first_node(nodes)));
     int64_t retry_ns = redlock__pool_node_deadline(claims->pool, claim->ttl_ms, now_ns);
     int64_t late_ns = redlock__add_saturating(
-        claim->last_write_ns, claims->pool->configs[redlock__first_node(nodes)].read_timeout_ns);
+        claim->last_write_ns,
+        claims->pool->configs[redlock__first_node(nodes)].response_timeout_ns);
 
     /* Back off, or the releases of all attempts during an outage would add up. */
     if (event->reply.vote == REDLOCK_VOTE_ERROR && claim->refused_ns == 0)

@@ -16,7 +16,7 @@
 #include "util/arith.h"
 
 enum {
-    MAX_SCAN_TIMEOUTS = 30 /* read timeouts after which a scan requests no further page */
+    MAX_SCAN_TIMEOUTS = 30 /* response timeouts after which a scan requests no further page */
 };
 
 /* Store a reply's vote, latency, and owner or error text as the node's result. */
@@ -265,7 +265,7 @@ static void fail_scan(struct redlock__inspection *inspection, uint32_t node, con
 }
 
 /* Request the next page of a scan and mark `node` as pending, or record why that failed. A page
- * may take longer than a node timeout, so only the connection's read timeout limits it. */
+ * may take longer than a node timeout, so only the connection's response timeout limits it. */
 static void request_page(struct redlock__inspector *inspector,
                          struct redlock__inspection *inspection, uint32_t node, int64_t now_ns)
 {
@@ -273,7 +273,7 @@ static void request_page(struct redlock__inspector *inspector,
     struct redlock__args args = {.texts = {cursor},
                                  .numbers = {REDLOCK_MAX_KEY_LEN, REDLOCK_OWNER_LEN - 1}};
     int64_t limit_ms =
-        inspector->pool->configs[node].read_timeout_ns / REDLOCK__MS * MAX_SCAN_TIMEOUTS;
+        inspector->pool->configs[node].response_timeout_ns / REDLOCK__MS * MAX_SCAN_TIMEOUTS;
     char reason[REDLOCK_TEXT_LEN];
 
     (void)snprintf(cursor, sizeof cursor, "%" PRIu64, inspection->scan->nodes[node].cursor);

@@ -28,7 +28,7 @@ static bool try_conclude(struct redlock__probe *probe)
     uint32_t pending = redlock__count_nodes(probe->pending);
     bool undecided = false;
 
-    for (uint32_t number = 1; number <= probe->limit; number++) {
+    for (uint32_t number = 1; number <= probe->permits; number++) {
         uint32_t holders = probe->holders[number - 1];
 
         if (holders + pending < probe->needed)
@@ -48,12 +48,12 @@ static void start_probe(struct redlock__probe *probe, struct redlock__router *ro
 {
     struct redlock__key *key = lease->key;
     struct redlock__tag tag = {.owner = key, .command = command, .probe_no = ++probe->number};
-    struct redlock__args args = {.key = key->bytes, .key_len = key->len, .permits = lease->limit};
+    struct redlock__args args = {.key = key->bytes, .key_len = key->len, .permits = lease->permits};
     int64_t deadline_ns = redlock__pool_node_deadline(router->pool, lease->ttl_ms, now_ns);
 
     probe->needed = needed;
-    probe->limit = lease->limit != 0 ? lease->limit : 1;
-    memset(probe->holders, 0, probe->limit);
+    probe->permits = lease->permits != 0 ? lease->permits : 1;
+    memset(probe->holders, 0, probe->permits);
     probe->absent = (struct redlock__permits){0};
     probe->expiry_ns = REDLOCK__NEVER;
     probe->pending = redlock__router_request(router, nodes, &tag, &args, deadline_ns, now_ns);
@@ -70,7 +70,7 @@ void redlock__probe_locks(struct redlock__probe *probe, struct redlock__router *
 
     if (!redlock__monitor_has_quorum(monitor, voters))
         start_probe(probe, router, lease, REDLOCK__CMD_PROBE, 0, 1, now_ns);
-    else if (lease->limit == 0)
+    else if (lease->permits == 0)
         start_probe(probe, router, lease, REDLOCK__CMD_PROBE, choose_nodes(lease, voters, needed),
                     needed, now_ns);
     else /* Each permit may be held on other nodes. */
@@ -83,7 +83,7 @@ void redlock__probe_turns(struct redlock__probe *probe, struct redlock__router *
     uint32_t responsive = redlock__pool_ready(router->pool) & ~router->pool->slow_nodes;
 
     start_probe(probe, router, lease,
-                lease->limit == 0 ? REDLOCK__CMD_PROBE_TURN : REDLOCK__CMD_PROBE_PERMIT_TURNS,
+                lease->permits == 0 ? REDLOCK__CMD_PROBE_TURN : REDLOCK__CMD_PROBE_PERMIT_TURNS,
                 redlock__node_bit(node) & responsive, 1, now_ns);
 }
 
@@ -109,7 +109,7 @@ bool redlock__probe_handle_event(struct redlock__probe *probe, uint32_t node,
         return false;
     probe->pending &= ~redlock__node_bit(node);
     if (reply->vote == REDLOCK_VOTE_OURS) { /* MGET */
-        for (uint32_t number = 1; number <= probe->limit; number++)
+        for (uint32_t number = 1; number <= probe->permits; number++)
             if (redlock__permits_has(&reply->present, number))
                 probe->holders[number - 1]++;
     } else if (reply->vote == REDLOCK_VOTE_OTHER_OWNER && !is_outdated_turn(event)) { /* PTTL */

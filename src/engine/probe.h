@@ -26,7 +26,7 @@ struct redlock__probe {
     uint32_t number;  /* identifies the replies to the latest probe */
     uint32_t pending; /* nodes that are yet to reply; 0 once the probe has its result */
     uint32_t needed;  /* nodes that must have a key for it to count as present */
-    uint32_t limit;   /* the permits from 1 to this number are probed */
+    uint32_t permits; /* the permits from 1 to this number are probed */
     uint8_t holders[REDLOCK_MAX_PERMITS]; /* for each permit, the nodes that have its key */
 
     /* The result. */

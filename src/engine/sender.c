@@ -118,7 +118,7 @@ static uint32_t send_as(const struct request *request, enum redlock__command com
     if (command == REDLOCK__CMD_RELEASE_WAKE) {
         args.name_len = claim->wakeup.key->len;
         args.numbers[0] = claim->wakeup.permit != 0 ? claim->wakeup.permit : -1;
-        args.numbers[1] = claim->wakeup.permit != 0 ? claim->wakeup.limit : -1;
+        args.numbers[1] = claim->wakeup.permit != 0 ? claim->wakeup.permits : -1;
     }
     if (request->aux == NULL) {
         sent = redlock__fanout_send(request->sender->router, claim, tag, args, nodes, deadline_ns,

@@ -186,7 +186,7 @@ static struct step next_step(const struct redlock__waiter *waiter,
         if (wait->polled_ns < final_ns)
             poll_ns = redlock__min(poll_ns, final_ns);
     }
-    if (lease->limit == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns) {
+    if (lease->permits == 0 && final_ns != REDLOCK__NEVER && poll_ns >= final_ns) {
         int64_t retry_ns = redlock__max(final_ns, lease->backoff.retry_ns);
 
         return (struct step){ACTION_ATTEMPT, poll_ns < wait->turn_until_ns
@@ -226,7 +226,7 @@ static void adopt_absent_locks(struct redlock__waiter *waiter, struct redlock__w
     if (now_ns >= wait->turn_until_ns)
         wait->own_turns = (struct redlock__permits){0};
     wait->moving = false;
-    for (uint32_t number = 1; number <= wait->probe.limit; number++) {
+    for (uint32_t number = 1; number <= wait->probe.permits; number++) {
         if (!redlock__permits_has(&wait->absent, number))
             continue;
         if (no_turn == NULL || redlock__permits_has(no_turn, number) ||
@@ -253,7 +253,7 @@ static void continue_poll(struct redlock__waiter *waiter, const struct redlock__
             wait->state = WAIT_DUE;
     }
     if (wait->state == WAIT_PROBING && probe->pending == 0) {
-        bool own_turn = head->limit == 0 && now_ns < wait->turn_until_ns;
+        bool own_turn = head->permits == 0 && now_ns < wait->turn_until_ns;
 
         wait->absent = probe->absent;
         if (redlock__permits_is_empty(&probe->absent))
@@ -274,7 +274,7 @@ static void begin_poll(struct redlock__waiter *waiter, const struct redlock__lea
 {
     struct redlock__wait *wait = head->key->wait;
 
-    if (wait->moving && head->limit == 0 && is_listening(waiter, head->key)) {
+    if (wait->moving && head->permits == 0 && is_listening(waiter, head->key)) {
         probe_turns(waiter, head, WAIT_WATCHING, now_ns);
     } else {
         wait->state = WAIT_PROBING;
@@ -295,9 +295,9 @@ static void begin_wait(struct redlock__waiter *waiter, const struct redlock__lea
     wait->moving = moving;
     go_to_sleep(waiter, wait, REDLOCK__NEVER, now_ns);
     /* Short waits must poll now and then too, or a permit that has expired would stay unused. */
-    if (head->limit != 0 && moving && polled_ns != 0)
+    if (head->permits != 0 && moving && polled_ns != 0)
         wait->polled_ns = polled_ns;
-    else if (head->limit != 0 && !moving) /* Nothing is known about the other permits yet. */
+    else if (head->permits != 0 && !moving) /* Nothing is known about the other permits yet. */
         wait->state = WAIT_DUE;
     if (!head->backoff.single_attempt)
         redlock__listener_listen(waiter->listeners, head->key, 0, now_ns);
@@ -371,15 +371,15 @@ static void begin_wait_if_needed(struct redlock__waiter *waiter, struct redlock_
 static bool choose_permit(struct redlock__waiter *waiter, const struct redlock__lease *lease)
 {
     struct redlock__wait *wait = lease->key->wait;
-    uint32_t start = (uint32_t)(redlock__random(&waiter->leases->random) % lease->limit);
+    uint32_t start = (uint32_t)(redlock__random(&waiter->leases->random) % lease->permits);
 
-    for (uint32_t i = 0; i < lease->limit; i++) {
+    for (uint32_t i = 0; i < lease->permits; i++) {
         const struct redlock__permits *choice =
             redlock__permits_is_empty(&wait->unused) ? &wait->candidates : &wait->unused;
         char name[REDLOCK__PERMIT_KEY_LEN];
         const struct redlock__key *key;
 
-        wait->chosen = (start + i) % lease->limit + 1;
+        wait->chosen = (start + i) % lease->permits + 1;
         if (wait->state != WAIT_IDLE && !redlock__permits_has(choice, wait->chosen))
             continue;
         key = redlock__key_find(
@@ -409,7 +409,7 @@ bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lea
     struct redlock__key *key = lease->key;
 
     assert(redlock__queue_head(key) == lease && key->owner == NULL);
-    if (lease->limit != 0 && ensure_wait(key) == NULL) {
+    if (lease->permits != 0 && ensure_wait(key) == NULL) {
         redlock__lease_stop(lease, REDLOCK_ERR_MEMORY);
         return false;
     }
@@ -436,7 +436,7 @@ bool redlock__waiter_advance(struct redlock__waiter *waiter, struct redlock__lea
         }
         if (step.action == ACTION_POLL)
             begin_poll(waiter, lease, now_ns);
-        else if (lease->limit == 0 || choose_permit(waiter, lease))
+        else if (lease->permits == 0 || choose_permit(waiter, lease))
             return true;
         else if (is_waiting(key))
             drop_candidates(key->wait);
@@ -452,8 +452,8 @@ bool redlock__waiter_begin_attempt(struct redlock__waiter *waiter, struct redloc
 
     if (wait == NULL) /* No other client has been seen. A semaphore always has a wait. */
         return true;
-    number = lease->limit != 0 ? wait->chosen : 1;
-    if (lease->limit != 0 && !redlock__lease_table_select_permit(waiter->leases, lease, number))
+    number = lease->permits != 0 ? wait->chosen : 1;
+    if (lease->permits != 0 && !redlock__lease_table_select_permit(waiter->leases, lease, number))
         return false;
     if (wait->state == WAIT_IDLE)
         return true;
@@ -484,7 +484,7 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
         if (lease->attempt.woken) /* The short delays of a new wait fit into this client's turn. */
             wait->since_ns = now_ns;
         wait->moving = false;
-        if (lease->limit == 0 || wait->state == WAIT_SLEEPING)
+        if (lease->permits == 0 || wait->state == WAIT_SLEEPING)
             go_to_sleep(waiter, wait, REDLOCK__NEVER, now_ns);
     } else if (lease->attempt.woken) { /* The lock may still be free for somebody else. */
         redlock__permits_add(&wait->candidates, number);
@@ -562,7 +562,7 @@ void redlock__waiter_prepare_release(struct redlock__waiter *waiter, struct redl
         return;
     claim->wakeup.key = key;
     claim->wakeup.permit = (uint16_t)number;
-    claim->wakeup.limit = lease->limit != 0 ? lease->limit : REDLOCK_MAX_PERMITS;
+    claim->wakeup.permits = lease->permits != 0 ? lease->permits : REDLOCK_MAX_PERMITS;
     node = redlock__wakeup_node(waiter->listeners, key);
     if (node == waiter->pool->node_count)
         return;

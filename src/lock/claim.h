@@ -11,7 +11,7 @@
  * has two consequences:
  *
  * - A release may overtake its SET, so that release is repeated after one node timeout, and
- *   again when the read timeout has passed since the SET was sent.
+ *   again when the response timeout has passed since the SET was sent.
  * - A native extend (SET IFEQ) overwrites the TTL, so a delayed one could undo a later, longer
  *   extend. Sending one therefore "pins" the TTL: no node is ever asked for a longer one.
  *
@@ -46,7 +46,7 @@ struct redlock__claim {
         struct redlock__key *key; /* the lock or its semaphore; holds a reference; may be NULL */
         uint32_t nodes;           /* the nodes whose release also wakes a client */
         uint32_t awaited;         /* those whose reply shows whether any client waits */
-        uint16_t permit, limit;   /* the number of a permit, or 0, and its semaphore's limit */
+        uint16_t permit, permits; /* the number of a permit, or 0, and its semaphore's limit */
     } wakeup;
 
     /* Written by lock/claim.c. */

@@ -346,7 +346,7 @@ struct redlock__lease *redlock__lease_new(uint32_t node_count, uint32_t quorum,
         return NULL;
     lease->node_count = node_count;
     lease->quorum = quorum;
-    lease->limit = (uint16_t)config->limit;
+    lease->permits = (uint16_t)config->permits;
     lease->user = config->user;
     lease->node_ppm = node_ppm;
     lease->min_validity_ms = config->min_validity_ms;
@@ -562,7 +562,7 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
                              int64_t now_ns)
 {
     /* Without a wait, a semaphore is busy only when engine/waiter.c finds no other permit. */
-    bool searching = lease->limit != 0 && lease->backoff.single_attempt && reason == REDLOCK_BUSY;
+    bool searching = lease->permits != 0 && lease->backoff.single_attempt && reason == REDLOCK_BUSY;
 
     lease->acquire.last_reason = reason;
     if (searching ||

@@ -122,7 +122,7 @@ struct redlock__lease_config {
     int64_t min_validity_ms; /* the lock is held only while more than this remains */
     int64_t max_hold_ms;     /* limit on the total hold time, or 0 for none */
     int64_t min_hold_ms;     /* a release keeps the key until this time after the acquire */
-    uint32_t limit;          /* the key names a semaphore with this many permits, unless it is 0 */
+    uint32_t permits;        /* the key names a semaphore with this many permits, unless it is 0 */
     bool renew;              /* renew automatically */
     bool fence;              /* obtain a fencing token */
     bool provisional;        /* renew, and apply no hold limits, until redlock__lease_confirm() */
@@ -179,7 +179,7 @@ struct redlock__lease {
     struct redlock__claim *claim; /* NULL before an attempt and once it is dropped */
     const uint32_t *node_ppm;     /* drift allowance of each node; borrowed */
     uint32_t node_count, quorum;
-    uint16_t limit; /* permits of the semaphore, or 0 for an ordinary lock */
+    uint16_t permits; /* of the semaphore, or 0 for an ordinary lock */
     int64_t min_validity_ms, min_hold_ms, max_hold_ms;
 
     enum redlock__lease_state state;

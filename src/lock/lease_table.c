@@ -34,14 +34,14 @@ int redlock__lease_table_add(struct redlock__lease_table *leases, const void *ke
     lease = redlock__lease_new(leases->node_count, leases->quorum, config, leases->node_ppm);
     if (lease == NULL)
         return REDLOCK_ERR_MEMORY;
-    if (config->limit != 0)
+    if (config->permits != 0)
         kind = config->wait_ms != 0 ? REDLOCK__KEY_SEMAPHORE : REDLOCK__KEY_SEARCH;
     lease->key = redlock__key_ref(&leases->keys, kind, key, key_len);
     if (lease->key == NULL) {
         redlock__lease_free(lease);
         return REDLOCK_ERR_MEMORY;
     }
-    if (config->limit != 0) {
+    if (config->permits != 0) {
         lease->semaphore = lease->key;
         redlock__key_retain(lease->semaphore, 1);
     }

@@ -60,7 +60,7 @@ struct cluster *cluster_new(struct redlock__engine_config config, uint32_t serve
         nodes[i] = (struct redlock__conn_config){.client_name = "fuzz",
                                                  .password = i == 1 ? "secret" : NULL,
                                                  .connect_timeout_ns = 1000 * NS_PER_MS,
-                                                 .read_timeout_ns = 2000 * NS_PER_MS};
+                                                 .response_timeout_ns = 2000 * NS_PER_MS};
         (void)snprintf(nodes[i].address, sizeof nodes[i].address, "node%u:6379", i);
         sim_server_init(&cluster->servers[i], i);
         cluster->servers[i].password = nodes[i].password;

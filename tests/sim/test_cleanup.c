@@ -131,7 +131,7 @@ START_TEST(test_late_set_is_deleted_by_the_second_release)
     sim_run(sim, 600 * SIM_MS); /* a node timeout later */
     ck_assert_uint_eq(sim_count(sim, 0, SIM_RELEASE), 2);
     ck_assert_uint_eq(sim_key_nodes(sim, "k"), 0);
-    sim_run(sim, 2 * SIM_S); /* the last one, after the read timeout */
+    sim_run(sim, 2 * SIM_S); /* the last one, after the response timeout */
     ck_assert_uint_eq(sim_count(sim, 0, SIM_RELEASE), 3);
     ck_assert_uint_eq(sim_stats(sim, 0).cleanups, 0);
     scenario_end(sim);

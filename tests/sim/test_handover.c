@@ -244,7 +244,7 @@ START_TEST(test_permit_in_its_minimum_hold_is_not_offered_to_a_local_waiter)
 {
     struct sim *sim = scenario_new(5, 1, 2170);
     struct redlock__lease_config config = sim_lock_config(30000);
-    config.limit = 1;
+    config.permits = 1;
     config.min_hold_ms = 1000;
     config.wait_ms = REDLOCK_WAIT_FOREVER;
     struct sim_lock *held = sim_acquire(sim, 0, "s:{permit}:", &config, NULL);

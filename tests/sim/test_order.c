@@ -29,7 +29,7 @@ static struct sim_lock *start_acquire(struct sim *sim, uint32_t client, int64_t 
     config.wait_ms = wait_ms;
     config.poll_ms = 150;
     config.renew = true;
-    config.limit = crowd.limit;
+    config.permits = crowd.limit;
     lock = sim_acquire(sim, client, crowd.limit != 0 ? "s:{permit}:" : "k", &config, NULL);
     ck_assert_ptr_nonnull(lock);
     return lock;
@@ -399,7 +399,7 @@ START_TEST(test_successful_wake_ups_do_not_shorten_the_retry_delay)
     struct sim_lock *held, *first;
     uint64_t polls;
 
-    crowd.limit = config.limit = 1;
+    crowd.limit = config.permits = 1;
     held = start_acquire(sim, 0, 0);
     ck_assert_int_eq(sim_wait(sim, held), REDLOCK_OK);
     config.wait_ms = REDLOCK_WAIT_FOREVER;

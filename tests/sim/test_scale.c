@@ -170,7 +170,7 @@ static void create_world(uint32_t max_leases, uint32_t max_locks)
     for (uint32_t i = 0; i < N; i++) {
         world.nodes[i] = (struct redlock__conn_config){.client_name = "scale",
                                                        .connect_timeout_ns = SIM_S,
-                                                       .read_timeout_ns = 10 * SIM_S,
+                                                       .response_timeout_ns = 10 * SIM_S,
                                                        .seed = i};
         sim_server_init(&world.models[i].server, i);
         world.models[i].until_ns = calloc(max_leases, sizeof(int64_t));

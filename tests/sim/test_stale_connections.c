@@ -114,7 +114,7 @@ START_TEST(test_silent_drop_fails_one_call)
 END_TEST
 
 /* The connection is closed at the timeout, but a proxy still delivers the SET. */
-START_TEST(test_set_that_is_late_by_less_than_the_read_timeout_is_released)
+START_TEST(test_set_that_is_late_by_less_than_the_response_timeout_is_released)
 {
     struct sim *sim = create_idle(1);
 
@@ -239,7 +239,7 @@ int main(void)
     tcase_add_loop_test(t, test_extend_succeeds_after_a_reset, 0, 2);
     tcase_add_loop_test(t, test_inspection_succeeds_after_a_reset, 0, 3);
     tcase_add_loop_test(t, test_silent_drop_fails_one_call, 0, 4);
-    tcase_add_test(t, test_set_that_is_late_by_less_than_the_read_timeout_is_released);
+    tcase_add_test(t, test_set_that_is_late_by_less_than_the_response_timeout_is_released);
     tcase_add_test(t, test_timeout_keeps_a_connection_that_is_in_use);
     tcase_add_test(t, test_waiter_does_not_reuse_a_connection_from_before_a_reconnect);
     tcase_add_loop_test(t, test_acquire_succeeds_after_a_planned_failover_behind_one_address, 0, 2);

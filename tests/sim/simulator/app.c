@@ -64,7 +64,7 @@ void sim_locks_update(struct sim *sim, uint32_t client)
             if (lock->awaits_done)
                 sim_violate(sim, SIM_CHECK_EVENTS, "a result without DONE");
         }
-        if (lock->lease->limit != 0) /* Each attempt may choose another permit. */
+        if (lock->lease->permits != 0) /* Each attempt may choose another permit. */
             (void)snprintf(lock->key, sizeof lock->key, "%.*s", (int)lock->lease->key->len,
                            lock->lease->key->bytes);
         if (lock->lease->deadline_ns != 0)
@@ -119,7 +119,7 @@ struct sim_lock *sim_acquire(struct sim *sim, uint32_t client, const char *key,
     struct sim_lock *lock = lock_new(sim, client, key, config, lease);
     lock->waits = config->wait_ms != 0;
     /* A search for a permit makes one attempt, one probe, and at most one attempt per permit. */
-    int64_t rounds = config->limit != 0 ? config->limit + 2 : 1;
+    int64_t rounds = config->permits != 0 ? config->permits + 2 : 1;
     track_operation(sim, lock,
                     config->wait_ms == REDLOCK_WAIT_FOREVER ? -1
                     : config->wait_ms > 0

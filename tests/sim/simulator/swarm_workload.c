@@ -69,9 +69,9 @@ static void open_lock(struct swarm *swarm, struct swarm_worker *worker)
         worker->renews = config.renew;
         config.provisional = swarm_chance(swarm, 10);
         if (swarm_chance(swarm, swarm->permit_percent))
-            config.limit = swarm_chance(swarm, 90) ? 2 : 3;
+            config.permits = swarm_chance(swarm, 90) ? 2 : 3;
         worker->lock = sim_acquire(swarm->sim, worker->client,
-                                   config.limit != 0         ? SWARM_SEMAPHORE
+                                   config.permits != 0       ? SWARM_SEMAPHORE
                                    : swarm_chance(swarm, 85) ? "a"
                                                              : "b",
                                    &config, NULL);

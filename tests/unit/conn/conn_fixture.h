@@ -37,7 +37,7 @@ static const struct redlock__conn_config default_config = {
     .address = "redis://10.0.0.1:6379",
     .client_name = "lib",
     .connect_timeout_ns = MS(1000),
-    .read_timeout_ns = MS(2000),
+    .response_timeout_ns = MS(2000),
     .seed = 7,
 };
 

@@ -35,7 +35,7 @@ static const struct redlock__conn_config auth_config = {
     .client_name = "lib",
     .database = 3,
     .connect_timeout_ns = MS(1000),
-    .read_timeout_ns = MS(2000),
+    .response_timeout_ns = MS(2000),
 };
 
 /* The server info queries of standard mode, in handshake order. */

@@ -19,10 +19,10 @@
 
 #define INCOMPLETE "a reply was still incomplete after 2000 ms"
 
-START_TEST(test_read_timeout_closes_the_connection)
+START_TEST(test_response_timeout_closes_the_connection)
 {
     make_ready();
-    now += MS(5000); /* an idle connection has no read timeout */
+    now += MS(5000); /* an idle connection has no response timeout */
     ck_assert_int_eq(redlock__conn_next_deadline(conn), REDLOCK__NEVER);
     queue_request(REDLOCK__CMD_SET, 1, 50);
     queue_request(REDLOCK__CMD_SET, 2, 3000);
@@ -45,7 +45,7 @@ START_TEST(test_read_timeout_closes_the_connection)
 }
 END_TEST
 
-START_TEST(test_each_reply_must_end_within_the_read_timeout)
+START_TEST(test_each_reply_must_end_within_the_response_timeout)
 {
     static const char *const starts[] = {"", "+", "$100\r\n", "*9\r\n"};
 
@@ -598,8 +598,8 @@ static Suite *failures_suite(void)
     TCase *failures = test_add_case(suite, "failures", setup, teardown);
     TCase *backoffs = test_add_case(suite, "backoff", setup, teardown);
     TCase *no_fixture = test_add_case(suite, "no_fixture", NULL, NULL);
-    tcase_add_test(failures, test_read_timeout_closes_the_connection);
-    tcase_add_loop_test(failures, test_each_reply_must_end_within_the_read_timeout, 0, 4);
+    tcase_add_test(failures, test_response_timeout_closes_the_connection);
+    tcase_add_loop_test(failures, test_each_reply_must_end_within_the_response_timeout, 0, 4);
     tcase_add_loop_test(failures, test_dropped_request_reports_whether_it_was_sent, 0, 3);
     tcase_add_test(failures, test_completed_set_needs_no_abort);
     tcase_add_loop_test(failures, test_malformed_reply_fails_the_connection, 0,
