@@ -59,13 +59,14 @@ static struct redlock__engine *create_engine(const redlock_client *client)
         nodes[i].password = endpoint->password;
         nodes[i].client_name = settings->client_name;
         nodes[i].sentinels = endpoint->sentinels;
-        nodes[i].seeds = endpoint->seeds;
-        nodes[i].seed_count = endpoint->seed_count;
+        nodes[i].jitter_seeds = endpoint->seeds;
+        nodes[i].jitter_seed_count = endpoint->seed_count;
         nodes[i].proxy = endpoint->proxy;
         nodes[i].database = endpoint->database;
         nodes[i].connect_timeout_ns = redlock__ms_to_ns(settings->connect_timeout_ms);
         nodes[i].response_timeout_ns = redlock__ms_to_ns(settings->response_timeout_ms);
-        redlock__read_entropy(client->driver.process, &nodes[i].seed, sizeof nodes[i].seed);
+        redlock__read_entropy(client->driver.process, &nodes[i].jitter_seed,
+                              sizeof nodes[i].jitter_seed);
     }
     return redlock__engine_new(&config, redlock__clock_ns());
 }

@@ -249,14 +249,14 @@ void redlock__pool_mark_locating(struct redlock__pool *pool, uint32_t node, bool
     pool->locating |= locating ? redlock__node_bit(node) : 0;
 }
 
-void redlock__pool_hold(struct redlock__pool *pool, uint32_t node, bool held)
+void redlock__pool_pause_replies(struct redlock__pool *pool, uint32_t node, bool paused)
 {
-    pool->held &= ~redlock__node_bit(node);
-    pool->held |= held ? redlock__node_bit(node) : 0;
-    redlock__conn_hold(pool->conns[node], held);
+    pool->paused &= ~redlock__node_bit(node);
+    pool->paused |= paused ? redlock__node_bit(node) : 0;
+    redlock__conn_pause_replies(pool->conns[node], paused);
     for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++)
         if (pool->aux[i].conn != NULL && pool->aux[i].node == node && !pool->aux[i].to_sentinel)
-            redlock__conn_hold(pool->aux[i].conn, held);
+            redlock__conn_pause_replies(pool->aux[i].conn, paused);
     redlock__pool_mark_readable(pool, node);
 }
 
@@ -267,7 +267,7 @@ void redlock__pool_mark_used(struct redlock__pool *pool, int64_t now_ns)
 
 bool redlock__pool_is_idle(const struct redlock__pool *pool, int64_t now_ns)
 {
-    return now_ns >= redlock__after_ms(pool->used_ns, REDLOCK__UNUSED_MS);
+    return now_ns >= redlock__after_ms(pool->used_ns, REDLOCK__IDLE_CLIENT_MS);
 }
 
 void redlock__pool_handle_phase_change(struct redlock__pool *pool, uint32_t node)
@@ -357,7 +357,7 @@ static struct redlock__aux_conn *open_aux(struct redlock__pool *pool, uint32_t n
     config.strict = false;
     config.to_member = redlock__has_node(pool->clusters, node);
     config.node_bit = 0; /* the ready mask covers only main connections */
-    config.seed += ++pool->aux_opened * UINT64_C(0xd1342543de82ef95);
+    config.jitter_seed += ++pool->aux_opened * UINT64_C(0xd1342543de82ef95);
     for (uint32_t i = 0; i < REDLOCK__MAX_AUX_CONNS; i++) {
         struct redlock__aux_conn *aux = &pool->aux[i];
 
@@ -366,7 +366,7 @@ static struct redlock__aux_conn *open_aux(struct redlock__pool *pool, uint32_t n
         *aux = (struct redlock__aux_conn){.conn = redlock__conn_new(&config), .node = node};
         if (aux->conn == NULL)
             return NULL;
-        redlock__conn_hold(aux->conn, redlock__has_node(pool->held, node));
+        redlock__conn_pause_replies(aux->conn, redlock__has_node(pool->paused, node));
         pool->dirty |= REDLOCK__ALL_DIRTY;
         pool->conns[pool->node_count + i] = aux->conn;
         if (pool->conn_count <= pool->node_count + i)

@@ -16,8 +16,8 @@
 #include "util/list.h"
 
 enum {
-    REDLOCK__MAX_AUX_CONNS = 256, /* per client, including connections that are closing */
-    REDLOCK__UNUSED_MS = 2000     /* time without use after which a client is idle */
+    REDLOCK__MAX_AUX_CONNS = 256,  /* per client, including connections that are closing */
+    REDLOCK__IDLE_CLIENT_MS = 2000 /* time without use after which a client is idle */
 };
 
 struct redlock__aux_conn {
@@ -50,7 +50,7 @@ struct redlock__pool {
     uint32_t dirty;      /* mask of the nodes with new output, and REDLOCK__ALL_DIRTY */
     uint32_t slow_nodes; /* mask of the single servers with no timely reply since a timeout */
     uint32_t locating;   /* mask of the nodes whose address is being looked up */
-    uint32_t held;       /* mask of the nodes whose replies are held back */
+    uint32_t paused;     /* mask of the nodes whose replies are paused */
     uint32_t clusters;   /* mask of the nodes whose requests are routed by key */
     uint32_t connected_clusters;           /* those of them that can take requests */
     struct redlock__list readable_members; /* the router's connections that may have events */
@@ -87,7 +87,8 @@ uint32_t redlock__pool_wrong_uris(const struct redlock__pool *pool);
 void redlock__pool_reconnect_now(struct redlock__pool *pool, int64_t now_ns);
 
 /* Call redlock__conn_start_afresh() on every connection. This is for the end of an idle period,
- * when the client's failures may be out of date, and so happens at most every REDLOCK__UNUSED_MS.
+ * when the client's failures may be out of date, and so happens at most every
+ * REDLOCK__IDLE_CLIENT_MS.
  */
 void redlock__pool_start_afresh(struct redlock__pool *pool, int64_t now_ns);
 
@@ -152,8 +153,9 @@ uint32_t redlock__pool_take_dirty(struct redlock__pool *pool);
 /* Record whether the address of `node` is being looked up. */
 void redlock__pool_mark_locating(struct redlock__pool *pool, uint32_t node, bool locating);
 
-/* Call redlock__conn_hold() on the present and future connections to the server of `node`. */
-void redlock__pool_hold(struct redlock__pool *pool, uint32_t node, bool held);
+/* Call redlock__conn_pause_replies() on the present and future connections to the server of `node`.
+ */
+void redlock__pool_pause_replies(struct redlock__pool *pool, uint32_t node, bool paused);
 
 /* Record that the client is in use: it runs a call, holds or awaits a lock, or has a key to delete.
  */

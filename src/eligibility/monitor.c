@@ -564,7 +564,7 @@ static bool handshake_is_pending(const struct redlock__monitor *monitor, uint32_
                                  int64_t now_ns)
 {
     const struct redlock__pool *pool = monitor->pool;
-    uint32_t asking = pool->locating | pool->held;
+    uint32_t asking = pool->locating | pool->paused;
 
     if (redlock__has_node(redlock__pool_ready(pool), node))
         return redlock__has_node((monitor->markers_pending | asking) & ~monitor->eligible, node);

@@ -368,7 +368,7 @@ static void start_inspection(struct redlock__inspector *inspector,
                                                                       key->len, true, now_ns)) &&
         redlock__monitor_has_quorum(inspector->monitor, ready))
         deadline_ns = inspection->start_deadline_ns; /* A cluster's member is connecting. */
-    if (redlock__router_awaits_map(inspector->router))
+    if (redlock__router_has_old_map(inspector->router))
         deadline_ns = inspection->start_deadline_ns;
     if (now_ns < deadline_ns) {
         redlock__alarm_schedule(inspector->alarm, deadline_ns);

@@ -13,13 +13,13 @@
 #include "util/hash.h"
 
 enum {
-    WAITING_TTL_MS = 10000, /* TTL of the waiting key */
-    ANNOUNCE_MS = 4000,     /* interval between its refreshes */
-    WAKEUP_TTL_MS = 1000,   /* TTL of a wake-up that no client has taken, as in release_wake.lua */
-    IDLE_MS = 3000,         /* how long a listener and its connection outlive the wait */
-    REFUSED_MS = 10000,     /* backoff after a permanent error */
-    AVOID_MS = 2000,        /* how long a node that has failed a listener is passed over */
-    RETRY_MS = 1000         /* backoff after any other error */
+    WAITING_TTL_MS = 10000,  /* TTL of the waiting key */
+    ANNOUNCE_MS = 4000,      /* interval between its refreshes */
+    WAKEUP_TTL_MS = 1000,    /* TTL of a wake-up that no client has taken, as in release_wake.lua */
+    KEEP_LISTENER_MS = 3000, /* how long a listener and its connection outlive the wait */
+    REFUSED_MS = 10000,      /* backoff after a permanent error */
+    AVOID_MS = 2000,         /* how long a node that has failed a listener is passed over */
+    RETRY_MS = 1000          /* backoff after any other error */
 };
 
 #define WAKEUP_PERMISSIONS "+blpop +lpush +ltrim +pexpire +del +set on ~libredlock:*"
@@ -238,7 +238,7 @@ static void make_idle(struct redlock__listener_table *table, struct redlock__lis
                       int64_t now_ns)
 {
     listener->state = REDLOCK__LISTENER_IDLE;
-    listener->idle_until_ns = redlock__after_ms(now_ns, IDLE_MS);
+    listener->idle_until_ns = redlock__after_ms(now_ns, KEEP_LISTENER_MS);
     redlock__alarm_schedule(table->alarm, listener->idle_until_ns);
 }
 

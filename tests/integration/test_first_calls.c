@@ -395,7 +395,7 @@ START_TEST(test_waits_outlast_a_change_and_first_calls_after_it_are_right)
     /* Any call would wake these clients, even redlock_health(). */
     idle[0] = add_used_client();
     idle[1] = add_used_client();
-    skip_client_time(REDLOCK__UNUSED_MS);
+    skip_client_time(REDLOCK__IDLE_CLIENT_MS);
 
     owning.options.renew = 1;
     owner = add_client(default_options());

@@ -62,18 +62,18 @@ END_TEST
 
 START_TEST(test_posts_in_any_order_take_one_call_per_futex)
 {
-    struct redlock__semaphore semaphores[SLEEPERS], *chosen[SLEEPERS];
+    struct redlock__parker parkers[SLEEPERS], *chosen[SLEEPERS];
 
     REQUIRE_LINUX("futexes");
     for (int i = 0; i < SLEEPERS; i++) {
-        redlock__semaphore_init(&semaphores[i], i > 0 ? &semaphores[i - 1] : NULL);
-        chosen[i] = &semaphores[i % FUTEXES * SLEEPERS_PER_FUTEX + i / FUTEXES];
+        redlock__parker_init(&parkers[i], i > 0 ? &parkers[i - 1] : NULL);
+        chosen[i] = &parkers[i % FUTEXES * SLEEPERS_PER_FUTEX + i / FUTEXES];
     }
     futex_wakes = 0;
-    redlock__semaphore_post(chosen, SLEEPERS);
+    redlock__parker_unpark(chosen, SLEEPERS);
     ck_assert_int_eq(futex_wakes, FUTEXES);
     for (int i = 0; i < SLEEPERS; i++)
-        redlock__semaphore_wait(&semaphores[i]); /* This hangs if a post was left out. */
+        redlock__parker_park(&parkers[i]); /* This hangs if a parker was left out. */
 }
 END_TEST
 

@@ -171,7 +171,7 @@ static void create_world(uint32_t max_leases, uint32_t max_locks)
         world.nodes[i] = (struct redlock__conn_config){.client_name = "scale",
                                                        .connect_timeout_ns = SIM_S,
                                                        .response_timeout_ns = 10 * SIM_S,
-                                                       .seed = i};
+                                                       .jitter_seed = i};
         sim_server_init(&world.models[i].server, i);
         world.models[i].until_ns = calloc(max_leases, sizeof(int64_t));
         ck_assert_ptr_nonnull(world.models[i].until_ns);

@@ -52,7 +52,7 @@ void swarm_connect_idle_client(struct swarm *swarm)
         (void)snprintf(key, sizeof key, "{%c}early", tags[swarm_pick(swarm, sizeof tags - 1)]);
         (void)sim_try(sim, client, key, get_ttl_ms(swarm));
     }
-    sim_run(sim, sim_client_duration_ns(sim, REDLOCK__UNUSED_MS) + SIM_MS);
+    sim_run(sim, sim_client_duration_ns(sim, REDLOCK__IDLE_CLIENT_MS) + SIM_MS);
     sim->applied = 0;
     for (uint32_t c = 0; c < swarm->clients; c++) {
         swarm->started_ns[c] = sim->now_ns;

@@ -38,7 +38,7 @@ static const struct redlock__conn_config default_config = {
     .client_name = "lib",
     .connect_timeout_ns = MS(1000),
     .response_timeout_ns = MS(2000),
-    .seed = 7,
+    .jitter_seed = 7,
 };
 
 /* Reset the clock and the trace, and create the connection from `config`. */

@@ -241,7 +241,7 @@ START_TEST(test_unparsed_input_is_limited)
     static const char block[64 * 1024];
 
     make_ready();
-    redlock__conn_hold(conn, true);
+    redlock__conn_pause_replies(conn, true);
     for (size_t fed = 0; fed <= REDLOCK__CONN_MAX_IN; fed += sizeof block) {
         redlock__conn_receive(conn, block, sizeof block, now);
         ck_assert_str_eq(pull_all(), "");
@@ -413,7 +413,7 @@ START_TEST(test_jitter_differs_by_seed)
     struct redlock__conn_config config = default_config;
     int64_t first = 0;
     int equal = 0;
-    for (config.seed = 0; config.seed < 20; config.seed++) {
+    for (config.jitter_seed = 0; config.jitter_seed < 20; config.jitter_seed++) {
         setup_with(&config);
         ck_assert_int_eq(redlock__conn_take_task(conn, now), REDLOCK__TASK_CONNECT);
         redlock__conn_fail(conn, "refused", now);
