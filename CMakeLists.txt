@@ -89,8 +89,8 @@ embed_lua(${PROJECT_BINARY_DIR}/generated/lua_scripts.h ${lua_scripts})
 add_library(redlock_objects OBJECT
     src/api/acquire_all.c
     src/api/cancel.c
-    src/api/cli.c
     src/api/client.c
+    src/api/diagnostics.c
     src/api/dispatch.c
     src/api/driver.c
     src/api/handle.c

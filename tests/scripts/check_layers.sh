@@ -30,7 +30,7 @@ find_violations() { # find_violations LAYERS
                 print from " uses the system function " name
         }
         function check_tool_use(from, name) {
-            if (name ~ /^redlock__/ && !(name ~ /^redlock__cli_/ && from ~ /^cli\//) && from !~ /^testkit\/|mutant_worker/)
+            if (name ~ /^redlock__/ && !(name ~ /^redlock__diagnostics_/ && from ~ /^cli\//) && from !~ /^testkit\/|mutant_worker/)
                 print from " uses the internal function " name
         }
         BEGIN { for (i = split(layers, names); i > 0; i--) rank[names[i]] = i }

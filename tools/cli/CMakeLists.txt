@@ -31,7 +31,7 @@ add_library(cli_objects OBJECT
     supervisor/watchdog.c
     wait.c)
 target_compile_options(cli_objects PRIVATE ${force_posix})
-target_include_directories(cli_objects PRIVATE ${PROJECT_SOURCE_DIR}/src) # for api/cli.h
+target_include_directories(cli_objects PRIVATE ${PROJECT_SOURCE_DIR}/src) # for api/diagnostics.h
 target_link_libraries(cli_objects PUBLIC tools_common PkgConfig::jansson)
 
 add_executable(redlock_cli)

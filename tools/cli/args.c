@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/cli.h"
+#include "api/diagnostics.h"
 #include "cli/exit_codes.h"
 #include "cli/format.h"
 #include "cli/help.h"
@@ -178,7 +178,7 @@ static const char *format_value(const char *value, char text[VALUE_TEXT_LEN])
  * keys and names, so these must not be accepted as one. */
 static bool is_lock_secret(const char *text)
 {
-    return redlock__cli_is_ticket(text) || redlock_owner_label(text) != NULL;
+    return redlock__diagnostics_is_ticket(text) || redlock_owner_label(text) != NULL;
 }
 
 static int store_duration(const struct parser *parser, const struct option_spec *option,
@@ -347,9 +347,9 @@ static int add_operand(struct parser *parser, char *argument)
         return select_command(parser, argument);
     if (parser->args->command & WITH_TICKET) {
         if (is_fence(argument) && parser->operand_count > 0 &&
-            redlock__cli_is_ticket(parser->operands[parser->operand_count - 1]))
+            redlock__diagnostics_is_ticket(parser->operands[parser->operand_count - 1]))
             return CLI_CONTINUE;
-        if (newline != NULL && is_fence(newline + 1) && redlock__cli_is_ticket(argument))
+        if (newline != NULL && is_fence(newline + 1) && redlock__diagnostics_is_ticket(argument))
             *newline = '\0';
     }
     if (parser->operand_count == MAX_OPERANDS)
@@ -453,7 +453,7 @@ static void set_defaults(struct cli_args *args)
 /* Return the longest time for which the lock can be valid. */
 static int64_t max_validity_ms(const struct cli_args *args)
 {
-    return redlock__cli_max_validity_ms(args->ttl_ms, (uint32_t)args->drift_ppm);
+    return redlock__diagnostics_max_validity_ms(args->ttl_ms, (uint32_t)args->drift_ppm);
 }
 
 static int check_max_ttl(const struct parser *parser)

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "api/cli.h"
+#include "api/diagnostics.h"
 #include "cli/args.h"
 #include "cli/supervisor/self_pipe.h"
 #include "redlock_monitor.h"
@@ -52,7 +52,7 @@ static inline int64_t client_reply_timeout_ms(const struct client *client)
 {
     const int64_t slack_ms = 100;
 
-    return redlock__cli_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + slack_ms;
+    return redlock__diagnostics_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS) + slack_ms;
 }
 
 /* Wait up to timeout_ms for the replies that follow the quorum, and store all node results. */

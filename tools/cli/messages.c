@@ -283,8 +283,8 @@ void message_summarize_nodes(const redlock_node_result *results, size_t count, c
 
 const char *message_held_by(const char *owner)
 {
-    return redlock__cli_is_released(owner) ? "kept for its minimum hold after a release by"
-                                           : "held by";
+    return redlock__diagnostics_is_released(owner) ? "kept for its minimum hold after a release by"
+                                                   : "held by";
 }
 
 const char *message_format_owner(const char *owner, char text[FORMAT_QUOTED_LEN])
@@ -528,7 +528,7 @@ void message_add_owner(json_t **json, const char *owner, int64_t remaining_ms)
     format_set_text(json, "owner", owner);
     if (label)
         format_set_text(json, "label", label);
-    format_set(json, "released", json_boolean(redlock__cli_is_released(owner)));
+    format_set(json, "released", json_boolean(redlock__diagnostics_is_released(owner)));
     format_set(json, "remaining_ms", json_integer(remaining_ms));
 }
 

@@ -14,7 +14,7 @@
 void node_status_read(const struct client *client, struct node_status *health)
 {
     memset(health, 0, sizeof *health);
-    health->count = redlock__cli_health(client->handle, health->nodes, health->details);
+    health->count = redlock__diagnostics_health(client->handle, health->nodes, health->details);
 }
 
 /* Return 1 if the node has replied to all requests or its connection has failed. */

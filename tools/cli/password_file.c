@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "api/cli.h"
+#include "api/diagnostics.h"
 #include "cli/supervisor/self_pipe.h"
 #include "cli/supervisor/signals.h"
 #include "redlock_monitor.h"
@@ -105,7 +105,7 @@ int password_file_can_change(const struct password_file *file)
 
     if (file == NULL)
         return 0;
-    count = redlock__cli_health(file->client, nodes, details);
+    count = redlock__diagnostics_health(file->client, nodes, details);
     for (size_t i = 0; i < count; i++)
         if ((file->is_regular && !details[i].uri_has_password) ||
             (file->sentinel_is_regular && nodes[i].sentinels > 0 &&

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/cli.h"
+#include "api/diagnostics.h"
 #include "config/options.h"
 #include "support.h"
 
@@ -891,9 +891,9 @@ START_TEST(test_effective_settings_are_reported)
     options.password = "default";
     ck_assert_int_eq(redlock_client_new(uris, &options, &client, NULL), 0);
     ck_assert_int_eq(redlock_quorum(client), 2);
-    ck_assert_int_eq(redlock__cli_node_timeout_ms(client, 1), 20);
-    ck_assert_int_eq(redlock__cli_node_timeout_ms(client, 2000), 100);
-    ck_assert_int_eq(redlock__cli_node_timeout_ms(client, REDLOCK_MAX_TTL_MS), 500);
+    ck_assert_int_eq(redlock__diagnostics_node_timeout_ms(client, 1), 20);
+    ck_assert_int_eq(redlock__diagnostics_node_timeout_ms(client, 2000), 100);
+    ck_assert_int_eq(redlock__diagnostics_node_timeout_ms(client, REDLOCK_MAX_TTL_MS), 500);
     redlock_health(client, nodes, 3);
     ck_assert(!nodes[0].uri_has_password && nodes[1].uri_has_password);
     redlock_client_free(client);
@@ -902,12 +902,13 @@ START_TEST(test_effective_settings_are_reported)
     options.node_timeout_ms = 7;
     ck_assert_int_eq(redlock_client_new(uris, &options, &client, NULL), 0);
     ck_assert_int_eq(redlock_quorum(client), 3);
-    ck_assert_int_eq(redlock__cli_node_timeout_ms(client, 2000), 7);
+    ck_assert_int_eq(redlock__diagnostics_node_timeout_ms(client, 2000), 7);
     redlock_client_free(client);
 
-    ck_assert_int_eq(redlock__cli_max_validity_ms(10000, REDLOCK__DEFAULT_DRIFT_PPM), 9898);
-    ck_assert_int_eq(redlock__cli_max_validity_ms(1, REDLOCK__DEFAULT_DRIFT_PPM), 0);
-    ck_assert_int_eq(redlock__cli_max_validity_ms(INT64_MIN, REDLOCK__DEFAULT_DRIFT_PPM), 0);
+    ck_assert_int_eq(redlock__diagnostics_max_validity_ms(10000, REDLOCK__DEFAULT_DRIFT_PPM), 9898);
+    ck_assert_int_eq(redlock__diagnostics_max_validity_ms(1, REDLOCK__DEFAULT_DRIFT_PPM), 0);
+    ck_assert_int_eq(redlock__diagnostics_max_validity_ms(INT64_MIN, REDLOCK__DEFAULT_DRIFT_PPM),
+                     0);
 }
 END_TEST
 

@@ -127,7 +127,7 @@ static void try_shards(struct probe *probe, size_t i, uint32_t count, struct sha
 
         snprintf(tagged.key_prefix, sizeof tagged.key_prefix, "redlock-doctor-{%d}-", tag);
         probe_make_key(&tagged, key);
-        if (!redlock__cli_find_shard(probe->client->handle, (uint32_t)i, key, shard) ||
+        if (!redlock__diagnostics_find_shard(probe->client->handle, (uint32_t)i, key, shard) ||
             shard[0] == '\0')
             continue;
         while (k < shards->tried && strcmp(tried[k], shard) != 0)
@@ -321,7 +321,7 @@ static void read_counters(struct probe *probe, struct doctor_data *data)
     uint32_t slot = 0;
 
     while (probe->signal_number == 0 &&
-           redlock__cli_read_counters(probe->client->handle, &slot, data->counters))
+           redlock__diagnostics_read_counters(probe->client->handle, &slot, data->counters))
         probe_sleep(probe, 0);
     data->wall_us = clock_read_ns(CLOCK_REALTIME) / 1000;
 }
@@ -627,7 +627,7 @@ int command_doctor(const struct cli_args *args)
     if (status == CLI_CONTINUE)
         status = probe_begin(&probe, &client);
     if (status == CLI_CONTINUE) {
-        data.node_timeout_ms = redlock__cli_node_timeout_ms(client.handle, PROBE_TTL_MS);
+        data.node_timeout_ms = redlock__diagnostics_node_timeout_ms(client.handle, PROBE_TTL_MS);
         node_status_wait(&client, &data.health);
         await_sentinels(&probe, &data.health);
         test_clusters(&probe, &data);

@@ -477,7 +477,7 @@ static void check_clock(const struct doctor_data *data, size_t i, int64_t common
 static void check_counter(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    const struct redlock__cli_counter *counter = &data->counters[i];
+    const struct redlock__diagnostics_counter *counter = &data->counters[i];
     int64_t clock_us = data->wall_us + (node->offset_bound_us >= 0 ? node->offset_us : 0);
     char text[DURATION_TEXT_LEN];
 

@@ -33,7 +33,7 @@ struct doctor_data {
     int64_t latency_us[REDLOCK_MAX_NODES]; /* median, or -1 without a reply */
     redlock_node_result results[PROBE_STEPS][REDLOCK_MAX_NODES];
     struct shard_results shards[REDLOCK_MAX_NODES];
-    struct redlock__cli_counter counters[REDLOCK_MAX_NODES];
+    struct redlock__diagnostics_counter counters[REDLOCK_MAX_NODES];
     int64_t wall_us;                    /* the local Unix time after the counters were read */
     int tried;                          /* 0 if the test locks were skipped */
     int cannot_wake[REDLOCK_MAX_NODES]; /* the node refused a wake-up command */

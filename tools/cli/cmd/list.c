@@ -22,7 +22,7 @@ static const char *describe_state(const redlock_inspection *lock)
         return " (unknown, may be held)";
     if (lock->state == REDLOCK_LOCK_FREE)
         return " (below quorum)";
-    return redlock__cli_is_released(lock->owner) ? " (released, minimum hold)" : "";
+    return redlock__diagnostics_is_released(lock->owner) ? " (released, minimum hold)" : "";
 }
 
 static void print_row(void *context, const char *key, size_t key_len,

@@ -306,7 +306,7 @@ static int force_release(struct client *client, const char *value)
     if (rc == REDLOCK_ERR_ARGUMENT)
         return report_refused_key(client, key);
     if (rc == REDLOCK_OK && !args->quiet) {
-        if (!redlock__cli_is_released(found.owner))
+        if (!redlock__diagnostics_is_released(found.owner))
             warn_about_owner(key, &found);
         report_next_owner(client, key);
     }

@@ -64,7 +64,7 @@ struct readiness {
 static int64_t restore_ms(const struct readiness *readiness)
 {
     const struct client *client = readiness->client;
-    int64_t node_ms = redlock__cli_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS);
+    int64_t node_ms = redlock__diagnostics_node_timeout_ms(client->handle, REDLOCK_MAX_TTL_MS);
     int64_t ms =
         RETRY_MS + client->args->connect_timeout_ms + RESTORE_ROUNDS * (ROUND_PAUSE_MS + node_ms);
 

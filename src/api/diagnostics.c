@@ -1,7 +1,7 @@
 /*
  * What the redlock command needs beyond the public API.
  */
-#include "api/cli.h"
+#include "api/diagnostics.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,35 +19,35 @@ enum {
     MAX_COUNTER_BATCH = 512 /* hash slots whose counters are read in one round trip */
 };
 
-size_t redlock__cli_health(const redlock_client *client,
-                           redlock_node_health nodes[REDLOCK_MAX_NODES],
-                           struct redlock__node_details details[REDLOCK_MAX_NODES])
+size_t redlock__diagnostics_health(const redlock_client *client,
+                                   redlock_node_health nodes[REDLOCK_MAX_NODES],
+                                   struct redlock__node_details details[REDLOCK_MAX_NODES])
 {
     return redlock__client_health(client, nodes, details, REDLOCK_MAX_NODES);
 }
 
-int64_t redlock__cli_node_timeout_ms(const redlock_client *client, int64_t ttl_ms)
+int64_t redlock__diagnostics_node_timeout_ms(const redlock_client *client, int64_t ttl_ms)
 {
     return redlock__node_timeout_ms(client->settings->node_timeout_ms, ttl_ms);
 }
 
-int64_t redlock__cli_max_validity_ms(int64_t ttl_ms, uint32_t drift_ppm)
+int64_t redlock__diagnostics_max_validity_ms(int64_t ttl_ms, uint32_t drift_ppm)
 {
     return ttl_ms < 1 ? 0 : redlock__max(0, redlock__usable_ms(ttl_ms, drift_ppm));
 }
 
-bool redlock__cli_is_released(const char *owner)
+bool redlock__diagnostics_is_released(const char *owner)
 {
     return redlock__value_is_released(owner);
 }
 
-bool redlock__cli_is_ticket(const char *text)
+bool redlock__diagnostics_is_ticket(const char *text)
 {
     return redlock__is_ticket(text);
 }
 
-bool redlock__cli_find_shard(redlock_client *client, uint32_t node, const char *key,
-                             char address[REDLOCK_ADDRESS_LEN])
+bool redlock__diagnostics_find_shard(redlock_client *client, uint32_t node, const char *key,
+                                     char address[REDLOCK_ADDRESS_LEN])
 {
     struct redlock__full_key full;
 
@@ -62,7 +62,7 @@ bool redlock__cli_find_shard(redlock_client *client, uint32_t node, const char *
 /* Raise `highest` to the counter `key` in a node's result. Return false if the node has refused
  * or timed out. A node that is down costs nothing, and must not hide the counters of the others. */
 static bool record_counter(const redlock_node_result *node, const char *key, int64_t max_token,
-                           struct redlock__cli_counter *highest)
+                           struct redlock__diagnostics_counter *highest)
 {
     size_t digits = strspn(node->owner, "0123456789");
     int64_t value_us = strtoll(node->owner, NULL, 10);
@@ -87,8 +87,8 @@ static bool record_counter(const redlock_node_result *node, const char *key, int
 }
 
 /* Unlike a scan, this needs no further permission, and its cost does not grow with the database. */
-bool redlock__cli_read_counters(redlock_client *client, uint32_t *slot,
-                                struct redlock__cli_counter *highest)
+bool redlock__diagnostics_read_counters(redlock_client *client, uint32_t *slot,
+                                        struct redlock__diagnostics_counter *highest)
 {
     struct redlock__driver *driver = &client->driver;
     struct redlock__inspection *inspections[MAX_COUNTER_BATCH];
