@@ -230,7 +230,8 @@ static int report_votes_locked(const redlock_lock *lock, int rc, const char *sum
                                        .node_count = lock->settings->node_count,
                                        .nodes = lock->driver->results};
 
-    /* The engine checks no other argument. A lost lease may have dropped its claim since then. */
+    /* The engine refuses only one argument: an extend to a TTL above the pin. The claim has that
+     * limit, unless the lease has been lost since the refusal and has given up its claim. */
     if (rc == REDLOCK_ERR_ARGUMENT && lock->lease->claim != NULL)
         return redlock__fail(
             error, rc,

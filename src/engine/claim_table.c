@@ -184,7 +184,10 @@ static void handle_release_reply(struct redlock__claim_table *claims, struct red
         claim->refused_ns = now_ns;
     else if (event->reply.vote == REDLOCK_VOTE_ERROR)
         retry_ns = redlock__max(retry_ns, now_ns + (now_ns - claim->refused_ns) / BACKOFF_DIVISOR);
-    /* A SET that two releases have overtaken may be as late as a connection can be silent. */
+    /* The SET is still unanswered on another connection, and two releases have now found no key.
+     * It may yet run, for example after a redirection, and its key would then block the lock for a
+     * whole TTL. So release once more after the response timeout, by which time the SET has either
+     * been answered or its connection has been reset. */
     if (event->reply.vote != REDLOCK_VOTE_ERROR && now_ns < late_ns &&
         (nodes & claim->retried & claim->reorderable & claim->set_pending) != 0) {
         transient = true;
