@@ -59,8 +59,8 @@ static struct redlock__engine *create_engine(const redlock_client *client)
         nodes[i].password = endpoint->password;
         nodes[i].client_name = settings->client_name;
         nodes[i].sentinels = endpoint->sentinels;
-        nodes[i].jitter_seeds = endpoint->seeds;
-        nodes[i].jitter_seed_count = endpoint->seed_count;
+        nodes[i].seeds = endpoint->seeds;
+        nodes[i].seed_count = endpoint->seed_count;
         nodes[i].proxy = endpoint->proxy;
         nodes[i].database = endpoint->database;
         nodes[i].connect_timeout_ns = redlock__ms_to_ns(settings->connect_timeout_ms);

@@ -6,8 +6,8 @@
  * owners. Failures print the seed.
  */
 #include <dlfcn.h>
+#include <parker.h>
 #include <pthread.h>
-#include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -257,9 +257,9 @@ START_TEST(test_threads_contend_for_many_keys)
 END_TEST
 
 struct sleeper {
-    struct redlock__semaphore semaphore;
+    struct redlock__parker parker;
     pthread_t thread;
-    int posts;
+    int unparks;
     atomic_int wakeups;
     atomic_bool stopping;
 };
@@ -269,44 +269,44 @@ static void *count_wakeups(void *context)
     struct sleeper *sleeper = context;
 
     while (!sleeper->stopping) {
-        redlock__semaphore_wait(&sleeper->semaphore);
+        redlock__parker_park(&sleeper->parker);
         sleeper->wakeups++;
     }
     return NULL;
 }
 
 /* There are more sleepers than can share one futex. */
-START_TEST(test_a_post_wakes_exactly_the_chosen_sleepers)
+START_TEST(test_unparking_wakes_exactly_the_chosen_sleepers)
 {
     enum {
         SLEEPERS = 70
     };
     struct sleeper sleepers[SLEEPERS] = {0};
-    struct redlock__semaphore *chosen[SLEEPERS];
+    struct redlock__parker *chosen[SLEEPERS];
 
     for (int i = 0; i < SLEEPERS; i++) {
-        redlock__semaphore_init(&sleepers[i].semaphore, i > 0 ? &sleepers[i - 1].semaphore : NULL);
+        redlock__parker_init(&sleepers[i].parker, i > 0 ? &sleepers[i - 1].parker : NULL);
         ck_assert_int_eq(pthread_create(&sleepers[i].thread, NULL, count_wakeups, &sleepers[i]), 0);
     }
     for (int step = 1; step <= SLEEPERS; step++) {
         uint32_t count = 0;
 
         for (int i = step - 1; i < SLEEPERS; i += step) {
-            chosen[count++] = &sleepers[i].semaphore;
-            sleepers[i].posts++;
+            chosen[count++] = &sleepers[i].parker;
+            sleepers[i].unparks++;
         }
-        redlock__semaphore_post(chosen, count);
+        redlock__parker_unpark(chosen, count);
         for (int i = 0; i < SLEEPERS; i++)
-            AWAIT(sleepers[i].wakeups == sleepers[i].posts);
+            AWAIT(sleepers[i].wakeups == sleepers[i].unparks);
     }
     for (int i = 0; i < SLEEPERS; i++) {
-        chosen[0] = &sleepers[i].semaphore;
+        chosen[0] = &sleepers[i].parker;
         sleepers[i].stopping = true;
-        redlock__semaphore_post(chosen, 1);
+        redlock__parker_unpark(chosen, 1);
         (void)pthread_join(sleepers[i].thread, NULL);
     }
     for (int i = 0; i < SLEEPERS; i++)
-        redlock__semaphore_destroy(&sleepers[i].semaphore);
+        redlock__parker_destroy(&sleepers[i].parker);
 }
 END_TEST
 
@@ -1021,7 +1021,7 @@ int main(void)
 
     tcase_add_loop_test(contention, test_threads_contend_for_one_key, 0, 5);
     tcase_add_loop_test(contention, test_threads_contend_for_many_keys, 0, 5);
-    tcase_add_test(contention, test_a_post_wakes_exactly_the_chosen_sleepers);
+    tcase_add_test(contention, test_unparking_wakes_exactly_the_chosen_sleepers);
     tcase_add_test(contention, test_calls_return_while_servers_fail);
     tcase_add_test(cancels, test_cancel_wakes_waiters);
     tcase_add_test(cancels, test_cancel_wakes_the_polling_thread);

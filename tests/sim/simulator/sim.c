@@ -66,7 +66,7 @@ static void make_client(struct sim *sim, uint32_t c)
         node->database = config->database;
         node->connect_timeout_ns = config->connect_timeout_ms * SIM_MS;
         node->response_timeout_ns = config->response_timeout_ms * SIM_MS;
-        node->seed = sim_random(&sim->random);
+        node->jitter_seed = sim_random(&sim->random);
         if (i == 0 && config->topology.sentinels != 0)
             node->sentinels = &sim->topology.sentinels;
         node->seeds = &sim->topology.further_seed;

@@ -885,7 +885,8 @@ END_TEST
 START_TEST(test_effective_settings_are_reported)
 {
     redlock_options options = with_nodes("unix:///none/a unix://:p@/none/b unix:///none/c");
-    redlock_node_health nodes[3];
+    static redlock_node_health nodes[REDLOCK_MAX_NODES];
+    static struct redlock__node_details details[REDLOCK_MAX_NODES];
     redlock_client *client;
 
     options.password = "default";
@@ -894,8 +895,8 @@ START_TEST(test_effective_settings_are_reported)
     ck_assert_int_eq(redlock__diagnostics_node_timeout_ms(client, 1), 20);
     ck_assert_int_eq(redlock__diagnostics_node_timeout_ms(client, 2000), 100);
     ck_assert_int_eq(redlock__diagnostics_node_timeout_ms(client, REDLOCK_MAX_TTL_MS), 500);
-    redlock_health(client, nodes, 3);
-    ck_assert(!nodes[0].uri_has_password && nodes[1].uri_has_password);
+    redlock__diagnostics_health(client, nodes, details);
+    ck_assert(!details[0].uri_has_password && details[1].uri_has_password);
     redlock_client_free(client);
 
     options.quorum = 3;
