@@ -566,7 +566,8 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
 
     lease->acquire.last_reason = reason;
     if (searching ||
-        (should_repeat(lease, now_ns) && redlock__backoff_repeat(&lease->backoff, now_ns)) ||
+        (should_repeat(lease, now_ns) &&
+         redlock__backoff_repeat(&lease->backoff, lease->node_count, now_ns)) ||
         redlock__backoff_retry(&lease->backoff, lease->round.start_ns, random, now_ns))
         lease->state = REDLOCK__LEASE_WAITING;
     else

@@ -229,6 +229,24 @@ START_TEST(test_first_call_succeeds_long_after_a_failback_or_a_clock_jump)
 }
 END_TEST
 
+/* The quorum needs every node, and the client learns of one failback after the other. */
+START_TEST(test_first_call_survives_an_interruption_by_each_node)
+{
+    struct sim_config config = sim_defaults(7, 2, scenario_seed(1));
+    struct sim *sim;
+
+    config.quorum = config.n;
+    sim = scenario_with(&config);
+    for (uint32_t i = 0; i < config.n; i++) {
+        sim_server_promote(&sim->servers[i]);
+        sim_latency(sim, 1, (int)i, (i + 1) * SIM_MS, (i + 1) * SIM_MS);
+    }
+    sim_run(sim, 60 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, 1, "k", TTL_MS), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stale_connections");
@@ -246,5 +264,6 @@ int main(void)
     tcase_add_loop_test(t, test_first_call_of_an_idle_client_succeeds_as_soon_as_an_outage_is_over,
                         0, 3 * 40);
     tcase_add_loop_test(t, test_first_call_succeeds_long_after_a_failback_or_a_clock_jump, 0, 2);
+    tcase_add_test(t, test_first_call_survives_an_interruption_by_each_node);
     return test_run_suite(suite);
 }
