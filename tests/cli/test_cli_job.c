@@ -15,6 +15,9 @@
 
 #define GRACE_NS (2 * MINUTE_NS)
 #define LINGERING "until its background processes exit"
+#define COUNT(table) (int)(sizeof(table) / sizeof((table)[0]))
+
+static const int shutdown_signals[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
 
 static struct driver driver, other;
 static struct worker_board *board;
@@ -94,6 +97,67 @@ static void await_terms(int count)
     for (int i = 0; i < count; i++)
         WAIT_UNTIL(board->workers[i].terms > 0);
 }
+
+/* ---- forwarded signals --------------------------------------------------- */
+
+/* SIGCONT comes first, because the supervisor sends another after each shutdown signal. */
+static const int forwarded_signals[] = {SIGCONT, SIGTSTP, SIGWINCH, SIGUSR1, SIGUSR2,
+                                        SIGHUP,  SIGQUIT, SIGINT,   SIGTERM};
+
+/* Send a signal to the supervisor. Expect it to reach the first `reached` workers once, and not to
+ * reach the others. */
+static void expect_forwarded(int number, int reached)
+{
+    kill(driver.pid, number);
+    for (int i = 0; i < reached; i++)
+        WAIT_UNTIL(board->workers[i].received[number] > 0);
+    for (int i = 0; i < WORKER_MAX; i++) {
+        const struct worker *worker = &board->workers[i];
+        int64_t beat = worker->beat;
+
+        WAIT_UNTIL(worker->beat > beat);
+        ck_assert_msg(worker->received[number] == (i < reached), "worker %d got signal %d %d times",
+                      i, number, worker->received[number]);
+    }
+}
+
+/* The first two workers are in the command's process group. */
+START_TEST(test_signals_reach_the_group_of_a_command)
+{
+    REQUIRE_LINUX("subreapers");
+    start_script("exec $WORKER r r rg rd", WORKER_MAX);
+    for (int i = 0; i < COUNT(forwarded_signals); i++)
+        expect_forwarded(forwarded_signals[i], forwarded_signals[i] == SIGTERM ? WORKER_MAX : 2);
+    board->stop = 1;
+    expect_released(0);
+}
+END_TEST
+
+/* The service may take as long as it likes to stop its workers, and may be told more than once. */
+START_TEST(test_service_reloads_and_stops_its_own_workers)
+{
+    start_service("exec $WORKER r r rg rd", WORKER_MAX);
+    for (int i = 0; i < COUNT(forwarded_signals); i++) {
+        int number = forwarded_signals[i];
+        bool is_job_control = number == SIGTSTP || number == SIGCONT;
+        int group_size = TEST_ON_LINUX ? 2 : WORKER_MAX;
+
+        expect_forwarded(number, is_job_control ? group_size : 1);
+    }
+    kill(driver.pid, SIGTERM);
+    WAIT_UNTIL(board->workers[0].received[SIGTERM] == 2);
+    expect_survivors(WORKER_MAX, 0);
+    for (int i = 1; i < WORKER_MAX; i++)
+        ck_assert_int_eq(board->workers[i].received[SIGTERM], 0);
+
+    START(&other, "run", "--service", "--json", "k", "echo", "standby");
+    driver_expect(&other, "\"waiting\"");
+    board->stop = 1;
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    ck_assert_int_eq(driver_wait(&other), 0);
+    ck_assert_str_eq(other.out.bytes, "standby\n");
+}
+END_TEST
 
 /* ---- the command fails, or a service exits ------------------------------- */
 
@@ -182,16 +246,22 @@ START_TEST(test_failure_spares_daemons)
 }
 END_TEST
 
-START_TEST(test_service_that_is_told_to_stop_is_not_killed)
+/* The wrapper dies of the signal. Its workers are then leftovers like any others. */
+START_TEST(test_leftovers_of_a_service_that_is_told_to_stop_are_killed)
 {
+    int number = shutdown_signals[_i];
+
     REQUIRE_LINUX("subreapers");
-    start_service("$WORKER c cd & wait", 2);
-    kill(driver.pid, SIGTERM);
+    start_service("ulimit -c 0; $WORKER c cd & wait", 2);
+    kill(driver.pid, number);
     await_terms(2);
-    driver_expect(&driver, LINGERING);
-    expect_survivors(2, 1);
-    board->stop = 1;
-    expect_released(128 + SIGTERM);
+    virtual_time_advance(GRACE_NS);
+    expect_released(128 + number);
+    for (int i = 0; i < 2; i++) {
+        ck_assert(!driver_is_alive(board->workers[i].pid));
+        ck_assert_int_eq(board->workers[i].terms, 1);
+        ck_assert_int_eq(board->workers[i].signal, 0);
+    }
 }
 END_TEST
 
@@ -473,10 +543,13 @@ static Suite *job_suite(void)
     Suite *suite = suite_create("cli job");
     TCase *tests = test_add_case(suite, "job", set_up, tear_down);
 
+    tcase_add_test(tests, test_signals_reach_the_group_of_a_command);
+    tcase_add_test(tests, test_service_reloads_and_stops_its_own_workers);
     tcase_add_loop_test(tests, test_leftovers_are_terminated_and_then_killed, 0, 6);
     tcase_add_test(tests, test_logger_of_a_failed_command_can_finish);
     tcase_add_test(tests, test_failure_spares_daemons);
-    tcase_add_test(tests, test_service_that_is_told_to_stop_is_not_killed);
+    tcase_add_loop_test(tests, test_leftovers_of_a_service_that_is_told_to_stop_are_killed, 0,
+                        COUNT(shutdown_signals));
     tcase_add_test(tests, test_failure_does_not_wait_for_the_grace_period);
     tcase_add_test(tests, test_reload_does_not_turn_a_later_failure_into_a_shutdown);
     tcase_add_test(tests, test_background_processes_keep_the_lock);

@@ -47,6 +47,21 @@ static void count_term(int number)
     self->terms++;
 }
 
+static void record_signal(int number)
+{
+    self->received[number]++;
+}
+
+static void record_signals(void)
+{
+    static const int numbers[] = {SIGTERM, SIGINT,   SIGHUP,  SIGQUIT, SIGUSR1,
+                                  SIGUSR2, SIGWINCH, SIGTSTP, SIGCONT};
+    struct sigaction action = {.sa_handler = record_signal};
+
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        sigaction(numbers[i], &action, NULL);
+}
+
 static void set_signals(int ignore)
 {
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
@@ -67,6 +82,8 @@ static const char *fork_chain(struct worker_board *board, char **flags)
         set_signals(strchr(*flags, 's') != NULL);
         if (strchr(*flags, 'c'))
             signal(SIGTERM, count_term);
+        if (strchr(*flags, 'r'))
+            record_signals();
         if (!flags[1] || fork() != 0)
             break;
     }

@@ -6,6 +6,7 @@
  *
  *   - s: ignore TERM, INT, HUP and QUIT
  *   - c: count SIGTERM and keep working
+ *   - r: record the signals that `run` forwards in `received`, and keep working
  *   - g: leave the process group, as timeout(1) does
  *   - d: leave the session, as a daemon does
  *   - o: exit as soon as the child runs, which makes it an orphan
@@ -22,7 +23,8 @@
 #include <stdint.h>
 
 enum {
-    WORKER_MAX = 4
+    WORKER_MAX = 4,
+    WORKER_SIGNAL_LIMIT = 32 /* exceeds the number of every signal that `run` forwards */
 };
 
 struct worker {
@@ -30,6 +32,9 @@ struct worker {
     _Atomic int signal;   /* the last signal received */
     _Atomic int terms;    /* with the flag c, the number of SIGTERMs */
     _Atomic int64_t beat; /* time of the last heartbeat */
+
+    /* With the flag r, the number of times that each signal has arrived. */
+    _Atomic int received[WORKER_SIGNAL_LIMIT];
 };
 
 struct worker_board {

@@ -59,8 +59,8 @@ static const char run_page[] =
     "      --kill-after DUR     if the key is lost, send SIGTERM and delay SIGKILL;\n"
     "                           CMD may then overlap the next owner (default: 0)\n"
     "      --max-hold DUR       terminate CMD to limit how long the lock is held\n"
-    "      --service            however CMD exits, terminate all that it leaves,\n"
-    "                           so that a standby can take over\n";
+    "      --service            pass signals only to CMD; however it exits, terminate\n"
+    "                           all that it leaves, so that a standby can take over\n";
 
 static const char run_details_page[] =
     "\n"
@@ -72,8 +72,8 @@ static const char run_details_page[] =
     "\n"
     "If CMD succeeds, the lock is kept until its background processes have exited.\n"
     "If it fails, they get SIGTERM after 1s, and SIGKILL after the grace period.\n"
-    "Without --service, daemons are left running in both cases. A SIGTERM to redlock\n"
-    "goes once to CMD and its descendants, and the lock is kept until they exit.\n"
+    "Without --service, daemons are left running in both cases, and a SIGTERM to\n"
+    "redlock goes once to CMD and its descendants. The lock is kept until they exit.\n"
     "\n"
     "Exit status: that of CMD, 69 no quorum, 73 lock lost, 75 busy, 78 misconfigured.\n";
 

@@ -21,6 +21,9 @@
  * In the first two cases, daemons leave the job. Both signals go to the whole job, and no process
  * group gets SIGTERM twice. Other signals are forwarded to the command's process group, as a
  * terminal would send them.
+ *
+ * A service reloads and stops its own workers, so the two rows about a shutdown do not apply to it.
+ * Except for job control, the signals that the supervisor receives go only to its main process.
  */
 #include "cli/supervisor/watchdog.h"
 
@@ -341,16 +344,29 @@ static void handle_loss(struct watchdog *watchdog, int64_t now_ns)
     }
 }
 
+/* Send a signal to `target`, which is the command or its process group. */
+static void signal_command(struct watchdog *watchdog, pid_t target, int number)
+{
+    if (kill(target, number) != 0 && errno == EPERM && !watchdog->ended &&
+        signals_is_terminating(number))
+        report_refusal(watchdog, number, watchdog->command);
+}
+
 static void forward_signal(struct watchdog *watchdog, int number, int64_t now_ns)
 {
-    /* Services take SIGHUP and SIGQUIT as other requests too, so their status has to decide. */
+    bool is_job_control = number == SIGTSTP || number == SIGCONT;
+
+    if (watchdog->config->args->service && !is_job_control) {
+        signal_command(watchdog, watchdog->command, number);
+        return;
+    }
+    /* Programs take SIGHUP and SIGQUIT as other requests too, so their status has to decide. */
     if (number == SIGTERM || number == SIGINT)
         shut_down(watchdog, now_ns);
     if (number == SIGTERM)
         signal_job(watchdog, SIGTERM);
-    else if (kill(-watchdog->command, number) != 0 && errno == EPERM && !watchdog->ended &&
-             signals_is_terminating(number))
-        report_refusal(watchdog, number, watchdog->command);
+    else
+        signal_command(watchdog, -watchdog->command, number);
     if (number == SIGCONT)
         watchdog->stopped = false;
     if (number == SIGTSTP && watchdog->ended) /* The command's group may be empty. */
