@@ -15,6 +15,7 @@
 
 #define GRACE_NS (2 * MINUTE_NS)
 #define LINGERING "until its background processes exit"
+#define TERMINATING "the command has exited; terminating its background processes"
 #define COUNT(table) (int)(sizeof(table) / sizeof((table)[0]))
 
 static const int shutdown_signals[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
@@ -195,8 +196,28 @@ START_TEST(test_leftovers_are_terminated_and_then_killed)
         ck_assert_int_eq(board->workers[i].terms, 1);
     }
     ck_assert_int_eq(driver_wait(&driver), endings[_i].status);
+    ck_assert_int_eq(driver_count(driver.err.bytes, TERMINATING), 1);
+    ck_assert_int_eq(driver_count(driver.err.bytes, "foreground"), endings[_i].status == 0);
     driver_assert_output(&driver, "killing the background processes of the command");
     ck_assert_int_eq(driver_wait(&other), 0);
+}
+END_TEST
+
+START_TEST(test_service_that_becomes_a_daemon_is_terminated_with_a_message)
+{
+    bool is_json = _i == 1;
+
+    REQUIRE_LINUX("subreapers");
+    START(&driver, "run", "--service", is_json ? "--json" : "-x", "--ttl", VIRTUAL_TTL, "k", "sh",
+          "-c", "$WORKER o d");
+    expect_released(0);
+    ck_assert_int_eq(board->workers[1].signal, SIGTERM);
+    if (is_json)
+        driver_expect_json(&driver, "{'event': 'leftovers_terminated', 'key': 'k'}");
+    else
+        driver_assert_output(&driver, TERMINATING ". A service must stay in the foreground\n");
+    ck_assert_int_eq(RUN(&driver, "run", "--service", "k", "true"), 0);
+    ck_assert_str_eq(driver.err.bytes, "");
 }
 END_TEST
 
@@ -428,6 +449,7 @@ START_TEST(test_other_shutdowns_send_sigterm_after_the_grace_period)
     expect_survivors(3, 1);
     board->stop = 1;
     expect_released(shutdowns[_i].status);
+    ck_assert_int_eq(driver_count(driver.err.bytes, TERMINATING), 0);
 }
 END_TEST
 
@@ -546,6 +568,8 @@ static Suite *job_suite(void)
     tcase_add_test(tests, test_signals_reach_the_group_of_a_command);
     tcase_add_test(tests, test_service_reloads_and_stops_its_own_workers);
     tcase_add_loop_test(tests, test_leftovers_are_terminated_and_then_killed, 0, 6);
+    tcase_add_loop_test(tests, test_service_that_becomes_a_daemon_is_terminated_with_a_message, 0,
+                        2);
     tcase_add_test(tests, test_logger_of_a_failed_command_can_finish);
     tcase_add_test(tests, test_failure_spares_daemons);
     tcase_add_loop_test(tests, test_leftovers_of_a_service_that_is_told_to_stop_are_killed, 0,

@@ -15,17 +15,18 @@ enum ipc_kind {
     IPC_LOST,     /* the lock is gone */
     IPC_SIGNAL,   /* value: signal to forward to the command */
     /* watchdog to supervisor */
-    IPC_STARTED,          /* value: the command's process and group */
-    IPC_NOT_STARTED,      /* value: errno of fork */
-    IPC_NO_EXEC,          /* value: errno of exec */
-    IPC_STOPPED,          /* value: the signal that stopped the command */
-    IPC_LINGERING,        /* descendants outlive the command; value: as in IPC_EXITED */
-    IPC_LEFTOVERS_KILLED, /* KILL was sent to what the command left */
-    IPC_DAEMONS,          /* value: number of processes that are left running; text: their names */
-    IPC_REFUSED,          /* value: a process that the watchdog may not signal */
-    IPC_TERMINATING,      /* TERM was sent: deadline_ns in force */
-    IPC_KILLED,           /* KILL was sent: deadline_ns in force */
-    IPC_EXITED            /* value: exit status, or the negated signal number */
+    IPC_STARTED,              /* value: the command's process and group */
+    IPC_NOT_STARTED,          /* value: errno of fork */
+    IPC_NO_EXEC,              /* value: errno of exec */
+    IPC_STOPPED,              /* value: the signal that stopped the command */
+    IPC_LINGERING,            /* descendants outlive the command; value: as in IPC_EXITED */
+    IPC_LEFTOVERS_TERMINATED, /* TERM was sent to what the command left; value: as above */
+    IPC_LEFTOVERS_KILLED,     /* KILL was sent to what the command left */
+    IPC_DAEMONS,     /* value: number of processes that are left running; text: their names */
+    IPC_REFUSED,     /* value: a process that the watchdog may not signal */
+    IPC_TERMINATING, /* TERM was sent: deadline_ns in force */
+    IPC_KILLED,      /* KILL was sent: deadline_ns in force */
+    IPC_EXITED       /* value: exit status, or the negated signal number */
 };
 
 struct ipc_message {

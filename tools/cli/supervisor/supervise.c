@@ -374,6 +374,15 @@ static void on_lingering(struct supervisor *supervisor, int status)
                   quoted_key(supervisor, key));
 }
 
+/* Only a service loses its leftovers after a success. It has probably made itself a daemon. */
+static void on_leftovers_terminated(const struct supervisor *supervisor, int status)
+{
+    print_event(supervisor, "leftovers_terminated", NULL, 0);
+    message_print(supervisor->args,
+                  "the command has exited; terminating its background processes%s",
+                  status == 0 ? ". A service must stay in the foreground" : "");
+}
+
 static void on_daemons(const struct supervisor *supervisor, const struct ipc_message *message)
 {
     char key[FORMAT_QUOTED_LEN], names[FORMAT_QUOTED_LEN];
@@ -413,6 +422,9 @@ static void on_message(struct supervisor *supervisor, const struct ipc_message *
         break;
     case IPC_LINGERING:
         on_lingering(supervisor, message->value);
+        break;
+    case IPC_LEFTOVERS_TERMINATED:
+        on_leftovers_terminated(supervisor, message->value);
         break;
     case IPC_LEFTOVERS_KILLED:
         print_event(supervisor, "leftovers_killed", NULL, 0);

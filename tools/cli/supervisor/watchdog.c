@@ -70,6 +70,7 @@ struct watchdog {
     int refused_signal;       /* the last one reported by IPC_REFUSED */
     bool stopped;             /* a stop has been reported since the last SIGCONT */
     bool shutting_down;       /* somebody has asked the job to stop */
+    bool leftovers_reported;  /* IPC_LEFTOVERS_TERMINATED has been sent */
     bool killing;             /* SIGKILL is repeated until the job has ended */
     bool job_ended;           /* no process needs the lock any more */
     bool reported;            /* IPC_EXITED has been sent */
@@ -309,6 +310,19 @@ static void start_killing(struct watchdog *watchdog, enum ipc_kind report)
     watchdog->scan_interval_ns = MIN_SCAN_INTERVAL_NS;
 }
 
+/* Send SIGTERM to what the command has left. That is reported once, unless it is part of a
+ * shutdown, or this system cannot tell whether anything is left. */
+static void terminate_leftovers(struct watchdog *watchdog, int64_t now_ns)
+{
+    signal_job(watchdog, SIGTERM);
+    /* Look again for groups that were created during the scan. */
+    watchdog->terminate_ns = now_ns + MAX_SCAN_INTERVAL_NS;
+    if (watchdog->leftovers_reported || watchdog->shutting_down || watchdog->tree.group_only)
+        return;
+    watchdog->leftovers_reported = true;
+    send_to_supervisor(watchdog, IPC_LEFTOVERS_TERMINATED, watchdog->status);
+}
+
 static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
 {
     if (watchdog->killing)
@@ -324,11 +338,8 @@ static void send_due_signals(struct watchdog *watchdog, int64_t now_ns)
     case KILL_TIMER_NOTHING:
         break;
     }
-    if (now_ns >= watchdog->terminate_ns) {
-        signal_job(watchdog, SIGTERM);
-        /* Look again for groups that were created during the scan. */
-        watchdog->terminate_ns = now_ns + MAX_SCAN_INTERVAL_NS;
-    }
+    if (now_ns >= watchdog->terminate_ns)
+        terminate_leftovers(watchdog, now_ns);
 }
 
 /* Kill the command at once, or after --kill-after if that comes before its deadline. */
