@@ -160,6 +160,51 @@ START_TEST(test_service_reloads_and_stops_its_own_workers)
 }
 END_TEST
 
+/* Start `run` with the forwarded signals ignored, as nohup(1) does with SIGHUP. */
+static void start_ignoring_signals(const char *option, const char *script)
+{
+    static const char caller[] = "trap '' TSTP WINCH USR1 USR2 HUP QUIT INT TERM; exec \"$@\"";
+
+    driver_start_program(&driver,
+                         ARGS("sh", "-c", caller, "sh", REDLOCK_CLI_PATH, "run", option, "-v",
+                              "--ttl", VIRTUAL_TTL, "k", "sh", "-c", script),
+                         0);
+}
+
+START_TEST(test_ignored_signals_reach_only_the_command)
+{
+    REQUIRE_LINUX("subreapers");
+    start_ignoring_signals(_i == 0 ? "-x" : "--service", "exec $WORKER r r rg rd");
+    worker_wait(board, WORKER_MAX);
+    for (int i = 0; i < COUNT(forwarded_signals); i++)
+        if (forwarded_signals[i] != SIGCONT)
+            expect_forwarded(forwarded_signals[i], 1);
+    ck_assert_int_eq(board->workers[0].received[SIGCONT], 0);
+
+    /* No shutdown has begun, so the next event is an ordinary failure. */
+    kill(board->workers[0].pid, SIGKILL);
+    driver_expect(&driver, TERMINATING);
+    virtual_time_advance(GRACE_NS);
+    expect_released(128 + SIGKILL);
+}
+END_TEST
+
+START_TEST(test_ignored_signals_do_not_end_a_wait)
+{
+    char ticket[REDLOCK_TICKET_LEN];
+
+    ck_assert_int_eq(RUN(&other, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
+    driver_copy_ticket(&other, ticket);
+    start_ignoring_signals("-x", "echo ran");
+    driver_expect(&driver, "waiting for 'k'");
+    for (int i = 0; i < COUNT(forwarded_signals); i++)
+        kill(driver.pid, forwarded_signals[i]);
+    ck_assert_int_eq(RUN(&other, "release", "k", ticket), 0);
+    expect_released(0);
+    ck_assert_str_eq(driver.out.bytes, "ran\n");
+}
+END_TEST
+
 /* ---- the command fails, or a service exits ------------------------------- */
 
 static const struct {
@@ -567,6 +612,8 @@ static Suite *job_suite(void)
 
     tcase_add_test(tests, test_signals_reach_the_group_of_a_command);
     tcase_add_test(tests, test_service_reloads_and_stops_its_own_workers);
+    tcase_add_loop_test(tests, test_ignored_signals_reach_only_the_command, 0, 2);
+    tcase_add_test(tests, test_ignored_signals_do_not_end_a_wait);
     tcase_add_loop_test(tests, test_leftovers_are_terminated_and_then_killed, 0, 6);
     tcase_add_loop_test(tests, test_service_that_becomes_a_daemon_is_terminated_with_a_message, 0,
                         2);

@@ -39,6 +39,7 @@ static int start_watchdog(struct supervisor *supervisor, const struct cli_args *
 
     supervisor->args = args;
     supervisor->events = events;
+    supervisor->signals = signals;
     supervisor->hold_until_ns = CLOCK_NEVER;
     kill_timer_init(&supervisor->backup, grace_ns + margin_ns / 2, margin_ns / 2);
     process_tree_adopt(&supervisor->tree); /* to reach the command if the watchdog dies */
@@ -287,14 +288,14 @@ static int choose_exit_status(const struct supervisor *supervisor)
 
 /* Return SIGINT or SIGQUIT if it ended a command in the terminal's foreground, otherwise 0. The
  * calling script missed that signal and must receive it too. */
-static int get_terminal_signal(const struct supervisor *supervisor, const struct signals *signals)
+static int get_terminal_signal(const struct supervisor *supervisor)
 {
     int signal_number = -supervisor->status;
 
     if (!supervisor->ended || supervisor->lock_ended || supervisor->watchdog_failed ||
         !supervisor->had_terminal || (signal_number != SIGINT && signal_number != SIGQUIT))
         return 0;
-    return signals_ignored(signals, signal_number) ? 0 : signal_number;
+    return signals_ignored(supervisor->signals, signal_number) ? 0 : signal_number;
 }
 
 static void clean_up(struct supervisor *supervisor)
@@ -326,7 +327,7 @@ int command_run(const struct cli_args *args)
         status = acquire_locks(&supervisor);
     if (status == CLI_CONTINUE)
         supervise(&supervisor);
-    signal_number = get_terminal_signal(&supervisor, &signals);
+    signal_number = get_terminal_signal(&supervisor);
     clean_up(&supervisor);
     if (status == CLI_CONTINUE)
         status = choose_exit_status(&supervisor);

@@ -8,12 +8,13 @@
 
 enum ipc_kind {
     /* supervisor to watchdog */
-    IPC_LOCK = 1, /* value: index of a key; text: its value; fence, permit */
-    IPC_START,    /* fork the command: deadline_ns */
-    IPC_GO,       /* the terminal is ready, so exec the command */
-    IPC_DEADLINE, /* the deadline changed: deadline_ns */
-    IPC_LOST,     /* the lock is gone */
-    IPC_SIGNAL,   /* value: signal to forward to the command */
+    IPC_LOCK = 1,       /* value: index of a key; text: its value; fence, permit */
+    IPC_START,          /* fork the command: deadline_ns */
+    IPC_GO,             /* the terminal is ready, so exec the command */
+    IPC_DEADLINE,       /* the deadline changed: deadline_ns */
+    IPC_LOST,           /* the lock is gone */
+    IPC_SIGNAL,         /* value: signal to forward to the command */
+    IPC_IGNORED_SIGNAL, /* the same for a signal that was ignored at startup */
     /* watchdog to supervisor */
     IPC_STARTED,              /* value: the command's process and group */
     IPC_NOT_STARTED,          /* value: errno of fork */

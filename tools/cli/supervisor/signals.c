@@ -103,6 +103,13 @@ void signals_catch(const struct signals *signals, const struct self_pipe *events
     set_handler(SIGCHLD, SIG_DFL); /* SIG_IGN would discard exit statuses */
 }
 
+void signals_catch_ignored(void)
+{
+    for (size_t i = 0; i < SIGNALS_COUNT; i++)
+        if (rules[i].flags & CATCH)
+            set_handler(rules[i].number, post_signal);
+}
+
 static void catch_children(void (*handler)(int))
 {
     sigset_t child;

@@ -31,6 +31,9 @@ void signals_unblock(const sigset_t *old);
  * SIGPIPE and SIGTTOU. */
 void signals_catch(const struct signals *signals, const struct self_pipe *events);
 
+/* After signals_catch(), also post the signals that it left ignored. */
+void signals_catch_ignored(void);
+
 /* Reap the children that have exited, but not `child`. Its zombie can hide the others. */
 void signals_reap_except(pid_t child);
 

@@ -22,7 +22,6 @@
 #include "cli/permits.h"
 #include "cli/stderr.h"
 #include "cli/supervisor/ipc.h"
-#include "cli/supervisor/signals.h"
 #include "common/clock.h"
 #include "common/duration.h"
 
@@ -277,6 +276,12 @@ static void on_signal(struct supervisor *supervisor, int number)
         resume_command(supervisor);
         return;
     }
+    /* The command inherits an ignored signal, but it may install a handler, as a service under
+     * nohup(1) does for SIGHUP. It therefore gets the signal, and nothing else happens. */
+    if (signals_ignored(supervisor->signals, number)) {
+        send_to_watchdog(supervisor, IPC_IGNORED_SIGNAL, number);
+        return;
+    }
     send_to_watchdog(supervisor, IPC_SIGNAL, number);
     if (signals_is_shutdown(number))
         send_to_watchdog(supervisor, IPC_SIGNAL, SIGCONT);
@@ -340,6 +345,7 @@ static void handle_events(struct supervisor *supervisor)
 static void on_started(struct supervisor *supervisor, pid_t group)
 {
     supervisor->group = group;
+    signals_catch_ignored();
     if (supervisor->terminal.wanted)
         terminal_give(&supervisor->terminal, group);
     print_event(supervisor, "started", "pid", group);

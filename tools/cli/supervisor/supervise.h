@@ -10,6 +10,7 @@
 #include "cli/format.h"
 #include "cli/supervisor/kill_timer.h"
 #include "cli/supervisor/process_tree.h"
+#include "cli/supervisor/signals.h"
 #include "cli/supervisor/terminal.h"
 
 #define SUPERVISE_REASON_LEN 1024
@@ -18,6 +19,7 @@ struct supervisor {
     struct client *client;
     const struct cli_args *args;
     const struct self_pipe *events;
+    const struct signals *signals; /* the state at startup */
     redlock_lock *locks[MAX_KEYS]; /* in the order of args->keys */
     size_t lock_count;             /* 0 until all are acquired */
     int spare_nodes[MAX_KEYS];     /* the last number reported for each lock */

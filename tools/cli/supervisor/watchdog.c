@@ -441,6 +441,10 @@ static void handle_message(struct watchdog *watchdog, int64_t now_ns)
         if (is_job_running(watchdog))
             forward_signal(watchdog, message.value, now_ns);
         break;
+    case IPC_IGNORED_SIGNAL:
+        if (is_job_running(watchdog))
+            signal_command(watchdog, watchdog->command, message.value);
+        break;
     default:
         break;
     }
