@@ -21,6 +21,8 @@
 #include "common/subprocess.h"
 #include "servers.h"
 
+const int driver_signals[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2};
+
 static const char *cli_path;
 
 void driver_use(const char *path)

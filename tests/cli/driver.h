@@ -29,6 +29,14 @@ enum {
     MISCONFIGURED = 78
 };
 
+enum {
+    DRIVER_SHUTDOWN_SIGNALS = 4,
+    DRIVER_TERMINATING_SIGNALS = 6
+};
+
+/* The signals that end a wait. The first DRIVER_SHUTDOWN_SIGNALS also ask a command to stop. */
+extern const int driver_signals[DRIVER_TERMINATING_SIGNALS];
+
 struct driver_text {
     int fd; /* -1 after end of file */
     size_t length;

@@ -275,6 +275,66 @@ START_TEST(test_numbers)
 }
 END_TEST
 
+/* Each row has the last value of an option that `run` accepts, and the first that it
+ * refuses. A row may need one more option. */
+static const struct {
+    const char *option, *accepted, *refused, *other;
+} limits[] = {
+    {"--ttl", "8760h", "8760h1ms", NULL},
+    {"--ttl", "1m", "1m1ms", "--max-ttl=1m"},
+    {"--max-ttl", "8760h", "8760h1ms", NULL},
+    {"--max-ttl", "10s", "0", NULL},
+    {"--grace", "0", "-1ms", NULL},
+    {"--grace", "5s", "5001ms", NULL},
+    {"--kill-after", "0", "-1ms", NULL},
+    {"--kill-after", "8760h", "8760h1ms", NULL},
+    {"--min-hold", "0", "-1ms", NULL},
+    {"--min-hold", "8760h", "8760h1ms", NULL},
+    {"--min-hold", "1m", "1m1ms", "--max-hold=1m"},
+    {"--min-hold", "1m", "1m1ms", "--max-ttl=1m"},
+    {"--max-hold", "2001ms", "2s", NULL},
+    {"--max-hold", "1ms", "0", "--grace=0"},
+    {"--max-hold", "8760h", "8760h1ms", NULL},
+    {"--node-timeout", "1ms", "0", NULL},
+    {"--connect-timeout", "1ms", "0", NULL},
+    {"--replica-timeout", "1ms", "0", NULL},
+    {"--max-clock-skew", "1ms", "0", NULL},
+    {"--max-clock-skew", "8760h", "8760h1ms", NULL},
+    {"--replicas", "0", "-1", NULL},
+    {"--drift-ppm", "0", "-1", NULL},
+    {"--drift-ppm", "500000", "500001", "--grace=0"},
+    {"--limit", "1", "0", NULL},
+    {"--limit", "256", "257", NULL},
+};
+
+START_TEST(test_limits_of_options)
+{
+    const char *other = limits[_i].other != NULL ? limits[_i].other : "-x";
+
+    use_down_node();
+    expect(NO_QUORUM, "",
+           ARGS("run", limits[_i].option, limits[_i].accepted, other, "-w0", "k", "true"));
+    expect(USAGE, limits[_i].option,
+           ARGS("run", limits[_i].option, limits[_i].refused, other, "-w0", "k", "true"));
+}
+END_TEST
+
+START_TEST(test_limits_of_keys)
+{
+    static const char script[] = "exec \"$0\" acquire $(seq -f --key=%g $1)";
+    char key[REDLOCK_MAX_KEY_LEN + 2] = "";
+
+    use_down_node();
+    memset(key, 'k', REDLOCK_MAX_KEY_LEN + 1);
+    expect(USAGE, "1 to 4096 bytes", ARGS("acquire", key));
+    expect(NO_QUORUM, "", ARGS("acquire", key + 1));
+    driver_start_program(&driver, ARGS("sh", "-c", script, REDLOCK_CLI_PATH, "33"), 0);
+    ck_assert_int_eq(driver_wait(&driver), USAGE);
+    driver_start_program(&driver, ARGS("sh", "-c", script, REDLOCK_CLI_PATH, "32"), 0);
+    ck_assert_int_eq(driver_wait(&driver), NO_QUORUM);
+}
+END_TEST
+
 /* ---- node lists ---------------------------------------------------------- */
 
 static void expect_with_file(const char *text, int status, const char *message)
@@ -460,6 +520,8 @@ int main(void)
     tcase_add_loop_test(values, test_durations, 0, COUNT(ttls));
     tcase_add_test(values, test_waits);
     tcase_add_loop_test(values, test_numbers, 0, COUNT(numbers));
+    tcase_add_loop_test(values, test_limits_of_options, 0, COUNT(limits));
+    tcase_add_test(values, test_limits_of_keys);
     tcase_add_test(values, test_nodes_file);
     tcase_add_test(values, test_nodes_from_a_pipe);
     tcase_add_test(values, test_nodes_from_the_environment);

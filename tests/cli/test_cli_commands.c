@@ -151,12 +151,29 @@ END_TEST
 
 START_TEST(test_signal_ends_a_waiting_acquire)
 {
-    ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    START(&driver, "acquire", "-v", "--wait", "forever", "k");
-    driver_expect(&driver, "waiting for 'k': held by ");
-    kill(driver.pid, SIGINT);
-    ck_assert_int_eq(driver_wait(&driver), 128 + SIGINT);
-    ck_assert_str_eq(driver.out.bytes, "");
+    ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
+    for (int i = 0; i < DRIVER_TERMINATING_SIGNALS; i++) {
+        START(&driver, "acquire", "-v", "--wait", "forever", "k");
+        driver_expect(&driver, "waiting for 'k': held by ");
+        kill(driver.pid, driver_signals[i]);
+        ck_assert_int_eq(driver_wait(&driver), 128 + driver_signals[i]);
+        ck_assert_str_eq(driver.out.bytes, "");
+    }
+}
+END_TEST
+
+static const struct {
+    const char *option;
+    int allowance_ms;
+} drifts[] = {
+    {"-x", 6000}, {"--drift-ppm=0", 0}, {"--drift-ppm=10", 6}, {"--drift-ppm=500000", 300000}};
+
+/* The clock stands still, so the validity is exactly the TTL less the allowance and 2 ms. */
+START_TEST(test_drift_allowance_shortens_the_validity)
+{
+    virtual_time_stop();
+    ck_assert_int_eq(RUN(&driver, "acquire", "--json", "--ttl", "600s", drifts[_i].option, "k"), 0);
+    driver_expect_json(&driver, "{'validity_ms': %d}", 600000 - drifts[_i].allowance_ms - 2);
 }
 END_TEST
 
@@ -481,6 +498,8 @@ int main(void)
     tcase_add_loop_test(five, test_key_with_other_data_is_not_a_conflict, 0, 2);
     tcase_add_test(five, test_expiring_hash_is_the_lock_of_another_program);
     tcase_add_test(five, test_run_stops_waiting_for_a_key_that_never_expires);
+    tcase_add_loop_test(five, test_drift_allowance_shortens_the_validity, 0,
+                        (int)(sizeof drifts / sizeof drifts[0]));
     tcase_add_test(five, test_prefix_is_part_of_the_key);
     tcase_add_test(five, test_two_of_five_killed_works);
     tcase_add_test(five, test_three_of_five_killed_is_69_and_lists_each);

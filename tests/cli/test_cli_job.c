@@ -1,5 +1,5 @@
 /* Which processes of a job get which signals from `redlock run`, and which of them keep the lock.
- * The signals that precede the end of a lock are tested in test_cli_loss.c. */
+ * The times of the signals that precede the end of a lock are tested in test_cli_loss.c. */
 #include <check.h>
 #include <signal.h>
 #include <stdio.h>
@@ -17,8 +17,6 @@
 #define LINGERING "until its background processes exit"
 #define TERMINATING "the command has exited; terminating its background processes"
 #define COUNT(table) (int)(sizeof(table) / sizeof((table)[0]))
-
-static const int shutdown_signals[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
 
 static struct driver driver, other;
 static struct worker_board *board;
@@ -211,9 +209,13 @@ static const struct {
     const char *action;
     int status;
     bool is_service;
-} endings[] = {
-    {"exit 1", 1, false}, {"exit 255", 255, false}, {"kill -KILL $$", 128 + SIGKILL, false},
-    {"exit 0", 0, true},  {"exit 1", 1, true},      {"kill -TERM $$", 128 + SIGTERM, true}};
+} endings[] = {{"exit 1", 1, false},
+               {"exit 255", 255, false},
+               {"kill -KILL $$", 128 + SIGKILL, false},
+               {"exit 0", 0, true},
+               {"exit 1", 1, true},
+               {"kill -TERM $$", 128 + SIGTERM, true},
+               {"kill -USR2 $$", 128 + SIGUSR2, false}};
 
 START_TEST(test_leftovers_are_terminated_and_then_killed)
 {
@@ -315,7 +317,7 @@ END_TEST
 /* The wrapper dies of the signal. Its workers are then leftovers like any others. */
 START_TEST(test_leftovers_of_a_service_that_is_told_to_stop_are_killed)
 {
-    int number = shutdown_signals[_i];
+    int number = driver_signals[_i];
 
     REQUIRE_LINUX("subreapers");
     start_service("ulimit -c 0; $WORKER c cd & wait", 2);
@@ -333,12 +335,18 @@ END_TEST
 
 START_TEST(test_reload_does_not_turn_a_later_failure_into_a_shutdown)
 {
+    static const int numbers[] = {SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH};
+
     REQUIRE_LINUX("subreapers");
-    start_script("trap 'echo reloaded' HUP; trap 'exit 1' USR1; $WORKER sc & wait; wait", 1);
-    kill(driver.pid, SIGHUP);
-    driver_expect(&driver, "reloaded");
+    start_script("trap 'echo reloaded' HUP QUIT USR1 USR2 WINCH; trap 'exit 1' ALRM; "
+                 "$WORKER rc & until wait; do :; done",
+                 1);
+    for (int i = 0; i < COUNT(numbers); i++) {
+        kill(driver.pid, numbers[i]);
+        driver_expect_times(&driver, "reloaded", i + 1);
+    }
     expect_survivors(1, 0);
-    kill(find_command(), SIGUSR1);
+    kill(find_command(), SIGALRM);
     await_terms(1);
     virtual_time_advance(GRACE_NS);
     expect_released(1);
@@ -471,8 +479,12 @@ static const struct {
     int status;
 } shutdowns[] = {{"kill -TERM $$", 128 + SIGTERM},
                  {"kill -HUP $$", 128 + SIGHUP},
+                 {"trap - INT; kill -INT $$", 128 + SIGINT},
+                 {"ulimit -c 0; kill -QUIT $$", 128 + SIGQUIT},
+                 {"exit 129", 128 + SIGHUP},
                  {"exit 130", 128 + SIGINT},
                  {"exit 131", 128 + SIGQUIT},
+                 {"exit 143", 128 + SIGTERM},
                  {"kill -INT $SUPERVISOR; wait", 7}};
 
 START_TEST(test_other_shutdowns_send_sigterm_after_the_grace_period)
@@ -549,6 +561,65 @@ START_TEST(test_sigterm_ends_a_job_that_keeps_forking)
 }
 END_TEST
 
+/* ---- the lock ends ------------------------------------------------------- */
+
+static void take_key(void)
+{
+    servers_command(0, "SET", "k", "another owner", NULL);
+}
+
+static void kill_node(void)
+{
+    servers_kill(0);
+}
+
+static void kill_supervisor(void)
+{
+    kill(driver.pid, SIGKILL);
+}
+
+static const struct {
+    const char *option;
+    void (*cause)(void);
+    int64_t first_signal_ns; /* how far the clock must move until the job is signalled */
+    int status;
+} lock_endings[] = {{"--max-hold=3m", NULL, 3 * MINUTE_NS / 2, 73},
+                    {"-x", kill_node, 8 * MINUTE_NS, 73},
+                    {"--kill-after=0", take_key, 4 * MINUTE_NS, 73},
+                    {"--kill-after=1m", take_key, 4 * MINUTE_NS, 73},
+                    {"-x", kill_supervisor, 0, -SIGKILL}};
+
+/* Each job has an ordinary worker, and a daemon that ignores SIGTERM. */
+static const struct {
+    const char *option, *script;
+    bool lingers;
+} jobs[] = {{"-x", "$WORKER - sd & wait", false},
+            {"-x", "$WORKER - sd &", true},
+            {"--service", "$WORKER - sd & wait", false}};
+
+/* The daemon is killed even if it is the last process, and the command exited long ago. */
+START_TEST(test_end_of_the_lock_spares_no_daemon)
+{
+    int ending = _i / COUNT(jobs), job = _i % COUNT(jobs);
+
+    REQUIRE_LINUX("subreapers");
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, lock_endings[ending].option, jobs[job].option, "k",
+          "sh", "-c", jobs[job].script);
+    worker_wait(board, 2);
+    if (jobs[job].lingers)
+        driver_expect(&driver, LINGERING);
+    if (lock_endings[ending].cause != NULL)
+        lock_endings[ending].cause();
+    virtual_time_advance(lock_endings[ending].first_signal_ns);
+    WAIT_UNTIL(!driver_is_alive(board->workers[0].pid));
+    kill(driver.pid, SIGSTOP); /* Otherwise it could kill the daemon in place of the watchdog. */
+    virtual_time_advance(GRACE_NS);
+    worker_wait_dead(board);
+    kill(driver.pid, SIGCONT);
+    ck_assert_int_eq(driver_wait(&driver), lock_endings[ending].status);
+}
+END_TEST
+
 /* ---- other users --------------------------------------------------------- */
 
 /* Without CAP_KILL, root may not signal other users, as a user may not signal sudo. */
@@ -568,7 +639,7 @@ START_TEST(test_refused_signal_is_reported)
     driver_expect(&driver, " ready");
     command = (pid_t)strtol(driver.out.bytes, NULL, 10);
     snprintf(text, sizeof text, "not permitted to signal process %ld,", (long)command);
-    kill(driver.pid, SIGHUP);
+    kill(driver.pid, _i == 0 ? SIGHUP : SIGUSR1);
     driver_expect(&driver, text);
     virtual_time_advance(GRACE_NS / 2);
     driver_expect_times(&driver, text, 2);
@@ -614,13 +685,13 @@ static Suite *job_suite(void)
     tcase_add_test(tests, test_service_reloads_and_stops_its_own_workers);
     tcase_add_loop_test(tests, test_ignored_signals_reach_only_the_command, 0, 2);
     tcase_add_test(tests, test_ignored_signals_do_not_end_a_wait);
-    tcase_add_loop_test(tests, test_leftovers_are_terminated_and_then_killed, 0, 6);
+    tcase_add_loop_test(tests, test_leftovers_are_terminated_and_then_killed, 0, COUNT(endings));
     tcase_add_loop_test(tests, test_service_that_becomes_a_daemon_is_terminated_with_a_message, 0,
                         2);
     tcase_add_test(tests, test_logger_of_a_failed_command_can_finish);
     tcase_add_test(tests, test_failure_spares_daemons);
     tcase_add_loop_test(tests, test_leftovers_of_a_service_that_is_told_to_stop_are_killed, 0,
-                        COUNT(shutdown_signals));
+                        DRIVER_SHUTDOWN_SIGNALS);
     tcase_add_test(tests, test_failure_does_not_wait_for_the_grace_period);
     tcase_add_test(tests, test_reload_does_not_turn_a_later_failure_into_a_shutdown);
     tcase_add_test(tests, test_background_processes_keep_the_lock);
@@ -630,10 +701,13 @@ static Suite *job_suite(void)
     tcase_add_test(tests, test_daemon_does_not_hide_a_chain_of_short_processes);
     tcase_add_loop_test(tests, test_sigterm_reaches_every_process_once, 0, 5);
     tcase_add_test(tests, test_cleanup_after_sigterm_is_not_interrupted);
-    tcase_add_loop_test(tests, test_other_shutdowns_send_sigterm_after_the_grace_period, 0, 5);
+    tcase_add_loop_test(tests, test_other_shutdowns_send_sigterm_after_the_grace_period, 0,
+                        COUNT(shutdowns));
     tcase_add_test(tests, test_ctrl_c_lets_a_worker_finish_its_cleanup);
     tcase_add_test(tests, test_ctrl_c_ends_background_processes_that_ignore_it);
     tcase_add_test(tests, test_sigterm_ends_a_job_that_keeps_forking);
+    tcase_add_loop_test(tests, test_end_of_the_lock_spares_no_daemon, 0,
+                        COUNT(lock_endings) * COUNT(jobs));
     tcase_add_loop_test(tests, test_refused_signal_is_reported, 0, 2);
     tcase_add_loop_test(tests, test_owner_and_standby_reap_children_that_they_did_not_start, 0, 2);
     return suite;

@@ -110,6 +110,17 @@ static void jump_server_clocks(int64_t ns)
     virtual_time_advance(1000 * MILLISECOND_NS);
 }
 
+/* Expect a worker to stay alive for a while. Its latest heartbeat may precede a jump of the clock,
+ * so the second wait is the one that takes time. */
+static void expect_still_working(const struct worker *worker)
+{
+    for (int i = 0; i < 2; i++) {
+        int64_t beat_ns = worker->beat;
+
+        WAIT_UNTIL(worker->beat > beat_ns + 200 * MILLISECOND_NS);
+    }
+}
+
 static void enter_grace_period(void)
 {
     virtual_time_stop_at(reported_deadline_ns() - GRACE_NS);
@@ -235,8 +246,6 @@ END_TEST
 
 START_TEST(test_kill_after_gives_the_command_time_after_a_loss)
 {
-    int64_t beat_ns;
-
     virtual_time_acquire(&driver,
                          ARGS("run", "--kill-after", "3m", "--ttl", VIRTUAL_TTL, "k", "--",
                               worker_program(), "--worker", worker_board_path(), "-", "s"),
@@ -247,8 +256,7 @@ START_TEST(test_kill_after_gives_the_command_time_after_a_loss)
     driver_expect(&driver, "terminating the command: ");
     WAIT_UNTIL(board->workers[0].signal == SIGTERM);
     virtual_time_advance(MINUTE_NS);
-    beat_ns = board->workers[1].beat;
-    WAIT_UNTIL(board->workers[1].beat > beat_ns + 50 * MILLISECOND_NS);
+    expect_still_working(&board->workers[1]);
     virtual_time_advance(2 * MINUTE_NS);
     expect_lost();
     driver_assert_output(&driver, "killing the command: it is still running");
@@ -270,21 +278,26 @@ START_TEST(test_empty_restarts_kill_the_command_in_strict_mode)
 }
 END_TEST
 
+/* If the watchdog is paused, the supervisor enforces the earlier deadline. */
 START_TEST(test_clock_jump_lowers_the_watchdog_deadline)
 {
+    bool is_paused = _i == 1;
     int64_t deadline_ns;
 
     START_WORKERS("s");
+    if (is_paused)
+        driver_stop_process(driver_child_of(driver.pid));
     deadline_ns = reported_deadline_ns();
     for (int i = 0; i < N; i++)
         servers_command(i, "ACL", "SETUSER", "default", "-eval", "-set", NULL);
     jump_server_clocks(5 * MINUTE_NS);
     driver_expect(&driver, "\"event\":\"shortened\"");
     driver_expect(&driver, "\"event\":\"renewal_failing\"");
-    WAIT_UNTIL(virtual_time_watchdog_ns() < deadline_ns - GRACE_NS - 4 * MINUTE_NS);
+    if (!is_paused)
+        WAIT_UNTIL(virtual_time_watchdog_ns() < deadline_ns - GRACE_NS - 4 * MINUTE_NS);
     for (int i = 0; i < N; i++)
         servers_kill(i);
-    expect_dead_before_deadline(KILL_MARGIN_NS);
+    expect_dead_before_deadline(is_paused ? KILL_MARGIN_NS / 2 : KILL_MARGIN_NS);
     expect_lost();
 }
 END_TEST
@@ -458,13 +471,19 @@ END_TEST
 /* The TTL exceeds the test's timeout, so the workers must be killed immediately. */
 START_TEST(test_supervisor_killed)
 {
-    START(&driver, "run", "--json", "--ttl", VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
-          worker_board_path(), "s", "s", "sg", "sd");
+    static const char *const options[] = {"--json", "-x", "--quiet"};
+    pid_t watchdog;
+
+    START(&driver, "run", options[_i], "--ttl", VIRTUAL_TTL, "k", "--", worker_program(),
+          "--worker", worker_board_path(), "s", "s", "sg", "sd");
     worker_wait(board, 4);
-    driver_expect(&driver, "\"started\"");
+    watchdog = driver_child_of(driver.pid);
     kill(driver.pid, SIGKILL);
-    ck_assert_int_eq(driver_wait(&driver), -SIGKILL);
     worker_wait_dead(board);
+    WAIT_UNTIL(!driver_is_alive(watchdog));
+    ck_assert_int_eq(driver_wait(&driver), -SIGKILL);
+    ck_assert_int_eq(driver_count(driver.err.bytes, "\"event\":\"orphaned\""), _i == 0);
+    ck_assert_int_eq(driver_count(driver.err.bytes, "its command was killed"), _i == 1);
     ck_assert_int_eq(RUN(&other, "show", "k"), 0); /* the lock was not released */
 }
 END_TEST
@@ -546,17 +565,48 @@ START_TEST(test_watchdog_paused_and_majority_paused)
 }
 END_TEST
 
+/* The supervisor kills the command in place of the watchdog, but not before --kill-after. */
+START_TEST(test_watchdog_paused_and_key_overwritten)
+{
+    bool has_delay = _i == 1;
+
+    virtual_time_acquire(&driver,
+                         ARGS("run", "--json", "--kill-after", has_delay ? "3m" : "0", "--ttl",
+                              VIRTUAL_TTL, "k", "--", worker_program(), "--worker",
+                              worker_board_path(), "s"),
+                         N);
+    worker_wait(board, 1);
+    driver_stop_process(driver_child_of(driver.pid));
+    steal_lock();
+    virtual_time_advance(4 * MINUTE_NS);
+    driver_expect(&driver, "\"event\":\"lost\"");
+    if (has_delay) {
+        virtual_time_advance(MINUTE_NS);
+        expect_still_working(&board->workers[0]);
+        virtual_time_advance(2 * MINUTE_NS);
+    }
+    expect_lost();
+}
+END_TEST
+
 /* The supervisor reports the command's real status, not its own later SIGKILL. */
 START_TEST(test_watchdog_paused_after_the_command_ended)
 {
+    bool exits = _i == 1;
+
     REQUIRE_LINUX("subreapers");
     START_WORKERS("-", "s");
     driver_stop_process(driver_child_of(driver.pid));
-    kill(board->workers[0].pid, SIGTERM);
+    if (exits) {
+        driver_stop_process(board->workers[1].pid); /* so that it stays */
+        board->stop = 1 + 3;
+    } else {
+        kill(board->workers[0].pid, SIGTERM);
+    }
     WAIT_UNTIL(!driver_is_alive(board->workers[0].pid));
     pause_majority();
     expect_expiry(KILL_MARGIN_NS / 2);
-    ck_assert_int_eq(driver_last_number(&driver, "signal"), SIGTERM);
+    ck_assert_int_eq(driver_last_number(&driver, exits ? "status" : "signal"), exits ? 3 : SIGTERM);
     ck_assert_ptr_nonnull(strstr(driver.err.bytes, "\"event\":\"killed\""));
 }
 END_TEST
@@ -602,8 +652,8 @@ END_TEST
 
 START_TEST(test_watchdog_ignores_signals)
 {
-    static const int numbers[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,
-                                  SIGTSTP, SIGUSR1, SIGUSR2, SIGPIPE};
+    static const int numbers[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT, SIGTSTP, SIGUSR1,
+                                  SIGUSR2, SIGPIPE, SIGALRM, SIGTTIN, SIGTTOU};
     pid_t watchdog;
 
     START_WORKERS("s");
@@ -630,7 +680,7 @@ static Suite *loss_suite(void)
     tcase_add_test(lost, test_loss_kills_the_command_immediately);
     tcase_add_test(lost, test_kill_after_gives_the_command_time_after_a_loss);
     tcase_add_test(lost, test_empty_restarts_kill_the_command_in_strict_mode);
-    tcase_add_test(lost, test_clock_jump_lowers_the_watchdog_deadline);
+    tcase_add_loop_test(lost, test_clock_jump_lowers_the_watchdog_deadline, 0, 2);
     tcase_add_test(lost, test_clock_jump_is_repaired_by_renewal);
     tcase_add_test(lost, test_no_grace_period_after_expiry);
     tcase_add_loop_test(lost, test_lock_lost_before_the_command_starts, 0, 2);
@@ -642,14 +692,15 @@ static Suite *loss_suite(void)
     tcase_add_test(lost, test_orphans_are_terminated);
     tcase_add_test(lost, test_child_of_a_terminated_parent_is_killed);
     tcase_add_test(lost, test_late_renewal_does_not_cancel_termination);
-    tcase_add_test(dead, test_supervisor_killed);
+    tcase_add_loop_test(dead, test_supervisor_killed, 0, 3);
     tcase_add_test(dead, test_key_of_a_killed_supervisor_expires);
     tcase_add_test(dead, test_supervisor_death_kills_remaining_descendants);
     tcase_add_test(dead, test_supervisor_paused);
     tcase_add_test(dead, test_watchdog_killed);
     tcase_add_test(dead, test_watchdog_death_spares_unrelated_children);
     tcase_add_test(dead, test_watchdog_paused_and_majority_paused);
-    tcase_add_test(dead, test_watchdog_paused_after_the_command_ended);
+    tcase_add_loop_test(dead, test_watchdog_paused_and_key_overwritten, 0, 2);
+    tcase_add_loop_test(dead, test_watchdog_paused_after_the_command_ended, 0, 2);
     tcase_add_test(dead, test_watchdog_that_wakes_up_reads_before_it_kills);
     tcase_add_test(dead, test_watchdog_has_a_name_of_its_own);
     tcase_add_test(dead, test_watchdog_ignores_signals);

@@ -98,6 +98,9 @@ START_TEST(test_environment_names_key_and_owner)
                          "echo \"$REDLOCK_KEY=${REDLOCK_OWNER#*:}\""),
                      0);
     ck_assert_str_eq(driver.out.bytes, "the key=redlock:web 1\n");
+    ck_assert_int_eq(
+        RUN(&driver, "run", "--label", "", "k", "sh", "-c", "echo ${REDLOCK_OWNER#*:}"), 0);
+    ck_assert_str_eq(driver.out.bytes, "redlock\n");
 }
 END_TEST
 
@@ -292,8 +295,7 @@ END_TEST
 
 START_TEST(test_signals_reach_the_whole_group)
 {
-    static const int numbers[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
-    int number = numbers[_i];
+    int number = driver_signals[_i];
 
     start_worker("-", "-");
     kill(driver.pid, number);
@@ -309,16 +311,19 @@ END_TEST
 /* Without a terminal, the supervisor keeps renewing while the command is stopped. */
 START_TEST(test_signal_terminates_a_stopped_command)
 {
+    int number = driver_signals[_i / 2];
+    const char *option = _i % 2 == 0 ? "-x" : "--service";
+
     driver_start_program(&driver,
-                         ARGS("setsid", REDLOCK_CLI_PATH, "run", "--json", "k", "--",
+                         ARGS("setsid", REDLOCK_CLI_PATH, "run", "--json", option, "k", "--",
                               worker_program(), "--worker", worker_board_path(), "-"),
                          0);
     worker_wait(board, 1);
     kill(board->workers[0].pid, SIGSTOP);
     driver_expect(&driver, "\"stopped\"");
-    kill(driver.pid, SIGTERM);
-    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
-    ck_assert_int_eq(board->workers[0].signal, SIGTERM);
+    kill(driver.pid, number);
+    ck_assert_int_eq(driver_wait(&driver), 128 + number);
+    ck_assert_int_eq(board->workers[0].signal, number);
     expect_free("k");
 }
 END_TEST
@@ -382,12 +387,14 @@ END_TEST
 
 START_TEST(test_signal_while_waiting_ends_the_wait)
 {
-    static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
-    int number = numbers[_i];
+    int number = driver_signals[_i];
 
     start_worker("-", NULL);
     START(&other, "run", "--json", "k", "--", "true");
     driver_expect(&other, "\"waiting\"");
+    kill(other.pid, SIGWINCH); /* These two do not end it. */
+    kill(other.pid, SIGCONT);
+    ck_assert_int_eq(RUN(&(struct driver){0}, "show", "k"), 0);
     kill(other.pid, number);
     ck_assert_int_eq(driver_wait(&other), 128 + number);
     ck_assert_ptr_null(strstr(other.err.bytes, "\"acquired\""));
@@ -443,6 +450,21 @@ START_TEST(test_loss_found_at_release_is_73)
 }
 END_TEST
 
+/* The supervisor is stopped from before the command exits until the lock has expired. */
+START_TEST(test_expiry_found_at_release_is_73)
+{
+    start_worker("-", NULL);
+    driver_stop_process(driver.pid);
+    board->stop = 1;
+    worker_wait_dead(board);
+    ck_assert_int_eq(RUN(&other, "show", "k"), 0);
+    virtual_time_advance(11 * MINUTE_NS);
+    kill(driver.pid, SIGCONT);
+    ck_assert_int_eq(driver_wait(&driver), 73);
+    driver_expect_json(&driver, "{'event': 'released', 'result': 'expired'}");
+}
+END_TEST
+
 START_TEST(test_second_run_waits_for_the_first)
 {
     start_worker("-", NULL);
@@ -489,6 +511,9 @@ START_TEST(test_conflict_exit_code)
     ck_assert_int_eq(driver_wait(&other), 9);
     ck_assert_int_eq(RUN(&other, "run", "--json", "-n", "k", "--", "true"), 75);
     driver_expect_json(&other, "{'event': 'failed', 'key': 'k', 'result': 'busy'}");
+    ck_assert_int_eq(RUN(&other, "run", "--json", "-n", "-E", "0", "k", "false"), 0);
+    ck_assert_int_eq(RUN(&other, "acquire", "-E", "0", "k"), 0);
+    ck_assert_int_eq(RUN(&other, "acquire", "--json", "-E", "255", "k"), 255);
     board->stop = 1;
     ck_assert_int_eq(driver_wait(&driver), 0);
 }
@@ -640,15 +665,18 @@ static Suite *run_suite(void)
     tcase_add_test(tests, test_dropped_lines_are_counted);
     tcase_add_test(tests, test_signal_state_is_inherited);
     tcase_add_test(tests, test_command_has_a_group_of_its_own);
-    tcase_add_loop_test(tests, test_signals_reach_the_whole_group, 0, 4);
-    tcase_add_test(tests, test_signal_terminates_a_stopped_command);
+    tcase_add_loop_test(tests, test_signals_reach_the_whole_group, 0, DRIVER_SHUTDOWN_SIGNALS);
+    tcase_add_loop_test(tests, test_signal_terminates_a_stopped_command, 0,
+                        2 * DRIVER_SHUTDOWN_SIGNALS);
     tcase_add_test(tests, test_ignored_signal_keeps_the_lock);
     tcase_add_loop_test(tests, test_lock_is_kept_until_descendants_have_exited, 0, 4);
     tcase_add_test(tests, test_lock_is_kept_for_a_chain_of_short_processes);
-    tcase_add_loop_test(tests, test_signal_while_waiting_ends_the_wait, 0, 3);
+    tcase_add_loop_test(tests, test_signal_while_waiting_ends_the_wait, 0,
+                        DRIVER_TERMINATING_SIGNALS);
     tcase_add_test(tests, test_lock_is_held_until_the_command_exits);
     tcase_add_test(tests, test_failed_release_is_reported);
     tcase_add_loop_test(tests, test_loss_found_at_release_is_73, 0, 2);
+    tcase_add_test(tests, test_expiry_found_at_release_is_73);
     tcase_add_test(tests, test_second_run_waits_for_the_first);
     tcase_add_test(tests, test_acquire_honors_the_wait_option);
     tcase_add_test(tests, test_conflict_exit_code);

@@ -132,10 +132,13 @@ START_TEST(test_only_nonblocking_run_waits_for_a_quarantine)
     restart_nodes(2);
     expect_run(NO_QUORUM, "", ARGS("run", "--wait", "0", "k", "--", "true"));
     expect_run(NO_QUORUM, "", ARGS("acquire", "-n", "k"));
-    START(&driver, "run", "-n", "k", "--", "true");
-    driver_expect(&driver, "for quarantined nodes");
-    kill(driver.pid, SIGTERM);
-    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+    expect_run(NO_QUORUM, "", ARGS("run", "-n", "--wait", "0", "k", "--", "true"));
+    for (int i = 0; i < DRIVER_TERMINATING_SIGNALS; i++) {
+        START(&driver, "run", "-n", "k", "--", "true");
+        driver_expect(&driver, "for quarantined nodes");
+        kill(driver.pid, driver_signals[i]);
+        ck_assert_int_eq(driver_wait(&driver), 128 + driver_signals[i]);
+    }
 }
 END_TEST
 

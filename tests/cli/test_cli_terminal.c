@@ -25,6 +25,7 @@ enum {
 #define CTRL_C "\x03"
 #define CTRL_Z "\x1a"
 #define CTRL_BACKSLASH "\x1c"
+#define COUNT(table) (int)(sizeof(table) / sizeof((table)[0]))
 
 static struct driver driver, other;
 static struct worker_board *board;
@@ -189,23 +190,44 @@ START_TEST(test_ctrl_c_ends_the_command)
 }
 END_TEST
 
-/* A single Ctrl-C ends the loop, as it would without redlock. */
+static const struct {
+    const char *shell, *key;
+    int signal;
+} interruptions[] = {
+    {"bash", CTRL_C, SIGINT}, {"sh", CTRL_C, SIGINT}, {"dash", CTRL_BACKSLASH, SIGQUIT}};
+
+/* A single keystroke ends the loop, as it would without redlock. */
 START_TEST(test_ctrl_c_ends_a_loop)
 {
     char script[1024];
 
     snprintf(script, sizeof script,
+             "ulimit -c 0; "
              "for i in 1 2 3; do echo \"<$i>\"; %s run k -- %s --worker %s -; done; echo the end",
              REDLOCK_CLI_PATH, worker_program(), worker_board_path());
-    driver_start_program(&driver, ARGS(_i ? "sh" : "bash", "-c", script), 1);
+    driver_start_program(&driver, ARGS(interruptions[_i].shell, "-c", script), 1);
     worker_wait(board, 1);
     WAIT_UNTIL(tcgetpgrp(driver.out.fd) == board->workers[0].pid);
-    driver_type(&driver, CTRL_C);
-    ck_assert_int_eq(driver_wait(&driver), -SIGINT);
-    ck_assert_int_eq(board->workers[0].signal, SIGINT);
+    driver_type(&driver, interruptions[_i].key);
+    ck_assert_int_eq(driver_wait(&driver), -interruptions[_i].signal);
+    ck_assert_int_eq(board->workers[0].signal, interruptions[_i].signal);
     ck_assert_ptr_null(strstr(driver.out.bytes, "<2>"));
     ck_assert_ptr_null(strstr(driver.out.bytes, "the end"));
     ck_assert_int_eq(RUN(&other, "show", "k"), 1);
+}
+END_TEST
+
+/* The worker has a handler of its own, and dies of the signal. The caller must not. */
+START_TEST(test_ignored_keystroke_is_not_passed_to_the_caller)
+{
+    driver_start_program(&driver,
+                         ARGS("sh", "-c", "ulimit -c 0; trap '' INT QUIT; exec \"$@\"", "sh",
+                              REDLOCK_CLI_PATH, "run", "k", "--", worker_program(), "--worker",
+                              worker_board_path(), "-"),
+                         1);
+    worker_wait(board, 1);
+    driver_type(&driver, interruptions[_i].key);
+    ck_assert_int_eq(driver_wait(&driver), 128 + interruptions[_i].signal);
 }
 END_TEST
 
@@ -277,6 +299,12 @@ START_TEST(test_ctrl_z_after_ctrl_c_returns_the_prompt)
     expect_status(128 + SIGTSTP);
     type_line("fg\n");
     expect_running();
+    if (_i == 1) { /* It works a second time too. */
+        driver_type(&driver, CTRL_Z);
+        driver_expect_times(&driver, "Stopped", 2);
+        type_line("fg\n");
+        expect_running();
+    }
     board->stop = 1;
     expect_status(128 + SIGINT);
     ck_assert_int_eq(RUN(&other, "show", "k"), 1);
@@ -325,13 +353,13 @@ START_TEST(test_a_pipeline_stays_in_the_foreground)
 }
 END_TEST
 
-/* In a pipeline, too, a command that wants to read from the terminal gets it. */
+/* In a pipeline, too, a command gets the terminal when it reads from it or changes its modes. */
 START_TEST(test_a_command_in_a_pipeline_gets_the_terminal_when_it_reads)
 {
     char line[1024];
 
-    snprintf(line, sizeof line, "%s run k -- sh -c 'read x; echo \"<$x>\"' | cat\n",
-             REDLOCK_CLI_PATH);
+    snprintf(line, sizeof line, "%s run k -- sh -c '%sread x; echo \"<$x>\"' | cat\n",
+             REDLOCK_CLI_PATH, _i == 0 ? "" : "stty echo; ");
     start_shell();
     type_line(line);
     driver_type(&driver, "hello\n");
@@ -394,6 +422,24 @@ START_TEST(test_waiting_can_be_stopped_and_continued)
 }
 END_TEST
 
+START_TEST(test_wait_ready_can_be_stopped_and_continued)
+{
+    char line[1024];
+
+    snprintf(line, sizeof line, "%s wait-ready\n", REDLOCK_CLI_PATH);
+    start_shell();
+    type_line(line);
+    driver_expect(&driver, "redlock: ");
+    driver_type(&driver, CTRL_Z);
+    driver_expect(&driver, "Stopped");
+    type_line("fg\n");
+    WAIT_UNTIL(tcgetpgrp(driver.out.fd) != driver.pid);
+    kill(tcgetpgrp(driver.out.fd), SIGHUP);
+    expect_status(128 + SIGHUP);
+    exit_shell(0);
+}
+END_TEST
+
 /* SIGTSTP from kill(1) must not stop the rest of the process group. */
 START_TEST(test_stopping_a_waiter_spares_its_group)
 {
@@ -425,16 +471,19 @@ static Suite *terminal_suite(void)
     tcase_add_test(tests, test_ctrl_z_and_fg_inside_the_shell);
     tcase_add_test(tests, test_shell_and_its_jobs_end_with_the_lock);
     tcase_add_test(tests, test_ctrl_c_ends_the_command);
-    tcase_add_loop_test(tests, test_ctrl_c_ends_a_loop, 0, 2);
+    tcase_add_loop_test(tests, test_ctrl_c_ends_a_loop, 0, COUNT(interruptions));
+    tcase_add_loop_test(tests, test_ignored_keystroke_is_not_passed_to_the_caller, 1,
+                        COUNT(interruptions));
     tcase_add_test(tests, test_ctrl_backslash_ends_the_command);
     tcase_add_test(tests, test_ctrl_z_stops_the_job_and_fg_continues_it);
     tcase_add_loop_test(tests, test_ctrl_z_after_ctrl_c_returns_the_prompt, 0, 3);
     tcase_add_test(tests, test_a_job_left_stopped_ends_with_its_lock);
     tcase_add_test(tests, test_a_pipeline_stays_in_the_foreground);
-    tcase_add_test(tests, test_a_command_in_a_pipeline_gets_the_terminal_when_it_reads);
+    tcase_add_loop_test(tests, test_a_command_in_a_pipeline_gets_the_terminal_when_it_reads, 0, 2);
     tcase_add_test(tests, test_terminal_modes_are_restored_after_a_kill);
     tcase_add_test(tests, test_wait_is_reported_and_ctrl_c_ends_it);
     tcase_add_test(tests, test_waiting_can_be_stopped_and_continued);
+    tcase_add_test(tests, test_wait_ready_can_be_stopped_and_continued);
     tcase_add_test(tests, test_stopping_a_waiter_spares_its_group);
     return suite;
 }

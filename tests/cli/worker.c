@@ -80,10 +80,10 @@ static const char *fork_chain(struct worker_board *board, char **flags)
         if (TEST_ON_LINUX && strchr(*flags, 'd'))
             setsid();
         set_signals(strchr(*flags, 's') != NULL);
-        if (strchr(*flags, 'c'))
-            signal(SIGTERM, count_term);
         if (strchr(*flags, 'r'))
             record_signals();
+        if (strchr(*flags, 'c'))
+            signal(SIGTERM, count_term);
         if (!flags[1] || fork() != 0)
             break;
     }
