@@ -170,6 +170,12 @@ static void use_closed_handle(redlock_lock *lock)
     ck_assert_int_eq(redlock_event_fd(lock), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_poll_result(lock, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_start_extend(lock, 0, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_verify(lock, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_loss(lock, NULL), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_key(lock, ticket, sizeof ticket), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_owner(lock, ticket, sizeof ticket), REDLOCK_ERR_STATE);
+    ck_assert_int_eq(redlock_release_all(&lock, 1, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_start_release(lock, NULL, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, NULL), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_ERR_STATE);

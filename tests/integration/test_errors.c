@@ -264,6 +264,24 @@ START_TEST(test_ttl_out_of_range)
 }
 END_TEST
 
+START_TEST(test_ttl_of_an_extend_must_exceed_the_margin)
+{
+    int (*extend)(redlock_lock *, int64_t, redlock_error *) =
+        _i == 0 ? redlock_extend : redlock_start_extend;
+    redlock_lock *lock;
+
+    connect_client();
+    lock_options.min_validity_ms = TTL_MS / 2;
+    ck_assert_int_eq(try_acquire(TTL_MS / 2), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(redlock_acquire(client, "job", TTL_MS, &lock_options, &lock, &error), 0);
+    ck_assert_int_eq(extend(lock, TTL_MS / 2, &error), REDLOCK_ERR_ARGUMENT);
+    ASSERT_MESSAGE("min_validity_ms");
+    ck_assert_int_eq(extend(lock, -1, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(extend(lock, REDLOCK_MAX_TTL_MS + 1, &error), REDLOCK_ERR_ARGUMENT);
+    ck_assert_int_eq(extend(lock, REDLOCK_MAX_TTL_MS, &error), REDLOCK_OK);
+}
+END_TEST
+
 START_TEST(test_every_wait_times_out_with_one_code)
 {
     redlock_lock *lock;
@@ -441,6 +459,7 @@ START_TEST(test_misuse_is_explained)
     ASSERT_MESSAGE("external_loop");
     ck_assert_int_eq(redlock_wait_ready(client, 1, &error), REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
+    ck_assert_int_eq(redlock_wait_ready(client, REDLOCK_WAIT_FOREVER, &error), REDLOCK_ERR_STATE);
     ck_assert_int_eq(redlock_inspect(client, "job", 0, &inspection, NULL, 0, &error),
                      REDLOCK_ERR_STATE);
     ASSERT_MESSAGE("external_loop");
@@ -612,6 +631,7 @@ int main(void)
     tcase_add_test(tcase, test_quarantine_ends_by_waiting);
     tcase_add_test(tcase, test_wait_ready_mentions_no_lock_or_lock_option);
     tcase_add_test(tcase, test_ttl_out_of_range);
+    tcase_add_loop_test(tcase, test_ttl_of_an_extend_must_exceed_the_margin, 0, 2);
     tcase_add_test(tcase, test_every_wait_times_out_with_one_code);
     tcase_add_test(tcase, test_invalid_lock_options_are_named);
     tcase_add_loop_test(tcase, test_log_level_filters_lines, REDLOCK_LOG_WARNING,

@@ -99,13 +99,28 @@ END_TEST
 START_TEST(test_read_only_client_writes_nothing)
 {
     redlock_options options = strict_options(MAX_TTL_MS);
+    redlock_options standard = strict_options(0);
+    struct lock_request request = lock_request(MAX_TTL_MS, 0);
+    char ticket[REDLOCK_TICKET_LEN];
     redlock_client *client;
+    redlock_lock *locks[2];
 
     servers_start(1);
+    client = new_client(servers_uris(), 1, &standard);
+    assert_rc(redlock_detach(acquire(client, &request), ticket, sizeof ticket, test_error()),
+              REDLOCK_OK);
+    redlock_client_free(client);
+    servers_command(0, "FLUSHALL", NULL);
     options.read_only = 1;
     client = new_client(servers_uris(), 1, &options);
     AWAIT(is_idle_with_nodes(client, 1));
     assert_rc(try_lock_key(client, "job"), REDLOCK_ERR_STATE);
+    assert_rc(redlock_start_acquire(client, "job", MAX_TTL_MS, NULL, locks, test_error()),
+              REDLOCK_ERR_STATE);
+    assert_rc(redlock_acquire_all(client, (const char *[]){"a", "b"}, 2, MAX_TTL_MS, NULL, locks,
+                                  test_error()),
+              REDLOCK_ERR_STATE);
+    assert_rc(redlock_import(client, "job", ticket, NULL, locks, test_error()), REDLOCK_ERR_STATE);
     assert_rc(redlock_force_release(client, "job", 0, NULL, NULL, NULL, 0, NULL),
               REDLOCK_ERR_STATE);
     ck_assert(!node_can_vote(client, 0));

@@ -134,9 +134,15 @@ START_TEST(test_cancelled_calls_do_not_report_earlier_votes)
     poison_results();
     ck_assert_int_eq(redlock_extend(lock, 0, test_error()), REDLOCK_CANCELLED);
     ck_assert_str_eq(test_error()->message, "cannot extend 'job': the operation was cancelled");
+    assert_rc(redlock_start_extend(lock, 0, test_error()), REDLOCK_CANCELLED);
     ck_assert_int_eq(redlock_release(lock, NULL), REDLOCK_OK);
     ck_assert_int_eq(try_lock(client, &request), REDLOCK_CANCELLED);
     ck_assert_int_eq(take_results(REDLOCK_VOTE_NONE), N);
+    assert_rc(redlock_start_acquire(client, "job", LONG_MS, &request.options, &lock, test_error()),
+              REDLOCK_CANCELLED);
+    assert_rc(redlock_acquire_all(client, (const char *[]){"a", "b"}, 2, LONG_MS, &request.options,
+                                  (redlock_lock *[2]){0}, test_error()),
+              REDLOCK_CANCELLED);
     redlock_cancel_free(request.options.cancel);
 }
 END_TEST

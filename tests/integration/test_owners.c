@@ -144,11 +144,15 @@ START_TEST(test_list_applies_the_prefix_and_includes_minorities)
 {
     redlock_lock *lock;
 
-    options.prefix = "[ab]*:";
+    options.prefix = "[ab]*?\\:";
     reconnect();
     lock = acquire(client, &request);
-    servers_command(0, "SET", "a:unrelated", DIGEST ":redlock", NULL);
-    servers_command(0, "SET", "[ab]*:orphan", DIGEST ":redlock", NULL);
+    /* Each of these would match if one character of the prefix kept its meaning in a pattern. */
+    servers_command(0, "SET", "a*?\\:unrelated", DIGEST ":redlock", NULL);
+    servers_command(0, "SET", "[ab]x?\\:unrelated", DIGEST ":redlock", NULL);
+    servers_command(0, "SET", "[ab]*x\\:unrelated", DIGEST ":redlock", NULL);
+    servers_command(0, "SET", "[ab]*?:unrelated", DIGEST ":redlock", NULL);
+    servers_command(0, "SET", "[ab]*?\\:orphan", DIGEST ":redlock", NULL);
     assert_rc(list_locks(NULL), REDLOCK_OK);
     ck_assert_str_eq(listed.keys, "job orphan ");
     ck_assert_int_eq(listed.last.state, REDLOCK_LOCK_FREE);
@@ -159,7 +163,7 @@ START_TEST(test_list_applies_the_prefix_and_includes_minorities)
     ck_assert(listed.last.remaining_ms > 0 && listed.last.remaining_ms <= TTL_MS);
     ck_assert_pstr_eq(redlock_owner_label(listed.last.owner), LABEL);
     assert_rc(force_release("orphan", NULL), REDLOCK_OK);
-    ck_assert_int_eq(servers_with_key("[ab]*:orphan"), 0);
+    ck_assert_int_eq(servers_with_key("[ab]*?\\:orphan"), 0);
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
 }
 END_TEST
@@ -268,8 +272,10 @@ static void *force_release_in_thread(void *result)
     return NULL;
 }
 
+/* In the second iteration, the key is gone and no new owner has come. */
 START_TEST(test_forced_release_spares_an_owner_that_came_after_its_read)
 {
+    const char *next = _i == 0 ? DIGEST ":redlock:next" : NULL;
     struct proxy *proxy = connect_through_proxy();
     long reads = servers_count(0, "get");
     pthread_t thread;
@@ -278,11 +284,11 @@ START_TEST(test_forced_release_spares_an_owner_that_came_after_its_read)
     proxy_set(proxy, PROXY_REPLIES, PROXY_HOLD);
     ck_assert_int_eq(pthread_create(&thread, NULL, force_release_in_thread, &result), 0);
     AWAIT(servers_count(0, "get") > reads);
-    servers_command(0, "SET", "job", DIGEST ":redlock:next", NULL);
+    servers_command(0, next != NULL ? "SET" : "DEL", "job", next, NULL);
     proxy_set(proxy, PROXY_REPLIES, PROXY_PASS);
     ck_assert_int_eq(pthread_join(thread, NULL), 0);
-    assert_rc(result, REDLOCK_BUSY);
-    ck_assert_pstr_eq(servers_command(0, "GET", "job", NULL), DIGEST ":redlock:next");
+    assert_rc(result, next != NULL ? REDLOCK_BUSY : REDLOCK_EXPIRED);
+    ck_assert_pstr_eq(servers_command(0, "GET", "job", NULL), next);
     proxy_free(proxy);
 }
 END_TEST
@@ -501,7 +507,7 @@ int main(void)
     tcase_add_test(tcase, test_list_scans_a_large_database_in_steps);
     tcase_add_test(tcase, test_overlong_pattern_is_refused);
     tcase_add_test(tcase, test_list_gives_up_on_a_silent_node);
-    tcase_add_test(tcase, test_forced_release_spares_an_owner_that_came_after_its_read);
+    tcase_add_loop_test(tcase, test_forced_release_spares_an_owner_that_came_after_its_read, 0, 2);
     tcase_add_test(tcase, test_failed_forced_release_is_retried_in_the_background);
     return test_run_suite(suite);
 }

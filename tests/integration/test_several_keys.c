@@ -172,6 +172,27 @@ START_TEST(test_earlier_key_is_renewed_and_reacquired_during_the_wait)
 }
 END_TEST
 
+/* Free "b" only when "a" has expired and the wait has ended. */
+static void outlast_the_first_key(void *context, const redlock_error *reason)
+{
+    (void)context;
+    (void)reason;
+    skip_client_time(request.ttl_ms);
+    free_key("b");
+}
+
+START_TEST(test_set_with_an_expired_key_times_out)
+{
+    occupy_key("b");
+    request = lock_request(LONG_TTL_MS, LONG_TTL_MS / 2);
+    request.options.on_wait = outlast_the_first_key;
+    assert_rc(acquire_pair(reversed), REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(test_error()->cause, REDLOCK_EXPIRED);
+    ck_assert_uint_eq(test_error()->key_index, 1);
+    AWAIT(servers_with_key("b") == 0);
+}
+END_TEST
+
 START_TEST(test_the_wait_covers_all_keys_together)
 {
     enum {
@@ -428,6 +449,7 @@ int main(void)
     tcase_add_test(tcase, test_many_free_keys_take_four_round_trips_and_their_release_one);
     tcase_add_test(tcase, test_only_the_keys_before_a_busy_one_are_kept_during_the_wait);
     tcase_add_test(tcase, test_opposite_orders_neither_deadlock_nor_overlap);
+    tcase_add_test(tcase, test_set_with_an_expired_key_times_out);
     tcase_add_test(tcase, test_the_wait_covers_all_keys_together);
     tcase_add_test(tcase, test_hold_limits_count_from_the_last_grant);
     tcase_add_test(tcase, test_cancelled_wait_gives_back_the_earlier_keys);

@@ -682,6 +682,23 @@ START_TEST(test_renewal_outlives_the_ttl)
 }
 END_TEST
 
+/* The descriptor is opened before or after the event. */
+START_TEST(test_shortened_deadline_is_reported_by_descriptor)
+{
+    redlock_client *client = connect_client_to(N, 0, TOLERANT_MS);
+    struct lock_request request = lock_request(10 * LONG_TTL_MS, 0);
+    redlock_lock *lock = acquire(client, &request);
+
+    if (_i == 0)
+        ck_assert(!is_readable(redlock_event_fd(lock)));
+    assert_rc(redlock_extend(lock, LONG_TTL_MS, test_error()), REDLOCK_OK);
+    ck_assert(is_readable(redlock_event_fd(lock)));
+    ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_SHORTENED);
+    ck_assert(!is_readable(redlock_event_fd(lock)));
+    redlock_client_free(client);
+}
+END_TEST
+
 START_TEST(test_loss_is_reported_by_callback_and_descriptor)
 {
     redlock_client *client = connect_client_to(N, 0, TOLERANT_MS);
@@ -1033,6 +1050,7 @@ int main(void)
     tcase_add_test(cancels, test_pthread_cancel_is_deferred);
     tcase_add_test(cancels, test_clients_share_a_cancel_handle);
     tcase_add_test(events, test_renewal_outlives_the_ttl);
+    tcase_add_loop_test(events, test_shortened_deadline_is_reported_by_descriptor, 0, 2);
     tcase_add_test(events, test_loss_is_reported_by_callback_and_descriptor);
     tcase_add_test(events, test_a_background_thread_that_was_late_sleeps_again);
     tcase_add_test(events, test_release_inside_its_own_callback);

@@ -108,12 +108,21 @@ END_TEST
 
 START_TEST(test_ended_lock_cannot_be_detached)
 {
+    int reason = _i == 0 ? REDLOCK_EXPIRED : REDLOCK_LOST;
     redlock_lock *lock = acquire_on_all_nodes();
     char ticket[REDLOCK_TICKET_LEN];
 
-    skip_client_time(TTL_MS);
-    assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), REDLOCK_EXPIRED);
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_EXPIRED); /* The handle is still open. */
+    if (reason == REDLOCK_EXPIRED) {
+        skip_client_time(TTL_MS);
+    } else {
+        for (int i = 0; i < N; i++)
+            servers_command(i, "DEL", "job", NULL);
+        assert_rc(redlock_extend(lock, 0, test_error()), REDLOCK_LOST);
+    }
+    assert_rc(redlock_loss(lock, test_error()), reason);
+    assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), reason);
+    assert_rc(redlock_verify(lock, test_error()), reason);
+    assert_rc(redlock_release(lock, test_error()), reason); /* The handle is still open. */
 }
 END_TEST
 
@@ -293,6 +302,6 @@ int main(void)
     tcase_add_test(tcase, test_release_of_a_lost_import_deletes_its_keys);
     tcase_add_test(tcase, test_import_is_renewed_only_after_an_extend_and_restores_no_key);
     tcase_add_test(tcase, test_ticket_is_useless_for_another_key);
-    tcase_add_test(tcase, test_ended_lock_cannot_be_detached);
+    tcase_add_loop_test(tcase, test_ended_lock_cannot_be_detached, 0, 2);
     return test_run_suite(suite);
 }

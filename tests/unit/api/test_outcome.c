@@ -136,6 +136,20 @@ START_TEST(test_key_is_shortened_only_as_far_as_the_reason_needs)
 }
 END_TEST
 
+/* A wait retries after these results, so it can end with one only when its time is up. */
+START_TEST(test_last_failure_of_a_wait_is_the_cause_of_its_timeout)
+{
+    int code = _i == 0 ? REDLOCK_BUSY : REDLOCK_EXPIRED;
+    struct redlock__outcome outcome = {.code = code, .node_count = 1, .nodes = nodes};
+
+    set_node(0, REDLOCK_VOTE_NONE, "");
+    ck_assert_int_eq(redlock__report_locked(NULL, &outcome, &error), code);
+    outcome.waited = true;
+    ck_assert_int_eq(redlock__report_locked(NULL, &outcome, &error), REDLOCK_TIMED_OUT);
+    ck_assert_int_eq(error.cause, code);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("outcome");
@@ -145,6 +159,7 @@ int main(void)
     tcase_add_test(t, test_longest_reason_is_complete_if_it_fits);
     tcase_add_loop_test(t, test_long_message_names_every_node_and_its_cause, 0, 2);
     tcase_add_test(t, test_overfull_message_is_cut_off);
+    tcase_add_loop_test(t, test_last_failure_of_a_wait_is_the_cause_of_its_timeout, 0, 2);
     tcase_add_test(t, test_key_is_named_in_printable_form);
     tcase_add_loop_test(t, test_key_is_shortened_only_as_far_as_the_reason_needs, 0, 2);
     return test_run_suite(suite);
