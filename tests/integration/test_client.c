@@ -20,8 +20,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "async.h"
 #include "locking.h"
 #include "redlock.h"
+#include "redlock_admin.h"
 #include "servers.h"
 #include "strict_mode.h"
 #include "support.h"
@@ -627,6 +629,65 @@ START_TEST(test_child_keeps_no_connection_open)
 }
 END_TEST
 
+/* Call the functions that take an inherited client or a lock with an unread event. Return 0, or the
+ * number of the first that does not refuse. */
+static int find_working_call(redlock_client *client, redlock_lock *lock)
+{
+    const char *const keys[] = {"a", "b"};
+    char text[REDLOCK_OWNER_LEN];
+    redlock_lock *locks[2];
+    const bool refuses[] = {
+        redlock_start_acquire(client, "a", LONG_TTL_MS, NULL, locks, NULL) == REDLOCK_ERR_FORKED,
+        redlock_acquire_all(client, keys, 2, LONG_TTL_MS, NULL, locks, NULL) == REDLOCK_ERR_FORKED,
+        redlock_wait_ready(client, 0, NULL) == REDLOCK_ERR_FORKED,
+        redlock_set_credentials(client, 0, NULL, "secret", NULL) == REDLOCK_ERR_FORKED,
+        redlock_list(client, NULL, NULL, NULL, NULL, 0, NULL) == REDLOCK_ERR_FORKED,
+        redlock_force_release(client, "job", 0, NULL, NULL, NULL, 0, NULL) == REDLOCK_ERR_FORKED,
+        redlock_health(client, NULL, 0) == 0,
+        redlock_fd(client) == REDLOCK_ERR_FORKED,
+        redlock_next_timeout_ms(client) == -1,
+        redlock_process(client) == REDLOCK_ERR_FORKED,
+        redlock_start_extend(lock, 0, NULL) == REDLOCK_ERR_FORKED,
+        redlock_verify(lock, NULL) == REDLOCK_ERR_FORKED,
+        redlock_loss(lock, NULL) == REDLOCK_ERR_FORKED,
+        redlock_poll_result(lock, NULL) == REDLOCK_ERR_FORKED,
+        redlock_key(lock, text, sizeof text) == REDLOCK_ERR_FORKED,
+        redlock_owner(lock, text, sizeof text) == REDLOCK_ERR_FORKED,
+        redlock_event_fd(lock) == REDLOCK_ERR_FORKED,
+        redlock_next_event(lock) == REDLOCK_EVENT_NONE,
+        redlock_node_results(lock, NULL, 0) == 0,
+        redlock_deadline_ns(lock) == 0,
+        redlock_spare_nodes(lock) == -1};
+
+    for (size_t i = 0; i < sizeof refuses / sizeof refuses[0]; i++)
+        if (!refuses[i])
+            return (int)i + 1;
+    return 0;
+}
+
+START_TEST(test_every_call_refuses_an_inherited_handle)
+{
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    redlock_client *client;
+    redlock_lock *lock;
+    int status;
+    pid_t child;
+
+    options.external_loop = 1; /* Otherwise some calls would refuse in the parent too. */
+    client = new_client(servers_uris(), N, &options);
+    lock = start_acquire(client, "job", &request);
+    assert_rc(run_until_done(client, lock), REDLOCK_OK);
+    child = fork();
+    if (child == 0)
+        _exit(find_working_call(client, lock));
+    ck_assert_int_eq(waitpid(child, &status, 0), child);
+    ck_assert_int_eq(WIFEXITED(status) ? WEXITSTATUS(status) : -1, 0);
+    ck_assert_int_eq(redlock_next_event(lock), REDLOCK_EVENT_DONE);
+    redlock_client_free(client);
+}
+END_TEST
+
 /* Return the number of bytes in the kernel's send queues for connections to `port`. */
 static unsigned long count_unsent_bytes(int port)
 {
@@ -721,5 +782,6 @@ int main(void)
                         DISPOSAL_COUNT);
     tcase_add_test(child, test_child_keeps_no_connection_open);
     tcase_add_test(child, test_child_keeps_no_late_set_alive);
+    tcase_add_test(child, test_every_call_refuses_an_inherited_handle);
     return test_run_suite(suite);
 }
