@@ -432,6 +432,15 @@ START_TEST(test_failed_release_is_reported)
     driver_expect_json(&driver, "{'event': 'released', 'result': 'auth'}");
     ck_assert_int_gt(driver_count_json(&driver, "{'vote': 'error'}"), N / 2);
     driver_assert_output(&driver, "grant +eval");
+
+    START(&driver, "run", "--ttl", VIRTUAL_TTL, "third", worker_program(), "--worker",
+          worker_board_path(), "-");
+    worker_wait(board, 1);
+    for (int i = 0; i < N; i++)
+        servers_kill(i);
+    board->stop = 1 + 4;
+    ck_assert_int_eq(driver_wait(&driver), 4);
+    driver_assert_output(&driver, "'third' could not be released");
 }
 END_TEST
 
