@@ -486,6 +486,8 @@ START_TEST(test_misuse_is_explained)
     ASSERT_MESSAGE("external_loop");
     ck_assert_int_eq(redlock_detach(lock, ticket, 100, &error), REDLOCK_ERR_ARGUMENT);
     ASSERT_MESSAGE("ticket_size is 100");
+    ck_assert_int_eq(redlock_start_extend(lock, 0, &error), 0);
+    ck_assert_int_eq(redlock_detach(lock, ticket, sizeof ticket, &error), REDLOCK_ERR_STATE);
     (void)redlock_release(lock, NULL);
 }
 END_TEST
