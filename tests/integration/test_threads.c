@@ -6,8 +6,8 @@
  * owners. Failures print the seed.
  */
 #include <dlfcn.h>
-#include <parker.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
