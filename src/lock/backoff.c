@@ -7,10 +7,10 @@
 #include "util/random.h"
 
 enum {
-    BASE_MS = 10,       /* shortest delay, unless the cap is lower */
-    TIMER_SLACK_MS = 5, /* allowance for a timer that fires late */
-    SPARE_REPEATS = 2,  /* of a single attempt, beyond one for each node that may interrupt it */
-    CAP_ATTEMPTS = 16,  /* a widened cap has room for this many attempts */
+    BASE_MS = 10,         /* shortest delay, unless the cap is lower */
+    TIMER_SLACK_MS = 5,   /* allowance for a timer that fires late */
+    REPEATS_PER_NODE = 4, /* of a single attempt; each reply of a sample can interrupt one */
+    CAP_ATTEMPTS = 16,    /* a widened cap has room for this many attempts */
     MAX_WIDENED_MS = 1000,
     MAX_TRIES = 40 /* enough doublings to reach any cap from 1 ms */
 };
@@ -73,7 +73,7 @@ void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns
 
 bool redlock__backoff_repeat(struct redlock__backoff *backoff, uint32_t node_count, int64_t now_ns)
 {
-    if (!backoff->single_attempt || backoff->tries >= node_count + SPARE_REPEATS)
+    if (!backoff->single_attempt || backoff->tries >= node_count * REPEATS_PER_NODE)
         return false;
     backoff->tries++;
     backoff->retry_ns = now_ns;

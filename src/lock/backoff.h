@@ -39,7 +39,7 @@ bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, 
 void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns);
 
 /* Make a single attempt due again at once, and return true. Return false if the acquire has a wait,
- * or has been repeated a little more often than there are nodes. */
+ * or has been repeated a few times for each node. */
 bool redlock__backoff_repeat(struct redlock__backoff *backoff, uint32_t node_count, int64_t now_ns);
 
 #endif

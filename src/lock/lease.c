@@ -544,9 +544,6 @@ void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__
     begin_round(lease, lease->fencing.enabled ? REDLOCK__CMD_FENCE_ACQUIRE : REDLOCK__CMD_SET,
                 all_nodes(lease), now_ns);
     lease->round.young = young;
-    /* A repetition can overtake the release of the interrupted attempt, if the node refuses that
-     * command and a script has to follow. It then finds its own key, so it gets one more try. */
-    lease->interrupted = lease->backoff.single_attempt && lease->backoff.tries == 1;
 }
 
 /* End the lease and fail its acquire with `reason`. This releases no keys. */
@@ -563,7 +560,12 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
 {
     /* Without a wait, a semaphore is busy only when engine/waiter.c finds no other permit. */
     bool searching = lease->permits != 0 && lease->backoff.single_attempt && reason == REDLOCK_BUSY;
+    bool was_interrupted = lease->interrupted;
 
+    /* A repetition can overtake the release of the interrupted attempt, if the node refuses that
+     * command and a script has to follow. It then finds its own key, so it gets one more try. */
+    lease->interrupted |= lease->acquire.was_interrupted && reason == REDLOCK_BUSY;
+    lease->acquire.was_interrupted = was_interrupted;
     lease->acquire.last_reason = reason;
     if (searching ||
         (should_repeat(lease, now_ns) &&

@@ -213,6 +213,7 @@ struct redlock__lease {
         int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
         int last_reason;          /* why the last attempt failed, or REDLOCK_PENDING if none has */
         uint32_t busy_nodes;      /* nodes with another owner in the last attempt */
+        bool was_interrupted;     /* the last attempt ended with `interrupted` set */
     } acquire;
 
     struct {
