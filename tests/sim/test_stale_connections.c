@@ -247,6 +247,25 @@ START_TEST(test_first_call_survives_an_interruption_by_each_node)
 }
 END_TEST
 
+START_TEST(test_regular_calls_do_not_keep_a_slow_handshake_from_finishing)
+{
+    struct sim_config config = sim_defaults(1, 1, scenario_seed(1));
+    struct sim *sim;
+
+    config.connect_timeout_ns = 10 * SIM_S;
+    sim = scenario_with(&config);
+    sim_latency(sim, 0, 0, SIM_S, SIM_S);
+    sim_cut(sim, 0, 0, false);
+    for (int call = 0; call < 5; call++) {
+        sim_run(sim, 2500 * SIM_MS);
+        redlock__engine_mark_used(sim->clients[0].engine, sim_clock(&sim->clients[0], sim->now_ns));
+        sim_drive(sim, 0);
+    }
+    ck_assert_uint_eq(sim_stats(sim, 0).connects, 2);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stale_connections");
@@ -265,5 +284,6 @@ int main(void)
                         0, 3 * 40);
     tcase_add_loop_test(t, test_first_call_succeeds_long_after_a_failback_or_a_clock_jump, 0, 2);
     tcase_add_test(t, test_first_call_survives_an_interruption_by_each_node);
+    tcase_add_test(t, test_regular_calls_do_not_keep_a_slow_handshake_from_finishing);
     return test_run_suite(suite);
 }
