@@ -143,8 +143,8 @@ START_TEST(test_slow_lookup_replaces_an_outdated_address)
 }
 END_TEST
 
-/* Listen with a full backlog, so that the kernel drops further connection requests. */
-static void open_silent_port(int fds[2])
+/* Listen without accepting. With a backlog of 0, the kernel drops further connection requests. */
+static void open_silent_port(int fds[2], int backlog)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof address;
@@ -152,7 +152,7 @@ static void open_silent_port(int fds[2])
     fds[0] = socket(AF_INET, SOCK_STREAM, 0);
     fds[1] = socket(AF_INET, SOCK_STREAM, 0);
     ck_assert_int_eq(bind(fds[0], (struct sockaddr *)&address, len), 0);
-    ck_assert_int_eq(listen(fds[0], 0), 0);
+    ck_assert_int_eq(listen(fds[0], backlog), 0);
     ck_assert_int_eq(getsockname(fds[0], (struct sockaddr *)&address, &len), 0);
     ck_assert_int_eq(connect(fds[1], (struct sockaddr *)&address, len), 0);
     silent_port = ntohs(address.sin_port);
@@ -165,9 +165,27 @@ START_TEST(test_first_acquire_passes_over_addresses_that_drop_packets)
     redlock_client *client;
     int fds[2];
 
-    open_silent_port(fds);
+    open_silent_port(fds, 0);
     silent_count = _i;
     options.connect_timeout_ms = 4000 * _i; /* The last address gets two seconds. */
+    client = new_client(uris, 1, &options);
+    assert_rc(try_lock(client, &request), REDLOCK_OK);
+    redlock_client_free(client);
+    close(fds[0]);
+    close(fds[1]);
+}
+END_TEST
+
+START_TEST(test_wait_leaves_an_address_whose_server_hangs)
+{
+    struct lock_request request = lock_request(TTL_MS, 20000);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    redlock_client *client;
+    int fds[2];
+
+    open_silent_port(fds, 100);
+    silent_count = 1;
+    options.connect_timeout_ms = 500;
     client = new_client(uris, 1, &options);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     redlock_client_free(client);
@@ -227,5 +245,6 @@ int main(void)
     tcase_add_test(tcase, test_lookup_wakes_an_external_loop);
     tcase_add_loop_test(tcase, test_first_acquire_passes_over_addresses_that_drop_packets, 1, 3);
     tcase_add_test(tcase, test_error_names_a_slow_lookup);
+    tcase_add_test(tcase, test_wait_leaves_an_address_whose_server_hangs);
     return test_run_suite(suite);
 }
