@@ -651,6 +651,16 @@ uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor
     return restarted & redlock__pool_ready(monitor->pool);
 }
 
+uint32_t redlock__monitor_unconfirmed_nodes(const struct redlock__monitor *monitor)
+{
+    uint32_t nodes = monitor->pool->paused;
+
+    for (uint32_t i = 0; i < monitor->pool->node_count; i++)
+        if (monitor->pending_requests[i] > 0 && !redlock__has_node(monitor->unresponsive, i))
+            nodes |= redlock__node_bit(i);
+    return nodes;
+}
+
 bool redlock__monitor_is_denied(const struct redlock__monitor *monitor, uint32_t node)
 {
     const struct redlock__conn *conn = monitor->pool->conns[node];

@@ -150,6 +150,9 @@ uint32_t redlock__monitor_young_nodes(const struct redlock__monitor *monitor, in
 uint32_t redlock__monitor_restarted_nodes(const struct redlock__monitor *monitor,
                                           const struct redlock__lease *lease);
 
+/* Return the nodes whose Sentinels or latest sample have neither answered nor timed out yet. */
+uint32_t redlock__monitor_unconfirmed_nodes(const struct redlock__monitor *monitor);
+
 /* Return true if reading the node's server version failed, but may succeed in a later sample. */
 bool redlock__monitor_awaits_version(const struct redlock__monitor *monitor, uint32_t node);
 
