@@ -331,6 +331,23 @@ sed -i 's/"nodes": 1}/"nodes": 1, "replicas": 1}/' cuts.json
 exits 0 run_locally --out nested rates.json cuts.json
 [ "$(grep -o 'rate_ppb":[0-9]*' nested/01-rates.jsonl | cut -d: -f2 | xargs)" = "0 1000 2000 1000 0" ]
 
+begin_step "clock faults work in a folder with a space, and never pass without the clock library"
+moved="$work/a b"
+mkdir -p "$moved/bin"
+cp "$chaos" "$moved/bin"
+cp -r "${chaos%/*}/../lib" "${chaos%/*}/../share" "$moved"
+write_scripted suspend '{"do": "suspend-client", "client": "a", "for": "1ms"}'
+write_scripted jump '{"do": "clock-jump", "nodes": 1, "by": "-1m"}'
+run_moved() { TMPDIR=$moved "$moved/bin/redlock-chaos" run --runtime process "$@" >out 2>err </dev/null; }
+exits 0 run_moved --out moved suspend.json jump.json
+# The loader skips an empty library. The server gets the real one from a wrapper.
+mv "$moved/lib/redlock/libredlock_clock_preload.so" clock.so
+: >"$moved/lib/redlock/libredlock_clock_preload.so"
+printf '#!/bin/sh\nLD_PRELOAD=%s exec redis-server "$@"\n' "$work/clock.so" >wrapper
+chmod +x wrapper
+exits 2 run_moved --out unloaded --server "$work/wrapper" suspend.json
+printed "cannot suspend a, because it has not loaded"
+
 begin_step "a fault acts on all of its nodes at once, and starts before the first"
 write_scripted together '{"do": "restart", "nodes": "all"}'
 exits 0 run_locally --nodes 3 --out together together.json

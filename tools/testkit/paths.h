@@ -16,4 +16,12 @@ bool paths_data(const char *name, char *path, size_t size);
 /* Find the LD_PRELOAD library that applies clock plans. */
 bool paths_preload(char *path, size_t size);
 
+/*
+ * Make the path of a library fit for LD_PRELOAD, which splits its value at spaces and colons and
+ * has no quoting. Such a path is replaced by the name of a descriptor in /proc, which is valid
+ * while this process lives. The descriptor is opened into `*fd` if that is -1, and must stay open.
+ * Return false if the library cannot be opened.
+ */
+bool paths_fit_for_preload(char *path, size_t size, int *fd);
+
 #endif

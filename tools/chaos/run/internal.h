@@ -10,6 +10,8 @@
 #include "common/clock.h"
 #include "testkit/proxy/proxy.h"
 
+#define RUN_CLOCK_SUFFIX ".clock" /* of the file with a group's clock plan */
+
 enum {
     RUN_MAX_PROCESSES = SCENARIO_MAX_WORKERS + 3 * SCENARIO_MAX_GROUPS,
     RUN_POLL_MS = 10

@@ -41,7 +41,7 @@ static json_t *make_clock(struct run *run, unsigned g)
 {
     char path[PATH_MAX];
 
-    (void)snprintf(path, sizeof path, "%s/client-%u.clock", run->options->directory, g);
+    (void)snprintf(path, sizeof path, "%s/client-%u" RUN_CLOCK_SUFFIX, run->options->directory, g);
     if (run->clocks[g] == NULL) {
         (void)unlink(path);
         run->clocks[g] = clock_plan_create(path);

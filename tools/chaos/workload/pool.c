@@ -234,11 +234,14 @@ static pid_t spawn_process(const struct worker *worker, const json_t *spec, int 
     if (mutant == NULL && readlink("/proc/self/exe", program, sizeof program - 1) < 0)
         return fail_start(pool, "read", "/proc/self/exe");
     if (clock != NULL) {
+        static int preload_fd = -1;
         const char *asan_options = getenv("ASAN_OPTIONS");
         size_t length = strlen(preload);
 
         if (!paths_preload(preload + length, sizeof preload - length))
             return fail_start(pool, "find", preload + length);
+        if (!paths_fit_for_preload(preload + length, sizeof preload - length, &preload_fd))
+            return fail_start(pool, "open", preload + length);
         (void)snprintf(plan, sizeof plan, CLOCK_PLAN_VARIABLE "=%s", clock);
         /* By default, ASan refuses to start behind a preloaded library. */
         (void)snprintf(asan, sizeof asan, "ASAN_OPTIONS=%s:verify_asan_link_order=0",

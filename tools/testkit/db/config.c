@@ -15,6 +15,7 @@
 
 int db_create_node_files(struct db *db, unsigned node, bool with_clock)
 {
+    static int preload_fd = -1;
     struct db_node *server = &db->nodes[node];
     char path[DB_PATH_SIZE];
 
@@ -27,11 +28,13 @@ int db_create_node_files(struct db *db, unsigned node, bool with_clock)
     if (!paths_preload(db->preload, sizeof db->preload))
         return db_fail(db, "the clock library %s is missing; rebuild or reinstall libredlock",
                        db->preload);
-    /* Containers see only the node's directory, and LD_PRELOAD cannot express every path. */
-    if (db->kind == DB_DOCKER || strpbrk(db->preload, " :") != NULL) {
+    /* Containers see only the node's directory. */
+    if (db->kind == DB_DOCKER) {
         if (fs_copy_file(db->preload, db_node_path(db, node, "preload.so", path), 0755) != 0)
             return db_fail(db, "cannot create %s: %s", path, strerror(errno));
         (void)snprintf(db->preload, sizeof db->preload, "%s", path);
+    } else if (!paths_fit_for_preload(db->preload, sizeof db->preload, &preload_fd)) {
+        return db_fail(db, "cannot open %s: %s", db->preload, strerror(errno));
     }
     server->clock = clock_plan_create(db_node_path(db, node, "clock", path));
     if (server->clock == NULL || chmod(path, 0644) != 0)
