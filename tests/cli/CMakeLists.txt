@@ -1,5 +1,7 @@
+# The names of both shims have a space, so that every run shows that the tests allow one in a path.
 # Shells load this library too, and they have no sanitizer runtime.
 add_library(test_virtual_clock MODULE shim/virtual_clock.c)
+set_target_properties(test_virtual_clock PROPERTIES OUTPUT_NAME "virtual clock")
 target_compile_options(test_virtual_clock PRIVATE -fno-sanitize=all)
 target_link_options(test_virtual_clock PRIVATE -fno-sanitize=all)
 
@@ -7,7 +9,7 @@ redlock_tests(cli TIMEOUT 600 LIBRARIES test_redis PkgConfig::jansson DEPENDS re
 target_compile_definitions(test_cli_helpers PRIVATE
     VIRTUAL_CLOCK_LIBRARY="$<TARGET_FILE:test_virtual_clock>")
 
-set(cli_with_long_timeouts ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/redlock-$<CONFIG>)
+set(cli_with_long_timeouts "${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/redlock $<CONFIG>")
 file(GENERATE OUTPUT ${cli_with_long_timeouts} INPUT ${CMAKE_CURRENT_SOURCE_DIR}/shim/redlock.in)
 foreach(name IN LISTS names)
     set(cli ${cli_with_long_timeouts})

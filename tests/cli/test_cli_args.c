@@ -373,7 +373,7 @@ START_TEST(test_nodes_from_a_pipe)
     ck_assert_int_eq(mkfifo(path, 0600), 0);
     expect(USAGE, "lists no nodes", ARGS("show", "k", "--nodes-file", path)); /* no waiting */
     unlink(path);
-    snprintf(script, sizeof script, "echo %s | %s show k --nodes-file /dev/stdin", DOWN_NODE,
+    snprintf(script, sizeof script, "echo %s | \"%s\" show k --nodes-file /dev/stdin", DOWN_NODE,
              REDLOCK_CLI_PATH);
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), NO_QUORUM);

@@ -108,7 +108,7 @@ START_TEST(test_lock_is_released_if_the_ticket_cannot_be_printed)
     char script[1024];
 
     for (size_t i = 0; i < sizeof closed / sizeof closed[0]; i++) {
-        snprintf(script, sizeof script, "%s acquire k %s", REDLOCK_CLI_PATH, closed[i]);
+        snprintf(script, sizeof script, "\"%s\" acquire k %s", REDLOCK_CLI_PATH, closed[i]);
         driver_start_program(&driver, ARGS("sh", "-c", script), 0);
         ck_assert_int_eq(driver_wait(&driver), 70);
         ck_assert_int_eq(RUN(&driver, "show", "k"), 1);
@@ -125,7 +125,7 @@ START_TEST(test_write_error_is_reported)
     char script[1024];
 
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
-    snprintf(script, sizeof script, "%s %s >/dev/full", REDLOCK_CLI_PATH, printing[_i]);
+    snprintf(script, sizeof script, "\"%s\" %s >/dev/full", REDLOCK_CLI_PATH, printing[_i]);
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 70);
     ck_assert_ptr_nonnull(

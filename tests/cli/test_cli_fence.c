@@ -125,7 +125,8 @@ START_TEST(test_inherited_fencing_token_is_unset)
     char script[1024];
 
     (void)snprintf(script, sizeof script,
-                   "%s run other -- sh -c 'echo \"[${REDLOCK_FENCE-none}]\"'", REDLOCK_CLI_PATH);
+                   "\"%s\" run other -- sh -c 'echo \"[${REDLOCK_FENCE-none}]\"'",
+                   REDLOCK_CLI_PATH);
     ck_assert_int_eq(RUN(&driver, "run", "--fence", "k", "--", "sh", "-c", script), 0);
     ck_assert_str_eq(driver.out.bytes, "[none]\n");
 }

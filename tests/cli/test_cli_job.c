@@ -20,6 +20,8 @@
 
 static struct driver driver, other;
 static struct worker_board *board;
+static char
+    worker_link[128]; /* Shells split $WORKER, and the program's own path may have a space. */
 
 static void set_up(void)
 {
@@ -28,7 +30,10 @@ static void set_up(void)
     servers_start(1);
     virtual_time_set_up();
     board = worker_board_new();
-    snprintf(worker, sizeof worker, "%s --worker %s", worker_program(), worker_board_path());
+    snprintf(worker_link, sizeof worker_link, "/tmp/test_cli_cli_job-%s",
+             strrchr(worker_board_path(), '/') + 1);
+    ck_assert_int_eq(symlink(worker_program(), worker_link), 0);
+    snprintf(worker, sizeof worker, "%s --worker %s", worker_link, worker_board_path());
     setenv("WORKER", worker, 1);
     setenv("REDLOCK", REDLOCK_CLI_PATH, 1);
 }
@@ -36,6 +41,7 @@ static void set_up(void)
 static void tear_down(void)
 {
     board->stop = 1;
+    unlink(worker_link);
     worker_board_free(board);
     virtual_time_tear_down();
 }
@@ -413,7 +419,7 @@ START_TEST(test_daemon_does_not_hide_a_chain_of_short_processes)
 {
     REQUIRE_LINUX("subreapers");
     setenv("LINK",
-           "if [ $0 = 0 ]; then $REDLOCK show k >/dev/null; echo status $?; "
+           "if [ $0 = 0 ]; then \"$REDLOCK\" show k >/dev/null; echo status $?; "
            "else echo link $0; sh -c \"$LINK\" $(($0 - 1)) & fi",
            1);
     start_script("$WORKER o d; timeout 1000 sh -c \"$LINK\" 200", 2);
@@ -435,7 +441,7 @@ static const struct {
     {"trap 'exit 0' TERM; $WORKER c cg cd & wait", 0},
     {"trap 'exit 1' TERM; $WORKER c cg cd & wait", 1},
     {"$WORKER c cg cd &", 0},
-    {"$REDLOCK run --ttl " VIRTUAL_TTL " inner sh -c '$WORKER c cg cd; :'; :", 128 + SIGTERM}};
+    {"\"$REDLOCK\" run --ttl " VIRTUAL_TTL " inner sh -c '$WORKER c cg cd; :'; :", 128 + SIGTERM}};
 
 START_TEST(test_sigterm_reaches_every_process_once)
 {
@@ -626,7 +632,7 @@ END_TEST
 START_TEST(test_refused_signal_is_reported)
 {
     static const char script[] =
-        "exec setpriv --bounding-set -kill --inh-caps -kill $REDLOCK run --ttl " VIRTUAL_TTL
+        "exec setpriv --bounding-set -kill --inh-caps -kill \"$REDLOCK\" run --ttl " VIRTUAL_TTL
         " --max-hold 3m k "
         "env -u LD_PRELOAD setpriv --reuid 65534 sh -c 'echo $$ ready; exec sleep 100'";
     char text[64];
@@ -664,8 +670,8 @@ START_TEST(test_owner_and_standby_reap_children_that_they_did_not_start)
 
     if (_i == 1)
         ck_assert_int_eq(RUN(&other, "acquire", "--ttl", VIRTUAL_TTL, "k"), 0);
-    driver_start_program(&driver,
-                         ARGS("sh", "-c", "$WORKER - & exec $REDLOCK run --json k sleep 1000"), 0);
+    driver_start_program(
+        &driver, ARGS("sh", "-c", "$WORKER - & exec \"$REDLOCK\" run --json k sleep 1000"), 0);
     worker_wait(board, 1);
     driver_expect(&driver, _i == 1 ? "\"waiting\"" : "\"started\"");
     child = board->workers[0].pid;

@@ -541,8 +541,8 @@ START_TEST(test_watchdog_death_spares_unrelated_children)
     pid_t unrelated;
 
     snprintf(script, sizeof script,
-             "sleep 100 & echo $!; exec %s run --json k -- %s --worker %s s sd", REDLOCK_CLI_PATH,
-             worker_program(), worker_board_path());
+             "sleep 100 & echo $!; exec \"%s\" run --json k -- \"%s\" --worker %s s sd",
+             REDLOCK_CLI_PATH, worker_program(), worker_board_path());
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     worker_wait(board, 2);
     driver_expect(&driver, "\"started\"");

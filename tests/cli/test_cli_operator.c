@@ -60,7 +60,8 @@ END_TEST
 
 START_TEST(test_label_option_survives_an_extend)
 {
-    ck_assert_int_eq(run_script("$0 extend k $($0 acquire --ttl 10m --label 'deploy: v2' k)"), 0);
+    ck_assert_int_eq(
+        run_script("\"$0\" extend k $(\"$0\" acquire --ttl 10m --label 'deploy: v2' k)"), 0);
     ck_assert_int_eq(RUN(&driver, "show", "--json", "k"), 0);
     driver_assert_output(&driver, "\"label\":\"deploy: v2\"");
     ck_assert_int_eq(RUN(&driver, "acquire", "--json", "k"), 75);
@@ -233,7 +234,7 @@ END_TEST
 
 START_TEST(test_release_by_value_ignores_the_min_hold)
 {
-    RUN(&driver, "run", "--min-hold", "9m", "k", "sh", "-c", "$0 release k $REDLOCK_OWNER",
+    RUN(&driver, "run", "--min-hold", "9m", "k", "sh", "-c", "\"$0\" release k $REDLOCK_OWNER",
         REDLOCK_CLI_PATH);
     ck_assert_int_eq(RUN(&driver, "acquire", "k"), 0);
 }
@@ -241,7 +242,7 @@ END_TEST
 
 START_TEST(test_min_hold_travels_in_the_ticket)
 {
-    ck_assert_int_eq(run_script("$0 release k $($0 acquire --ttl 1m --min-hold 9m k)"), 0);
+    ck_assert_int_eq(run_script("\"$0\" release k $(\"$0\" acquire --ttl 1m --min-hold 9m k)"), 0);
     ck_assert_int_eq(RUN(&driver, "show", "k"), 0);
     driver_assert_output(&driver, "'k': kept for its minimum hold after a release by ");
     ck_assert_int_eq(RUN(&driver, "list"), 0);
@@ -269,15 +270,16 @@ END_TEST
 
 START_TEST(test_tickets_follow_the_order_of_the_keys)
 {
-    ck_assert_int_eq(run_script("keys='--key b --key a'; tickets=$($0 acquire --ttl 10m $keys); "
-                                "tickets=$($0 extend $keys $tickets); $0 release $keys $tickets"),
-                     0);
+    ck_assert_int_eq(
+        run_script("keys='--key b --key a'; tickets=$(\"$0\" acquire --ttl 10m $keys); "
+                   "tickets=$(\"$0\" extend $keys $tickets); \"$0\" release $keys $tickets"),
+        0);
     ck_assert_int_eq(servers_with_key("a") + servers_with_key("b"), 0);
     ck_assert_int_eq(
         RUN(&driver, "run", "--fence", "--key", "b", "--key", "a", "sh", "-ec",
             "test $REDLOCK_OWNER_2 != $REDLOCK_OWNER; test $REDLOCK_FENCE_2 -gt 0; "
             "echo $REDLOCK_KEY $REDLOCK_KEY_2; "
-            "$0 run c sh -c 'echo ${REDLOCK_OWNER_2-unset}'; $0 run --key c --key a true",
+            "\"$0\" run c sh -c 'echo ${REDLOCK_OWNER_2-unset}'; \"$0\" run --key c --key a true",
             REDLOCK_CLI_PATH),
         75);
     ck_assert_str_eq(driver.out.bytes, "b a\nunset\n");

@@ -124,7 +124,7 @@ END_TEST
 
 START_TEST(test_activated_sockets_are_addressed_to_the_command)
 {
-    static const char script[] = "exec 3</dev/null; LISTEN_PID=$$ exec $0 run k sh -c "
+    static const char script[] = "exec 3</dev/null; LISTEN_PID=$$ exec \"$0\" run k sh -c "
                                  "'test $LISTEN_PID = $$ -a -e /proc/$$/fd/3'";
 
     driver_start_program(&driver, ARGS("sh", "-c", script, REDLOCK_CLI_PATH), 0);
@@ -138,7 +138,7 @@ START_TEST(test_standard_input_passes_through)
 {
     char script[1024];
 
-    snprintf(script, sizeof script, "echo hello | %s run k -- cat", REDLOCK_CLI_PATH);
+    snprintf(script, sizeof script, "echo hello | \"%s\" run k -- cat", REDLOCK_CLI_PATH);
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 0);
     ck_assert_str_eq(driver.out.bytes, "hello\n");
@@ -155,7 +155,7 @@ static void expect_same(const char *shell)
     ck_assert_int_eq(RUN(&driver, "run", "k", "--", "sh", "-c", shell), 0);
     ck_assert_str_eq(driver.out.bytes, other.out.bytes);
     snprintf(script, sizeof script,
-             "exec 7</dev/null; trap '' TERM HUP USR1; exec %s run k -- sh -c '%s'",
+             "exec 7</dev/null; trap '' TERM HUP USR1; exec \"%s\" run k -- sh -c '%s'",
              REDLOCK_CLI_PATH, shell);
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 0);
@@ -180,7 +180,8 @@ START_TEST(test_closed_standard_descriptors_stay_closed)
     snprintf(script, sizeof script, "exec 0<&- 2>&-; exec %s", inner);
     driver_start_program(&other, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&other), 0);
-    snprintf(script, sizeof script, "exec 0<&- 2>&-; exec %s run k -- %s", REDLOCK_CLI_PATH, inner);
+    snprintf(script, sizeof script, "exec 0<&- 2>&-; exec \"%s\" run k -- %s", REDLOCK_CLI_PATH,
+             inner);
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 0);
     ck_assert_str_eq(driver.out.bytes, other.out.bytes);
@@ -191,7 +192,7 @@ START_TEST(test_closed_stderr_is_harmless)
 {
     char script[1024];
 
-    snprintf(script, sizeof script, "exec %s run --json k -- sh -c 'exit 5' 2>&-",
+    snprintf(script, sizeof script, "exec \"%s\" run --json k -- sh -c 'exit 5' 2>&-",
              REDLOCK_CLI_PATH);
     driver_start_program(&driver, ARGS("sh", "-c", script), 0);
     ck_assert_int_eq(driver_wait(&driver), 5);
@@ -212,8 +213,8 @@ static int start_with_full_stderr(const char *option)
         ;
     fcntl(fds[1], F_SETFL, 0);
     snprintf(script, sizeof script,
-             "exec %s run %s --ttl " VIRTUAL_TTL " k -- %s --worker %s - 2>&%d", REDLOCK_CLI_PATH,
-             option, worker_program(), worker_board_path(), fds[1]);
+             "exec \"%s\" run %s --ttl " VIRTUAL_TTL " k -- \"%s\" --worker %s - 2>&%d",
+             REDLOCK_CLI_PATH, option, worker_program(), worker_board_path(), fds[1]);
     driver_start_program(&driver, ARGS("bash", "-c", script), 0); /* sh has only fds 0 to 9 */
     close(fds[1]);
     worker_wait(board, 1);
@@ -344,8 +345,8 @@ END_TEST
 START_TEST(test_lock_is_kept_until_descendants_have_exited)
 {
     REQUIRE_LINUX("subreapers");
-    static const char *const scripts[] = {"$0 --worker $1 s; exit 1", /* the shell dies */
-                                          "trap 'exit 0' TERM; $0 --worker $1 s & wait"};
+    static const char *const scripts[] = {"\"$0\" --worker $1 s; exit 1", /* the shell dies */
+                                          "trap 'exit 0' TERM; \"$0\" --worker $1 s & wait"};
     pid_t shell;
 
     START(&driver, "run", "--ttl", VIRTUAL_TTL, "--grace", "0", "k", "sh", "-c", scripts[_i % 2],
@@ -372,7 +373,7 @@ START_TEST(test_lock_is_kept_for_a_chain_of_short_processes)
 {
     REQUIRE_LINUX("subreapers");
     setenv("LINK",
-           "if [ $0 = 0 ]; then $REDLOCK show k >/dev/null; echo status $?; "
+           "if [ $0 = 0 ]; then \"$REDLOCK\" show k >/dev/null; echo status $?; "
            "else echo link $0; sh -c \"$LINK\" $(($0 - 1)) & fi",
            1);
     setenv("REDLOCK", REDLOCK_CLI_PATH, 1);

@@ -80,8 +80,8 @@ static void type_worker(const char *run, const char *flags)
 {
     char line[2048];
 
-    snprintf(line, sizeof line, "%s%s --worker %s %s\n", run, worker_program(), worker_board_path(),
-             flags);
+    snprintf(line, sizeof line, "%s\"%s\" --worker %s %s\n", run, worker_program(),
+             worker_board_path(), flags);
     type_line(line);
     worker_wait(board, 1);
 }
@@ -179,7 +179,7 @@ START_TEST(test_ctrl_c_ends_the_command)
 {
     char run[1024];
 
-    snprintf(run, sizeof run, "%s run k -- ", REDLOCK_CLI_PATH);
+    snprintf(run, sizeof run, "\"%s\" run k -- ", REDLOCK_CLI_PATH);
     start_shell();
     type_worker(run, "-");
     driver_type(&driver, CTRL_C);
@@ -203,7 +203,8 @@ START_TEST(test_ctrl_c_ends_a_loop)
 
     snprintf(script, sizeof script,
              "ulimit -c 0; "
-             "for i in 1 2 3; do echo \"<$i>\"; %s run k -- %s --worker %s -; done; echo the end",
+             "for i in 1 2 3; do echo \"<$i>\"; \"%s\" run k -- \"%s\" --worker %s -; done; echo "
+             "the end",
              REDLOCK_CLI_PATH, worker_program(), worker_board_path());
     driver_start_program(&driver, ARGS(interruptions[_i].shell, "-c", script), 1);
     worker_wait(board, 1);
@@ -235,7 +236,7 @@ START_TEST(test_ctrl_backslash_ends_the_command)
 {
     char run[1024];
 
-    snprintf(run, sizeof run, "ulimit -c 0; %s run k -- ", REDLOCK_CLI_PATH);
+    snprintf(run, sizeof run, "ulimit -c 0; \"%s\" run k -- ", REDLOCK_CLI_PATH);
     start_shell();
     type_worker(run, "-");
     driver_type(&driver, CTRL_BACKSLASH);
@@ -249,7 +250,7 @@ START_TEST(test_ctrl_z_stops_the_job_and_fg_continues_it)
     static const char left[] = "the command will be terminated in ";
     char run[1024];
 
-    snprintf(run, sizeof run, "%s run --ttl 60s --grace 20s k -- ", REDLOCK_CLI_PATH);
+    snprintf(run, sizeof run, "\"%s\" run --ttl 60s --grace 20s k -- ", REDLOCK_CLI_PATH);
     start_shell();
     type_worker(run, "-");
     driver_type(&driver, CTRL_Z);
@@ -281,7 +282,7 @@ START_TEST(test_ctrl_z_after_ctrl_c_returns_the_prompt)
 
     REQUIRE_LINUX("subreapers");
     snprintf(line, sizeof line,
-             "%s run --ttl " VIRTUAL_TTL " k -- sh -c '%s --worker %s %s & wait'\n",
+             "\"%s\" run --ttl " VIRTUAL_TTL " k -- sh -c '\"%s\" --worker %s %s & wait'\n",
              REDLOCK_CLI_PATH, worker_program(), worker_board_path(), _i == 2 ? "sg" : "s");
     start_shell();
     type_line(line);
@@ -316,7 +317,7 @@ START_TEST(test_a_job_left_stopped_ends_with_its_lock)
 {
     char run[1024];
 
-    snprintf(run, sizeof run, "%s run --ttl " VIRTUAL_TTL " k -- ", REDLOCK_CLI_PATH);
+    snprintf(run, sizeof run, "\"%s\" run --ttl " VIRTUAL_TTL " k -- ", REDLOCK_CLI_PATH);
     start_shell();
     type_worker(run, "-");
     driver_type(&driver, CTRL_Z);
@@ -337,10 +338,10 @@ START_TEST(test_a_pipeline_stays_in_the_foreground)
 {
     char line[2048];
 
-    snprintf(
-        line, sizeof line,
-        "%s run k -- %s --worker %s - | bash -c 'trap \"\" INT; read x </dev/tty; echo \"<$x>\"'\n",
-        REDLOCK_CLI_PATH, worker_program(), worker_board_path());
+    snprintf(line, sizeof line,
+             "\"%s\" run k -- \"%s\" --worker %s - | bash -c 'trap \"\" INT; read x </dev/tty; "
+             "echo \"<$x>\"'\n",
+             REDLOCK_CLI_PATH, worker_program(), worker_board_path());
     start_shell();
     type_line(line);
     worker_wait(board, 1);
@@ -358,7 +359,7 @@ START_TEST(test_a_command_in_a_pipeline_gets_the_terminal_when_it_reads)
 {
     char line[1024];
 
-    snprintf(line, sizeof line, "%s run k -- sh -c '%sread x; echo \"<$x>\"' | cat\n",
+    snprintf(line, sizeof line, "\"%s\" run k -- sh -c '%sread x; echo \"<$x>\"' | cat\n",
              REDLOCK_CLI_PATH, _i == 0 ? "" : "stty echo; ");
     start_shell();
     type_line(line);
@@ -374,7 +375,7 @@ START_TEST(test_terminal_modes_are_restored_after_a_kill)
     char line[1024];
 
     snprintf(line, sizeof line,
-             "%s run --max-hold 5m --ttl " VIRTUAL_TTL " k -- "
+             "\"%s\" run --max-hold 5m --ttl " VIRTUAL_TTL " k -- "
              "sh -c 'stty raw -echo; echo [$((1+1))]; sleep 100'\n",
              REDLOCK_CLI_PATH);
     driver_start_program(&driver, ARGS("sh"), 1); /* sh does not restore the modes itself */
@@ -408,7 +409,7 @@ START_TEST(test_waiting_can_be_stopped_and_continued)
     char line[1024];
 
     ck_assert_int_eq(RUN(&other, "acquire", "--ttl", "60s", "k"), 0);
-    snprintf(line, sizeof line, "%s run k -- sh -c 'exit 4'\n", REDLOCK_CLI_PATH);
+    snprintf(line, sizeof line, "\"%s\" run k -- sh -c 'exit 4'\n", REDLOCK_CLI_PATH);
     start_shell();
     type_line(line);
     driver_expect(&driver, "waiting for 'k': held by ");
@@ -426,7 +427,7 @@ START_TEST(test_wait_ready_can_be_stopped_and_continued)
 {
     char line[1024];
 
-    snprintf(line, sizeof line, "%s wait-ready\n", REDLOCK_CLI_PATH);
+    snprintf(line, sizeof line, "\"%s\" wait-ready\n", REDLOCK_CLI_PATH);
     start_shell();
     type_line(line);
     driver_expect(&driver, "redlock: ");
@@ -444,7 +445,7 @@ END_TEST
 START_TEST(test_stopping_a_waiter_spares_its_group)
 {
     static const char script[] =
-        "%s run k -- true & until grep -q \"^SigCgt:.*[89a-f]....$\" /proc/$!/status; do sleep "
+        "\"%s\" run k -- true & until grep -q \"^SigCgt:.*[89a-f]....$\" /proc/$!/status; do sleep "
         ".01; done; "
         "kill -TSTP $!; until grep -q \"^State:.T\" /proc/$!/status; do sleep .01; done; "
         "echo \"<$((40+2))>\"; kill -CONT $!; kill $!; wait $!; exit $?";

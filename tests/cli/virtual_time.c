@@ -3,6 +3,7 @@
 
 #include <check.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -10,6 +11,7 @@
 
 #include "servers.h"
 #include "shim/virtual_clock.h"
+#include "testkit/paths.h"
 
 static struct virtual_clock *shared;
 static char path[64];
@@ -26,6 +28,8 @@ static void allow_preloading(void)
 
 void virtual_time_start(void)
 {
+    static int library_fd = -1;
+    char library[PATH_MAX] = VIRTUAL_CLOCK_LIBRARY;
     int fd = open(driver_file("", path), O_RDWR | O_CLOEXEC);
 
     ck_assert_int_ge(fd, 0);
@@ -35,7 +39,8 @@ void virtual_time_start(void)
     close(fd);
     allow_preloading();
     setenv(VIRTUAL_CLOCK_VARIABLE, path, 1);
-    setenv("LD_PRELOAD", VIRTUAL_CLOCK_LIBRARY, 1);
+    ck_assert(paths_fit_for_preload(library, sizeof library, &library_fd));
+    setenv("LD_PRELOAD", library, 1);
 }
 
 void virtual_time_set_up(void)
