@@ -15,8 +15,8 @@ Install missing dependencies with the system's package manager.
   --for package the dependencies of tools/scripts/build-packages.sh
   --for image   only the dependencies of tools/scripts/build-image.sh
 Needs root or sudo without a password on a system with apt. Elsewhere it installs nothing and
-prints the command to type.
-Exit status: 0 success, 64 usage error, 69 dependencies are still missing.
+prints the command to type. For build and test, libjs-d3 is optional.
+Exit status: 0 success, 64 usage error, 69 required packages are still missing.
 USAGE
 }
 
@@ -66,7 +66,7 @@ else
     want libssl-dev pkg-config --exists "openssl >= 1.1.1"
     want libjansson-dev pkg-config --exists "jansson >= 2.13"
     if command -v apt-get >/dev/null; then # d3 is optional, and few other systems package it
-        want libjs-d3 test -f /usr/share/javascript/d3/d3.min.js
+        want libjs-d3 ls /usr/share/javascript/d3/d3.min.js
     fi
     want redis-server command -v redis-server
     want redis-tools command -v redis-cli
@@ -122,6 +122,15 @@ fi
 [ -n "$missing" ] || exit 0
 missing=${missing# }
 
+# Call this when nothing can be installed. Only the higher tiers and the packages require d3.
+succeed_if_optional() {
+    case "$purpose $missing" in "build libjs-d3" | "test libjs-d3")
+        echo "Continuing without the optional libjs-d3, so redlock-chaos will write report.json but not report.html." >&2
+        exit 0
+        ;;
+    esac
+}
+
 if ! command -v apt-get >/dev/null; then
     if command -v dnf >/dev/null; then
         echo "Type: sudo dnf install cmake make ninja-build pkgconf-pkg-config gcc gcc-c++ hiredis-devel openssl-devel openssl jansson-devel check-devel redis valgrind clang clang-tools-extra cppcheck ShellCheck"
@@ -140,6 +149,7 @@ if [ "$(id -u)" -eq 0 ]; then
 elif sudo -n true 2>/dev/null; then
     sudo="sudo -n"
 else
+    succeed_if_optional
     {
         echo "Missing: $missing. Type this, then run the same command again:"
         echo "  sudo apt-get update && sudo apt-get install -y --no-install-recommends $missing"
@@ -172,6 +182,7 @@ if ! { $sudo apt-get update -q &&
     >"$log" 2>&1 </dev/null; then
     tail -n 20 "$log" >&2
     echo "apt-get could not install: $missing. Full log: $log" >&2
+    succeed_if_optional
     exit 69
 fi
 rm -f "$log"
