@@ -228,6 +228,44 @@ START_TEST(absent_metric_fails_its_expectation)
 }
 END_TEST
 
+/* The fault starts at 1000 ms. The second prober succeeds before it, after it or never. */
+static void begin_probed(int when)
+{
+    begin_held();
+    fault("partition", 1000, 5000, "'nodes':[1]");
+    lock_key = "p1";
+    acquire("p1", 1, 900, 905, 0);
+    lock_key = "p2";
+    if (when < 2) {
+        acquire("p2", 1, 900, when == 0 ? 999 : 1001, 0);
+    } else {
+        invoke("p2", 1, "acquire", 900);
+        complete("p2", 1, "acquire", 950, "no_quorum");
+    }
+    record("probe", 900, "'worker':'p1','result':'ok'");
+    record("probe", 900, "'worker':'p2','result':'%s'", when < 2 ? "ok" : "failed");
+    lock_key = "a";
+}
+
+START_TEST(failure_counts_only_if_every_prober_succeeded_before_the_first_fault)
+{
+    begin_probed(_i);
+    fail_step(10000);
+    if (_i == 0)
+        finish_with(VERDICT_FAIL, "");
+    else
+        finish_with(VERDICT_INCONCLUSIVE, "p2 acquired no lock before the first fault");
+
+    begin_probed(_i);
+    finish_passing();
+
+    begin_probed(_i);
+    fail_step(10000);
+    acquire("w2", 1, 200, 205, 0);
+    finish_with(VERDICT_UNSAFE, "mutex");
+}
+END_TEST
+
 START_TEST(inconclusive_ranks_between_fail_and_unsafe)
 {
     static const struct {
@@ -490,6 +528,8 @@ int main(void)
     tcase_add_test(tests, excused_failure_does_not_hide_another);
     tcase_add_test(tests, failed_step_is_the_reason_although_it_cuts_the_run_short);
     tcase_add_test(tests, absent_metric_fails_its_expectation);
+    tcase_add_loop_test(tests, failure_counts_only_if_every_prober_succeeded_before_the_first_fault,
+                        0, 3);
     tcase_add_test(tests, inconclusive_ranks_between_fail_and_unsafe);
     tcase_add_loop_test(tests, missing_evidence_is_inconclusive_but_hides_no_failure, 0, 2);
     tcase_add_test(tests, checkers_without_input_explain_why_they_did_not_run);

@@ -165,6 +165,38 @@ static const char *find_run_problem(struct model *model, const struct expectatio
                                    : "every lock had expired when its acquire returned";
 }
 
+static bool has_probed(const struct model *model, unsigned worker)
+{
+    TABLE_FOREACH (probe, model->probes)
+        if (probe->worker == worker)
+            return true;
+    return false;
+}
+
+static bool acquired_before(const struct model *model, unsigned worker, int64_t t)
+{
+    TABLE_FOREACH (hold, model->holds)
+        if (hold->lease.worker == worker && hold->lease.acquired_ns < t)
+            return true;
+    return false;
+}
+
+/* Return the name of a prober that acquired no lock before the first fault, or NULL. Locking did
+ * not work for it anyway, so a later failure says nothing about how the client handles faults. */
+static const char *find_prober_without_baseline(const struct model *model)
+{
+    int64_t first_fault_ns = NEVER;
+
+    TABLE_FOREACH (fault, model->faults)
+        first_fault_ns = MIN(first_fault_ns, fault->begin_ns);
+    if (first_fault_ns == NEVER)
+        return NULL;
+    for (unsigned i = 0; i < model->workers.count; i++)
+        if (has_probed(model, i) && !acquired_before(model, i, first_fault_ns))
+            return model_worker_name(model, i);
+    return NULL;
+}
+
 /* ---- Excuses: descriptions of the stalls that can explain a failure, or NULL ---- */
 
 /* Look for stalls that account for `lost_ns` within one period of `length_ns` between two times. */
@@ -326,6 +358,7 @@ void decide_verdict(struct analyzer *analyzer)
     struct model *model = &analyzer->model;
     struct findings findings = {.reason = ""};
     const char *problem = find_history_problem(model);
+    const char *prober = find_prober_without_baseline(model);
 
     TABLE_FOREACH (expectation, model->expectations)
         if (expectation->metric[0] != '\0')
@@ -341,6 +374,12 @@ void decide_verdict(struct analyzer *analyzer)
     else
         add_expectation_findings(analyzer, &findings);
     add_violation_findings(analyzer, &findings);
+    if (findings.severity == FAILURE && prober != NULL)
+        add_finding(model, &findings, INVALID_RUN, NULL,
+                    model_format(model,
+                                 "%s acquired no lock before the first fault, so this proves "
+                                 "nothing: %s. Repeat the run with less load",
+                                 prober, findings.reason));
 
     analysis->verdict = verdicts[findings.severity];
     analysis->stalled = findings.severity == EXPLAINED_BY_STALLS;
