@@ -16,6 +16,12 @@ if(NOT REDLOCK_SANITIZE)
         $<TARGET_FILE:redlock_chaos>)
     set_tests_properties(chaos.clients chaos.grade PROPERTIES LABELS chaos TIMEOUT 600 SKIP_RETURN_CODE 77)
 endif()
+if(REDLOCK_BUILD_CLI AND NOT REDLOCK_SANITIZE)
+    add_test(NAME chaos.shared_keys COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_shared_keys.py
+        $<TARGET_FILE:redlock_cli>)
+    set_tests_properties(chaos.shared_keys PROPERTIES LABELS chaos TIMEOUT 900 SKIP_RETURN_CODE 77
+        ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endif()
 # Complete runs of the harness. Sanitizer builds cover its modules with the programs above.
 if(NOT REDLOCK_SANITIZE)
     set(chaos $<TARGET_FILE:redlock_chaos>)
