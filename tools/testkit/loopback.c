@@ -1,6 +1,7 @@
 #include "testkit/loopback.h"
 
 #include <errno.h>
+#include <stdbool.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -11,7 +12,7 @@ struct sockaddr_in loopback_address(int port)
                                 .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 }
 
-int loopback_bind(int *port)
+static int bind_socket(int *port, bool shared)
 {
     struct sockaddr_in address = loopback_address(*port);
     socklen_t size = sizeof address;
@@ -19,8 +20,7 @@ int loopback_bind(int *port)
 
     if (fd < 0)
         return -1;
-    /* Request a free port without SO_REUSEADDR, so that the kernel never picks a reserved one. */
-    if ((*port == 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0) &&
+    if ((!shared || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0) &&
         bind(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
         setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
         getsockname(fd, (struct sockaddr *)&address, &size) == 0) {
@@ -31,4 +31,15 @@ int loopback_bind(int *port)
     (void)close(fd);
     errno = error;
     return -1;
+}
+
+int loopback_bind(int *port)
+{
+    /* Request a free port without SO_REUSEADDR, so that the kernel never picks a reserved one. */
+    return bind_socket(port, *port != 0);
+}
+
+int loopback_bind_unused(int port)
+{
+    return bind_socket(&port, false);
 }

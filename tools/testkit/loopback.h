@@ -10,5 +10,7 @@ struct sockaddr_in loopback_address(int port);
  * Return the socket, or -1 with errno set. While the socket is open, the kernel does not assign the
  * port to other sockets, but a server with SO_REUSEADDR can still listen on it. */
 int loopback_bind(int *port);
+/* Do the same for a given port, but fail if another socket has reserved it. */
+int loopback_bind_unused(int port);
 
 #endif

@@ -68,10 +68,11 @@ struct db_options {
     const char *server;      /* default: redis-server or valkey-server in PATH */
     const char *image;       /* default: see tools/scripts/choose-image.sh */
     const char *const *arguments; /* additional NULL-terminated server arguments */
-    bool tls;           /* add a TLS port; needs local processes and the openssl command */
-    bool allow_tunnels; /* accept rediss:// URIs, and reach them through tunnel.h */
-    bool real_clocks;   /* omit the clock library, which slows servers down */
-    bool no_version;    /* save the time to query the version of a local server */
+    bool tls;             /* add a TLS port; needs local processes and the openssl command */
+    bool allow_tunnels;   /* accept rediss:// URIs, and reach them through tunnel.h */
+    bool real_clocks;     /* omit the clock library, which slows servers down */
+    bool no_version;      /* save the time to query the version of a local server */
+    bool no_cluster_port; /* choose ports for Redis 6, whose cluster bus is at its port + 10000 */
     bool own_network; /* if permitted, move this thread to a new network namespace for db_drop() */
 };
 
@@ -181,6 +182,8 @@ unsigned db_ask_sentinel(struct db *db, unsigned sentinel);
 /* Restart nodes as one cluster and wait until it serves requests. It then has the node timeout
  * DB_NO_FAILOVER_MS, and with options.tls it announces its TLS ports. Needs Redis 7 or Valkey. */
 int db_start_cluster(struct db *db, const struct db_cluster *cluster);
+/* Give a member the hash slots from `first` up to, but not including, `end`. */
+int db_add_slots(struct db *db, unsigned node, unsigned first, unsigned end);
 /* Add `node` to the cluster as a primary without slots, and wait until it serves requests. Unless
  * it is in cluster mode already, it is restarted. */
 int db_join_cluster(struct db *db, const struct db_cluster *cluster, unsigned node);

@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 
 enum {
+    DB_BUS_OFFSET = 10000, /* from a server's port to the default port of its cluster bus */
     DB_ERROR_SIZE = 1024,
     DB_DIRECTORY_SIZE = 512,
     DB_PATH_SIZE = DB_DIRECTORY_SIZE + 64, /* any file in the directory */
@@ -28,6 +29,7 @@ struct db_node {
     socklen_t address_size;
     struct tunnel *tunnel; /* for an external TLS server; the endpoint then names its port */
     int tls_port, bus_port;
+    bool no_cluster_port;   /* see struct db_options */
     bool sentinel, cluster; /* the mode of the next start */
     char tls_uri[32];
     char data_directory[DB_PATH_SIZE];
@@ -93,6 +95,8 @@ const char *db_node_path(const struct db *db, unsigned node, const char *name,
                          char path[DB_PATH_SIZE]);
 /* Reserve a port until db_free(), so that it stays available while its server is down. */
 int db_reserve_port(struct db *db, int *port);
+/* Reserve a port and the one that is DB_BUS_OFFSET above it. */
+int db_reserve_port_and_bus(struct db *db, int *port, int *bus_port);
 /* Record the version from the output of `redis-server --version`. */
 int db_parse_version(struct db *db, const char *output);
 

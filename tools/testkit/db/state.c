@@ -7,6 +7,11 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <string.h>
+#include <unistd.h>
+
+enum {
+    MAX_PORT_ATTEMPTS = 100
+};
 
 int db_fail(struct db *db, const char *format, ...)
 {
@@ -81,6 +86,24 @@ int db_reserve_port(struct db *db, int *port)
         return db_fail(db, "cannot reserve a port on 127.0.0.1: %s", strerror(errno));
     db->port_sockets[db->port_count++] = fd;
     return 0;
+}
+
+int db_reserve_port_and_bus(struct db *db, int *port, int *bus_port)
+{
+    for (int attempt = 0; attempt < MAX_PORT_ATTEMPTS; attempt++) {
+        int fd;
+
+        if (db_reserve_port(db, port) != 0)
+            return -1;
+        *bus_port = *port + DB_BUS_OFFSET;
+        fd = *bus_port <= UINT16_MAX ? loopback_bind_unused(*bus_port) : -1;
+        if (fd >= 0) {
+            db->port_sockets[db->port_count++] = fd;
+            return 0;
+        }
+        (void)close(db->port_sockets[--db->port_count]);
+    }
+    return db_fail(db, "cannot reserve two ports on 127.0.0.1 that are %d apart", DB_BUS_OFFSET);
 }
 
 enum node_state db_state(struct db *db, unsigned node)

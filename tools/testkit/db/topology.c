@@ -221,6 +221,21 @@ static int settle_nodes(struct db *db, const struct db_cluster *cluster, unsigne
     return 0;
 }
 
+/* Redis 6 lacks ADDSLOTSRANGE. */
+int db_add_slots(struct db *db, unsigned node, unsigned first, unsigned end)
+{
+    for (unsigned slot = first; slot < end;) {
+        char command[8192] = "CLUSTER ADDSLOTS";
+        size_t length = strlen(command);
+
+        while (slot < end && length + sizeof " 16383" <= sizeof command)
+            length += (size_t)snprintf(command + length, sizeof command - length, " %u", slot++);
+        if (db_execute(db, node, command) != 0)
+            return -1;
+    }
+    return 0;
+}
+
 int db_start_cluster(struct db *db, const struct db_cluster *cluster)
 {
     unsigned first = cluster->first, shards = cluster->shards, end = end_of(cluster);
@@ -230,8 +245,7 @@ int db_start_cluster(struct db *db, const struct db_cluster *cluster)
     for (unsigned node = first, i = 0; node < end; node++, i++) {
         if (enable_cluster(db, node) != 0)
             return -1;
-        if (i < shards && db_execute(db, node, "CLUSTER ADDSLOTSRANGE %u %u", i * SLOTS / shards,
-                                     (i + 1) * SLOTS / shards - 1) != 0)
+        if (i < shards && db_add_slots(db, node, i * SLOTS / shards, (i + 1) * SLOTS / shards) != 0)
             return -1;
         if (meet_nodes(db, node, first, node) != 0)
             return -1;
