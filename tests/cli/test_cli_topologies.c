@@ -616,7 +616,7 @@ START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
 #define TRUSTING "--cacert", tls_file("ca.crt"), "--prefix", "app:"
     EXPECT_EXIT(0, "run", TRUSTING, "-n", "--key", "{sync}", "--key", "{a}", "--key", "{b}",
                 "--key", "{c}", "--", "true");
-    ck_assert(strstr(servers_command(HOME, "INFO", "errorstats", NULL), "errorstat_ASK") != NULL);
+    ck_assert_int_gt(servers_count(AWAY, "asking"), 0);
 
     EXPECT_EXIT(0, "acquire", TRUSTING, "--ttl", "10m", "{c}");
     driver_copy_ticket(&driver, ticket);

@@ -63,6 +63,12 @@ static bool info_contains(int i, const char *section, const char *text)
     return strstr(servers_command(i, "INFO", section, NULL), text) != NULL;
 }
 
+/* Redis 6 counts all subcommands of CLUSTER together. */
+static long count_map_reads(int i)
+{
+    return servers_count(i, "cluster|nodes") + servers_count(i, "cluster");
+}
+
 static long count_keys(int i)
 {
     return atol(servers_command(i, "DBSIZE", NULL));
@@ -371,8 +377,8 @@ START_TEST(test_release_is_repeated_until_the_cluster_is_up)
     lock = acquire_key(client, keys[0], &request);
     EXPECT_OK(0, "CLUSTER", "DELSLOTS", "0");
     AWAIT(!is_serving(0));
-    assert_rc(redlock_start_release(lock, NULL, NULL), REDLOCK_OK);
-    AWAIT(info_contains(0, "errorstats", "errorstat_CLUSTERDOWN"));
+    assert_rc(release_with_results(lock), REDLOCK_NO_QUORUM);
+    ck_assert_msg(strstr(results[0].text, "CLUSTERDOWN") != NULL, "%s", results[0].text);
     EXPECT_OK(0, "CLUSTER", "ADDSLOTS", "0");
     await_cleanups(0, keys[0]);
 }
@@ -731,7 +737,7 @@ START_TEST(test_client_returns_to_the_only_member_after_its_seed_has_left)
     (void)snprintf(id, sizeof id, "%s", servers_command(SEED, "CLUSTER", "MYID", NULL));
     servers_kill(SEED);
     EXPECT_OK(1, "CLUSTER", "FORGET", id);
-    EXPECT_OK(1, "CLUSTER", "ADDSLOTSRANGE", "0", "16383");
+    servers_add_slots(1, 0, SLOT_COUNT);
     AWAIT_WITHIN(SLOW_MS, try_key(client, keys[0], &request) == REDLOCK_OK);
     (void)servers_command(1, "CLIENT", "KILL", "TYPE", "normal", NULL);
     AWAIT(try_key(client, keys[1], &request) == REDLOCK_OK);
@@ -792,8 +798,7 @@ START_TEST(test_removed_member_does_not_lead_to_another_cluster)
     servers_join_cluster(REMOVED);
 
     servers_reset_counts();
-    AWAIT_WITHIN(SLOW_MS,
-                 servers_count(0, "cluster|nodes") + servers_count(1, "cluster|nodes") >= 6);
+    AWAIT_WITHIN(SLOW_MS, count_map_reads(0) + count_map_reads(1) >= 6);
     assert_rc(redlock_extend(held, 0, test_error()), REDLOCK_OK);
     assert_rc(redlock_poll_result(awaited, NULL), REDLOCK_PENDING);
     assert_rc(redlock_release(held, test_error()), REDLOCK_OK);

@@ -56,7 +56,8 @@ static int import_and_release(const char *ticket)
 /* Denying EVAL leaves only the native commands. */
 static const struct {
     const char *version, *acl_rule;
-} servers[] = {{NULL, "+eval"}, {"redis-8.6", "-eval"}, {"valkey-9.1", "-eval"}};
+} servers[] = {
+    {NULL, "+eval"}, {"redis-6.0", "+eval"}, {"redis-8.6", "-eval"}, {"valkey-9.1", "-eval"}};
 
 START_TEST(test_early_release_keeps_the_key_without_an_owner)
 {

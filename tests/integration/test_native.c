@@ -30,13 +30,11 @@ static const struct flavour {
     const char *name; /* NULL for the system's redis-server */
     bool extend;
     const char *release; /* native release command, or NULL if there is none */
-} flavours[] = {{NULL, false, NULL},
-                {"redis-8.0", false, NULL},
-                {"redis-8.6", true, "delex"},
-                {"valkey-8.1", true, NULL},
-                {"valkey-9.1", true, "delifeq"}};
+} flavours[] = {{NULL, false, NULL},        {"redis-6.0", false, NULL},
+                {"redis-8.0", false, NULL}, {"redis-8.6", true, "delex"},
+                {"valkey-8.1", true, NULL}, {"valkey-9.1", true, "delifeq"}};
 enum {
-    FIRST_WITH_IFEQ = 2,
+    FIRST_WITH_IFEQ = 3,
     FLAVOURS = sizeof flavours / sizeof flavours[0]
 };
 
@@ -281,7 +279,8 @@ static void assert_errors_name_eval(void)
     for (int i = 0; i < N; i++)
         named += results[i].vote == REDLOCK_VOTE_ERROR &&
                  strstr(results[i].text, "NOPERM") != NULL &&
-                 strstr(results[i].text, "'eval' command; grant +eval") != NULL;
+                 strstr(results[i].text, "'eval' command") != NULL &&
+                 strstr(results[i].text, "; grant +eval") != NULL;
     ck_assert_msg(named >= QUORUM, "%s", results[0].text);
 }
 

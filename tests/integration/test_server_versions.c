@@ -1,6 +1,6 @@
 /*
- * Tests on the Redis and Valkey versions from tools/scripts/fetch-servers.sh: the reported version,
- * the available compare-and-set commands, and basic locking.
+ * Tests on the servers from tools/scripts/fetch-servers.sh: the reported version,
+ * the available compare-and-set commands, and locking on nodes and on a cluster.
  */
 #include <check.h>
 #include <stdbool.h>
@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fenced.h"
 #include "locking.h"
 #include "redlock.h"
 #include "servers.h"
@@ -24,10 +25,12 @@ struct flavour {
 };
 
 static const struct flavour flavours[] = {
+    {"redis-6.0", "\nredis_version:6.0.", false, false, false},
     {"redis-8.0", "\nredis_version:8.0.", false, false, false},
     {"redis-8.6", "\nredis_version:8.6.", true, true, false},
     {"valkey-8.1", "\nvalkey_version:8.1.", true, false, false},
     {"valkey-9.1", "\nvalkey_version:9.1.", true, false, true},
+    {"redict-7.3", "\nredict_version:7.3.", false, false, false},
 };
 enum {
     FLAVOURS = sizeof flavours / sizeof flavours[0]
@@ -140,6 +143,66 @@ START_TEST(test_acquire_extend_release)
 }
 END_TEST
 
+/* Each brand has its own name for the field of INFO that reveals a cluster. */
+START_TEST(test_cluster_is_recognized)
+{
+    static const char *const keys[THREE] = {"b", "c", "a"}; /* one for each shard */
+    struct lock_request request = lock_request(LONG_TTL_MS, 0);
+    redlock_client *client;
+
+    if (!start(&flavours[_i]))
+        return;
+    servers_make_cluster(0, THREE, 0);
+    client = client_of(servers_uris(), 1, TOLERANT_MS);
+    for (int i = 0; i < THREE; i++) {
+        redlock_lock *lock = acquire_key(client, keys[i], &request);
+
+        ck_assert_str_eq(servers_command(i, "EXISTS", keys[i], NULL), "1");
+        assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+        ck_assert_str_eq(servers_command(i, "EXISTS", keys[i], NULL), "0");
+    }
+    redlock_client_free(client);
+}
+END_TEST
+
+static bool has_blocked_client(void)
+{
+    for (int i = 0; i < THREE; i++)
+        if (strstr(servers_command(i, "INFO", "clients", NULL), "blocked_clients:1") != NULL)
+            return true;
+    return false;
+}
+
+START_TEST(test_waiter_gets_a_greater_token_in_both_modes)
+{
+    struct lock_request request = fenced_options(UNREACHED_MS);
+    redlock_options options = options_with_timeouts(UNREACHED_MS);
+    redlock_client *client, *other;
+    redlock_lock *lock, *awaited;
+    int64_t token;
+
+    if (!start(&flavours[_i / 2]))
+        return;
+    if (_i % 2 == 1) {
+        options.max_ttl_ms = request.ttl_ms = UNREACHED_MS;
+        servers_skip_quarantine(THREE);
+    }
+    client = new_client(servers_uris(), THREE, &options);
+    other = new_client(servers_uris(), THREE, &options);
+    lock = acquire(client, &request);
+    token = redlock_fencing_token(lock);
+    ck_assert_int_gt(token, 0);
+    awaited = start_acquire(other, "job", &request);
+    AWAIT(has_blocked_client());
+    ck_assert(!redlock_is_held(awaited));
+    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
+    AWAIT(redlock_is_held(awaited));
+    ck_assert_int_gt(redlock_fencing_token(awaited), token);
+    redlock_client_free(other);
+    redlock_client_free(client);
+}
+END_TEST
+
 START_TEST(test_unknown_version_keeps_the_system_server)
 {
     ck_assert(!servers_use("redis-0.0"));
@@ -156,6 +219,8 @@ int main(void)
 
     tcase_add_loop_test(cases, test_version_and_commands_match, 0, FLAVOURS);
     tcase_add_loop_test(cases, test_acquire_extend_release, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_cluster_is_recognized, 0, FLAVOURS);
+    tcase_add_loop_test(cases, test_waiter_gets_a_greater_token_in_both_modes, 0, 2 * FLAVOURS);
     tcase_add_test(cases, test_unknown_version_keeps_the_system_server);
     return test_run_suite(suite);
 }

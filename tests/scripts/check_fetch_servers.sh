@@ -60,7 +60,7 @@ REDLOCK_CACHE=$work/a:b expect_run 69 "choose another directory" get redis-8.0
 [ ! -e "$work/a:b" ] || fail "a rejected cache directory was created"
 
 # Cached servers are used without network access.
-for flavour in redis-8.0 redis-8.6 valkey-8.1 valkey-9.1; do
+for flavour in redis-6.0 redis-8.0 redis-8.6 valkey-8.1 valkey-9.1 redict-7.3; do
     program=$REDLOCK_CACHE/servers/$flavour/bin/${flavour%-*}-server
     mkdir -p "${program%/*}"
     printf '#!/bin/sh\n' >"$program"
@@ -69,5 +69,5 @@ for flavour in redis-8.0 redis-8.6 valkey-8.1 valkey-9.1; do
     expect_run 0 "$program" list
 done
 PATH=$work/bin:$PATH expect_run 0 "$program" get
-[ "$(wc -l <"$work/out")" = 4 ] || fail "get does not print all four"
+[ "$(wc -l <"$work/out")" = 6 ] || fail "get does not print all six"
 echo "check_fetch_servers: passed"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Unpack other Redis and Valkey versions from Debian packages into a cache, for tests. Nothing is
-# installed: each server runs with its own dynamic loader and libraries.
+# Unpack other versions of Redis and its forks from Debian packages into a cache, for tests. Nothing
+# is installed: each server runs with its own dynamic loader and libraries.
 #
 # CACHE/FLAVOUR/bin/NAME-server  a wrapper that executes the server
 #               libexec/, lib/   the server, and its loader and libraries
@@ -10,15 +10,17 @@ set -euo pipefail
 cache=${REDLOCK_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/redlock}/servers
 [[ $cache == /* ]] || cache=$PWD/$cache
 # Each line has a flavour and the suites to search. Libraries come from the first suite.
-flavours="redis-8.0: trixie
+flavours="redis-6.0: bullseye
+redis-8.0: trixie
 redis-8.6: sid experimental
 valkey-8.1: trixie
-valkey-9.1: sid"
+valkey-9.1: sid
+redict-7.3: sid"
 
 usage() {
     cat <<USAGE
 usage: tools/scripts/fetch-servers.sh COMMAND
-Download other Redis and Valkey versions for tests.
+Download other versions of Redis and its forks for tests.
 
   get [FLAVOUR...]  download missing servers (default: all) and print their paths
   path FLAVOUR      print the path of a cached server
@@ -143,7 +145,7 @@ extract_server() { # extract_server NAME ROOT OUT
     local name=$1 root=$2 out=$3 server loader path file
     mkdir -p "$out/bin" "$out/lib" "$out/libexec" || return 1
     server=$(find "$root" -path "*/bin/$name-server")
-    loader=$(find "$root" -name 'ld-linux*.so.[0-9]' -type f -print -quit)
+    loader=$(find "$root" \( -name 'ld-linux*.so.[0-9]' -o -name 'ld-2.*.so' \) -type f -print -quit)
     [ -n "$server" ] && [ -n "$loader" ] || return 1
     cp -L "$server" "$out/libexec/$name-server" || return 1
     cp "$loader" "$out/lib/loader.so" || return 1
@@ -158,7 +160,7 @@ extract_server() { # extract_server NAME ROOT OUT
 # The locales of the machine belong to another C library.
 export LC_ALL=C
 here=${0%/*}/..
-exec "$here/lib/loader.so" --inhibit-cache --library-path "$here/lib" --argv0 "${0##*/}" "$here/libexec/${0##*/}" "$@"
+exec "$here/lib/loader.so" --inhibit-cache --library-path "$here/lib" "$here/libexec/${0##*/}" "$@"
 WRAPPER
     chmod 755 "$out/bin/$name-server"
 }

@@ -80,7 +80,8 @@ bool servers_require(const char *flavour)
 
 bool servers_require_version(int version)
 {
-    static const char *const flavours[SERVERS_VERSIONS] = {NULL, "redis-8.6", "valkey-9.1"};
+    static const char *const flavours[SERVERS_VERSIONS] = {NULL, "redis-8.6", "valkey-9.1",
+                                                           "redis-6.0"};
 
     return servers_require(flavours[version]);
 }
@@ -121,6 +122,7 @@ static void start_servers(int n, struct db_options options, enum persistence per
     options.directory = directory;
     options.server = program;
     options.no_version = true;
+    options.no_cluster_port = strstr(program, "/redis-6.") != NULL;
     db = db_new(&options, error, sizeof error);
     ck_assert_msg(db != NULL, "%s", error);
     ASSERT_DB(db_reset(db, persistence));
@@ -227,6 +229,11 @@ void servers_start_cluster(int shards, int replicas)
 {
     servers_start(shards * (1 + replicas));
     servers_make_cluster(0, shards, replicas);
+}
+
+void servers_add_slots(int i, int first, int end)
+{
+    ASSERT_DB(db_add_slots(db, NODE(i), (unsigned)first, (unsigned)end));
 }
 
 void servers_join_cluster(int i)

@@ -17,7 +17,7 @@ struct redisContext;
 
 enum {
     SERVERS_MAX = 16,
-    SERVERS_VERSIONS = 3 /* see REQUIRE_VERSION() */
+    SERVERS_VERSIONS = 4 /* see REQUIRE_VERSION() */
 };
 
 /* Poll until `condition` is true. Fails the test after ten seconds. */
@@ -47,7 +47,8 @@ bool servers_use(const char *flavour);
  * if the version is not installed, or if a version is named outside the full tier.
  */
 bool servers_require(const char *flavour);
-/* Call servers_require() for the system's server (0), Redis 8.6 (1) or Valkey 9.1 (2). */
+/* Call servers_require() for the system's server (0), Redis 8.6 (1), Valkey 9.1 (2) or Redis 6.0
+ * (3). */
 bool servers_require_version(int version);
 /* Select a version in a loop test over SERVERS_VERSIONS, or skip the test. */
 #define REQUIRE_VERSION(version)                                                                   \
@@ -80,6 +81,8 @@ void servers_make_sentinels(int first, int n, int primary, int epoch);
 void servers_make_cluster(int first, int shards, int replicas);
 /* Add server `i` to the cluster that was made last, as a primary without slots. */
 void servers_join_cluster(int i);
+/* Give member `i` the hash slots from `first` up to, but not including, `end`. */
+void servers_add_slots(int i, int first, int end);
 /* Kill all servers, in any state, and delete their files. */
 void servers_stop(void);
 
