@@ -85,7 +85,7 @@ def test_layout(sandbox):
     os.environ["REDLOCK_NODES"] = ""
     status, lines = start(sandbox, PRINT_ASSERTIONS).finish()
     (sandbox.path / "layout.c").write_text("\n".join(lines))
-    expect("agrees with the header", (status, shell(f"cc -c -I{DOCS.parent}/include layout.c")), (0, (0, "")))
+    expect("agrees with the header", (status, shell("cc -c layout.c")), (0, (0, "")))
 
 
 def test_use_after_block(sandbox):
