@@ -43,6 +43,7 @@ static const struct {
     {"BADCOUNTER ", "", REDLOCK_REFUSAL_BAD_COUNTER},
     /* Before Redis 7, an error inside a script is wrapped in "ERR Error running script". */
     {"", ": WRONGTYPE ", REDLOCK_REFUSAL_WRONG_TYPE},
+    {"", ": The user executing the script ", REDLOCK_REFUSAL_DENIED_COMMAND},
     {"", "-READONLY ", REDLOCK_REFUSAL_REPLICA},
 };
 

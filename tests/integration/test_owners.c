@@ -377,7 +377,7 @@ START_TEST(test_new_client_waits_for_a_quorum_beyond_the_node_timeout)
 END_TEST
 
 /* The versions word their ACL errors differently. */
-static const char *const versions[] = {NULL, "redis-8.6", "valkey-9.1"};
+static const char *const versions[] = {NULL, "redis-6.0", "redis-8.6", "valkey-9.1"};
 
 START_TEST(test_list_skips_denied_keys_but_reports_denied_commands)
 {
