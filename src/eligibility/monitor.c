@@ -140,6 +140,17 @@ void redlock__monitor_schedule_sample(struct redlock__monitor *monitor, int64_t 
     redlock__alarm_schedule(monitor->alarm, monitor->next_sample_ns);
 }
 
+/* Return true if the lease's ticket has not been used yet, and was written on the node's current
+ * run. The client may learn of that run only now, but the lock is newer than the restart. */
+static bool has_ticket_from_run(const struct redlock__lease *lease, uint32_t node,
+                                const struct redlock__node_record *record)
+{
+    uint32_t run = redlock__ticket_run(record->info.run_id, record->last_promotion);
+
+    return lease->state == REDLOCK__LEASE_IMPORTED && !record->info.replica && run != 0 &&
+           lease->ticket.runs[node] == run;
+}
+
 /* Tell every lease that the node may have lost its key, for the reason `cause`. */
 static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node,
                              enum redlock__loss cause, int64_t now_ns)
@@ -147,6 +158,8 @@ static void handle_data_loss(struct redlock__monitor *monitor, uint32_t node,
     struct redlock__lease *lease;
 
     for (uint32_t k = 0; (lease = redlock__lease_table_at(monitor->leases, k)) != NULL; k++) {
+        if (has_ticket_from_run(lease, node, &monitor->records[node]))
+            continue;
         if (lease->claim != NULL)
             redlock__claim_handle_data_loss(lease->claim, node);
         redlock__lease_handle_data_loss(lease, node, cause, &monitor->leases->random, now_ns);

@@ -252,7 +252,7 @@ START_TEST(test_regular_calls_do_not_keep_a_slow_handshake_from_finishing)
     struct sim_config config = sim_defaults(1, 1, scenario_seed(1));
     struct sim *sim;
 
-    config.connect_timeout_ns = 10 * SIM_S;
+    config.connect_timeout_ms = 10000;
     sim = scenario_with(&config);
     sim_latency(sim, 0, 0, SIM_S, SIM_S);
     sim_cut(sim, 0, 0, false);
