@@ -19,6 +19,7 @@
 
 #include "lock/fanout.h"
 #include "lock/key_table.h"
+#include "lock/lease.h"
 #include "util/arith.h"
 
 /* An extend or release, independent of the command that implements it. */
@@ -195,6 +196,10 @@ static bool try_fallback(const struct request *request, uint32_t node, bool was_
     }
     if (request->command == REDLOCK__CMD_EXTEND && is_stale(request))
         return false;
+    /* The key's next SET may already be on its way, and will find the key that is not deleted yet.
+     */
+    if (request->command == REDLOCK__CMD_RELEASE && request->claim->key->owner != NULL)
+        redlock__lease_interrupt_attempt(request->claim->key->owner);
     return resend_as(request, command, node);
 }
 

@@ -299,10 +299,7 @@ void redlock__lease_handle_missing_keys(struct redlock__lease *lease, bool other
     lose_lease(lease, REDLOCK_LOST, missing_key_cause(lease, lease->counted, other_owner));
 }
 
-/* Let the attempt in progress, if any, be repeated like one that has lost its connection. An idle
- * client samples a node just ahead of its SET, and so learns of a flush or a clock jump only then.
- * That costs the attempt a vote although the event may be hours old. */
-static void repeat_attempt_if_it_fails(struct redlock__lease *lease)
+void redlock__lease_interrupt_attempt(struct redlock__lease *lease)
 {
     lease->interrupted |= lease->state == REDLOCK__LEASE_ACQUIRING;
 }
@@ -315,7 +312,7 @@ void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t nod
     lease->nodes[node].expiry_ns = redlock__add_saturating(lease->nodes[node].expiry_ns, -jump_ns);
     lease->nodes[node].clock_jump_ns =
         redlock__add_saturating(lease->nodes[node].clock_jump_ns, jump_ns);
-    repeat_attempt_if_it_fails(lease);
+    redlock__lease_interrupt_attempt(lease);
     /* A held lock must not wait for better votes, because its deadline is approaching. */
     if (!redlock__lease_has_deadline(lease))
         lease->round.jumped |= redlock__node_bit(node);
@@ -560,12 +557,7 @@ static void retry_or_give_up(struct redlock__lease *lease, int reason, uint64_t 
 {
     /* Without a wait, a semaphore is busy only when engine/waiter.c finds no other permit. */
     bool searching = lease->permits != 0 && lease->backoff.single_attempt && reason == REDLOCK_BUSY;
-    bool was_interrupted = lease->interrupted;
 
-    /* A repetition can overtake the release of the interrupted attempt, if the node refuses that
-     * command and a script has to follow. It then finds its own key, so it gets one more try. */
-    lease->interrupted |= lease->acquire.was_interrupted && reason == REDLOCK_BUSY;
-    lease->acquire.was_interrupted = was_interrupted;
     lease->acquire.last_reason = reason;
     if (searching ||
         (should_repeat(lease, now_ns) &&
@@ -1013,7 +1005,7 @@ static void revoke_vote(struct redlock__lease *lease, uint32_t node, uint32_t re
                                        ? "the node refused INFO during a reconnect"
                                        : "the node restarted, was flushed or was reconfigured",
                                    now_ns);
-    repeat_attempt_if_it_fails(lease);
+    redlock__lease_interrupt_attempt(lease);
     remove_from_counted_set(lease, removed, cause, now_ns);
     if (redlock__round_vote(&lease->round, bit, REDLOCK_VOTE_DOWN))
         finish_round(lease, random, now_ns);

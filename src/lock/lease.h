@@ -213,7 +213,6 @@ struct redlock__lease {
         int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
         int last_reason;          /* why the last attempt failed, or REDLOCK_PENDING if none has */
         uint32_t busy_nodes;      /* nodes with another owner in the last attempt */
-        bool was_interrupted;     /* the last attempt ended with `interrupted` set */
     } acquire;
 
     struct {
@@ -364,6 +363,12 @@ void redlock__lease_handle_vote(struct redlock__lease *lease,
 
 /* Lose a held or imported lease, because a read has shown that too few nodes have its key. */
 void redlock__lease_handle_missing_keys(struct redlock__lease *lease, bool other_owner);
+
+/* Let the attempt in progress, if any, be repeated if it fails, like one that has lost a
+ * connection. This is for an event that costs it a vote, but will not affect the next attempt. For
+ * example, an idle client learns of an old flush or clock jump from the sample that precedes its
+ * SET. */
+void redlock__lease_interrupt_attempt(struct redlock__lease *lease);
 
 /* Move a node's expiry time earlier because its clock jumped forward by jump_ns, which may shorten
  * or lose the lease. The jump is also deducted from any expiry that the current round sets. */

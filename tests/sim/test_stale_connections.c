@@ -266,6 +266,21 @@ START_TEST(test_regular_calls_do_not_keep_a_slow_handshake_from_finishing)
 }
 END_TEST
 
+START_TEST(test_attempt_that_overtakes_the_fallback_of_a_release_is_repeated)
+{
+    struct sim_config config = sim_defaults(3, 1, scenario_seed(1));
+    struct sim *sim;
+
+    config.native = REDLOCK__CAN_DELEX;
+    sim = scenario_with(&config);
+    for (uint32_t i = 0; i < config.n; i++)
+        sim->servers[i].forbidden = REDLOCK__CAN_DELEX;
+    sim_free_lock(sim, scenario_hold_all(sim, TTL_MS), false);
+    ck_assert_int_eq(sim_try(sim, 0, "k", TTL_MS), REDLOCK_OK);
+    scenario_end(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stale_connections");
@@ -285,5 +300,6 @@ int main(void)
     tcase_add_loop_test(t, test_first_call_succeeds_long_after_a_failback_or_a_clock_jump, 0, 2);
     tcase_add_test(t, test_first_call_survives_an_interruption_by_each_node);
     tcase_add_test(t, test_regular_calls_do_not_keep_a_slow_handshake_from_finishing);
+    tcase_add_test(t, test_attempt_that_overtakes_the_fallback_of_a_release_is_repeated);
     return test_run_suite(suite);
 }
