@@ -317,6 +317,10 @@ static bool check_configuration(const struct redlock__node_record *record,
         *eligibility =
             make_eligibility(REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
                              "strict mode does not support Redis Cluster; set no maximum TTL");
+    else if (cluster_error != NULL && redlock__server_info_should_retry(info, REDLOCK__INFO_SERVER))
+        *eligibility = make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
+                                        "this is a member of a cluster, but INFO failed: %.200s",
+                                        info->errors[REDLOCK__INFO_SERVER].text);
     else if (info->mode != REDLOCK__SERVER_CLUSTER && cluster_error != NULL)
         *eligibility = make_eligibility(
             REDLOCK_ELIGIBILITY_UNSUPPORTED, false, REDLOCK__NEVER,
