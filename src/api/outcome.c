@@ -76,9 +76,10 @@ static int64_t quarantine_ms(const struct redlock__driver *driver, uint32_t i, r
 static bool denies_access(const struct redlock__driver *driver, uint32_t i,
                           const redlock_node_result *result)
 {
-    if (result->vote == REDLOCK_VOTE_DOWN || result->vote == REDLOCK_VOTE_INELIGIBLE)
-        return redlock__engine_is_denied(driver->engine, i);
-    return result->vote == REDLOCK_VOTE_ERROR && redlock__refusal_is_acl(result->refusal);
+    if (redlock__refusal_is_acl(result->refusal) || redlock__refusal_is_auth(result->refusal))
+        return true;
+    return (result->vote == REDLOCK_VOTE_DOWN || result->vote == REDLOCK_VOTE_INELIGIBLE) &&
+           redlock__engine_is_denied(driver->engine, i);
 }
 
 /* Explain a missed quorum. Return QUARANTINED if nodes that temporarily may not vote, as after a
