@@ -135,7 +135,8 @@ static void check_first_call(struct swarm *swarm, uint32_t client, uint32_t chec
     lock = sim_acquire(sim, client, key, &config, NULL);
     (void)sim_wait(sim, lock);
     result = explain_result(sim, lock, &error);
-    if (result == REDLOCK_NO_QUORUM && may_fail) {
+    /* A node timeout can be longer than the TTL. */
+    if ((result == REDLOCK_NO_QUORUM || result == REDLOCK_EXPIRED) && may_fail) {
         swarm->result.waived |= check;
     } else if (result == expected ||
                (result == REDLOCK_QUARANTINED && swarm->mode != SWARM_STANDARD)) {
