@@ -91,7 +91,9 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
         (void)send_request(monitor, node, REDLOCK__CMD_SETTINGS, NULL, now_ns);
     if (monitor->rules.strict)
         (void)send_request(monitor, node, REDLOCK__CMD_READ_MARKER, NULL, now_ns);
-    /* This completes the sample, because it reveals keys that were copied from another server. */
+    /* This must follow the read of the marker. Replication copies the marker from another server,
+     * and only replication info that is read afterwards shows that the node has been a replica. Its
+     * reply therefore completes the sample, and triggers maintain_marker(). */
     (void)send_request(monitor, node, REDLOCK__CMD_INFO_REPLICATION, NULL, now_ns);
     /* Last, because its reply completes the handshake and uses the replies above. */
     if (!record->info.known[REDLOCK__INFO_SERVER])
@@ -420,7 +422,9 @@ void redlock__monitor_handle_handshake(struct redlock__monitor *monitor, uint32_
     /* Even a server with durable settings may have lost its disk. */
     if (new_run || !identified || (lost && !info->replica))
         restore_keys(monitor, redlock__node_bit(node), 0);
-    /* The replies may have waited in the network or in the socket of a paused process. */
+    /* Date the sample from when the handshake was sent, not from now. Its replies may have waited
+     * in the network or in the socket of a paused process, and old information would then pass for
+     * fresh and delay the next sample. */
     monitor->sampled_ns[node] = redlock__conn_handshake_start_ns(monitor->pool->conns[node]);
     if (info->known[REDLOCK__INFO_CLOCK])
         handle_clock_sample(monitor, node, now_ns);
@@ -614,7 +618,10 @@ int64_t redlock__monitor_handshake_deadline(const struct redlock__monitor *monit
         first_attempt |=
             redlock__conn_last_failure(monitor->pool->conns[i]) == REDLOCK__FAILURE_NONE;
     }
-    /* The pending nodes may also decide whether the call reports an outage or a quarantine. */
+    /* If even the voters and the quarantined nodes together are no quorum, the call would now
+     * report an outage. Count the quarantined nodes as voters then, so that the call waits for
+     * pending nodes that would complete that quorum. It can then report the quarantine, which tells
+     * the caller when to retry. */
     if (!redlock__monitor_has_quorum(monitor, usable))
         voters = usable;
     if (first_attempt ||

@@ -140,7 +140,9 @@ bool redlock__node_record_handle_handshake(struct redlock__node_record *record,
     /* Strict mode trusts no restart, because a durable node can start from an older disk. */
     record->kept_data =
         !rules->strict && !lost && !ended_volatile && redlock__node_record_is_durable(record);
-    /* Keys that survive a restart are affected by a clock jump during it. */
+    /* If the node has kept its keys, keep its clock measurements too. The next sample then reveals
+     * a clock jump during the restart, which has made those keys expire earlier. Otherwise no key
+     * relies on the old measurements, so discard them. */
     if (!record->kept_data) {
         redlock__drift_reset(&record->clock);
         record->clock_jump_ns = REDLOCK__NEVER;
@@ -407,7 +409,10 @@ bool redlock__node_record_plan_marker(const struct redlock__node_record *record,
         marker->id = new_id;
     } else if (now_ns < quarantine_end_ns(record, rules, now_ns) && has_wrong_age(record)) {
         marker->id = record->marker.id; /* Only its time moves. */
-    } else { /* After the quarantine, one client with a bad clock must not stop all others. */
+    } else {
+        /* Leave the marker alone if its age is right or its quarantine has ended. A client whose
+         * own clock stalls sees a jump on every node. If it then moved the markers' times, it would
+         * put all nodes back into quarantine for every client. */
         return false;
     }
     memcpy(marker->run_id, record->info.run_id, sizeof marker->run_id);

@@ -64,9 +64,10 @@ void redlock__claim_table_abandon(struct redlock__claim_table *claims,
 void redlock__claim_table_drop(struct redlock__claim_table *claims, struct redlock__lease *lease,
                                bool leave_keys, int64_t now_ns);
 
-/* Queue a release on `nodes`. During a minimum hold, it keeps the key. Otherwise, if the lock was
- * held and no local lease takes over, also wake a waiting client or make the release check for one.
- * round_no is 0 for a background release. Return the nodes on which it was queued. */
+/* Queue a release on `nodes`. During a minimum hold, it keeps the key for the remainder. Otherwise
+ * it deletes the key, and on the nodes that redlock__waiter_prepare_release() has chosen it also
+ * wakes a waiting client. round_no is REDLOCK__NO_ROUND for a background release. Return the nodes
+ * on which it was queued. */
 uint32_t redlock__claim_table_send_release(struct redlock__claim_table *claims,
                                            struct redlock__claim *claim, uint32_t round_no,
                                            uint32_t nodes, int64_t now_ns);
@@ -85,8 +86,9 @@ void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, in
  * its retry delay does not count. */
 uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table *claims);
 
-/* Pass a vote to a lease, and schedule the lease. Every vote takes this path, so that a grant
- * counts only if its node can still vote according to the samples that were read before it. */
+/* Pass a vote to a lease, and schedule the lease. The outcome of every request takes this path, so
+ * that a grant counts only if its node can still vote according to the samples that were read
+ * before it. */
 void redlock__claim_table_report_vote(struct redlock__claim_table *claims,
                                       struct redlock__lease *lease, struct redlock__lease_vote vote,
                                       int64_t now_ns);

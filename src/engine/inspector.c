@@ -253,7 +253,8 @@ static void fail_scan(struct redlock__inspection *inspection, uint32_t node, con
     redlock_node_result *result = &inspection->nodes[node];
 
     result->vote = REDLOCK_VOTE_ERROR;
-    /* A declared key would not help, because such a service then scans only that key's shard. */
+    /* Some managed services refuse a script that declares no key. Declaring one would not help,
+     * because they would then run the script on that key's shard and scan only that. */
     if (result->refusal == REDLOCK_REFUSAL_OTHER ||
         result->refusal == REDLOCK_REFUSAL_UNKNOWN_COMMAND)
         (void)snprintf(result->text, sizeof result->text,

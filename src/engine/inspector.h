@@ -29,7 +29,7 @@ struct redlock__inspection {
     int64_t grace_ns;    /* latest start if a quorum is connected */
     int64_t start_deadline_ns; /* latest start otherwise */
     int64_t start_ns;
-    redlock_node_result nodes[]; /* node_count entries; the API layer fills in the addresses */
+    redlock_node_result nodes[]; /* node_count entries; the API layer fills in empty addresses */
 };
 
 /* Fill *summary with the most common owner and its remaining time. The lock is free only if the

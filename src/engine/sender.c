@@ -41,7 +41,8 @@ static const struct redlock__server_info *server_info(const struct request *requ
 }
 
 /* Return the REDLOCK__CAN_* flags of the server's compare-and-set commands that can implement the
- * request. An importer does not know the longest TTL that the lock has had. */
+ * request. An imported lock is never extended with SET IFEQ. That command overwrites the TTL, and
+ * the importer does not know the longest TTL that the lock has had, so it could shorten the key. */
 static uint32_t native_commands(const struct request *request,
                                 const struct redlock__server_info *info)
 {
@@ -196,8 +197,10 @@ static bool try_fallback(const struct request *request, uint32_t node, bool was_
     }
     if (request->command == REDLOCK__CMD_EXTEND && is_stale(request))
         return false;
-    /* The key's next SET may already be on its way, and will find the key that is not deleted yet.
-     */
+    /* The server has refused this release, so the key still exists. Another lease of this client
+     * may already have sent its SET for the key. That SET runs before the repeated release, and
+     * fails. Let that attempt be repeated, or an acquire without a wait would report a lock as busy
+     * that this client has just released. */
     if (request->command == REDLOCK__CMD_RELEASE && request->claim->key->owner != NULL)
         redlock__lease_interrupt_attempt(request->claim->key->owner);
     return resend_as(request, command, node);

@@ -222,7 +222,10 @@ static void probe_turns(struct redlock__waiter *waiter, const struct redlock__le
 static void adopt_absent_locks(struct redlock__waiter *waiter, struct redlock__wait *wait,
                                const struct redlock__permits *no_turn, int64_t now_ns)
 {
-    /* A wake-up can overtake the release on other nodes, so a woken client must try again. */
+    /* A wake-up can arrive before the release has reached the other nodes, so the woken client's
+     * attempt may fail. The turn key is then its own, and must not keep it from trying again.
+     * `own_turns` records this until the turn ends. After that, a turn key belongs to another
+     * client. */
     if (now_ns >= wait->turn_until_ns)
         wait->own_turns = (struct redlock__permits){0};
     wait->moving = false;
@@ -294,7 +297,10 @@ static void begin_wait(struct redlock__waiter *waiter, const struct redlock__lea
     wait->since_ns = now_ns;
     wait->moving = moving;
     go_to_sleep(waiter, wait, REDLOCK__NEVER, now_ns);
-    /* Short waits must poll now and then too, or a permit that has expired would stay unused. */
+    /* When the permits are changing hands, keep the time of the previous wait's last poll, which
+     * go_to_sleep() has just overwritten. If every wait ended with a wake-up before its first poll
+     * was due, the client would otherwise never poll. It would then not find a permit that has
+     * expired, because an expiry sends no wake-up. */
     if (head->permits != 0 && moving && polled_ns != 0)
         wait->polled_ns = polled_ns;
     else if (head->permits != 0 && !moving) /* Nothing is known about the other permits yet. */
@@ -481,7 +487,10 @@ void redlock__waiter_end_attempt(struct redlock__waiter *waiter, struct redlock_
         redlock__permits_remove(&wait->unused, number);
         redlock__permits_remove(&wait->own_turns, number);
     } else if (lease->round.verdict == REDLOCK__ROUND_BUSY) {
-        if (lease->attempt.woken) /* The short delays of a new wait fit into this client's turn. */
+        /* A woken client fails if the release has not reached all nodes yet, or another client was
+         * faster. Restart the time waited, from which the poll delay grows, so that the next polls
+         * come before this client's turn key expires. */
+        if (lease->attempt.woken)
             wait->since_ns = now_ns;
         wait->moving = false;
         if (lease->permits == 0 || wait->state == WAIT_SLEEPING)
@@ -509,7 +518,9 @@ static void begin_yield(struct redlock__waiter *waiter, struct redlock__key *key
     else if (share_ns >= REDLOCK__MS)
         key->yield_until_ns = redlock__min(end_ns, now_ns + share_ns);
 
-    /* A client that can only poll never finds the lock free between two local owners. */
+    /* When the lock passes straight from one of this client's threads to the next, a client that
+     * gets no wake-ups never finds it free. So after every PAUSE_HANDOVERS such handovers, leave
+     * the lock free for a moment. */
     key->handovers = (uint8_t)(head != NULL ? (key->handovers + 1) % PAUSE_HANDOVERS : 0);
     if (head != NULL && key->handovers == 0 && ensure_wait(key) != NULL)
         key->wait->pause_until_ns =
@@ -527,8 +538,10 @@ static void end_yield(struct redlock__waiter *waiter, struct redlock__key *key, 
 }
 
 /* Choose the nodes on which a release looks for waiters. Most locks have none, so it looks only on
- * the wake-up `node` unless the client knows of some. A node that has refused the lock cannot show
- * that either, and then every node is asked. */
+ * the wake-up `node` unless the client knows of some. In that case it looks on every reachable
+ * node. It does so too if the wake-up node has not granted this lock. Such a node may also have
+ * refused the waiting key, for example when it is out of memory, so its reply does not prove that
+ * no client waits. */
 static void choose_wakeup_nodes(const struct redlock__waiter *waiter,
                                 const struct redlock__lease *lease, uint32_t node)
 {
@@ -607,7 +620,8 @@ void redlock__waiter_handle_release_reply(struct redlock__waiter *waiter,
         redlock__listener_reserve(waiter->listeners, key, now_ns);
     if (!pushed && !is_last)
         return;
-    /* Local waiters need not poll for a permit that no wake-up will bring them. */
+    /* If no wake-up was pushed, or this client is not listening for one, its own waiters would find
+     * the released permit only at their next poll. Make it a candidate now. */
     if (claim->wakeup.permit != 0 && is_waiting(key) && !(pushed && is_listening(waiter, key)))
         redlock__permits_add(&key->wait->candidates, claim->wakeup.permit);
     if (pushed && redlock__listener_state(waiter->listeners, key) == REDLOCK__LISTENER_BLOCKED)

@@ -7,10 +7,12 @@
 #include "util/random.h"
 
 enum {
-    BASE_MS = 10,         /* shortest delay, unless the cap is lower */
-    TIMER_SLACK_MS = 5,   /* allowance for a timer that fires late */
-    REPEATS_PER_NODE = 4, /* of a single attempt; each reply of a sample can interrupt one */
-    CAP_ATTEMPTS = 16,    /* a widened cap has room for this many attempts */
+    BASE_MS = 10,       /* shortest delay, unless the cap is lower */
+    TIMER_SLACK_MS = 5, /* allowance for a timer that fires late */
+    /* The limit on repeats of an acquire without a wait. A node sends several replies when the
+     * monitor samples it, and each can reveal an event that voids its vote. */
+    REPEATS_PER_NODE = 4,
+    CAP_ATTEMPTS = 16, /* a widened cap has room for this many attempts */
     MAX_WIDENED_MS = 1000,
     MAX_TRIES = 40 /* enough doublings to reach any cap from 1 ms */
 };
@@ -58,7 +60,9 @@ bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, 
     if (backoff->tries < MAX_TRIES)
         backoff->tries++;
     backoff->retry_ns = redlock__add_saturating(now_ns, draw_delay_ns(backoff, random));
-    /* The failed attempt may have stalled, so its duration is no reason to stop trying. */
+    /* Start the next attempt no later than final_ns, which leaves it twice the time that the failed
+     * one took. If final_ns has passed, keep the random delay instead of giving up. The failed
+     * attempt may have stalled, and the next one may be much faster. */
     if (backoff->wait_until_ns != REDLOCK__NEVER && final_ns > now_ns)
         backoff->retry_ns = redlock__min(backoff->retry_ns, final_ns);
     return true;

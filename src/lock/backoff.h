@@ -22,7 +22,7 @@ struct redlock__backoff {
     bool single_attempt;   /* the acquire does not retry */
 };
 
-/* Set the longest delay, and the shortest to 10 ms if that is less. */
+/* Set the longest delay to cap_ms, and the shortest to the smaller of 10 ms and cap_ms. */
 void redlock__backoff_init(struct redlock__backoff *backoff, int64_t cap_ms);
 
 /* Start a wait whose first attempt is due at once. wait_ms is the timeout, 0 for a single attempt,
@@ -35,7 +35,9 @@ void redlock__backoff_start(struct redlock__backoff *backoff, int64_t wait_ms, i
 bool redlock__backoff_retry(struct redlock__backoff *backoff, int64_t start_ns, uint64_t *random,
                             int64_t now_ns);
 
-/* Raise the cap after a split vote. Delays that are shorter than attempts cannot end one. */
+/* Raise the cap on the delay after an attempt that took attempt_ns and got only some of the grants.
+ * If the random delays were shorter than an attempt, the competing clients' next attempts would
+ * overlap and split the vote again. */
 void redlock__backoff_widen(struct redlock__backoff *backoff, int64_t attempt_ns);
 
 /* Make a single attempt due again at once, and return true. Return false if the acquire has a wait,

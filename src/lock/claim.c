@@ -181,7 +181,10 @@ void redlock__claim_handle_late_set(struct redlock__claim *claim, uint32_t node)
 void redlock__claim_handle_data_loss(struct redlock__claim *claim, uint32_t node)
 {
     claim->confirmed &= ~redlock__node_bit(node);
-    /* A restored key would look like the result of the abandoned SET, which may still arrive. */
+    /* A SET that is unanswered on another connection may still run, and give the node the key again
+     * after it has lost it. An extend could not tell that key from one that has survived or been
+     * set again by this client, although another client may have had the key in between. Extends
+     * therefore skip the node until the SET is answered. */
     claim->distrusted |= claim->set_pending & claim->reorderable & redlock__node_bit(node);
 }
 
@@ -274,7 +277,10 @@ void redlock__claim_handle_deadline(struct redlock__claim *claim, int64_t now_ns
         return;
     if (now_ns >= claim->expired_ns)
         claim->unreleased = 0;
-    /* During an outage, each attempt would otherwise add a release that repeats for a whole TTL. */
+    /* Stop releasing on nodes that cannot have the key, because they refused the SET without
+     * running it or never received it. A release in flight is still awaited. A node that answers
+     * every command with an error such as LOADING refuses the release too, so without this, each
+     * failed attempt would keep repeating its release for a whole TTL. */
     claim->unreleased &= claim->set_ran | claim->set_pending | claim->in_flight;
     if (now_ns >= claim->retry_ns)
         claim->retry = 0;

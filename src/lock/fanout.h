@@ -32,8 +32,9 @@ uint32_t redlock__fanout_set(struct redlock__router *router, struct redlock__cla
                              int64_t now_ns);
 
 /* Return the reply deadline for a lock request: start_ns plus the node timeout for the lock's
- * current TTL. If a manual extend begins late, behind a renewal, the timeout counts from the time
- * by which it should have begun. */
+ * current TTL. A manual extend may have to wait for a running renewal. If it begins after the
+ * lease's start_deadline_ns, the timeout counts from that time instead, so that the wait does not
+ * make the call take longer. */
 int64_t redlock__fanout_deadline(const struct redlock__pool *pool,
                                  const struct redlock__claim *claim, int64_t start_ns);
 

@@ -20,7 +20,8 @@
 enum redlock__key_kind {
     REDLOCK__KEY_LOCK,
     REDLOCK__KEY_SEMAPHORE, /* the bytes are a semaphore's name (proto/permits.h) */
-    REDLOCK__KEY_SEARCH     /* the same, but not shared, for an acquire that must not queue */
+    REDLOCK__KEY_SEARCH     /* a semaphore's name too, in a private entry for one acquire without a
+                               wait, which must not queue behind the client's other waiters */
 };
 
 struct redlock__wait;

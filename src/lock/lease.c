@@ -264,7 +264,9 @@ static void recheck_validity(struct redlock__lease *lease, enum redlock__loss ca
 
     if (!redlock__lease_has_deadline(lease))
         return;
-    /* A slightly earlier deadline does not explain a later expiry. */
+    /* If the lock later expires, `setback` is reported as the cause. Record this event only if it
+     * costs more than a tenth of the time for which the lock is held. Otherwise a clock jump of a
+     * few milliseconds would be blamed for a lock that simply was not extended. */
     if (expiry_ns < lease->deadline_ns - ttl_fraction_ns(lease, lease->ttl_ms, RETRY_DIVISOR))
         lease->setback = cause;
     if (expiry_ns < lease->deadline_ns) {
@@ -313,7 +315,10 @@ void redlock__lease_handle_clock_jump(struct redlock__lease *lease, uint32_t nod
     lease->nodes[node].clock_jump_ns =
         redlock__add_saturating(lease->nodes[node].clock_jump_ns, jump_ns);
     redlock__lease_interrupt_attempt(lease);
-    /* A held lock must not wait for better votes, because its deadline is approaching. */
+    /* An acquire, or the first extend of an imported lock, marks the node as jumped. Its round then
+     * stays open while the other nodes can still form a quorum, which would give more validity. A
+     * held lock cannot wait for that, because its deadline is approaching. It lowers its deadline
+     * at once if necessary. */
     if (!redlock__lease_has_deadline(lease))
         lease->round.jumped |= redlock__node_bit(node);
     else
@@ -720,7 +725,9 @@ void redlock__lease_begin_extend(struct redlock__lease *lease, uint32_t voters, 
     lease->renewal.prompt = false;
     lease->renewal.may_join = lease->claim->confirmed & voters;
     lease->state = REDLOCK__LEASE_RENEWING;
-    /* An awaited grant is decided no later than the node's vote, by count_timely_grant(). */
+    /* Nodes whose reply to the acquire is still outstanding may count in this round too. That is
+     * safe, because a successful extend on such a node does not vote before count_timely_grant()
+     * has either added the node to the counted set or excluded it from the round. */
     begin_round(lease, REDLOCK__CMD_EXTEND, lease->counted | lease->awaited, now_ns);
 }
 
@@ -914,8 +921,10 @@ static void count_timely_grant(struct redlock__lease *lease, const struct redloc
     }
 }
 
-/* Finish the prompt restore of `nodes`, which have the key. One that does not count yet joins in
- * the next extend. Each node gets only one such extend, in case it keeps losing the key. */
+/* Record that `nodes` have confirmed the key, so that they no longer need to be checked or
+ * restored. A node that was being restored and is not counted yet can join the counted set only in
+ * a later extend, so bring the next renewal forward. This happens only once per restore. Otherwise
+ * a node that keeps losing the key would cause a renewal every PROMPT_RENEWAL_MS. */
 static void finish_restore(struct redlock__lease *lease, uint32_t nodes)
 {
     redlock__lease_restore(lease, nodes & lease->renewal.restoring & ~lease->counted);

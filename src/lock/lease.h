@@ -148,7 +148,7 @@ struct redlock__lease {
     struct redlock__timer timer; /* next run by the scheduler; must be first */
     struct redlock__link work_link, event_link;
     struct redlock__key *key;             /* holds a reference */
-    struct redlock__key *semaphore;       /* holds a reference; NULL unless `limit` is set */
+    struct redlock__key *semaphore;       /* holds a reference; NULL unless `permits` is set */
     enum redlock__lease_state last_state; /* as of the last update of the table's counters */
     bool waiting, holding;                /* which of the two is being timed */
     int64_t timed_since_ns;

@@ -205,7 +205,8 @@ static int refuse_file(redlock_error *error, const char *option, const char *fil
 static int load_ca_certificates(struct redlock__tls *tls, const char *file, redlock_error *error)
 {
     if (file == NULL) {
-        /* The bundle is slow to parse, but it can reject a CA that the directory trusts. */
+        /* Load both the system's CA bundle file and its CA directory. The directory alone would be
+         * faster, but the bundle can mark a CA as rejected that the directory would trust. */
         if (SSL_CTX_set_default_verify_paths(tls->context) == 1)
             return 0;
         return redlock__fail(error, REDLOCK_ERR_SYSTEM, "cannot load the system trust store");
@@ -302,7 +303,9 @@ static int verify_certificate(X509_STORE_CTX *verification, void *argument)
     X509_VERIFY_PARAM *parameters = X509_STORE_CTX_get0_param(verification);
     SSL *ssl = X509_STORE_CTX_get_ex_data(verification, SSL_get_ex_data_X509_STORE_CTX_idx());
 
-    /* OpenSSL has made this copy, but ignores a failure, which leaves the name unchecked. */
+    /* Copy the connection's verification parameters, which include the expected host name. OpenSSL
+     * has already done so, but ignores a failed allocation there, and would then accept a
+     * certificate for any name. */
     if (X509_VERIFY_PARAM_set1(parameters, SSL_get0_param(ssl)) != 1) {
         X509_STORE_CTX_set_error(verification, X509_V_ERR_OUT_OF_MEM);
         return 0;

@@ -38,7 +38,10 @@ const char redlock__fence_commit_script[] = REDLOCK__LUA_FENCE_COMMIT;
 static const char KEY[] = "key", VALUE[] = "value", TEXT[] = "text", NUMBER[] = "number",
                   COUNTER_KEY[] = "counter";
 
-/* Placeholders for keys in the hash slot of the lock's key, which replaces the asterisk. */
+/* Placeholders for the keys that belong to a lock. The lock's key replaces the asterisk, with a
+ * hash tag added if it has none, so that the result is in the lock's hash slot. For example, the
+ * lock "job" has "libredlock:wake:{job}". KEY_SUFFIX is only the part that replaces the asterisk,
+ * from which release_wake.lua builds the names itself. */
 static const char WAITING_KEY[] = "libredlock:waiting:*", WAKE_KEY[] = "libredlock:wake:*",
                   TURN_KEY[] = "libredlock:turn:*", KEY_SUFFIX[] = "*";
 
@@ -238,7 +241,9 @@ static void add_derived_key(struct argv *argv, const char *pattern, const void *
 
     assert(strlen(pattern) + strlen("{000000}") <= MAX_AFFIX_LEN && key_len <= REDLOCK_MAX_KEY_LEN);
     memcpy(name, pattern, used);
-    /* A key without a hash tag becomes the tag, unless a brace in it would end that too early. */
+    /* Give a key without a hash tag one that selects the same hash slot. Usually the key itself is
+     * the tag, so "job" becomes "{job}". A closing brace in the key would end that tag too early.
+     * Such a key is therefore appended to a six-digit tag that hashes to its slot. */
     if (redlock__hash_tag(key, key_len, &(size_t){0}) == NULL) {
         name[used++] = '{';
         if (memchr(key, '}', key_len) == NULL) {

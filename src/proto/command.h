@@ -85,7 +85,8 @@ enum redlock__decoder {
     REDLOCK__DECODE_SET_IFEQ, /* +OK: OURS; nil: FREE, or the key has another owner */
     REDLOCK__DECODE_DELETED,  /* 1: OURS; 0: FREE, or the key has another owner */
     REDLOCK__DECODE_EXTEND,   /* 1: OURS; 0: FREE; -1: OTHER_OWNER */
-    REDLOCK__DECODE_RELEASE,  /* the same, plus 3 or 6 for a wake-up */
+    REDLOCK__DECODE_RELEASE,  /* as EXTEND, but release_wake.lua adds 3 if it pushed a wake-up, or 6
+                                 if the push failed */
     REDLOCK__DECODE_PROPOSAL, /* a fencing token and a lower number: OURS; nil: OTHER_OWNER */
     REDLOCK__DECODE_TTL,      /* -2: FREE; any other integer: OTHER_OWNER */
     REDLOCK__DECODE_VALUE,    /* nil: FREE; a string: OTHER_OWNER, until the caller compares it */

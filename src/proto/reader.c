@@ -39,8 +39,10 @@ int redlock__reader_check_hiredis(redlock_error *error)
         redisReaderGetReply(parser, &parsed) == REDIS_OK && parsed != NULL) {
         const redisReply *reply = parsed;
 
-        /* `len` moved in hiredis 1.0, but is inside the struct in either layout. It comes first,
-         * because the parser's fields may lie beyond the end of another version's parser. */
+        /* Test reply->len before the parser's fields. Its offset changed in hiredis 1.0, but lies
+         * inside the reply in either layout, so it is always safe to read. If it is wrong, the
+         * remaining tests are skipped. They could read beyond the end of another version's parser.
+         */
         bool matches = reply->len == strlen("OK") && parser->ridx == -1 && parser->fn != NULL &&
                        parser->reply == NULL;
 

@@ -42,8 +42,11 @@ void redlock__copy_value(char to[REDLOCK_OWNER_LEN], const char *from, size_t le
     redlock__copy_printable(to + used, REDLOCK_OWNER_LEN - used, from, len);
 }
 
-/* Return true if an error fails the handshake. A transient one such as LOADING would make the node
- * look restarted. Most errors do not, because a user with few permissions can still lock. */
+/* Return true if this error in reply to an optional command must fail the handshake. That is so if
+ * the server will not serve the connection at all, or if the error is transient, such as LOADING. A
+ * handshake that continued after a transient error could lack the run ID, and the client would take
+ * that for a restart. Other errors are tolerated, so that a user who may not run INFO or CONFIG can
+ * still lock. */
 static bool fails_handshake(redlock_refusal refusal)
 {
     return refusal == REDLOCK_REFUSAL_NEEDS_PASSWORD || refusal == REDLOCK_REFUSAL_PROTECTED_MODE ||

@@ -22,8 +22,9 @@ if try('GET', waiting) ~= '1' then
     return result
 end
 
--- A command with two missing keys fails while their slot migrates. The script could otherwise create
--- a key on the target that the source still has, which would abort the migration.
+-- Test whether the slot is migrating. This DEL names two keys that never exist, so it deletes
+-- nothing, but it fails during a migration. In that case, wake no client: the script could create a
+-- key on the target that the source still has, which would abort the migration.
 if not tonumber(try('DEL', waiting .. ':none:1', waiting .. ':none:2')) then
     return result
 end
@@ -31,8 +32,9 @@ local list, limit = 'libredlock:wake:' .. ARGV[2], tonumber(ARGV[4] or 1)
 local ok = try('SET', 'libredlock:turn:' .. ARGV[2] .. (ARGV[3] or ''), 1, 'PX', 250).ok
 local length = tonumber(try('LPUSH', list, ARGV[3] or 1))
 
--- A wake-up waits for a second, because its client may be about to block. The list keeps no more
--- of them than there are locks to acquire.
+-- If no client is blocked, the wake-up stays in the list for a second, because one may be about to
+-- block. The list is trimmed to one wake-up for a lock, or to the number of permits. If any of these
+-- commands fails, delete the list, which might otherwise never expire or keep growing.
 if not length or try('PEXPIRE', list, 1000) ~= 1
     or length > limit and try('LTRIM', list, 0, limit - 1).err then
     try('DEL', list)
