@@ -267,10 +267,10 @@ int redlock__report_locked(const struct redlock__driver *driver,
                   code != cause ? ": " : "");
     error->cause = cause;
     if (code != REDLOCK_OK) {
-        bool has_nodes = append_cause(outcome, cause, error);
+        bool is_complete = append_cause(outcome, cause, error);
 
         append_advice(driver, outcome, cause, error);
-        if (!has_nodes)
+        if (!is_complete)
             append_nodes(outcome, error);
     }
     return code;
