@@ -149,7 +149,7 @@ static bool has_ticket_from_run(const struct redlock__lease *lease, uint32_t nod
 {
     uint32_t run = redlock__ticket_run(record->info.run_id, record->last_promotion);
 
-    return lease->state == REDLOCK__LEASE_IMPORTED && !record->info.replica && run != 0 &&
+    return lease->ticket.imported && !lease->was_held && !record->info.replica && run != 0 &&
            lease->ticket.runs[node] == run;
 }
 
