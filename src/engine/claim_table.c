@@ -162,6 +162,17 @@ uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table
     return unreleased;
 }
 
+bool redlock__claim_table_is_releasing(const struct redlock__claim_table *claims,
+                                       const struct redlock__key *key)
+{
+    const struct redlock__claim *claim;
+
+    for (uint32_t i = 0; (claim = redlock__claim_table_releasing_at(claims, i)) != NULL; i++)
+        if (claim->key == key && claim->in_flight != 0)
+            return true;
+    return false;
+}
+
 /* Record a reply to a release, which may need a retry or wake a waiting client. */
 static void handle_release_reply(struct redlock__claim_table *claims, struct redlock__claim *claim,
                                  uint32_t nodes, const struct redlock__conn_event *event,

@@ -86,6 +86,10 @@ void redlock__claim_table_retry_releases(struct redlock__claim_table *claims, in
  * its retry delay does not count. */
 uint32_t redlock__claim_table_unreleased_nodes(const struct redlock__claim_table *claims);
 
+/* Return true if a release of `key` awaits its reply. */
+bool redlock__claim_table_is_releasing(const struct redlock__claim_table *claims,
+                                       const struct redlock__key *key);
+
 /* Pass a vote to a lease, and schedule the lease. The outcome of every request takes this path, so
  * that a grant counts only if its node can still vote according to the samples that were read
  * before it. */

@@ -222,6 +222,20 @@ START_TEST(test_burst_uses_every_wait_connection)
 }
 END_TEST
 
+/* The release of the first attempt takes the main connection, which is slower here. */
+START_TEST(test_repeated_attempt_waits_for_the_release_of_the_one_before)
+{
+    struct sim *sim = create_replicated_node(1, 0, 40 + (uint64_t)_i);
+
+    sim_run(sim, 5 * SIM_S);
+    sim_latency(sim, 0, 0, SIM_MS / 10, 10 * SIM_MS);
+    sim_server_jump_clock(&sim->servers[0], 3600 * SIM_S);
+    sim_run(sim, 5 * SIM_S);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 60000), REDLOCK_OK);
+    sim_free(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replicas");
@@ -237,5 +251,6 @@ int main(void)
     tcase_add_test(t, test_refused_wait_connection_is_reported);
     tcase_add_test(t, test_next_user_of_a_wait_connection_is_found_without_a_search);
     tcase_add_test(t, test_burst_uses_every_wait_connection);
+    tcase_add_loop_test(t, test_repeated_attempt_waits_for_the_release_of_the_one_before, 0, 50);
     return test_run_suite(suite);
 }
