@@ -72,12 +72,15 @@ static int64_t quarantine_ms(const struct redlock__driver *driver, uint32_t i, r
     return health.can_vote_in_ms;
 }
 
-/* Return true if node i has refused the credentials, or an ACL rule denies what the call needs. */
+/* Return true if node i has refused the credentials, or an ACL rule denies what the call needs. A
+ * failed handshake with one member of a cluster does not count, because a stranger may have that
+ * member's address. */
 static bool denies_access(const struct redlock__driver *driver, uint32_t i,
                           const redlock_node_result *result)
 {
-    if (redlock__refusal_is_acl(result->refusal) || redlock__refusal_is_auth(result->refusal))
-        return true;
+    if (result->vote == REDLOCK_VOTE_ERROR)
+        return redlock__refusal_is_acl(result->refusal) ||
+               redlock__refusal_is_auth(result->refusal);
     return (result->vote == REDLOCK_VOTE_DOWN || result->vote == REDLOCK_VOTE_INELIGIBLE) &&
            redlock__engine_is_denied(driver->engine, i);
 }

@@ -277,6 +277,22 @@ START_TEST(test_standalone_server_at_the_address_of_a_dead_member_grants_nothing
 }
 END_TEST
 
+START_TEST(test_server_with_another_password_at_the_address_of_a_dead_member_is_an_outage)
+{
+    enum {
+        SEED,
+        DEAD
+    };
+
+    servers_start_cluster(SHARDS, 0);
+    servers_kill(DEAD);
+    servers_restart_with(DEAD, SUBPROCESS_ARGS("--cluster-enabled", "no"));
+    EXPECT_OK(DEAD, "CONFIG", "SET", "requirepass", "another");
+    connect_both(servers_uri(SEED), 0);
+    assert_rc(try_key(client, keys[DEAD], &one_attempt), REDLOCK_NO_QUORUM);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cluster_addresses");
@@ -288,5 +304,7 @@ int main(void)
     tcase_add_test(tcase, test_wait_behind_a_load_balancer_does_not_end_a_held_lock);
     tcase_add_loop_test(
         tcase, test_standalone_server_at_the_address_of_a_dead_member_grants_nothing, 0, 2);
+    tcase_add_test(tcase,
+                   test_server_with_another_password_at_the_address_of_a_dead_member_is_an_outage);
     return test_run_suite(suite);
 }
