@@ -358,10 +358,10 @@ static bool check_configuration(const struct redlock__node_record *record,
         *eligibility =
             check_unreadable(record, rules, REDLOCK__INFO_MARKER, MARKER_PERMISSIONS, now_ns);
     else if (rules->strict && info->marker_text[0] != '\0' && !record->has_marker)
-        *eligibility =
-            make_eligibility(REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
-                             "the key " REDLOCK__MARKER_KEY
-                             " is malformed; delete it, unless a newer libredlock wrote it");
+        *eligibility = make_eligibility(
+            REDLOCK_ELIGIBILITY_UNREADABLE, false, REDLOCK__NEVER,
+            "the key " REDLOCK__MARKER_KEY
+            " is malformed; stop the clients of other libredlock versions, and delete it");
     else
         return false;
     return true;

@@ -186,8 +186,13 @@ START_TEST(test_further_seed_leads_to_the_cluster)
     /* Falling back to a standalone server would admit a second owner. */
     (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_refused(), servers_address(0));
     use_uri(uri);
+    EXPECT_EXIT(NO_QUORUM, "run", "-w", "0", "k", "--", "true");
+
+    /* The URI is wrong only if no seed can be a member. */
+    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_uri(0), servers_address(0));
+    use_uri(uri);
     EXPECT_EXIT(MISCONFIGURED, "run", "k", "--", "true");
-    driver_assert_output(&driver, "addr=");
+    driver_assert_output(&driver, "correct the addresses");
 }
 END_TEST
 

@@ -215,7 +215,7 @@ static const struct {
     {{"", "", 0}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "no run_id"},
     {{"a", "", NO_ROLE}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "grant +info"},
     {{"a", "", NO_SCRIPTS}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "grant +eval +time"},
-    {{"a", "version=2", 0}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "is malformed; delete it"},
+    {{"a", "version=2", 0}, REDLOCK_ELIGIBILITY_UNREADABLE, true, "is malformed; stop"},
 };
 
 START_TEST(test_unsuitable_node_gets_no_vote_and_no_marker)
