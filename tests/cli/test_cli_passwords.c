@@ -143,6 +143,19 @@ START_TEST(test_wrong_password_ends_a_wait_unless_the_file_can_change)
 }
 END_TEST
 
+START_TEST(test_denied_key_ends_a_wait_although_the_password_file_can_change)
+{
+    char path[64];
+
+    servers_command(0, "ACL", "SETUSER", "default", "resetkeys", "~other", NULL);
+    driver_file(PASSWORD, path);
+    ck_assert_int_eq(RUN(&driver, "run", "--password-file", path, "k", "true"), 78);
+    driver_assert_output(&driver, "NOPERM");
+    ck_assert_int_eq(RUN(&driver, "show", "--password-file", path, "k"), 78);
+    unlink(path);
+}
+END_TEST
+
 START_TEST(test_password_in_an_argument_is_overwritten)
 {
     char uris[3][128];
@@ -280,6 +293,7 @@ static Suite *passwords_suite(void)
     tcase_add_test(secret, test_password_from_a_file);
     tcase_add_test(secret, test_wrong_password_is_not_printed);
     tcase_add_test(secret, test_wrong_password_ends_a_wait_unless_the_file_can_change);
+    tcase_add_test(secret, test_denied_key_ends_a_wait_although_the_password_file_can_change);
     tcase_add_test(secret, test_password_in_an_argument_is_overwritten);
     tcase_add_test(secret, test_misplaced_uri_is_redacted);
     tcase_add_test(secret, test_key_without_credentials_is_printed_unchanged);

@@ -249,12 +249,23 @@ bool client_is_misconfigured(const struct client *client)
     return redlock_wait_ready(client->handle, 0, NULL) == REDLOCK_ERR_MISCONFIGURED;
 }
 
+bool client_lacks_permission(const struct client *client)
+{
+    size_t denied = 0;
+
+    for (size_t i = 0; i < client->node_count; i++)
+        denied += client->results[i].vote == REDLOCK_VOTE_ERROR &&
+                  node_status_is_denial(client->results[i].refusal);
+    return client->node_count - denied < client->quorum;
+}
+
 int client_outage_status(const struct client *client)
 {
     redlock_error error;
 
-    if (redlock_wait_ready(client->handle, 0, &error) != REDLOCK_OK &&
-        error.cause == REDLOCK_ERR_AUTH)
+    if (client_lacks_permission(client) ||
+        (redlock_wait_ready(client->handle, 0, &error) != REDLOCK_OK &&
+         error.cause == REDLOCK_ERR_AUTH))
         return CLI_MISCONFIGURED;
     return CLI_NO_QUORUM;
 }

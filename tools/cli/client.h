@@ -81,8 +81,11 @@ int client_lacks_quorum(int rc);
 /* Return true if an acquire would fail because the node list is wrong. */
 bool client_is_misconfigured(const struct client *client);
 
-/* Return the exit status for a missing quorum: CLI_MISCONFIGURED if rejected credentials are the
- * cause, otherwise CLI_NO_QUORUM. */
+/* Return true if ACL rules have denied the latest operation on too many nodes for a quorum. */
+bool client_lacks_permission(const struct client *client);
+
+/* Return the exit status for a missing quorum: CLI_MISCONFIGURED if rejected credentials or missing
+ * permissions are the cause, otherwise CLI_NO_QUORUM. */
 int client_outage_status(const struct client *client);
 
 #endif

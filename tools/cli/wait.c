@@ -95,7 +95,7 @@ static int acquire_keys(struct attempt *attempt)
 
         rc = redlock_acquire_all(client->handle, args->keys, args->key_count, args->ttl_ms, &rest,
                                  attempt->locks, &client->error);
-        if (rc != REDLOCK_ERR_AUTH ||
+        if (rc != REDLOCK_ERR_AUTH || client_lacks_permission(client) ||
             !(could_change || password_file_can_change(client->password_file)))
             break;
         if (rest.wait_ms != REDLOCK_WAIT_FOREVER) {
