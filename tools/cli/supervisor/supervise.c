@@ -283,8 +283,10 @@ static void on_signal(struct supervisor *supervisor, int number)
         return;
     }
     send_to_watchdog(supervisor, IPC_SIGNAL, number);
-    if (signals_is_shutdown(number))
+    if (signals_is_shutdown(number)) {
+        supervisor->shutting_down = 1;
         send_to_watchdog(supervisor, IPC_SIGNAL, SIGCONT);
+    }
 }
 
 /* ---- events -------------------------------------------------------------- */
@@ -380,13 +382,13 @@ static void on_lingering(struct supervisor *supervisor, int status)
                   quoted_key(supervisor, key));
 }
 
-/* Only a service loses its leftovers after a success. It has probably made itself a daemon. */
+/* A service that succeeds without having been asked to exit has probably made itself a daemon. */
 static void on_leftovers_terminated(const struct supervisor *supervisor, int status)
 {
     print_event(supervisor, "leftovers_terminated", NULL, 0);
-    message_print(supervisor->args,
-                  "the command has exited; terminating its background processes%s",
-                  status == 0 ? ". A service must stay in the foreground" : "");
+    message_print(
+        supervisor->args, "the command has exited; terminating its background processes%s",
+        status == 0 && !supervisor->shutting_down ? ". A service must stay in the foreground" : "");
 }
 
 static void on_daemons(const struct supervisor *supervisor, const struct ipc_message *message)

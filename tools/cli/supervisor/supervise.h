@@ -37,6 +37,7 @@ struct supervisor {
     pid_t watchdog;
     pid_t group;              /* the command's process group, or 0 */
     struct kill_timer backup; /* applies if the watchdog fails */
+    int shutting_down;        /* the command has been sent a signal that asks it to exit */
     int ended;                /* status is valid */
     int status;               /* exit status, or negated signal number */
     int had_terminal;         /* the command ended in the foreground */
