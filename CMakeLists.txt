@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.18)
-project(redlock VERSION 0.3.0 DESCRIPTION "Distributed lock over independent Redis or Valkey servers" LANGUAGES C)
+project(redlock VERSION 1.0.0 DESCRIPTION "Distributed lock over independent Redis or Valkey servers" LANGUAGES C)
 
 if(CMAKE_SOURCE_DIR STREQUAL PROJECT_SOURCE_DIR)
     set(top_level ON)
@@ -159,7 +159,7 @@ endif()
 
 # redlock follows BUILD_SHARED_LIBS. redlock_static always links statically.
 add_library(redlock $<TARGET_OBJECTS:redlock_objects>)
-set_target_properties(redlock PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0.3)
+set_target_properties(redlock PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 1)
 set(libraries redlock)
 if(BUILD_SHARED_LIBS)
     add_library(redlock_static STATIC $<TARGET_OBJECTS:redlock_objects>)
@@ -208,7 +208,7 @@ if(REDLOCK_INSTALL)
     install(EXPORT redlock NAMESPACE redlock:: FILE redlockTargets.cmake DESTINATION ${package_dir})
 
     configure_package_config_file(tools/cmake/redlockConfig.cmake.in redlockConfig.cmake INSTALL_DESTINATION ${package_dir})
-    write_basic_package_version_file(redlockConfigVersion.cmake COMPATIBILITY SameMinorVersion)
+    write_basic_package_version_file(redlockConfigVersion.cmake COMPATIBILITY SameMajorVersion)
     install(FILES ${PROJECT_BINARY_DIR}/redlockConfig.cmake ${PROJECT_BINARY_DIR}/redlockConfigVersion.cmake
             DESTINATION ${package_dir})
 

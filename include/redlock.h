@@ -1269,10 +1269,10 @@ REDLOCK_API int redlock_process(redlock_client *client);
 
 /* ---- Version ------------------------------------------------------------- */
 
-#define REDLOCK_VERSION_MAJOR 0
-#define REDLOCK_VERSION_MINOR 3
+#define REDLOCK_VERSION_MAJOR 1
+#define REDLOCK_VERSION_MINOR 0
 #define REDLOCK_VERSION_PATCH 0
-#define REDLOCK_VERSION_STRING "0.3.0"
+#define REDLOCK_VERSION_STRING "1.0.0"
 
 /** The version of this header for use in `#if`. Version 1.2.3 is 10203. */
 #define REDLOCK_VERSION_NUMBER                                                                     \

@@ -5,7 +5,7 @@ import os
 import select
 from ctypes import CDLL, Structure, byref, c_char, c_int, c_int64, c_size_t, c_uint64, c_void_p
 
-lib = CDLL("libredlock.so.0.3")
+lib = CDLL("libredlock.so.1")
 
 OK, BUSY, NO_QUORUM, EXPIRED, LOST, QUARANTINED = 0, -2, -3, -5, -6, -8  # from redlock_result
 

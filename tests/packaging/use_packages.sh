@@ -21,14 +21,14 @@ echo 'man-db man-db/auto-update boolean false' | debconf-set-selections
 apt_get update
 
 # Install each package on its own, so that another one cannot hide a missing dependency.
-apt_get install /packages/libredlock0.3_*.deb
-[[ $(ldd /usr/lib/*/libredlock.so.0.3) != *"not found"* ]] || fail "libredlock0.3 lacks a dependency"
+apt_get install /packages/libredlock1_*.deb
+[[ $(ldd /usr/lib/*/libredlock.so.1) != *"not found"* ]] || fail "libredlock1 lacks a dependency"
 # The dependencies also run ldconfig, so repeat the installation without them.
-dpkg --purge libredlock0.3 >/dev/null
+dpkg --purge libredlock1 >/dev/null
 [[ $(ldconfig -p) != *libredlock* ]] || fail "the removal did not run ldconfig"
-dpkg --install /packages/libredlock0.3_*.deb >/dev/null
-[[ $(ldconfig -p) == *libredlock.so.0.3* ]] || fail "the installation did not run ldconfig"
-apt_get purge --autoremove libredlock0.3
+dpkg --install /packages/libredlock1_*.deb >/dev/null
+[[ $(ldconfig -p) == *libredlock.so.1* ]] || fail "the installation did not run ldconfig"
+apt_get purge --autoremove libredlock1
 
 apt_get install /packages/redlock-harness_*.deb
 redlock-chaos --help >/dev/null
@@ -42,14 +42,14 @@ bash -c '. /usr/share/bash-completion/completions/redlock && complete -p redlock
 test -s /usr/share/zsh/vendor-completions/_redlock
 
 apt_get install /packages/*.deb g++ cmake make man-db redis-server
-for package in libredlock0.3 libredlock-dev redlock-cli redlock-harness; do
+for package in libredlock1 libredlock-dev redlock-cli redlock-harness; do
     grep -q 'MIT License' "/usr/share/doc/$package/copyright"
 done
 for package in libredlock-dev redlock-cli redlock-harness; do
     test -s "/usr/share/doc/$package/README.md"
     test -s "/usr/share/doc/$package/docs/tutorial.md"
 done
-for file in /usr/bin/redlock* /usr/lib/*/libredlock.so.0.3; do
+for file in /usr/bin/redlock* /usr/lib/*/libredlock.so.1; do
     [[ $(readelf -d "$file") == *BIND_NOW* ]] || fail "$file was linked without -z now"
 done
 [[ $(man 3 redlock_acquire) == *"RETURN VALUE"*REDLOCK_BUSY*poll_ms* ]] || fail "redlock_acquire(3) is incomplete"
@@ -78,7 +78,7 @@ test -s /tmp/report/report.html
 [[ $(redlock-chaos compare no-such-fault 2>&1 || :) == *partition* ]] || fail "compare did not find its data"
 test -x /usr/share/redlock/adapters/redis_py.py
 
-apt_get purge libredlock0.3 libredlock-dev redlock-cli redlock-harness
+apt_get purge libredlock1 libredlock-dev redlock-cli redlock-harness
 leftovers=$(find /usr /etc -name '*redlock*')
 [ -z "$leftovers" ] || fail "the packages left files behind: $leftovers"
 echo "use_packages: passed"

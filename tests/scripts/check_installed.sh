@@ -56,7 +56,7 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     begin_step "shared library by pkg-config"
     $cc -std=c11 $strict "$root/tests/scripts/consumer/main.c" -o "$work/shared" $(pkg-config --cflags --libs redlock)
     expect_version env LD_LIBRARY_PATH="$libdir" "$work/shared"
-    readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.0\.3\]' || fail "the program does not link to libredlock.so.0.3"
+    readelf -d "$work/shared" | grep -q 'NEEDED.*\[libredlock\.so\.1\]' || fail "the program does not link to libredlock.so.1"
 
     begin_step "static library by pkg-config --static"
     mkdir "$work/static"
@@ -81,6 +81,20 @@ expect_version() { # expect_version COMMAND...: must print the project's version
     fi
     expect_version "$work/cmake/consumer"
     expect_version "$work/cmake/consumer_static"
+
+    # The consumer asks for 1.0. The installed version file is made to describe other releases.
+    begin_step "CMake package of a later release"
+    version_file=$(find "$prefix" -name redlockConfigVersion.cmake)
+    cp "$version_file" "$work/version.cmake"
+    configure_with_release() { # configure_with_release VERSION
+        sed "s/\"$version\"/\"$1\"/" "$work/version.cmake" >"$version_file"
+        grep -qF "\"$1\"" "$version_file" || fail "$version_file does not name version $version"
+        cmake "$work/cmake" -DCMAKE_FIND_USE_CMAKE_SYSTEM_PATH=OFF -DCMAKE_FIND_USE_SYSTEM_ENVIRONMENT_PATH=OFF >"$work/log" 2>&1
+    }
+    configure_with_release 1.99.0 || fail "version 1.99.0 was refused: $(cat "$work/log")"
+    ! configure_with_release 2.0.0 || fail "version 2.0.0 was accepted"
+    grep -qF 'version: 2.0.0' "$work/log" || fail "version 2.0.0 failed for another reason: $(cat "$work/log")"
+    cp "$work/version.cmake" "$version_file"
 
     begin_step "header as C++17"
     printf '#include <redlock.hpp>\n#include <redlock_admin.h>\nint main() { return redlock_version() == nullptr; }\n' >"$work/main.cpp"

@@ -6,7 +6,7 @@ case ${1-} in
 -h | --help)
     cat <<'USAGE'
 usage: tools/scripts/build-packages.sh [DIRECTORY] [CMAKE-OPTION...]
-Install missing dependencies, and build the packages libredlock0.3, libredlock-dev, redlock-cli and
+Install missing dependencies, and build the packages libredlock1, libredlock-dev, redlock-cli and
 redlock-harness in DIRECTORY (default: build/package).
 USAGE
     exit 0

@@ -2,7 +2,7 @@
 cmake_minimum_required(VERSION 3.18)
 project(app LANGUAGES C CXX)
 set(CMAKE_CXX_STANDARD 17)
-find_package(redlock 0.3 REQUIRED)
+find_package(redlock 1.0 REQUIRED)
 
 add_executable(lock_c lock.c)
 target_link_libraries(lock_c PRIVATE redlock::redlock)
