@@ -67,15 +67,14 @@ function checkHostileText() {
 }
 
 function checkComparison() {
-  const {answer, faults, networks, terms} = report.comparison;
+  const {summary, faults, networks, terms} = report.comparison;
   const cells = faults.flatMap(fault => Object.values(fault.cells));
   const getColor = outcome => getComputedStyle(findAll(`dt[data-outcome=${outcome}]`)[0]).backgroundColor;
 
   expectText('#gaps', report.comparison.gaps);
-  expectText('#answer', answer.costs_note);
-  for (const {text} of answer.choices) expectText('#choices', text);
-  for (const {title} of [...answer.faults, ...answer.costs]) expectText('#sides', title);
-  for (const title of answer.columns) expectText('#sides', title);
+  expectText('#main-tables', summary.costs_note);
+  for (const {title} of [...summary.faults, ...summary.costs]) expectText('#sides', title);
+  for (const title of summary.columns) expectText('#sides', title);
   expectText('#sides .repaired', 'fencing');
   for (const {cases} of networks) expectText('#networks', cases[2].text);
   for (const {description} of terms) expectText('#terms', description);

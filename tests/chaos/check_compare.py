@@ -75,8 +75,8 @@ def main():
     if result.returncode == 2:
         rerun.queue_report(out / "report.json", [*sys.argv[:3], "--jobs", "1"])
         return
-    assert result.stdout.index("Choose five nodes") < result.stdout.index("ALL RESULTS")
-    assert "INCOMPLETE" not in result.stdout and "adds one fsync" in " ".join(result.stdout.split())
+    assert result.stdout.index("What happens when") < result.stdout.index("What it costs")
+    assert "INCOMPLETE" not in result.stdout and "on a simulated network" in " ".join(result.stdout.split())
     check_repairs_are_not_measured(next(out.glob(f"*{next(iter(TWO_OWNERS))}-on-1-fsync.jsonl")))
     check_own_network(report["comparison"]["networks"][0])
     shutil.rmtree(out)

@@ -1,4 +1,4 @@
-/* Tests of the comparison's plan and conclusions, without servers. check_compare.py runs real
+/* Tests of the comparison's plan and tables, without servers. check_compare.py runs real
  * cells. */
 #include <stdlib.h>
 #include <string.h>
@@ -25,12 +25,6 @@ struct outcome {
 #define LATE_WRITE ((struct outcome){.stale_writes = 1})
 #define FENCED ((struct outcome){.rejected_writes = 1})
 #define INCONCLUSIVE ((struct outcome){.verdict = "inconclusive"})
-
-enum choice {
-    ONE_NODE,
-    FIVE_NODES,
-    FENCING
-};
 
 static void setup(void)
 {
@@ -81,12 +75,6 @@ static const char *get_cell(const char *fault, const char *deployment, const cha
     const json_t *cells = json_object_get(plan_find(get_result("faults"), fault), "cells");
 
     return doc_get_text(json_object_get(cells, deployment), key);
-}
-
-static const char *get_choice(enum choice choice)
-{
-    return doc_get_text(json_array_get(json_object_get(get_result("answer"), "choices"), choice),
-                        "text");
 }
 
 static void assert_valid(const json_t *document)
@@ -153,54 +141,9 @@ START_TEST(cells_distinguish_pauses_from_outages_and_put_damage_first)
 }
 END_TEST
 
-/* The second iteration swaps the results, which must swap the advice. */
-START_TEST(the_advice_names_the_faults_in_which_a_deployment_did_better)
+static const json_t *get_summary_cell(size_t row, size_t column)
 {
-    const char *winner = _i == 0 ? "5-fsync" : "1-fsync", *loser = _i == 0 ? "1-fsync" : "5-fsync";
-    const char *faults[] = {"crash-1", "crash-2", "hang-1", "restart-1", "clock-1"};
-    const struct outcome losses[] = {DOWN, DOWN, DOWN, PAUSE, TWO_OWNERS};
-
-    for (size_t i = 0; i < sizeof faults / sizeof *faults; i++) {
-        add_run(faults[i], winner, OK);
-        add_run(faults[i], loser, losses[i]);
-    }
-    add_pair("crash-3", DOWN, DOWN);
-    ck_assert_str_eq(
-        get_choice(_i == 0 ? FIVE_NODES : ONE_NODE),
-        "if locking must continue when one server crashes, two servers crash or one "
-        "server restarts. The lock also stays exclusive when one server's clock jumps.");
-    ck_assert_ptr_nonnull(
-        strstr(get_choice(_i == 0 ? ONE_NODE : FIVE_NODES), _i == 0 ? "can wait" : "no better"));
-    ck_assert_str_eq(get_choice(FENCING), "");
-}
-END_TEST
-
-START_TEST(a_minor_fault_reaches_the_advice_if_its_result_is_new)
-{
-    add_pair("restart-1", PAUSE, OK);
-    add_pair("restart-split", PAUSE, TWO_OWNERS);
-    ck_assert_str_eq(get_choice(ONE_NODE),
-                     "if the lock must stay exclusive when a server restarts during a partition.");
-}
-END_TEST
-
-START_TEST(fencing_is_said_to_work_only_if_it_did)
-{
-    const struct outcome five[] = {FENCED, LATE_WRITE, INCONCLUSIVE};
-
-    add_pair("paused-owner", LATE_WRITE, LATE_WRITE);
-    add_run("paused-owner", "1-fenced", FENCED);
-    add_run("paused-owner", "5-fenced", five[_i]);
-    ck_assert_ptr_nonnull(strstr(get_choice(FENCING), "if a late write"));
-    ck_assert_int_eq(strstr(get_choice(FENCING), "when the owner freezes") != NULL, _i != 2);
-    ck_assert_int_eq(strstr(get_choice(FENCING), "rejects") != NULL, _i == 0);
-    ck_assert_int_eq(strstr(get_choice(FENCING), "however") != NULL, _i == 1);
-}
-END_TEST
-
-static const json_t *get_answer_cell(size_t row, size_t column)
-{
-    const json_t *rows = json_object_get(get_result("answer"), "faults");
+    const json_t *rows = json_object_get(get_result("summary"), "faults");
 
     return json_array_get(json_object_get(json_array_get(rows, row), "cells"), column);
 }
@@ -211,7 +154,7 @@ static void select_plan(char **names, int count)
     plan = plan_load(names, count, false);
 }
 
-START_TEST(the_answer_marks_the_cells_that_fencing_repairs_and_names_its_limit)
+START_TEST(the_summary_marks_the_cells_that_fencing_repairs)
 {
     select_plan((char *[]){"paused-owner", "loss-behind"}, 2);
     add_pair("paused-owner", LATE_WRITE, LATE_WRITE);
@@ -223,15 +166,13 @@ START_TEST(the_answer_marks_the_cells_that_fencing_repairs_and_names_its_limit)
     ck_assert_str_eq(get_cell("loss-behind", "5-fenced", "text"), "Token too small");
     ck_assert_str_eq(get_cell("loss-behind", "5-fenced", "note"), "Two owners");
     ck_assert_str_eq(get_cell("paused-owner", "5-fsync", "note"), "");
-    ck_assert(doc_get_flag(get_answer_cell(0, 1), "repaired"));
-    ck_assert(!doc_get_flag(get_answer_cell(1, 1), "repaired"));
-    ck_assert_str_eq(doc_get_text(get_answer_cell(1, 1), "note"), "Fencing fails too");
-    ck_assert_ptr_nonnull(
-        strstr(get_choice(FENCING), "lock expires. It fails, however, when data is lost"));
+    ck_assert(doc_get_flag(get_summary_cell(0, 1), "repaired"));
+    ck_assert(!doc_get_flag(get_summary_cell(1, 1), "repaired"));
+    ck_assert_str_eq(doc_get_text(get_summary_cell(1, 1), "note"), "Fencing fails too");
 }
 END_TEST
 
-START_TEST(the_answer_includes_sentinel_and_the_fault_that_only_it_suffers_from)
+START_TEST(the_summary_includes_sentinel_and_the_fault_that_only_it_suffers_from)
 {
     select_plan((char *[]){"crash-1", "hang-1", "replica-lag"}, 3);
     add_pair("crash-1", DOWN, OK);
@@ -240,23 +181,58 @@ START_TEST(the_answer_includes_sentinel_and_the_fault_that_only_it_suffers_from)
     add_run("crash-1", "1-repl", PAUSE);
     add_run("hang-1", "1-repl", PAUSE);
     add_run("replica-lag", "1-repl", TWO_OWNERS);
-    ck_assert_str_eq(get_choice(1),
-                     "if locking must resume by itself when one server crashes, and you can accept "
-                     "two owners when a server crashes while replicas lag.");
-    ck_assert_str_eq(get_choice(2), "if locking must continue when one server crashes.");
-    ck_assert_str_eq(doc_get_text(get_answer_cell(1, 1), "outcome"), "two");
-    ck_assert_str_eq(doc_get_text(get_answer_cell(1, 2), "outcome"), "ok");
-    ck_assert_ptr_null(get_answer_cell(2, 0));
+    ck_assert_str_eq(doc_get_text(get_summary_cell(1, 1), "outcome"), "two");
+    ck_assert_str_eq(doc_get_text(get_summary_cell(1, 2), "outcome"), "ok");
+    ck_assert_ptr_null(get_summary_cell(2, 0));
 }
 END_TEST
 
-START_TEST(inconclusive_and_missing_runs_support_no_advice)
+START_TEST(only_the_pause_of_a_failover_has_a_length_in_the_summary)
+{
+    select_plan((char *[]){"crash-1", "restart-1"}, 2);
+    add_pair("crash-1", DOWN, OK);
+    add_pair("restart-1", PAUSE, OK);
+    add_run("crash-1", "1-repl", PAUSE);
+    ck_assert_str_eq(doc_get_text(get_summary_cell(0, 1), "text"), "Pauses for 1.2 s");
+    ck_assert_str_eq(doc_get_text(get_summary_cell(1, 0), "text"), "Pauses for the restart");
+}
+END_TEST
+
+START_TEST(inconclusive_and_missing_runs_give_no_summary)
 {
     add_pair("clock-1", TWO_OWNERS, INCONCLUSIVE);
     add_run("crash-1", "5-fsync", OK);
     ck_assert_str_eq(get_cell("clock-1", "5-fsync", "outcome"), "unknown");
     ck_assert_str_eq(get_cell("crash-1", "1-fsync", "outcome"), "unknown");
-    ck_assert_ptr_null(get_result("answer"));
+    ck_assert_ptr_null(get_result("summary"));
+}
+END_TEST
+
+/* Return the terminal's output. The caller frees it. */
+static char *print_comparison(void)
+{
+    char *text;
+    size_t size;
+    FILE *stream = open_memstream(&text, &size);
+
+    matrix_add(report, plan);
+    comparison_print(json_object_get(report, "comparison"), stream);
+    ck_assert_int_eq(fclose(stream), 0);
+    return text;
+}
+
+START_TEST(the_output_lists_the_results_if_there_is_no_summary)
+{
+    char *text;
+
+    select_plan((char *[]){"restart-1", "1", "5"}, 3);
+    add_run("restart-1", "1", TWO_OWNERS);
+    add_run("restart-1", "5", OK);
+    text = print_comparison();
+    ck_assert_str_eq(text, "\nOne server restarts\n"
+                           "  1                       Two owners\n"
+                           "  5                       Keeps working\n");
+    free(text);
 }
 END_TEST
 
@@ -264,20 +240,16 @@ START_TEST(the_output_begins_with_the_faults_that_lack_a_result)
 {
     char *names[] = {"crash-1", "crash-2", "clock-1", "1-fsync", "5-fsync"};
     const char *expected = _i == 0 ? "\nOne node or five?"
-                                   : "\nINCOMPLETE: There is no result for 3 of 6 runs, so the "
-                                     "advice may overlook these faults: crash-1,\n  clock-1. ";
+                                   : "\nINCOMPLETE: There is no result for 3 of 6 runs, under "
+                                     "these faults: crash-1, clock-1. ";
     char *text;
-    size_t size;
-    FILE *stream = open_memstream(&text, &size);
 
     select_plan(names, 5);
     add_pair("crash-1", DOWN, _i == 0 ? OK : INCONCLUSIVE);
     add_pair("crash-2", DOWN, OK);
     if (_i == 0)
         add_pair("clock-1", TWO_OWNERS, OK);
-    matrix_add(report, plan);
-    comparison_print(json_object_get(report, "comparison"), stream);
-    ck_assert_int_eq(fclose(stream), 0);
+    text = print_comparison();
     ck_assert_msg(strncmp(text, expected, strlen(expected)) == 0, "%s", text);
     free(text);
 }
@@ -304,12 +276,11 @@ int main(void)
     tcase_add_test(tests, every_cell_is_a_valid_scenario_with_the_settings_of_its_column);
     tcase_add_test(tests, quick_keeps_the_faults_that_favour_five_nodes_and_those_that_defeat_them);
     tcase_add_test(tests, cells_distinguish_pauses_from_outages_and_put_damage_first);
-    tcase_add_loop_test(tests, the_advice_names_the_faults_in_which_a_deployment_did_better, 0, 2);
-    tcase_add_test(tests, a_minor_fault_reaches_the_advice_if_its_result_is_new);
-    tcase_add_loop_test(tests, fencing_is_said_to_work_only_if_it_did, 0, 3);
-    tcase_add_test(tests, the_answer_marks_the_cells_that_fencing_repairs_and_names_its_limit);
-    tcase_add_test(tests, the_answer_includes_sentinel_and_the_fault_that_only_it_suffers_from);
-    tcase_add_test(tests, inconclusive_and_missing_runs_support_no_advice);
+    tcase_add_test(tests, only_the_pause_of_a_failover_has_a_length_in_the_summary);
+    tcase_add_test(tests, the_summary_marks_the_cells_that_fencing_repairs);
+    tcase_add_test(tests, the_summary_includes_sentinel_and_the_fault_that_only_it_suffers_from);
+    tcase_add_test(tests, inconclusive_and_missing_runs_give_no_summary);
+    tcase_add_test(tests, the_output_lists_the_results_if_there_is_no_summary);
     tcase_add_loop_test(tests, the_output_begins_with_the_faults_that_lack_a_result, 0, 2);
     tcase_add_loop_test(tests, a_ratio_is_withheld_if_the_machine_and_not_the_network_took_the_time,
                         0, 3);

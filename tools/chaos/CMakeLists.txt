@@ -19,11 +19,11 @@ add_library(chaos STATIC
     client/external.c
     client/libredlock.c
     client/mutants.c
-    compare/answer.c
     compare/compare.c
     compare/latency.c
     compare/matrix.c
     compare/plan.c
+    compare/summary.c
     grade/checks.c
     grade/grade.c
     grade/steps.c

@@ -30,13 +30,12 @@ def format_cell(cell):
     return f"{mark}{cell['text']}{mark}" + (note and f"; {note[0].lower()}{note[1:]}")
 
 
-def render_answer(data, _groups):
-    answer = data["answer"]
-    choices = "\n".join(f"- **{choice['title']}** {choice['text']}" for choice in answer["choices"])
-    tables = [format_table([heading, *answer["columns"]],
-                           [[row["title"], *map(format_cell, row["cells"])] for row in answer[key]])
+def render_summary(data, _groups):
+    summary = data["summary"]
+    tables = [format_table([heading, *summary["columns"]],
+                           [[row["title"], *map(format_cell, row["cells"])] for row in summary[key]])
               for heading, key in (("What happens when", "faults"), ("What it costs", "costs"))]
-    return "\n\n".join([answer["setup"], choices, *tables, answer["costs_note"]])
+    return "\n\n".join([summary["setup"], *tables, summary["costs_note"]])
 
 
 def render_matrix(data, groups):
@@ -62,7 +61,7 @@ def render_terms(data, _groups):
 
 def render_block(data, match):
     opening, kind, groups, closing = match.groups()
-    render = {"answer": render_answer, "matrix": render_matrix, "networks": render_networks,
+    render = {"summary": render_summary, "matrix": render_matrix, "networks": render_networks,
               "terms": render_terms}[kind]
     return f"{opening}\n{render(data, groups)}\n\n{closing}"
 
@@ -84,9 +83,9 @@ def read_lock_times(directory):
     """Return the published data with the lock times of a report."""
     data, new = json.loads(DATA.read_text("utf-8")), read_comparison(directory)
     if (len(new["networks"]) != len(data["networks"])
-            or new.get("answer", {}).get("columns") != data["answer"]["columns"]):
+            or new.get("summary", {}).get("columns") != data["summary"]["columns"]):
         sys.exit(f"{directory} is incomplete; run `{TIMES_COMMAND}` on an idle machine")
-    data["networks"], data["answer"]["costs"] = new["networks"], new["answer"]["costs"]
+    data["networks"], data["summary"]["costs"] = new["networks"], new["summary"]["costs"]
     return data
 
 
@@ -103,10 +102,10 @@ def take_picture(directory, data):
                          (directory / "report.html").read_text("utf-8"), count=1)
     with tempfile.TemporaryDirectory() as work:
         page = Path(work) / "page.html"
-        page.write_text(html + "<style>#answer ~ *, footer { display: none }</style>", "utf-8")
+        page.write_text(html + "<style>#main-tables ~ *, footer { display: none }</style>", "utf-8")
         subprocess.run(["chromium", "--headless", "--no-sandbox", "--hide-scrollbars", "--disable-lcd-text",
                         "--host-resolver-rules=MAP * ~NOTFOUND", f"--user-data-dir={work}/profile",
-                        "--window-size=1040,1090", "--force-device-scale-factor=1.5",
+                        "--window-size=1040,820", "--force-device-scale-factor=1.5",
                         f"--screenshot={PICTURE}", page.as_uri()], check=True, capture_output=True)
 
 

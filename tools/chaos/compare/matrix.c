@@ -3,9 +3,9 @@
 #include <math.h>
 #include <string.h>
 
-#include "chaos/compare/answer.h"
 #include "chaos/compare/latency.h"
 #include "chaos/compare/plan.h"
+#include "chaos/compare/summary.h"
 #include "chaos/report/document.h"
 
 /* A restart takes at least 1 s, so a shorter gap than this is a slow probe and not an outage. */
@@ -60,7 +60,6 @@ static void add_results(json_t *cell, const json_t *plan, const json_t *run, boo
 
     if (isnan(outage_ms))
         return;
-    doc_set(cell, "late_write", json_boolean(late));
     if (late && fencing)
         add_outcome(cell, plan, "fallen", 0);
     else if (get_total(run, "writes.stale_rejected") > 0)
@@ -121,7 +120,7 @@ static json_t *build_row(const json_t *plan, const json_t *runs, const json_t *f
     return row;
 }
 
-/* Add a warning if any cell has no result, because the advice can use only the others. */
+/* Add a warning if any cell has no result. */
 static void add_gaps(json_t *comparison)
 {
     size_t missing = 0, total = 0, i;
@@ -149,11 +148,10 @@ static void add_gaps(json_t *comparison)
         }
     }
     if (missing > 0)
-        doc_set(
-            comparison, "gaps",
-            doc_format("There is no result for %zu of %zu runs, so the advice may overlook these "
-                       "faults: %s. A slow machine needs fewer --jobs or a longer --ttl.",
-                       missing, total, json_string_value(names)));
+        doc_set(comparison, "gaps",
+                doc_format("There is no result for %zu of %zu runs, under these faults: %s. A slow "
+                           "machine needs fewer --jobs or a longer --ttl.",
+                           missing, total, json_string_value(names)));
     json_decref(names);
 }
 
@@ -212,5 +210,5 @@ void matrix_add(json_t *report, const json_t *plan)
             doc_append(networks, build_network(item));
     }
     add_gaps(comparison);
-    answer_add(comparison);
+    summary_add(comparison);
 }

@@ -8,11 +8,7 @@
 enum {
     LINE_WIDTH = 100,
     TITLE_WIDTH = 44,
-    SIDE_WIDTH = 24,
-    FAULT_WIDTH = 13,
-    CELL_WIDTH = 7,
-    BLOCK_COLUMNS = 8, /* of the matrix, which continues below */
-    NAME_LINES = 3
+    SIDE_WIDTH = 24
 };
 
 /* Print a heading and its text, with the further lines indented. */
@@ -62,78 +58,34 @@ static void print_sides(const char *heading, const json_t *columns, const json_t
     }
 }
 
-static void print_answer(const json_t *answer, FILE *stream)
+static void print_summary(const json_t *summary, FILE *stream)
 {
-    const json_t *choices = json_object_get(answer, "choices");
-    const json_t *columns = json_object_get(answer, "columns");
+    const json_t *columns = json_object_get(summary, "columns");
 
-    (void)putc('\n', stream);
-    print_paragraph(doc_get_text(answer, "title"), doc_get_text(answer, "setup"), stream);
-    (void)putc('\n', stream);
-    for (size_t i = 0; i < json_array_size(choices); i++)
-        print_paragraph(doc_get_text(json_array_get(choices, i), "title"),
-                        doc_get_text(json_array_get(choices, i), "text"), stream);
-    print_sides("What happens when", columns, json_object_get(answer, "faults"), stream);
-    print_sides("What it costs", columns, json_object_get(answer, "costs"), stream);
-    print_paragraph(" ", doc_get_text(answer, "costs_note"), stream);
+    (void)fprintf(stream, "\n%s\n%s\n", doc_get_text(summary, "title"),
+                  doc_get_text(summary, "setup"));
+    print_sides("What happens when", columns, json_object_get(summary, "faults"), stream);
+    print_sides("What it costs", columns, json_object_get(summary, "costs"), stream);
+    print_paragraph(" ", doc_get_text(summary, "costs_note"), stream);
 }
 
-/* Print one part of a deployment's name, so that "5-fsync" becomes "5" above "fsync". */
-static void print_name_part(const char *name, int line, FILE *stream)
+/* Print each fault with one line per deployment. */
+static void print_cells(const json_t *comparison, FILE *stream)
 {
-    const char *part = line == 1 && strchr(name, '-') == NULL ? "-memory" : name;
-
-    for (int i = 0; i < line; i++)
-        part = strchr(part, '-') != NULL ? strchr(part, '-') + 1 : "";
-    (void)fprintf(stream, " %*.*s", CELL_WIDTH, (int)strcspn(part, "-"), part);
-}
-
-/* Print the columns from `first` on that fit in a block, and add their outcomes to `seen`. */
-static void print_block(const json_t *comparison, size_t first, json_t *seen, FILE *stream)
-{
-    const json_t *deployments = json_object_get(comparison, "deployments"), *fault;
-    size_t end = MIN(first + BLOCK_COLUMNS, json_array_size(deployments)), i;
-
-    for (int line = 0; line < NAME_LINES; line++) {
-        (void)fprintf(stream, "\n%*s", FAULT_WIDTH, "");
-        for (size_t k = first; k < end; k++)
-            print_name_part(doc_get_text(json_array_get(deployments, k), "name"), line, stream);
-    }
-    json_array_foreach(json_object_get(comparison, "faults"), i, fault)
-    {
-        (void)fprintf(stream, "\n%-*s", FAULT_WIDTH, doc_get_text(fault, "name"));
-        for (size_t k = first; k < end; k++) {
-            const char *name = doc_get_text(json_array_get(deployments, k), "name");
-            const json_t *cell = json_object_get(json_object_get(fault, "cells"), name);
-
-            (void)fprintf(stream, " %*s", CELL_WIDTH, doc_get_text(cell, "outcome"));
-            doc_set(seen, doc_get_text(cell, "outcome"), json_true());
-        }
-    }
-    (void)putc('\n', stream);
-}
-
-/* Print the cells, and define the outcomes that occur in them. */
-static void print_matrix(const json_t *comparison, FILE *stream)
-{
-    const json_t *deployments = json_object_get(comparison, "deployments"), *item;
-    json_t *seen = json_object();
+    const json_t *fault;
     size_t i;
 
-    (void)fprintf(stream, "\nALL RESULTS, by number of nodes and configuration, with a TTL of %g s",
-                  doc_get_number(json_object_get(comparison, "settings"), "ttl_ms") / 1000);
-    for (size_t first = 0; first < json_array_size(deployments); first += BLOCK_COLUMNS)
-        print_block(comparison, first, seen, stream);
-    (void)putc('\n', stream);
-    json_array_foreach(json_object_get(comparison, "outcomes"), i, item)
+    json_array_foreach(json_object_get(comparison, "faults"), i, fault)
     {
-        char heading[32];
+        const char *deployment;
+        json_t *cell;
 
-        (void)snprintf(heading, sizeof heading, "%s:", doc_get_text(item, "name"));
-        if (doc_get_flag(seen, doc_get_text(item, "name")))
-            print_paragraph(heading, doc_get_text(item, "description"), stream);
+        (void)fprintf(stream, "\n%s\n", doc_get_text(fault, "title"));
+        json_object_foreach(json_object_get(fault, "cells"), deployment, cell)
+        {
+            (void)fprintf(stream, "  %-*s%s\n", SIDE_WIDTH, deployment, doc_get_text(cell, "text"));
+        }
     }
-    json_decref(seen);
 }
 
 void comparison_print(const json_t *comparison, FILE *stream)
@@ -142,7 +94,9 @@ void comparison_print(const json_t *comparison, FILE *stream)
         (void)putc('\n', stream);
         print_paragraph("INCOMPLETE:", doc_get_text(comparison, "gaps"), stream);
     }
-    if (json_object_get(comparison, "answer") != NULL)
-        print_answer(json_object_get(comparison, "answer"), stream);
-    print_matrix(comparison, stream);
+    /* There is no summary if the user has selected other deployments than it compares. */
+    if (json_object_get(comparison, "summary") != NULL)
+        print_summary(json_object_get(comparison, "summary"), stream);
+    else
+        print_cells(comparison, stream);
 }

@@ -9,14 +9,9 @@ function appendCell(row, {outcome, text, note, repaired, run}) {
   if (note) link.append('small').classed('repaired', repaired === true).text(keepDurationWhole(note));
 }
 
-function renderAnswer({setup, choices, columns, faults, costs, costs_note}) {
+function renderMainTables({setup, columns, faults, costs, costs_note}) {
   d3.select('#setup').text(setup);
   d3.select('#costs-note').text(costs_note);
-  for (const {title, text} of choices) {
-    const card = d3.select('#choices').append('p');
-    card.append('strong').text(`${title} `);
-    card.append('span').text(text);
-  }
   for (const [heading, rows] of [['What happens when', faults], ['What it costs', costs]]) {
     const body = d3.select('#sides').append('tbody');
 
@@ -70,12 +65,12 @@ function renderDefinitions(selector, items) {
   return d3.select(selector).selectAll('dt').data(items);
 }
 
-function renderComparison({gaps, answer, networks, faults, deployments, outcomes, terms, settings}) {
-  d3.select('h1').text(answer ? answer.title : 'Lock deployments under the same faults');
+function renderComparison({gaps, summary, networks, faults, deployments, outcomes, terms, settings}) {
+  d3.select('h1').text(summary ? summary.title : 'Lock deployments under the same faults');
   d3.select('#comparison').property('hidden', false);
   d3.select('#ttl').text(formatDuration(settings.ttl_ms));
   d3.select('#gaps').property('hidden', !gaps).text(gaps);
-  if (answer) renderAnswer(answer);
+  if (summary) renderMainTables(summary);
   networks.forEach(renderNetwork);
   renderMatrix(faults, deployments);
   renderDefinitions('#outcomes', outcomes).attr('data-outcome', ({name}) => name);
