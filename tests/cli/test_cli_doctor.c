@@ -1,10 +1,14 @@
 /* The findings of `redlock doctor` on healthy and faulty servers. */
 #include <check.h>
+#include <netinet/in.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "driver.h"
 #include "proxy.h"
@@ -106,6 +110,45 @@ START_TEST(test_unreachable_nodes)
     expect_finding("error", "unreachable", FAULTY);
     expect_global_finding("error", "no_quorum");
     expect_global_finding("warning", "tests_skipped");
+}
+END_TEST
+
+/* Refuse every connection as a server in protected mode does, until the listener is shut down. */
+static void *deny_connections(void *listener)
+{
+    static const char reply[] = "-DENIED Redis is running in protected mode\r\n";
+    char ignored[512];
+    int fd;
+
+    while ((fd = accept(*(int *)listener, NULL, NULL)) >= 0) {
+        (void)send(fd, reply, strlen(reply), MSG_NOSIGNAL);
+        while (read(fd, ignored, sizeof ignored) > 0)
+            continue;
+        close(fd);
+    }
+    return NULL;
+}
+
+/* A real server accepts every loopback client, so its reply is imitated. */
+START_TEST(test_protected_mode_is_named)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t size = sizeof address;
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    pthread_t server;
+    char uri[64];
+
+    ck_assert_int_eq(bind(listener, (struct sockaddr *)&address, size), 0);
+    ck_assert_int_eq(getsockname(listener, (struct sockaddr *)&address, &size), 0);
+    ck_assert_int_eq(listen(listener, 16), 0);
+    ck_assert_int_eq(pthread_create(&server, NULL, deny_connections, &listener), 0);
+    (void)snprintf(uri, sizeof uri, "redis://%s127.0.0.1:%d", _i == 0 ? "" : "user:secret@",
+                   ntohs(address.sin_port));
+    ck_assert_int_eq(RUN(&driver, "doctor", "--node", uri), NO_QUORUM);
+    driver_assert_output(&driver, "-> protected mode refuses other hosts");
+    ck_assert_int_eq(shutdown(listener, SHUT_RDWR), 0);
+    ck_assert_int_eq(pthread_join(server, NULL), 0);
+    close(listener);
 }
 END_TEST
 
@@ -574,6 +617,7 @@ int main(void)
 
     tcase_add_test(tcase, test_healthy_nodes_have_no_errors_or_leftover_keys);
     tcase_add_test(tcase, test_unreachable_nodes);
+    tcase_add_loop_test(tcase, test_protected_mode_is_named, 0, 2);
     tcase_add_test(tcase, test_a_user_that_is_limited_to_a_prefix);
     tcase_add_test(tcase, test_majority_refuses_set);
     tcase_add_test(tcase, test_wakeups_are_denied);

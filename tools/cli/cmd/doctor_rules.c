@@ -117,6 +117,9 @@ static const char *remedy_for(redlock_refusal refusal)
         return "add the user and password to the URI, or pass --password-file";
     case REDLOCK_REFUSAL_WRONG_PASSWORD:
         return "correct the user and password in the URI or the password file";
+    case REDLOCK_REFUSAL_PROTECTED_MODE:
+        return "protected mode refuses other hosts while the default user has no password; set "
+               "requirepass on the server, and add the password to the URI or pass --password-file";
     case REDLOCK_REFUSAL_CANNOT_PERSIST:
         return "the node cannot persist its data; check its log and disk";
     case REDLOCK_REFUSAL_OUT_OF_MEMORY:
