@@ -162,7 +162,7 @@ static const struct {
     {"-pexpire", "error", "command_refused", "; grant +eval +get +pttl +pexpire", 1},
     {"-del", "error", "command_refused", "; grant +eval +get +del", 1},
     {"-time", "error", "cannot_vote", "+time", 1},
-    {"-config", "warning", "durability_unknown", "grant +config|get", 0},
+    {"-config", "warning", "durability_unknown", "run doctor as an administrator", 0},
     {"-info", "error", "cannot_vote", "grant +info", 1},
 };
 

@@ -17,8 +17,7 @@ enum {
 #define COUNTER "libredlock:token:{000627}" /* of the key "k" */
 
 #define PERMISSIONS                                                                                \
-    "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire", "+time",         \
-        "+client|setname"
+    "+info", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire", "+time", "+client|setname"
 
 static struct driver driver;
 
@@ -179,7 +178,7 @@ START_TEST(test_documented_permissions_are_sufficient)
     driver_set_nodes(list, N);
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "standard"), 0);
     for (int i = 0; i < N; i++)
-        ck_assert_str_eq(servers_command(i, "ACL", "LOG", NULL), "");
+        servers_assert_only_config_was_denied(i);
     driver_use_strict_mode(N, "1m");
     ck_assert_int_eq(RUN(&driver, "acquire", "--ttl", "1m", "--prefix", "app:", "--fence", "k"), 0);
     ck_assert_int_gt(take_fence(ticket), YEAR_2020_US);

@@ -29,6 +29,7 @@ struct remedy {
 #define DOCTOR "redlock doctor"
 #define STRICT "export REDLOCK_MAX_TTL=10m; "
 #define THREE_NODES "REDLOCK_NODES=$A,$B,$C; "
+#define AS_USER "REDLOCK_NODES=redis://locks:password@${A#*//}; "
 #define ACL(rules) "redis ACL SETUSER default " rules "; "
 #define CONFIG(setting) "redis CONFIG SET " setting "; "
 #define AWAIT_INFO(text) "until redis-cli -u $A INFO | grep -q " text "; do sleep 0.01; done; "
@@ -86,7 +87,8 @@ static const struct remedy remedies[] = {
      "grant +eval +get +set +time ~libredlock:token:*",
      ACL("+time") "redlock acquire --fence --ttl 10m k"},
     {ACL("-time") DOCTOR, "grant +time", ACL("+time") DOCTOR},
-    {ACL("-config") DOCTOR, "grant +config|get", ACL("'+config|get'") DOCTOR},
+    {"redis ACL SETUSER admin on '>secret' allkeys +@all; " ACL("-config") DOCTOR,
+     "as an administrator", DOCTOR " --node redis://admin:secret@${A#*//}"},
     {ACL("-blpop") DOCTOR, "grant +blpop", ACL("+blpop") DOCTOR},
     {STRICT ACL("-info") DOCTOR " --max-ttl 10m", "+info", ACL("+info") DOCTOR " --max-ttl 10m"},
 
@@ -200,6 +202,28 @@ START_TEST(test_turning_on_persistence_keeps_a_held_lock)
 }
 END_TEST
 
+/* The rule is read from the guide. A waiter that cannot block would poll, and never be seen. */
+START_TEST(test_the_documented_user_can_do_everything_but_read_the_settings)
+{
+    servers_start_durable(1);
+    export_uris(1);
+    servers_skip_quarantine(1);
+    setenv("GUIDE", REDLOCK_SOURCE_DIR "/docs/access-control.md", 1);
+    expect_fixed("grep -m 1 '^ACL SETUSER locks on' \"$GUIDE\" | redis-cli -u $A", "ERR");
+    expect_fixed(AS_USER DOCTOR " --prefix app:; redlock run -w 0 --ttl 10m app:k true", "grant");
+    expect_fixed(AS_USER STRICT DOCTOR " --prefix app:", "grant");
+    expect_fixed(AS_USER STRICT "redlock run -w 0 --ttl 10m --fence app:fenced true", "NOPERM");
+    expect_fixed(AS_USER STRICT "redlock run -w 0 --ttl 10m --limit 2 app:pool true", "NOPERM");
+    expect_fixed(AS_USER STRICT
+                 "redlock acquire --ttl 10m app:k >$FILE; "
+                 "redlock run --ttl 10m app:k true & " AWAIT_INFO(
+                     "blocked_clients:1") "redlock release app:k $(cat $FILE); wait $!",
+                 "NOPERM");
+    servers_assert_only_config_was_denied(0);
+    expect_advice(AS_USER "redis-cli -u $REDLOCK_NODES CONFIG GET requirepass", "NOPERM");
+}
+END_TEST
+
 /* The procedure for a stuck lock in docs/troubleshooting.md. In the second loop, a standby takes
  * over after the operator has noted the value. */
 START_TEST(test_clearing_a_stuck_lock_spares_the_next_owner)
@@ -298,6 +322,7 @@ int main(void)
     tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
                         sizeof remedies / sizeof remedies[0]);
     tcase_add_test(tcase, test_turning_on_persistence_keeps_a_held_lock);
+    tcase_add_test(tcase, test_the_documented_user_can_do_everything_but_read_the_settings);
     tcase_add_loop_test(tcase, test_clearing_a_stuck_lock_spares_the_next_owner, 0, 2);
     tcase_add_test(tcase, test_restarting_a_promoted_server_removes_the_finding);
     tcase_add_loop_test(tcase, test_synchronizing_clocks_removes_the_finding, 0, 2);

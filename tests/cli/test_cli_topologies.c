@@ -605,9 +605,9 @@ START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
     servers_make_cluster(0, 3, 0);
     for (int i = 0; i < servers_total(); i++)
         EXPECT_OK(i, "ACL", "SETUSER", "locks", "on", ">password", "~app:*", "~libredlock:*",
-                  "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire",
-                  "+time", "+blpop", "+lpush", "+ltrim", "+mget", "+client|setname",
-                  "+cluster|nodes", "+asking", "+scan", "+getrange");
+                  "+info", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire", "+time", "+blpop",
+                  "+lpush", "+ltrim", "+mget", "+client|setname", "+cluster|nodes", "+asking",
+                  "+scan", "+getrange");
     (void)snprintf(uri, sizeof uri, "rediss://locks:password@%s",
                    tls_uri(AWAY) + strlen("rediss://"));
     use_uri(uri);
@@ -626,11 +626,12 @@ START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
     AWAIT(strstr(servers_command(1, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
     EXPECT_EXIT(0, "release", TRUSTING, "{c}", ticket);
     ck_assert_int_eq(driver_wait(&owner), 0);
-    for (int i = 0; i < servers_total(); i++) { /* A denied native release gives way to a script. */
+    for (int i = 0; i < servers_total(); i++) { /* CONFIG and native releases are optional. */
         const char *log = servers_command(i, "ACL", "LOG", NULL);
 
         ck_assert_msg(driver_count(log, "object\n") == driver_count(log, "object\ndelex\n") +
-                                                           driver_count(log, "object\ndelifeq\n"),
+                                                           driver_count(log, "object\ndelifeq\n") +
+                                                           driver_count(log, "object\nconfig"),
                       "%.900s", log);
     }
 }

@@ -17,15 +17,15 @@
  * NULL. Uses one command, so that a connecting client never sees a partial set. */
 static void grant_permissions(int i, const char *except)
 {
-    const char *r[] = {"+auth", "+select", "+client|setname", "+info", "+config|get", "+get",
-                       "+set",  "+pttl",   "+eval",           "+del",  "+pexpire",    "+time"};
+    const char *r[] = {"+auth", "+select", "+client|setname", "+info", "+get", "+set", "+pttl",
+                       "+eval", "+del",    "+pexpire",        "+time"};
 
     for (size_t k = 0; except != NULL && k < sizeof r / sizeof r[0]; k++)
         if (strcmp(except, r[k]) == 0)
             r[k] = "on"; /* a rule that has no effect here */
     ck_assert_str_eq(servers_command(i, "ACL", "SETUSER", "u", "reset", "on", ">pw", "~app:*",
                                      "~libredlock:*", r[0], r[1], r[2], r[3], r[4], r[5], r[6],
-                                     r[7], r[8], r[9], r[10], r[11], NULL),
+                                     r[7], r[8], r[9], r[10], NULL),
                      "OK");
 }
 
@@ -53,14 +53,10 @@ static void grant_all(const char *except)
         grant_permissions(i, except);
 }
 
-static void assert_nothing_was_denied(void)
+static void assert_only_config_was_denied(void)
 {
-    for (int i = 0; i < N; i++) {
-        const char *log = servers_command(i, "ACL", "LOG", NULL);
-
-        ck_assert_msg(strstr(log, "reason\ncommand") == NULL && strstr(log, "reason\nkey") == NULL,
-                      "%s", log);
-    }
+    for (int i = 0; i < N; i++)
+        servers_assert_only_config_was_denied(i);
 }
 
 START_TEST(test_required_permissions_are_sufficient)
@@ -88,7 +84,7 @@ START_TEST(test_required_permissions_are_sufficient)
     skip_time_holding(client, lock, QUARANTINE_MS);
     AWAIT(node_can_vote(client, 0) && marker_is_current(0));
     restore_margin(lock);
-    assert_nothing_was_denied();
+    assert_only_config_was_denied();
     assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
     redlock_client_free(client);
 }
@@ -174,7 +170,7 @@ START_TEST(test_documented_rules_allow_fencing)
     outlast_quarantines(client);
     assert_rc(try_lock(client, &request), REDLOCK_OK);
     AWAIT(is_idle_with_nodes(client, N));
-    assert_nothing_was_denied();
+    assert_only_config_was_denied();
     redlock_client_free(client);
 }
 END_TEST
@@ -200,7 +196,7 @@ END_TEST
 
 START_TEST(test_optional_permissions_can_be_denied)
 {
-    static const char *const permissions[] = {"+client|setname", "+config|get", "+select"};
+    static const char *const permissions[] = {"+client|setname", "+select"};
     struct lock_request request = lock_request(MAX_TTL_MS, 0);
     redlock_client *client;
     redlock_lock *lock;
@@ -231,6 +227,6 @@ int main(void)
     tcase_add_test(permissions, test_unreadable_marker_removes_the_vote);
     tcase_add_loop_test(permissions, test_documented_rules_allow_fencing, 0, 2);
     tcase_add_test(permissions, test_denied_counter_stops_only_fenced_locks);
-    tcase_add_loop_test(permissions, test_optional_permissions_can_be_denied, 0, 3);
+    tcase_add_loop_test(permissions, test_optional_permissions_can_be_denied, 0, 2);
     return test_run_suite(suite);
 }

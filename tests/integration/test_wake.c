@@ -263,9 +263,8 @@ START_TEST(test_documented_permissions_allow_wake_ups)
     redlock_lock *lock, *awaited;
 
     (void)servers_command(0, "ACL", "SETUSER", "locks", "on", ">pw", "~job", "~libredlock:*",
-                          "+info", "+config|get", "+get", "+set", "+pttl", "+eval", "+del",
-                          "+pexpire", "+time", "+blpop", "+lpush", "+ltrim", "+mget",
-                          "+client|setname", NULL);
+                          "+info", "+get", "+set", "+pttl", "+eval", "+del", "+pexpire", "+time",
+                          "+blpop", "+lpush", "+ltrim", "+mget", "+client|setname", NULL);
     (void)snprintf(uri, sizeof uri, "redis://locks:pw@127.0.0.1:%d", servers_port(0));
     client = client_of(list, 1, UNREACHED_MS);
     other = client_of(list, 1, UNREACHED_MS);
@@ -275,7 +274,7 @@ START_TEST(test_documented_permissions_allow_wake_ups)
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(redlock_is_held(awaited));
     ck_assert_int_eq(servers_count(0, "lpush"), 1);
-    ck_assert_str_eq(servers_command(0, "ACL", "LOG", NULL), "");
+    servers_assert_only_config_was_denied(0);
     redlock_client_free(other);
     redlock_client_free(client);
 }

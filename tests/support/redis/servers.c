@@ -473,6 +473,17 @@ long servers_count(int i, const char *command)
     return strtol(value + strlen("calls="), NULL, 10);
 }
 
+void servers_assert_only_config_was_denied(int i)
+{
+    const char *log = servers_command(i, "ACL", "LOG", NULL);
+
+    ck_assert_msg(strstr(log, "reason\nkey") == NULL, "%.900s", log);
+    for (const char *entry = strstr(log, "reason\ncommand"); entry != NULL;
+         entry = strstr(entry + 1, "reason\ncommand"))
+        ck_assert_msg(strstr(entry, "object\n") == strstr(entry, "object\nconfig"), "%.900s",
+                      entry);
+}
+
 long servers_count_all(const char *command)
 {
     long sum = 0;

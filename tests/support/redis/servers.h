@@ -145,6 +145,9 @@ long servers_count_all(const char *command);
 /* Reset the command statistics of all servers. */
 void servers_reset_counts(void);
 
+/* Assert that a server's ACL has denied no key, and no command except the optional CONFIG GET. */
+void servers_assert_only_config_was_denied(int i);
+
 /* Return the server's strict-mode marker, or "". The text is valid until the next command. */
 const char *servers_marker(int i);
 

@@ -200,9 +200,9 @@ static void check_durability(const struct doctor_data *data, size_t i, struct fi
                     "check the persistence settings, maxmemory-policy and clock of every member",
                     "the members of a cluster are not monitored, so a restart or clock jump may "
                     "lose locks unnoticed");
-    else if (node->durable < 0)
+    else if (node->durable < 0) /* Granting CONFIG GET would reveal the server's passwords. */
         add_finding(findings, FINDING_WARNING, "durability_unknown", i,
-                    "if an ACL rule denies CONFIG, grant +config|get",
+                    "check the persistence settings yourself, or run doctor as an administrator",
                     "the persistence settings cannot be read, so a restart may lose locks");
     else if (node->replicas < 0)
         add_finding(findings, FINDING_WARNING, "durability_unknown", i, NULL,
