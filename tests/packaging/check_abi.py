@@ -28,7 +28,7 @@ BREAKS = [
     ("type size changed", LARGER_STRUCT),
     ("'int renew' offset changed", (HEADER, r"int renew;(.*?)int fence;", r"int fence;\1int renew;")),
     ("REDLOCK_BUSY was -2", (HEADER, r"REDLOCK_BUSY = -2,", "REDLOCK_BUSY = -19,")),
-    ("REDLOCK_LOG_DEBUG was 4", (HEADER, r"REDLOCK_LOG_DEBUG = 4", "REDLOCK_LOG_DEBUG = 5")),
+    ("REDLOCK_LOG_DEBUG was 3", (HEADER, r"REDLOCK_LOG_DEBUG = 3", "REDLOCK_LOG_DEBUG = 4")),
     ("1 Removed function", (HEADER, r"REDLOCK_API (int redlock_process)", r"\1")),
     ("int64_t poll_ms", (HEADER, r"int64_t poll_ms;", "int32_t poll_ms; int32_t added;")),
 ]
