@@ -10,6 +10,7 @@
 
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "cli/node_status.h"
 #include "cli/password_file.h"
 #include "cli/supervisor/signals.h"
 #include "common/clock.h"
