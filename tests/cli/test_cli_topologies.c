@@ -501,7 +501,7 @@ START_TEST(test_wait_ready_refuses_a_cluster)
 {
     start_cluster(1, 0);
     EXPECT_EXIT(MISCONFIGURED, "wait-ready", "--timeout", "0");
-    driver_assert_output(&driver, "cannot judge the health of a cluster; follow \"Restarting a");
+    driver_assert_output(&driver, "cannot judge the health of a cluster; see \"Restarting a");
     ck_assert_ptr_null(strstr(driver.err.bytes, "grant locks"));
 }
 END_TEST

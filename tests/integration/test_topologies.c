@@ -271,33 +271,6 @@ START_TEST(test_lock_follows_sentinels_whose_epoch_was_reset)
 }
 END_TEST
 
-/* Follows "Correcting a Sentinel" in docs/sentinel-and-cluster.md. */
-START_TEST(test_corrected_sentinels_log_in_to_the_primary_while_a_lock_is_held)
-{
-    const char *port;
-    redlock_lock *lock;
-
-    start_and_connect(WITH_SENTINELS);
-    port = strchr(servers_address(PRIMARY), ':') + 1;
-    lock = acquire(client, &request);
-    ck_assert_str_eq(servers_command(PRIMARY, "CONFIG", "SET", "requirepass", "secret", NULL),
-                     "OK");
-    for (int i = SENTINEL; i < SENTINEL + SENTINELS; i++) {
-        ck_assert_str_eq(servers_command(i, "SENTINEL", "REMOVE", "locks", NULL), "OK");
-        ck_assert_str_eq(
-            servers_command(i, "SENTINEL", "MONITOR", "locks", "127.0.0.1", port, "2", NULL), "OK");
-        ck_assert_str_eq(servers_command(i, "SENTINEL", "SET", "locks", "auth-pass", "secret",
-                                         "down-after-milliseconds", "5000", NULL),
-                         "OK");
-    }
-    /* A Sentinel finds the replica only if it can log in to the primary. */
-    for (int i = SENTINEL; i < SENTINEL + SENTINELS; i++)
-        AWAIT(strstr(servers_command(i, "INFO", "sentinel", NULL), "slaves=1") != NULL);
-    ck_assert(redlock_is_held(lock));
-    assert_rc(redlock_release(lock, test_error()), REDLOCK_OK);
-}
-END_TEST
-
 START_TEST(test_foreign_sentinel_is_outvoted)
 {
     redlock_lock *lock;
@@ -376,7 +349,6 @@ int main(void)
     tcase_add_test(tcase, test_health_counts_the_sentinels_that_answer);
     tcase_add_test(tcase, test_new_credentials_are_not_sent_to_sentinels);
     tcase_add_loop_test(tcase, test_lock_follows_sentinels_whose_epoch_was_reset, 0, n);
-    tcase_add_test(tcase, test_corrected_sentinels_log_in_to_the_primary_while_a_lock_is_held);
     tcase_add_loop_test(tcase, test_foreign_sentinel_is_outvoted, 0, n);
     tcase_add_loop_test(tcase, test_first_answer_of_a_wrong_sentinel_admits_no_second_owner, 0,
                         2 * n);

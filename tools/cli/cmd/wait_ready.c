@@ -358,7 +358,7 @@ static int await_readiness(struct readiness *readiness, const struct self_pipe *
 static const char *describe_result(const struct readiness *readiness, int rc)
 {
     if (count_obstacles(readiness, OBSTACLE_CLUSTER) > 0)
-        return "cannot judge the health of a cluster; follow \"Restarting a cluster\" in "
+        return "cannot judge the health of a cluster; see \"Restarting a cluster\" in "
                "docs/sentinel-and-cluster.md";
     if (count_obstacles(readiness, OBSTACLE_NO_SCAN) > 0)
         return "cannot check the locks; allow the scan, or wait for the longest TTL and a few "
