@@ -1,4 +1,4 @@
-"""The procedures of docs/fencing.md work while another lock is held."""
+"""The procedure of docs/fencing.md works while another lock is held."""
 
 import re
 
@@ -26,8 +26,4 @@ with Sandbox() as sandbox:
         raise_counters = re.sub(r"\d{16}", str(stored), command).replace("-h redis-a", f"-s {node.socket}")
         expect("raises the counters", shell(raise_counters)[0], 0)
     expect("the next token is accepted", take_token() > stored, True)
-
-    for node in nodes:
-        node.command(*re.search(r"`redis-cli (SET libredlock:epoch .*?)`", GUIDE)[1].split())
-    expect("fencing works after the upgrade", take_token() > stored + 1, True)
     expect("the other lock was held throughout", job.finish(), (0, []))
