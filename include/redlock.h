@@ -711,7 +711,7 @@ typedef void redlock_wait_fn(void *context, const redlock_error *reason);
 struct redlock_lock_options {
     /**
      * Time to keep trying, or REDLOCK_WAIT_FOREVER. Waiters are normally served in order of
-     * arrival, but that is not guaranteed; see docs/operations.md. Default: one attempt.
+     * arrival, but that is not guaranteed; see docs/sharing.md. Default: one attempt.
      */
     int64_t wait_ms;
 
