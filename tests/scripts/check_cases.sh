@@ -1,5 +1,5 @@
 #!/bin/sh
-# Checks that every test named in docs/cases.md exists and is run. Tests its own checks first.
+# Checks that every test named in tests/cases.md exists and is run. Tests its own checks first.
 # shellcheck disable=SC2016 # backquotes in patterns are Markdown's
 set -eu
 
@@ -7,7 +7,7 @@ case ${1-} in
 -h | --help)
     cat <<'USAGE'
 usage: check_cases.sh
-Checks that each `label/test_file.c: name` in docs/cases.md is a test in tests/label/test_file.c
+Checks that each `label/test_file.c: name` in tests/cases.md is a test in tests/label/test_file.c
 that runs, and that each row of its tables has one, or says "no test".
 Prints one line per problem, and exits with status 1 if there are any.
 USAGE
@@ -46,11 +46,11 @@ expect_problem 'has no test x' '| a | `unit/test_no_such_file.c: x` |'
 expect_problem 'no test in the row' '| a | |'
 expect_problem 'not understood' '| a | `unit/lock/test_round.c`: test_even_split_is_busy |'
 
-list_problems "$root/docs/cases.md" >"$work/problems"
-count=$(grep -o "$span" "$root/docs/cases.md" | sort -u | wc -l)
+list_problems "$root/tests/cases.md" >"$work/problems"
+count=$(grep -o "$span" "$root/tests/cases.md" | sort -u | wc -l)
 if [ -s "$work/problems" ] || [ "$count" -eq 0 ]; then
     cat "$work/problems"
-    echo "check_cases: docs/cases.md and the tests differ" >&2
+    echo "check_cases: tests/cases.md and the tests differ" >&2
     exit 1
 fi
 echo "check_cases: $count tests"

@@ -2,7 +2,7 @@
 function(redlock_install_guides destination component)
     set(paths
         CHANGELOG.md CONTRIBUTING.md LICENSE README.md SECURITY.md docker-compose.yml docs include
-        tests/examples tests/packaging/check_platform.sh
+        tests/README.md tests/cases.md tests/examples tests/packaging/check_platform.sh
         tools/chaos/adapters tools/chaos/checker/metrics.c tools/chaos/client/mutants.c tools/chaos/grade/rules.json
         tools/chaos/scenarios)
     foreach(path IN LISTS paths)
