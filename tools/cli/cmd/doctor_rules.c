@@ -259,8 +259,7 @@ static void check_sentinels(const struct doctor_data *data, size_t i, struct fin
     if (doctor_sentinels_disagree(&data->health, i))
         add_finding(findings, FINDING_ERROR, "sentinels_disagree", i,
                     "unless a failover is in progress, remove Sentinels of another deployment from "
-                    "the URI, and correct outdated ones with SENTINEL REMOVE and SENTINEL MONITOR; "
-                    "then restore their settings, such as auth-pass, with SENTINEL SET",
+                    "the URI, and make outdated ones monitor the current primary",
                     "the Sentinels name different primaries: %s", details->sentinel_answers);
     if (node->sentinels == 1)
         add_finding(findings, FINDING_WARNING, "single_sentinel", i, LIST_SENTINELS,
