@@ -140,11 +140,11 @@ static int show_key(struct client *client)
 {
     const struct cli_args *args = client->args;
     redlock_inspection found;
-    redlock_node_result nodes[REDLOCK_MAX_NODES];
+    redlock_node_result *nodes = client->results;
     int rc;
 
     memset(&found, 0, sizeof found);
-    memset(nodes, 0, sizeof nodes);
+    memset(client->results, 0, sizeof client->results);
     rc = redlock_inspect(client->handle, client->key, strlen(client->key), &found, nodes,
                          client->node_count, NULL);
     if (rc != REDLOCK_OK)
