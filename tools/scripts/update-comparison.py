@@ -6,6 +6,7 @@ import re
 import subprocess
 import sys
 import tempfile
+import textwrap
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -18,6 +19,10 @@ TIMES_COMMAND = "redlock-chaos compare clock-1 1-fsync 1-repl 5-fsync"
 # A generated block is "<!-- comparison: KIND [GROUP, ...] -->", its text, and "<!-- end -->".
 BLOCK = re.compile(r"(<!-- comparison: (\w+) ([^>]*)-->\n).*?(<!-- end -->)", re.DOTALL)
 PAGE_DATA = re.compile(r'(?<=<script id="data" type="application/json">).*?(?=</script>)')
+
+
+def wrap(text, indent=""):
+    return textwrap.fill(text, 100, subsequent_indent=indent, break_on_hyphens=False)
 
 
 def format_table(header, rows):
@@ -35,7 +40,7 @@ def render_summary(data, _groups):
     tables = [format_table([heading, *summary["columns"]],
                            [[row["title"], *map(format_cell, row["cells"])] for row in summary[key]])
               for heading, key in (("What happens when", "faults"), ("What it costs", "costs"))]
-    return "\n\n".join([summary["setup"], *tables, summary["costs_note"]])
+    return "\n\n".join([wrap(summary["setup"]), *tables, wrap(summary["costs_note"])])
 
 
 def render_matrix(data, groups):
@@ -56,7 +61,7 @@ def render_terms(data, _groups):
     terms = [item for item in data["outcomes"] + data["terms"] if item.get("name") != "unknown"]
     settings = data["settings"]
     return "\n".join([f"Measured on {settings['server']} with a TTL of {settings['ttl_ms'] / 1000:g} s.\n",
-                      *(f"- **{item['title']}:** {item['description']}" for item in terms)])
+                      *(wrap(f"- **{item['title']}:** {item['description']}", "  ") for item in terms)])
 
 
 def render_block(data, match):

@@ -13,8 +13,10 @@
 #define SETUP                                                                                      \
     "A node is an independent Redis server. The faults hit servers that had persistence on."
 #define COSTS_NOTE                                                                                 \
-    "The times show what the distance to the servers costs, on a simulated network. Fencing on "   \
-    "five nodes adds a second round trip."
+    "The times show the cost of distance on a simulated network, and include no write to disk. "   \
+    "Fencing on five nodes adds a second round trip. If only three of the five nodes have a "      \
+    "lock, "                                                                                       \
+    "one clock jump can give it two owners."
 
 enum side {
     SIDE_ONE,
