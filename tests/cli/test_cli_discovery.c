@@ -177,7 +177,7 @@ START_TEST(test_further_seed_leads_to_the_cluster)
 {
     char uri[128];
 
-    servers_start(2);
+    servers_start(3);
     servers_make_cluster(1, 1, 0);
     (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_refused(), servers_address(1));
     use_uri(uri);
@@ -189,7 +189,7 @@ START_TEST(test_further_seed_leads_to_the_cluster)
     EXPECT_EXIT(NO_QUORUM, "run", "-w", "0", "k", "--", "true");
 
     /* The URI is wrong only if no seed can be a member. */
-    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_uri(0), servers_address(0));
+    (void)snprintf(uri, sizeof uri, "%s?addr=%s", servers_uri(0), servers_address(2));
     use_uri(uri);
     EXPECT_EXIT(MISCONFIGURED, "run", "k", "--", "true");
     driver_assert_output(&driver, "correct the addresses");

@@ -147,7 +147,13 @@ START_TEST(test_denied_key_ends_a_wait_although_the_password_file_can_change)
 {
     char path[64];
 
-    servers_command(0, "ACL", "SETUSER", "default", "resetkeys", "~other", NULL);
+    servers_stop();
+    servers_start(1);
+    driver_set_nodes(servers_uris(), 1);
+    unsetenv("REDLOCK_MAX_TTL");
+    ck_assert_str_eq(
+        servers_command(0, "ACL", "SETUSER", "default", "resetkeys", "~other", ">" PASSWORD, NULL),
+        "OK");
     driver_file(PASSWORD, path);
     ck_assert_int_eq(RUN(&driver, "run", "--password-file", path, "k", "true"), 78);
     driver_assert_output(&driver, "NOPERM");

@@ -356,11 +356,13 @@ START_TEST(test_error_names_the_announced_address_that_failed)
 }
 END_TEST
 
+/* Another server may have taken the member's address, so its refusal counts as an outage. */
 START_TEST(test_refused_login_is_not_blamed_on_the_announced_address)
 {
     start_cluster(3, 0);
     EXPECT_OK(HOME, "CONFIG", "SET", "requirepass", "secret");
-    EXPECT_EXIT(MISCONFIGURED, "acquire", "-n", "sync");
+    EXPECT_EXIT(NO_QUORUM, "acquire", "-n", "sync");
+    driver_assert_output(&driver, "NOAUTH");
     driver_assert_output(&driver, servers_address(HOME));
     ck_assert_ptr_null(strstr(driver.err.bytes, "cluster-announce"));
 }
