@@ -143,11 +143,13 @@ static bool knows_primaries(struct db *db, unsigned node, unsigned expected)
     return count_matches(db, node, "CLUSTER NODES", "master -") == expected;
 }
 
+/* With cluster-require-full-coverage off, the state is ok before the node knows every slot. */
 static bool is_serving(struct db *db, unsigned node, unsigned replicas)
 {
     return count_matches(db, node, "CLUSTER NODES", "slave ") == replicas &&
            count_matches(db, node, "CLUSTER NODES", ",fail") == 0 &&
            count_matches(db, node, "CLUSTER INFO", "cluster_state:ok") == 1 &&
+           count_matches(db, node, "CLUSTER INFO", "cluster_slots_assigned:16384") == 1 &&
            count_matches(db, node, "INFO replication", "master_link_status:down") == 0;
 }
 
