@@ -81,6 +81,10 @@ uint32_t redlock__replica_wait_send(struct redlock__replica_wait *replicas,
 const char *redlock__replica_wait_failure(const struct redlock__replica_wait *replicas,
                                           const struct redlock__key *key);
 
+/* Return true if a WAIT connection to the server of `key` has failed, and is not ready again. */
+bool redlock__replica_wait_is_failing(const struct redlock__replica_wait *replicas,
+                                      const struct redlock__key *key);
+
 /* Process the events of all writers. Return false if nothing happened. */
 bool redlock__replica_wait_dispatch(struct redlock__replica_wait *replicas, int64_t now_ns);
 

@@ -168,6 +168,42 @@ START_TEST(test_refused_wait_connection_is_reported)
 }
 END_TEST
 
+/* The waiter's WAIT connection closes after some idle seconds, before the owner's lock expires. */
+START_TEST(test_wait_for_a_lock_that_became_free_reports_a_refused_wait_connection)
+{
+    struct sim *sim = create_replicated_node(2, 0, 70);
+    struct redlock__lease_config config = sim_lock_config(1000);
+    struct sim_lock *waiter;
+
+    ck_assert_int_eq(sim_lock_now(sim, 1, "k", 6000)->result, REDLOCK_OK);
+    config.wait_ms = 10000;
+    waiter = sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, SIM_S);
+    sim_refuse(sim, 0, 0, true);
+    sim_run(sim, 10 * SIM_S);
+    ck_assert_int_eq(waiter->result, REDLOCK_NO_QUORUM);
+    sim_free(sim);
+}
+END_TEST
+
+START_TEST(test_second_waiter_reports_a_refused_wait_connection)
+{
+    struct sim *sim = create_replicated_node(1, 0, 71);
+    struct redlock__lease_config config = sim_lock_config(1000);
+    struct sim_lock *second;
+
+    sim_run(sim, SIM_S);
+    sim_refuse(sim, 0, 0, true);
+    config.wait_ms = 10000;
+    (void)sim_acquire(sim, 0, "k", &config, NULL);
+    config.wait_ms = 1000;
+    second = sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(second->result, REDLOCK_NO_QUORUM);
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_next_user_of_a_wait_connection_is_found_without_a_search)
 {
     enum {
@@ -249,6 +285,8 @@ int main(void)
     tcase_add_test(t, test_wait_connection_reveals_a_promotion);
     tcase_add_loop_test(t, test_late_run_id_is_not_taken_for_a_restart, 0, 2);
     tcase_add_test(t, test_refused_wait_connection_is_reported);
+    tcase_add_test(t, test_wait_for_a_lock_that_became_free_reports_a_refused_wait_connection);
+    tcase_add_test(t, test_second_waiter_reports_a_refused_wait_connection);
     tcase_add_test(t, test_next_user_of_a_wait_connection_is_found_without_a_search);
     tcase_add_test(t, test_burst_uses_every_wait_connection);
     tcase_add_loop_test(t, test_repeated_attempt_waits_for_the_release_of_the_one_before, 0, 50);
