@@ -194,14 +194,14 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("membership");
-    TCase *membership = test_add_case(suite, "membership", start_with_clocks, servers_stop);
+    Suite *suite = suite_create("eligibility");
+    TCase *eligibility = test_add_case(suite, "eligibility", start_with_clocks, servers_stop);
 
-    tcase_add_test(membership, test_later_clients_keep_the_first_marker);
-    tcase_add_test(membership, test_strict_mode_sends_no_extra_commands);
-    tcase_add_test(membership, test_duplicate_server_is_rejected);
-    tcase_add_test(membership, test_one_replica_only_loses_its_vote);
-    tcase_add_test(membership, test_demoted_node_loses_its_vote);
-    tcase_add_test(membership, test_backlog_expiry_keeps_the_vote);
+    tcase_add_test(eligibility, test_later_clients_keep_the_first_marker);
+    tcase_add_test(eligibility, test_strict_mode_sends_no_extra_commands);
+    tcase_add_test(eligibility, test_duplicate_server_is_rejected);
+    tcase_add_test(eligibility, test_one_replica_only_loses_its_vote);
+    tcase_add_test(eligibility, test_demoted_node_loses_its_vote);
+    tcase_add_test(eligibility, test_backlog_expiry_keeps_the_vote);
     return test_run_suite(suite);
 }

@@ -165,15 +165,15 @@ END_TEST
 
 int main(void)
 {
-    Suite *suite = suite_create("cli membership");
-    TCase *membership = test_add_case(suite, "membership", set_up, servers_stop);
+    Suite *suite = suite_create("cli eligibility");
+    TCase *eligibility = test_add_case(suite, "eligibility", set_up, servers_stop);
 
-    tcase_add_test(membership, test_new_nodes_cannot_vote);
-    tcase_add_test(membership, test_a_longer_maximum_ttl_extends_the_first_quarantine);
-    tcase_add_test(membership, test_duplicate_node_is_misconfigured);
-    tcase_add_test(membership, test_replica_is_an_outage_but_doctor_calls_it_a_mistake);
-    tcase_add_test(membership, test_empty_restart_is_quarantined_and_reported);
-    tcase_add_test(membership, test_flush_restarts_the_quarantine);
+    tcase_add_test(eligibility, test_new_nodes_cannot_vote);
+    tcase_add_test(eligibility, test_a_longer_maximum_ttl_extends_the_first_quarantine);
+    tcase_add_test(eligibility, test_duplicate_node_is_misconfigured);
+    tcase_add_test(eligibility, test_replica_is_an_outage_but_doctor_calls_it_a_mistake);
+    tcase_add_test(eligibility, test_empty_restart_is_quarantined_and_reported);
+    tcase_add_test(eligibility, test_flush_restarts_the_quarantine);
     driver_use(REDLOCK_CLI_PATH);
     return test_run_suite(suite);
 }
