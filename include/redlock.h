@@ -1096,8 +1096,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_detach(redlock_lock *lock, char *ticket
  * clocks of both hosts.
  *
  * An imported lock survives fewer restarts than others. Renewal never restores its key, and a node
- * that has restarted since the detach counts towards its quorum only if it is durable, and never
- * in strict mode.
+ * that has restarted since the detach counts towards its quorum only if CONFIG GET shows it to be
+ * durable, and never in strict mode.
  *
  * Thread-safe. Does not block and sends nothing.
  *

@@ -15,8 +15,7 @@
 #define COSTS_NOTE                                                                                 \
     "The times show the cost of distance on a simulated network, and include no write to disk. "   \
     "Fencing on five nodes adds a second round trip. If only three of the five nodes have a "      \
-    "lock, "                                                                                       \
-    "one clock jump can give it two owners."
+    "lock, one clock jump can give it two owners."
 
 enum side {
     SIDE_ONE,
