@@ -93,6 +93,7 @@ case $purpose in ci | full)
     want haproxy has_daemon haproxy
     want spin command -v spin
     want iptables has_daemon iptables
+    want jq command -v jq
     want zsh command -v zsh
     want libsqlite3-dev pkg-config --exists sqlite3
     want libuv1-dev pkg-config --exists libuv
