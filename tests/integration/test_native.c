@@ -352,11 +352,11 @@ START_TEST(test_native_extend_pins_the_ttl)
     assert_rc(redlock_detach(lock, ticket, sizeof ticket, test_error()), REDLOCK_OK);
     assert_rc(redlock_import(client, "job", ticket, NULL, &lock, test_error()), REDLOCK_OK);
     servers_reset_counts();
-    assert_rc(extend_with_results(lock, 0), REDLOCK_NO_QUORUM);
+    assert_rc(extend_with_results(lock, 0), REDLOCK_ERR_AUTH);
     assert_errors_name_eval();
     assert_counts("set", 0);
     assert_rc(redlock_release(lock, test_error()),
-              flavours[_i].release != NULL ? REDLOCK_OK : REDLOCK_NO_QUORUM);
+              flavours[_i].release != NULL ? REDLOCK_OK : REDLOCK_ERR_AUTH);
     redlock_client_free(scripting);
     redlock_client_free(client);
 }
