@@ -36,10 +36,12 @@ static void set_topology(struct cluster *cluster, struct redlock__conn_config *n
     static const struct redlock__host seed = {"10.0.0.1", FIRST_PORT + 1, ""};
 
     cluster->topology = topology;
-    cluster->sentinels = (struct redlock__sentinels){
-        .service = "locks",
-        .count = CLUSTER_HOSTS,
-        .hosts = {{"s", FIRST_PORT}, {"s", FIRST_PORT + 1}, {"::1", FIRST_PORT + 2}}};
+    cluster->sentinels =
+        (struct redlock__sentinels){.service = "locks",
+                                    .count = CLUSTER_HOSTS,
+                                    .hosts = {{.name = "s", .port = FIRST_PORT},
+                                              {.name = "s", .port = FIRST_PORT + 1},
+                                              {.name = "::1", .port = FIRST_PORT + 2}}};
     cluster->owner = cluster->importer = CLUSTER_HOSTS - 1;
     cluster->servers[0].mode = topology >= TOPOLOGY_CLUSTER ? "cluster" : NULL;
     node->sentinels = topology == TOPOLOGY_SENTINEL ? &cluster->sentinels : NULL;
