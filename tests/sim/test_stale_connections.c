@@ -266,6 +266,28 @@ START_TEST(test_regular_calls_do_not_keep_a_slow_handshake_from_finishing)
 }
 END_TEST
 
+/* Node 2 never had the key, so the release would like to have the vote of node 0. */
+START_TEST(test_lock_does_not_expire_while_its_release_waits_for_a_handshake)
+{
+    struct sim_config config = sim_defaults(3, 1, scenario_seed(1));
+    struct sim_lock *lock;
+    struct sim *sim;
+
+    config.node_timeout_ms = 500;
+    sim = scenario_with(&config);
+    sim_set_other_owner(sim, 2, "k", 0);
+    lock = sim_lock_now(sim, 0, "k", 2000);
+    sim_run(sim, 1600 * SIM_MS);
+    sim_accept_silent(sim, 0, 0, true);
+    sim_cut(sim, 0, 0, false);
+    sim_run(sim, 50 * SIM_MS);
+    sim_release(sim, lock);
+    sim_run(sim, SIM_S);
+    ck_assert_int_eq(lock->result, REDLOCK_NO_QUORUM);
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_attempt_that_overtakes_the_fallback_of_a_release_is_repeated)
 {
     struct sim_config config = sim_defaults(3, 1, scenario_seed(1));
@@ -300,6 +322,7 @@ int main(void)
     tcase_add_loop_test(t, test_first_call_succeeds_long_after_a_failback_or_a_clock_jump, 0, 2);
     tcase_add_test(t, test_first_call_survives_an_interruption_by_each_node);
     tcase_add_test(t, test_regular_calls_do_not_keep_a_slow_handshake_from_finishing);
+    tcase_add_test(t, test_lock_does_not_expire_while_its_release_waits_for_a_handshake);
     tcase_add_test(t, test_attempt_that_overtakes_the_fallback_of_a_release_is_repeated);
     return test_run_suite(suite);
 }
