@@ -73,6 +73,21 @@ START_TEST(test_wait_behind_a_local_holder_times_out)
 }
 END_TEST
 
+/* The lost lock's last timer is due at its former deadline. */
+START_TEST(test_outage_does_not_replace_the_results_of_a_lost_lock)
+{
+    struct sim *sim = scenario_new(1, 1, 1235);
+    struct sim_lock *lock = sim_lock_now(sim, 0, "k", 1000);
+
+    sim_set_other_owner(sim, 0, "k", 0);
+    ck_assert_int_eq(sim_extend_now(sim, lock, 0), REDLOCK_LOST);
+    sim_stop_server(sim, 0);
+    sim_run(sim, 2 * SIM_S);
+    ck_assert_int_eq(lock->lease->nodes[0].vote, REDLOCK_VOTE_OTHER_OWNER);
+    sim_free(sim);
+}
+END_TEST
+
 START_TEST(test_cancelled_waiter_leaves_the_queue)
 {
     struct sim *sim = scenario_new(5, 1, 1240);
@@ -323,6 +338,7 @@ int main(void)
     tcase_add_loop_test(t, test_waiters_of_one_client_are_served_in_order, 0, 10);
     tcase_add_test(t, test_single_attempt_behind_a_local_holder_is_busy_immediately);
     tcase_add_test(t, test_wait_behind_a_local_holder_times_out);
+    tcase_add_test(t, test_outage_does_not_replace_the_results_of_a_lost_lock);
     tcase_add_loop_test(t, test_stalled_attempt_does_not_end_the_wait_early, 0, 2);
     tcase_add_test(t, test_cancelled_waiter_leaves_the_queue);
     tcase_add_loop_test(t, test_first_waiter_moves_to_the_back_after_no_quorum, 0, 10);
