@@ -53,6 +53,11 @@ void redlock__scheduler_start_grace(struct redlock__scheduler *scheduler, int64_
 void redlock__scheduler_start_operation(struct redlock__scheduler *scheduler,
                                         struct redlock__lease *lease, int64_t now_ns);
 
+/* Start the release of a lease and schedule it. It waits for connections or Sentinels for at most
+ * half of the remaining validity, so that the lock does not expire meanwhile. */
+void redlock__scheduler_start_release(struct redlock__scheduler *scheduler,
+                                      struct redlock__lease *lease, int64_t now_ns);
+
 /* Schedule the most urgent deferred renewal, if the throttle now allows it. */
 void redlock__scheduler_resume_renewal(struct redlock__scheduler *scheduler, int64_t now_ns);
 
