@@ -616,7 +616,9 @@ START_TEST(test_end_of_the_lock_spares_no_daemon)
         driver_expect(&driver, LINGERING);
     if (lock_endings[ending].cause != NULL)
         lock_endings[ending].cause();
-    virtual_time_advance(lock_endings[ending].first_signal_ns);
+    /* With a running clock, the supervisor would replace a watchdog that is slow to react. */
+    if (lock_endings[ending].first_signal_ns > 0)
+        virtual_time_stop_at(clock_now_ns() + lock_endings[ending].first_signal_ns);
     WAIT_UNTIL(!driver_is_alive(board->workers[0].pid));
     kill(driver.pid, SIGSTOP); /* Otherwise it could kill the daemon in place of the watchdog. */
     virtual_time_advance(GRACE_NS);
