@@ -16,17 +16,6 @@ enum {
 
 static struct driver driver, waiters[WAITERS];
 
-/* Return the number of clients that are blocked on any server. */
-static long count_blocked_clients(void)
-{
-    static const char field[] = "blocked_clients:";
-    long count = 0;
-
-    for (int i = 0; i < servers_total(); i++)
-        count += atol(strstr(servers_command(i, "INFO", "clients", NULL), field) + strlen(field));
-    return count;
-}
-
 /* The loop covers standalone nodes and a cluster. The commands arrive apart, so one that renewed
  * its request after a few seconds would fall behind a later one. */
 START_TEST(test_commands_run_in_order_of_arrival_after_a_long_hold)
@@ -46,7 +35,7 @@ START_TEST(test_commands_run_in_order_of_arrival_after_a_long_hold)
         snprintf(script, sizeof script, "printf %d >>%s", i + 1, path);
         START(&waiters[i], "run", "--ttl", "1h", "--wait", i % 2 == 0 ? "forever" : "1h", "k", "sh",
               "-c", script);
-        WAIT_UNTIL(count_blocked_clients() == i + 1);
+        WAIT_UNTIL(servers_blocked_all() == i + 1);
         clock_sleep_ns(clock_ms_to_ns(ARRIVAL_GAP_MS));
     }
     ck_assert_int_eq(RUN(&driver, "release", "k", ticket), 0);

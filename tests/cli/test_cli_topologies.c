@@ -625,7 +625,7 @@ START_TEST(test_documented_permissions_suffice_with_tls_and_a_migration)
     EXPECT_EXIT(0, "list", TRUSTING);
     driver_assert_output(&driver, "{c}");
     START(&owner, "run", TRUSTING, "{c}", "--", "true");
-    AWAIT(strstr(servers_command(1, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
+    AWAIT(servers_blocked(1) == 1);
     EXPECT_EXIT(0, "release", TRUSTING, "{c}", ticket);
     ck_assert_int_eq(driver_wait(&owner), 0);
     for (int i = 0; i < servers_total(); i++) { /* CONFIG and native releases are optional. */
@@ -696,7 +696,7 @@ START_TEST(test_release_wakes_a_waiter_on_a_cluster)
     EXPECT_EXIT(0, "acquire", "--ttl", "10m", "sync");
     driver_copy_ticket(&driver, ticket);
     START(&owner, "run", "sync", "--", "true");
-    AWAIT(strstr(servers_command(HOME, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
+    AWAIT(servers_blocked(HOME) == 1);
     EXPECT_EXIT(0, "release", "sync", ticket);
     ck_assert_int_eq(driver_wait(&owner), 0);
     ck_assert_int_ge(servers_count(HOME, "lpush"), 1);

@@ -58,11 +58,6 @@ static void start_and_connect(int replicas)
     other = connect_to(servers_uri(1));
 }
 
-static bool info_contains(int i, const char *section, const char *text)
-{
-    return strstr(servers_command(i, "INFO", section, NULL), text) != NULL;
-}
-
 /* Redis 6 counts all subcommands of CLUSTER together. */
 static long count_map_reads(int i)
 {
@@ -482,10 +477,10 @@ START_TEST(test_waiters_queue_on_the_shard_of_their_key)
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
     for (int i = 0; i < SHARDS; i++) {
         awaited[i] = start_acquire(client, keys[i], &request);
-        AWAIT(info_contains(i, "clients", "blocked_clients:1"));
+        AWAIT(servers_blocked(i) == 1);
     }
     slots_migrate(slots_of_key(keys[2]), 1, 2, 1);
-    AWAIT_WITHIN(SLOW_MS, info_contains(1, "clients", "blocked_clients:2"));
+    AWAIT_WITHIN(SLOW_MS, servers_blocked(1) == 2);
     for (int i = 0; i < SHARDS; i++) {
         assert_rc(redlock_release(held[i], test_error()), REDLOCK_OK);
         assert_rc(await_result(awaited[i]), REDLOCK_OK);
@@ -524,7 +519,7 @@ static void expect_replicated_extend(redlock_lock *lock, int shard)
 {
     servers_suspend(SHARDS + shard);
     assert_rc(redlock_start_extend(lock, 0, test_error()), REDLOCK_OK);
-    AWAIT(info_contains(shard, "clients", "blocked_clients:1"));
+    AWAIT(servers_blocked(shard) == 1);
     assert_rc(redlock_poll_result(lock, NULL), REDLOCK_PENDING);
     servers_resume(SHARDS + shard);
     assert_rc(await_result(lock), REDLOCK_OK);

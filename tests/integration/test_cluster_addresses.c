@@ -89,7 +89,7 @@ static void expect_handover(const char *key, int primary)
     long acknowledgements = servers_count(primary, "wait");
     redlock_lock *held, *awaited;
 
-    AWAIT_WITHIN(SLOW_MS, info_contains(primary, "clients", "blocked_clients:0"));
+    AWAIT_WITHIN(SLOW_MS, servers_blocked(primary) == 0);
     held = acquire_key(client, key, &one_attempt);
     ck_assert_str_ne(servers_command(primary, "KEYS", key, NULL), "");
     ck_assert((servers_count(primary, "wait") > acknowledgements) == (options.replicas > 0));

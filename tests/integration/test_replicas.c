@@ -243,7 +243,7 @@ START_TEST(test_extra_acknowledgements_are_accepted)
     for (int i = REPLICA; i < 4; i++)
         servers_suspend(i);
     lock = start_acquire(client, "job", &request);
-    AWAIT(strstr(servers_command(PRIMARY, "INFO", "clients", NULL), "blocked_clients:1") != NULL);
+    AWAIT(servers_blocked(PRIMARY) == 1);
     servers_suspend(PRIMARY);
     for (int i = REPLICA; i < 4; i++) {
         servers_resume(i);

@@ -82,13 +82,6 @@ static void take_all_permits(uint32_t limit)
     AWAIT(is_idle_with_nodes(client, (size_t)servers_total()));
 }
 
-static long count_blocked(void)
-{
-    static const char field[] = "blocked_clients:";
-
-    return atol(strstr(servers_command(0, "INFO", "clients", NULL), field) + strlen(field));
-}
-
 static void *run_waiter(void *context)
 {
     struct waiter *waiter = context;
@@ -100,13 +93,13 @@ static void *run_waiter(void *context)
 /* Start a thread that waits with a new client, and return once it is queued. */
 static void start_waiter(struct waiter *waiter, uint32_t limit)
 {
-    long blocked = count_blocked();
+    long blocked = servers_blocked(0);
 
     waiter->client = connect_client();
     waiter->limit = limit;
     waiter->rc = REDLOCK_PENDING;
     ck_assert_int_eq(pthread_create(&waiter->thread, NULL, run_waiter, waiter), 0);
-    AWAIT(count_blocked() == blocked + 1);
+    AWAIT(servers_blocked(0) == blocked + 1);
 }
 
 static void expect_result(struct waiter *waiter, int rc)
@@ -366,7 +359,7 @@ START_TEST(test_a_waiter_finds_a_permit_that_is_freed_without_a_wake_up)
     occupy_permits("20");
     request.options.wait_ms = REDLOCK_WAIT_FOREVER;
     ck_assert_int_eq(pthread_create(&waiter.thread, NULL, run_waiter, &waiter), 0);
-    AWAIT(count_blocked() == 1);
+    AWAIT(servers_blocked(0) == 1);
     servers_command(0, "DEL", "s:{permit}:20", NULL);
     expect_result(&waiter, REDLOCK_OK);
 }
@@ -399,7 +392,7 @@ START_TEST(test_waiters_are_woken_in_order)
     for (int i = 0; i < 2; i++) {
         waiters[i] = connect_client();
         (void)start_acquire(waiters[i], "s", &request);
-        AWAIT(count_blocked() == i + 1);
+        AWAIT(servers_blocked(0) == i + 1);
     }
     for (int woken = 0; woken < 2; woken++) {
         (void)servers_command(0, "LPUSH", "libredlock:wake:s:{permit}:", "1", NULL);

@@ -168,7 +168,7 @@ END_TEST
 static bool has_blocked_client(void)
 {
     for (int i = 0; i < THREE; i++)
-        if (strstr(servers_command(i, "INFO", "clients", NULL), "blocked_clients:1") != NULL)
+        if (servers_blocked(i) == 1)
             return true;
     return false;
 }

@@ -66,7 +66,7 @@ static bool uses_server(int i)
 
 static bool has_waiter(int i)
 {
-    return strstr(servers_command(i, "INFO", "clients", NULL), "blocked_clients:1") != NULL;
+    return servers_blocked(i) == 1;
 }
 
 /* Promote the replica once it has all keys, and wait until a client of Sentinels has moved. */

@@ -164,12 +164,9 @@ START_TEST(test_sixteen_clients_are_woken_in_order)
 
     (void)servers_command(0, "SET", "job", "other", NULL);
     for (int k = 0; k < PROCESSES; k++) {
-        char blocked[32];
-
         clients[k] = client_of(servers_uris(), 1, UNREACHED_MS);
         (void)start_acquire(clients[k], "job", &request);
-        (void)snprintf(blocked, sizeof blocked, "blocked_clients:%d\r", k + 1);
-        AWAIT(strstr(servers_command(0, "INFO", "clients", NULL), blocked) != NULL);
+        AWAIT(servers_blocked(0) == k + 1);
     }
     for (int woken = 0; woken < PROCESSES; woken++) {
         (void)servers_command(0, "LPUSH", "libredlock:wake:{job}", "1", NULL);
@@ -243,7 +240,7 @@ START_TEST(test_release_works_without_access_to_internal_keys)
     limited = connect_client_to(list, NULL);
     lock = acquire(limited, &plain);
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(servers_count_all("blpop") >= 1);
+    AWAIT(servers_blocked_all() == 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     (void)pthread_join(id, NULL);
     ck_assert_int_eq(waiter.rc, REDLOCK_OK);
@@ -270,7 +267,7 @@ START_TEST(test_documented_permissions_allow_wake_ups)
     other = client_of(list, 1, UNREACHED_MS);
     lock = acquire(client, &request);
     awaited = start_acquire(other, "job", &request);
-    AWAIT(servers_count_all("blpop") >= 1);
+    AWAIT(servers_blocked_all() == 1);
     ck_assert_int_eq(redlock_release(lock, test_error()), REDLOCK_OK);
     AWAIT(redlock_is_held(awaited));
     ck_assert_int_eq(servers_count(0, "lpush"), 1);
@@ -296,10 +293,12 @@ START_TEST(test_waiting_costs_little)
     struct waiter waiter = {other, waiting_request(REDLOCK_WAIT_FOREVER), 1};
     redlock_stats before, after;
     int64_t cpu;
+    long blpops;
     pthread_t id;
 
     ck_assert_int_eq(pthread_create(&id, NULL, run_waiter, &waiter), 0);
-    AWAIT(servers_count_all("blpop") >= 1);
+    AWAIT(servers_blocked_all() == 1);
+    blpops = servers_count_all("blpop");
     (void)redlock_stats_get(other, &before);
     cpu = cpu_ms();
     AWAIT(servers_count_all("pttl") >= 3 * 16); /* about six seconds */
@@ -308,7 +307,8 @@ START_TEST(test_waiting_costs_little)
     printf("waiting through 16 polls: %lu requests to %d nodes, %ld ms of CPU\n",
            (unsigned long)(after.requests - before.requests), N, (long)cpu);
     ck_assert_uint_le(after.requests - before.requests, 600);
-    ck_assert_int_eq(servers_count_all("blpop"), 1);
+    ck_assert_int_eq(servers_count_all("blpop"), blpops);
+    ck_assert_int_eq(servers_blocked_all(), 1);
     ck_assert_int_le(cpu, 3000); /* includes the test's own polling */
     ck_assert_uint_eq(after.locks, 1);
     ck_assert_uint_le(after.cleanups, 2);
@@ -328,7 +328,7 @@ START_TEST(test_async_release_wakes_a_waiter)
     redlock_lock *lock = acquire(client, &request);
     redlock_lock *awaited = start_acquire(other, "job", &request);
 
-    AWAIT(servers_count_all("blpop") >= 1);
+    AWAIT(servers_blocked_all() == 1);
     ck_assert_int_eq(release_async(client, lock), 0);
     AWAIT(redlock_is_held(awaited));
     ck_assert_int_eq(servers_count(0, "lpush"), 1);

@@ -499,6 +499,20 @@ void servers_reset_counts(void)
         (void)servers_command(i, "CONFIG", "RESETSTAT", NULL);
 }
 
+long servers_blocked(int i)
+{
+    return info_get_number(servers_command(i, "INFO", "clients", NULL), "blocked_clients");
+}
+
+long servers_blocked_all(void)
+{
+    long sum = 0;
+
+    for (int i = 0; i < count; i++)
+        sum += servers_blocked(i);
+    return sum;
+}
+
 const char *servers_marker(int i)
 {
     const char *text = servers_command(i, "GET", "libredlock:marker", NULL);

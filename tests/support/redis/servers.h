@@ -138,12 +138,17 @@ __attribute__((sentinel)) const char *servers_command(int i, const char *first, 
 /* Open a connection to server `i`, for redisFree(). */
 struct redisContext *servers_connect(int i);
 
-/* Return how often a server has executed `command` (lower case). */
+/* Return how often a server has executed `command` (lower case). Versions differ in whether they
+ * count a command that still blocks, so use servers_blocked() to wait for one. */
 long servers_count(int i, const char *command);
 /* Return the sum of servers_count() over all servers. */
 long servers_count_all(const char *command);
 /* Reset the command statistics of all servers. */
 void servers_reset_counts(void);
+/* Return the number of clients that a server has blocked, as in BLPOP or WAIT. */
+long servers_blocked(int i);
+/* Return the sum of servers_blocked() over all servers. */
+long servers_blocked_all(void);
 
 /* Assert that a server's ACL has denied no key, and no command except the optional CONFIG GET. */
 void servers_assert_only_config_was_denied(int i);
