@@ -149,10 +149,9 @@ START_TEST(test_expiry_boundary_on_a_stopped_clock)
     servers_clock_step(0, 999);
     ck_assert_int_eq(pttl(0), 1);
     ck_assert(has_key(0));
-    servers_clock_step(0, 1);
-    ck_assert_int_eq(pttl(0), 0); /* the key still exists during its last millisecond */
-    ck_assert(has_key(0));
-    servers_clock_step(0, 1);
+    /* At exactly its TTL, Redis 8 may already have deleted the key. lock/validity.h allows for
+     * that. */
+    servers_clock_step(0, 2);
     ck_assert(!has_key(0));
 }
 END_TEST
