@@ -122,7 +122,6 @@ static void start_servers(int n, struct db_options options, enum persistence per
     options.directory = directory;
     options.server = program;
     options.no_version = true;
-    options.no_cluster_port = strstr(program, "/redis-6.") != NULL;
     db = db_new(&options, error, sizeof error);
     ck_assert_msg(db != NULL, "%s", error);
     ASSERT_DB(db_reset(db, persistence));

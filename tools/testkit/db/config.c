@@ -94,8 +94,6 @@ static void write_settings(FILE *file, const struct db *db, unsigned node)
         (void)fprintf(
             file, "cluster-enabled yes\ncluster-announce-ip 127.0.0.1\ncluster-node-timeout %d\n",
             DB_CLUSTER_TIMEOUT_MS);
-    if (server->cluster && !server->no_cluster_port)
-        (void)fprintf(file, "cluster-port %d\n", server->bus_port);
     if (server->cluster && server->tls_port != 0)
         (void)fputs("tls-cluster yes\ntls-replication yes\n", file);
     if (server->tls_port != 0) {

@@ -12,28 +12,20 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Reserve the port at which the members of a cluster would address the server. */
-static int reserve_member_port(struct db *db, struct db_node *server, int *port)
-{
-    if (server->no_cluster_port)
-        return db_reserve_port_and_bus(db, port, &server->bus_port);
-    return db_reserve_port(db, port);
-}
-
 static int prepare_node(struct db *db, unsigned node, const struct db_options *options)
 {
     struct db_node *server = &db->nodes[node];
     char uri[32];
     int port;
 
-    server->no_cluster_port = options->no_cluster_port;
-    if ((options->tls ? db_reserve_port(db, &port) : reserve_member_port(db, server, &port)) != 0)
+    /* The members of a cluster address each other at the TLS port, if there is one. */
+    if ((options->tls ? db_reserve_port(db, &port) : db_reserve_port_and_bus(db, &port)) != 0)
         return -1;
     (void)snprintf(uri, sizeof uri, "redis://127.0.0.1:%d", port);
     if (db_set_uri(db, node, uri) != 0)
         return -1;
     if (options->tls) {
-        if (reserve_member_port(db, server, &server->tls_port) != 0)
+        if (db_reserve_port_and_bus(db, &server->tls_port) != 0)
             return -1;
         (void)snprintf(server->tls_uri, sizeof server->tls_uri, "rediss://127.0.0.1:%d",
                        server->tls_port);

@@ -68,11 +68,10 @@ struct db_options {
     const char *server;      /* default: redis-server or valkey-server in PATH */
     const char *image;       /* default: see tools/scripts/choose-image.sh */
     const char *const *arguments; /* additional NULL-terminated server arguments */
-    bool tls;             /* add a TLS port; needs local processes and the openssl command */
-    bool allow_tunnels;   /* accept rediss:// URIs, and reach them through tunnel.h */
-    bool real_clocks;     /* omit the clock library, which slows servers down */
-    bool no_version;      /* save the time to query the version of a local server */
-    bool no_cluster_port; /* choose ports for Redis 6, whose cluster bus is at its port + 10000 */
+    bool tls;           /* add a TLS port; needs local processes and the openssl command */
+    bool allow_tunnels; /* accept rediss:// URIs, and reach them through tunnel.h */
+    bool real_clocks;   /* omit the clock library, which slows servers down */
+    bool no_version;    /* save the time to query the version of a local server */
     bool own_network; /* if permitted, move this thread to a new network namespace for db_drop() */
 };
 

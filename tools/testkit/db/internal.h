@@ -28,8 +28,7 @@ struct db_node {
     struct sockaddr_storage address; /* resolved; only for external servers */
     socklen_t address_size;
     struct tunnel *tunnel; /* for an external TLS server; the endpoint then names its port */
-    int tls_port, bus_port;
-    bool no_cluster_port;   /* see struct db_options */
+    int tls_port;
     bool sentinel, cluster; /* the mode of the next start */
     char tls_uri[32];
     char data_directory[DB_PATH_SIZE];
@@ -96,7 +95,7 @@ const char *db_node_path(const struct db *db, unsigned node, const char *name,
 /* Reserve a port until db_free(), so that it stays available while its server is down. */
 int db_reserve_port(struct db *db, int *port);
 /* Reserve a port and the one that is DB_BUS_OFFSET above it. */
-int db_reserve_port_and_bus(struct db *db, int *port, int *bus_port);
+int db_reserve_port_and_bus(struct db *db, int *port);
 /* Record the version from the output of `redis-server --version`. */
 int db_parse_version(struct db *db, const char *output);
 

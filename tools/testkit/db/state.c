@@ -88,15 +88,15 @@ int db_reserve_port(struct db *db, int *port)
     return 0;
 }
 
-int db_reserve_port_and_bus(struct db *db, int *port, int *bus_port)
+int db_reserve_port_and_bus(struct db *db, int *port)
 {
     for (int attempt = 0; attempt < MAX_PORT_ATTEMPTS; attempt++) {
-        int fd;
+        int bus_port, fd;
 
         if (db_reserve_port(db, port) != 0)
             return -1;
-        *bus_port = *port + DB_BUS_OFFSET;
-        fd = *bus_port <= UINT16_MAX ? loopback_bind_unused(*bus_port) : -1;
+        bus_port = *port + DB_BUS_OFFSET;
+        fd = bus_port <= UINT16_MAX ? loopback_bind_unused(bus_port) : -1;
         if (fd >= 0) {
             db->port_sockets[db->port_count++] = fd;
             return 0;

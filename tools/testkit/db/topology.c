@@ -165,11 +165,7 @@ static bool knows_member(struct db *db, unsigned node, unsigned member)
 /* Restart the node in cluster mode. Distinct epochs save the nodes from resolving collisions. */
 static int enable_cluster(struct db *db, unsigned node)
 {
-    struct db_node *server = &db->nodes[node];
-
-    if (server->bus_port == 0 && db_reserve_port(db, &server->bus_port) != 0)
-        return -1;
-    server->cluster = true;
+    db->nodes[node].cluster = true;
     if (db_kill(db, node) != 0 || db_restart(db, node, RESTART_EMPTY) != 0)
         return -1;
     return db_execute(db, node, "CLUSTER SET-CONFIG-EPOCH %u", node);
@@ -179,8 +175,7 @@ static int enable_cluster(struct db *db, unsigned node)
 static int meet_nodes(struct db *db, unsigned node, unsigned first, unsigned end)
 {
     for (unsigned other = first; other < end; other++)
-        if (db_execute(db, node, "CLUSTER MEET 127.0.0.1 %d %d", replication_port(db, other),
-                       db->nodes[other].bus_port) != 0)
+        if (db_execute(db, node, "CLUSTER MEET 127.0.0.1 %d", replication_port(db, other)) != 0)
             return -1;
     return 0;
 }
