@@ -16,6 +16,9 @@ Installs missing dependencies, builds the project and runs the tests.
                  fuzz      fuzzes all targets for five minutes
                  mutation  checks that the tests detect each listed change to the code
                  coverage  measures which code the default tier reaches
+Environment:
+  REDLOCK_TEST_SERVER  the server to test with, in place of the redis-server in PATH: a program,
+                       or a flavour of tools/scripts/fetch-servers.sh such as valkey-9.1
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
@@ -47,6 +50,9 @@ if [ -z "$steps" ]; then
     esac
 fi
 
+server=${REDLOCK_TEST_SERVER-}
+[[ $server != [!/]*/* ]] || server=$PWD/$server
+
 exec </dev/null
 cd "$(dirname "$0")/.."
 export CC=${CC:-gcc}
@@ -63,6 +69,22 @@ install_dependencies() {
     else
         tools/scripts/install-deps.sh --for test
     fi
+}
+
+# Puts the selected server first in PATH as redis-server, where every test and tool looks for it.
+# A link would not do, because servers and their wrappers depend on the name that they are run by.
+select_server() {
+    local program
+
+    if ! program=$(type -P -- "$server") && ! program=$(tools/scripts/fetch-servers.sh get "$server"); then
+        echo "test.sh: REDLOCK_TEST_SERVER=$server is neither a program nor an available flavour" >&2
+        exit 69
+    fi
+    mkdir -p build/server
+    [ "$program" -ef build/server/redis-server ] ||
+        printf '#!/bin/sh\nexec %s "$@"\n' "${program@Q}" >build/server/redis-server
+    chmod 755 build/server/redis-server
+    PATH=$PWD/build/server:$PATH
 }
 
 record() { # record passed|failed|skipped [REASON]
@@ -241,6 +263,8 @@ run_scenarios_and_swarm() {
 }
 
 install_dependencies
+[ -z "$server" ] || select_server
+redis-server --version
 rm -rf build/log
 mkdir -p build/log
 : >"$results"

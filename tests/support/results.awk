@@ -11,6 +11,11 @@ function record(status, count, reason) {
         printf "%s\t%d\t%s %s\t%s\n", status, count, step, test, reason
 }
 
+BEGIN {
+    if (ENVIRON["REDLOCK_TEST_SERVER"] != "")
+        path = "PATH=\"$PWD/build/server:$PATH\" "
+}
+
 FILENAME == ARGV[1] {
     if (/^[0-9]+\/[0-9]+ Test: /) {
         test = $3
@@ -41,6 +46,6 @@ sub(/^ *[0-9]+\/[0-9]+ Test +#[0-9]+: /, "") {
     } else {
         record("passed", passed[test])
         record("failed", failed[test] > 0 ? failed[test] : 1,
-               "rerun with ctest --preset " preset " -R '^" test "$'")
+               "rerun with " path "ctest --preset " preset " -R '^" test "$'")
     }
 }
