@@ -10,22 +10,24 @@ Installs missing dependencies, builds the project and runs the tests.
   --ci         adds sanitizers, linters, a clang build, every negative control, the models,
                the examples, and Docker and browser tests
   --full       adds every harness scenario, other Redis and Valkey versions, long seed
-               searches, Valgrind, packages, other platforms and the benchmark's thresholds
+               searches, Valgrind, packages, other platforms, the README's two commands on a
+               fresh Debian 13, and the benchmark's thresholds
   --step NAME  runs only this step: dev, asan, tsan, clang, format, shellcheck, cppcheck,
-               tidy, posix, bench, scenarios or swarm. These steps belong to no tier:
+               tidy, posix, debian, bench, scenarios or swarm. These steps belong to no tier:
                  fuzz      fuzzes all targets for five minutes
                  mutation  checks that the tests detect each listed change to the code
                  coverage  measures which code the default tier reaches
 Environment:
   REDLOCK_TEST_SERVER  the server to test with, in place of the redis-server in PATH: a program,
                        or a flavour of tools/scripts/fetch-servers.sh such as valkey-9.1
+  REDLOCK_TEST_DEBIAN  the release for the step debian, such as sid (default: trixie)
 The summary lists failed and skipped tests. Logs are written to build/log.
 Exit status: 0 if nothing failed, 1 on failure, 64 on a usage error, 69 if a dependency is missing.
 USAGE
 }
 
 ci_steps="dev asan tsan clang format shellcheck cppcheck tidy"
-all_steps="$ci_steps posix bench scenarios swarm fuzz mutation coverage"
+all_steps="$ci_steps posix debian bench scenarios swarm fuzz mutation coverage"
 tier=default
 steps=''
 runs_scenarios=false
@@ -46,7 +48,7 @@ if [ -z "$steps" ]; then
     case $tier in
     default) steps=dev ;;
     ci) steps=$ci_steps ;;
-    full) steps="$ci_steps posix bench" runs_scenarios=true ;;
+    full) steps="$ci_steps posix debian bench" runs_scenarios=true ;;
     esac
 fi
 
@@ -141,7 +143,7 @@ prebuild_test_tools() {
     echo "Building the Docker images and the Go programs"
     {
         tools/scripts/choose-image.sh || :
-        tools/scripts/build-image.sh --base || :
+        tools/scripts/build-image.sh --base "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" || :
         go -C tools/bench/redsync build -buildvcs=false -o /dev/null || :
         CGO_ENABLED=0 go -C tools/chaos/adapters build -buildvcs=false ./... || :
     } >build/log/prebuild.log 2>&1
@@ -165,6 +167,18 @@ step_asan() { build asan && run_tests asan default; }
 step_tsan() { build tsan && run_tests tsan default; }
 
 step_posix() { build posix && run_tests posix default; }
+
+# The container's output is marked, because it has steps and a summary of its own.
+step_debian() {
+    local suite=${REDLOCK_TEST_DEBIAN:-trixie} log=build/log/debian.log
+
+    tests/packaging/check_fresh_debian.sh "$suite" 2>&1 | tee "$log" | sed -u "s/^/$suite | /"
+    case ${PIPESTATUS[0]} in
+    0) record passed ;;
+    77) record skipped "$(sed -n 's/^skipped: //p' "$log")" ;;
+    *) return 1 ;;
+    esac
+}
 
 # The thresholds hold for an optimized build on an idle machine, so nothing runs beside this step.
 step_bench() {

@@ -7,14 +7,10 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/tests/support/support.sh"
 require_tier full
 
-image=redlock-base:local
+suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 build=${REDLOCK_BUILD_DIR:-$root/build/dev}/debian
 
-grep -qx ID=debian /etc/os-release || skip "needs Debian"
-docker info >/dev/null 2>&1 || skip "needs Docker"
-[ "$UID" -eq 0 ] || docker image inspect "$image" >/dev/null 2>&1 ||
-    skip "needs the image $image; run: sudo tools/scripts/build-image.sh --base"
-"$root/tools/scripts/build-image.sh" --base
+require_base_image "$root" "$suite"
 "$root/tools/scripts/build-packages.sh" "$build"
 
 # The container uses the host's package sources and download settings.
@@ -25,4 +21,4 @@ apt-get indextargets --format 'deb $(SITE) $(RELEASE) main' 'Created-By: Package
 
 exec docker run --rm --init --network host \
     -v "$build/apt.conf:/etc/apt/apt.conf:ro" -v "$build/sources.list:/etc/apt/sources.list:ro" \
-    -v "$build:/packages:ro" -v "$root/tests/packaging:/test:ro" "$image" /test/use_packages.sh
+    -v "$build:/packages:ro" -v "$root/tests/packaging:/test:ro" "redlock-base:$suite" /test/use_packages.sh

@@ -21,3 +21,13 @@ tier_includes() {
 require_tier() {
     tier_includes "$1" || skip "runs with tools/test.sh --$1"
 }
+
+# require_base_image ROOT SUITE: builds the image redlock-base:SUITE with the scripts of the source
+# tree ROOT, or skips the script on a machine that cannot.
+require_base_image() {
+    grep -qx ID=debian /etc/os-release || skip "needs Debian"
+    docker info >/dev/null 2>&1 || skip "needs Docker"
+    [ "$(id -u)" -eq 0 ] || docker image inspect "redlock-base:$2" >/dev/null 2>&1 ||
+        skip "needs the image redlock-base:$2; run: sudo tools/scripts/build-image.sh --base $2"
+    "$1/tools/scripts/build-image.sh" --base "$2"
+}
