@@ -35,6 +35,13 @@ for user in 1000 0; do
     expect 0 "without the optional libjs-d3" build
     expect 0 "without the optional libjs-d3" test
     expect 69 libjs-d3 package
+    # shellcheck disable=SC2016 # the compiler's own argument
+    stub '[ "$1" = -E ]' cc # It cannot link.
+    expect 0 "without the optional dependencies of OpenSSL" build
+    expect 69 libzstd-dev test
+    stub 'echo -l:libjitterentropy.a' pkg-config
+    expect 69 libjitterentropy3-dev test
+    stub : cc pkg-config
     rm "$work/redis-server"
     expect 69 redis-server build
 done

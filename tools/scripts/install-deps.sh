@@ -15,7 +15,8 @@ Install missing dependencies with the system's package manager.
   --for package the dependencies of tools/scripts/build-packages.sh
   --for image   only the dependencies of tools/scripts/build-image.sh
 Needs root or sudo without a password on a system with apt. Elsewhere it installs nothing and
-prints the command to type. For build and test, libjs-d3 is optional.
+prints the command to type. For build and test, libjs-d3 is optional. For build, so are the
+libraries for static linking.
 Exit status: 0 success, 64 usage error, 69 required packages are still missing.
 USAGE
 }
@@ -41,6 +42,11 @@ want() { # want PACKAGES TEST...: PACKAGES are missing if the command TEST fails
 has_libc() { # has_libc COMPILER
     echo '#include <stdio.h>' | "$1" -E - 2>/dev/null
 }
+has_openssl_dependencies() { # those of a static OpenSSL, which libssl-dev does not install
+    flags=$(pkg-config --static --libs openssl) || return
+    # shellcheck disable=SC2086 # a list of words
+    echo 'int main(void) { return 0; }' | cc -x c -o /dev/null - $flags
+}
 has_libfuzzer() {
     ls "$(clang -print-runtime-dir)"/libclang_rt.fuzzer*
 }
@@ -65,8 +71,12 @@ else
     want libhiredis-dev pkg-config --exists "hiredis >= 0.14.1"
     want libssl-dev pkg-config --exists "openssl >= 1.1.1"
     want libjansson-dev pkg-config --exists "jansson >= 2.13"
-    if command -v apt-get >/dev/null; then # d3 is optional, and few other systems package it
+    if command -v apt-get >/dev/null; then # other systems package these differently, or not at all
         want libjs-d3 ls /usr/share/javascript/d3/d3.min.js
+        want "zlib1g-dev libzstd-dev" has_openssl_dependencies
+        case $(pkg-config --static --libs openssl 2>/dev/null) in *jitterentropy*) # recent Ubuntu
+            want libjitterentropy3-dev has_openssl_dependencies ;;
+        esac
     fi
     want redis-server command -v redis-server
     want redis-tools command -v redis-cli
@@ -123,13 +133,21 @@ fi
 [ -n "$missing" ] || exit 0
 missing=${missing# }
 
-# Call this when nothing can be installed. Only the higher tiers and the packages require d3.
+# Call this when nothing can be installed. It returns if a required package is missing.
 succeed_if_optional() {
-    case "$purpose $missing" in "build libjs-d3" | "test libjs-d3")
-        echo "Continuing without the optional libjs-d3, so redlock-chaos will write report.json but not report.html." >&2
-        exit 0
-        ;;
+    for package in $missing; do
+        case $purpose:$package in
+        build:libjs-d3 | test:libjs-d3 | build:zlib1g-dev | build:libzstd-dev | build:libjitter*) ;;
+        *) return 0 ;;
+        esac
+    done
+    case $missing in *libjs-d3*)
+        echo "Continuing without the optional libjs-d3, so redlock-chaos will write report.json but not report.html." >&2 ;;
     esac
+    case $missing in *zlib1g-dev*)
+        echo "Continuing without the optional dependencies of OpenSSL, which only static linking needs." >&2 ;;
+    esac
+    exit 0
 }
 
 if ! command -v apt-get >/dev/null; then
@@ -198,3 +216,11 @@ for package in $missing; do
     esac
 done
 echo "Installed."
+
+# Only an installed OpenSSL can say which libraries it needs.
+case $missing in *libssl-dev*)
+    if pkg-config --exists "openssl >= 1.1.1"; then
+        "$0" --for "$purpose"
+    fi
+    ;;
+esac
