@@ -126,7 +126,6 @@ static uint32_t send_as(const struct request *request, enum redlock__command com
         sent = redlock__fanout_send(request->sender->router, claim, tag, args, nodes, deadline_ns,
                                     request->now_ns);
     } else {
-        args.texts[0] = "write"; /* makes the script write even if the TTL is long enough */
         sent = redlock__fanout_send_aux(request->sender->pool, request->aux, claim, tag, args,
                                         deadline_ns, request->now_ns);
     }

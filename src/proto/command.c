@@ -68,7 +68,7 @@ const struct redlock__command_spec redlock__commands[REDLOCK__COMMANDS] = {
         .words = {"EVAL", redlock__fence_commit_script, "2", KEY, COUNTER_KEY, VALUE, NUMBER},
         .decoder = REDLOCK__DECODE_EXTEND, .handler = REDLOCK__HANDLER_CLAIMS},
     [REDLOCK__CMD_EXTEND] = {
-        .words = {"EVAL", redlock__extend_script, "1", KEY, VALUE, NUMBER, TEXT},
+        .words = {"EVAL", redlock__extend_script, "1", KEY, VALUE, NUMBER},
         .decoder = REDLOCK__DECODE_EXTEND, .handler = REDLOCK__HANDLER_CLAIMS,
         .needs = REDLOCK__CAN_EVAL},
     [REDLOCK__CMD_RELEASE] = {

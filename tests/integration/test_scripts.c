@@ -79,7 +79,7 @@ START_TEST(test_only_the_owner_can_extend_or_release)
 }
 END_TEST
 
-START_TEST(test_extend_never_shortens_the_ttl)
+START_TEST(test_extend_always_writes_and_never_shortens_the_ttl)
 {
     /* A real TTL keeps falling, so make PTTL return exactly 1000 and PEXPIRE its argument. */
     char script[1024] = "local server = redis "
@@ -90,12 +90,9 @@ START_TEST(test_extend_never_shortens_the_ttl)
 
     strncat(script, redlock__extend_script, sizeof script - strlen(script) - 1);
     COMMAND("SET", "lock", "ours");
-    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "999"), "1");
-    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1000"), "1");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "999"), "1000");
+    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1000"), "1000");
     ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1001"), "1001");
-    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "999", "write"), "1000");
-    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1000", "write"), "1000");
-    ck_assert_str_eq(COMMAND("EVAL", script, "1", "lock", "ours", "1001", "write"), "1001");
 }
 END_TEST
 
@@ -357,7 +354,7 @@ int main(void)
     TCase *tcase = test_add_case(suite, "scripts", start_server, servers_stop);
 
     tcase_add_test(tcase, test_only_the_owner_can_extend_or_release);
-    tcase_add_test(tcase, test_extend_never_shortens_the_ttl);
+    tcase_add_test(tcase, test_extend_always_writes_and_never_shortens_the_ttl);
     tcase_add_test(tcase, test_release_reports_a_wake_up);
     tcase_add_test(tcase, test_release_of_a_permit_keeps_one_wake_up_per_permit);
     tcase_add_loop_test(tcase, test_release_succeeds_and_reports_a_denied_wake_up, 0, 4);

@@ -113,8 +113,7 @@ enum sim_command sim_classify(const struct sim_args *args)
         sim_arg_equals(args, 1, redlock__fence_commit_script) && args->count == 7)
         return SIM_COMMIT;
     if (sim_arg_is_keyword(args, 0, "EVAL") && sim_arg_equals(args, 2, "1") && args->count >= 5) {
-        if (sim_arg_equals(args, 1, redlock__extend_script) &&
-            (args->count == 6 || (args->count == 7 && sim_arg_equals(args, 6, "write"))))
+        if (sim_arg_equals(args, 1, redlock__extend_script) && args->count == 6)
             return SIM_EXTEND;
         if (sim_arg_equals(args, 1, redlock__release_hold_script) && args->count == 7)
             return SIM_RELEASE;

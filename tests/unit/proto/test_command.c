@@ -39,7 +39,7 @@ static const struct {
                                     redlock__fence_acquire_script},
     [REDLOCK__CMD_FENCE_COMMIT] = {"EVAL %s 2 k libredlock:token:{000627} v 7",
                                    redlock__fence_commit_script},
-    [REDLOCK__CMD_EXTEND] = {"EVAL %s 1 k v 7 a", redlock__extend_script},
+    [REDLOCK__CMD_EXTEND] = {"EVAL %s 1 k v 7", redlock__extend_script},
     [REDLOCK__CMD_RELEASE] = {"EVAL %s 1 k v", redlock__release_script},
     [REDLOCK__CMD_EXTEND_NATIVE] = {"SET k v IFEQ v GET PX 7", NULL},
     [REDLOCK__CMD_RELEASE_WAKE] = {"EVAL %s 1 k v {k} 7 8", redlock__release_wake_script},
