@@ -272,6 +272,25 @@ START_TEST(test_repeated_attempt_waits_for_the_release_of_the_one_before)
 }
 END_TEST
 
+/* The main connection has no request of its own that would reveal the hang. */
+START_TEST(test_wait_leaves_a_primary_that_hung_while_the_client_was_idle)
+{
+    struct sim *sim = create_replicated_node(1, 0, 1);
+    struct redlock__lease_config config = sim_lock_config(60000);
+    struct sim_lock *lock;
+
+    sim_run(sim, 5 * SIM_S);
+    sim_pause_server(sim, 0);
+    config.wait_ms = 60000;
+    lock = sim_acquire(sim, 0, "k", &config, NULL);
+    sim_run(sim, 5 * SIM_S);
+    ck_assert_uint_gt(sim_stats(sim, 0).disconnects, 0); /* It resolves the name again. */
+    sim_resume_server(sim, 0);
+    ck_assert_int_eq(sim_wait(sim, lock), REDLOCK_OK);
+    scenario_release_and_end(sim, lock);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replicas");
@@ -290,5 +309,6 @@ int main(void)
     tcase_add_test(t, test_next_user_of_a_wait_connection_is_found_without_a_search);
     tcase_add_test(t, test_burst_uses_every_wait_connection);
     tcase_add_loop_test(t, test_repeated_attempt_waits_for_the_release_of_the_one_before, 0, 50);
+    tcase_add_test(t, test_wait_leaves_a_primary_that_hung_while_the_client_was_idle);
     return test_run_suite(suite);
 }
