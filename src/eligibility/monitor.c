@@ -2,7 +2,8 @@
  * Samples the nodes and applies the results to eligibility and leases.
  *
  * A sample reads the server info that can change. Samples are taken once a second while a lease is
- * held or a node is waiting to regain its vote, and with a round if the last one is a second old.
+ * held or a node is waiting to regain its vote, and with a round or a health check if the last one
+ * is a second old.
  */
 #include "eligibility/monitor.h"
 
@@ -98,6 +99,10 @@ static void sample_node(struct redlock__monitor *monitor, uint32_t node, int64_t
     /* Last, because its reply completes the handshake and uses the replies above. */
     if (!record->info.known[REDLOCK__INFO_SERVER])
         (void)send_request(monitor, node, REDLOCK__CMD_INFO_SERVER, NULL, now_ns);
+    /* A node that denies all of those must still show that it answers. A proxy could send this key
+     * to a hung server, which would hold up the locks on its other servers. */
+    if (monitor->pending_requests[node] == 0 && !monitor->pool->configs[node].proxy)
+        (void)send_request(monitor, node, REDLOCK__CMD_READ_KEY, NULL, now_ns);
 }
 
 /* Sample every connected node that has no monitoring request pending or is in `forced`. */

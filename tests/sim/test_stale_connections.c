@@ -303,6 +303,50 @@ START_TEST(test_attempt_that_overtakes_the_fallback_of_a_release_is_repeated)
 }
 END_TEST
 
+/* Do what redlock_health() does, ten times a second. */
+static void poll_health(struct sim *sim, int seconds)
+{
+    for (int i = 0; i < 10 * seconds; i++) {
+        redlock__engine_mark_used(sim->clients[0].engine, sim_clock(&sim->clients[0], sim->now_ns));
+        sim_drive(sim, 0);
+        sim_run(sim, 100 * SIM_MS);
+    }
+}
+
+START_TEST(test_health_checks_reveal_hung_and_demoted_nodes)
+{
+    enum {
+        HEALTHY,
+        HUNG,
+        HUNG_WITHOUT_INFO,
+        DEMOTED,
+        NODES
+    };
+    struct sim *sim = create_idle(NODES);
+    const struct redlock__engine *engine = sim->clients[0].engine;
+    uint64_t requests = sim_stats(sim, 0).requests;
+
+    sim_set_error(sim, HUNG_WITHOUT_INFO, SIM_TIME, "NOPERM no permission");
+    sim_set_error(sim, HUNG_WITHOUT_INFO, SIM_INFO_MEMORY, "NOPERM no permission");
+    sim_set_error(sim, HUNG_WITHOUT_INFO, SIM_INFO_REPLICATION, "NOPERM no permission");
+    poll_health(sim, 10);
+    ck_assert_uint_le(sim_stats(sim, 0).requests - requests, 10 * 3 * NODES);
+
+    requests = sim_stats(sim, 0).requests;
+    sim_run(sim, 10 * SIM_S);
+    ck_assert_uint_eq(sim_stats(sim, 0).requests, requests);
+
+    sim_pause_server(sim, HUNG);
+    sim_pause_server(sim, HUNG_WITHOUT_INFO);
+    sim_begin_demotion(sim, DEMOTED);
+    poll_health(sim, 4);
+    for (uint32_t i = 0; i < NODES; i++)
+        ck_assert_int_eq(redlock__engine_readiness(engine, i).vote == REDLOCK_VOTE_NONE,
+                         i == HEALTHY);
+    sim_free(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stale_connections");
@@ -324,5 +368,6 @@ int main(void)
     tcase_add_test(t, test_regular_calls_do_not_keep_a_slow_handshake_from_finishing);
     tcase_add_test(t, test_lock_does_not_expire_while_its_release_waits_for_a_handshake);
     tcase_add_test(t, test_attempt_that_overtakes_the_fallback_of_a_release_is_repeated);
+    tcase_add_test(t, test_health_checks_reveal_hung_and_demoted_nodes);
     return test_run_suite(suite);
 }
