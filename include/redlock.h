@@ -175,7 +175,8 @@ REDLOCK_API REDLOCK_MUST_USE int redlock_client_new(const char *uris,
  * @param error    Receives the details of a failure. May be NULL.
  * @retval REDLOCK_OK                 The lock is held.
  * @retval REDLOCK_BUSY               Another owner holds the lock or is acquiring it.
- * @retval REDLOCK_NO_QUORUM          Too few nodes gave a usable reply.
+ * @retval REDLOCK_NO_QUORUM          Too few nodes gave a usable reply, or the key may be left from
+ *                                    a failed attempt that this client is still releasing.
  * @retval REDLOCK_QUARANTINED        Too many nodes may have lost data. The message says when to
  *                                    try again.
  * @retval REDLOCK_EXPIRED            The replies came so late that no validity was left.

@@ -14,9 +14,6 @@ enum {
 
 void redlock__claim_table_destroy(struct redlock__claim_table *claims)
 {
-    while (!redlock__list_is_empty(&claims->list))
-        redlock__claim_free(
-            REDLOCK__CONTAINER(redlock__list_pop(&claims->list), struct redlock__claim, link));
     redlock__timers_destroy(&claims->timers);
 }
 
@@ -49,8 +46,7 @@ struct redlock__claim *redlock__claim_table_add(struct redlock__claim_table *cla
     if (claim == NULL)
         return NULL;
     claim->key = lease->key;
-    redlock__key_retain(claim->key, 1);
-    redlock__list_append(&claims->list, &claim->link);
+    redlock__key_add_claim(claim->key, &claim->link);
     claims->count++;
     return claim;
 }
@@ -60,7 +56,7 @@ void redlock__claim_table_free_if_done(struct redlock__claim_table *claims,
 {
     if (!redlock__claim_is_done(claim))
         return;
-    redlock__list_remove(&claims->list, &claim->link);
+    redlock__key_remove_claim(claim->key, &claim->link);
     claims->count--;
     redlock__timers_stop(&claims->timers, &claim->timer);
     redlock__key_unref(&claims->leases->keys, claim->key);

@@ -23,7 +23,6 @@ struct redlock__claim_table {
     struct redlock__waiter *waiter;
     struct redlock__throttle *throttle;
 
-    struct redlock__list list;     /* all claims; owned */
     struct redlock__timers timers; /* one for each claim with outstanding releases */
     uint32_t count;
     const char *label; /* for new values; borrowed, and may be NULL */
@@ -31,7 +30,7 @@ struct redlock__claim_table {
     void *entropy_context;
 };
 
-/* Free all claims, without releasing their keys. */
+/* Free the table's memory. The key table frees the remaining claims, without releasing them. */
 void redlock__claim_table_destroy(struct redlock__claim_table *claims);
 
 /* Create a claim for `lease`: for the lock in `ticket`, or with a new random value if that is NULL.

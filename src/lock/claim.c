@@ -89,6 +89,8 @@ void redlock__claim_set_sent(struct redlock__claim *claim, uint32_t nodes, int64
 {
     claim->written |= nodes;
     claim->set_pending |= nodes;
+    if (!claim->was_held)
+        claim->leftover |= nodes;
     redlock__claim_extend_sent(claim, ttl_ms, now_ns);
 }
 
@@ -107,6 +109,8 @@ void redlock__claim_handle_set_reply(struct redlock__claim *claim, uint32_t node
     claim->distrusted &= ~nodes;
     if (vote == REDLOCK_VOTE_OURS)
         claim->confirmed |= nodes;
+    else if (vote == REDLOCK_VOTE_OTHER_OWNER)
+        claim->leftover &= ~nodes;
 }
 
 void redlock__claim_handle_set_refusal(struct redlock__claim *claim, uint32_t nodes)
@@ -216,6 +220,7 @@ void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms)
 
 void redlock__claim_start_hold(struct redlock__claim *claim, int64_t hold_ms, int64_t now_ns)
 {
+    claim->leftover = 0;
     if (hold_ms > 0)
         claim->hold_until_ns = redlock__after_ms(now_ns, hold_ms);
 }
@@ -252,6 +257,8 @@ void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t 
     uint32_t retry = vote == REDLOCK_VOTE_ERROR ? nodes : nodes & overtaking;
 
     assert(claim->abandoned);
+    if (vote != REDLOCK_VOTE_ERROR)
+        claim->leftover &= ~nodes;
     if (!transient)
         retry &= ~claim->retried;
     claim->in_flight &= ~nodes;
@@ -260,6 +267,11 @@ void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t 
     claim->unreleased &= ~(nodes & ~retry & ~claim->outdated);
     if (retry != 0)
         claim->retry_ns = retry_ns;
+}
+
+uint32_t redlock__claim_leftovers(const struct redlock__claim *claim)
+{
+    return claim->leftover & claim->unreleased & (claim->set_ran | claim->set_pending);
 }
 
 int64_t redlock__claim_next_deadline(const struct redlock__claim *claim)

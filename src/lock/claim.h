@@ -37,9 +37,9 @@ struct redlock__key;
 struct redlock__claim {
     /* Written by engine/claim_table.c. */
     struct redlock__timer timer; /* armed while releases are outstanding; must be first */
-    struct redlock__link link;
-    struct redlock__key *key; /* holds a reference */
-    int64_t refused_ns;       /* when a release first got an error, or 0 */
+    struct redlock__link link;   /* in the claims of its key */
+    struct redlock__key *key;    /* holds a reference */
+    int64_t refused_ns;          /* when a release first got an error, or 0 */
 
     /* Written by engine/waiter.c. */
     struct {
@@ -72,6 +72,7 @@ struct redlock__claim {
     uint32_t confirmed;   /* the node reported that it stores this value */
     uint32_t distrusted;  /* the key may come from a snapshot, so extends skip the node */
     uint32_t reorderable; /* a release may use another connection and overtake the SET */
+    uint32_t leftover;    /* the key may exist, although the application has not got the lock */
 
     /* Used after the claim is abandoned. */
     uint32_t unreleased; /* nodes that have not confirmed the release */
@@ -171,7 +172,8 @@ void redlock__claim_handle_disconnect(struct redlock__claim *claim, uint32_t nod
  * keys expire. orphan_ms bounds the time that an unanswered SET can spend in transit. */
 void redlock__claim_abandon(struct redlock__claim *claim, int64_t orphan_ms);
 
-/* Make releases keep the key until hold_ms from now. Does nothing unless hold_ms is positive. */
+/* Record that the application has got the lock. If hold_ms is positive, make releases keep the key
+ * until that long from now. */
 void redlock__claim_start_hold(struct redlock__claim *claim, int64_t hold_ms, int64_t now_ns);
 
 /* Return the remainder of the minimum hold, rounded up, or 0 if a release may delete the key. */
@@ -188,6 +190,9 @@ void redlock__claim_release_sent(struct redlock__claim *claim, uint32_t nodes);
  * retried once. */
 void redlock__claim_handle_release_reply(struct redlock__claim *claim, uint32_t nodes,
                                          redlock_vote vote, bool transient, int64_t retry_ns);
+
+/* Return the nodes that may still store the key of a failed acquire, and are yet to release it. */
+uint32_t redlock__claim_leftovers(const struct redlock__claim *claim);
 
 /* Return the time of the next release retry or of the keys' expiry, whichever is first. Returns
  * REDLOCK__NEVER if no release is outstanding. */

@@ -11,7 +11,8 @@
 #include "util/hash.h"
 
 enum {
-    INITIAL_BUCKETS = 256 /* must be a power of two */
+    INITIAL_BUCKETS = 256, /* must be a power of two */
+    MAX_CHECKED_CLAIMS = 64
 };
 
 /* ---- Hash table ---- */
@@ -86,6 +87,9 @@ static struct redlock__key *find_in_chain(struct redlock__key *key, enum redlock
 /* Free an entry without unlinking it. */
 static void free_key(struct redlock__key *key)
 {
+    while (!redlock__list_is_empty(&key->claims))
+        redlock__claim_free(
+            REDLOCK__CONTAINER(redlock__list_pop(&key->claims), struct redlock__claim, link));
     free(key->wait);
     free(key);
 }
@@ -144,6 +148,29 @@ void redlock__key_unref(struct redlock__key_table *keys, struct redlock__key *ke
     *link = key->next;
     keys->count--;
     free_key(key);
+}
+
+void redlock__key_add_claim(struct redlock__key *key, struct redlock__link *claim)
+{
+    redlock__key_retain(key, 1);
+    redlock__list_append(&key->claims, claim);
+}
+
+void redlock__key_remove_claim(struct redlock__key *key, struct redlock__link *claim)
+{
+    redlock__list_remove(&key->claims, claim);
+}
+
+uint32_t redlock__key_leftovers(const struct redlock__key *key)
+{
+    struct redlock__link *at = key->claims.first;
+    uint32_t nodes = 0;
+
+    for (uint32_t i = 0; at != NULL && i < MAX_CHECKED_CLAIMS; i++) {
+        nodes |= redlock__claim_leftovers(REDLOCK__CONTAINER(at, struct redlock__claim, link));
+        at = redlock__list_next(&key->claims, at);
+    }
+    return nodes;
 }
 
 void redlock__key_table_destroy(struct redlock__key_table *keys)

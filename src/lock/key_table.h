@@ -34,6 +34,7 @@ struct redlock__key {
     uint64_t hash;
     struct redlock__lease *owner; /* local lease that is acquiring or holding, or NULL */
     struct redlock__list queue;   /* the local leases that wait for the key */
+    struct redlock__list claims;  /* oldest first; freed with the table */
     uint32_t refs;
     uint16_t len;
     uint8_t kind; /* an enum redlock__key_kind */
@@ -70,7 +71,17 @@ void redlock__key_retain(struct redlock__key *key, uint32_t count);
 /* Drop a reference to a key, and free the key if it was the last. */
 void redlock__key_unref(struct redlock__key_table *keys, struct redlock__key *key);
 
-/* Free the buckets and all keys, regardless of their reference counts. */
+/* List a claim under `key`, and take a reference for it. */
+void redlock__key_add_claim(struct redlock__key *key, struct redlock__link *claim);
+
+/* Remove a claim from the list of `key`. The caller then drops its reference. */
+void redlock__key_remove_claim(struct redlock__key *key, struct redlock__link *claim);
+
+/* Return the nodes on which an acquire of this client may have failed and left the key behind. Only
+ * the key's oldest claims are considered, because a hung node can leave it thousands. */
+uint32_t redlock__key_leftovers(const struct redlock__key *key);
+
+/* Free the buckets and all keys with their claims, regardless of their reference counts. */
 void redlock__key_table_destroy(struct redlock__key_table *keys);
 
 /* Return the key in whose queue the lease waits, or has waited. */

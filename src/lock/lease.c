@@ -533,6 +533,11 @@ void redlock__lease_report_outage(struct redlock__lease *lease, const struct red
     }
 }
 
+void redlock__lease_expect_leftovers(struct redlock__lease *lease, uint32_t nodes)
+{
+    lease->acquire.leftovers = nodes;
+}
+
 void redlock__lease_begin_attempt(struct redlock__lease *lease, struct redlock__claim *claim,
                                   uint32_t young, int64_t grant_timeout_ns, int64_t now_ns)
 {
@@ -614,6 +619,28 @@ static void set_hold_limit(struct redlock__lease *lease, int64_t start_ns)
         lease->hold_limit_ns = redlock__after_ms(start_ns, lease->max_hold_ms);
 }
 
+/* Return the result of an attempt that got no quorum of grants. If the client took the key of its
+ * own failed attempt for another owner, it would skip work that nobody does. A refusal that such a
+ * key may have caused therefore does not count as a reply. */
+static int explain_failed_attempt(struct redlock__lease *lease, int64_t now_ns)
+{
+    const struct redlock__round *round = &lease->round;
+    uint32_t doubtful = round->other_owner & lease->acquire.leftovers;
+    uint32_t others = (round->ours | round->other_owner | round->pending) & ~doubtful;
+
+    if (round->verdict != REDLOCK__ROUND_BUSY)
+        return REDLOCK_NO_QUORUM;
+    if (doubtful == 0 || has_quorum(lease, others))
+        return REDLOCK_BUSY;
+    redlock__lease_record_vote(
+        lease, doubtful, REDLOCK_VOTE_ERROR,
+        "the key may be left from an earlier attempt of this client, which is still "
+        "releasing it; try again",
+        now_ns);
+    redlock__lease_interrupt_attempt(lease); /* The release may have arrived meanwhile. */
+    return REDLOCK_NO_QUORUM;
+}
+
 /* Conclude an acquire attempt that the votes have decided (Redlock steps 3 and 4). */
 static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64_t now_ns)
 {
@@ -623,9 +650,7 @@ static void finish_attempt(struct redlock__lease *lease, uint64_t *random, int64
 
     /* Step 3, first condition: a quorum granted the lock. */
     if (round->verdict != REDLOCK__ROUND_WON) {
-        fail_attempt(lease,
-                     round->verdict == REDLOCK__ROUND_BUSY ? REDLOCK_BUSY : REDLOCK_NO_QUORUM,
-                     random, now_ns);
+        fail_attempt(lease, explain_failed_attempt(lease, now_ns), random, now_ns);
         return;
     }
     if (lease->round_command == REDLOCK__CMD_FENCE_ACQUIRE && !choose_token(lease))

@@ -213,6 +213,7 @@ struct redlock__lease {
         int64_t grant_timeout_ns; /* a grant that is read after this time does not count */
         int last_reason;          /* why the last attempt failed, or REDLOCK_PENDING if none has */
         uint32_t busy_nodes;      /* nodes with another owner in the last attempt */
+        uint32_t leftovers;       /* nodes on which that owner may be an earlier attempt */
     } acquire;
 
     struct {
@@ -313,6 +314,10 @@ struct redlock__claim *redlock__lease_drop_claim(struct redlock__lease *lease);
 /* Make REDLOCK_NO_QUORUM the result of an acquire whose wait ends before its first attempt. If
  * `ahead` is not NULL, copy the per-node results of that lease, which found no quorum. */
 void redlock__lease_report_outage(struct redlock__lease *lease, const struct redlock__lease *ahead);
+
+/* Record that `nodes` may store the key of an earlier, failed attempt of this client. If the next
+ * attempt finds the lock busy only on their word, it reports an outage. */
+void redlock__lease_expect_leftovers(struct redlock__lease *lease, uint32_t nodes);
 
 /* Enter ACQUIRING and start collecting votes. The lease keeps `claim`, which tracks the attempt's
  * keys. Validity counts from now_ns, which must be read before any request is queued (Redlock step

@@ -398,6 +398,69 @@ START_TEST(test_failed_releases_back_off)
 }
 END_TEST
 
+static const struct deployment {
+    uint32_t nodes, shards, replicas;
+} deployments[] = {{1, 0, 0}, {3, 0, 0}, {1, 0, 1}, {1, 3, 0}, {1, 3, 1}};
+
+enum {
+    DEPLOYMENTS = sizeof deployments / sizeof deployments[0]
+};
+
+static void set_release_error(struct sim *sim, const char *text)
+{
+    for (uint32_t i = 0; i < sim->server_count; i++)
+        sim_set_error(sim, i, SIM_RELEASE, text);
+}
+
+/* The replies to a SET are lost, and its release is refused for a while. The loop covers each
+ * deployment with several seeds. */
+START_TEST(test_own_leftover_key_is_an_outage_and_not_another_owner)
+{
+    const struct deployment *deployment = &deployments[_i % DEPLOYMENTS];
+    struct sim_config config = sim_defaults(deployment->nodes, 2, scenario_seed(1 + (uint64_t)_i));
+    struct sim *sim;
+    int rc = REDLOCK_NO_QUORUM;
+
+    config.topology.shards = deployment->shards;
+    config.replicas = deployment->replicas;
+    sim = scenario_with(&config);
+    set_release_error(sim, "LOADING Redis is loading the dataset in memory");
+    sim_trigger(sim, 0, SIM_ALL, SIM_SET, 1, SIM_DROP_REPLY);
+    ck_assert_int_eq(sim_try(sim, 0, "k", 300000), REDLOCK_NO_QUORUM);
+    sim_run(sim, 3 * SIM_S);
+    for (int i = 0; i < 10; i++) {
+        ck_assert_int_eq(sim_try(sim, 0, "k", 300000), REDLOCK_NO_QUORUM);
+        sim_run(sim, 250 * SIM_MS);
+    }
+    set_release_error(sim, NULL);
+    for (int i = 0; i < 5000 && rc == REDLOCK_NO_QUORUM; i++) {
+        sim_run(sim, SIM_MS);
+        rc = sim_try(sim, 0, "k", 300000);
+    }
+    ck_assert_int_eq(rc, REDLOCK_OK);
+    sim_free(sim);
+}
+END_TEST
+
+/* The loop covers a minority that cannot release, and an only node whose release finds the owner.
+ */
+START_TEST(test_lost_reply_does_not_hide_another_owner)
+{
+    struct sim *sim = scenario_new(_i == 0 ? 3 : 1, 2, scenario_seed(1));
+
+    ck_assert_int_eq(sim_lock_now(sim, 1, "k", 300000)->result, REDLOCK_OK);
+    sim_run(sim, 2 * SIM_S);
+    if (_i == 0)
+        sim_set_error(sim, 0, SIM_RELEASE, "LOADING Redis is loading the dataset in memory");
+    sim_trigger(sim, 0, 0, SIM_SET, 1, SIM_CUT_AT_REPLY);
+    for (int i = 0; i < 20; i++) {
+        ck_assert_int_eq(sim_try(sim, 0, "k", 300000), REDLOCK_BUSY);
+        sim_run(sim, 100 * SIM_MS);
+    }
+    sim_free(sim);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cleanup");
@@ -425,5 +488,8 @@ int main(void)
     tcase_add_test(t, test_detached_lock_keeps_its_keys_and_is_not_renewed);
     tcase_add_loop_test(t, test_lost_imported_lock_deletes_its_keys, 0, 10);
     tcase_add_test(t, test_failed_releases_back_off);
+    tcase_add_loop_test(t, test_own_leftover_key_is_an_outage_and_not_another_owner, 0,
+                        4 * DEPLOYMENTS);
+    tcase_add_loop_test(t, test_lost_reply_does_not_hide_another_owner, 0, 2);
     return test_run_suite(suite);
 }
