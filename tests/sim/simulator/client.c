@@ -339,6 +339,17 @@ void sim_pause_client(struct sim *sim, uint32_t client)
     sim->clients[client].paused = true;
 }
 
+void sim_read_input(struct sim *sim, uint32_t client)
+{
+    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
+        struct sim_conn *conn = sim_conn_of(sim, client, i);
+        if (conn == NULL)
+            continue;
+        report_connect_result(sim, conn);
+        deliver_input(sim, conn);
+    }
+}
+
 void sim_resume_client(struct sim *sim, uint32_t client)
 {
     struct sim_client *c = &sim->clients[client];
@@ -349,13 +360,7 @@ void sim_resume_client(struct sim *sim, uint32_t client)
     sim_locks_resumed(sim, client);
     if (sim_chance(&c->random, 50))
         redlock__engine_step(c->engine, clock_of(sim, client));
-    for (uint32_t i = 0; i < REDLOCK__MAX_CONNS; i++) {
-        struct sim_conn *conn = sim_conn_of(sim, client, i);
-        if (conn == NULL)
-            continue;
-        report_connect_result(sim, conn);
-        deliver_input(sim, conn);
-    }
+    sim_read_input(sim, client);
     redlock__engine_step(c->engine, clock_of(sim, client));
     sim_drive(sim, client);
 }

@@ -437,7 +437,10 @@ int64_t sim_instant(const struct sim_client *client, int64_t clock_ns);
 /* Pause a client, like SIGSTOP. Its clock keeps running. */
 void sim_pause_client(struct sim *sim, uint32_t client);
 
-/* Resume a client and process its waiting input and timers. */
+/* Give a client that is about to resume its waiting input, so that its timers cannot run first. */
+void sim_read_input(struct sim *sim, uint32_t client);
+
+/* Resume a client and process its waiting input and timers, in a random order. */
 void sim_resume_client(struct sim *sim, uint32_t client);
 
 /* Abort a client's connections and free its locks without releasing them. */
