@@ -441,6 +441,16 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
     return REDLOCK_OK;
 }
 
+bool redlock__inspector_is_busy(const struct redlock__inspector *inspector)
+{
+    const struct redlock__list *list = &inspector->inspections;
+
+    for (struct redlock__link *at = list->first; at != NULL; at = redlock__list_next(list, at))
+        if (!REDLOCK__CONTAINER(at, struct redlock__inspection, link)->abandoned)
+            return true;
+    return false;
+}
+
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns)
 {
     const struct redlock__list *list = &inspector->inspections;

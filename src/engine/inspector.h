@@ -67,6 +67,9 @@ int redlock__inspector_add(struct redlock__inspector *inspector, const void *key
                            struct redlock__scan *scan, int64_t now_ns,
                            struct redlock__inspection **created);
 
+/* Return true if a call is waiting for an inspection. */
+bool redlock__inspector_is_busy(const struct redlock__inspector *inspector);
+
 /* Start the inspections that no longer need to wait for connections. */
 void redlock__inspector_start_waiting(struct redlock__inspector *inspector, int64_t now_ns);
 

@@ -147,6 +147,20 @@ START_TEST(test_client_that_stalls_during_the_vote_extends_no_ticket)
 }
 END_TEST
 
+START_TEST(test_extend_of_a_ticket_in_flight_during_a_stall_does_not_count)
+{
+    redlock_lock *lock;
+
+    start_and_connect(_i == 0 ? 1 : MAX_NODES);
+    lock = import_new_ticket();
+    assert_rc(redlock_start_extend(lock, TTL_MS, test_error()), REDLOCK_OK);
+    skip_client_time(STALL_MS);
+    fail_over();
+    await_old_primaries();
+    assert_refused(lock);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("stalls");
@@ -154,5 +168,6 @@ int main(void)
 
     tcase_add_loop_test(t, test_grant_in_flight_during_a_stall_does_not_count, 0, 2);
     tcase_add_loop_test(t, test_client_that_stalls_during_the_vote_extends_no_ticket, 0, 2);
+    tcase_add_loop_test(t, test_extend_of_a_ticket_in_flight_during_a_stall_does_not_count, 0, 2);
     return test_run_suite(suite);
 }

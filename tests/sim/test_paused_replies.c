@@ -212,8 +212,6 @@ START_TEST(test_reply_counts_only_if_its_primary_is_confirmed)
 {
     struct trial trial = {.call = (enum call)(_i % CALLS), .history = histories[_i / CALLS]};
 
-    if (strstr(trial.history, "SF") != NULL && trial.call > EXTEND)
-        SKIP("the library does not notice a stall during this call");
     for (int i = 0; i < DEPLOYMENTS * DELAYS; i++) {
         trial.deployment = &deployments[i / DELAYS];
         trial.delay = &delays[i % DELAYS];
