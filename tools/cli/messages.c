@@ -212,11 +212,13 @@ const char *message_format_failure(const redlock_node_result *node, char text[ME
 
     format_escape(node->text, strlen(node->text), reason);
     if (node->vote == REDLOCK_VOTE_DOWN)
-        snprintf(text, MESSAGE_FAILURE_LEN, "cannot reach %s: %s", node->address, reason);
+        snprintf(text, MESSAGE_FAILURE_LEN, "cannot reach %.*s: %s", REDLOCK_ADDRESS_LEN,
+                 node->address, reason);
     else if (node->vote == REDLOCK_VOTE_ERROR || node->vote == REDLOCK_VOTE_INELIGIBLE)
-        snprintf(text, MESSAGE_FAILURE_LEN, "%s: %s", node->address, reason);
+        snprintf(text, MESSAGE_FAILURE_LEN, "%.*s: %s", REDLOCK_ADDRESS_LEN, node->address, reason);
     else
-        snprintf(text, MESSAGE_FAILURE_LEN, "%s did not reply in time", node->address);
+        snprintf(text, MESSAGE_FAILURE_LEN, "%.*s did not reply in time", REDLOCK_ADDRESS_LEN,
+                 node->address);
     return text;
 }
 
