@@ -559,7 +559,13 @@ static long count_refusals(void)
     return found != NULL ? strtol(found + strlen(field), NULL, 10) : 0;
 }
 
-/* Both minimum holds give a minute of retries. In the last two iterations, the outage lasts. */
+/* The retries last for half of the minimum hold, but for at most a minute. */
+static const struct {
+    const char *min_hold;
+    int64_t retry_ms;
+} holds[] = {{"80s", 40000}, {"10m", 60000}};
+
+/* In the last two iterations, the outage lasts. */
 START_TEST(test_minimum_hold_lets_a_nonblocking_run_outlast_a_failover)
 {
     bool lasts = _i >= 2;
@@ -568,9 +574,9 @@ START_TEST(test_minimum_hold_lets_a_nonblocking_run_outlast_a_failover)
     unsetenv("REDLOCK_MAX_TTL");
     refuse_writes(true);
     START(&driver, "run", "-n", "-E", "0", "--ttl", VIRTUAL_TTL, "--min-hold",
-          _i % 2 == 0 ? "2m" : "10m", "k", "echo", "ran");
+          holds[_i % 2].min_hold, "k", "echo", "ran");
     WAIT_UNTIL(count_refusals() > 0);
-    virtual_time_advance(35000 * MILLISECOND_NS);
+    virtual_time_advance((holds[_i % 2].retry_ms - 25000) * MILLISECOND_NS);
     refusals = count_refusals();
     WAIT_UNTIL(count_refusals() >= refusals + 2);
     if (lasts) {
