@@ -368,6 +368,18 @@ START_TEST(test_many_free_keys_take_four_round_trips_and_their_release_one)
 END_TEST
 
 /* Keeping a later key during the wait could deadlock with the owner of the busy one. */
+/* The busy key is the first of the set, or the first, a middle or the last one of a batch. */
+START_TEST(test_busy_key_leaves_no_handle_behind)
+{
+    static const char *const keys[] = {"a", "b", "c", "d"};
+
+    occupy_key(keys[_i]);
+    assert_rc(redlock_acquire_all(client, keys, 4, TTL_MS, NULL, locks, test_error()),
+              REDLOCK_BUSY);
+    ck_assert_uint_eq(stats_of(client).locks, 0);
+}
+END_TEST
+
 START_TEST(test_only_the_keys_before_a_busy_one_are_kept_during_the_wait)
 {
     pthread_t thread;
@@ -384,6 +396,7 @@ START_TEST(test_only_the_keys_before_a_busy_one_are_kept_during_the_wait)
         servers_command(i, "DEL", "020", NULL);
     ck_assert_int_eq(pthread_join(thread, NULL), 0);
     assert_rc(result, REDLOCK_OK);
+    ck_assert_uint_eq(stats_of(client).locks, MANY); /* none is left from the failed attempt */
     assert_rc(redlock_release_all(locks, MANY, test_error()), REDLOCK_OK);
 }
 END_TEST
@@ -447,6 +460,7 @@ int main(void)
     tcase_add_test(tcase, test_rollback_ignores_the_minimum_hold_and_runs_no_callback);
     tcase_add_test(tcase, test_earlier_key_is_renewed_and_reacquired_during_the_wait);
     tcase_add_test(tcase, test_many_free_keys_take_four_round_trips_and_their_release_one);
+    tcase_add_loop_test(tcase, test_busy_key_leaves_no_handle_behind, 0, 4);
     tcase_add_test(tcase, test_only_the_keys_before_a_busy_one_are_kept_during_the_wait);
     tcase_add_test(tcase, test_opposite_orders_neither_deadlock_nor_overlap);
     tcase_add_test(tcase, test_set_with_an_expired_key_times_out);
