@@ -59,6 +59,16 @@ bool redlock__diagnostics_find_shard(redlock_client *client, uint32_t node, cons
     return true;
 }
 
+uint32_t redlock__diagnostics_poll_releases(redlock_client *client)
+{
+    struct redlock__driver *driver = &client->driver;
+    int cancel_state = redlock__enter(driver);
+    uint32_t nodes = redlock__engine_poll_releases(driver->engine, driver->now_ns);
+
+    redlock__leave(driver, cancel_state);
+    return nodes;
+}
+
 /* Raise `highest` to the counter `key` in a node's result. Return false if the node has refused
  * or timed out. A node that is down costs nothing, and must not hide the counters of the others. */
 static bool record_counter(const redlock_node_result *node, const char *key, int64_t max_token,

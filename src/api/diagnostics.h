@@ -32,6 +32,10 @@ bool redlock__diagnostics_is_ticket(const char *text);
 bool redlock__diagnostics_find_shard(redlock_client *client, uint32_t node, const char *key,
                                      char address[REDLOCK_ADDRESS_LEN]);
 
+/* Return the mask of the nodes on which a lock that was held is still being released in the
+ * background. While the caller polls, a client without a quorum reconnects without its backoff. */
+uint32_t redlock__diagnostics_poll_releases(redlock_client *client);
+
 /* The highest fencing counter that was found on a node. */
 struct redlock__diagnostics_counter {
     char key[32];     /* "" if there is none */

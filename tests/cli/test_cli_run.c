@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "driver.h"
+#include "proxy.h"
 #include "servers.h"
 #include "support.h"
 #include "virtual_time.h"
@@ -420,6 +421,13 @@ START_TEST(test_lock_is_held_until_the_command_exits)
 }
 END_TEST
 
+/* Move the clock forward until the CLI gives up and exits, and return its status. */
+static int skip_to_exit(void)
+{
+    WAIT_UNTIL((virtual_time_advance(10 * MILLISECOND_NS), !driver_is_alive(driver.pid)));
+    return driver_wait(&driver);
+}
+
 START_TEST(test_failed_release_is_reported)
 {
     for (int i = 0; i < N; i++)
@@ -440,8 +448,69 @@ START_TEST(test_failed_release_is_reported)
     for (int i = 0; i < N; i++)
         servers_kill(i);
     board->stop = 1 + 4;
-    ck_assert_int_eq(driver_wait(&driver), 4);
+    ck_assert_int_eq(skip_to_exit(), 4);
     driver_assert_output(&driver, "'third' could not be released");
+}
+END_TEST
+
+/* A signal ends a job, or the wait for the second of two keys. */
+static const struct {
+    const char *const *args;
+    const char *awaited_key;
+} releasing_commands[] = {
+    {ARGS("run", "--ttl", VIRTUAL_TTL, "k", "-c", "echo started; exec sleep 600"), NULL},
+    {ARGS("run", "--ttl", VIRTUAL_TTL, "--key", "k", "--key", "z", "true"),
+     "libredlock:waiting:{z}"},
+    {ARGS("acquire", "-w", "1h", "--ttl", VIRTUAL_TTL, "--key", "k", "--key", "z"),
+     "libredlock:waiting:{z}"},
+};
+
+/* The only node is away for two seconds. The clock stops before the third has passed. */
+START_TEST(test_release_outlasts_a_brief_outage)
+{
+    struct proxy *node = proxy_new(servers_port(0));
+
+    unsetenv("REDLOCK_MAX_TTL");
+    driver_set_nodes(ARGS(proxy_uri(node)), 1);
+    servers_command(0, "SET", "z", "another owner", "EX", "600", NULL);
+    driver_start(&driver, releasing_commands[_i].args);
+    if (releasing_commands[_i].awaited_key != NULL)
+        WAIT_UNTIL(servers_with_key(releasing_commands[_i].awaited_key) == 1);
+    else
+        driver_expect(&driver, "started");
+    virtual_time_stop();
+    proxy_refuse(node, 1);
+    proxy_cut(node);
+    kill(driver.pid, SIGTERM);
+    for (int step = 0; step < 20; step++) {
+        clock_sleep_ns(10 * CLOCK_NS_PER_MS); /* for a command that would wrongly give up */
+        virtual_time_step(100 * MILLISECOND_NS);
+    }
+    proxy_refuse(node, 0);
+    for (int step = 0; step < 3; step++) {
+        clock_sleep_ns(10 * CLOCK_NS_PER_MS);
+        virtual_time_step(300 * MILLISECOND_NS);
+    }
+    ck_assert_int_eq(driver_wait(&driver), 128 + SIGTERM);
+    ck_assert_int_eq(servers_with_key("k"), 0);
+    ck_assert_ptr_null(strstr(driver.err.bytes, "could not be released"));
+    proxy_free(node);
+}
+END_TEST
+
+/* On a stopped clock, a wait for the node would never end. */
+START_TEST(test_release_does_not_wait_for_a_minority)
+{
+    virtual_time_acquire(&driver,
+                         ARGS("run", "--json", "--ttl", VIRTUAL_TTL, "k", worker_program(),
+                              "--worker", worker_board_path(), "-"),
+                         N);
+    worker_wait(board, 1);
+    virtual_time_stop();
+    servers_kill(0);
+    board->stop = 1;
+    ck_assert_int_eq(driver_wait(&driver), 0);
+    driver_expect_json(&driver, "{'event': 'released', 'result': 'ok'}");
 }
 END_TEST
 
@@ -691,6 +760,8 @@ static Suite *run_suite(void)
                         DRIVER_TERMINATING_SIGNALS);
     tcase_add_test(tests, test_lock_is_held_until_the_command_exits);
     tcase_add_test(tests, test_failed_release_is_reported);
+    tcase_add_loop_test(tests, test_release_outlasts_a_brief_outage, 0, 3);
+    tcase_add_test(tests, test_release_does_not_wait_for_a_minority);
     tcase_add_loop_test(tests, test_loss_found_at_release_is_73, 0, 2);
     tcase_add_test(tests, test_expiry_found_at_release_is_73);
     tcase_add_test(tests, test_second_run_waits_for_the_first);

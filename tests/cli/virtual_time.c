@@ -69,6 +69,11 @@ void virtual_time_advance(int64_t ns)
     shared->stopped_ns = 0;
 }
 
+void virtual_time_step(int64_t ns)
+{
+    shared->stopped_ns = virtual_clock_read(shared, clock_now_ns()) + ns;
+}
+
 void virtual_time_stop_at(int64_t at_ns)
 {
     ck_assert_int_ge(at_ns, virtual_clock_read(shared, clock_now_ns()));

@@ -36,6 +36,9 @@ void virtual_time_stop_at(int64_t at_ns);
 /* Stop the clock until the next virtual_time_advance(). */
 void virtual_time_stop(void);
 
+/* Move the clock forward by `ns` and stop it there. */
+void virtual_time_step(int64_t ns);
+
 /*
  * Start a command that acquires "k", and keep the clock stopped until node_count nodes have the
  * key. With a running clock, the CLI leaves out the nodes that are slow to connect.

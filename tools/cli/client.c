@@ -16,6 +16,8 @@
 #include "common/clock.h"
 #include "common/redact.h"
 
+#define RELEASE_POLL_NS (10 * CLOCK_NS_PER_MS)
+
 static void log_line(void *context, int level, const char *line)
 {
     const struct cli_args *args = context;
@@ -170,6 +172,43 @@ int client_release(struct client *client, redlock_lock *lock)
     while ((rc = atomic_load(&release.result)) == REDLOCK_PENDING)
         clock_sleep_ns(CLIENT_REPLY_POLL_NS);
     return rc;
+}
+
+static bool is_quorum(const struct client *client, uint32_t nodes)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < client->node_count; i++)
+        count += nodes >> i & 1;
+    return count >= client->quorum;
+}
+
+static uint32_t find_connected_nodes(const struct client *client)
+{
+    redlock_node_health health[REDLOCK_MAX_NODES];
+    uint32_t nodes = 0;
+
+    redlock_health(client->handle, health, client->node_count);
+    for (size_t i = 0; i < client->node_count; i++)
+        if (health[i].state == REDLOCK_NODE_READY)
+            nodes |= UINT32_C(1) << i;
+    return nodes;
+}
+
+uint32_t client_await_releases(const struct client *client, uint32_t refusing, int64_t start_ns)
+{
+    int64_t end_ns = start_ns + clock_ms_to_ns(CLIENT_BRIEF_OUTAGE_MS);
+
+    for (;;) {
+        uint32_t pending = redlock__diagnostics_poll_releases(client->handle);
+        uint32_t cleared = find_connected_nodes(client) & ~pending & ~refusing;
+
+        if (is_quorum(client, cleared))
+            return cleared;
+        if (pending == 0 || !is_quorum(client, ~refusing) || clock_now_ns() >= end_ns)
+            return 0;
+        clock_sleep_ns(RELEASE_POLL_NS);
+    }
 }
 
 void client_await_replies(const struct client *client, const redlock_lock *lock,

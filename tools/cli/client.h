@@ -11,6 +11,7 @@
 
 #define CLIENT_NOT_A_LOCK "holds data that is not a lock"
 #define CLIENT_REPLY_POLL_NS 200000 /* about one round trip in a local network */
+#define CLIENT_BRIEF_OUTAGE_MS 3000 /* `run -n` and a final release outlast such an outage */
 
 struct client {
     const struct cli_args *args;
@@ -46,6 +47,12 @@ void client_lock_options(struct client *client, redlock_lock_options *options);
 
 /* Like redlock_release(), but store the details in client->error and client->results. */
 int client_release(struct client *client, redlock_lock *lock);
+
+/* Let the library retry the releases that began at start_ns, until they no longer keep the next
+ * owner from a quorum or CLIENT_BRIEF_OUTAGE_MS have passed. The exit would end those retries, and
+ * leave the keys for their TTL. The nodes in the mask `refusing` will never release. Return the
+ * mask of the connected nodes that are rid of the keys, or 0 if they are no quorum. */
+uint32_t client_await_releases(const struct client *client, uint32_t refusing, int64_t start_ns);
 
 /* Return the time within which a connected node replies or times out, whatever the TTL. */
 static inline int64_t client_reply_timeout_ms(const struct client *client)

@@ -27,7 +27,6 @@
 #define QUARANTINE_SLACK_MS 5000 /* for the sample that confirms the end of a quarantine */
 #define STACK_SIZE (1024 * 1024) /* musl's default of 128 KiB leaves little room */
 #define LOGIN_RETRY_MS 100
-#define MIN_OUTAGE_WAIT_MS 3000 /* of `run -n` */
 #define MAX_OUTAGE_WAIT_MS                                                                         \
     60000 /* twice the time that Sentinel needs by default to notice a crash */
 #define OUTAGE_RETRY_MS 250
@@ -435,7 +434,7 @@ static int64_t outage_wait_ms(const struct cli_args *args)
 
     if (half_hold_ms > MAX_OUTAGE_WAIT_MS)
         return MAX_OUTAGE_WAIT_MS;
-    return half_hold_ms > MIN_OUTAGE_WAIT_MS ? half_hold_ms : MIN_OUTAGE_WAIT_MS;
+    return half_hold_ms > CLIENT_BRIEF_OUTAGE_MS ? half_hold_ms : CLIENT_BRIEF_OUTAGE_MS;
 }
 
 int wait_for_locks(struct client *client, const redlock_lock_options *options,

@@ -186,6 +186,8 @@ int command_acquire(const struct cli_args *args)
     } else {
         status = command_fail(&client, rc);
     }
+    if (status != CLI_OK) /* The caller has no ticket with which to repeat a release. */
+        client_await_releases(&client, 0, clock_now_ns());
 out:
     client_close(&client);
     self_pipe_close(&events);

@@ -19,6 +19,7 @@
 #include "cli/cmd/commands.h"
 #include "cli/exit_codes.h"
 #include "cli/messages.h"
+#include "cli/node_status.h"
 #include "cli/permits.h"
 #include "cli/supervisor/signals.h"
 #include "cli/supervisor/supervise.h"
@@ -109,6 +110,12 @@ static int report_failure(struct supervisor *supervisor, int rc)
     return status;
 }
 
+/* Return true if the node lacks a command or denies it, which no retry will change. */
+static bool rejects_command(const redlock_node_result *node)
+{
+    return node_status_is_denial(node->refusal) || node->refusal == REDLOCK_REFUSAL_UNKNOWN_COMMAND;
+}
+
 static bool has_node_error(const struct client *client)
 {
     for (size_t i = 0; i < client->node_count; i++)
@@ -171,6 +178,8 @@ static int acquire_locks(struct supervisor *supervisor)
     supervisor->wait_ms = (supervisor->acquired_ns - start_ns) / CLOCK_NS_PER_MS;
     if (rc == REDLOCK_OK)
         supervisor->lock_count = client->args->key_count;
+    else /* Some of several keys may have been acquired. */
+        client_await_releases(client, 0, clock_now_ns());
     if (signal_number != 0)
         return CLI_SIGNAL_BASE + signal_number;
     if (client->args->max_hold_ms > 0)
@@ -240,16 +249,44 @@ static void report_release(struct supervisor *supervisor, size_t i, int rc)
 struct release {
     struct supervisor *supervisor;
     size_t index;
+    int64_t start_ns;
     bool done; /* guarded by the supervisor's mutex */
     pthread_cond_t *changed;
 };
+
+/* Wait for the retries of a release that has missed its quorum. Return true, and update
+ * client->results, if they have freed the lock. */
+static bool await_late_release(struct client *client, int64_t start_ns)
+{
+    uint32_t refusing = 0, cleared;
+
+    for (size_t i = 0; i < client->node_count; i++)
+        if (rejects_command(&client->results[i]) ||
+            client->results[i].refusal == REDLOCK_REFUSAL_WRONG_TYPE)
+            refusing |= UINT32_C(1) << i;
+    cleared = client_await_releases(client, refusing, start_ns);
+    for (size_t i = 0; i < client->node_count; i++) {
+        redlock_node_result *node = &client->results[i];
+
+        if ((cleared >> i & 1) != 0 && node->vote != REDLOCK_VOTE_OURS) {
+            node->vote = REDLOCK_VOTE_FREE;
+            node->text[0] = '\0';
+        }
+    }
+    return cleared != 0;
+}
 
 static void on_released(void *context, const redlock_lock *lock, int result)
 {
     struct release *release = context;
     struct supervisor *supervisor = release->supervisor;
+    /* An outage that has ended the lock is not brief, and the keys are about to expire. */
+    bool is_expiring = supervisor->lock_ended && supervisor->reasons[release->index][0] != '\0';
 
     redlock_node_results(lock, supervisor->client->results, REDLOCK_MAX_NODES);
+    if (client_lacks_quorum(result) && !is_expiring &&
+        await_late_release(supervisor->client, release->start_ns))
+        result = REDLOCK_OK;
     report_release(supervisor, release->index, result);
     pthread_mutex_lock(&supervisor->mutex);
     release->done = true;
@@ -265,7 +302,8 @@ static void release_locks(struct supervisor *supervisor)
     size_t count = supervisor->lock_count;
 
     for (size_t i = 0; i < count; i++) {
-        releases[i] = (struct release){.supervisor = supervisor, .index = i, .changed = &changed};
+        releases[i] = (struct release){
+            .supervisor = supervisor, .index = i, .start_ns = clock_now_ns(), .changed = &changed};
         if (redlock_start_release(supervisor->locks[i], on_released, &releases[i]) != REDLOCK_OK)
             releases[i].done = true;
     }
