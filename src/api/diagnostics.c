@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "api/client.h"
+#include "api/outcome.h"
 #include "lock/validity.h"
 #include "os/system.h"
 #include "proto/fence.h"
@@ -57,6 +58,29 @@ bool redlock__diagnostics_find_shard(redlock_client *client, uint32_t node, cons
     redlock__engine_find_shard(client->driver.engine, node, full.text, full.len, address);
     (void)pthread_mutex_unlock(&client->driver.mutex);
     return true;
+}
+
+int redlock__diagnostics_classify(redlock_client *client, const redlock_node_result *results)
+{
+    struct redlock__driver *driver = &client->driver;
+    int cancel_state = redlock__enter(driver);
+    int rc = redlock__engine_poll_ready(driver->engine, driver->now_ns, driver->now_ns);
+    uint32_t working = 0;
+
+    for (uint32_t i = 0; i < client->settings->node_count; i++) {
+        redlock_vote vote = results[i].vote;
+
+        if (vote == REDLOCK_VOTE_ERROR || vote == REDLOCK_VOTE_TIMEOUT || vote == REDLOCK_VOTE_DOWN)
+            driver->results[i] = results[i];
+        else
+            driver->results[i] = redlock__engine_readiness(driver->engine, i);
+        working += driver->results[i].vote == REDLOCK_VOTE_NONE;
+    }
+    if (rc != REDLOCK_ERR_MISCONFIGURED)
+        rc = working >= redlock__engine_quorum(driver->engine) ? REDLOCK_OK : REDLOCK_NO_QUORUM;
+    rc = redlock__report_nodes(driver, client->settings, driver->results, rc, NULL);
+    redlock__leave(driver, cancel_state);
+    return rc;
 }
 
 uint32_t redlock__diagnostics_poll_releases(redlock_client *client)

@@ -32,6 +32,11 @@ bool redlock__diagnostics_is_ticket(const char *text);
 bool redlock__diagnostics_find_shard(redlock_client *client, uint32_t node, const char *key,
                                      char address[REDLOCK_ADDRESS_LEN]);
 
+/* Return the result that an acquire would give for a missing quorum: REDLOCK_ERR_MISCONFIGURED,
+ * REDLOCK_ERR_AUTH, REDLOCK_QUARANTINED or REDLOCK_NO_QUORUM. A node counts as failed if it has
+ * failed in `results` or cannot vote now. Return REDLOCK_OK if the others form a quorum. */
+int redlock__diagnostics_classify(redlock_client *client, const redlock_node_result *results);
+
 /* Return the mask of the nodes on which a lock that was held is still being released in the
  * background. While the caller polls, a client without a quorum reconnects without its backoff. */
 uint32_t redlock__diagnostics_poll_releases(redlock_client *client);

@@ -204,7 +204,7 @@ START_TEST(test_list_names_the_shard_that_refuses_it)
     use_uri(servers_uri(0));
     EXPECT_OK(1, "ACL", "SETUSER", "default", "-eval");
     EXPECT_EXIT(MISCONFIGURED, "list");
-    (void)snprintf(text, sizeof text, "%s (NOPERM", servers_address(1));
+    (void)snprintf(text, sizeof text, "%s: error, NOPERM", servers_address(1));
     driver_assert_output(&driver, text);
     driver_assert_output(&driver, "; grant +eval");
     ck_assert_msg(strstr(driver.err.bytes, "too few nodes") == NULL, "%.900s", driver.err.bytes);

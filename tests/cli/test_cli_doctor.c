@@ -182,7 +182,7 @@ START_TEST(test_a_user_that_is_limited_to_a_prefix)
         change_acl(i, "~app:*");
         change_acl(i, "~libredlock:*");
     }
-    ck_assert_int_eq(RUN(&driver, "doctor"), 69);
+    ck_assert_int_eq(RUN(&driver, "doctor"), MISCONFIGURED);
     driver_assert_output(&driver, "-> pass --prefix");
     ck_assert_int_eq(driver_count(driver.out.bytes, "  latency "), N);
     ck_assert_int_eq(driver_count(driver.out.bytes, "no reply"), 0);
@@ -194,7 +194,7 @@ START_TEST(test_majority_refuses_set)
 {
     for (int i = 0; i < 3; i++)
         change_acl(i, "-set");
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), 69);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json"), MISCONFIGURED);
     for (int i = 0; i < 3; i++)
         expect_finding("error", "command_refused", i);
 }

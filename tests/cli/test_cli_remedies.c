@@ -186,6 +186,33 @@ START_TEST(test_remedy_removes_the_error)
 }
 END_TEST
 
+/* Each script makes one setting wrong. */
+static const char *const wrong_settings[] = {
+    ACL("resetkeys -scan"),
+    STRICT ACL("-time"),
+    STRICT CONFIG("maxmemory 1gb") CONFIG("maxmemory-policy allkeys-lru"),
+    "REDLOCK_NODES=$A/99; ",
+    "REDLOCK_NODES=$A,redis://localhost:${A##*:}; ",
+    "REDLOCK_NODES=$A?addr=${B#*//}; ",
+    ACL("resetkeys -scan") "REDLOCK_NODES=$A,redis://nobody:wrong@${B#*//},$C; ",
+};
+
+START_TEST(test_commands_agree_on_a_wrong_setting)
+{
+    int count = strstr(wrong_settings[_i], "{B") ? 3 : 1;
+    char script[512];
+
+    servers_start(count);
+    export_uris(count);
+    snprintf(script, sizeof script,
+             "%sfor command in 'acquire k' 'run k true' doctor 'show k' list 'release --force k' "
+             "'wait-ready --timeout 0'; do redlock $command >$FILE 2>&1 && exit 1; "
+             "[ $? = 78 ] || { echo $command; cat $FILE; exit 1; }; done",
+             wrong_settings[_i]);
+    ck_assert_msg(run_script(script) == 0, "%.1500s", driver.out.bytes);
+}
+END_TEST
+
 /* The server's own settings turn the AOF on, as redis.conf does after the procedure. */
 START_TEST(test_turning_on_persistence_keeps_a_held_lock)
 {
@@ -321,6 +348,8 @@ int main(void)
 
     tcase_add_loop_test(tcase, test_remedy_removes_the_error, 0,
                         sizeof remedies / sizeof remedies[0]);
+    tcase_add_loop_test(tcase, test_commands_agree_on_a_wrong_setting, 0,
+                        sizeof wrong_settings / sizeof wrong_settings[0]);
     tcase_add_test(tcase, test_turning_on_persistence_keeps_a_held_lock);
     tcase_add_test(tcase, test_the_documented_user_can_do_everything_but_read_the_settings);
     tcase_add_loop_test(tcase, test_clearing_a_stuck_lock_spares_the_next_owner, 0, 2);

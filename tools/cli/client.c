@@ -284,11 +284,6 @@ int client_lacks_quorum(int rc)
     return rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED || rc == REDLOCK_ERR_AUTH;
 }
 
-bool client_is_misconfigured(const struct client *client)
-{
-    return redlock_wait_ready(client->handle, 0, NULL) == REDLOCK_ERR_MISCONFIGURED;
-}
-
 bool client_lacks_permission(const struct client *client)
 {
     size_t denied = 0;
@@ -299,15 +294,21 @@ bool client_lacks_permission(const struct client *client)
     return client->node_count - denied < client->quorum;
 }
 
-int client_outage_status(const struct client *client)
+int client_find_wrong_setting(const struct client *client, const redlock_node_result *results)
 {
-    redlock_error error;
+    int rc = redlock__diagnostics_classify(client->handle, results);
 
-    if (client_lacks_permission(client) ||
-        (redlock_wait_ready(client->handle, 0, &error) != REDLOCK_OK &&
-         error.cause == REDLOCK_ERR_AUTH))
-        return CLI_MISCONFIGURED;
-    return CLI_NO_QUORUM;
+    return rc == REDLOCK_ERR_MISCONFIGURED || rc == REDLOCK_ERR_AUTH ? rc : REDLOCK_OK;
+}
+
+int client_refine_result(const struct client *client, int rc)
+{
+    int cause;
+
+    if (!client_lacks_quorum(rc))
+        return rc;
+    cause = client_find_wrong_setting(client, client->results);
+    return cause != REDLOCK_OK ? cause : rc;
 }
 
 int client_sleep(const struct self_pipe *events, int64_t until_ns)

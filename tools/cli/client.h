@@ -85,14 +85,15 @@ int client_sleep(const struct self_pipe *events, int64_t until_ns);
 /* Return 1 if the result means that too few nodes could vote, for any reason. */
 int client_lacks_quorum(int rc);
 
-/* Return true if an acquire would fail because the node list is wrong. */
-bool client_is_misconfigured(const struct client *client);
-
 /* Return true if ACL rules have denied the latest operation on too many nodes for a quorum. */
 bool client_lacks_permission(const struct client *client);
 
-/* Return the exit status for a missing quorum: CLI_MISCONFIGURED if rejected credentials or missing
- * permissions are the cause, otherwise CLI_NO_QUORUM. */
-int client_outage_status(const struct client *client);
+/* Return REDLOCK_ERR_MISCONFIGURED or REDLOCK_ERR_AUTH if an acquire would, given the state of the
+ * nodes and their `results` in some operation. Otherwise return REDLOCK_OK. Every command tells a
+ * wrong setting from an outage in this way. */
+int client_find_wrong_setting(const struct client *client, const redlock_node_result *results);
+
+/* Return `rc`, the result of the latest operation, or the wrong setting that cost it its quorum. */
+int client_refine_result(const struct client *client, int rc);
 
 #endif

@@ -507,17 +507,18 @@ void message_list_failure(const struct client *client, int rc)
     static const char summary[] = "cannot list locks, so it is unknown which are held";
     char failures[FAILURES_LEN];
 
-    if (client->node_count == 1 ||
-        (rc != REDLOCK_NO_QUORUM && rc != REDLOCK_QUARANTINED && rc != REDLOCK_ERR_AUTH)) {
+    if (rc == REDLOCK_ERR_AUTH) {
+        message_print_always("%s: %s", summary, message_auth_failed(client));
+    } else if (rc == REDLOCK_ERR_MISCONFIGURED) {
+        message_print_always("%s: %s", summary, redlock_strerror(rc));
+    } else if (client->node_count > 1 && (rc == REDLOCK_NO_QUORUM || rc == REDLOCK_QUARANTINED)) {
+        /* The library's message would shorten the reasons of many nodes. */
+        message_print_always("%s: it needs %zu of %zu nodes%s", summary, client->quorum,
+                             client->node_count, count_failures(client, failures));
+    } else {
         message_print_always("%s: %s", summary, client->error.message);
         return;
     }
-    /* The library's message would shorten the reasons of many nodes. */
-    if (rc == REDLOCK_ERR_AUTH)
-        message_print_always("%s: %s", summary, message_auth_failed(client));
-    else
-        message_print_always("%s: it needs %zu of %zu nodes%s", summary, client->quorum,
-                             client->node_count, count_failures(client, failures));
     print_nodes(client);
 }
 

@@ -34,7 +34,7 @@ bool node_status_is_denial(redlock_refusal refusal);
 int node_status_is_unsuitable(const redlock_node_health *node);
 
 /* Return 1 if a server is listed twice, or if unsuitable nodes by themselves rule out a quorum.
- * Unlike client_is_misconfigured(), this counts replicas, which doctor reports as a mistake. */
+ * Unlike client_find_wrong_setting(), this counts replicas, which doctor reports as a mistake. */
 int node_status_misconfigured(const struct node_status *health, size_t quorum);
 
 /* Print the eligibility and clock of node i if it is connected. --verbose adds the run ID. */

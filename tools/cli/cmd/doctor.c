@@ -368,8 +368,10 @@ static int add_strict_view(struct doctor_data *data)
     struct client observer;
     int status = client_open_read_only(&observer, data->args);
 
-    if (status == CLI_CONTINUE)
+    if (status == CLI_CONTINUE) {
         node_status_wait(&observer, &view);
+        data->wrong_setting = client_find_wrong_setting(&observer, data->results[PROBE_LOCK]);
+    }
     client_close(&observer);
     for (size_t i = 0; i < view.count; i++) {
         const redlock_node_health *strict = &view.nodes[i];
@@ -584,17 +586,16 @@ static int print_report_json(const struct doctor_data *data, const struct findin
     return message_print_json(data->args, json, status);
 }
 
-static int choose_exit_status(const struct client *client, const struct doctor_data *data,
-                              const struct findings *findings)
+static int choose_exit_status(const struct doctor_data *data, const struct findings *findings)
 {
-    if (node_status_misconfigured(&data->health, data->quorum))
+    if (data->wrong_setting != REDLOCK_OK || node_status_misconfigured(&data->health, data->quorum))
         return CLI_MISCONFIGURED;
     if (!doctor_grants_locks(data))
-        return client_outage_status(client);
+        return CLI_NO_QUORUM;
     return findings_count_errors(findings) > 0 ? CLI_ERRORS_FOUND : CLI_OK;
 }
 
-static int report_findings(const struct client *client, const struct doctor_data *data)
+static int report_findings(const struct doctor_data *data)
 {
     struct findings *findings = malloc(sizeof *findings);
     int status;
@@ -604,7 +605,7 @@ static int report_findings(const struct client *client, const struct doctor_data
         return CLI_INTERNAL;
     }
     doctor_evaluate(data, findings);
-    status = choose_exit_status(client, data, findings);
+    status = choose_exit_status(data, findings);
     if (data->args->json)
         status = print_report_json(data, findings, status);
     else if (!data->args->quiet)
@@ -635,12 +636,13 @@ int command_doctor(const struct cli_args *args)
             data.sample_failed = !probe_sample(&probe);
         if (probe.signal_number == 0)
             test_nodes(&probe, &data);
+        data.wrong_setting = client_find_wrong_setting(&client, data.results[PROBE_LOCK]);
         status = probe_end(&probe);
     }
     if (status == CLI_CONTINUE && args->max_ttl_ms > 0)
         status = add_strict_view(&data);
     if (status == CLI_CONTINUE)
-        status = report_findings(&client, &data);
+        status = report_findings(&data);
     client_close(&client);
     return status;
 }

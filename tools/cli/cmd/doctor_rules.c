@@ -553,7 +553,8 @@ static void check_quorum(const struct doctor_data *data, struct findings *findin
     int64_t ms = node_status_wait_ms(&data->health, needed);
     char left[DURATION_TEXT_LEN];
 
-    if (node_status_misconfigured(&data->health, needed))
+    if (data->wrong_setting == REDLOCK_ERR_MISCONFIGURED ||
+        node_status_misconfigured(&data->health, needed))
         add_finding(findings, FINDING_ERROR, "misconfigured", ALL_NODES, "fix the errors above",
                     "locks are unavailable because the nodes are misconfigured");
     else if (granting < needed && n == 1 && ms <= 0)

@@ -38,6 +38,7 @@ struct doctor_data {
     int tried;                          /* 0 if the test locks were skipped */
     int cannot_wake[REDLOCK_MAX_NODES]; /* the node refused a wake-up command */
     bool sample_failed;                 /* the lock for --sample was not acquired */
+    int wrong_setting;                  /* the result of client_find_wrong_setting() */
     redlock_error first_acquire;        /* of a new client; REDLOCK_OK if it was not tried */
     struct node_status new_client; /* what that client knew after at most the connect timeout */
 };

@@ -52,11 +52,18 @@ static void add_json_entry(void *context, const char *key, size_t key_len,
     format_append(&listing->locks, entry);
 }
 
+static int list_locks(struct client *client, redlock_list_fn *on_lock, struct listing *listing)
+{
+    int rc = redlock_list(client->handle, client->args->pattern, on_lock, listing, client->results,
+                          client->node_count, &client->error);
+
+    return client_refine_result(client, rc);
+}
+
 static int list_as_json(struct client *client)
 {
     struct listing listing = {.locks = json_array()};
-    int rc = redlock_list(client->handle, client->args->pattern, add_json_entry, &listing,
-                          client->results, client->node_count, &client->error);
+    int rc = list_locks(client, add_json_entry, &listing);
     int status = exit_status_for(client->args, rc);
     json_t *json = json_object();
 
@@ -73,8 +80,7 @@ static int list_as_json(struct client *client)
 static int list_as_table(struct client *client)
 {
     struct listing listing = {.client = client};
-    int rc = redlock_list(client->handle, client->args->pattern, print_row, &listing,
-                          client->results, client->node_count, &client->error);
+    int rc = list_locks(client, print_row, &listing);
     char failures[FAILURES_LEN];
 
     message_summarize_nodes(client->results, client->node_count, failures, sizeof failures);

@@ -66,8 +66,10 @@ static int print_grant(const struct client *client, const struct grant *grant)
 
 int command_fail(const struct client *client, int rc)
 {
-    int status = exit_status_for(client->args, rc);
+    int status;
 
+    rc = client_refine_result(client, rc);
+    status = exit_status_for(client->args, rc);
     if (client->args->json)
         return message_print_json(client->args, new_result(client, rc, status, NULL), status);
     message_failure(client, rc);

@@ -19,7 +19,7 @@
 static int lock_status(const struct client *client, const redlock_inspection *found)
 {
     if (found->state == REDLOCK_LOCK_UNKNOWN)
-        return client_outage_status(client);
+        return exit_status_for(client->args, client_refine_result(client, REDLOCK_NO_QUORUM));
     return found->state == REDLOCK_LOCK_HELD ? CLI_OK : CLI_FREE;
 }
 
@@ -153,6 +153,10 @@ static int show_key(struct client *client)
         client_record_other_data(client, nodes);
         return command_fail(client, REDLOCK_ERR_MISCONFIGURED);
     }
+    /* With a wrong setting, "free" would promise a lock that no acquire can get. */
+    rc = client_find_wrong_setting(client, nodes);
+    if (rc != REDLOCK_OK && found.state == REDLOCK_LOCK_FREE)
+        return command_fail(client, rc);
     if (args->json)
         return print_lock_json(client, &found, nodes);
     if (!args->quiet)
@@ -186,7 +190,7 @@ static void print_nodes(const struct client *client, const struct node_status *h
     node_status_print_mode(stdout, client->args);
     printf("%zu of %zu nodes can vote, quorum is %zu", node_status_count_voters(health),
            health->count, client->quorum);
-    if (client_is_misconfigured(client))
+    if (client_find_wrong_setting(client, client->results) == REDLOCK_ERR_MISCONFIGURED)
         printf("; the nodes are misconfigured");
     else if (ms > 0)
         printf("; a quorum can vote in %s", duration_text(ms, left));
@@ -233,10 +237,10 @@ static int show_nodes(const struct client *client)
     int status = CLI_OK;
 
     node_status_wait(client, &health);
-    if (client_is_misconfigured(client))
+    if (client_find_wrong_setting(client, client->results) != REDLOCK_OK)
         status = CLI_MISCONFIGURED;
     else if (node_status_count_voters(&health) < client->quorum)
-        status = client_outage_status(client);
+        status = CLI_NO_QUORUM;
     if (args->json)
         return print_nodes_json(client, &health, status);
     if (!args->quiet)

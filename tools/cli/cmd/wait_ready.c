@@ -267,16 +267,16 @@ static int compare_keys(struct readiness *readiness)
     return rc;
 }
 
-/* Return true if a node will not become ready without other credentials or permissions. */
-static bool is_denied(const struct readiness *readiness)
+/* Return REDLOCK_OK, or an error if the nodes will not become ready with the current settings. */
+static int check_settings(const struct readiness *readiness)
 {
     const struct client *client = readiness->client;
 
     for (size_t i = 0; i < client->node_count; i++)
         if (readiness->obstacles[i] == OBSTACLE_NO_GRANT &&
             node_status_is_denial(client->results[i].refusal))
-            return true;
-    return client_outage_status(client) == CLI_MISCONFIGURED;
+            return REDLOCK_ERR_AUTH;
+    return client_find_wrong_setting(client, client->results);
 }
 
 /* Read the state of the nodes, print what has changed and update end_ns. Return the library's
@@ -327,7 +327,7 @@ static int poll_nodes(struct readiness *readiness)
                       "confirm their keys",
                       duration_text(restore_ms(readiness), wait));
     }
-    return is_denied(readiness) ? REDLOCK_ERR_AUTH : REDLOCK_OK;
+    return check_settings(readiness);
 }
 
 /* Wait until the nodes have stayed ready until end_ns, and return the result. A terminating signal
