@@ -110,7 +110,8 @@ static bool record_counter(const redlock_node_result *node, const char *key, int
             highest->is_unread = true;
         return node->vote == REDLOCK_VOTE_DOWN;
     }
-    if (digits == 0 || node->owner[digits] != '\0')
+    /* A value that fills the buffer may have been cut short. */
+    if (digits == 0 || node->owner[digits] != '\0' || digits == sizeof node->owner - 1)
         value_us = INT64_MAX;
     if (value_us > highest->value_us) {
         highest->value_us = value_us;

@@ -12,6 +12,7 @@
 
 #include "driver.h"
 #include "proxy.h"
+#include "redlock_monitor.h"
 #include "servers.h"
 #include "support.h"
 
@@ -488,9 +489,9 @@ START_TEST(test_implausible_counters)
     servers_command(1, "SET", counters[0], "12x", NULL);
     servers_command(2, "RPUSH", counters[0], "12", NULL);
     servers_command(3, "SET", counters[0], "12", NULL);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence", OTHER_SLOT), 0);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence", OTHER_SLOT), 1);
     for (int i = 0; i < 3; i++) {
-        expect_finding("warning", "bad_counter", i);
+        expect_finding("error", "bad_counter", i);
         servers_command(i, "DEL", counters[0], NULL);
     }
     ck_assert_int_eq(driver_count_json(&driver, "{'id': 'bad_counter'}"), 3);
@@ -503,10 +504,13 @@ END_TEST
 
 START_TEST(test_counters_are_read_while_another_node_is_down)
 {
-    servers_command(0, "SET", counters[1], "12x", NULL);
+    char long_value[REDLOCK_OWNER_LEN + 2];
+
+    snprintf(long_value, sizeof long_value, "%0*dx", REDLOCK_OWNER_LEN, 0);
+    servers_command(0, "SET", counters[1], long_value, NULL);
     servers_kill(1);
     ck_assert_int_eq(RUN(&driver, "doctor", "--json", "--fence", OTHER_SLOT), 1);
-    expect_finding("warning", "bad_counter", 0);
+    expect_finding("error", "bad_counter", 0);
 }
 END_TEST
 
@@ -593,7 +597,7 @@ START_TEST(test_healthy_cluster_gets_only_true_warnings)
     ck_assert_int_eq(driver_count_json(&driver, "{'level': 'warning'}"), 2);
 
     servers_command(2, "SET", counters[1], "bad", NULL);
-    ck_assert_int_eq(RUN(&driver, "doctor", "--fence", "--prefix", "{foo}:"), 0);
+    ck_assert_int_eq(RUN(&driver, "doctor", "--fence", "--prefix", "{foo}:"), 1);
     driver_assert_output(&driver, counters[1]);
     driver_assert_output(&driver, "cluster with 3 known shards");
 

@@ -474,8 +474,7 @@ static void check_clock(const struct doctor_data *data, size_t i, int64_t common
                     absolute_value(node->clock_jump_us) / 1000);
 }
 
-/* Warn if a loss of data would lower the fencing tokens of node i, or if it refuses to issue some.
- */
+/* Report a counter that makes node i refuse fenced locks, or that a loss of data would lower. */
 static void check_counter(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
@@ -488,13 +487,13 @@ static void check_counter(const struct doctor_data *data, size_t i, struct findi
             findings, FINDING_WARNING, "counters_denied", i, "grant +get +pttl ~libredlock:token:*",
             "an ACL rule denies a fencing counter, so the check of all counters ended early");
     if (counter->value_us == INT64_MAX)
-        add_finding(findings, FINDING_WARNING, "bad_counter", i,
+        add_finding(findings, FINDING_ERROR, "bad_counter", i,
                     "delete that key with 'redis-cli DEL'",
                     "the fencing counter %s is not a valid number, so the node refuses the fenced "
                     "locks of its hash slot",
                     counter->key);
     else if (counter->is_too_high)
-        add_finding(findings, FINDING_WARNING, "bad_counter", i,
+        add_finding(findings, FINDING_ERROR, "bad_counter", i,
                     "the counter or the clocks may be wrong; only if the date is right on both "
                     "machines, delete that key with 'redis-cli DEL'",
                     "the fencing counter %s is %" PRId64 " days ahead of the clock, so the node "
