@@ -144,6 +144,23 @@ static int64_t longest_quarantine_ms(const struct redlock__driver *driver,
     return longest_ms;
 }
 
+/* Return true if a node denies access because it has refused the login, and not by an ACL rule. */
+static bool has_refused_login(const struct redlock__driver *driver,
+                              const struct redlock__outcome *outcome)
+{
+    for (uint32_t i = 0; i < outcome->node_count; i++) {
+        const redlock_node_result *node = &outcome->nodes[i];
+
+        if (redlock__refusal_is_auth(node->refusal))
+            return true;
+        if (node->vote == REDLOCK_VOTE_DOWN && denies_access(driver, i, node) &&
+            !redlock__refusal_is_acl(
+                redlock__conn_last_refusal(redlock__engine_conn(driver->engine, i))))
+            return true;
+    }
+    return false;
+}
+
 /* Append the required quorum, the retry time or a remedy to the error message. */
 static void append_advice(const struct redlock__driver *driver,
                           const struct redlock__outcome *outcome, int cause, redlock_error *error)
@@ -166,7 +183,10 @@ static void append_advice(const struct redlock__driver *driver,
             redlock__error_append(error, ", or set a longer wait_ms");
         break;
     case REDLOCK_ERR_AUTH:
-        redlock__error_append(error, ". Check the user, its password and its permissions");
+        if (has_refused_login(driver, outcome))
+            redlock__error_append(error, ". Check the user, its password and its permissions");
+        else
+            redlock__error_append(error, ". Check the user's permissions");
         break;
     default:
         break;

@@ -74,6 +74,7 @@ static const struct remedy remedies[] = {
     {CONFIG("requirepass secret") DOCTOR " --node redis://:wrong@${A#*//}", "correct the user",
      DOCTOR " --node redis://:secret@${A#*//}"},
     {DOCTOR " --node redis://:secret@${A#*//}", "remove the password", DOCTOR},
+    {DOCTOR " --node $A/99", "correct the database", DOCTOR " --node $A/1"},
 
     /* Permissions. */
     {ACL("-info") DOCTOR, "INFO is unavailable", ACL("+info") DOCTOR},
@@ -91,6 +92,7 @@ static const struct remedy remedies[] = {
      "as an administrator", DOCTOR " --node redis://admin:secret@${A#*//}"},
     {ACL("-blpop") DOCTOR, "grant +blpop", ACL("+blpop") DOCTOR},
     {STRICT ACL("-info") DOCTOR " --max-ttl 10m", "+info", ACL("+info") DOCTOR " --max-ttl 10m"},
+    {STRICT ACL("-time") LOCK, "Grant the user the command or key", STRICT ACL("+time") LOCK},
 
     /* Server settings and state. */
     {THREE_NODES "redis SET k other EX 600; redlock show k", "exists on 1 of 3 nodes",
@@ -210,6 +212,27 @@ START_TEST(test_commands_agree_on_a_wrong_setting)
              "[ $? = 78 ] || { echo $command; cat $FILE; exit 1; }; done",
              wrong_settings[_i]);
     ck_assert_msg(run_script(script) == 0, "%.1500s", driver.out.bytes);
+}
+END_TEST
+
+/* A cluster of one server, whose CLUSTER command is hidden, imitates the proxy. */
+START_TEST(test_proxy_without_cluster_nodes_does_not_blame_the_password)
+{
+    servers_start_cluster(1, 0);
+    servers_kill(0);
+    servers_restart_with(0, ARGS("--rename-command", "CLUSTER", ""));
+    export_uris(1);
+    expect_advice(LOCK, "the nodes are misconfigured");
+    ck_assert_ptr_null(strstr(driver.out.bytes, "password"));
+    expect_advice(DOCTOR, "add ?proxy=1");
+}
+END_TEST
+
+START_TEST(test_unreachable_sentinel_does_not_blame_its_password)
+{
+    expect_advice(DOCTOR " --node redis+sentinel://127.0.0.1:1/service",
+                  "the Sentinels' addresses");
+    ck_assert_ptr_null(strstr(driver.out.bytes, "password"));
 }
 END_TEST
 
@@ -350,6 +373,8 @@ int main(void)
                         sizeof remedies / sizeof remedies[0]);
     tcase_add_loop_test(tcase, test_commands_agree_on_a_wrong_setting, 0,
                         sizeof wrong_settings / sizeof wrong_settings[0]);
+    tcase_add_test(tcase, test_proxy_without_cluster_nodes_does_not_blame_the_password);
+    tcase_add_test(tcase, test_unreachable_sentinel_does_not_blame_its_password);
     tcase_add_test(tcase, test_turning_on_persistence_keeps_a_held_lock);
     tcase_add_test(tcase, test_the_documented_user_can_do_everything_but_read_the_settings);
     tcase_add_loop_test(tcase, test_clearing_a_stuck_lock_spares_the_next_owner, 0, 2);

@@ -439,18 +439,32 @@ static void report_library_error(const struct client *client, const char *key, i
 const char *message_auth_failed(const struct client *client)
 {
     struct node_status health;
+    bool denied = false, server_login = false, sentinel_login = false;
 
     node_status_read(client, &health);
-    for (size_t i = 0; i < client->node_count; i++)
-        if (node_status_is_denial(client->results[i].refusal) ||
-            node_status_is_denial(health.nodes[i].refusal))
-            return "permission denied. Grant the user the command or key that the nodes refuse; "
-                   "see docs/access-control.md.";
-    for (size_t i = 0; i < health.count; i++)
-        if (health.nodes[i].sentinels > 0 && health.nodes[i].sentinels_answering == 0)
-            return "authentication failed. Check sentinel_user and sentinel_password in the URI, "
-                   "or "
-                   "--sentinel-password-file.";
+    for (size_t i = 0; i < client->node_count; i++) {
+        const redlock_node_health *node = &health.nodes[i];
+        redlock_refusal refusal = client->results[i].refusal;
+
+        if (refusal == REDLOCK_REFUSAL_NONE)
+            refusal = node->refusal;
+        if (!node_status_is_refused_login(refusal))
+            denied |= node_status_is_denial(refusal) ||
+                      node->eligibility == REDLOCK_ELIGIBILITY_UNREADABLE;
+        else if (node->sentinels > 0 && node->sentinels_answering == 0)
+            sentinel_login = true;
+        else
+            server_login = true;
+    }
+    /* With several causes, only the reason of each node can say what to correct. */
+    if (denied + server_login + sentinel_login != 1)
+        return redlock_strerror(REDLOCK_ERR_AUTH);
+    if (denied)
+        return "permission denied. Grant the user the command or key that the nodes refuse; "
+               "see docs/access-control.md.";
+    if (sentinel_login)
+        return "authentication failed. Check sentinel_user and sentinel_password in the URI, or "
+               "--sentinel-password-file.";
     return "authentication failed. Check the user and password in the node URIs, --password-file "
            "or REDLOCK_PASSWORD.";
 }

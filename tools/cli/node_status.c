@@ -85,6 +85,12 @@ bool node_status_is_denial(redlock_refusal refusal)
     return refusal == REDLOCK_REFUSAL_DENIED_COMMAND || refusal == REDLOCK_REFUSAL_DENIED_KEY;
 }
 
+bool node_status_is_refused_login(redlock_refusal refusal)
+{
+    return refusal == REDLOCK_REFUSAL_NEEDS_PASSWORD || refusal == REDLOCK_REFUSAL_WRONG_PASSWORD ||
+           refusal == REDLOCK_REFUSAL_UNWANTED_PASSWORD;
+}
+
 int node_status_is_unsuitable(const redlock_node_health *node)
 {
     switch (node->eligibility) {

@@ -30,6 +30,9 @@ int64_t node_status_wait_ms(const struct node_status *health, size_t quorum);
 /* Return true if an ACL rule has caused a node's refusal. */
 bool node_status_is_denial(redlock_refusal refusal);
 
+/* Return true if a node has rejected the credentials, or requires some. */
+bool node_status_is_refused_login(redlock_refusal refusal);
+
 /* Return 1 if the node cannot vote because of the kind of server that it is, such as a replica. */
 int node_status_is_unsuitable(const redlock_node_health *node);
 

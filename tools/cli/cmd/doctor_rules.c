@@ -117,6 +117,8 @@ static const char *remedy_for(redlock_refusal refusal)
         return "add the user and password to the URI, or pass --password-file";
     case REDLOCK_REFUSAL_WRONG_PASSWORD:
         return "correct the user and password in the URI or the password file";
+    case REDLOCK_REFUSAL_NO_DATABASE:
+        return "correct the database number in the URI";
     case REDLOCK_REFUSAL_PROTECTED_MODE:
         return "protected mode refuses other hosts while the default user has no password; set "
                "requirepass on the server, and add the password to the URI or pass --password-file";
@@ -374,21 +376,34 @@ static void check_shards(const struct doctor_data *data, size_t i, struct findin
         set_subject(findings, first, "");
 }
 
+/* Return the remedy for a node without a connection. */
+static const char *remedy_for_connection(const redlock_node_health *node)
+{
+    bool lacks_sentinels = node->sentinels > 0 && node->sentinels_answering == 0;
+
+    if (lacks_sentinels && node_status_is_refused_login(node->refusal))
+        return "check sentinel_user and sentinel_password in the URI, and --sentinel-password-file";
+    if (lacks_sentinels && !node_status_is_denial(node->refusal))
+        return "check the Sentinels' addresses and the service name in the URI";
+    if (remedy_for(node->refusal) != NULL)
+        return remedy_for(node->refusal);
+    if (node->topology == REDLOCK_TOPOLOGY_CLUSTER &&
+        node->refusal == REDLOCK_REFUSAL_UNKNOWN_COMMAND)
+        return "list a member that answers CLUSTER NODES; for a proxy, add ?proxy=1 to the URI";
+    if (node->sentinels_answering > 0)
+        return "check that the primary is running and reachable at the address that the "
+               "Sentinels name";
+    return "check the URI, and that the server is running and reachable";
+}
+
 static void check_node(const struct doctor_data *data, size_t i, struct findings *findings)
 {
     const redlock_node_health *node = &data->health.nodes[i];
-    const char *remedy = remedy_for(node->refusal), *new_error = data->new_client.nodes[i].text;
+    const char *new_error = data->new_client.nodes[i].text;
 
-    if (remedy == NULL && node->sentinels_answering > 0)
-        remedy = "check that the primary is running and reachable at the address that the "
-                 "Sentinels name";
-    if (node->sentinels > 0 && node->sentinels_answering == 0)
-        remedy = "check the Sentinels' addresses, the service name, sentinel_user and "
-                 "sentinel_password in the URI, and --sentinel-password-file";
     check_sentinels(data, i, findings);
     if (!is_ready(data, i) && node->eligibility != REDLOCK_ELIGIBILITY_REPLICA) {
-        add_finding(findings, FINDING_ERROR, "unreachable", i,
-                    remedy ? remedy : "check the URI, and that the server is running and reachable",
+        add_finding(findings, FINDING_ERROR, "unreachable", i, remedy_for_connection(node),
                     "no connection: %s", node->text[0] ? node->text : "timed out");
         return;
     }
