@@ -287,7 +287,7 @@ START_TEST(test_waiting_run_reports_node_errors)
     for (int i = 0; i < 3; i++)
         servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "1", NULL);
     START(&driver, "run", "--wait", _i == 0 ? "forever" : "1h", "k", "--", "sh", "-c", "exit 8");
-    driver_expect(&driver, "too few nodes replied (");
+    driver_expect(&driver, "too few nodes grant locks (");
     driver_expect(&driver, "NOREPLICAS");
     for (int i = 0; i < 3; i++)
         servers_command(i, "CONFIG", "SET", "min-replicas-to-write", "0", NULL);

@@ -178,18 +178,13 @@ void message_verbose(const struct cli_args *args, const char *format, ...)
 
 /* ---- nodes --------------------------------------------------------------- */
 
-static size_t count_results(const redlock_node_result *results, size_t count, redlock_vote vote)
+size_t message_count_votes(const redlock_node_result *results, size_t count, redlock_vote vote)
 {
     size_t matches = 0;
 
     for (size_t i = 0; i < count; i++)
         matches += results[i].vote == vote;
     return matches;
-}
-
-size_t message_count_ineligible(const redlock_node_result *results, size_t count)
-{
-    return count_results(results, count, REDLOCK_VOTE_INELIGIBLE);
 }
 
 /* Format a node's result, such as "down, connection refused". Server text is escaped. */
@@ -365,7 +360,7 @@ static const char *count_failures(const struct client *client, char text[FAILURE
 
     text[0] = '\0';
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        size_t count = count_results(client->results, client->node_count, kinds[i].vote);
+        size_t count = message_count_votes(client->results, client->node_count, kinds[i].vote);
 
         if (count > 0)
             used += (size_t)snprintf(text + used, FAILURES_LEN - used, "%s %zu %s",
@@ -376,7 +371,8 @@ static const char *count_failures(const struct client *client, char text[FAILURE
 
 static void report_no_quorum(const struct client *client, const char *key)
 {
-    size_t ineligible = message_count_ineligible(client->results, client->node_count);
+    size_t ineligible =
+        message_count_votes(client->results, client->node_count, REDLOCK_VOTE_INELIGIBLE);
     size_t quorum = client->quorum;
     const char *verb =
         client->args->command == COMMAND_RUN || client->args->command == COMMAND_ACQUIRE

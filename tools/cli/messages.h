@@ -77,8 +77,8 @@ void message_add_node_results(json_t **json, const redlock_node_result *results,
  * refused". Return `text`. */
 const char *message_format_failure(const redlock_node_result *node, char text[MESSAGE_FAILURE_LEN]);
 
-/* Return the number of nodes that could not vote. */
-size_t message_count_ineligible(const redlock_node_result *results, size_t count);
+/* Return the number of nodes whose result is `vote`. */
+size_t message_count_votes(const redlock_node_result *results, size_t count, redlock_vote vote);
 
 /* Format the nodes that failed on one line, such as "redis-a:6379 timeout; redis-b:6379 down". */
 void message_summarize_nodes(const redlock_node_result *results, size_t count, char *text,

@@ -155,6 +155,7 @@ static void report_owner(const struct client *client, const redlock_inspection *
 static void report_outage(const struct client *client, redlock_node_result *results)
 {
     char key[FORMAT_QUOTED_LEN], summary[REASON_LEN], failure[MESSAGE_FAILURE_LEN];
+    const char *lacking = "replied";
 
     format_quote(client->key, key);
     if (client->node_count == 1) {
@@ -166,10 +167,11 @@ static void report_outage(const struct client *client, redlock_node_result *resu
         if (results[i].vote == REDLOCK_VOTE_FREE || results[i].vote == REDLOCK_VOTE_OTHER_OWNER)
             results[i].vote = REDLOCK_VOTE_NONE;
     message_summarize_nodes(results, client->node_count, summary, sizeof summary);
-    message_print(client->args, "waiting for %s: too few nodes %s (%s)", key,
-                  message_count_ineligible(results, client->node_count) > 0 ? "can vote"
-                                                                            : "replied",
-                  summary);
+    if (message_count_votes(results, client->node_count, REDLOCK_VOTE_INELIGIBLE) > 0)
+        lacking = "can vote";
+    else if (message_count_votes(results, client->node_count, REDLOCK_VOTE_ERROR) > 0)
+        lacking = "grant locks";
+    message_print(client->args, "waiting for %s: too few nodes %s (%s)", key, lacking, summary);
 }
 
 static void report_waiting(const struct client *client, const redlock_inspection *found,

@@ -565,12 +565,22 @@ static void check_quorum(const struct doctor_data *data, struct findings *findin
     size_t granting = count_grants(data), n = data->health.count;
     size_t needed = data->quorum;
     int64_t ms = node_status_wait_ms(&data->health, needed);
+    /* The new client's first acquire is never fenced. */
+    bool plain_lock_works = data->tried && ms == 0 && data->first_acquire.code == REDLOCK_OK;
     char left[DURATION_TEXT_LEN];
 
     if (data->wrong_setting == REDLOCK_ERR_MISCONFIGURED ||
         node_status_misconfigured(&data->health, needed))
         add_finding(findings, FINDING_ERROR, "misconfigured", ALL_NODES, "fix the errors above",
                     "locks are unavailable because the nodes are misconfigured");
+    else if (granting < needed && plain_lock_works)
+        add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above", "%s",
+                    data->args->fence
+                        ? "the fenced test lock failed, but a lock without --fence was granted"
+                        : "one test lock failed, but a later one was granted");
+    else if (data->wrong_setting == REDLOCK_ERR_AUTH)
+        add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
+                    "no test lock can be taken, because access is denied");
     else if (granting < needed && n == 1 && ms <= 0)
         add_finding(findings, FINDING_ERROR, "no_quorum", ALL_NODES, "fix the errors above",
                     "the only node grants no locks");

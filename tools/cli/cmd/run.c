@@ -116,12 +116,13 @@ static bool rejects_command(const redlock_node_result *node)
     return node_status_is_denial(node->refusal) || node->refusal == REDLOCK_REFUSAL_UNKNOWN_COMMAND;
 }
 
-static bool has_node_error(const struct client *client)
+/* Return a sentence to append to a refused renewal, or "" if no command is missing. */
+static const char *find_renewal_remedy(const struct client *client)
 {
     for (size_t i = 0; i < client->node_count; i++)
-        if (client->results[i].vote == REDLOCK_VOTE_ERROR)
-            return true;
-    return false;
+        if (rejects_command(&client->results[i]))
+            return ". Renewal needs scripts, or SET IFEQ (Redis 8.4, Valkey 8.1)";
+    return "";
 }
 
 /* Wait for the extend of lock i, whose start returned `rc`. Return REDLOCK_OK if the command may
@@ -138,11 +139,12 @@ static int await_renewal(const struct supervisor *supervisor, size_t i, int rc)
     redlock_node_results(supervisor->locks[i], client->results, REDLOCK_MAX_NODES);
     if (redlock_remaining_ms(supervisor->locks[i]) <= supervisor->args->grace_ms)
         return rc == REDLOCK_OK ? REDLOCK_EXPIRED : rc;
-    if (rc == REDLOCK_OK || !has_node_error(client))
+    if (rc == REDLOCK_OK ||
+        message_count_votes(client->results, client->node_count, REDLOCK_VOTE_ERROR) == 0)
         return REDLOCK_OK; /* Renewal retries after a timeout. */
     message_print(client->args,
-                  "the command was not started, because the nodes refuse to renew "
-                  "the lock. Renewal needs scripts, or SET IFEQ (Redis 8.4, Valkey 8.1)");
+                  "the command was not started, because the nodes refuse to renew the lock%s",
+                  find_renewal_remedy(client));
     return rc;
 }
 

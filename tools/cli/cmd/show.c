@@ -70,7 +70,10 @@ static void print_lock(const struct client *client, const redlock_inspection *fo
     for (size_t i = 0; i < client->node_count; i++)
         keys += nodes[i].vote == REDLOCK_VOTE_OTHER_OWNER;
     format_quote(client->key, key);
-    if (found->state == REDLOCK_LOCK_UNKNOWN && client->node_count == 1)
+    if (found->state == REDLOCK_LOCK_UNKNOWN &&
+        message_count_votes(nodes, client->node_count, REDLOCK_VOTE_ERROR) > 0)
+        printf("%s: unknown, the key could not be read, so an owner may be running\n", key);
+    else if (found->state == REDLOCK_LOCK_UNKNOWN && client->node_count == 1)
         printf("%s: unknown, the node did not reply or cannot vote, so an owner may be running\n",
                key);
     else if (found->state == REDLOCK_LOCK_UNKNOWN)
