@@ -195,6 +195,14 @@ class RevivingExtend(Redlock):
         return self.set_key(node, lock, ttl_ms) or super().extend_key(node, lock, ttl_ms)
 
 
+class LateExtend(Redlock):
+    """Computes the right validity, but reports success even if none of it is left."""
+
+    def extend(self, lock, ttl_ms):
+        lock.deadline_ms = self.get_deadline(now_ms(), ttl_ms)
+        return self.count_votes(self.extend_key, lock, ttl_ms) >= self.quorum
+
+
 class NoClock(Redlock):
     def run_round(self, action, lock, ttl_ms):
         return self.count_votes(action, lock, ttl_ms) >= self.quorum
@@ -377,7 +385,7 @@ class SelfRenewing(Adapter):
         return super().hello() + ["renews"]
 
     def nodes(self, *uris):
-        self.renewer = Redlock(uris)  # has its own connections
+        self.renewer = self.client_class(uris)  # has its own connections
         self.renewing = threading.Lock()
         self.released = {}
         return super().nodes(*uris)
@@ -411,6 +419,13 @@ class LateLoss(SelfRenewing):
 
     def check(self, lock_id):
         return ["ok", 1000] if self.locks[lock_id].deadline_ms > 0 else ["lost"]
+
+
+class RevivingRenewal(SelfRenewing):
+    """A broken variant, whose renewal creates a key that is missing."""
+
+    def __init__(self):
+        super().__init__(RevivingExtend)
 
 
 class IgnoredRenewals(SelfRenewing):

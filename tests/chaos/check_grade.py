@@ -33,7 +33,7 @@ LACKS = {
     "libredlock": set(),
     "one-node": {"renewal", "quorum"},
     **dict.fromkeys(["no-validity", "clockless"], {"renewal", "validity"}),
-    **dict.fromkeys(["self-renewing", "ignored-renewals", "late-loss"], {"extend"}),
+    **dict.fromkeys(["self-renewing", "ignored-renewals", "late-loss", "reviving-renewal"], {"extend"}),
 }
 
 # A variant of the textbook client, the rules that it fails, and a command in the first one's evidence.
@@ -42,7 +42,7 @@ BUGS = [
     ("plain-del", ["release-checks-owner"], "DEL job-"),
     ("get-then-del", ["atomic-release"], "GET job-"),
     ("no-cleanup", ["failed-acquire-cleanup"], "PTTL job-"),
-    ("ignore-elapsed", ["validity-elapsed", "validity-precision", "late-acquire", "extend-validity"], "PTTL job-"),
+    ("ignore-elapsed", ["validity-elapsed", "validity-precision", "late-acquire", "extend-validity", "late-extend"], "PTTL job-"),
     ("no-drift", ["validity-drift", "extend-validity"], "NX PX 3600000"),
     ("extend-any-owner", ["extend-checks-owner"], "PEXPIRE job-"),
     ("extend-minority", ["extend-quorum"], "EVAL"),
@@ -50,7 +50,9 @@ BUGS = [
     ("constant-value", ["unique-value"], " locked "),
     ("sequential", ["node-timeout"], "SET job-"),
     ("reviving-extend", ["extend-after-expiry"], "NX PX 60000"),
-    ("clockless", ["late-acquire"], "NX PX 1000"),
+    ("clockless", ["late-acquire", "late-extend"], "NX PX 1000"),
+    ("late-extend", ["late-extend"], "extend for 1s"),
+    ("reviving-renewal", ["renewal-after-expiry"], "NX PX 3000"),
     ("stop-at-error", ["minority-errors", "extend-despite-error", "release-despite-error"], "SET job-"),
     ("truncated-ttl", ["validity-precision"], "NX EX 2"),
     ("truncated-extend", ["extend-validity"], "PTTL job-"),

@@ -86,6 +86,15 @@ void place_rival(struct trial *trial, uint32_t nodes)
     trial->rivals |= nodes;
 }
 
+void remove_keys(struct trial *trial, uint32_t nodes)
+{
+    FOR_EACH_NODE(node, nodes)
+    {
+        freeReplyObject(query_key(trial, node, "DEL"));
+    }
+    transcript_add(trial->transcript, nodes, "removes the lock's key", "");
+}
+
 void check_rival(struct trial *trial, uint32_t nodes)
 {
     FOR_EACH_NODE(node, nodes & trial->rivals)

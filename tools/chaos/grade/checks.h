@@ -7,6 +7,9 @@
 /* Write another owner's key to `nodes`, as if any earlier key had expired. */
 void place_rival(struct trial *trial, uint32_t nodes);
 
+/* Delete the lock's key on `nodes`, as if it had expired. */
+void remove_keys(struct trial *trial, uint32_t nodes);
+
 void check_rival(struct trial *trial, uint32_t nodes);
 void check_released(struct trial *trial, uint32_t nodes);
 void check_expires(struct trial *trial, uint32_t nodes);

@@ -331,6 +331,7 @@ static step_fn *find_step(const char *name)
         {"extend", call_client},
         {"release", call_client},
         {"rival", place_rival},
+        {"remove-keys", remove_keys},
         {"refuse", refuse},
         {"partition", partition},
         {"delay-replies", delay_replies},
