@@ -230,8 +230,8 @@ START_TEST(the_output_lists_the_results_if_there_is_no_summary)
     add_run("restart-1", "5", OK);
     text = print_comparison();
     ck_assert_str_eq(text, "\nOne server restarts\n"
-                           "  1                       Two owners\n"
-                           "  5                       Keeps working\n");
+                           "  1                One node, in memory              Two owners\n"
+                           "  5                Five nodes, in memory            Keeps working\n");
     free(text);
 }
 END_TEST

@@ -9,6 +9,7 @@
 
 #include "chaos/checker/analysis.h"
 #include "chaos/report/document.h"
+#include "chaos/report/grade.h"
 #include "chaos/report/report.h"
 #include "common/fs.h"
 #include "support.h"
@@ -29,13 +30,14 @@ static void setup(void)
     static char *argv[] = {"redlock-chaos", "run", "--node", "redis://:secret@host"};
     static const char *workers[] = {"a", "b"}, *roles[] = {"contender", "prober"};
 
-    analysis = (struct analysis){.run = json_pack("{s:s}", "scenario", "sample"),
-                                 .begin_ns = BEGIN_NS,
-                                 .end_ns = BEGIN_NS + 10000 * MS,
-                                 .workers = workers,
-                                 .roles = roles,
-                                 .worker_count = 2,
-                                 .reason = ""};
+    analysis =
+        (struct analysis){.run = json_pack("{s:s, s:s}", "scenario", "sample", "mode", "strict"),
+                          .begin_ns = BEGIN_NS,
+                          .end_ns = BEGIN_NS + 10000 * MS,
+                          .workers = workers,
+                          .roles = roles,
+                          .worker_count = 2,
+                          .reason = ""};
     for (enum checker_id id = 0; id < CHECKER_COUNT; id++)
         analysis.checkers[id] = (struct checker){.name = checker_name(id), .title = "", .note = ""};
     report = report_new(4, argv);
@@ -118,6 +120,21 @@ START_TEST(scenarios_without_a_result_are_counted)
 }
 END_TEST
 
+START_TEST(every_verdict_shows_its_mode)
+{
+    char text[512];
+    FILE *stream = fmemopen(text, sizeof text, "w");
+
+    report_print_run(add_run(VERDICT_PASS), stream);
+    assert_contains(get_summary(), " pass         strict ");
+    doc_set(report, "grade", json_pack("{s:s}", "client", "libredlock (standard)"));
+    grade_print(report, stream);
+    ck_assert_int_eq(fclose(stream), 0);
+    assert_contains(text, " pass in strict mode (no violations)\n");
+    assert_contains(text, "Client: libredlock (standard)");
+}
+END_TEST
+
 START_TEST(summary_explains_a_failure)
 {
     add_run(VERDICT_PASS);
@@ -125,7 +142,8 @@ START_TEST(summary_explains_a_failure)
     analysis.reason = "two clients held job-1";
     add_run(VERDICT_UNSAFE);
     assert_contains(get_summary(), "1 of 2 passed");
-    assert_contains(get_summary(), "sample: unsafe\n  outcome: two clients held job-1\n");
+    assert_contains(get_summary(),
+                    "sample: unsafe in strict mode\n  outcome: two clients held job-1\n");
     assert_contains(get_summary(), "--seed 7");
 }
 END_TEST
@@ -279,6 +297,7 @@ int main(void)
     tcase_add_checked_fixture(tests, setup, teardown);
     tcase_add_test(tests, status_is_the_worst_verdict);
     tcase_add_test(tests, scenarios_without_a_result_are_counted);
+    tcase_add_test(tests, every_verdict_shows_its_mode);
     tcase_add_test(tests, summary_explains_a_failure);
     tcase_add_test(tests, violations_of_a_passing_run_are_labelled);
     tcase_add_test(tests, expected_outage_is_labelled);

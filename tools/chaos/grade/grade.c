@@ -193,7 +193,8 @@ static int grade_client(const struct args *args, struct db *db, const json_t *gr
                                   .info = args->overrides.client,
                                   .strict = args->overrides.mode == MODE_STRICT};
     bool external = candidate.argv != NULL;
-    const char *library = candidate.strict ? "libredlock (strict, with fencing)" : "libredlock";
+    const char *library =
+        candidate.strict ? "libredlock (strict, with fencing)" : "libredlock (standard)";
     json_t *report = report_new(args->argc, args->argv);
     json_t *grade = doc_set(report, "grade", json_object()), *results;
     FILE *progress = args->quiet ? NULL : args->json ? stderr : stdout;

@@ -7,6 +7,8 @@
 
 enum {
     LINE_WIDTH = 100,
+    NAME_WIDTH = 16,
+    DEPLOYMENT_WIDTH = 52,
     TITLE_WIDTH = 44,
     SIDE_WIDTH = 24
 };
@@ -77,13 +79,19 @@ static void print_cells(const json_t *comparison, FILE *stream)
 
     json_array_foreach(json_object_get(comparison, "faults"), i, fault)
     {
-        const char *deployment;
-        json_t *cell;
+        const json_t *cells = json_object_get(fault, "cells"), *deployment;
+        size_t k;
 
         (void)fprintf(stream, "\n%s\n", doc_get_text(fault, "title"));
-        json_object_foreach(json_object_get(fault, "cells"), deployment, cell)
+        json_array_foreach(json_object_get(comparison, "deployments"), k, deployment)
         {
-            (void)fprintf(stream, "  %-*s%s\n", SIDE_WIDTH, deployment, doc_get_text(cell, "text"));
+            const char *name = doc_get_text(deployment, "name");
+            int column =
+                fprintf(stream, "  %-*s %s, %s", NAME_WIDTH, name,
+                        doc_get_text(deployment, "group"), doc_get_text(deployment, "title"));
+
+            (void)fprintf(stream, "%*s%s\n", MAX(DEPLOYMENT_WIDTH - column, 1), "",
+                          doc_get_text(json_object_get(cells, name), "text"));
         }
     }
 }

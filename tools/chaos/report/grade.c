@@ -114,6 +114,7 @@ static void print_finding(const json_t *rule, FILE *stream)
 
 void grade_print(const json_t *report, FILE *stream)
 {
+    const json_t *grade = json_object_get(report, "grade");
     json_t *group, *rule;
     size_t g, r;
 
@@ -129,14 +130,15 @@ void grade_print(const json_t *report, FILE *stream)
             print_finding(rule, stream);
         }
     }
-    (void)putc('\n', stream);
+    (void)fprintf(stream, "\nClient: %s %s\n", doc_get_text(grade, "client"),
+                  doc_get_text(grade, "version"));
     json_array_foreach(get_groups(report), g, group)
     {
         (void)fprintf(stream, "%s: %s\n", doc_get_text(group, "title"),
                       doc_get_text(group, "summary"));
     }
     (void)fprintf(stream, "Verdict: %s. %s\n", doc_get_text(report, "verdict"),
-                  doc_get_text(json_object_get(report, "grade"), "basis"));
+                  doc_get_text(grade, "basis"));
 }
 
 /* ---- JUnit XML ---- */

@@ -8,7 +8,8 @@
 #include "common/duration.h"
 
 enum {
-    NAME_WIDTH = 28
+    NAME_WIDTH = 28,
+    MODE_WIDTH = 8
 };
 
 /* Print UTF-8 text, padded to `width` bytes. The text can come from a server or an external client,
@@ -30,10 +31,26 @@ static bool has_passed(const json_t *run)
     return strcmp(doc_get_text(run, "verdict"), "pass") == 0;
 }
 
+/* Return the mode for which a run's verdict holds. */
+static const char *get_mode(const json_t *run)
+{
+    const char *mode = doc_get_text(json_object_get(run, "settings"), "mode");
+
+    return mode[0] != '\0' ? mode : "unknown";
+}
+
+static void print_verdict(const json_t *run, FILE *stream)
+{
+    (void)fprintf(stream, " %s in ", doc_get_text(run, "verdict"));
+    print_untrusted(stream, get_mode(run), 0);
+    (void)fputs(" mode", stream);
+}
+
 void report_print_run(const json_t *run, FILE *stream)
 {
     print_untrusted(stream, doc_get_text(run, "scenario"), NAME_WIDTH);
-    (void)fprintf(stream, " %s (%s", doc_get_text(run, "verdict"),
+    print_verdict(run, stream);
+    (void)fprintf(stream, " (%s",
                   doc_get_flag(run, "negative_control") ? "negative control; " : "");
     print_untrusted(stream, doc_get_text(run, "outcome"), 0);
     (void)fputs(")\n", stream);
@@ -59,8 +76,10 @@ static void print_row(const json_t *run, FILE *stream)
     }
 
     print_untrusted(stream, doc_get_text(run, "scenario"), NAME_WIDTH);
-    (void)fprintf(stream, " %-12s %6.0f %10s %8s  %.0f", doc_get_text(run, "verdict"),
-                  doc_get_number(run, "locks"), percent, outage, violations);
+    (void)fprintf(stream, " %-12s ", doc_get_text(run, "verdict"));
+    print_untrusted(stream, get_mode(run), MODE_WIDTH);
+    (void)fprintf(stream, " %6.0f %10s %8s  %.0f", doc_get_number(run, "locks"), percent, outage,
+                  violations);
     if (doc_get_flag(run, "negative_control"))
         (void)fputs(" (negative control)", stream);
     else if (violations > 0 && unexpected == 0)
@@ -88,7 +107,9 @@ static void print_failures(const json_t *runs, FILE *stream)
             continue;
         (void)putc('\n', stream);
         print_untrusted(stream, doc_get_text(run, "scenario"), 0);
-        (void)fprintf(stream, ": %s\n", doc_get_text(run, "verdict"));
+        (void)putc(':', stream);
+        print_verdict(run, stream);
+        (void)putc('\n', stream);
         print_field(run, "outcome", stream);
         print_field(run, "history", stream);
         print_field(run, "replay", stream);
@@ -110,8 +131,8 @@ static void print_scenarios(const json_t *report, FILE *stream)
     size_t count = json_array_size(runs), passed = 0;
     bool has_controls = false;
 
-    (void)fprintf(stream, "\n%-*s %-12s %6s %10s %8s  %s\n", NAME_WIDTH, "Scenario", "Verdict",
-                  "Locks", "Available", "Outage", "Violations");
+    (void)fprintf(stream, "\n%-*s %-12s %-*s %6s %10s %8s  %s\n", NAME_WIDTH, "Scenario", "Verdict",
+                  MODE_WIDTH, "Mode", "Locks", "Available", "Outage", "Violations");
     for (size_t i = 0; i < count; i++) {
         const json_t *run = json_array_get(runs, i);
 
