@@ -402,9 +402,13 @@ START_TEST(probes_missed_during_a_stall_are_not_counted)
 {
     begin();
     add_probes("+...++");
-    stall(50, 250);
+    if (_i == 0)
+        stall(50, 250);
+    else
+        fault("pause-client", 50, 250, "'params':{'worker':'p1'}");
     finish();
     assert_metric("probe.availability", 0.75);
+    ck_assert_uint_eq(analysis->probe_count, 4); /* The chart shows these. */
 }
 END_TEST
 
@@ -541,7 +545,7 @@ int main(void)
                         sizeof stalled_probes / sizeof stalled_probes[0]);
     tcase_add_loop_test(tests, hanging_scores_no_better_than_failing, 0, 2);
     tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
-    tcase_add_test(tests, probes_missed_during_a_stall_are_not_counted);
+    tcase_add_loop_test(tests, probes_missed_during_a_stall_are_not_counted, 0, 2);
     tcase_add_test(tests, latency_excludes_waiting_for_the_owner);
     tcase_add_test(tests, handover_needs_a_different_worker);
     tcase_add_test(tests, results_are_counted);

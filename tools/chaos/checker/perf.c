@@ -32,8 +32,6 @@ static void count_probes(const struct model *model, const char *phase, unsigned 
             next_start_ns = t;
             stats->slow += probe->ok ? missed : 0;
             missed = 0;
-        } else if (model_stalled_ns(model, model_worker_name(model, worker), t, t + 1) > 0) {
-            continue; /* The client had no chance to run. */
         }
         if (probe->ok || !model_in_phase(model, phase, t))
             outage_ns = 0;

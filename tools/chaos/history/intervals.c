@@ -102,6 +102,21 @@ static void close_probes(struct model *model)
     free(last);
 }
 
+/* Remove the probes that a client missed because it had no chance to run. */
+static void remove_stalled_probes(struct model *model)
+{
+    size_t kept = 0;
+
+    TABLE_FOREACH (probe, model->probes) {
+        const char *worker = model_worker_name(model, probe->worker);
+        int64_t t = probe->begin_ns;
+
+        if (!probe->missed || model_stalled_ns(model, worker, t, t + 1) == 0)
+            model->probes.rows[kept++] = *probe;
+    }
+    model->probes.count = kept;
+}
+
 static void add_downtime_spans(struct model *model)
 {
     TABLE_FOREACH (event, model->node_events) {
@@ -151,6 +166,7 @@ bool model_build_intervals(struct model *model, char *error, size_t error_size)
     close_phases(model);
     close_faults(model);
     close_probes(model);
+    remove_stalled_probes(model);
     add_downtime_spans(model);
     for (unsigned node = 1; node <= model->nodes; node++)
         add_quarantine_spans(model, node);
