@@ -219,6 +219,17 @@ START_TEST(availability_and_latency_come_only_from_probes)
 }
 END_TEST
 
+START_TEST(rare_probes_leave_no_gaps_in_the_chart)
+{
+    struct probe probes[] = {{.begin_ns = BEGIN_NS, .end_ns = BEGIN_NS + 5000 * MS},
+                             {.begin_ns = BEGIN_NS + 5000 * MS, .end_ns = analysis.end_ns}};
+
+    analysis.probes = probes;
+    analysis.probe_count = 2;
+    ck_assert(json_is_real(get_point(add_run(VERDICT_PASS), "availability", 1)));
+}
+END_TEST
+
 START_TEST(many_leases_make_a_small_report)
 {
     static struct lease leases[8000];
@@ -304,6 +315,7 @@ int main(void)
     tcase_add_test(tests, availability_is_not_rounded_up);
     tcase_add_test(tests, unexpected_violation_is_listed_after_many_allowed_ones);
     tcase_add_test(tests, availability_and_latency_come_only_from_probes);
+    tcase_add_test(tests, rare_probes_leave_no_gaps_in_the_chart);
     tcase_add_test(tests, many_leases_make_a_small_report);
     tcase_add_test(tests, summary_contains_no_control_characters_or_invalid_utf8);
     tcase_add_test(tests, text_cannot_close_the_script_element);

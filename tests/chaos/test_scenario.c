@@ -157,6 +157,35 @@ START_TEST(overrides_reach_the_steps)
 }
 END_TEST
 
+#define DELAY(by) "{'do': 'delay', 'nodes': 'all', 'by': " by "}"
+
+/* The node timeout is 500 ms. */
+static const struct {
+    const char *text;
+    int interval_ms;
+} delayed_files[] = {
+    {STEPS("{}"), 100},
+    {STEPS(DELAY("'60ms'") "," DELAY("'5ms'")), 360},
+    {STEPS(DELAY("'60ms', 'jitter': '40ms'")), 600},
+    {STEPS(DELAY("'60ms', 'jitter': '1h'")), 1500},
+    {STEPS(DELAY("'300ms', 'direction': 'replies'")), 900},
+    {STEPS(DELAY("'60ms', 'direction': 'replies'") "," DELAY("'40ms', 'direction': 'requests'")),
+     300},
+    {STEPS(DELAY("'300ms'")), 100},
+    {STEPS(DELAY("'60ms', 'client': 'a'")), 100},
+    {"{'lock': {'fencing': true}, 'steps': [" DELAY("'60ms'") "]}", 480},
+    {"{'workload': {'probe_interval': '20ms'}, 'steps': [" DELAY("'60ms'") "]}", 20},
+};
+
+START_TEST(probe_interval_allows_for_the_delays)
+{
+    struct scenario *scenario = parse(delayed_files[_i].text, NULL);
+
+    ck_assert_int_eq(scenario->probe_interval_ms, delayed_files[_i].interval_ms);
+    scenario_free(scenario);
+}
+END_TEST
+
 START_TEST(for_each_repeats_its_steps)
 {
     struct scenario *scenario = parse(STEPS("{'do': 'for-each', 'nodes': [2, 4], 'steps': [{'do': "
@@ -246,6 +275,7 @@ int main(void)
     tcase_add_test(tcase, durations_are_sums);
     tcase_add_test(tcase, selectors_follow_the_node_count);
     tcase_add_test(tcase, overrides_reach_the_steps);
+    tcase_add_loop_test(tcase, probe_interval_allows_for_the_delays, 0, LENGTH(delayed_files));
     tcase_add_test(tcase, for_each_repeats_its_steps);
     tcase_add_loop_test(tcase, incompatible_override_skips_the_scenario, 0, LENGTH(skipped_files));
     tcase_add_loop_test(tcase, builtin_scenarios_are_valid_with_overrides, 0,

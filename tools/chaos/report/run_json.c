@@ -11,7 +11,7 @@
 
 enum {
     MAX_BUCKETS = 120,
-    MIN_BUCKET_NS = 250000000, /* Long enough to contain a probe. */
+    MIN_BUCKET_NS = 250000000,
     TIMELINE_RESOLUTION = 150, /* Gaps shorter than the duration divided by this are not shown. */
     MAX_EXAMPLES = 5           /* Violations listed for each checker. */
 };
@@ -276,13 +276,26 @@ static json_t *build_ratio(double numerator, double denominator)
     return denominator > 0 ? doc_round(numerator / denominator) : json_null();
 }
 
+/* Return a number of buckets that leaves each long enough to contain a probe. */
+static size_t count_buckets(const struct analysis *analysis, double duration_ns)
+{
+    double bucket_ns = MIN_BUCKET_NS;
+
+    for (size_t i = 0; i < analysis->probe_count; i++) {
+        const struct probe *probe = &analysis->probes[i];
+
+        bucket_ns = fmax(bucket_ns, (double)(probe->end_ns - probe->begin_ns));
+    }
+    return (size_t)fmax(1, fmin(duration_ns / bucket_ns, MAX_BUCKETS));
+}
+
 static void add_series(json_t *run, const struct analysis *analysis)
 {
     struct bucket {
         double locks, probes, successes, probe_locks, latency_ms;
     } buckets[MAX_BUCKETS] = {{0}};
     double duration_ns = (double)(analysis->end_ns - analysis->begin_ns);
-    size_t count = (size_t)fmax(1, fmin(duration_ns / MIN_BUCKET_NS, MAX_BUCKETS));
+    size_t count = count_buckets(analysis, duration_ns);
 
     for (size_t i = 0; i < analysis->lease_count; i++) {
         const struct lease *lease = &analysis->leases[i];

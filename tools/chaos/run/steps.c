@@ -79,8 +79,11 @@ static bool needs_handovers(const struct scenario *scenario, const struct step *
 static bool needs_overtime(struct run *run, const struct step *step, int64_t expired_ns)
 {
     uint32_t active = step->expect.active_groups;
+    /* A probe counts for a phase only if the next one also starts in it. */
+    int64_t second_probe_ns =
+        run->phase_begin_ns + clock_ms_to_ns(run->scenario->probe_interval_ms);
 
-    if (!processes_probed(run, active | step->expect.blocked_groups, run->phase_begin_ns, false))
+    if (!processes_probed(run, active | step->expect.blocked_groups, second_probe_ns, false))
         return true;
     if (!needs_handovers(run->scenario, step))
         return false;
@@ -189,7 +192,8 @@ static void run_step(struct run *run, const struct step *step)
 /* Wait until every prober has succeeded. The recovery checker reports any that has not. */
 static void await_probes(struct run *run)
 {
-    int64_t timeout_ms = run->scenario->ttl_ms + run->scenario->quarantine_ms + RECOVERY_SLACK_MS;
+    int64_t timeout_ms = run->scenario->ttl_ms + run->scenario->quarantine_ms +
+                         run->scenario->probe_interval_ms + RECOVERY_SLACK_MS;
 
     while (!processes_probed(run, UINT32_MAX, run->phase_begin_ns, true) &&
            run_keep_waiting(run, run->phase_begin_ns, timeout_ms))

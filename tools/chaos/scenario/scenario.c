@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "chaos/checker/analysis.h"
 #include "chaos/checker/metrics.h"
@@ -12,6 +13,8 @@
 
 enum {
     QUICK_PHASE_MS = 2000,
+    PROBE_INTERVAL_MS = 100,
+    ROUND_TRIPS_PER_PROBE = 3, /* the acquire, the release and one to spare */
     MAX_REPLICAS = 4,
     MAX_SENTINELS = 5,
     MAX_KEYS = 16,
@@ -303,7 +306,7 @@ static void read_workload(struct parser *parser, const struct section *root)
     /* Every group needs a prober. */
     scenario->probes = section_count(&section, "probes", scenario->group_count, MAX_PROBES,
                                      scenario->group_count > 4 ? scenario->group_count : 4);
-    scenario->probe_interval_ms = read_duration(parser, &section, "probe_interval", 1, 100);
+    scenario->probe_interval_ms = read_duration(parser, &section, "probe_interval", 1, 0);
 }
 
 static void read_client(struct parser *parser, const struct section *clients, const char *name)
@@ -701,6 +704,37 @@ static void read_steps(struct parser *parser, const struct section *root)
 
 /* ---- The whole file ---- */
 
+/* Return the longest round trip that the delay steps can give a request of the workload that
+ * succeeds. A delay that makes most requests fail is an outage, which needs frequent probes. */
+static int64_t find_longest_round_trip_ms(const struct scenario *scenario)
+{
+    uint32_t workload = (1U << scenario->workload_groups) - 1;
+    int64_t limit_ms = MIN(scenario->node_timeout_ms, scenario->ttl_ms);
+    int64_t request_ms = 0, reply_ms = 0;
+
+    for (size_t i = 0; i < scenario->step_count; i++) {
+        const struct step *step = &scenario->steps[i];
+        int64_t mean_ms = step->direction == DIRECTION_BOTH ? 2 * step->by_ms : step->by_ms;
+
+        if (step->action != ACTION_DELAY || (step->groups & workload) == 0 || mean_ms >= limit_ms)
+            continue;
+        if (step->direction != DIRECTION_REPLIES)
+            request_ms = MAX(request_ms, step->by_ms + step->jitter_ms);
+        if (step->direction != DIRECTION_REQUESTS)
+            reply_ms = MAX(reply_ms, step->by_ms + step->jitter_ms);
+    }
+    return MIN(request_ms + reply_ms, limit_ms);
+}
+
+/* Return an interval in which a probe can finish, because a missed probe counts as an outage. */
+static int64_t choose_probe_interval_ms(const struct scenario *scenario)
+{
+    int round_trips = ROUND_TRIPS_PER_PROBE + (scenario->fencing ? 1 : 0);
+    int64_t probe_ms = round_trips * find_longest_round_trip_ms(scenario);
+
+    return MAX(probe_ms, PROBE_INTERVAL_MS);
+}
+
 static void read_scenario(struct parser *parser, const struct section *root, const char *name)
 {
     struct scenario *scenario = parser->scenario;
@@ -733,6 +767,8 @@ static void read_scenario(struct parser *parser, const struct section *root, con
     if (scenario->group_count == 0)
         section_fail(root, "clients", "a scenario without a workload needs at least one client");
     read_steps(parser, root);
+    if (scenario->probe_interval_ms == 0)
+        scenario->probe_interval_ms = choose_probe_interval_ms(scenario);
     section_allow(&expect, "violations allow metrics");
     read_expect(&expect, &scenario->expect);
 }
