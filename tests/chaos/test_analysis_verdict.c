@@ -185,6 +185,63 @@ START_TEST(stalls_excuse_no_safety_violation)
 }
 END_TEST
 
+/* A read of node 1 lasts from 6 s to 7 s. */
+static const struct {
+    const char *action, *nodes;
+    int from, to;
+    bool excused;
+} slow_servers[] = {
+    {"pause", "'nodes':[1]", 6010, 6990, false},
+    {"pause", "'nodes':[]", 6010, 6990, false}, /* a promoted replica */
+    {"pause", "'nodes':[2]", 6010, 6990, true},
+    {"pause", "'nodes':[1]", 3000, 4000, true},
+    {"pause", "'nodes':[1]", 8000, 9000, true},
+    {"command", "'nodes':[1]", 3000, 3001, false},
+    {"partition", "'nodes':[1]", 6010, 6990, true},
+};
+
+START_TEST(slow_server_excuses_a_failure_unless_a_fault_slowed_it)
+{
+    for (int timed_out = 0; timed_out <= 1; timed_out++) {
+        begin_held();
+        fault(slow_servers[_i].action, slow_servers[_i].from, slow_servers[_i].to,
+              slow_servers[_i].nodes);
+        if (timed_out)
+            record("timeout", 7000, "'node':1,'since_ns':%" PRId64, AT(6000));
+        else
+            sample_between(0x1, 6000, 7000, NULL, 0);
+        fail_step(2000);
+        finish_excused(slow_servers[_i].excused);
+    }
+}
+END_TEST
+
+START_TEST(slow_server_changes_no_pass_and_excuses_no_safety_violation)
+{
+    begin_held();
+    sample_between(ALL_NODES, 0, 20000, NULL, 0);
+    finish_passing();
+
+    begin_overlap();
+    sample_between(ALL_NODES, 0, 20000, NULL, 0);
+    fail_step(10000);
+    finish_with(VERDICT_UNSAFE, "mutex");
+}
+END_TEST
+
+START_TEST(extend_that_a_slow_server_executes_late_leaves_no_orphan)
+{
+    begin_held();
+    sample(0x1, 10, "w1-1", 1990);
+    extend("w1", 100, "no_quorum", 0);
+    release("w1", 1, 110);
+    if (_i == 1)
+        record("timeout", 1900, "'node':1,'since_ns':%" PRId64, AT(30));
+    sample(0x1, 3000, "w1-1", 900);
+    finish_with(_i == 1 ? VERDICT_PASS : VERDICT_FAIL, _i == 1 ? "" : "orphans");
+}
+END_TEST
+
 START_TEST(excused_failure_does_not_hide_another)
 {
     begin_held();
@@ -387,6 +444,22 @@ START_TEST(hanging_scores_no_better_than_failing)
 }
 END_TEST
 
+START_TEST(reads_over_half_the_node_timeout_excuse_only_their_share_of_an_outage)
+{
+    static const struct {
+        int read_ms, every_ms;
+        bool excused;
+    } cases[] = {{51, 200, true}, {50, 200, false}, {51, 2000, false}};
+
+    begin_held();
+    add_probes("+++++++++++++++-----");
+    for (int t = 3000; t < 20000; t += cases[_i].every_ms)
+        sample_between(ALL_NODES, t, t + cases[_i].read_ms, NULL, 0);
+    expect("probe.availability", "ge", 1);
+    finish_excused(cases[_i].excused);
+}
+END_TEST
+
 START_TEST(probe_that_outlasts_a_fault_is_not_a_success_during_it)
 {
     begin();
@@ -529,6 +602,10 @@ int main(void)
                         0, 2);
     tcase_add_test(tests, stalls_excuse_no_safety_violation);
     tcase_add_test(tests, excused_violation_does_not_hide_another_of_its_checker);
+    tcase_add_loop_test(tests, slow_server_excuses_a_failure_unless_a_fault_slowed_it, 0,
+                        sizeof slow_servers / sizeof slow_servers[0]);
+    tcase_add_test(tests, slow_server_changes_no_pass_and_excuses_no_safety_violation);
+    tcase_add_loop_test(tests, extend_that_a_slow_server_executes_late_leaves_no_orphan, 0, 2);
     tcase_add_test(tests, excused_failure_does_not_hide_another);
     tcase_add_test(tests, failed_step_is_the_reason_although_it_cuts_the_run_short);
     tcase_add_test(tests, absent_metric_fails_its_expectation);
@@ -544,6 +621,8 @@ int main(void)
     tcase_add_loop_test(tests, stalls_excuse_more_slow_probes_than_failed_ones, 0,
                         sizeof stalled_probes / sizeof stalled_probes[0]);
     tcase_add_loop_test(tests, hanging_scores_no_better_than_failing, 0, 2);
+    tcase_add_loop_test(
+        tests, reads_over_half_the_node_timeout_excuse_only_their_share_of_an_outage, 0, 3);
     tcase_add_test(tests, probe_that_outlasts_a_fault_is_not_a_success_during_it);
     tcase_add_loop_test(tests, probes_missed_during_a_stall_are_not_counted, 0, 2);
     tcase_add_test(tests, latency_excludes_waiting_for_the_owner);

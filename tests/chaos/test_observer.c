@@ -16,7 +16,7 @@ static struct db *db;
 static struct history *history;
 static struct observer *observer;
 static struct analysis *analysis;
-static atomic_int samples_with_key, read_errors, stalls;
+static atomic_int samples_with_key, read_errors, stalls, timeouts;
 
 static void count_record(void *context, const json_t *record)
 {
@@ -24,6 +24,7 @@ static void count_record(void *context, const json_t *record)
 
     (void)context;
     stalls += strcmp(type, "stall") == 0;
+    timeouts += strcmp(type, "timeout") == 0;
     samples_with_key += json_array_size(json_object_get(record, "keys")) > 0;
     read_errors += strcmp(type, "unobserved") == 0;
 }
@@ -42,7 +43,7 @@ static void set_up(void)
     (void)snprintf(path, sizeof path, "%s/history", directory);
     history = history_create(path);
     ck_assert_ptr_nonnull(history);
-    samples_with_key = read_errors = stalls = 0;
+    samples_with_key = read_errors = stalls = timeouts = 0;
     history_listen(history, count_record, NULL);
     history_append(history, json_pack("{s:s, s:i, s:i, s:i}", "type", "run", "nodes", 1, "ttl_ms",
                                       600000, "node_timeout_ms", 60000));
@@ -58,6 +59,7 @@ static void set_up(void)
 static void tear_down(void)
 {
     analysis_free(analysis);
+    analysis = NULL;
     db_free(db);
     servers_stop();
     (void)unlink(path);
@@ -126,6 +128,16 @@ START_TEST(denied_read_is_reported_by_the_checkers)
 }
 END_TEST
 
+START_TEST(silent_server_is_recorded_as_a_timeout)
+{
+    REQUIRE_TIER(TEST_TIER_FULL);
+    servers_command(0, "CLIENT", "PAUSE", "600000", NULL);
+    observer = observer_new(db, 1, NULL, history);
+    AWAIT(timeouts > 0);
+    finish_with(VERDICT_PASS);
+}
+END_TEST
+
 START_TEST(stopped_process_is_recorded_as_a_stall)
 {
     observer = observer_new(db, 1, NULL, history);
@@ -164,6 +176,7 @@ int main(void)
     tcase_add_test(tests, prefixed_key_with_a_binary_value_is_checked);
     tcase_add_test(tests, lock_stored_as_a_hash_is_checked);
     tcase_add_test(tests, denied_read_is_reported_by_the_checkers);
+    tcase_add_test(tests, silent_server_is_recorded_as_a_timeout);
     tcase_add_test(tests, stopped_process_is_recorded_as_a_stall);
     tcase_add_loop_test(tests, sampling_resumes_after_a_restart_or_failover, 0, 2);
     return test_run_suite(suite);

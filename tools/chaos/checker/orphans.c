@@ -93,8 +93,8 @@ static void check_lifetime(struct analyzer *analyzer, const struct key_lifetime 
         return;
     use = find_last_use(model, lifetime);
     idle_since_ns = MAX(use.end_ns, lifetime->first->t);
-    idle_ns =
-        last->since_ns - idle_since_ns - model_stalled_ns(model, "", idle_since_ns, last->since_ns);
+    idle_ns = last->since_ns - idle_since_ns -
+              model_stalled_ns(model, any_server, idle_since_ns, last->since_ns);
     if (use.end_ns == 0 || idle_ns <= LINGER_SLACK_NS)
         return;
 

@@ -1,8 +1,9 @@
 /*
  * Evaluates the expectations and reduces all findings to one verdict.
  *
- * A client that gets no CPU time misses deadlines through no fault of its own. A failure that fits
- * inside the recorded stalls of the machine is therefore inconclusive. A safety violation never is.
+ * If a client or its servers get no CPU time, it misses deadlines through no fault of its own. A
+ * failure that fits inside the recorded stalls is therefore inconclusive. A safety violation never
+ * is.
  */
 #include <math.h>
 
@@ -232,12 +233,12 @@ static const char *excuse_share(struct model *model, double failed, double slow,
     int64_t stalled_ns = 0, total_ns = 0;
 
     if (name[0] == '\0') {
-        stalled_ns = model_stalled_ns(model, "", model->begin_ns, model->end_ns);
+        stalled_ns = model_stalled_ns(model, any_server, model->begin_ns, model->end_ns);
         total_ns = model->end_ns - model->begin_ns;
     }
     TABLE_FOREACH (phase, model->phases) {
         if (name[0] != '\0' && phase->name == name) {
-            stalled_ns += model_stalled_ns(model, "", phase->begin_ns, phase->end_ns);
+            stalled_ns += model_stalled_ns(model, any_server, phase->begin_ns, phase->end_ns);
             total_ns += phase->end_ns - phase->begin_ns;
         }
     }

@@ -48,6 +48,7 @@
  * Written by the observer:
  *   sample       node since_ns keys[]. The lock keys that existed on the node, read between
  *                since_ns and t. Each is [name, owner, remaining TTL in ms or -1 for none].
+ *   timeout      node since_ns. The observer waited for the node from since_ns until its timeout.
  *   unobserved   node text. The reason why the node's keys cannot be observed.
  *   stall        since_ns. From since_ns to t, the machine did not schedule a runnable thread,
  *                or was overdue in starting a server.

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "chaos/history/model.h"
+#include "chaos/scenario/actions.h"
 
 /* Ineligible votes that are at most this far apart belong to one quarantine. */
 #define QUARANTINE_GAP_NS (500 * MS)
@@ -86,7 +87,40 @@ static void close_faults(struct model *model)
             *TABLE_ADD(model->stalls) =
                 (struct stall){fault->worker, fault->begin_ns, fault->end_ns};
     }
-    TABLE_SORT(model->stalls, compare_stalls);
+}
+
+static bool acts_on_servers(const struct fault *fault)
+{
+    for (enum action action = 0; action < ACTION_COUNT; action++)
+        if (strcmp(actions[action].name, fault->action) == 0)
+            return actions[action].kind == KIND_SERVER;
+    return false;
+}
+
+/* Add a slow read of a node as a stall, unless a fault of its server can be the cause. */
+static void add_server_stall(struct model *model, unsigned node, int64_t begin_ns, int64_t end_ns)
+{
+    TABLE_FOREACH (fault, model->faults) {
+        /* A fault of a replica lists no node, but the replica may have become the primary. */
+        bool on_node = fault->nodes == 0 || (fault->nodes & NODE_BIT(node)) != 0;
+        /* The effect of a command such as CLIENT PAUSE outlasts its step. */
+        bool ended = fault->end_ns < begin_ns && strcmp(fault->action, "command") != 0;
+
+        if (on_node && fault->begin_ns <= end_ns && !ended && acts_on_servers(fault))
+            return;
+    }
+    *TABLE_ADD(model->stalls) = (struct stall){any_server, begin_ns, end_ns};
+}
+
+/* Find the periods in which a server got no CPU time. The observer bypasses the proxy and the
+ * client, so neither can make its reads slow. */
+static void add_server_stalls(struct model *model)
+{
+    TABLE_FOREACH (sample, model->samples)
+        if (sample->t - sample->since_ns > model->node_timeout_ms * MS / 2)
+            add_server_stall(model, sample->node, sample->since_ns, sample->t);
+    TABLE_FOREACH (timeout, model->read_timeouts)
+        add_server_stall(model, timeout->node, timeout->since_ns, timeout->t);
 }
 
 static void close_probes(struct model *model)
@@ -165,6 +199,8 @@ bool model_build_intervals(struct model *model, char *error, size_t error_size)
     TABLE_SORT(model->samples, compare_samples);
     close_phases(model);
     close_faults(model);
+    add_server_stalls(model);
+    TABLE_SORT(model->stalls, compare_stalls);
     close_probes(model);
     remove_stalled_probes(model);
     add_downtime_spans(model);

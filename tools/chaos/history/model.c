@@ -4,6 +4,7 @@
 #include <stdarg.h>
 
 const char *const call_op_names[] = {"acquire", "extend", "release", NULL};
+const char any_server[] = "any server";
 
 const char *checker_name(enum checker_id checker)
 {
@@ -120,7 +121,8 @@ int64_t model_most_stalled_ns(const struct model *model, int64_t length_ns, int6
         int64_t begin_ns = MAX(model->stalls.rows[i].begin_ns, from_ns);
 
         if (model->stalls.rows[i].end_ns > begin_ns) {
-            int64_t total_ns = sum_stalls(model, i, "", begin_ns, MIN(begin_ns + length_ns, to_ns));
+            int64_t total_ns =
+                sum_stalls(model, i, any_server, begin_ns, MIN(begin_ns + length_ns, to_ns));
 
             most_ns = MAX(most_ns, total_ns);
         }
@@ -142,6 +144,7 @@ void model_destroy(struct model *model)
     free(model->usages.rows);
     free(model->probes.rows);
     free(model->samples.rows);
+    free(model->read_timeouts.rows);
     free(model->stalls.rows);
     free(model->phases.rows);
     free(model->faults.rows);

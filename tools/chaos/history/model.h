@@ -122,13 +122,20 @@ struct sample {
     TABLE(struct sampled_key) keys;
 };
 
+/* A "timeout" record. */
+struct read_timeout {
+    unsigned node;
+    int64_t since_ns, t;
+};
+
 struct node_event {
     unsigned node;
     int64_t t;
     const char *state;
 };
 
-/* A period in which a worker could not run. The worker is "" if the period applies to all. */
+/* A period in which a worker could not run. The worker is "" if the period applies to all, and
+ * `any_server` if it was a server that did not run. */
 struct stall {
     const char *worker;
     int64_t begin_ns, end_ns;
@@ -173,6 +180,7 @@ struct model {
     TABLE(struct process_usage) usages;
     TABLE(struct probe) probes; /* Probes, samples, stalls and phases are sorted by start time. */
     TABLE(struct sample) samples;
+    TABLE(struct read_timeout) read_timeouts;
     TABLE(struct stall) stalls;
     TABLE(struct phase) phases;
     TABLE(struct fault) faults;
@@ -186,6 +194,10 @@ struct model {
 
 /* The names of enum call_op, terminated by NULL. */
 extern const char *const call_op_names[];
+
+/* Takes the place of a worker's name to select the stalls of the servers. No safety checker may
+ * use it, because a lock must be safe however slow the servers are. */
+extern const char any_server[];
 
 /* Fill a zeroed model in three steps. A step that fails returns false and fills `error`. Call
  * model_destroy() in either case. */
@@ -209,7 +221,8 @@ bool model_in_phase(const struct model *model, const char *phase, int64_t t);
 int64_t model_stalled_ns(const struct model *model, const char *worker, int64_t from_ns,
                          int64_t to_ns);
 
-/* Return the longest that the machine stalled in any period of `length_ns` between two times. */
+/* Return the longest that the machine or a server stalled in any period of `length_ns` between two
+ * times. */
 int64_t model_most_stalled_ns(const struct model *model, int64_t length_ns, int64_t from_ns,
                               int64_t to_ns);
 

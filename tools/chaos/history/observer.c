@@ -14,6 +14,7 @@
 #include <time.h>
 
 #include "chaos/history/history.h"
+#include "common/clock.h"
 #include "testkit/db/db.h"
 
 enum {
@@ -212,6 +213,7 @@ static void *sample_node(void *context)
 
     while (!atomic_load(&observer->stopping)) {
         unsigned server = atomic_load(&sampler->server);
+        json_int_t since_ns = history_now();
 
         if (sampler->redis == NULL || sampler->redis->err != 0 || server != connected_server) {
             redisFree(sampler->redis);
@@ -222,6 +224,10 @@ static void *sample_node(void *context)
             take_sample(sampler);
         else
             report_error(sampler, "cannot connect");
+        if (history_now() - since_ns >= clock_ms_to_ns(TIMEOUT_MS))
+            history_append(observer->history,
+                           json_pack("{s:s, s:i, s:I}", "type", "timeout", "node",
+                                     (int)sampler->node, "since_ns", since_ns));
         (void)await_tick();
     }
     redisFree(sampler->redis);

@@ -514,6 +514,15 @@ static void parse_sample(struct parser *parser)
     *TABLE_ADD(parser->model->samples) = sample;
 }
 
+static void parse_timeout(struct parser *parser)
+{
+    *TABLE_ADD(parser->model->read_timeouts) = (struct read_timeout){
+        .node = get_node(parser, "node"),
+        .since_ns = get_integer(parser, "since_ns", 0, parser->t),
+        .t = parser->t,
+    };
+}
+
 static void parse_unobserved(struct parser *parser)
 {
     if (parser->model->observer_error == NULL)
@@ -545,6 +554,7 @@ static const struct {
     {"exit", parse_exit},
     {"usage", parse_usage},
     {"stall", parse_stall},
+    {"timeout", parse_timeout},
     {"unobserved", parse_unobserved},
     {"run", parse_run},
     {"phase", parse_phase},
