@@ -70,6 +70,38 @@ START_TEST(phase_covers_the_overlap_or_the_acquisition)
 }
 END_TEST
 
+static void begin_overridden(bool control, const char *setting)
+{
+    begin_empty();
+    record("run", 0, "'nodes':5,'ttl_ms':2000,'node_timeout_ms':100,'control':%s,'overridden':'%s'",
+           json_bool_text(control), setting);
+    record("worker", 0, "'worker':'w1','role':'contender'");
+    acquire("w1", 1, 0, 5, 0);
+}
+
+START_TEST(control_with_other_settings_need_not_fire)
+{
+    for (int marked = 0; marked <= 1; marked++) {
+        begin_overridden(marked, "TTL");
+        declare("mutex", "expected", "");
+        finish_with(VERDICT_INCONCLUSIVE, "may need its own TTL: the mutex checker did not find");
+
+        begin_overridden(marked, "TTL");
+        expect("acquire.ok", "ge", 2);
+        finish_with(marked ? VERDICT_INCONCLUSIVE : VERDICT_FAIL, "must be at least 2");
+    }
+
+    begin_overridden(true, "");
+    declare("mutex", "expected", "");
+    finish_with(VERDICT_FAIL, "did not find");
+
+    begin_overridden(true, "TTL");
+    declare("validity", "expected", "");
+    acquire("w1", 2, 200, 205, 0);
+    finish_with(VERDICT_UNSAFE, "mutex");
+}
+END_TEST
+
 START_TEST(allowed_violation_need_not_occur)
 {
     begin_held();
@@ -592,6 +624,7 @@ int main(void)
     tcase_add_loop_test(tests, declared_violation_passes, 0, 2);
     tcase_add_test(tests, declaration_covers_only_its_checker_and_phase);
     tcase_add_loop_test(tests, phase_covers_the_overlap_or_the_acquisition, 0, 2);
+    tcase_add_test(tests, control_with_other_settings_need_not_fire);
     tcase_add_test(tests, allowed_violation_need_not_occur);
     tcase_add_test(tests, control_that_does_not_fire_fails);
     tcase_add_loop_test(tests, stalls_excuse_a_step_only_if_they_took_half_of_its_limit, 0,

@@ -186,6 +186,29 @@ START_TEST(probe_interval_allows_for_the_delays)
 }
 END_TEST
 
+static const struct {
+    struct scenario_overrides overrides;
+    const char *setting;
+} changes[] = {
+    {{.quick = true, .nodes = 5, .mode = MODE_STANDARD, .ttl_ms = 2000}, NULL},
+    {{.nodes = 3}, "number of nodes"},
+    {{.workers = 1}, "number of workers"},
+    {{.mode = MODE_STRICT}, "mode"},
+    {{.ttl_ms = 1000}, "TTL"},
+    {{.max_ttl_ms = 9000}, "maximum TTL"},
+    {{.node_timeout_ms = 50}, "node timeout"},
+    {{.duration_ms = 100}, "duration"},
+};
+
+START_TEST(override_is_noted_only_if_it_changes_a_setting)
+{
+    struct scenario *scenario = parse(STEPS("{'for': '5s'}"), &changes[_i].overrides);
+
+    ck_assert_pstr_eq(scenario->overridden, changes[_i].setting);
+    scenario_free(scenario);
+}
+END_TEST
+
 START_TEST(for_each_repeats_its_steps)
 {
     struct scenario *scenario = parse(STEPS("{'do': 'for-each', 'nodes': [2, 4], 'steps': [{'do': "
@@ -276,6 +299,7 @@ int main(void)
     tcase_add_test(tcase, selectors_follow_the_node_count);
     tcase_add_test(tcase, overrides_reach_the_steps);
     tcase_add_loop_test(tcase, probe_interval_allows_for_the_delays, 0, LENGTH(delayed_files));
+    tcase_add_loop_test(tcase, override_is_noted_only_if_it_changes_a_setting, 0, LENGTH(changes));
     tcase_add_test(tcase, for_each_repeats_its_steps);
     tcase_add_loop_test(tcase, incompatible_override_skips_the_scenario, 0, LENGTH(skipped_files));
     tcase_add_loop_test(tcase, builtin_scenarios_are_valid_with_overrides, 0,

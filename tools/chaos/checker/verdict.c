@@ -300,6 +300,15 @@ static const char *excuse_violation(struct model *model, const struct violation 
 
 /* ---- The verdict ---- */
 
+/* Return true if the expectation belongs to a negative control that ran with other settings than
+ * its own. The damage may be impossible then, as when a lock expires before the fault. */
+static bool needs_own_settings(const struct model *model, const struct expectation *expectation)
+{
+    bool is_expected_violation = expectation->t == 0 && expectation->metric[0] == '\0';
+
+    return model->overridden[0] != '\0' && (model->control || is_expected_violation);
+}
+
 static void add_expectation_findings(struct analyzer *analyzer, struct findings *findings)
 {
     struct model *model = &analyzer->model;
@@ -315,13 +324,18 @@ static void add_expectation_findings(struct analyzer *analyzer, struct findings 
     TABLE_FOREACH (expectation, model->expectations) {
         bool is_step = expectation->t != 0;
         enum severity severity = FAILURE;
+        const char *reason = expectation->text;
 
         if (expectation->met || (failed_step != NULL && !is_step))
             continue;
+        if (needs_own_settings(model, expectation)) {
+            severity = MISSING_EVIDENCE;
+            reason = model_format(model, "this negative control may need its own %s: %s",
+                                  model->overridden, reason);
+        }
         if (expectation->precondition)
             severity = is_step ? INVALID_RUN : MISSING_EVIDENCE;
-        add_finding(model, findings, severity, excuse_expectation(analyzer, expectation),
-                    expectation->text);
+        add_finding(model, findings, severity, excuse_expectation(analyzer, expectation), reason);
     }
 }
 

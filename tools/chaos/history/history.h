@@ -7,9 +7,10 @@
  * value. A question mark denotes an optional field. The analysis ignores additional fields.
  *
  * Written by the runner:
- *   run          nodes ttl_ms node_timeout_ms drift_ppm? client?
+ *   run          nodes ttl_ms node_timeout_ms drift_ppm? client? control? overridden?
  *                "nodes" counts the voting nodes and excludes replicas. "client" is "libredlock"
- *                or the command of an external client.
+ *                or the command of an external client. "overridden" names a setting of the
+ *                scenario that the command line has changed.
  *   phase        name. Lasts until the next phase. Every prober that has not exited must succeed
  *                during the phase named "recovery".
  *   node         node state(up|down|paused|resumed). "up" also follows a flush or a failover.

@@ -161,6 +161,8 @@ struct model {
     unsigned nodes, quorum;
     int64_t ttl_ms, node_timeout_ms, drift_ppm;
     bool external_client;
+    bool control;           /* The scenario is marked as a negative control. */
+    const char *overridden; /* A setting that differs from the scenario's own, or "". */
 
     int64_t begin_ns, end_ns;
     size_t records;

@@ -177,6 +177,8 @@ static void parse_run(struct parser *parser)
     model->node_timeout_ms = get_integer(parser, "node_timeout_ms", 0, MAX_DURATION_MS);
     model->drift_ppm = get_optional_integer(parser, "drift_ppm", 1000000);
     model->external_client = client[0] != '\0' && strcmp(client, "libredlock") != 0;
+    model->control = get_optional_bool(parser, "control");
+    model->overridden = get_optional_string(parser, "overridden");
 }
 
 static void parse_phase(struct parser *parser)

@@ -169,6 +169,8 @@ static void record_settings(struct run *run)
     (void)json_object_set_new(record, "expects_outage", json_boolean(expects_outage(scenario)));
     if (scenario->strict)
         (void)json_object_set_new(record, "max_ttl_ms", json_integer(scenario->max_ttl_ms));
+    if (scenario->overridden != NULL)
+        (void)json_object_set_new(record, "overridden", json_string(scenario->overridden));
     if (scenario->mutant != NULL)
         (void)json_object_set_new(record, "mutant", json_string(scenario->mutant));
     history_append(run->history, record);

@@ -164,6 +164,16 @@ static bool read_condition(const struct parser *parser, const struct section *se
 
 /* ---- Settings ---- */
 
+/* Return the value of an option, or that of the file if the option is 0. */
+static int64_t apply_override(struct parser *parser, const char *setting, int64_t in_file,
+                              int64_t option)
+{
+    if (option == 0 || option == in_file)
+        return in_file;
+    parser->scenario->overridden = setting;
+    return option;
+}
+
 static void read_topology(struct parser *parser, const struct section *root)
 {
     struct scenario *scenario = parser->scenario;
@@ -193,27 +203,26 @@ static void read_topology(struct parser *parser, const struct section *root)
     if (fixed || scenario->replicas > 0)
         skip(parser, "its node count is fixed at %u", scenario->nodes);
     else
-        scenario->nodes = parser->overrides.nodes;
+        scenario->nodes = (unsigned)apply_override(parser, "number of nodes", scenario->nodes,
+                                                   parser->overrides.nodes);
 }
 
 static void read_mode(struct parser *parser, const struct section *section)
 {
     struct scenario *scenario = parser->scenario;
     const struct scenario_overrides *overrides = &parser->overrides;
+    bool strict_in_file = section_choice(section, "mode", "standard strict") == 1;
 
-    scenario->strict = section_choice(section, "mode", "standard strict") == 1;
+    scenario->strict = strict_in_file;
     if (overrides->mode != MODE_DEFAULT || overrides->external_client ||
         overrides->external_servers)
         scenario->strict = overrides->mode == MODE_STRICT;
+    if (scenario->strict != strict_in_file)
+        scenario->overridden = "mode";
     /* Fencing leaves counters behind, so it stays off on the user's servers. */
     scenario->fencing = section_bool(section, "fencing", scenario->strict) &&
                         !overrides->external_client && !overrides->external_servers;
     scenario->ignore_clock_skew = section_bool(section, "ignore_clock_skew", false);
-}
-
-static int64_t override_ms(int64_t file_ms, int64_t option_ms)
-{
-    return option_ms != 0 ? option_ms : file_ms;
 }
 
 static void read_lock(struct parser *parser, const struct section *root)
@@ -229,9 +238,11 @@ static void read_lock(struct parser *parser, const struct section *root)
     scenario->drift_ppm = section_count(&section, "drift_ppm", 0, 100000, 10000);
     read_mode(parser, &section);
 
-    scenario->ttl_ms = override_ms(
-        read_duration(parser, &section, "ttl", SCENARIO_MIN_TTL_MS, 2000), overrides->ttl_ms);
-    max_ttl_ms = override_ms(
+    scenario->ttl_ms = apply_override(
+        parser, "TTL", read_duration(parser, &section, "ttl", SCENARIO_MIN_TTL_MS, 2000),
+        overrides->ttl_ms);
+    max_ttl_ms = apply_override(
+        parser, "maximum TTL",
         read_duration(parser, &section, "max_ttl", SCENARIO_MIN_TTL_MS, scenario->ttl_ms),
         overrides->max_ttl_ms);
     if (max_ttl_ms < scenario->ttl_ms && overrides->max_ttl_ms != 0)
@@ -247,8 +258,9 @@ static void read_lock(struct parser *parser, const struct section *root)
         scenario->quarantine_ms =
             max_ttl_ms + (max_ttl_ms * scenario->drift_ppm / 1000000 + 2) + 1000;
     }
-    scenario->node_timeout_ms = override_ms(read_duration(parser, &section, "node_timeout", 1, 500),
-                                            overrides->node_timeout_ms);
+    scenario->node_timeout_ms = apply_override(
+        parser, "node timeout", read_duration(parser, &section, "node_timeout", 1, 500),
+        overrides->node_timeout_ms);
 
     scenario->mutant = section_string(&section, "mutant", NULL);
     if (scenario->mutant != NULL && mutant_find(scenario->mutant) == MUTANT_NONE)
@@ -298,8 +310,8 @@ static void read_workload(struct parser *parser, const struct section *root)
     scenario->workload_groups = scenario->group_count;
 
     scenario->workers = section_count(&section, "workers", 0, SCENARIO_MAX_WORKERS, 4);
-    if (parser->overrides.workers != 0)
-        scenario->workers = parser->overrides.workers;
+    scenario->workers = (unsigned)apply_override(parser, "number of workers", scenario->workers,
+                                                 parser->overrides.workers);
     scenario->keys = section_count(&section, "keys", 1, MAX_KEYS, 3);
     scenario->hold_ms = read_duration(parser, &section, "hold", 1, 0);
     scenario->renewers = section_count(&section, "renewers", 0, SCENARIO_MAX_GROUPS, 2);
@@ -456,7 +468,8 @@ static void read_timing(struct parser *parser, const struct section *section, st
     if (step->for_ms == 0 || duration_is_relative(section_string(section, "for", "")))
         return;
     if (parser->overrides.duration_ms != 0)
-        step->for_ms = parser->overrides.duration_ms;
+        step->for_ms =
+            apply_override(parser, "duration", step->for_ms, parser->overrides.duration_ms);
     else if (parser->overrides.quick && step->for_ms > QUICK_PHASE_MS)
         step->for_ms = QUICK_PHASE_MS;
 }

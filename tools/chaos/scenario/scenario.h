@@ -101,6 +101,8 @@ struct scenario {
     bool control; /* A negative control, in which the lock is meant to break. */
     /* The reason why the scenario cannot run with the overrides, or "". */
     char skip_reason[160];
+    const char
+        *overridden; /* A setting that an override other than `quick` has changed, or NULL. */
 
     unsigned nodes, replicas, sentinels; /* The servers are numbered in this order. */
     enum persistence persistence;
